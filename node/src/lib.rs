@@ -19,7 +19,6 @@ pub mod clock;
 pub mod config;
 pub mod disk_space;
 pub mod driver;
-pub mod exit;
 pub mod failure;
 pub mod http_server;
 pub mod masternodes;
@@ -34,5 +33,6 @@ pub mod signing;
 pub mod store;
 pub mod verify;
 pub mod view;
-pub mod wallet;
 pub mod web;
+
+pub use timecoin_client::{exit, wallet};

@@ -1,5 +1,5 @@
 //! TimeCoin's wallet and RPC client; see `time-cli --help`.
 
 fn main() -> std::process::ExitCode {
-    timecoin_node::cli::time_cli_main()
+    timecoin_client::cli::main()
 }

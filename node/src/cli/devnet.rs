@@ -12,6 +12,7 @@ use libp2p::Multiaddr;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
+use timecoin_client::networks::{DEV_ENTROPY, FUNDED};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::bounds::UNBONDING_EPOCHS_MIN;
@@ -19,9 +20,7 @@ use timecoin_protocol::genesis::{Genesis, Params};
 use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::transaction::{Lock, Output};
 
-/// Addresses that have money from the start.
-pub const FUNDED: u32 = 10;
-/// Money of each of them.
+/// Initial balance of each funded address.
 pub const FUNDS: Amount = Amount(1_000_000 * UNITS_PER_TIME);
 /// Bond of each validator.
 const BOND: Amount = Amount(10_000 * UNITS_PER_TIME);
@@ -33,8 +32,6 @@ pub const EPOCH_BLOCKS: u64 = 60;
 pub const ACCOUNT_FUNDED: u32 = 0;
 /// Account of the addresses that rewards are paid to.
 const ACCOUNT_PAYOUT: u32 = 1;
-/// Bytes behind the recovery phrase that all development networks share unless told otherwise.
-const DEV_ENTROPY: &[u8; 16] = b"timecoin devnet!";
 
 /// The recovery phrase of development networks. Everybody knows it: never use it for real money.
 ///

@@ -7,11 +7,12 @@ use crate::exit::Exit;
 use crate::failure::Reason;
 use crate::node::StartError;
 use crate::store::{SnapshotError, StoreError};
-use crate::wallet::{AmountError, BuildError, KeystoreError, PhraseError, PrivateFileError, RequestError, format_time};
+use crate::wallet::{AmountError, BuildError, KeystoreError, PhraseError, PrivateFileError, RequestError};
 use std::io::ErrorKind;
 use std::path::PathBuf;
-use timecoin_protocol::address::{AddressError, NetworkKind};
-use timecoin_protocol::hash::{GenesisHash, Txid};
+use timecoin_client::Error as ClientError;
+use timecoin_protocol::address::AddressError;
+use timecoin_protocol::hash::Txid;
 use timecoin_protocol::receipt::ReceiptError;
 
 /// Why a command failed.
@@ -38,24 +39,9 @@ pub enum Failure {
     /// A file with a secret.
     #[error(transparent)]
     File(#[from] PrivateFileError),
-    /// The keystore.
+    /// An error of the wallet library.
     #[error(transparent)]
-    Keystore(#[from] KeystoreError),
-    /// The recovery phrase.
-    #[error(transparent)]
-    Phrase(#[from] PhraseError),
-    /// A receipt that proves nothing.
-    #[error(transparent)]
-    Receipt(#[from] ReceiptError),
-    /// An amount.
-    #[error(transparent)]
-    Amount(#[from] AmountError),
-    /// An address.
-    #[error(transparent)]
-    Address(#[from] AddressError),
-    /// A payment request.
-    #[error(transparent)]
-    Request(#[from] RequestError),
+    Client(ClientError),
     /// The transaction.
     #[error(transparent)]
     Build(#[from] BuildError),
@@ -127,39 +113,9 @@ pub enum Failure {
 /// What is wrong with a command line beyond its grammar.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Misuse {
-    /// A secret is needed and nobody is there to type it.
-    #[error("{what} is needed and there is no terminal to ask at; give it with {flag}")]
-    NoTerminal {
-        /// "a passphrase".
-        what: &'static str,
-        /// Which flag gives it.
-        flag: &'static str,
-    },
-    /// Two entries of a new passphrase differ.
-    #[error("the two passphrases differ")]
-    PassphrasesDiffer,
-    /// An empty passphrase.
-    #[error("the passphrase is empty; a keystore without one protects nothing")]
-    EmptyPassphrase,
-    /// The wallet and the node are of different networks.
-    #[error("the wallet is for {wallet:?}, the node at {url} is for {node:?}; choose another --keystore or --rpc")]
-    OtherNetwork {
-        /// Of the wallet.
-        wallet: NetworkKind,
-        /// Of the node.
-        node: NetworkKind,
-        /// The node.
-        url: String,
-    },
     /// A setting without a value.
     #[error("--set takes SECTION.KEY=VALUE, not \"{0}\"")]
     Setting(String),
-    /// A private key that is not one.
-    #[error("--from-key takes 64 hexadecimal digits")]
-    FromKey,
-    /// No home directory for the default keystore.
-    #[error("there is no home directory; name the wallet with --keystore FILE")]
-    NoHome,
     /// Something that is fixed by the chain that exists already.
     #[error("{flag} is {wanted}, but the network in {} has {found}; leave the flag away, or use another directory", directory.display())]
     Fixed {
@@ -199,9 +155,6 @@ pub enum Misuse {
     /// A key that is not there yet.
     #[error("{} does not exist; --generate creates keys", .0.display())]
     NoKey(PathBuf),
-    /// A command about the keystore together with keys that have none.
-    #[error("--dev, --mnemonic-file and --from-key have no keystore; balance, history and send work with them")]
-    NotAKeystore,
     /// A history without a key.
     #[error("this configuration names no validator key; set validator.key_file")]
     NoValidator,
@@ -239,9 +192,6 @@ pub enum Misuse {
     /// The node serves no RPC.
     #[error("JSON-RPC is off in this configuration, so the node cannot be asked; set rpc.enabled")]
     RpcOff,
-    /// A cookie file with something else in it.
-    #[error("{} is not a cookie file: it must hold user:password", .0.display())]
-    Cookie(PathBuf),
     /// Ports beyond the last one.
     #[error("the ports for {nodes} nodes from {base_port} on go beyond 65535; choose a lower --base-port")]
     Ports {
@@ -250,18 +200,6 @@ pub enum Misuse {
         /// First port.
         base_port: u16,
     },
-    /// The key of a node in the place of a validator key.
-    #[error(
-        "{} is the network key of the node at {url}, which never votes; the money would be locked for nothing. Name its \
-         validator key (`timed keys` shows the file)",
-        path.display()
-    )]
-    NodeKey {
-        /// Its file.
-        path: PathBuf,
-        /// The node.
-        url: String,
-    },
     /// A file that exists and differs from the one to write.
     #[error(
         "{} exists already and is not overwritten, though its content would differ; move it away first, or name another \
@@ -269,80 +207,52 @@ pub enum Misuse {
         .0.display()
     )]
     OtherContent(PathBuf),
-    /// Nothing to withdraw.
-    #[error("the wallet has no bond to withdraw; `time-cli balance` shows what is unbonding")]
-    NoBond,
     /// A log level that is none.
     #[error("--log-level: {0}")]
     LogLevel(crate::config::Fault),
-    /// A file with something else than the progress of `watch`.
-    #[error("{} does not hold the progress of `time-cli watch`; name a new file with --progress", .0.display())]
-    Progress(PathBuf),
-    /// The progress for another address.
-    #[error("{} belongs to the address {address}; name another file with --progress", path.display())]
-    ProgressOf {
-        /// The file.
-        path: PathBuf,
-        /// The address that it was made for.
-        address: String,
-    },
-    /// A secret in another form.
-    #[error("{} does not hold the secret of a webhook: whsec_ and its base64", .0.display())]
-    WebhookSecret(PathBuf),
-    /// More characters than a QR code holds.
-    #[error(
-        "the receipt is too long for a QR code; once the payment is in a block it is shorter, and --output writes it into a file of any length"
-    )]
-    TooLongForQr,
-    /// A receipt of a network that the reader may not have meant.
-    #[error(
-        "the receipt is of the network \"{name}\" with the genesis hash {hash}. Anybody can make a network with this name: if `time-cli getblockhash 0` \
-         of a node that you trust shows the same hash, repeat the command with --genesis {hash}"
-    )]
-    UnknownNetwork {
-        /// Its name.
-        name: String,
-        /// Its genesis hash.
-        hash: GenesisHash,
-    },
-    /// A receipt of another network than the one that was named.
-    #[error(
-        "the receipt is of the network with the genesis hash {found}, not of {expected}: it proves nothing about a payment there"
-    )]
-    ReceiptOfOtherNetwork {
-        /// Of the receipt.
-        found: GenesisHash,
-        /// Of the reader.
-        expected: GenesisHash,
-    },
-    /// A receipt without the description of its network.
-    #[error("the receipt does not describe its network; name the genesis file of {0} with --genesis FILE")]
-    NoDescription(GenesisHash),
     /// Something that the grammar of the command line cannot say.
     #[error("{0}")]
     Other(&'static str),
 }
+
+impl From<ClientError> for Failure {
+    /// Keeps the variants that callers of [`account`](super::account) match on.
+    fn from(error: ClientError) -> Self {
+        match error {
+            ClientError::Build(error) => Self::Build(error),
+            ClientError::Rpc(error) => Self::Rpc(error),
+            ClientError::NotFinal { txid, reason } => Self::NotFinal { txid, reason },
+            ClientError::Rejected { txid, reason } => Self::Rejected { txid: txid.to_string(), reason },
+            other => Self::Client(other),
+        }
+    }
+}
+
+macro_rules! client_errors {
+    ($($source:ty),*) => {$(
+        impl From<$source> for Failure {
+            fn from(error: $source) -> Self {
+                Self::Client(error.into())
+            }
+        }
+    )*};
+}
+client_errors!(AddressError, AmountError, KeystoreError, PhraseError, ReceiptError, RequestError);
 
 impl Failure {
     /// The exit code.
     #[must_use]
     pub fn exit(&self) -> Exit {
         match self {
-            Self::Config(_)
-            | Self::Launch(_)
-            | Self::Usage(_)
-            | Self::Amount(_)
-            | Self::Address(_)
-            | Self::Request(_)
-            | Self::Phrase(_) => Exit::Usage,
+            Self::Config(_) | Self::Launch(_) | Self::Usage(_) => Exit::Usage,
+            Self::Client(error) => error.exit(),
             Self::Start(error) => exit_of_start(error),
             Self::Store(error) | Self::Snapshot(SnapshotError::Store(error)) => error.exit(),
             Self::Snapshot(_) => Exit::Usage,
-            Self::File(_) | Self::Keystore(_) => Exit::Usage,
+            Self::File(_) => Exit::Usage,
             Self::Rpc(error) => error.exit(),
             Self::Unreachable { .. } => Exit::Unreachable,
             Self::Build(_)
-            | Self::Receipt(_)
             | Self::Io { .. }
             | Self::GenesisText(_)
             | Self::Timeout { .. }
@@ -363,15 +273,8 @@ impl Failure {
             }
             Self::Start(StartError::Listen { purpose, .. }) => Some(format!("change it with {}", knob(purpose))),
             Self::Rpc(error) => error.hint(),
-            Self::Keystore(KeystoreError::File(PrivateFileError::Missing(_))) => Some(
-                "make a wallet with `time-cli wallet create --network NETWORK`, name another one with --keystore, or \
-                 take the accounts of `timed dev` with --dev"
-                    .to_owned(),
-            ),
-            Self::Build(BuildError::FeeTooHigh { fee, .. }) => Some(format!(
-                "check --fee-rate, which is in units for each byte; an output beyond the number of inputs costs as much as 10,000 bytes, and a tenth of a bond burns if its validator contradicted itself; if the fee is meant, allow it with --max-fee {}",
-                format_time(*fee)
-            )),
+            Self::Client(error) => error.hint(),
+            Self::Build(error) => ClientError::Build(*error).hint(),
             Self::Unreachable { .. } => Some("is the node running, and are its metrics on?".to_owned()),
             _ => None,
         }

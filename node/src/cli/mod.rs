@@ -1,29 +1,25 @@
-//! The command lines of `timed` (the node) and `time-cli` (wallet and RPC client).
+//! The command line of `timed`. That of `time-cli` is in [`timecoin_client::cli`].
 //!
 //! Each command is a file. Commands return [`Failure`]; only [`run_to_exit`]
 //! prints it and turns it into an exit code.
 
 pub mod account;
 mod client;
-mod completions;
 mod dev;
 mod devnet;
 mod failure;
-mod output;
-mod program;
-mod terminal;
-mod time_cli;
 mod timed;
 
 pub use client::{Client, Rejection, RpcFailure};
 pub use failure::{Failure, Misuse};
-pub use time_cli::main as time_cli_main;
+pub use timecoin_client::cli::main as time_cli_main;
 pub use timed::main as timed_main;
 
 use crate::exit::Exit;
 use crate::store::is_panic_caught;
 use output::Output;
 use std::process::ExitCode;
+use timecoin_client::cli::{completions, output, program};
 
 /// Runs a command on a runtime of its own, prints why it failed, and gives the exit code.
 fn run_to_exit(output: Output, command: impl Future<Output = Result<Exit, Failure>>) -> ExitCode {
@@ -36,7 +32,7 @@ fn run_to_exit(output: Output, command: impl Future<Output = Result<Exit, Failur
     // Whatever still runs (a blocking read, say) must not keep the process alive.
     runtime.shutdown_background();
     match result {
-        Ok(exit) => exit.into(),
+        Ok(exit) => output::checked(exit).into(),
         Err(failure) => fail(output, &failure),
     }
 }
@@ -54,6 +50,5 @@ fn hide_caught_panics() {
 }
 
 fn fail(output: Output, failure: &Failure) -> ExitCode {
-    output.failure(failure);
-    failure.exit().into()
+    output.failure(failure, failure.exit(), failure.hint())
 }

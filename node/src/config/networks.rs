@@ -2,13 +2,9 @@
 
 use super::error::ConfigError;
 use super::genesis::GenesisFile;
+use timecoin_client::networks::PUBLIC_NETWORKS;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::GenesisHash;
-
-/// Name and genesis file of each public network: `config/networks/<name>.toml`.
-///
-/// No network is public yet; `config/networks/README.md` says how to add one.
-const PUBLIC_NETWORKS: &[(&str, &str)] = &[];
 
 /// Returns the genesis file of a public network.
 ///

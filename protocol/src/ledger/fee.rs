@@ -1,7 +1,7 @@
 //! Fees of transfers, and the burning of bonds (`SPEC.md` L-5, L-11, L-12).
 
 use super::{ChainState, TransactionError};
-use crate::amount::Amount;
+use crate::amount::{Amount, UNITS_PER_TIME};
 use crate::bounds::{
     BURN_DIVISOR, BUSY_BLOCK_BYTES, CALM_BLOCK_BYTES, FEE_RATE_MIN, PRICED_BYTES_MIN, PRICED_BYTES_PER_NEW_OUTPUT,
 };
@@ -19,6 +19,15 @@ pub const fn priced_bytes(bytes: usize, new_outputs: usize) -> u64 {
 #[must_use]
 pub fn fee_at(rate: u64, bytes: usize, new_outputs: usize) -> Amount {
     Amount(priced_bytes(bytes, new_outputs).saturating_mul(rate))
+}
+
+/// Returns the highest fee that wallets sign and nodes accept over RPC by default: ten times the
+/// fee that the network asks for the transaction, and at least 0.1 TIME.
+///
+/// This guards against mistakes such as a forgotten change output. It is not a consensus rule.
+#[must_use]
+pub fn fee_ceiling(asked: Amount) -> Amount {
+    Amount(asked.units().saturating_mul(10).max(UNITS_PER_TIME / 10))
 }
 
 /// Returns the fee rate of a transaction, in thousandths of a unit for each byte that it pays for.

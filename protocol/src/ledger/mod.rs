@@ -22,7 +22,7 @@ pub use closing::{ClosingError, lists_of};
 pub use coinbase::{BlockReward, COINBASE_INPUT, Rewards, coinbase};
 pub use error::{BlockError, TransactionError};
 pub(crate) use fee::check_fee;
-pub use fee::{fee_at, fee_rate_milli, priced_bytes};
+pub use fee::{fee_at, fee_ceiling, fee_rate_milli, priced_bytes};
 pub use multiset::UtxoSetHash;
 pub use state::{BlockDelta, CarriedState, ChainState, Offender, Signers, genesis_state};
 pub use transfer::{Transfer, check_transfer};

@@ -2,12 +2,12 @@
 
 use super::NodeArgs;
 use super::source::WalletSource;
-use crate::cli::account::{Finality, Network, coins, fee_rate, network, submit, wait_final};
-use crate::cli::client::{Client, RpcFailure};
-use crate::cli::failure::{Failure, Misuse};
+use crate::Error;
+use crate::account::{Finality, Network, coins, fee_rate, network, submit, wait_final};
 use crate::cli::output::{GOOD, Output, styled};
 use crate::exit::Exit;
 use crate::wallet::{Coin, FEE_MAX, Fees, Payment, Plan, Selection, format_time, parse_amount, pay};
+use crate::{Client, RpcFailure};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -54,8 +54,7 @@ impl Balance {
 }
 
 impl BalanceArgs {
-    /// Runs it.
-    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Failure> {
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let client = node.client()?;
         let network = network(&client).await?;
         network.warn_if_behind(output);
@@ -119,7 +118,7 @@ pub struct Session {
 
 impl Session {
     /// Asks the node for its network, opens the wallet, and asks for its coins.
-    pub async fn open(node: &NodeArgs, source: &WalletSource, fee: &FeeArgs, output: Output) -> Result<Self, Failure> {
+    pub async fn open(node: &NodeArgs, source: &WalletSource, fee: &FeeArgs, output: Output) -> Result<Self, Error> {
         let client = node.waiting_client(Duration::from_secs(fee.wait))?;
         let network = network(&client).await?;
         network.warn_if_behind(output);
@@ -139,12 +138,12 @@ impl Session {
     }
 
     /// The wallet's oldest address: change goes there.
-    pub fn home(&self) -> Result<Owner, Failure> {
-        Ok(self.keys.first().map(|key| Owner::from(&key.public())).ok_or(Misuse::Other("the wallet has no keys"))?)
+    pub fn home(&self) -> Result<Owner, Error> {
+        Ok(self.keys.first().map(|key| Owner::from(&key.public())).ok_or(Error::input("the wallet has no keys"))?)
     }
 
     /// What transactions are built with.
-    pub fn plan(&self) -> Result<Plan<'_>, Failure> {
+    pub fn plan(&self) -> Result<Plan<'_>, Error> {
         Ok(Plan {
             coins: &self.coins,
             keys: &self.keys,
@@ -155,7 +154,7 @@ impl Session {
     }
 
     /// Pays an address, waits for finality, and prints the outcome.
-    pub async fn pay(&self, address: &str, amount: Amount, memo: &str, output: Output) -> Result<Exit, Failure> {
+    pub async fn pay(&self, address: &str, amount: Amount, memo: &str, output: Output) -> Result<Exit, Error> {
         let to = parse_address(address, self.network.kind)?;
         let payment = Payment { to, amount, memo: memo.as_bytes().to_vec() };
         let (transaction, selection) = pay(&self.plan()?, &payment)?;
@@ -165,12 +164,12 @@ impl Session {
     }
 
     /// Sends a transaction, waits for finality, and prints the outcome.
-    pub async fn send(&self, transaction: &Transaction, output: Output) -> Result<(), Failure> {
+    pub async fn send(&self, transaction: &Transaction, output: Output) -> Result<(), Error> {
         let (txid, fee) = (transaction.txid(), transaction.body.fee().unwrap_or_default());
         let started = Instant::now();
         // The user needs the txid whatever happens now, so as not to pay twice.
         output.announce(&json!({"sending": txid}), &format!("sending {txid}"));
-        let undecided = |reason: RpcFailure| Failure::NotFinal { txid, reason: reason.to_string() };
+        let undecided = |reason: RpcFailure| Error::NotFinal { txid, reason: reason.to_string() };
         submit(&self.client, transaction).await.map_err(|failure| match failure {
             // The node may have taken it, and the answer was lost.
             RpcFailure::Unreachable { .. } | RpcFailure::Answer { .. } => undecided(failure),
@@ -181,7 +180,7 @@ impl Session {
             seconds => {
                 let waited = wait_final(&self.client, &txid, Duration::from_secs(seconds)).await;
                 Some(waited.map_err(|failure| match failure {
-                    Failure::Rpc(reason) => undecided(reason),
+                    Error::Rpc(reason) => undecided(reason),
                     other => other,
                 })?)
             }
@@ -193,7 +192,7 @@ impl Session {
             "final_in_ms": finality.as_ref().map(|_| waited_ms),
             "finality_ms": finality.as_ref().and_then(|finality: &Finality| finality.finality_ms),
         });
-        output.result(&value, || {
+        output.payment(&value, &{
             let fee = format_time(fee);
             match finality {
                 Some(_) => format!("{txid}\n{}, fee {fee} TIME", styled(GOOD, &format!("final in {waited_ms} ms"))),
@@ -223,8 +222,7 @@ pub struct SendArgs {
 }
 
 impl SendArgs {
-    /// Runs it.
-    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Failure> {
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         // What is wrong with the command line is said before anything is asked for.
         let amount = parse_amount(&self.amount)?;
         let (_, _) = timecoin_protocol::address::parse_any_address(&self.address)?;

@@ -1,7 +1,8 @@
 //! Files that only their owner may read: mode 0600, written whole or not at all.
 
-use std::fs::{File, OpenOptions};
-use std::io::{self, Write};
+use crate::text::{directory_error, read_from};
+use std::fs::File;
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
 
@@ -51,6 +52,12 @@ fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Privat
 /// # Errors
 /// [`PrivateFileError`]: it exists, or the system refused.
 pub fn create_private(path: &Path, content: &[u8]) -> Result<(), PrivateFileError> {
+    let target = &link_target(path);
+    // A link into a missing directory may point to a disk that is not mounted.
+    if target != path && !directory_of(target).exists() {
+        return Err(PrivateFileError::Missing(directory_of(target).to_owned()));
+    }
+    let path = target;
     let temporary = write_beside(path, content)?;
     temporary.persist_noclobber(path).map_err(|error| match error.error.kind() {
         io::ErrorKind::AlreadyExists => PrivateFileError::Exists(path.to_owned()),
@@ -64,6 +71,7 @@ pub fn create_private(path: &Path, content: &[u8]) -> Result<(), PrivateFileErro
 /// # Errors
 /// The system refused.
 pub fn replace_private(path: &Path, content: &[u8]) -> Result<(), PrivateFileError> {
+    let path = &link_target(path);
     let temporary = write_beside(path, content)?;
     temporary.persist(path).map_err(|error| failed("write", path)(error.error))?;
     sync_directory(path)
@@ -82,6 +90,13 @@ fn write_beside(path: &Path, content: &[u8]) -> Result<tempfile::NamedTempFile, 
     write().map_err(failed("write", path))
 }
 
+/// Follows symbolic links to the file, which need not exist. Renaming onto a link would replace it.
+pub(crate) fn link_target(path: &Path) -> PathBuf {
+    const LINKS_MAX: usize = 40;
+    let next = |link: &PathBuf| link.read_link().ok().map(|target| directory_of(link).join(target));
+    std::iter::successors(Some(path.to_owned()), next).take(LINKS_MAX).last().unwrap_or_default()
+}
+
 fn directory_of(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
@@ -96,21 +111,51 @@ fn sync_directory(path: &Path) -> Result<(), PrivateFileError> {
 /// # Errors
 /// [`PrivateFileError`]: missing, open to others, or the system refused.
 pub fn read_private(path: &Path) -> Result<Zeroizing<Vec<u8>>, PrivateFileError> {
-    let file = OpenOptions::new().read(true).open(path).map_err(|source| match source.kind() {
+    let mut content = Zeroizing::new(Vec::new());
+    open(path)?.read_to_end(&mut content).map_err(failed("read", path))?;
+    Ok(content)
+}
+
+/// Reads a private file as [`read_text`](crate::text::read_text) does.
+///
+/// # Errors
+/// Those of [`read_private`], and a file that is too large or is not text.
+pub fn read_private_text(path: &Path) -> Result<Zeroizing<String>, PrivateFileError> {
+    read_from(open(path)?).map(Zeroizing::new).map_err(failed("read", path))
+}
+
+fn open(path: &Path) -> Result<File, PrivateFileError> {
+    if path.is_dir() {
+        return Err(failed("read", path)(directory_error()));
+    }
+    let file = File::open(path).map_err(|source| match source.kind() {
         io::ErrorKind::NotFound => PrivateFileError::Missing(path.to_owned()),
         _ => failed("read", path)(source),
     })?;
     check_mode(&file, path)?;
-    let mut content = Zeroizing::new(Vec::new());
-    io::Read::read_to_end(&mut &file, &mut content).map_err(failed("read", path))?;
-    Ok(content)
+    Ok(file)
 }
 
 #[cfg(unix)]
 fn check_mode(file: &File, path: &Path) -> Result<(), PrivateFileError> {
+    use rustix::fs::{StatVfsMountFlags, fstatvfs};
     use std::os::unix::fs::PermissionsExt;
     let mode = file.metadata().map_err(failed("read", path))?.permissions().mode() & 0o777;
-    if mode & 0o077 == 0 { Ok(()) } else { Err(PrivateFileError::Open { path: path.to_owned(), mode }) }
+    judge_mode(path, mode, fstatvfs(file).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::RDONLY)))
+}
+
+/// Allows the group to read a file on a read-only mount: secrets of Kubernetes belong to root, and
+/// reach other users only through their group.
+#[cfg(unix)]
+fn judge_mode(path: &Path, mode: u32, is_read_only_mount: bool) -> Result<(), PrivateFileError> {
+    match (mode & 0o077, is_read_only_mount) {
+        (0, _) | (0o040, true) => Ok(()),
+        (_, false) => Err(PrivateFileError::Open { path: path.to_owned(), mode }),
+        (_, true) => Err(failed("use", path)(io::Error::other(format!(
+            "it is readable by others (mode {mode:o}) on a read-only mount. Set mode 0400 or 0440 at its source: \
+             chmod on the host, `mode` of a Docker secret, or `defaultMode` with `fsGroup` in Kubernetes"
+        )))),
+    }
 }
 
 #[cfg(not(unix))]
@@ -132,6 +177,27 @@ mod tests {
         replace_private(&path, b"third").unwrap();
         assert_eq!(read_private(&path).unwrap().as_slice(), b"third");
         assert_eq!(std::fs::read_dir(path.parent().unwrap()).unwrap().count(), 1, "no temporary file is left");
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn the_target_of_a_symbolic_link_is_written() {
+        let directory = tempfile::tempdir().unwrap();
+        let link = directory.path().join("link");
+        std::os::unix::fs::symlink("target", &link).unwrap();
+        create_private(&link, b"first").unwrap();
+        replace_private(&link, b"second").unwrap();
+        assert!(link.is_symlink());
+        assert_eq!(std::fs::read(directory.path().join("target")).unwrap(), b"second");
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn advice_fits_read_only_mounts_and_directories() {
+        let path = Path::new(".");
+        assert!(judge_mode(path, 0o444, true).unwrap_err().to_string().contains("defaultMode"));
+        assert!(judge_mode(path, 0o440, true).is_ok() && judge_mode(path, 0o440, false).is_err());
+        assert!(read_private(path).unwrap_err().to_string().contains("a directory, not a file"));
     }
 
     #[cfg(unix)]

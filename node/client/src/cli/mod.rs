@@ -1,22 +1,29 @@
 //! The command line of `time-cli`: wallet, and every RPC method by its name.
 
 mod bonds;
+pub mod completions;
 mod history;
 mod keystore;
 mod method;
 mod money;
+pub mod output;
+pub mod program;
 mod receipt;
 mod request;
 mod source;
+mod terminal;
 mod watch;
 
-use super::client::Client;
-use super::completions::Completions;
-use super::failure::Failure;
-use super::output::Output;
+use crate::Client;
+use crate::Error;
 use crate::exit::Exit;
+use crate::text::{clean_path, clean_text};
+use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand};
+use completions::Completions;
+use output::Output;
 use source::WalletSource;
+use std::any::TypeId;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -69,12 +76,12 @@ struct NodeArgs {
 }
 
 impl NodeArgs {
-    fn client(&self) -> Result<Client, Failure> {
+    fn client(&self) -> Result<Client, Error> {
         Client::new(&self.rpc, self.cookie.as_deref())
     }
 
     /// A client for calls that wait up to `wait` on purpose.
-    fn waiting_client(&self, wait: Duration) -> Result<Client, Failure> {
+    fn waiting_client(&self, wait: Duration) -> Result<Client, Error> {
         Client::waiting(&self.rpc, self.cookie.as_deref(), wait)
     }
 }
@@ -118,12 +125,40 @@ enum Command {
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
-    let line = TimeCli::parse();
+    let line = parse::<TimeCli>();
     let output = Output { json: line.json };
-    super::run_to_exit(output, dispatch(line, output))
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let result = runtime.map_err(Error::io("start", "time-cli")).and_then(|runtime| {
+        let result = runtime.block_on(dispatch(line, output));
+        // A blocking call that still runs must not keep the process alive.
+        runtime.shutdown_background();
+        result
+    });
+    match result {
+        Ok(exit) => output::checked(exit).into(),
+        Err(error) => output.failure(&error, error.exit(), error.hint()),
+    }
 }
 
-async fn dispatch(line: TimeCli, output: Output) -> Result<Exit, Failure> {
+/// Parses the command line of this process by the rules of [`tidy`], or exits.
+#[must_use]
+pub fn parse<T: Parser>() -> T {
+    T::from_arg_matches(&tidy(T::command()).get_matches()).unwrap_or_else(|error| error.exit())
+}
+
+/// Makes a command clean all its paths with [`clean_path`] and ignore empty environment variables.
+#[must_use]
+pub fn tidy(command: clap::Command) -> clap::Command {
+    command.mut_subcommands(tidy).mut_args(|mut arg| {
+        if arg.get_value_parser().type_id() == TypeId::of::<PathBuf>() {
+            arg = arg.value_parser(OsStringValueParser::new().try_map(clean_path));
+        }
+        let value = arg.get_env().and_then(|name| std::env::var(name).ok());
+        if value.is_some_and(|value| clean_text(&value).is_empty()) { arg.env(None) } else { arg }
+    })
+}
+
+async fn dispatch(line: TimeCli, output: Output) -> Result<Exit, Error> {
     let TimeCli { node, wallet, command, .. } = line;
     match command {
         Command::Wallet(command) => command.run(&wallet, output),

@@ -3,9 +3,8 @@
 use super::NodeArgs;
 use super::money::{FeeArgs, Session, announce};
 use super::source::WalletSource;
-use crate::cli::account::{LockShape, unspent};
-use crate::cli::devnet::keypair;
-use crate::cli::failure::{Failure, Misuse};
+use crate::Error;
+use crate::account::{LockShape, unspent};
 use crate::cli::output::Output;
 use crate::exit::Exit;
 use crate::wallet::{bond, parse_amount, read_key, withdraw};
@@ -17,6 +16,9 @@ use timecoin_protocol::address::Owner;
 use timecoin_protocol::bounds::INPUTS_MAX;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::transaction::Input;
+
+/// Bytes before the ed25519 key in a libp2p peer id.
+const PEER_ID_PREFIX: [u8; 6] = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20];
 
 /// Arguments of `bond`.
 #[derive(Clone, Debug, Args)]
@@ -31,8 +33,7 @@ pub struct BondArgs {
 }
 
 impl BondArgs {
-    /// Runs it.
-    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Failure> {
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let amount = parse_amount(&self.amount)?;
         let validator = read_key(&self.validator_key)?;
         let session = Session::open(node, source, &self.fee, output).await?;
@@ -45,12 +46,15 @@ impl BondArgs {
     }
 
     /// Refuses the network key of the node that is asked: its file looks like that of the validator key.
-    async fn check_key(&self, validator: &SecretKey, session: &Session) -> Result<(), Failure> {
+    async fn check_key(&self, validator: &SecretKey, session: &Session) -> Result<(), Error> {
         let info = session.client().call("getnetworkinfo", json!([])).await?;
-        let peer_id = keypair(validator)?.public().to_peer_id().to_string();
+        let peer_id = bs58::encode([&PEER_ID_PREFIX[..], &validator.public().0].concat()).into_string();
         if info.get("peer_id").is_some_and(|own| *own == peer_id) {
-            let (path, url) = (self.validator_key.clone(), session.client().url().to_owned());
-            return Err(Misuse::NodeKey { path, url }.into());
+            let (path, url) = (self.validator_key.display(), session.client().url());
+            return Err(Error::input(format!(
+                "{path} is the network key of the node at {url}, which never votes; the money would be locked for \
+                 nothing. Name its validator key (`timed keys` shows the file)"
+            )));
         }
         Ok(())
     }
@@ -68,7 +72,7 @@ pub struct UnbondArgs {
 
 impl UnbondArgs {
     /// Runs it: one transaction for each address that has bonds, and validator that it has them for, and more if they do not fit.
-    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Failure> {
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let session = Session::open(node, source, &self.fee, output).await?;
         let mut withdrawn = false;
         for key in &session.keys {
@@ -81,11 +85,15 @@ impl UnbondArgs {
                 }
             }
         }
-        if withdrawn { Ok(Exit::Ok) } else { Err(Misuse::NoBond.into()) }
+        if withdrawn {
+            Ok(Exit::Ok)
+        } else {
+            Err(Error::input("the wallet has no bond to withdraw; `time-cli balance` shows what is unbonding"))
+        }
     }
 
     /// Returns the bonds to withdraw, by validator.
-    async fn bonds_of(&self, session: &Session, key: &SecretKey) -> Result<BTreeMap<PublicKey, Vec<Input>>, Failure> {
+    async fn bonds_of(&self, session: &Session, key: &SecretKey) -> Result<BTreeMap<PublicKey, Vec<Input>>, Error> {
         let outputs = unspent(session.client(), &Owner::from(&key.public()), session.network.kind).await?;
         let mut bonds: BTreeMap<PublicKey, Vec<Input>> = BTreeMap::new();
         for output in &outputs {

@@ -1,7 +1,7 @@
 //! Handing payments over: webhooks as standardwebhooks.com describes them, and programs.
 
-use crate::cli::failure::{Failure, Misuse};
-use crate::wallet::read_private;
+use crate::Error;
+use crate::wallet::read_private_text;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use hmac::{Hmac, KeyInit, Mac};
 use serde_json::Value;
@@ -31,9 +31,9 @@ pub enum Receiver {
 
 impl Receiver {
     /// Returns the receiver behind a URL.
-    pub fn webhook(url: &str, secret_file: Option<&Path>) -> Result<Self, Failure> {
+    pub fn webhook(url: &str, secret_file: Option<&Path>) -> Result<Self, Error> {
         if !["http://", "https://"].iter().any(|scheme| url.starts_with(scheme)) {
-            return Err(Misuse::Other("--webhook takes a URL that begins with https:// or http://").into());
+            return Err(Error::input("--webhook takes a URL that begins with https:// or http://"));
         }
         let secret = match secret_file {
             Some(path) => Some(secret(path)?),
@@ -46,8 +46,8 @@ impl Receiver {
     }
 
     /// Returns the receiver that a command line starts.
-    pub fn program(command: &[String]) -> Result<Self, Failure> {
-        let (program, arguments) = command.split_first().ok_or(Misuse::Other("--exec takes a program"))?;
+    pub fn program(command: &[String]) -> Result<Self, Error> {
+        let (program, arguments) = command.split_first().ok_or(Error::input("--exec takes a program"))?;
         Ok(Self::Program { program: program.clone(), arguments: arguments.to_vec() })
     }
 
@@ -91,13 +91,19 @@ async fn run(program: &str, arguments: &[String], payment: &Value) -> Result<(),
 }
 
 /// Reads the secret of a webhook: `whsec_` and base64, as services show it.
-fn secret(path: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
-    let text = read_private(path)?;
-    let secret = std::str::from_utf8(&text)
-        .ok()
-        .and_then(|text| BASE64_STANDARD.decode(text.trim().strip_prefix("whsec_")?).ok())
+fn secret(path: &Path) -> Result<Zeroizing<Vec<u8>>, Error> {
+    let text = read_private_text(path)?;
+    let secret = text
+        .trim()
+        .strip_prefix("whsec_")
+        .and_then(|text| BASE64_STANDARD.decode(text).ok())
         .filter(|secret| secret.len() >= SECRET_BYTES_MIN);
-    Ok(secret.map(Zeroizing::new).ok_or_else(|| Misuse::WebhookSecret(path.to_owned()))?)
+    secret.map(Zeroizing::new).ok_or_else(|| {
+        Error::input(format!(
+            "{} does not hold the secret of a webhook: whsec_ and at least 24 bytes in base64",
+            path.display()
+        ))
+    })
 }
 
 /// Returns the signature of a webhook.

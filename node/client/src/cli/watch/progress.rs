@@ -1,6 +1,6 @@
 //! The file that remembers which payments were reported.
 
-use crate::cli::failure::{Failure, Misuse};
+use crate::Error;
 use crate::wallet::{PrivateFileError, create_private, read_private, replace_private};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -24,21 +24,30 @@ pub struct Progress {
 
 impl Progress {
     /// Reads the file; none if it does not exist.
-    pub fn read(path: &Path, address: &str) -> Result<Option<Self>, Failure> {
+    pub fn read(path: &Path, address: &str) -> Result<Option<Self>, Error> {
         let text = match read_private(path) {
             Ok(text) => text,
             Err(PrivateFileError::Missing(_)) => return Ok(None),
             Err(error) => return Err(error.into()),
         };
-        let progress: Self = serde_json::from_slice(&text).map_err(|_| Misuse::Progress(path.to_owned()))?;
+        let progress: Self = serde_json::from_slice(&text).map_err(|_| {
+            Error::input(format!(
+                "{} does not hold the progress of `time-cli watch`; name a new file with --progress",
+                path.display()
+            ))
+        })?;
         if progress.address != address {
-            return Err(Misuse::ProgressOf { path: path.to_owned(), address: progress.address }.into());
+            return Err(Error::input(format!(
+                "{} belongs to the address {}; name another file with --progress",
+                path.display(),
+                progress.address
+            )));
         }
         Ok(Some(Self { path: path.to_owned(), ..progress }))
     }
 
     /// Makes the file.
-    pub fn create(path: &Path, address: &str, from: u64) -> Result<Self, Failure> {
+    pub fn create(path: &Path, address: &str, from: u64) -> Result<Self, Error> {
         let progress = Self { address: address.to_owned(), from, reported: BTreeMap::new(), path: path.to_owned() };
         create_private(path, &progress.text())?;
         Ok(progress)
@@ -55,7 +64,7 @@ impl Progress {
     }
 
     /// Remembers where a payment stands. With `reported`, it was accepted.
-    pub fn advance(&mut self, txid: Txid, height: Option<u64>, reported: bool) -> Result<(), Failure> {
+    pub fn advance(&mut self, txid: Txid, height: Option<u64>, reported: bool) -> Result<(), Error> {
         let before = (self.from, self.reported.len());
         if reported || self.is_reported(&txid) {
             self.reported.insert(txid, height);
@@ -68,7 +77,7 @@ impl Progress {
     }
 
     /// Notes that all payments in blocks below a height are reported.
-    pub fn reach(&mut self, height: u64) -> Result<(), Failure> {
+    pub fn reach(&mut self, height: u64) -> Result<(), Error> {
         if height >= self.from.saturating_add(QUIET_BLOCKS) {
             self.go_on_from(height);
             replace_private(&self.path, &self.text())?;

@@ -1,9 +1,11 @@
 //! Printing: text for people, colored on a terminal only, or one JSON value for programs.
 
-use super::failure::Failure;
+use crate::exit::Exit;
 use anstyle::{AnsiColor, Style};
 use serde_json::{Value, json};
-use std::io::{IsTerminal, Write, stdout};
+use std::fmt::Display;
+use std::io::{ErrorKind, IsTerminal, Write, stdout};
+use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -31,6 +33,35 @@ const PRINT_PERIOD: Duration = Duration::from_secs(10);
 /// Whether the last line on the terminal is one that is redrawn.
 static IS_LINE_OPEN: AtomicBool = AtomicBool::new(false);
 
+/// Set once a line could not be written to standard output.
+static IS_LOST: AtomicBool = AtomicBool::new(false);
+
+/// Prints a line on standard output. The first failure is reported on standard error, unless the
+/// reader has closed the pipe, as `head` does.
+pub fn print(line: &str) {
+    if let Err(error) = write_line(line)
+        && error.kind() != ErrorKind::BrokenPipe
+        && !IS_LOST.swap(true, Ordering::AcqRel)
+    {
+        print_error(&format!("{} cannot write to standard output: {error}", styled(BAD, "error:")));
+    }
+}
+
+/// Prints a line on standard error, and ignores a failure.
+pub fn print_error(line: &str) {
+    let _ = anstream::stderr().write_all(format!("{line}\n").as_bytes());
+}
+
+fn write_line(line: &str) -> std::io::Result<()> {
+    let mut out = anstream::stdout().lock();
+    out.write_all(format!("{line}\n").as_bytes()).and_then(|()| out.flush())
+}
+
+/// Turns success into failure if [`print()`] has lost a line.
+pub fn checked(exit: Exit) -> Exit {
+    if exit == Exit::Ok && IS_LOST.load(Ordering::Acquire) { Exit::Runtime } else { exit }
+}
+
 /// Clears the line that is redrawn, if there is one: something else is about to be printed.
 pub fn clear_line() {
     if IS_LINE_OPEN.swap(false, Ordering::AcqRel) {
@@ -49,7 +80,7 @@ pub fn redraw(text: &str) {
 /// Ends the line that is redrawn, if there is one, so that what follows begins at its own.
 pub fn end_line() {
     if IS_LINE_OPEN.swap(false, Ordering::AcqRel) {
-        anstream::println!();
+        print("");
     }
 }
 
@@ -69,10 +100,15 @@ pub struct Output {
 impl Output {
     /// Prints one result: `value` for programs, `text` for people.
     pub fn result(self, value: &Value, text: impl FnOnce() -> String) {
-        if self.json {
-            anstream::println!("{value}");
-        } else {
-            anstream::println!("{}", text());
+        print(&if self.json { value.to_string() } else { text() });
+    }
+
+    /// Prints the result of a payment. If that fails, the result goes to standard error and the
+    /// exit code stays 0: a script would otherwise pay again.
+    pub(crate) fn payment(self, value: &Value, text: &str) {
+        if let Err(error) = write_line(&if self.json { value.to_string() } else { text.to_owned() }) {
+            let warning = format!("the payment was made, but its output was lost: {error}");
+            self.announce(&json!({"warning": warning, "result": value}), &format!("{warning}\n{text}"));
         }
     }
 
@@ -89,36 +125,36 @@ impl Output {
     /// Prints a remark on standard error; programs are not told.
     pub fn note(self, text: &str) {
         if !self.json {
-            anstream::eprintln!("{} {text}", styled(WARN, "note:"));
+            print_error(&format!("{} {text}", styled(WARN, "note:")));
         }
     }
 
     /// Prints a detail on standard error, unless JSON is wanted.
     pub fn detail(self, text: &str) {
         if !self.json {
-            anstream::eprintln!("{}", styled(DIM, text));
+            print_error(&styled(DIM, text));
         }
     }
 
     /// Prints on standard error what is about to happen: `value` for programs, `text` for people.
     pub fn announce(self, value: &Value, text: &str) {
         if self.json {
-            anstream::eprintln!("{value}");
+            print_error(&value.to_string());
         } else {
             self.detail(text);
         }
     }
 
     /// Prints why a command failed, on standard error.
-    pub fn failure(self, failure: &Failure) {
-        let (exit, hint) = (failure.exit(), failure.hint());
+    pub fn failure(self, failure: &dyn Display, exit: Exit, hint: Option<String>) -> ExitCode {
         if self.json {
             let error = json!({"kind": exit, "exit": exit.code(), "message": failure.to_string(), "hint": hint});
-            anstream::eprintln!("{}", json!({"error": error}));
-            return;
+            print_error(&json!({"error": error}).to_string());
+        } else {
+            let hint = hint.map_or_else(String::new, |hint| format!("; {hint}"));
+            print_error(&format!("{} {failure}{hint}", styled(BAD, "error:")));
         }
-        let hint = hint.map_or_else(String::new, |hint| format!("; {hint}"));
-        anstream::eprintln!("{} {failure}{hint}", styled(BAD, "error:"));
+        exit.into()
     }
 }
 

@@ -19,6 +19,6 @@ pub use coins::{Coin, Selection, SelectionError};
 pub use keyfile::{create_key, read_key};
 pub use keystore::{Keystore, KeystoreError, UnlockedWallet};
 pub use phrase::{COIN_TYPE_MAINNET, COIN_TYPE_TEST, Phrase, PhraseError, path_text};
-pub use private_file::{PrivateFileError, create_private, read_private, replace_private};
+pub use private_file::{PrivateFileError, create_private, read_private, read_private_text, replace_private};
 pub use request::{PaymentRequest, RequestError};
 pub use sign::{FEE_MAX, Fees};

@@ -16,7 +16,10 @@ impl Completions {
     pub fn run<C: CommandFactory>(&self) -> Exit {
         let mut command = C::command();
         let name = command.get_name().to_owned();
-        clap_complete::generate(self.shell, &mut command, name, &mut std::io::stdout());
+        // The generator panics if a write fails.
+        let mut script = Vec::new();
+        clap_complete::generate(self.shell, &mut command, name, &mut script);
+        super::output::print(String::from_utf8_lossy(&script).trim_end());
         Exit::Ok
     }
 }

@@ -1,9 +1,9 @@
 //! Where the wallet's keys come from: the keystore, or for development a phrase or one key.
 
-use crate::cli::devnet::{FUNDED, dev_phrase};
-use crate::cli::failure::{Failure, Misuse};
-use crate::cli::terminal::{first_line, passphrase};
-use crate::wallet::{Keystore, Phrase};
+use crate::Error;
+use crate::cli::terminal::{read_phrase, unlock};
+use crate::networks::{DEV_ENTROPY, FUNDED};
+use crate::wallet::{Keystore, Phrase, UnlockedWallet};
 use clap::Args;
 use std::path::PathBuf;
 use timecoin_protocol::address::{NetworkKind, Owner, parse_address};
@@ -35,49 +35,55 @@ pub struct WalletSource {
 
 impl WalletSource {
     /// The keystore's file.
-    pub fn file(&self) -> Result<PathBuf, Failure> {
+    pub fn file(&self) -> Result<PathBuf, Error> {
         if self.dev || self.mnemonic_file.is_some() || self.from_key.is_some() {
-            return Err(Misuse::NotAKeystore.into());
+            return Err(Error::input(
+                "--dev, --mnemonic-file and --from-key have no keystore; balance, history and send work with them",
+            ));
         }
         match &self.keystore {
             Some(file) => Ok(file.clone()),
-            None => Ok(std::env::home_dir().ok_or(Misuse::NoHome)?.join(".timecoin").join("wallet.json")),
+            None => Ok(std::env::home_dir()
+                .ok_or(Error::input("there is no home directory; name the wallet with --keystore FILE"))?
+                .join(".timecoin")
+                .join("wallet.json")),
         }
     }
 
-    /// The passphrase of a keystore that exists.
-    pub fn passphrase(&self) -> Result<Zeroizing<String>, Failure> {
-        passphrase(self.passphrase_file.as_deref(), false)
+    /// Unlocks a keystore, and returns the wallet with its passphrase.
+    pub fn unlock(&self, keystore: &Keystore) -> Result<(UnlockedWallet, Zeroizing<String>), Error> {
+        unlock(keystore, self.passphrase_file.as_deref())
     }
 
-    fn phrase(&self) -> Result<Option<Phrase>, Failure> {
+    fn phrase(&self) -> Result<Option<Phrase>, Error> {
         match &self.mnemonic_file {
-            Some(file) => Ok(Some(Phrase::parse(&first_line(file)?)?)),
-            None if self.dev => dev_phrase().map(Some),
+            Some(file) => read_phrase(file).map(Some),
+            None if self.dev => Ok(Some(Phrase::from_entropy(DEV_ENTROPY)?)),
             None => Ok(None),
         }
     }
 
-    fn keys_outside_keystore(&self, network: NetworkKind) -> Result<Option<Vec<SecretKey>>, Failure> {
+    fn keys_outside_keystore(&self, network: NetworkKind) -> Result<Option<Vec<SecretKey>>, Error> {
         if let Some(text) = &self.from_key {
             let mut seed = Zeroizing::new([0; 32]);
-            hex::decode_to_slice(text, seed.as_mut_slice()).map_err(|_| Misuse::FromKey)?;
+            hex::decode_to_slice(text, seed.as_mut_slice())
+                .map_err(|_| Error::input("--from-key takes 64 hexadecimal digits"))?;
             return Ok(Some(vec![SecretKey::from_seed(&seed)]));
         }
         Ok(self.phrase()?.map(|phrase| phrase.keys(network, ACCOUNT, 0..FUNDED)))
     }
 
     /// The keys, for a node of `network` at `url`.
-    pub fn keys(&self, network: NetworkKind, url: &str) -> Result<Vec<SecretKey>, Failure> {
+    pub fn keys(&self, network: NetworkKind, url: &str) -> Result<Vec<SecretKey>, Error> {
         if let Some(keys) = self.keys_outside_keystore(network)? {
             return Ok(keys);
         }
         let keystore = self.keystore_for(network, url)?;
-        Ok(keystore.unlock(&self.passphrase()?)?.keys().to_vec())
+        Ok(self.unlock(&keystore)?.0.keys().to_vec())
     }
 
     /// The owner of `address`, if one is given; else those of [`owners`](Self::owners).
-    pub fn owners_or(&self, address: Option<&str>, network: NetworkKind, url: &str) -> Result<Vec<Owner>, Failure> {
+    pub fn owners_or(&self, address: Option<&str>, network: NetworkKind, url: &str) -> Result<Vec<Owner>, Error> {
         match address {
             Some(text) => Ok(vec![parse_address(text, network)?]),
             None => self.owners(network, url),
@@ -85,7 +91,7 @@ impl WalletSource {
     }
 
     /// The owners of all addresses, for a node of `network` at `url`; a keystore stays locked.
-    pub fn owners(&self, network: NetworkKind, url: &str) -> Result<Vec<Owner>, Failure> {
+    pub fn owners(&self, network: NetworkKind, url: &str) -> Result<Vec<Owner>, Error> {
         if let Some(keys) = self.keys_outside_keystore(network)? {
             return Ok(keys.iter().map(|key| Owner::from(&key.public())).collect());
         }
@@ -93,11 +99,14 @@ impl WalletSource {
         keystore.addresses().iter().map(|text| Ok(parse_address(text, network)?)).collect()
     }
 
-    fn keystore_for(&self, network: NetworkKind, url: &str) -> Result<Keystore, Failure> {
+    fn keystore_for(&self, network: NetworkKind, url: &str) -> Result<Keystore, Error> {
         let keystore = Keystore::read(&self.file()?)?;
         if keystore.network() == network {
             return Ok(keystore);
         }
-        Err(Misuse::OtherNetwork { wallet: keystore.network(), node: network, url: url.to_owned() }.into())
+        Err(Error::input(format!(
+            "the wallet is for {:?}, the node at {url} is for {network:?}; choose another --keystore or --rpc",
+            keystore.network()
+        )))
     }
 }

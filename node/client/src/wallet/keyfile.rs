@@ -1,7 +1,7 @@
 //! Files with one ed25519 secret key: the 64 hexadecimal digits of its RFC 8032 seed. Validator
 //! keys and node keys are kept like this, readable by their owner only.
 
-use super::private_file::{PrivateFileError, create_private, read_private};
+use super::private_file::{PrivateFileError, create_private, read_private_text};
 use std::path::Path;
 use timecoin_protocol::keys::SecretKey;
 use zeroize::Zeroizing;
@@ -22,10 +22,10 @@ pub fn create_key(path: &Path, key: &SecretKey) -> Result<(), PrivateFileError> 
 /// # Errors
 /// The file is missing, readable by others, or does not hold a key.
 pub fn read_key(path: &Path) -> Result<SecretKey, PrivateFileError> {
-    let content = read_private(path)?;
+    let content = read_private_text(path)?;
     let malformed = || PrivateFileError::Malformed { path: path.to_owned(), expected: "a key (64 hexadecimal digits)" };
     let mut seed = Zeroizing::new([0; 32]);
-    hex::decode_to_slice(content.trim_ascii(), seed.as_mut_slice()).map_err(|_| malformed())?;
+    hex::decode_to_slice(content.trim(), seed.as_mut_slice()).map_err(|_| malformed())?;
     Ok(SecretKey::from_seed(&seed))
 }
 

@@ -5,7 +5,7 @@
 //! is authenticated with it, so a changed address or network is noticed when it is unlocked.
 
 use super::phrase::Phrase;
-use super::private_file::{PrivateFileError, create_private, read_private, replace_private};
+use super::private_file::{PrivateFileError, create_private, read_private_text, replace_private};
 use argon2::{Algorithm, Argon2, Params, Version};
 use chacha20poly1305::aead::{Aead, Payload};
 use chacha20poly1305::{ChaCha20Poly1305, Key, KeyInit, Nonce};
@@ -207,7 +207,7 @@ impl Keystore {
     /// # Errors
     /// [`KeystoreError`]: the file is missing, open to others, malformed, or of a newer version.
     pub fn read(path: &Path) -> Result<Self, KeystoreError> {
-        let keystore: Self = serde_json::from_slice(&read_private(path)?)?;
+        let keystore: Self = serde_json::from_str(&read_private_text(path)?)?;
         if keystore.header.version != VERSION {
             return Err(KeystoreError::Version(keystore.header.version));
         }

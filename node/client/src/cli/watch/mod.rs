@@ -4,10 +4,10 @@ mod deliver;
 mod progress;
 
 use super::NodeArgs;
-use crate::cli::client::{Client, RpcFailure};
-use crate::cli::failure::{Failure, Misuse};
+use crate::Error;
 use crate::cli::output::Output;
 use crate::exit::Exit;
+use crate::{Client, RpcFailure};
 use clap::Args;
 use deliver::Receiver;
 use jsonrpsee::core::client::{Subscription, SubscriptionClientT};
@@ -77,7 +77,7 @@ struct Payment {
 }
 
 /// Returns the height of the next block, once the node is level with its peers: one that joins may never get the blocks before that.
-async fn next_block(client: &Client, output: Output) -> Result<u64, Failure> {
+async fn next_block(client: &Client, output: Output) -> Result<u64, Error> {
     let mut is_waiting = false;
     loop {
         match client.call("getblockchaininfo", json!([])).await {
@@ -95,15 +95,14 @@ async fn next_block(client: &Client, output: Output) -> Result<u64, Failure> {
 }
 
 impl WatchArgs {
-    /// Runs it.
-    pub async fn run(&self, node: &NodeArgs, output: Output) -> Result<Exit, Failure> {
+    pub async fn run(&self, node: &NodeArgs, output: Output) -> Result<Exit, Error> {
         let (owner, kind) = parse_any_address(&self.address)?;
         let address = address_text(&owner, kind);
         let client = node.client()?;
         let receiver = match (&self.webhook, &self.exec) {
             (Some(url), _) => Receiver::webhook(url, self.secret_file.as_deref())?,
             (None, Some(command)) => Receiver::program(command)?,
-            (None, None) => return Err(Misuse::Other("--webhook or --exec is needed").into()),
+            (None, None) => return Err(Error::input("--webhook or --exec is needed")),
         };
         let mut progress = match Progress::read(&self.progress, &address)? {
             Some(progress) => progress,
@@ -121,7 +120,7 @@ impl WatchArgs {
             let before = progress.clone();
             match self.follow(&client, &address, &mut progress, &receiver, output).await {
                 // Its own files: without them nothing can be promised.
-                Err(failure @ Failure::File(_)) => return Err(failure),
+                Err(failure @ Error::File(_)) => return Err(failure),
                 Err(failure) => output.note(&format!("{failure}; trying again")),
                 Ok(()) => {}
             }
@@ -138,7 +137,7 @@ impl WatchArgs {
         progress: &mut Progress,
         receiver: &Receiver,
         output: Output,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Error> {
         let socket = client.subscriptions().await?;
         let method = "subscribeaddress";
         let mut news: Subscription<Value> = socket
@@ -173,7 +172,7 @@ impl WatchArgs {
         payment: &Payment,
         receiver: &Receiver,
         output: Output,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Error> {
         let (method, txid) = ("getreceipt", payment.txid);
         let answer = client.call(method, json!([txid, true, self.checkpoint])).await?;
         let text = answer.get("receipt").and_then(Value::as_str).unwrap_or_default();

@@ -2,12 +2,12 @@
 
 use super::NodeArgs;
 use super::source::WalletSource;
-use crate::cli::account::network;
-use crate::cli::client::{Client, RpcFailure};
-use crate::cli::failure::Failure;
+use crate::Error;
+use crate::account::network;
 use crate::cli::output::{Output, table};
 use crate::exit::Exit;
 use crate::wallet::format_time;
+use crate::{Client, RpcFailure};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -63,8 +63,7 @@ struct Page {
 }
 
 impl HistoryArgs {
-    /// Runs it.
-    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Failure> {
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let client = node.client()?;
         let network = network(&client).await?;
         let owners = source.owners_or(self.address.as_deref(), network.kind, client.url())?;

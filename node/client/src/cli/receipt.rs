@@ -1,12 +1,12 @@
 //! `time-cli receipt` and `time-cli verify`.
 
 use super::NodeArgs;
-use crate::cli::client::RpcFailure;
-use crate::cli::failure::{Failure, Misuse};
+use crate::Error;
+use crate::RpcFailure;
 use crate::cli::output::{GOOD, Output, styled};
-use crate::config::{public_genesis, read_genesis};
 use crate::exit::Exit;
-use crate::rpc::now;
+use crate::networks::Definition;
+use crate::now_ms;
 use crate::wallet::format_time;
 use clap::Args;
 use qrcodegen::{QrCode, QrCodeEcc};
@@ -38,8 +38,7 @@ pub struct ReceiptArgs {
 }
 
 impl ReceiptArgs {
-    /// Runs it.
-    pub async fn run(&self, node: &NodeArgs, output: Output) -> Result<Exit, Failure> {
+    pub async fn run(&self, node: &NodeArgs, output: Output) -> Result<Exit, Error> {
         let method = "getreceipt";
         let answer = node.client()?.call(method, json!([self.txid, !self.qr, self.checkpoint])).await?;
         let text =
@@ -63,8 +62,10 @@ impl ReceiptArgs {
 }
 
 /// Returns the QR code of a text.
-pub fn qr_code(text: &str) -> Result<String, Misuse> {
-    let code = QrCode::encode_text(text, QrCodeEcc::Low).map_err(|_| Misuse::TooLongForQr)?;
+pub fn qr_code(text: &str) -> Result<String, Error> {
+    let code = QrCode::encode_text(text, QrCodeEcc::Low).map_err(|_| {
+        Error::input("the text is too long for a QR code; a receipt is shorter once its payment is in a block")
+    })?;
     Ok(drawn(&code))
 }
 
@@ -99,11 +100,10 @@ pub struct VerifyArgs {
 }
 
 impl VerifyArgs {
-    /// Runs it.
-    pub fn run(&self, output: Output) -> Result<Exit, Failure> {
+    pub fn run(&self, output: Output) -> Result<Exit, Error> {
         let receipt = Receipt::parse(self.text()?.trim())?;
         let genesis = self.genesis_of(&receipt.network)?;
-        let proven = receipt.check(&genesis, &self.checkpoints, now().millis())?;
+        let proven = receipt.check(&genesis, &self.checkpoints, now_ms())?;
         let payees: Vec<Value> = receipt
             .payment
             .outputs
@@ -121,7 +121,7 @@ impl VerifyArgs {
         Ok(Exit::Ok)
     }
 
-    fn text(&self) -> Result<String, Failure> {
+    fn text(&self) -> Result<String, Error> {
         if self.receipt == "-" {
             let mut text = String::new();
             let read = std::io::stdin().read_to_string(&mut text);
@@ -135,32 +135,39 @@ impl VerifyArgs {
     }
 
     /// Returns the description of the network, if the reader has said that it is the right one, or it is public.
-    fn genesis_of(&self, network: &ReceiptNetwork) -> Result<Genesis, Failure> {
+    fn genesis_of(&self, network: &ReceiptNetwork) -> Result<Genesis, Error> {
         let hash = network.hash();
         let (expected, file) = match self.genesis.as_deref().map(|text| (text, text.parse::<GenesisHash>())) {
             Some((_, Ok(expected))) => (Some(expected), None),
             Some((path, Err(_))) => {
-                let genesis = read_genesis(Path::new(path))?;
+                let genesis = Definition::read(Path::new(path))?.genesis;
                 (Some(genesis.hash()), Some(genesis))
             }
-            None => (None, public_genesis(&hash)),
+            None => (None, Definition::public(&hash).map(|public| public.genesis)),
         };
         if let Some(expected) = expected.filter(|expected| *expected != hash) {
-            return Err(Misuse::ReceiptOfOtherNetwork { found: hash, expected }.into());
+            return Err(Error::input(format!(
+                "the receipt is of the network with the genesis hash {hash}, not of {expected}: it proves nothing \
+                 about a payment there"
+            )));
         }
         match (file, network) {
             (Some(genesis), _) => Ok(genesis),
             (None, ReceiptNetwork::Description(genesis)) if expected.is_some() => Ok(genesis.clone()),
-            (None, ReceiptNetwork::Description(genesis)) => {
-                Err(Misuse::UnknownNetwork { name: genesis.name.clone(), hash }.into())
-            }
-            (None, ReceiptNetwork::Hash(_)) => Err(Misuse::NoDescription(hash).into()),
+            (None, ReceiptNetwork::Description(genesis)) => Err(Error::input(format!(
+                "the receipt is of the network {:?} with the genesis hash {hash}. A name proves nothing: if `time-cli \
+                 getblockhash 0` on a node that you trust shows the same hash, repeat the command with --genesis {hash}",
+                genesis.name
+            ))),
+            (None, ReceiptNetwork::Hash(_)) => Err(Error::input(format!(
+                "the receipt does not describe its network; name the genesis file of {hash} with --genesis FILE"
+            ))),
         }
     }
 }
 
-fn failed(action: &'static str, path: &Path, source: std::io::Error) -> Failure {
-    Failure::Io { action, path: path.to_owned(), source }
+fn failed(action: &'static str, path: &Path, source: std::io::Error) -> Error {
+    Error::Io { action, path: path.to_owned(), source }
 }
 
 /// Returns what is proved, in one sentence.

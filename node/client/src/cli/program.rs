@@ -12,14 +12,23 @@ pub fn program(name: &str) -> String {
     program_of(name, directory, in_path, std::env::current_dir().ok().as_deref())
 }
 
+/// Returns a word as it must be typed in a shell.
+pub fn quoted(word: &str) -> String {
+    let is_plain = |character: char| character.is_alphanumeric() || "/._-+:=,@%".contains(character);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
+    }
+}
+
 fn program_of(name: &str, directory: &Path, in_path: bool, working: Option<&Path>) -> String {
     let file = directory.join(format!("{name}{}", std::env::consts::EXE_SUFFIX));
     let of_cargo = directory.file_name().is_some_and(|name| name == "release" || name == "debug");
     match (file.exists(), in_path) {
         (true, false) => {
             let short = working.and_then(|working| file.strip_prefix(working).ok()).unwrap_or(&file);
-            let text = short.display().to_string();
-            if text.contains(char::is_whitespace) { format!("'{text}'") } else { text }
+            quoted(&short.to_string_lossy())
         }
         (false, false) if of_cargo => format!("cargo run --release --bin {name} --"),
         _ => name.to_owned(),

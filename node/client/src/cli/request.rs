@@ -4,7 +4,7 @@ use super::NodeArgs;
 use super::money::{FeeArgs, Session};
 use super::receipt::qr_code;
 use super::source::WalletSource;
-use crate::cli::failure::{Failure, Misuse};
+use crate::Error;
 use crate::cli::output::Output;
 use crate::exit::Exit;
 use crate::wallet::{PaymentRequest, format_time, parse_amount};
@@ -33,8 +33,7 @@ pub struct RequestArgs {
 }
 
 impl RequestArgs {
-    /// Runs it.
-    pub fn run(self, output: Output) -> Result<Exit, Failure> {
+    pub fn run(self, output: Output) -> Result<Exit, Error> {
         let (to, network) = parse_any_address(&self.address)?;
         let Self { amount, reference, label, .. } = self;
         let uri = PaymentRequest { to, network, amount, reference, label }.uri()?;
@@ -57,13 +56,12 @@ pub struct PayArgs {
 }
 
 impl PayArgs {
-    /// Runs it.
-    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Failure> {
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let PaymentRequest { to, network, reference, label, .. } = &self.request;
         let amount = match (self.request.amount, self.amount) {
             (Some(amount), None) | (None, Some(amount)) => amount,
-            (None, None) => return Err(Misuse::Other("the request names no amount; write one after it").into()),
-            (Some(_), Some(_)) => return Err(Misuse::Other("the request names the amount; leave yours away").into()),
+            (None, None) => return Err(Error::input("the request names no amount; write one after it")),
+            (Some(_), Some(_)) => return Err(Error::input("the request names the amount; leave yours away")),
         };
         let session = Session::open(node, source, &self.fee, output).await?;
         let address = address_text(to, *network);

@@ -1,7 +1,7 @@
 //! `time-cli rpc METHOD …` and `time-cli METHOD …`.
 
 use super::NodeArgs;
-use crate::cli::failure::Failure;
+use crate::Error;
 use crate::cli::output::Output;
 use crate::exit::Exit;
 use clap::Args;
@@ -31,7 +31,7 @@ impl RpcArgs {
     }
 
     /// Runs it. Texts are printed without quotes, everything else as JSON.
-    pub async fn run(&self, node: &NodeArgs, output: Output) -> Result<Exit, Failure> {
+    pub async fn run(&self, node: &NodeArgs, output: Output) -> Result<Exit, Error> {
         let answer = node.waiting_client(WAIT_MAX)?.call(&self.method, self.parameters()).await?;
         output.result(&answer, || match &answer {
             Value::String(text) => text.clone(),

@@ -1,9 +1,9 @@
 //! `time-cli wallet` and `time-cli address`: the keystore, without a node.
 
 use super::source::WalletSource;
-use crate::cli::failure::{Failure, Misuse};
+use crate::Error;
 use crate::cli::output::{BOLD, GOOD, Output, WARN, styled};
-use crate::cli::terminal::{first_line, passphrase, secret_line};
+use crate::cli::terminal::{new_passphrase, read_phrase, secret_line};
 use crate::exit::Exit;
 use crate::wallet::{Keystore, Phrase, UnlockedWallet, path_text};
 use clap::{Args, Subcommand, ValueEnum};
@@ -17,7 +17,7 @@ use timecoin_protocol::address::NetworkKind;
 pub enum WalletCommand {
     /// Make a new wallet and show its recovery phrase, once.
     Create(NewArgs),
-    /// Make a wallet from a recovery phrase: typed at the terminal, or the first line of a file.
+    /// Make a wallet from a recovery phrase: typed at the terminal, or read from a file.
     Import(ImportArgs),
     /// Show what the wallet is; with --phrase its recovery phrase.
     Show(ShowArgs),
@@ -38,7 +38,7 @@ pub struct NewArgs {
 pub struct ImportArgs {
     #[command(flatten)]
     new: NewArgs,
-    /// File whose first line is the phrase; else it is asked for at the terminal.
+    /// File with the phrase [default: ask at the terminal].
     #[arg(long, value_name = "FILE")]
     phrase_file: Option<PathBuf>,
     /// Number of addresses to begin with.
@@ -85,8 +85,7 @@ impl From<NetworkName> for NetworkKind {
 }
 
 impl WalletCommand {
-    /// Runs it.
-    pub fn run(&self, source: &WalletSource, output: Output) -> Result<Exit, Failure> {
+    pub fn run(&self, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         match self {
             Self::Create(args) => create(args, source, output),
             Self::Import(args) => import(args, source, output),
@@ -96,7 +95,7 @@ impl WalletCommand {
     }
 }
 
-fn refuse_existing(file: &Path) -> Result<(), Failure> {
+fn refuse_existing(file: &Path) -> Result<(), Error> {
     // Before anybody types a passphrase for nothing; writing it refuses again.
     if file.exists() {
         return Err(crate::wallet::PrivateFileError::Exists(file.to_owned()).into());
@@ -104,10 +103,10 @@ fn refuse_existing(file: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-fn create(args: &NewArgs, source: &WalletSource, output: Output) -> Result<Exit, Failure> {
+fn create(args: &NewArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
     let file = source.file()?;
     refuse_existing(&file)?;
-    let passphrase = passphrase(source.passphrase_file.as_deref(), true)?;
+    let passphrase = new_passphrase(source.passphrase_file.as_deref())?;
     let wallet = UnlockedWallet::new(Phrase::generate()?, args.network.into());
     wallet.seal(&passphrase)?.create(&file)?;
     let words = wallet.phrase.words();
@@ -132,19 +131,16 @@ fn made(wallet: &UnlockedWallet, file: &Path) -> Vec<String> {
     lines
 }
 
-fn import(args: &ImportArgs, source: &WalletSource, output: Output) -> Result<Exit, Failure> {
+fn import(args: &ImportArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
     let file = source.file()?;
     refuse_existing(&file)?;
-    let words = match &args.phrase_file {
-        Some(words) => first_line(words)?,
-        None => {
-            let otherwise = Misuse::NoTerminal { what: "a recovery phrase", flag: "--phrase-file" };
-            secret_line("recovery phrase: ", otherwise)?
-        }
+    let phrase = match &args.phrase_file {
+        Some(file) => read_phrase(file)?,
+        None => Phrase::parse(&secret_line("recovery phrase", "--phrase-file")?)?,
     };
-    let mut wallet = UnlockedWallet::new(Phrase::parse(&words)?, args.new.network.into());
+    let mut wallet = UnlockedWallet::new(phrase, args.new.network.into());
     wallet.extend_to(args.addresses.into())?;
-    wallet.seal(&passphrase(source.passphrase_file.as_deref(), true)?)?.create(&file)?;
+    wallet.seal(&new_passphrase(source.passphrase_file.as_deref())?)?.create(&file)?;
     let value = json!({"keystore": file, "network": wallet.network, "addresses": wallet.addresses()});
     output.result(&value, || made(&wallet, &file).join("\n"));
     output.note(
@@ -154,16 +150,16 @@ fn import(args: &ImportArgs, source: &WalletSource, output: Output) -> Result<Ex
 }
 
 /// An existing keystore, still locked.
-fn open(source: &WalletSource) -> Result<(PathBuf, Keystore), Failure> {
+fn open(source: &WalletSource) -> Result<(PathBuf, Keystore), Error> {
     let file = source.file()?;
     let keystore = Keystore::read(&file)?;
     Ok((file, keystore))
 }
 
-fn show(args: &ShowArgs, source: &WalletSource, output: Output) -> Result<Exit, Failure> {
+fn show(args: &ShowArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
     let (file, keystore) = open(source)?;
     let words = match args.phrase {
-        true => Some(keystore.unlock(&source.passphrase()?)?.phrase.words()),
+        true => Some(source.unlock(&keystore)?.0.phrase.words()),
         false => None,
     };
     let count = keystore.addresses().len();
@@ -184,7 +180,7 @@ fn show(args: &ShowArgs, source: &WalletSource, output: Output) -> Result<Exit, 
     Ok(Exit::Ok)
 }
 
-fn addresses(source: &WalletSource, output: Output) -> Result<Exit, Failure> {
+fn addresses(source: &WalletSource, output: Output) -> Result<Exit, Error> {
     let (_, keystore) = open(source)?;
     output.result(&json!(keystore.addresses()), || keystore.addresses().join("\n"));
     Ok(Exit::Ok)
@@ -199,14 +195,13 @@ fn lock_folder(file: &Path) -> Option<File> {
 }
 
 impl AddressArgs {
-    /// Runs it.
-    pub fn run(&self, source: &WalletSource, output: Output) -> Result<Exit, Failure> {
+    pub fn run(&self, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let (file, keystore) = open(source)?;
         let newest = match self.command {
             None => keystore.addresses().last().cloned(),
             Some(AddressCommand::New) => {
                 // Every child is hardened, so a new address needs the secret.
-                let passphrase = source.passphrase()?;
+                let (_, passphrase) = source.unlock(&keystore)?;
                 // Two commands at once would make the same address.
                 let _lock = lock_folder(&file);
                 let keystore = Keystore::read(&file)?;

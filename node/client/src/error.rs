@@ -1,0 +1,113 @@
+//! Errors of the client. Each says who is at fault and what to do.
+
+use crate::RpcFailure;
+use crate::exit::Exit;
+use crate::wallet::{AmountError, BuildError, KeystoreError, PhraseError, PrivateFileError, RequestError, format_time};
+use std::path::{Path, PathBuf};
+use timecoin_protocol::address::AddressError;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::receipt::ReceiptError;
+
+/// An error of the client. Only after [`NotFinal`](Self::NotFinal) may a payment still succeed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The caller's input is wrong: an address, an amount, a flag, the content of a file.
+    #[error("{0}")]
+    Input(String),
+    /// A private file on this machine cannot be used.
+    #[error(transparent)]
+    File(#[from] PrivateFileError),
+    /// Another file on this machine cannot be used.
+    #[error("cannot {action} {}: {source}", path.display())]
+    Io {
+        /// A verb, such as "read".
+        action: &'static str,
+        /// The file.
+        path: PathBuf,
+        /// The system's reason.
+        source: std::io::Error,
+    },
+    /// The keystore cannot be opened or written.
+    #[error(transparent)]
+    Keystore(#[from] KeystoreError),
+    /// The wallet cannot make this payment. Nothing was sent.
+    #[error(transparent)]
+    Build(#[from] BuildError),
+    /// A receipt that the caller supplied proves nothing.
+    #[error(transparent)]
+    Receipt(#[from] ReceiptError),
+    /// The node is unreachable, or refused a call.
+    #[error(transparent)]
+    Rpc(#[from] RpcFailure),
+    /// A signed payment has left this machine, and its outcome is unknown.
+    #[error(
+        "{txid} may still become final, so do not pay a second time: {reason}; `time-cli gettransactionfinality {txid}` \
+         shows its status"
+    )]
+    NotFinal {
+        /// The payment.
+        txid: Txid,
+        /// The node's answer, or why there was none.
+        reason: String,
+    },
+    /// A payment that will never be final.
+    #[error("the payment {txid} was rejected: {reason}")]
+    Rejected {
+        /// The payment.
+        txid: Txid,
+        /// The cause.
+        reason: String,
+    },
+}
+
+macro_rules! input_errors {
+    ($($source:ty),*) => {$(
+        impl From<$source> for Error {
+            fn from(error: $source) -> Self {
+                Self::Input(error.to_string())
+            }
+        }
+    )*};
+}
+input_errors!(AddressError, AmountError, PhraseError, RequestError);
+
+impl Error {
+    pub(crate) fn input(text: impl Into<String>) -> Self {
+        Self::Input(text.into())
+    }
+
+    pub(crate) fn io(action: &'static str, path: impl AsRef<Path>) -> impl FnOnce(std::io::Error) -> Self {
+        move |source| Self::Io { action, path: path.as_ref().to_owned(), source }
+    }
+
+    /// Returns the exit code of a program that ends with this error.
+    #[must_use]
+    pub const fn exit(&self) -> Exit {
+        match self {
+            Self::Input(_) | Self::File(_) | Self::Keystore(_) => Exit::Usage,
+            Self::Rpc(error) => error.exit(),
+            _ => Exit::Runtime,
+        }
+    }
+
+    /// Returns advice for users of `time-cli`, if the message has none.
+    #[must_use]
+    pub fn hint(&self) -> Option<String> {
+        match self {
+            Self::Rpc(error) => error.hint(),
+            Self::Keystore(KeystoreError::File(PrivateFileError::Missing(_))) => Some(
+                "make a wallet with `time-cli wallet create --network NETWORK`, name another one with --keystore, or \
+                 use the accounts of `timed dev` with --dev"
+                    .to_owned(),
+            ),
+            Self::Build(BuildError::FeeTooHigh { fee, .. }) => Some(format!(
+                "check --fee-rate, which is in units per byte. Each output beyond the number of inputs costs as much \
+                 as 10,000 bytes, and a tenth of a bond burns if its validator signed conflicting votes. To allow \
+                 this fee, add --max-fee {}",
+                format_time(*fee)
+            )),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! Text as editors, shells and `.env` files leave it: small files, flags and environment variables.
+
+use std::ffi::OsStr;
+use std::fs::File;
+use std::io::{self, ErrorKind, Read};
+use std::path::{Path, PathBuf};
+use zeroize::Zeroizing;
+
+/// Largest text file, in bytes. A larger one is refused without being read to its end.
+pub const TEXT_BYTES_MAX: usize = 16 << 20;
+/// Initial size of the read buffer. Secrets fit, so growing leaves no copy of them in memory.
+const BUFFER_BYTES: usize = 4_096;
+
+/// Reads a small text file in UTF-8 or UTF-16, with or without a byte-order mark.
+///
+/// CRLF becomes LF. Non-breaking spaces become spaces, except between quotation marks.
+///
+/// # Errors
+/// Those of [`std::fs::read_to_string`], and a file larger than [`TEXT_BYTES_MAX`].
+pub fn read_text(path: &Path) -> io::Result<String> {
+    read_from(File::open(path)?)
+}
+
+/// Reads an open file or a pipe as [`read_text`] does.
+pub(crate) fn read_from(source: impl Read) -> io::Result<String> {
+    let text = decode(&read_bytes(source)?)?;
+    let mut plain = String::with_capacity(text.len());
+    for line in text.split_inclusive('\n') {
+        let quoted = line.find(['"', '\'']).unwrap_or(0)..line.rfind(['"', '\'']).unwrap_or(0);
+        let is_odd = |at, character: char| is_blank(character) && !character.is_ascii() && !quoted.contains(&at);
+        plain.extend(line.char_indices().map(|(at, character)| if is_odd(at, character) { ' ' } else { character }));
+    }
+    Ok(plain)
+}
+
+/// Reads at most [`TEXT_BYTES_MAX`] bytes.
+pub(crate) fn read_bytes(source: impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
+    let mut bytes = Zeroizing::new(Vec::with_capacity(BUFFER_BYTES));
+    match source.take(TEXT_BYTES_MAX as u64 + 1).read_to_end(&mut bytes) {
+        Ok(count) if count > TEXT_BYTES_MAX => {
+            let text = format!("it is larger than {} MiB; is it the right file?", TEXT_BYTES_MAX >> 20);
+            Err(io::Error::new(ErrorKind::FileTooLarge, text))
+        }
+        Ok(_) => Ok(bytes),
+        Err(error) if error.kind() == ErrorKind::IsADirectory => Err(directory_error()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns the error for a directory in place of a file.
+pub(crate) fn directory_error() -> io::Error {
+    let text = "it is a directory, not a file (Docker creates one if a mounted file is missing on the host)";
+    io::Error::new(ErrorKind::IsADirectory, text)
+}
+
+/// Decodes UTF-8 or UTF-16, drops the byte-order mark, and turns CRLF into LF.
+pub(crate) fn decode(bytes: &[u8]) -> io::Result<Zeroizing<String>> {
+    let utf16 = |unit: fn([u8; 2]) -> u16| {
+        let (pairs, rest) = bytes.as_chunks();
+        let units = Zeroizing::new(pairs.iter().copied().map(unit).collect::<Vec<_>>());
+        String::from_utf16(&units).ok().filter(|_| rest.is_empty())
+    };
+    let text = match bytes {
+        [0xff, 0xfe, ..] | [1..0x80, 0, _, 0, ..] => utf16(u16::from_le_bytes),
+        [0xfe, 0xff, ..] | [0, 1..0x80, 0, ..] => utf16(u16::from_be_bytes),
+        _ => std::str::from_utf8(bytes).ok().map(str::to_owned),
+    };
+    let unreadable = || io::Error::new(ErrorKind::InvalidData, "it is not Unicode text; save it as UTF-8");
+    let text = Zeroizing::new(text.ok_or_else(unreadable)?);
+    Ok(Zeroizing::new(text.trim_start_matches('\u{feff}').replace("\r\n", "\n")))
+}
+
+/// Returns whether a character is white space, or invisible and often copied by accident.
+pub(crate) const fn is_blank(character: char) -> bool {
+    character.is_whitespace() || matches!(character, '\u{feff}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2060}')
+}
+
+/// Removes blanks, line ends and one pair of quotation marks around a value.
+#[must_use]
+pub fn clean_text(text: &str) -> &str {
+    let text = text.trim_matches(is_blank);
+    let pairs = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’')];
+    let inner = pairs
+        .into_iter()
+        .find_map(|(open, close)| text.strip_prefix(open)?.strip_suffix(close).filter(|inner| !inner.contains(close)));
+    inner.unwrap_or(text).trim_matches(is_blank)
+}
+
+/// Cleans a path as [`clean_text`] does, and expands a leading `~` or `$HOME`.
+///
+/// A path that exists as written is returned unchanged, so data stored there is still found.
+///
+/// # Errors
+/// The path is empty, or begins with something that only a shell can expand.
+pub fn clean_path(written: impl AsRef<OsStr>) -> io::Result<PathBuf> {
+    let written = Path::new(&written);
+    let Some(text) = written.to_str().filter(|_| !written.exists()).map(clean_text) else {
+        return Ok(written.to_owned());
+    };
+    if text.is_empty() {
+        return Err(io::Error::new(ErrorKind::InvalidInput, "the path is empty"));
+    }
+    let (first, rest) = text.split_once('/').unwrap_or((text, ""));
+    match (first, std::env::home_dir()) {
+        ("~" | "$HOME" | "${HOME}", Some(home)) => Ok(home.join(rest.trim_start_matches('/'))),
+        _ if first.starts_with(['~', '$']) => {
+            Err(io::Error::new(ErrorKind::InvalidInput, format!("cannot expand {first}; write the full path")))
+        }
+        _ => Ok(text.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_encoding_reads_the_same() {
+        for text in ["a = \"é\"\r\nb\r\n", "\u{feff}a = \"é\"\r\nb\n"] {
+            let utf16 = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<_>>();
+            for bytes in [text.as_bytes().to_vec(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+                assert_eq!(read_from(bytes.as_slice()).unwrap(), "a = \"é\"\nb\n");
+            }
+        }
+    }
+
+    #[test]
+    fn non_breaking_spaces_stay_only_between_quotation_marks() {
+        assert_eq!(read_from("\u{a0}a\u{a0}= 'b\u{a0}c'\u{a0}".as_bytes()).unwrap(), " a = 'b\u{a0}c' ");
+    }
+
+    #[test]
+    fn directories_endless_files_and_other_encodings_are_refused_by_name() {
+        assert!(read_text(Path::new(".")).unwrap_err().to_string().contains("a directory, not a file"));
+        assert_eq!(read_from(io::repeat(b'a')).unwrap_err().kind(), ErrorKind::FileTooLarge);
+        assert!(read_from(&b"caf\xe9"[..]).unwrap_err().to_string().contains("UTF-8"));
+    }
+
+    #[test]
+    fn paths_are_expanded_stripped_or_refused() {
+        let expected = std::env::home_dir().unwrap().join("my node");
+        for written in ["~/my node", " \"~/my node\"\r", "'$HOME/my node'", "~//my node\u{a0}"] {
+            assert_eq!(clean_path(written).unwrap(), expected, "{written:?}");
+        }
+        for written in ["", "\"\"\r", "~other/node", "$DATA/node"] {
+            assert!(clean_path(written).is_err(), "{written:?}");
+        }
+    }
+
+    #[test]
+    fn a_path_that_exists_as_written_is_kept() {
+        let directory = tempfile::tempdir().unwrap();
+        let odd = directory.path().join("data\r");
+        assert_eq!(clean_path(&odd).unwrap(), directory.path().join("data"));
+        std::fs::create_dir(&odd).unwrap();
+        assert_eq!(clean_path(&odd).unwrap(), odd);
+    }
+}
