@@ -204,6 +204,7 @@ fn steps(outcome: &Outcome, prepared: Option<String>) -> [Step; 5] {
     };
     let committed = match &outcome.status {
         Status::Committed(height) => format!("block {height} holds it"),
+        Status::Rejected(_) => "no block holds it".to_owned(),
         _ => "a block will hold it".to_owned(),
     };
     [

@@ -1,6 +1,6 @@
 //! The last minutes, for the overview: payments that became final, and the time that this took.
 
-use super::bounds::{BEAT_MS, BEAT_MS_PER_BROWSER, RECENT_PAYMENTS_MAX, SPAN_SAMPLES_MAX};
+use super::bounds::{BEAT_MS, BEAT_MS_PER_BROWSER, RECALLED_BLOCKS_MAX, RECENT_PAYMENTS_MAX, SPAN_SAMPLES_MAX};
 use crate::view::{News, Outcome, View};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -9,6 +9,7 @@ use timecoin_protocol::address::Owner;
 use timecoin_protocol::engine::{Status, Time};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
+use timecoin_protocol::validator::Height;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
@@ -20,7 +21,7 @@ pub const SPAN_MICROS: u64 = 5_000_000;
 /// Spans of the plot: five minutes.
 pub const SPANS: usize = 60;
 
-/// A payment that became final while this node ran.
+/// A recent final payment.
 #[derive(Clone, Debug)]
 pub struct FinalPayment {
     /// Position among all of them, from 1.
@@ -54,6 +55,8 @@ struct Memory {
 
 impl Memory {
     fn note(&mut self, txid: Txid, transaction: Option<Arc<Transaction>>, at: Time, admitted_at: Option<Time>) {
+        // After a restart, a recalled payment can be reported once more.
+        self.payments.retain(|payment| payment.txid != txid);
         self.count += 1;
         let micros = admitted_at.map(|admitted| at.micros_since(admitted));
         self.payments.push_front(FinalPayment { number: self.count, txid, transaction, micros });
@@ -148,7 +151,12 @@ impl Activity {
 
     /// Listens to the news until `stop`.
     pub async fn follow(self: Arc<Self>, view: Weak<View>, mut news: Receiver<News>, stop: CancellationToken) {
-        let (mut has_changed, mut next) = (false, Instant::now());
+        let Some(reader) = view.upgrade() else { return };
+        let stored = tokio::task::spawn_blocking(move || stored_payments(&reader)).await;
+        for transaction in stored.unwrap_or_default().into_iter().rev() {
+            self.memory().note(transaction.txid(), Some(Arc::new(transaction)), Time(0), None);
+        }
+        let (mut has_changed, mut next) = (true, Instant::now());
         loop {
             let item = tokio::select! {
                 () = stop.cancelled() => return,
@@ -178,6 +186,14 @@ impl Activity {
             has_changed = true;
         }
     }
+}
+
+/// Returns the last payments in the latest stored blocks, newest first.
+fn stored_payments(view: &View) -> Vec<Transaction> {
+    let heights = (1..=view.state.load().height.0).rev().take(RECALLED_BLOCKS_MAX);
+    let blocks = heights.map_while(|height| view.chain.block(Height(height)).ok().flatten());
+    let payments = blocks.flat_map(|found| found.block.transactions.clone().into_iter().rev());
+    payments.take(RECENT_PAYMENTS_MAX).collect()
 }
 
 /// Returns the value that `percent` of the finality times do not exceed.

@@ -28,3 +28,5 @@ pub const QR_CODE_VERSION_MAX: u8 = 25;
 pub const RECENT_PAYMENTS_MAX: usize = 64;
 /// Finality times that are remembered for each span of the plot. Of more payments they are a random sample.
 pub const SPAN_SAMPLES_MAX: usize = 256;
+/// Blocks that are searched at the start for payments to show on the overview.
+pub const RECALLED_BLOCKS_MAX: usize = 4_096;

@@ -156,7 +156,13 @@ struct Dev {
 
 impl Dev {
     fn start() -> Self {
-        let mut process = Process::start(Command::new(env!("CARGO_BIN_EXE_timed")).args(["--json", "dev"]));
+        let mut process = Process::start(Command::new(env!("CARGO_BIN_EXE_timed")).args([
+            "--json",
+            "dev",
+            "--rpc-port=0",
+            "--metrics-port=0",
+            "--web-port=0",
+        ]));
         let mut event = |name: &str| loop {
             let event: Value = serde_json::from_str(&process.line().expect("timed ended early")).unwrap();
             if event["event"] == name {

@@ -78,7 +78,11 @@ async fn without_a_quorum_the_missing_validators_are_named() {
     let (page, cause) = reason(&site, txid, "validators").await;
     assert_eq!(cause["validators"], json!([crate::support::key(1).public()]));
     assert!(page.contains("Their operators have to start them again"), "{page}");
-    assert!(site.get("/").await.body.contains("Payments wait"));
+    let overview = site.get("/").await.body;
+    let title = overview.split("<h1").nth(1).unwrap().split("</h1>").next().unwrap();
+    for part in ["Payments wait", "class=\"trouble\"", "aria-label=\"Warning\""] {
+        assert!(title.contains(part), "{title}");
+    }
 }
 
 #[tokio::test]
@@ -87,6 +91,7 @@ async fn a_node_that_is_behind_says_so() {
     let txid = site.node.admit(&site.payment(0), Status::Pending);
     site.node.view.synced.store(false, std::sync::atomic::Ordering::Relaxed);
     reason(&site, txid, "syncing").await;
+    assert!(site.get("/").await.body.contains("This node may be out of date"));
 }
 
 #[tokio::test]
@@ -98,4 +103,5 @@ async fn a_rejected_payment_says_why_for_good() {
     let (page, cause) = reason(&site, txid, "conflict").await;
     assert_eq!(cause["txid"], json!(winner));
     assert!(page.contains("Another payment spent the same money."), "{page}");
+    assert!(page.contains("aria-label=\"Warning\"") && !page.contains("will hold it"), "{page}");
 }

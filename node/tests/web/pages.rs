@@ -7,6 +7,7 @@ use timecoin_node::wallet::PaymentRequest;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::{Path, Status, Support};
 use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::Lock;
 
 #[tokio::test]
 async fn every_link_leads_to_a_small_page_with_strict_headers() {
@@ -210,4 +211,34 @@ async fn a_browser_that_waits_is_answered_when_a_payment_is_final() {
     let answer = wait.await;
     assert_eq!(answer.status, 200);
     assert!(answer.body.contains(&txid.to_string()), "{}", answer.body);
+}
+
+#[tokio::test]
+async fn change_is_marked_and_does_not_count_as_paid() {
+    let site = Site::new(Support::default()).await;
+    let (key, genesis) = (crate::support::key(2), site.node.view.genesis_hash);
+    let mut bond = timecoin_testkit::coin(&key.public(), 300_000);
+    bond.lock = Lock::Bond { validator: key.public(), owner: *bond.lock.owner() };
+    let outputs = [bond, timecoin_testkit::coin(&key.public(), 100_000)];
+    let bonded = timecoin_testkit::spend([(site.node.coin(1), COIN_UNITS)], outputs, "", &[&key], &genesis);
+    for (payment, title) in [
+        (site.payment(0), "Payment of 0.004 TIME"),
+        (bonded, "Payment of 0.003 TIME"),
+        (site.node.payment(2, &[site.node.coin(0)], &[(2, 500_000)]), "Transfer of 0.005 TIME back to the payer"),
+    ] {
+        let txid = site.node.admit(&payment, Status::Pending);
+        let body = site.get(&format!("/payment/{txid}")).await.body;
+        assert!(body.contains(title) && body.matches("change, back to the payer").count() == 1, "{body}");
+    }
+}
+
+#[tokio::test]
+async fn the_overview_lists_payments_from_before_the_start() {
+    let mut node = crate::support::Node::new();
+    let paid = node.payment(2, &[node.coin(0)], &[(3, COIN_UNITS - FEE_UNITS)]);
+    node.commit(std::slice::from_ref(&paid));
+    node.commit(&[]);
+    let site = Site::with(node, Support::default()).await;
+    let listed = async { while !site.get("/").await.body.contains(&paid.txid().to_string()) {} };
+    tokio::time::timeout(PATIENCE, listed).await.unwrap();
 }

@@ -21,7 +21,7 @@ const check = () => {
     const checkpoints = checkpoint?.value.trim() ? [checkpoint.value.trim()] : [];
     paid = verify(field.value, { network: place.dataset.genesis, checkpoints });
   } catch (error) {
-    result.append(element("p", "Not proved", "verdict"), element("p", error.message, ""));
+    result.append(element("p", "Not proved", "verdict trouble"), element("p", error.message, ""));
     return;
   }
   const verdict = element("p", "", "verdict");

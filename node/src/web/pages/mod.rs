@@ -20,7 +20,7 @@ use axum::routing::get;
 use std::sync::{Arc, LazyLock};
 use timecoin_protocol::address::{AddressError, Owner};
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::transaction::Transaction;
+use timecoin_protocol::transaction::{Lock, Output, Transaction};
 
 const STYLE: &[u8] = include_bytes!("../assets/style.css");
 const LIVE: &[u8] = include_bytes!("../assets/live.js");
@@ -116,13 +116,17 @@ fn parameter(query: Option<&str>, name: &str) -> Option<String> {
     pairs.find_map(|(key, value)| (key == name).then(|| value.into_owned()))
 }
 
-/// Returns what a payment moves to others: its outputs without the change. Of one that moves money to its sender only, all outputs.
+/// Returns the outputs of a payment, each with whether it is change: spendable money that returns
+/// to an address that paid.
+fn outputs(transaction: &Transaction) -> impl Iterator<Item = (&Output, bool)> {
+    let payers: Vec<Owner> = transaction.body.signers.iter().map(Owner::from).collect();
+    let is_change = move |output: &Output| matches!(&output.lock, Lock::Address(owner) if payers.contains(owner));
+    transaction.body.outputs.iter().map(move |output| (output, is_change(output)))
+}
+
+/// Returns the sum of the outputs without change, or of all outputs if the payer keeps everything.
 fn paid(transaction: &Transaction) -> Amount {
-    let spenders: Vec<Owner> = transaction.body.signers.iter().map(Owner::from).collect();
-    let outputs = &transaction.body.outputs;
-    let others = outputs.iter().filter(|output| !spenders.contains(output.lock.owner())).map(|output| output.amount);
-    match Amount::checked_sum(others) {
-        Some(Amount(0)) | None => Amount::checked_sum(outputs.iter().map(|output| output.amount)).unwrap_or_default(),
-        Some(sum) => sum,
-    }
+    let keeps_all = outputs(transaction).all(|(_, is_change)| is_change);
+    let counted = outputs(transaction).filter(|(_, is_change)| keeps_all || !is_change);
+    Amount::checked_sum(counted.map(|(output, _)| output.amount)).unwrap_or_default()
 }

@@ -6,7 +6,7 @@ use crate::rpc::{Context, RpcError, duration, now, percent};
 use crate::web::activity::FinalPayment;
 use crate::web::live::Subject;
 use crate::web::plot::Plot;
-use crate::web::text::{Id, Moment, Money, count};
+use crate::web::text::{Id, Moment, Money, count, sentence};
 use crate::web::{Site, failed, html};
 use askama::Template;
 use axum::body::Bytes;
@@ -23,6 +23,7 @@ const LATEST: usize = 10;
 #[template(path = "overview.html")]
 struct Overview {
     frame: Frame,
+    problems: Vec<String>,
     plot: Option<Plot>,
     payments: Vec<Payment>,
     blocks: Vec<Block>,
@@ -31,7 +32,6 @@ struct Overview {
 
 #[derive(Debug)]
 struct Payment {
-    number: u64,
     txid: Id,
     amount: String,
     took: String,
@@ -74,13 +74,20 @@ async fn read(site: &Site, version: String) -> Result<Bytes> {
     let payments = site.activity.payments(LATEST).iter().map(payment).collect();
     let blocks = site.context.blocking(latest_blocks).await?;
     let quorum = quorum(&Heard::of(&site.context.view), site.context.view.state.load().validators.len());
-    let overview = Overview { frame, plot, payments, blocks, quorum };
+    let overview = Overview { frame, problems: problems(&site.context), plot, payments, blocks, quorum };
     Ok(overview.render().map_err(|error| failed(&error))?.into())
+}
+
+/// Returns the failed health checks, except for the quorum, which has its own place on the page,
+/// and for peers, whose addresses are not published.
+fn problems(context: &Context) -> Vec<String> {
+    let warnings = crate::metrics::warnings(&context.view);
+    let is_shown = |text: &&String| !text.starts_with("quorum:") && !text.starts_with("peers:");
+    warnings.iter().filter(is_shown).map(|text| sentence(text)).collect()
 }
 
 fn payment(payment: &FinalPayment) -> Payment {
     Payment {
-        number: payment.number,
         txid: Id::new(payment.txid),
         amount: payment.transaction.as_deref().map_or_else(|| "–".to_owned(), |body| Money(paid(body)).to_string()),
         took: payment.micros.map_or_else(|| "–".to_owned(), duration),

@@ -1,6 +1,6 @@
 //! The page of a payment: its way to finality, why it is not final, and who pays whom.
 
-use super::{Frame, paid};
+use super::{Frame, outputs, paid};
 use crate::rpc::{Cause, Context, Progress, RpcError, Step, memo_text};
 use crate::web::bounds::PAGE_OUTPUTS_MAX;
 use crate::web::live::Subject;
@@ -12,7 +12,6 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Redirect, Response, Result};
 use std::sync::Arc;
 use timecoin_protocol::address::Owner;
-use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::{Input, Lock, Output, Transaction};
@@ -28,6 +27,7 @@ struct Payment {
     txid: Id,
     verdict: String,
     is_final: bool,
+    is_rejected: bool,
     causes: Vec<Obstacle>,
     steps: Vec<Stage>,
     height: Option<u64>,
@@ -100,12 +100,12 @@ pub async fn show(State(site): State<Arc<Site>>, Path(text): Path<String>, heade
     };
     let found = site.context.blocking(move |context| find(context, &txid)).await?;
     let (title, body) = match found {
-        Some(Found { body, amount, is_reward: false }) => (format!("Payment of {} TIME", Money(amount)), Some(body)),
-        Some(Found { body, .. }) => ("Rewards of validators".to_owned(), Some(body)),
+        Some(Found { title, body }) => (title, Some(body)),
         None => ("Payment".to_owned(), None),
     };
     let height = if let Status::Committed(height) = progress.outcome.status { Some(height.0) } else { None };
     let is_reward = body.as_ref().is_some_and(|body| body.fee.is_none());
+    let is_rejected = matches!(progress.outcome.status, Status::Rejected(_));
     Ok(page(
         StatusCode::OK,
         &Payment {
@@ -115,8 +115,9 @@ pub async fn show(State(site): State<Arc<Site>>, Path(text): Path<String>, heade
             // Why it is not final follows below.
             verdict: if progress.causes.is_empty() { progress.summary() } else { progress.verdict() },
             is_final: matches!(progress.outcome.status, Status::Final(_) | Status::Committed(_)),
+            is_rejected,
             causes: progress.causes.into_iter().map(obstacle).collect(),
-            steps: if is_reward {
+            steps: if is_reward || is_rejected {
                 Vec::new()
             } else {
                 progress.steps.into_iter().map(|step| stage(step, height)).collect()
@@ -160,8 +161,7 @@ fn obstacle(cause: Cause) -> Obstacle {
 /// A transaction that this node has, in the pool or in a block.
 struct Found {
     body: Body,
-    amount: Amount,
-    is_reward: bool,
+    title: String,
 }
 
 fn find(context: &Context, txid: &Txid) -> std::result::Result<Option<Found>, RpcError> {
@@ -179,13 +179,21 @@ fn find(context: &Context, txid: &Txid) -> std::result::Result<Option<Found>, Rp
     let shown = Body {
         more_inputs: if is_reward { 0 } else { body.inputs.len().saturating_sub(PAGE_OUTPUTS_MAX) },
         inputs,
-        outputs: body.outputs.iter().take(PAGE_OUTPUTS_MAX).map(|output| made(context, output)).collect(),
+        outputs: outputs(&transaction).take(PAGE_OUTPUTS_MAX).map(|output| made(context, output)).collect(),
         more_outputs: body.outputs.len().saturating_sub(PAGE_OUTPUTS_MAX),
         fee: body.fee().filter(|_| !is_reward).map(Money),
         bytes: count(transaction.encoded_len()),
         memo: memo_text(&body.memo).filter(|_| !is_reward).map(str::to_owned),
     };
-    Ok(Some(Found { body: shown, amount: paid(&transaction), is_reward }))
+    let amount = Money(paid(&transaction));
+    let title = if is_reward {
+        "Rewards of validators".to_owned()
+    } else if outputs(&transaction).all(|(_, is_change)| is_change) {
+        format!("Transfer of {amount} TIME back to the payer")
+    } else {
+        format!("Payment of {amount} TIME")
+    };
+    Ok(Some(Found { body: shown, title }))
 }
 
 fn inputs(context: &Context, transaction: &Transaction) -> std::result::Result<Vec<Spent>, RpcError> {
@@ -209,9 +217,9 @@ fn inputs(context: &Context, transaction: &Transaction) -> std::result::Result<V
     transaction.body.inputs.iter().take(PAGE_OUTPUTS_MAX).map(spent).collect()
 }
 
-fn made(context: &Context, output: &Output) -> Made {
+fn made(context: &Context, (output, is_change): (&Output, bool)) -> Made {
     let note = match output.lock {
-        Lock::Address(_) => None,
+        Lock::Address(_) => is_change.then_some("change, back to the payer"),
         Lock::Bond { .. } => Some("bond of a validator"),
         Lock::Unbonding { .. } => Some("withdrawn bond"),
     };
