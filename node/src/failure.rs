@@ -34,14 +34,15 @@ impl Failure {
 
     /// Like [`report`](Self::report), with the exit code of the process.
     pub fn report_as(&self, exit: Exit, text: String) {
-        self.0.send_if_modified(|first| {
+        let is_first = self.0.send_if_modified(|first| {
             let is_first = first.is_none();
-            if is_first {
-                tracing::error!(reason = text, "the node cannot go on");
-                *first = Some(Reason { text, exit });
-            }
+            first.get_or_insert_with(|| Reason { text: text.clone(), exit });
             is_first
         });
+        // Log last: a broken log may be the reason.
+        if is_first {
+            tracing::error!(reason = text, "the node cannot go on");
+        }
     }
 
     /// The reason, if there is one.
@@ -77,7 +78,7 @@ impl Failure {
     }
 }
 
-fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
+pub(crate) fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
     panic
         .downcast_ref::<&str>()
         .copied()

@@ -9,7 +9,7 @@
 //! This crate holds no consensus rule: those are in `timecoin-protocol`. It blocks an async thread
 //! with neither disk nor cryptography.
 //!
-//! Modules, each depending only on those above it: [`bounds`], [`exit`], [`failure`], [`disk_space`], [`open_files`], [`http_server`], [`priority`], [`clock`], [`signing`], [`config`], [`wallet`],
+//! Modules, each depending only on those above it: [`bounds`], [`exit`], [`failure`], [`disk_space`], [`open_files`], [`http_server`], [`priority`], [`signals`], [`clock`], [`signing`], [`config`], [`wallet`],
 //! [`store`], [`network`], [`view`], [`quorum`], [`masternodes`], [`verify`], [`driver`], [`metrics`], [`rpc`], [`web`], [`node`], [`cli`].
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
 
@@ -30,6 +30,7 @@ pub mod open_files;
 pub mod priority;
 pub mod quorum;
 pub mod rpc;
+pub mod signals;
 pub mod signing;
 pub mod store;
 pub mod verify;

@@ -1,10 +1,10 @@
 //! One running node: opens storage, starts network, verifiers, driver, RPC and metrics in the
 //! right order, and stops them in the reverse one.
 
-mod clients;
 mod disk;
 mod start;
 mod trust;
+mod workers;
 
 use crate::driver::consensus::TurnError;
 use crate::failure::{Failure, Reason};
@@ -13,7 +13,6 @@ use crate::store::{DirectoryLock, StoreError};
 use crate::verify::lanes::Lanes;
 use crate::verify::{Checked, Job, Verifiers};
 use crate::view::View;
-use clients::Clients;
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -30,6 +29,7 @@ use timecoin_protocol::trust::Checkpoint;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use workers::Workers;
 
 /// What a node is started with.
 #[derive(Clone, Debug)]
@@ -207,7 +207,6 @@ pub struct Node {
     stop_requests: CancellationToken,
     fetched: CancellationToken,
     running: Running,
-    clients: Option<Clients>,
 }
 
 impl Node {
@@ -216,7 +215,13 @@ impl Node {
     /// # Errors
     /// [`StartError`]; whatever was started is stopped again.
     pub async fn start(options: NodeOptions) -> Result<Self, StartError> {
-        Box::pin(start::start(options)).await
+        Box::pin(start::start(options, false)).await
+    }
+
+    /// Like [`start`](Self::start), but serves RPC without a password on any address. For
+    /// `timed dev`, whose money is worthless.
+    pub(crate) async fn start_with_open_rpc(options: NodeOptions) -> Result<Self, StartError> {
+        Box::pin(start::start(options, true)).await
     }
 
     /// Resolves when the node cannot go on (storage failed, a part of it panicked, or there are two histories); says why.
@@ -234,16 +239,16 @@ impl Node {
         self.fetched.cancelled().await;
     }
 
-    /// Stops everything cleanly: no new work, the turn in progress is committed, files are closed.
+    /// Stops everything cleanly: no new work, the turn in progress is committed, files and sockets are closed.
     /// Returns whether all tasks ended within `grace` and nothing holds the files any more, so that
     /// the directory can be opened again at once. (Clones of [`view`](Self::view) hold them.)
     pub async fn stop(self, grace: Duration) -> bool {
         let deadline = Instant::now() + grace;
         let dir = self.view.chain.dir().map(Path::to_owned);
-        let Self { view, running, clients, .. } = self;
+        let Self { view, running, .. } = self;
         view.snapshots.stop();
         let ended = running.end(deadline).await;
-        drop((view, clients));
+        drop(view);
         match dir {
             Some(dir) => ended && released(&dir, deadline).await,
             None => ended,
@@ -271,6 +276,8 @@ struct Running {
     inputs: Arc<Lanes<Checked>>,
     verifiers: Option<Verifiers>,
     driver: Option<JoinHandle<()>>,
+    swarm: Workers,
+    clients: Option<Workers>,
 }
 
 impl Running {
@@ -294,6 +301,10 @@ impl Running {
         });
         let threads = timeout_at(deadline, threads).await;
         let has_ended = tasks.is_ok() || timeout_at(deadline, self.tasks.wait()).await.is_ok();
+        self.swarm.end(deadline).await;
+        if let Some(clients) = &mut self.clients {
+            clients.end(deadline).await;
+        }
         has_ended && matches!(threads, Ok(Ok(true)))
     }
 }

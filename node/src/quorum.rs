@@ -2,6 +2,7 @@
 
 use crate::view::View;
 use std::collections::HashSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::validator::{Validator, Weight};
@@ -53,4 +54,15 @@ impl Heard {
     pub fn is_quorum(&self) -> bool {
         self.weight >= self.quorum
     }
+}
+
+/// Returns advice if this node misses votes because another one seems to use its peer id.
+pub(crate) fn duplicate_peer_id(view: &View) -> Option<String> {
+    view.peer_id_in_use.load(Ordering::Relaxed).then(|| {
+        format!(
+            "the peer id {} seems to be in use by another node, which receives this node's votes \
+             and payments; if node.key was copied, delete the copy and restart",
+            view.peer_id
+        )
+    })
 }

@@ -2,6 +2,7 @@
 //! reads whole values; nobody who reads can make consensus wait.
 
 use crate::bounds::NEWS_MAX;
+use crate::config::WatchedValidator;
 use crate::network::{BootstrapInfo, PeerInfo, RelayNeeds};
 use crate::store::{ChainReader, KeptSnapshots};
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -265,6 +266,10 @@ pub struct View {
     pub overload: Overload,
     /// Whether this node takes part in the network; the swarm follows it.
     pub network_active: watch::Sender<bool>,
+    /// Whether another node seems to use this node's peer id.
+    pub peer_id_in_use: Arc<AtomicBool>,
+    /// Validators that the operator listed in `metrics.watch`.
+    pub watched: ArcSwap<Vec<WatchedValidator>>,
     news: broadcast::Sender<News>,
     calls: mpsc::Sender<Call>,
 }
@@ -309,6 +314,8 @@ impl View {
             payment_votes: Counter::default(),
             overload: Overload::default(),
             network_active: watch::Sender::new(true),
+            peer_id_in_use: Arc::default(),
+            watched: ArcSwap::default(),
             news: broadcast::channel(NEWS_MAX).0,
             calls,
         }

@@ -249,3 +249,66 @@ fn all_dependencies_have_licences_that_deny_toml_allows() {
         "look at these licences, and add them to deny.toml: {refused:?}"
     );
 }
+
+#[test]
+fn variables_that_kubernetes_sets_are_ignored_and_similar_mistakes_are_not() {
+    let loads = |variable: &str| {
+        let (name, value) = variable.split_once('=').unwrap();
+        load(&Sources { environment: vec![(name.into(), value.into())], ..Sources::default() }).is_ok()
+    };
+    for variable in [
+        "TIMED_PORT=tcp://10.96.0.12:24101",
+        "TIMED_PORT_24100_UDP=udp://[fd00::1]:24100",
+        "TIMED_PORT_24101_TCP_PROTO=tcp",
+        "TIMED_PORT_24101_TCP_PORT=24101",
+        "TIMED_PORT_24101_TCP_ADDR=10.96.0.12",
+        "TIMED_SERVICE_HOST=10.96.0.12",
+        "TIMED_SERVICE_PORT=24101",
+        "TIMED_SERVICE_PORT_JSON_RPC=24101",
+        "TIMED_RPC_PORT=tcp://10.96.0.13:24101",
+    ] {
+        assert!(loads(variable), "{variable}");
+    }
+    for variable in ["TIMED_PORT=24101", "TIMED_RPC_PORT=1", "TIMED_RPC__PORT=tcp://10.0.0.1:1", "TIMED_HOST=10.0.0.1"]
+    {
+        assert!(!loads(variable), "{variable}");
+    }
+}
+
+#[test]
+fn allowed_hosts_that_can_never_match_are_refused() {
+    for section in ["rpc", "web"] {
+        let said = |host| problems(&format!("[{section}]\nallowed_hosts = [\"{host}\"]"));
+        for host in
+            ["*", "*.example.org", ".example.org", "https://a.example", "a.example:443", "a.example/", "a, b", ""]
+        {
+            assert!(said(host).contains("is not a host name"), "{section} {host}");
+        }
+        for host in ["Node.example.org", "node_1", "192.0.2.1", "[2001:db8::1]", "2001:db8::1"] {
+            assert_eq!(said(host), "");
+        }
+    }
+    let (_directory, sources) = file_with("[rpc]\nallowed_origins = [\"https://a.example:443\"]");
+    assert_eq!(parse(&load(&sources).unwrap()).unwrap().rpc.unwrap().allowed_origins, ["https://a.example"]);
+}
+
+#[test]
+fn two_servers_on_one_port_are_both_named() {
+    let said = |address| problems(&format!("[metrics]\nlisten = \"{address}\""));
+    for (address, other) in [("127.0.0.1:24101", "rpc"), ("[::]:24101", "rpc"), ("127.0.0.1:24100", "network")] {
+        let expected = format!("metrics.listen: {address} overlaps with an address of {other}.listen");
+        assert!(said(address).contains(&expected), "{}", said(address));
+    }
+    assert_eq!([said("127.0.0.2:24101"), said("[::1]:24100")], ["", ""]);
+}
+
+#[test]
+fn watched_validators_need_a_unique_name_and_key() {
+    let said = |list: &str| {
+        let list = list.replace("K1", &"11".repeat(32)).replace("K2", &"22".repeat(32));
+        problems(&format!("[metrics]\nwatch = [{list}]"))
+    };
+    assert_eq!(said("'a = K1', 'b=K2'"), "");
+    assert!(["'K1'", "'=K1'", "'a=12'"].iter().all(|list| said(list).contains("is not NAME=KEY")));
+    assert!(["'a=K1', 'a=K2'", "'a=K1', 'b=K1'"].iter().all(|list| said(list).contains("listed twice")));
+}

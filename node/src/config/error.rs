@@ -128,6 +128,23 @@ pub enum Fault {
     /// Not an origin of a web page.
     #[error("\"{0}\" is not the origin of a web page, like https://wallet.example (lower case, no path)")]
     WebOrigin(String),
+    /// Not a bare host name.
+    #[error("\"{0}\" is not a host name like node.example.org; list each name, without scheme, port, path or *")]
+    HostName(String),
+    /// Two servers of this node on one port.
+    #[error("{address} overlaps with an address of {other}; give each its own port")]
+    SamePort {
+        /// The second address.
+        address: std::net::SocketAddr,
+        /// The key of the first address.
+        other: &'static str,
+    },
+    /// Not a watched validator.
+    #[error("\"{0}\" is not NAME=KEY, with a name of 1 to 64 characters and a validator key of 64 hexadecimal digits")]
+    Watched(String),
+    /// A name or key that occurs twice in a list.
+    #[error("the name or key of \"{0}\" is listed twice")]
+    Repeated(String),
     /// A file name is needed.
     #[error("must not be empty")]
     Empty,

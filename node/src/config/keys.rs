@@ -89,6 +89,7 @@ pub const KEYS: &[Key] = &[
     switch("rpc.origins_may_send"),
     switch("metrics.enabled"),
     text("metrics.listen"),
+    list("metrics.watch"),
     switch("web.enabled"),
     text("web.listen"),
     list("web.allowed_hosts"),

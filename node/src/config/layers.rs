@@ -127,6 +127,9 @@ pub(super) fn environment(variables: impl IntoIterator<Item = (String, String)>)
     let mut layer = Layer::default();
     for (variable, text) in variables {
         let Some(rest) = variable.strip_prefix(ENVIRONMENT_PREFIX) else { continue };
+        if super::kubernetes::is_service_link(&variable, &text) {
+            continue;
+        }
         let name = rest.to_lowercase().replace("__", ".");
         layer.add_text(&name, &text, Origin::Environment { variable });
     }

@@ -7,11 +7,14 @@
 mod error;
 mod genesis;
 mod keys;
+mod kubernetes;
 mod layers;
 mod load;
 mod networks;
 mod parse;
+mod ports;
 mod settings;
+mod values;
 
 pub use error::{ConfigError, Fault, Origin, Problem};
 pub use genesis::{GenesisFile, read_genesis};
@@ -24,6 +27,8 @@ pub use settings::{
     ConsensusSection, LogSection, MempoolSection, MetricsSection, NetworkSection, NodeSection, RpcSection, Settings,
     ValidatorSection, WebSection,
 };
+pub use values::WatchedValidator;
+pub(crate) use values::{host_name, web_origin};
 
 /// The commented file with every key at its default: `config/default.toml`.
 pub const DEFAULT_FILE: &str = include_str!("../../../config/default.toml");

@@ -4,9 +4,11 @@
 use super::error::{ConfigError, Fault, Origin, Problem};
 use super::load::Effective;
 use super::settings::RpcSection;
+use super::values::{WatchedValidator, host_name, watched_validator, web_origin};
 use crate::bounds::EPOCHS_KEPT_MIN;
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
+use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use timecoin_protocol::engine::Tuning;
@@ -41,6 +43,8 @@ pub struct NodeConfig {
     pub rpc: Option<RpcConfig>,
     /// Where metrics are served, unless they are off.
     pub metrics: Option<SocketAddr>,
+    /// Validators that metrics and log report on.
+    pub watch: Vec<WatchedValidator>,
     /// The block explorer, unless it is off.
     pub web: Option<WebConfig>,
     /// Own choices of the engine.
@@ -119,6 +123,9 @@ struct Judge<'a> {
 pub fn parse(effective: &Effective) -> Result<NodeConfig, ConfigError> {
     let mut judge = Judge { effective, problems: Vec::new() };
     let config = judge.node_config();
+    for (key, fault) in super::ports::overlaps(&config) {
+        judge.fault(key, fault);
+    }
     if judge.problems.is_empty() { Ok(config) } else { Err(ConfigError::Problems(judge.problems)) }
 }
 
@@ -153,6 +160,7 @@ impl Judge<'_> {
             checkpoints: self.list("network.checkpoints", &settings.network.checkpoints, checkpoint),
             rpc: self.rpc(&data_dir),
             metrics: self.metrics(),
+            watch: self.watch(&settings.metrics.watch),
             web: self.web(),
             tuning: self.tuning(),
             log: self.log(),
@@ -213,10 +221,9 @@ impl Judge<'_> {
         if section.enabled && cookie.is_none() && !listen.ip().is_loopback() {
             self.fault("rpc.listen", Fault::OpenRpc(listen));
         }
-        let RpcSection { unsafe_methods, allowed_hosts, allowed_origins, origins_may_send, .. } = section.clone();
-        for origin in allowed_origins.iter().filter(|origin| !is_origin(origin)) {
-            self.fault("rpc.allowed_origins", Fault::WebOrigin(origin.clone()));
-        }
+        let RpcSection { unsafe_methods, origins_may_send, .. } = *section;
+        let allowed_hosts = self.list("rpc.allowed_hosts", &section.allowed_hosts, host_name);
+        let allowed_origins = self.list("rpc.allowed_origins", &section.allowed_origins, web_origin);
         section.enabled.then_some(RpcConfig {
             listen,
             cookie,
@@ -232,10 +239,22 @@ impl Judge<'_> {
         self.socket("metrics.listen", &section.listen).filter(|_| section.enabled)
     }
 
+    fn watch(&mut self, texts: &[String]) -> Vec<WatchedValidator> {
+        let validators = self.list("metrics.watch", texts, watched_validator);
+        let (mut names, mut keys) = (HashSet::new(), HashSet::new());
+        for WatchedValidator { name, key } in &validators {
+            if !names.insert(name) || !keys.insert(key) {
+                self.fault("metrics.watch", Fault::Repeated(name.clone()));
+            }
+        }
+        validators
+    }
+
     fn web(&mut self) -> Option<WebConfig> {
         let section = &self.effective.settings.web;
         let listen = self.socket("web.listen", &section.listen)?;
-        section.enabled.then_some(WebConfig { listen, allowed_hosts: section.allowed_hosts.clone() })
+        let allowed_hosts = self.list("web.allowed_hosts", &section.allowed_hosts, host_name);
+        section.enabled.then_some(WebConfig { listen, allowed_hosts })
     }
 
     fn tuning(&self) -> Tuning {
@@ -316,12 +335,4 @@ fn has_transport(address: &Multiaddr) -> bool {
         }
         _ => false,
     }
-}
-
-/// Returns whether a text is the origin of a web page as browsers write it: scheme, host and perhaps a port, and nothing after them.
-fn is_origin(text: &str) -> bool {
-    let host = ["https://", "http://"].iter().find_map(|scheme| text.strip_prefix(scheme));
-    host.is_some_and(|host| {
-        !host.is_empty() && !host.contains(['/', '*', '?', '#', '@', ' ']) && host == host.to_lowercase()
-    })
 }

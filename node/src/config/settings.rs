@@ -134,11 +134,13 @@ pub struct MetricsSection {
     pub enabled: bool,
     /// Address and port.
     pub listen: String,
+    /// Validators to report on, each `NAME=KEY`.
+    pub watch: Vec<String>,
 }
 
 impl Default for MetricsSection {
     fn default() -> Self {
-        Self { enabled: true, listen: "127.0.0.1:24102".into() }
+        Self { enabled: true, listen: "127.0.0.1:24102".into(), watch: Vec::new() }
     }
 }
 

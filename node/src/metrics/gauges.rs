@@ -172,7 +172,7 @@ fn median<T: Copy + Ord>(mut values: Vec<T>) -> Option<T> {
 }
 
 /// Returns the share of blocks that a validator signed; none before a block was seen.
-fn signed_share(seen: &Participation) -> Option<f64> {
+pub(super) fn signed_share(seen: &Participation) -> Option<f64> {
     (seen.blocks > 0).then(|| f64::from(seen.signed) / f64::from(seen.blocks))
 }
 
@@ -196,6 +196,10 @@ impl Collector for Gauges {
         self.encode_own(&mut families)?;
         self.encode_peers(&mut families)?;
         self.encode_validators(&mut families)?;
+        super::watched::encode(&self.view, &mut families)?;
+        let about = "Lines of output that were dropped because they could not be written";
+        let lines = super::LOG_LINES_DROPPED.load(Ordering::Relaxed);
+        families.counter(&Family::new("log_lines_dropped", about), lines)?;
         let about = "What was dropped because the node had no room for it";
         families.counters(&Family::new("dropped", about), "kind", self.dropped())?;
         let about = "Requests of peers that were refused because they asked too often";

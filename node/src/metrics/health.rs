@@ -71,6 +71,7 @@ impl Report {
     pub fn of(view: &View) -> Self {
         let mut checks = vec![database(view)];
         checks.extend(view.chain.dir().and_then(free_bytes).map(disk));
+        checks.extend(identity(view));
         checks.extend(Facts::of(view).checks());
         checks.extend(signing(view));
         Self(checks)
@@ -144,6 +145,13 @@ fn disk(free_bytes: u64) -> Check {
         }
     };
     Check { name: "disk", outcome, text }
+}
+
+/// Reports a duplicate peer id. Peers can fake the symptom, so it fails only a node without quorum.
+fn identity(view: &View) -> Option<Check> {
+    let text = crate::quorum::duplicate_peer_id(view)?;
+    let outcome = if Heard::of(view).is_quorum() { Outcome::Degraded } else { Outcome::Failed };
+    Some(Check { name: "identity", outcome, text })
 }
 
 /// Returns the bootstrap addresses to which the last connection failed, each with the reason.

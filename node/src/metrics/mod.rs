@@ -10,6 +10,7 @@ mod gauges;
 mod health;
 mod own;
 mod process;
+pub(crate) mod watched;
 
 use crate::http_server;
 use crate::network::Counters;
@@ -31,10 +32,14 @@ use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 const TEXT: &str = "text/plain; charset=utf-8";
+
+/// Number of lines of output that this process could not write.
+pub(crate) static LOG_LINES_DROPPED: AtomicU64 = AtomicU64::new(0);
 
 /// Registers the metrics of a node in `registry`: what `view` shows, what the swarm dropped, and its databases. Must be called
 /// within a tokio runtime: a task counts the news until the view is gone.

@@ -18,6 +18,7 @@ use libp2p::swarm::SwarmEvent;
 use libp2p::{Multiaddr, PeerId, Swarm};
 use prometheus_client::registry::Registry;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use timecoin_protocol::bounds::{GOSSIP_BYTES_MAX, REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX};
 use timecoin_protocol::engine::Verdict;
@@ -79,6 +80,7 @@ pub async fn listen(config: NetworkConfig, registry: &mut Registry) -> Result<Ne
         outbound: Outbound::default(),
         inbound: Inbound::default(),
         manager,
+        duplicate_id: Arc::default(),
     };
     Ok(Network {
         commands,
@@ -94,6 +96,11 @@ pub async fn listen(config: NetworkConfig, registry: &mut Registry) -> Result<Ne
 }
 
 impl Network {
+    /// Keeps `flag` set while another node seems to use this node's peer id.
+    pub(crate) fn report_duplicate_id(&mut self, flag: Arc<AtomicBool>) {
+        self.task.duplicate_id = flag;
+    }
+
     /// Starts the swarm's task, which calls `events` for all that happens; it must not block. The task ends soon after `stop` is cancelled,
     /// or all senders of commands are gone.
     pub fn run(self, events: impl FnMut(Event) + Send + 'static, stop: CancellationToken) -> JoinHandle<()> {
@@ -119,6 +126,7 @@ pub(super) struct Task {
     pub(super) outbound: Outbound,
     pub(super) inbound: Inbound,
     pub(super) manager: PeerManager,
+    duplicate_id: Arc<AtomicBool>,
 }
 
 impl Task {
@@ -150,10 +158,24 @@ impl Task {
                     self.set_active(active, Instant::now());
                 }
                 () = until(self.manager.next_dial()) => self.make_dials(Instant::now()),
-                _ = upkeep.tick() => self.on_upkeep_tick(Instant::now()),
+                _ = upkeep.tick() => {
+                    self.on_upkeep_tick(Instant::now());
+                    self.duplicate_id.store(self.is_id_in_use(), Ordering::Relaxed);
+                }
             }
         }
         self.leave().await;
+    }
+
+    /// Returns whether most peers that this node dialed were already connected to its peer id.
+    ///
+    /// Peers send their subscriptions on the first connection with an id only, so a second node
+    /// with the same key never receives them. Inbound peers do not count: strangers choose them.
+    fn is_id_in_use(&self) -> bool {
+        let peers = &self.manager.peers;
+        let is_dialed = |id: &&PeerId| peers.peer(id).is_some_and(|peer| peer.ready && !peer.inbound);
+        let dialed = || self.swarm.connected_peers().filter(is_dialed);
+        dialed().filter(|id| !peers.takes_part_in_gossip(id)).count() > dialed().count() / 2
     }
 
     /// Closes all connections, so that peers learn at once that this node is gone.

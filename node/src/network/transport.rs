@@ -92,17 +92,20 @@ pub(super) struct Listening {
 /// # Errors
 /// [`NetworkError::Listen`] names the address that cannot be listened on.
 pub(super) async fn listen(swarm: &mut Swarm<Behaviour>, config: &NetworkConfig) -> Result<Listening, NetworkError> {
+    // Probe before listening: a probe of `::` also covers IPv4, and would hit our own listener.
+    for address in &config.listen {
+        check_free(address).map_err(|source| NetworkError::Listen { address: address.clone(), source })?;
+    }
     let mut missing = HashMap::new();
     for address in &config.listen {
         let failed = |source| NetworkError::Listen { address: address.clone(), source };
-        check_free(address).map_err(failed)?;
         let listener = swarm.listen_on(address.clone()).map_err(|error| failed(cause(error)))?;
         missing.insert(listener, address.clone());
     }
     let mut listening = Listening { addresses: Vec::new(), early: Vec::new() };
     while !missing.is_empty() {
         let Ok(event) = tokio::time::timeout(LISTEN_TIMEOUT, swarm.select_next_some()).await else {
-            return Err(first_failed(missing, io::ErrorKind::TimedOut.into()));
+            return Err(no_interface(missing));
         };
         match event {
             SwarmEvent::NewListenAddr { listener_id, address } => {
@@ -121,8 +124,12 @@ pub(super) async fn listen(swarm: &mut Swarm<Behaviour>, config: &NetworkConfig)
     Ok(listening)
 }
 
-fn first_failed(missing: HashMap<ListenerId, Multiaddr>, source: io::Error) -> NetworkError {
+/// Returns the error for a wildcard listener that found no interface of its IP version.
+fn no_interface(missing: HashMap<ListenerId, Multiaddr>) -> NetworkError {
     let address = missing.into_values().next().unwrap_or_else(Multiaddr::empty);
+    let version = if matches!(address.iter().next(), Some(Protocol::Ip6(_))) { 6 } else { 4 };
+    let text = format!("this machine has no IPv{version} address");
+    let source = io::Error::new(io::ErrorKind::AddrNotAvailable, text);
     NetworkError::Listen { address, source }
 }
 

@@ -1,6 +1,6 @@
 //! Puts the parts of a node together.
 
-use super::{Clients, Node, NodeOptions, Running, StartError, disk, trust};
+use super::{Node, NodeOptions, Running, StartError, Workers, disk, trust};
 use crate::bounds::{ANNOUNCEMENTS_PENDING_MAX, CALLS_MAX};
 use crate::clock::Clock;
 use crate::driver::blocks::BlockServer;
@@ -29,12 +29,15 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use timecoin_protocol::engine::{Config, Engine, Past, Time};
 use timecoin_protocol::keys::SecretKey;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+
+/// Time limit for stopping a node whose servers did not start.
+const UNDO_GRACE: Duration = Duration::from_secs(10);
 
 /// What all parts share.
 struct Core {
@@ -50,7 +53,7 @@ struct Core {
 }
 
 /// Starts a node. If a part does not start, dropping `Running` ends those that did.
-pub(super) async fn start(options: NodeOptions) -> Result<Node, StartError> {
+pub(super) async fn start(options: NodeOptions, open_rpc: bool) -> Result<Node, StartError> {
     let clock = Clock::start();
     let (consensus, chain) = open(&options, clock.now()).await?;
     let (calls_sender, calls) = mpsc::channel(CALLS_MAX);
@@ -75,30 +78,48 @@ pub(super) async fn start(options: NodeOptions) -> Result<Node, StartError> {
             inputs: driver::queue(),
             verifiers: None,
             driver: None,
+            swarm: Workers::for_peers().map_err(StartError::Thread)?,
+            clients: None,
         },
         fetched: CancellationToken::new(),
         options,
         clock,
         view,
     };
-    let mut registry = Registry::default();
-    // The swarm is made in there, and is too large for a future that holds it.
-    let network = Box::pin(network::listen(core.network_config(), &mut registry)).await?;
+    let config = core.network_config();
+    let listen = async {
+        let mut registry = Registry::default();
+        // The swarm is made in there, and is too large for a future that holds it.
+        let network = Box::pin(network::listen(config, &mut registry)).await;
+        network.map(|network| (Box::new(network), registry))
+    };
+    let (mut network, mut registry) = core.running.swarm.run(listen).await?;
+    network.report_duplicate_id(Arc::clone(&core.view.peer_id_in_use));
     core.view.listening.store(Arc::new(network.listening.clone()));
     let addresses = named(&network.listening, network.peer_id);
     let (counters, databases) = (network.counters.clone(), databases(&core.options, consensus.syncs()));
-    core.start_consensus(consensus, network, calls)?;
+    core.start_consensus(consensus, *network, calls)?;
     let stop_requests = core.running.stop.child_token();
     let calls = Calls::registered(&mut registry);
-    let metrics = core.serve_metrics(registry, counters, databases).await?;
     let has_clients = core.options.rpc.is_some() || core.options.web.is_some();
-    let clients = has_clients.then(Clients::start).transpose().map_err(StartError::Thread)?;
-    let (rpc, web) = match &clients {
-        Some(clients) => (core.serve_rpc(clients, calls, stop_requests.clone()).await?, core.serve_web(clients).await?),
-        None => (None, None),
+    core.running.clients = has_clients.then(Workers::for_clients).transpose().map_err(StartError::Thread)?;
+    let servers = async {
+        let metrics = core.serve_metrics(registry, counters, databases).await?;
+        let Some(clients) = &core.running.clients else { return Ok((metrics, None, None)) };
+        let rpc = core.serve_rpc(clients, open_rpc, calls, stop_requests.clone()).await?;
+        Ok((metrics, rpc, core.serve_web(clients).await?))
     };
-    let Core { view, failure, fetched, running, .. } = core;
-    Ok(Node { view, addresses, rpc, metrics, web, failure, stop_requests, fetched, running, clients })
+    let servers = servers.await;
+    let (metrics, rpc, web) = servers.as_ref().copied().unwrap_or_default();
+    let Core { view, failure, fetched, running, directory, .. } = core;
+    let node = Node { view, addresses, rpc, metrics, web, failure, stop_requests, fetched, running };
+    if let Err(error) = servers {
+        // Remove the cookie and release the files, so that the caller can try other ports.
+        drop(directory);
+        node.stop(UNDO_GRACE).await;
+        return Err(error);
+    }
+    Ok(node)
 }
 
 /// Opens storage and brings consensus to where it was, on a thread that may block.
@@ -221,7 +242,10 @@ impl Core {
         );
         let stop = self.running.stop.clone();
         let sorter = Arc::clone(&intake);
-        let task = network.run(move |event| sorter.event(event), stop.clone());
+        let task = {
+            let _runtime = self.running.swarm.enter();
+            network.run(move |event| sorter.event(event), stop.clone())
+        };
         self.spawn("the network", swarm_ended(task, stop.clone(), self.failure.clone()));
         self.spawn("the intake", intake.take_calls(calls, stop.clone()));
         self.spawn("the directory", discovery.run(DiscoveryEvents { announcements, arrivals }, stop));
@@ -306,13 +330,18 @@ impl Core {
 
     async fn serve_rpc(
         &self,
-        clients: &Clients,
+        clients: &Workers,
+        open: bool,
         calls: Calls,
         stop: CancellationToken,
     ) -> Result<Option<SocketAddr>, StartError> {
         let Some(options) = self.options.rpc.clone() else { return Ok(None) };
         let listen = options.listen;
-        let server = clients.run(crate::rpc::serve(options, Arc::clone(&self.view), calls, stop)).await;
+        let view = Arc::clone(&self.view);
+        let server = match open {
+            true => clients.run(crate::rpc::serve_on_any_address(options, view, calls, stop)).await,
+            false => clients.run(crate::rpc::serve(options, view, calls, stop)).await,
+        };
         let failed = |source| StartError::Listen { address: listen.to_string(), purpose: "RPC", source };
         let server = server.map_err(failed)?;
         let address = server.address;
@@ -321,7 +350,7 @@ impl Core {
         Ok(Some(address))
     }
 
-    async fn serve_web(&self, clients: &Clients) -> Result<Option<SocketAddr>, StartError> {
+    async fn serve_web(&self, clients: &Workers) -> Result<Option<SocketAddr>, StartError> {
         let Some(options) = self.options.web.clone() else { return Ok(None) };
         let listen = options.listen;
         let stop = self.running.stop.child_token();

@@ -128,6 +128,16 @@ pub async fn serve(
         );
         return Err(Error::new(ErrorKind::InvalidInput, text));
     }
+    serve_on_any_address(options, view, calls, stop).await
+}
+
+/// Like [`serve`], but does not require a password on addresses other than loopback.
+pub(crate) async fn serve_on_any_address(
+    options: RpcOptions,
+    view: Arc<View>,
+    calls: Calls,
+    stop: CancellationToken,
+) -> Result<RpcServer, Error> {
     let listener = listen(options.listen)?;
     let address = listener.local_addr()?;
     // After the port is ours: a second node that fails to start leaves the first one's cookie alone.

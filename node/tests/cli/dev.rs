@@ -1,16 +1,25 @@
 //! `timed dev`: one command, a whole network, and every line that it prints to copy works.
 #![cfg(unix)]
 
-use crate::support::{Process, command, run, text};
+use crate::operating::http;
+use crate::support::{Port, Process, command, run, text};
 use serde_json::Value;
 use std::path::Path;
 use std::time::{Duration, Instant};
+use timecoin_protocol::address::{NetworkKind, Owner, address_text};
+
+/// Keeps tests off the default ports.
+const ANY_PORTS: [&str; 3] = ["--rpc-port=0", "--metrics-port=0", "--web-port=0"];
 
 /// A `timed dev` with JSON output.
 pub struct Dev(Process);
 
 impl Dev {
     pub fn start(arguments: &[&str]) -> Self {
+        Self::on_preferred_ports(&[&ANY_PORTS, arguments].concat())
+    }
+
+    fn on_preferred_ports(arguments: &[&str]) -> Self {
         let mut timed = command(env!("CARGO_BIN_EXE_timed"));
         Self(Process::start(timed.args(["--json", "dev", "--block-time", "200"]).args(arguments)))
     }
@@ -98,7 +107,9 @@ fn a_kept_network_continues_its_chain_with_the_same_keys() {
     assert_eq!(twice.code, 3, "{}", twice.err);
     assert!(twice.err.contains("in use"), "{}", twice.err);
     let port = second["nodes"][0]["rpc"].as_str().unwrap().rsplit(':').next().unwrap();
-    let taken = run(command(env!("CARGO_BIN_EXE_timed")).args(["dev", "--validators", "1", "--rpc-port", port]));
+    let taken = run(command(env!("CARGO_BIN_EXE_timed"))
+        .args(["dev", "--validators", "1", "--rpc-port", port])
+        .args(&ANY_PORTS[1..]));
     assert_eq!(taken.code, 3);
     assert!(taken.err.contains("--rpc-port"), "{}", taken.err);
     assert_eq!(dev.stop().0, 0);
@@ -112,4 +123,62 @@ fn a_directory_with_other_files_is_left_alone() {
     assert_eq!(refused.code, 2, "{}", refused.err);
     assert!(refused.err.contains("choose a new or an empty directory"), "{}", refused.err);
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 1);
+}
+
+#[test]
+fn a_kept_network_keeps_its_ports_while_they_are_free() {
+    let directory = tempfile::tempdir().unwrap();
+    let kept = ["--data-dir", text(directory.path()), "--validators", "1"];
+    let urls = |flags: &[&str]| {
+        let mut dev = Dev::on_preferred_ports(&[&kept, flags].concat());
+        let node = dev.event("ready")["endpoints"]["nodes"][0].clone();
+        assert_eq!(dev.stop().0, 0);
+        ["rpc", "metrics", "web"].map(|server| node[server].clone())
+    };
+    let ports = [Port::reserve(), Port::reserve(), Port::reserve()];
+    let [rpc, metrics, web] = ports.each_ref().map(|port| port.address().port().to_string());
+    let first = urls(&["--rpc-port", &rpc, "--metrics-port", &metrics, "--web-port", &web]);
+    assert_eq!(urls(&[]), first);
+    let _other_program = std::net::TcpListener::bind(ports[0].address()).unwrap();
+    let third = urls(&[]);
+    assert!(third[0] != first[0] && third[1..] == first[1..], "{third:?}");
+}
+
+#[test]
+fn other_containers_and_web_pages_can_be_let_in() {
+    let flags = ["--host=0.0.0.0", "--allow-host=timed", "--allow-origin=http://localhost:5173/"];
+    let mut dev = Dev::start(&[&["--validators=1"], &flags[..]].concat());
+    let rpc = dev.event("ready")["endpoints"]["nodes"][0]["rpc"].clone();
+    assert!(rpc.as_str().unwrap().starts_with("http://127.0.0.1:"), "{rpc}");
+    let preflight = |origin| http(&rpc, &format!("OPTIONS / HTTP/1.0\r\nHost: timed\r\nOrigin: {origin}"));
+    assert!(preflight("http://localhost:5173").contains("allow-origin: http://localhost:5173"));
+    assert!(preflight("https://other.example").contains(" 403 "));
+    assert_eq!(dev.stop().0, 0);
+}
+
+#[test]
+fn a_closed_terminal_leaves_no_directory_behind() {
+    let mut dev = Dev::start(&["--validators=1"]);
+    let home = dev.event("ready")["endpoints"]["data_dir"].clone();
+    dev.0.signal("-HUP");
+    assert_eq!(dev.0.wait().code(), Some(0));
+    assert!(!Path::new(home.as_str().unwrap()).exists());
+}
+
+#[test]
+fn a_network_runs_on_when_the_money_for_its_demonstration_is_spent() {
+    let directory = tempfile::tempdir().unwrap();
+    let kept = ["--data-dir", text(directory.path()), "--validators", "1"];
+    let mut dev = Dev::start(&kept);
+    let rpc = dev.event("ready")["endpoints"]["nodes"][0]["rpc"].clone();
+    let stranger = address_text(&Owner([7; 20]), NetworkKind::Devnet);
+    let send = ["--rpc", rpc.as_str().unwrap(), "--dev", "send", &stranger, "9999999.5"];
+    dev.event("payment");
+    let sent = run(command(env!("CARGO_BIN_EXE_time-cli")).args(send));
+    assert_eq!((sent.code, dev.stop().0), (0, 0), "{}", sent.err);
+
+    let mut dev = Dev::start(&kept);
+    dev.event("payment_failed");
+    dev.event("status");
+    assert_eq!(dev.stop().0, 0);
 }

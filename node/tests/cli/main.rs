@@ -6,6 +6,7 @@ mod dev;
 mod genesis;
 mod history;
 mod init;
+mod operating;
 mod receipts;
 mod run;
 mod support;

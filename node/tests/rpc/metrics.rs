@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use timecoin_node::config::WatchedValidator;
 use timecoin_node::metrics::{self, Databases};
 use timecoin_node::network::{Counters, PeerInfo};
 use timecoin_node::rpc::{self, Calls};
@@ -124,6 +125,7 @@ fn shown(metrics: &str) -> BTreeSet<Row> {
 #[tokio::test]
 async fn the_reference_describes_every_metric_as_it_is() {
     let node = Node::new();
+    node.view.watched.store(Arc::new(vec![WatchedValidator { name: "own".into(), key: key(1).public() }]));
     let mut registry = Registry::default();
     let calls = Calls::registered(&mut registry);
     let rpc = rpc::serve(node.options(), Arc::clone(&node.view), calls, node.stop.clone()).await.unwrap();
@@ -193,4 +195,24 @@ async fn the_verbose_report_has_a_line_for_each_check() {
         ["[+] database", "[+] disk", "[+] sync", "[!] tip", "[+] peers", "[+] quorum", "[+] clock", "[+] signing"];
     assert_eq!(marks, expected);
     assert_eq!(report.status, 503);
+}
+
+#[tokio::test]
+async fn watched_validators_are_reported_under_the_operators_names() {
+    let node = Node::new();
+    let watched = |name: &str, number| WatchedValidator { name: name.into(), key: key(number).public() };
+    node.view.watched.store(Arc::new(vec![watched("Köln \"1\"", 1), watched("unbonded", 2)]));
+    let address = serve(&node).await;
+    for (signed, up) in [(100, 1), (25, 0)] {
+        let seen = Participation { key: key(1).public(), blocks: 100, signed };
+        node.view.participation.store(Arc::new(vec![seen]));
+        let body = get(address, "/metrics").await.body;
+        for line in [
+            format!(r#"timecoin_watched_up{{name="Köln \"1\""}} {up}"#),
+            r#"timecoin_watched_up{name="unbonded"} 0"#.to_owned(),
+            format!(r#"timecoin_watched_participation_ratio{{name="Köln \"1\""}} {:?}"#, f64::from(signed) / 100.0),
+        ] {
+            assert!(body.lines().any(|found| found == line), "{line} is missing in\n{body}");
+        }
+    }
 }

@@ -1,6 +1,5 @@
 //! `testnet abuse`: strangers attack nodes that are paid with.
 
-use super::stop::StopSignals;
 use super::up::{ClusterArgs, Home};
 use super::write_report;
 use crate::abuse::{Options, run};
@@ -8,6 +7,7 @@ use crate::failure::Failure;
 use clap::Args;
 use std::path::PathBuf;
 use timecoin_node::exit::Exit;
+use timecoin_node::signals::StopSignals;
 
 /// Arguments of `abuse`.
 #[derive(Clone, Debug, Args)]
@@ -37,7 +37,7 @@ pub struct AbuseArgs {
 impl AbuseArgs {
     /// Runs it.
     pub async fn run(&self) -> Result<Exit, Failure> {
-        let mut stop = StopSignals::listen()?;
+        let mut stop = StopSignals::listen().map_err(Failure::Runtime)?;
         let home = Home::new(None)?;
         let cluster = self.cluster.options(home.path())?;
         let seed = self.seed.unwrap_or_else(rand::random);

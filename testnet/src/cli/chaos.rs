@@ -1,6 +1,5 @@
 //! `testnet chaos`: nodes are killed, paused and cut off under load, and nothing may be lost.
 
-use super::stop::StopSignals;
 use super::up::{ClusterArgs, Home};
 use super::write_report;
 use crate::chaos::{Options, run};
@@ -11,6 +10,7 @@ use clap::Args;
 use std::path::PathBuf;
 use std::time::Duration;
 use timecoin_node::exit::Exit;
+use timecoin_node::signals::StopSignals;
 
 /// Arguments of `chaos`.
 #[derive(Clone, Debug, Args)]
@@ -53,7 +53,7 @@ impl ChaosArgs {
     /// Runs it.
     pub async fn run(&self) -> Result<Exit, Failure> {
         let options = self.options()?;
-        let mut stop = StopSignals::listen()?;
+        let mut stop = StopSignals::listen().map_err(Failure::Runtime)?;
         let home = Home::new(self.dir.as_deref())?;
         // Such as `setnetworkactive`, which cuts a node off.
         let settings = vec!["rpc.unsafe_methods=true".to_owned()];

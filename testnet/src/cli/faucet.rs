@@ -1,7 +1,6 @@
 //! `testnet faucet`: test money for whoever asks.
 
 use super::print;
-use super::stop::StopSignals;
 use crate::failure::Failure;
 use crate::faucet::Faucet;
 use crate::faucet::payer::{Payer, PayerOptions};
@@ -9,6 +8,7 @@ use clap::Args;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use timecoin_node::exit::Exit;
+use timecoin_node::signals::StopSignals;
 use timecoin_node::wallet::parse_amount;
 use timecoin_protocol::amount::Amount;
 use tokio::net::TcpListener;
@@ -43,7 +43,7 @@ pub struct FaucetArgs {
 impl FaucetArgs {
     /// Runs the faucet until Ctrl-C.
     pub async fn run(self) -> Result<Exit, Failure> {
-        let mut stop = StopSignals::listen()?;
+        let mut stop = StopSignals::listen().map_err(Failure::Runtime)?;
         let Self { mnemonic_file, rpc, cookie, amount, hours, listen, proxy } = self;
         let payer = Payer::open(PayerOptions { rpc, cookie, mnemonic_file, amount }).await?;
         let failed = |source| Failure::Listen { address: listen, source };

@@ -1,6 +1,5 @@
 //! `testnet load`: payments at a given rate, measured and checked; or the highest rate that holds.
 
-use super::stop::StopSignals;
 use super::up::{ClusterArgs, Home};
 use super::write_report;
 use crate::cluster::Cluster;
@@ -12,6 +11,7 @@ use serde_json::json;
 use std::path::PathBuf;
 use std::time::Duration;
 use timecoin_node::exit::Exit;
+use timecoin_node::signals::StopSignals;
 
 /// Most accounts of a run.
 const ACCOUNTS_MAX: i64 = 100_000;
@@ -70,7 +70,7 @@ impl LoadArgs {
     /// Runs it.
     pub async fn run(&self) -> Result<Exit, Failure> {
         self.check()?;
-        let mut stop = StopSignals::listen()?;
+        let mut stop = StopSignals::listen().map_err(Failure::Runtime)?;
         if let Some(file) = &self.endpoints {
             return self.interruptible(&Endpoints::read(file)?, &mut stop).await;
         }

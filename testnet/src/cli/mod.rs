@@ -6,7 +6,6 @@ mod faucet;
 mod load;
 mod scale;
 mod sim;
-mod stop;
 mod up;
 
 use crate::failure::Failure;

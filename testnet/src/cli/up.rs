@@ -1,7 +1,6 @@
 //! `testnet up`: a network of real nodes until Ctrl-C.
 
 use super::print;
-use super::stop::StopSignals;
 use crate::cluster::{Cluster, ClusterOptions, NODES_MAX, node_program};
 use crate::endpoints::Endpoints;
 use crate::failure::Failure;
@@ -9,6 +8,7 @@ use clap::Args;
 use comfy_table::{Table, presets::UTF8_BORDERS_ONLY};
 use std::path::{Path, PathBuf};
 use timecoin_node::exit::Exit;
+use timecoin_node::signals::StopSignals;
 
 /// Arguments of `up`.
 #[derive(Clone, Debug, Args)]
@@ -108,7 +108,7 @@ impl Home {
 impl UpArgs {
     /// Runs it.
     pub async fn run(self) -> Result<Exit, Failure> {
-        let mut stop = StopSignals::listen()?;
+        let mut stop = StopSignals::listen().map_err(Failure::Runtime)?;
         let home = Home::new(self.dir.as_deref())?;
         let options = self.nodes.options(home.path())?;
         let mut cluster = tokio::select! {

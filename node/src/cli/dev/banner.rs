@@ -5,6 +5,7 @@ use crate::cli::devnet::{Devnet, FUNDS, dev_phrase, phrase_file};
 use crate::cli::failure::Failure;
 use crate::cli::output::{BOLD, DIM, GOOD, Output, WARN, styled};
 use crate::cli::program::program;
+use crate::cli::timed::console;
 use crate::wallet::format_time;
 use serde_json::json;
 use std::path::Path;
@@ -19,7 +20,7 @@ pub fn print(endpoints: &Endpoints, devnet: &Devnet, file: &Path, output: Output
         "curl": commands.curl,
         "send": commands.send,
     });
-    output.result(&value, || {
+    console::event(output, &value, || {
         let mut lines = accounts(endpoints);
         lines.extend(nodes(endpoints));
         lines.extend(try_it(endpoints, &commands, file));

@@ -5,6 +5,7 @@ use crate::cli::client::Client;
 use crate::cli::devnet::{Devnet, funded_keys};
 use crate::cli::failure::Failure;
 use crate::cli::output::{GOOD, Output, styled};
+use crate::cli::timed::console;
 use crate::wallet::{Fees, Payment, Plan, pay as build};
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -62,7 +63,7 @@ impl Demonstration {
     pub fn print(&self, output: Output) {
         let millis = u64::try_from(self.final_in.as_millis()).unwrap_or(u64::MAX);
         let value = json!({"event": "payment", "txid": self.txid, "final_in_ms": millis, "block": self.height});
-        output.result(&value, || {
+        console::event(output, &value, || {
             let figures = styled(GOOD, &format!("final in {millis} ms, block {}", self.height));
             format!("payment of 1 TIME from account 1 to account 2: {figures}")
         });

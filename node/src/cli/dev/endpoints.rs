@@ -3,6 +3,7 @@
 use super::network::RunningNetwork;
 use crate::cli::devnet::{Devnet, FUNDS, dev_address, funded_keys};
 use crate::cli::failure::{Failure, Misuse};
+use crate::cli::timed::own_address;
 use crate::node::Node;
 use crate::wallet::replace_private;
 use serde::Serialize;
@@ -97,15 +98,16 @@ fn account(key: &SecretKey) -> Account {
 }
 
 fn endpoints_of(node: &Node, number: usize) -> NodeEndpoints {
+    let [rpc, metrics, web] = [node.rpc, node.metrics, node.web].map(|listen| listen.map(own_address));
     NodeEndpoints {
         number,
         peer_id: node.view.peer_id.to_string(),
         validator_key: node.view.validator,
-        rpc: node.rpc.map(|address| format!("http://{address}")),
-        ws: node.rpc.map(|address| format!("ws://{address}")),
-        metrics: node.metrics.map(|address| format!("http://{address}/metrics")),
-        ready: node.metrics.map(|address| format!("http://{address}/readyz")),
-        web: node.web.map(|address| format!("http://{address}/")),
+        rpc: rpc.map(|address| format!("http://{address}")),
+        ws: rpc.map(|address| format!("ws://{address}")),
+        metrics: metrics.map(|address| format!("http://{address}/metrics")),
+        ready: metrics.map(|address| format!("http://{address}/readyz")),
+        web: web.map(|address| format!("http://{address}/")),
         addresses: node.addresses.iter().map(ToString::to_string).collect(),
     }
 }

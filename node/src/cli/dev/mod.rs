@@ -7,25 +7,30 @@ mod banner;
 mod demo;
 mod endpoints;
 mod network;
+mod servers;
 mod status;
 
 use super::client::Client;
 use super::devnet::{Devnet, EPOCH_BLOCKS, dev_phrase};
 use super::failure::{Failure, Misuse};
-use super::output::{Output, end_line};
-use super::timed::{start_logging, stop_signal};
+use super::output::Output;
+use super::timed::console::{self, end_line};
+use super::timed::logging;
 use crate::config::LogConfig;
 use crate::exit::Exit;
+use crate::signals::StopSignals;
 use crate::wallet::Phrase;
 use clap::Args;
 use endpoints::Endpoints;
-use network::{Ports, RunningNetwork};
+use network::RunningNetwork;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use timecoin_protocol::bounds::EPOCH_BLOCKS_MIN;
 
 /// Longest that the nodes may take to stop.
 const STOP_GRACE: Duration = Duration::from_millis(1_800);
+/// Maximum time that the banner waits for the demonstration payment to become final.
+const DEMO_HEAD_START: Duration = Duration::from_secs(3);
 /// Least time between blocks unless told otherwise, in milliseconds.
 const BLOCK_TIME_MS: u64 = 1_000;
 /// Validators unless told otherwise.
@@ -53,15 +58,8 @@ pub struct DevArgs {
     /// Recovery phrase of the funded addresses, in place of the well-known one.
     #[arg(long, value_name = "WORDS")]
     mnemonic: Option<String>,
-    /// Port of node 1's JSON-RPC; 0 lets the system choose.
-    #[arg(long, value_name = "PORT", default_value_t = 0)]
-    rpc_port: u16,
-    /// Port of node 1's metrics and health; 0 lets the system choose.
-    #[arg(long, value_name = "PORT", default_value_t = 0)]
-    metrics_port: u16,
-    /// Port of node 1's block explorer; 0 lets the system choose.
-    #[arg(long, value_name = "PORT", default_value_t = 0)]
-    web_port: u16,
+    #[command(flatten)]
+    servers: servers::Servers,
     /// Where all of this is written as JSON; in the data directory unless given.
     #[arg(long, value_name = "FILE")]
     endpoints: Option<PathBuf>,
@@ -88,19 +86,19 @@ impl Home {
 impl DevArgs {
     /// Runs it.
     pub async fn run(&self, output: Output) -> Result<Exit, Failure> {
-        start_logging(&LogConfig::new(&self.log_level, output.json).map_err(Misuse::LogLevel)?)?;
+        logging::start(&LogConfig::new(&self.log_level, output.json).map_err(Misuse::LogLevel)?)?;
         crate::open_files::allow_many();
-        let mut signals = stop_signal()?;
+        let mut signals = StopSignals::listen().map_err(Failure::Runtime)?;
         let home = self.home()?;
         let devnet = self.devnet(home.path())?;
-        let ports = Ports { rpc: self.rpc_port, metrics: self.metrics_port, web: self.web_port };
         let network = tokio::select! {
-            network = Box::pin(RunningNetwork::start(home.path(), &devnet, ports)) => network?,
-            () = signals.received() => return Ok(Exit::Ok),
+            network = Box::pin(RunningNetwork::start(home.path(), &devnet, &self.servers)) => network?,
+            () = signals.requested() => return Ok(Exit::Ok),
         };
         let outcome = tokio::select! {
             outcome = self.serve(&home, &devnet, &network, output) => outcome,
-            () = signals.received() => Ok(()),
+            failure = logging::thread_died() => Err(failure),
+            () = signals.requested() => Ok(()),
         };
         end_line();
         tokio::select! {
@@ -109,7 +107,7 @@ impl DevArgs {
                 Ok(()) if clean => Ok(Exit::Ok),
                 Ok(()) => Err(Failure::Unclean { seconds: STOP_GRACE.as_secs() }),
             },
-            () = signals.received() => Ok(Exit::Runtime),
+            () = signals.requested() => Ok(Exit::Runtime),
         }
     }
 
@@ -125,14 +123,31 @@ impl DevArgs {
         network.ready().await?;
         let endpoints = Endpoints::new(home.path(), devnet, network);
         let file = self.endpoints.clone().unwrap_or_else(|| home.path().join("endpoints.json"));
+        let watch = status::Watch::new(network).ok_or(Misuse::Other("a network needs a node"))?;
+        let client = Client::waiting(&endpoints.rpc()?, None, demo::WAIT)?;
+        let mut payment = std::pin::pin!(futures::future::maybe_done(demo::pay(&client, devnet)));
+        // Scripts pay as soon as the network is announced; do not compete with them for coins.
+        tokio::select! {
+            () = &mut payment => {}
+            _ = tokio::time::timeout(DEMO_HEAD_START, watch.next_final()) => {}
+        }
         endpoints.write(&file)?;
         banner::print(&endpoints, devnet, &file, output)?;
-        let watch = status::Watch::new(network).ok_or(Misuse::Other("a network needs a node"))?;
-        let payment = demo::pay(&Client::waiting(&endpoints.rpc()?, None, demo::WAIT)?, devnet).await?;
-        payment.print(output);
+        let show = async {
+            payment.as_mut().await;
+            match payment.take_output() {
+                Some(Ok(payment)) => payment.print(output),
+                Some(Err(failure)) => {
+                    let value = serde_json::json!({"event": "payment_failed", "reason": failure.to_string()});
+                    console::event(output, &value, || format!("no demonstration payment: {failure}"));
+                }
+                None => {}
+            }
+            watch.show(output).await
+        };
         tokio::select! {
             outcome = network.ended() => outcome,
-            never = watch.show(output) => match never {},
+            never = show => match never {},
         }
     }
 

@@ -1,15 +1,13 @@
 //! The nodes of a development network: started, joined, stopped together.
 
+use super::servers::{Ports, Servers, preferred_ports, save_ports};
 use crate::cli::devnet::{Devnet, NodeKeys, keypair, node_directory};
 use crate::cli::failure::Failure;
 use crate::config::history_beside;
 use crate::masternodes::KnownPeers;
-use crate::node::{Node, NodeOptions};
-use crate::rpc::{Pages, RpcOptions};
-use crate::web::WebOptions;
+use crate::node::{Node, NodeOptions, StartError};
 use futures::future::{join_all, select_all};
 use libp2p::Multiaddr;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -30,29 +28,19 @@ pub struct RunningNetwork {
     pub nodes: Vec<Node>,
 }
 
-/// Ports of one node; 0 lets the system choose.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Ports {
-    /// JSON-RPC.
-    pub rpc: u16,
-    /// Metrics and health.
-    pub metrics: u16,
-    /// The block explorer.
-    pub web: u16,
-}
-
 impl RunningNetwork {
-    /// Starts every node, the first one at `ports`; the others join through it. If one fails, all are stopped again.
-    pub async fn start(home: &Path, devnet: &Devnet, ports: Ports) -> Result<Self, Failure> {
+    /// Starts all nodes, which join through the first. If one fails, stops the others again.
+    pub async fn start(home: &Path, devnet: &Devnet, servers: &Servers) -> Result<Self, Failure> {
         let genesis = Arc::new(devnet.genesis.clone());
         let mut network = Self { nodes: Vec::new() };
-        for (keys, number) in devnet.nodes.iter().zip(1..) {
-            let ports = if number == 1 { ports } else { Ports::default() };
+        let preferred = preferred_ports(home);
+        for (index, keys) in devnet.nodes.iter().enumerate() {
+            let preferred = preferred.get(index).copied().unwrap_or_default();
             let bootstrap = network.nodes.first().map(|first| first.addresses.clone()).unwrap_or_default();
-            let directory = node_directory(home, number);
+            let directory = node_directory(home, index + 1);
             KnownPeers::new(&directory.join("data")).forget();
-            let started = match options(&directory, &genesis, keys, ports, bootstrap) {
-                Ok(options) => Box::pin(Node::start(options)).await.map_err(Failure::from),
+            let started = match options(&directory, &genesis, keys, bootstrap) {
+                Ok(options) => Box::pin(start_node(&options, servers, index, preferred)).await.map_err(Failure::from),
                 Err(failure) => Err(failure),
             };
             match started {
@@ -63,6 +51,7 @@ impl RunningNetwork {
                 }
             }
         }
+        save_ports(home, &network.nodes);
         Ok(network)
     }
 
@@ -102,14 +91,27 @@ impl RunningNetwork {
     }
 }
 
+async fn start_node(
+    options: &NodeOptions,
+    servers: &Servers,
+    index: usize,
+    preferred: Ports,
+) -> Result<Node, StartError> {
+    let start = |ports| Node::start_with_open_rpc(servers.apply(options, ports));
+    let (ports, fallback) = (servers.ports(index, preferred), servers.ports(index, Ports::default()));
+    match start(ports).await {
+        // Another process may have taken a preferred port since it was probed.
+        Err(StartError::Listen { .. }) if ports != fallback => start(fallback).await,
+        result => result,
+    }
+}
+
 fn options(
     directory: &Path,
     genesis: &Arc<Genesis>,
     keys: &NodeKeys,
-    ports: Ports,
     bootstrap: Vec<Multiaddr>,
 ) -> Result<NodeOptions, Failure> {
-    let loopback = |port: u16| SocketAddr::new(Ipv4Addr::LOCALHOST.into(), port);
     Ok(NodeOptions {
         validator_key: Some(keys.validator.clone()),
         history_file: history_beside(&directory.join("validator.key")),
@@ -117,16 +119,6 @@ fn options(
         bootstrap,
         archive: true,
         keep_epochs: None,
-        // Loopback only and worthless money: no cookie, so that a plain curl line works.
-        rpc: Some(RpcOptions {
-            listen: loopback(ports.rpc),
-            cookie: None,
-            unsafe_methods: false,
-            allowed_hosts: Vec::new(),
-            pages: Pages::default(),
-        }),
-        metrics: Some(loopback(ports.metrics)),
-        web: Some(WebOptions { listen: loopback(ports.web), allowed_hosts: Vec::new() }),
         ..NodeOptions::local(genesis.clone(), directory.join("data"), keypair(&keys.node)?)
     })
 }

@@ -1,7 +1,8 @@
 //! What the network does, as it goes: one line that is redrawn on a terminal, a line every 10 s elsewhere.
 
 use super::network::RunningNetwork;
-use crate::cli::output::{Output, redraw};
+use crate::cli::output::Output;
+use crate::cli::timed::console;
 use crate::node::Node;
 use crate::view::{News, Outcome};
 use serde_json::{Value, json};
@@ -111,6 +112,16 @@ impl<'a> Watch<'a> {
         Some(Self { node, news: node.view.subscribe(), recent: Recent::default() })
     }
 
+    /// Resolves when the next payment becomes final.
+    pub async fn next_final(&self) {
+        let mut news = self.news.resubscribe();
+        while let Ok(news) = news.recv().await {
+            if matches!(news, News::Status { outcome: Outcome { status: Status::Final(_), .. }, .. }) {
+                return;
+            }
+        }
+    }
+
     /// Shows it, for as long as this is polled.
     pub async fn show(mut self, output: Output) -> Infallible {
         let mut ticks = tokio::time::interval(output.update_period());
@@ -122,9 +133,9 @@ impl<'a> Watch<'a> {
                 _ = ticks.tick() => {
                     let snapshot = Snapshot::take(self.node, &mut self.recent);
                     if output.is_live() {
-                        redraw(&snapshot.text());
+                        console::redraw(&snapshot.text());
                     } else {
-                        output.result(&snapshot.json(), || snapshot.text());
+                        console::event(output, &snapshot.json(), || snapshot.text());
                     }
                 }
             }

@@ -1,29 +1,105 @@
-//! The log: tracing to standard error.
+//! The log on standard error, and panics.
 
+use super::console::Log;
 use crate::cli::failure::Failure;
-use crate::cli::output::clear_line;
 use crate::config::LogConfig;
+use crate::failure::panic_text;
+use crate::store::is_panic_caught;
+use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::IsTerminal;
+use std::sync::LazyLock;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// Messages of libraries that the node replaces by its own, which name the cause, or that a peer could fill the log with:
-/// gossipsub warns of each malformed message. A filter that names the same target shows them.
-const REPLACED: &str = "libp2p_swarm=warn,libp2p_kad=error,libp2p_gossipsub=off";
+/// Library messages that peers and clients can cause at will, or that the node replaces with its
+/// own. Targets match by prefix. A filter that names one of them shows it again.
+const MUTED: &str = "libp2p_swarm=warn,libp2p_kad=error,libp2p_gossipsub=off,libp2p_identify=off,\
+                     libp2p_request_response=off,libp2p_yamux=off,yamux=off,quinn=off,soketto=off,\
+                     jsonrpsee=error";
+
+/// The first panic that ended a thread.
+static DEAD_THREAD: LazyLock<crate::failure::Failure> = LazyLock::new(Default::default);
 
 /// Starts logging to standard error.
 pub fn start(log: &LogConfig) -> Result<(), Failure> {
-    let other = |error: Box<dyn std::error::Error + Send + Sync>| Failure::Runtime(std::io::Error::other(error));
-    let filter =
-        EnvFilter::builder().parse(format!("{REPLACED},{}", log.filter)).map_err(|error| other(error.into()))?;
-    let format = tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| {
-        clear_line();
-        std::io::stderr()
-    });
-    if log.json {
-        format.json().flatten_event(true).finish().try_init().map_err(|error| other(error.into()))
+    let format = tracing_subscriber::fmt().with_env_filter(filter(&log.filter)).with_writer(|| Log);
+    let started = if log.json {
+        format.json().flatten_event(true).finish().try_init()
     } else {
         let color = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-        format.with_ansi(color).finish().try_init().map_err(|error| other(error.into()))
+        format.with_ansi(color).finish().try_init()
+    };
+    log_panics();
+    started.map_err(|error| Failure::Runtime(std::io::Error::other(error)))
+}
+
+/// Resolves when a thread of this process has died.
+pub async fn thread_died() -> Failure {
+    Failure::Stopped(DEAD_THREAD.reported().await)
+}
+
+fn filter(directives: &str) -> EnvFilter {
+    EnvFilter::builder().parse_lossy(format!("{MUTED},{directives}"))
+}
+
+/// Sends panics to the log, since the default hook blocks when standard error does.
+///
+/// A panic in a task leaves its thread alive. The node watches the tasks that it needs; one that
+/// serves a connection must not let a stranger stop the process.
+fn log_panics() {
+    let previous = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        let thread = std::thread::current();
+        let name = thread.name().unwrap_or("unnamed");
+        if is_panic_caught() || name == "main" {
+            return previous(panic);
+        }
+        let place = panic.location().map(ToString::to_string).unwrap_or_default();
+        let text = format!("thread '{name}' panicked at {place}: {}", panic_text(panic.payload()));
+        let trace = Some(Backtrace::capture()).filter(|trace| trace.status() == BacktraceStatus::Captured);
+        tracing::error!(backtrace = trace.map(tracing::field::display), "{text}");
+        if tokio::task::try_id().is_none() {
+            DEAD_THREAD.report(text);
+        }
+    }));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tracing::{Level, enabled};
+
+    #[test]
+    fn lines_that_peers_can_cause_are_muted_unless_the_filter_names_them() {
+        let shown = |directives| {
+            let _log = tracing_subscriber::fmt().with_env_filter(filter(directives)).finish().set_default();
+            [
+                enabled!(target: "timecoin_node::node", Level::INFO),
+                enabled!(target: "quinn_proto::connection", Level::WARN),
+                enabled!(target: "libp2p_identify::handler", Level::WARN),
+                enabled!(target: "libp2p_request_response::handler", Level::WARN),
+                enabled!(target: "yamux::connection", Level::ERROR),
+            ]
+        };
+        assert_eq!(shown("info"), [true, false, false, false, false]);
+        assert_eq!(shown("info,quinn=warn"), [true, true, false, false, false]);
+    }
+
+    /// The panic hook is global, so the test runs itself in a child process.
+    #[tokio::test]
+    async fn a_dead_thread_is_fatal_and_a_dead_task_is_not() {
+        const CHILD: &str = "TIMECOIN_TEST_CHILD";
+        if std::env::var_os(CHILD).is_none() {
+            let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+            let ran = child.env(CHILD, "1").arg("a_dead_thread_is_fatal").output().unwrap();
+            return assert!(String::from_utf8_lossy(&ran.stdout).contains("ok. 1 passed"), "{ran:?}");
+        }
+        log_panics();
+        assert!(tokio::spawn(async { panic!("in a connection") }).await.is_err());
+        assert_eq!(DEAD_THREAD.reason(), None);
+        let thread = std::thread::Builder::new().name("snapshot".into()).spawn(|| panic!("broken"));
+        assert!(thread.unwrap().join().is_err());
+        let text = DEAD_THREAD.reason().unwrap().text;
+        assert!(text.starts_with("thread 'snapshot' panicked at") && text.ends_with(": broken"));
     }
 }

@@ -2,6 +2,7 @@
 
 mod compose;
 mod configuration;
+pub(super) mod console;
 mod db;
 mod flags;
 mod genesis;
@@ -9,7 +10,8 @@ mod healthcheck;
 mod history;
 mod init;
 mod keys;
-mod logging;
+pub(super) mod logging;
+mod monitor;
 mod new_config;
 mod progress;
 mod run;
@@ -17,8 +19,6 @@ mod snapshot;
 mod validator;
 
 pub use genesis::{DeclarationError, Problems};
-pub(super) use logging::start as start_logging;
-pub(super) use run::stop_signal;
 
 use super::completions::Completions;
 use super::dev::DevArgs;
@@ -91,7 +91,7 @@ enum Command {
 
 /// Returns where this machine reaches a service that listens on `listen`: a service that listens everywhere
 /// listens on loopback too.
-fn own_address(listen: SocketAddr) -> SocketAddr {
+pub(super) fn own_address(listen: SocketAddr) -> SocketAddr {
     let ip = match listen.ip() {
         ip if !ip.is_unspecified() => ip,
         IpAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
@@ -115,10 +115,10 @@ pub fn main() -> ExitCode {
 
 async fn dispatch(line: Timed, output: Output) -> Result<Exit, Failure> {
     match line.command.unwrap_or(Command::Run(Box::new(line.run))) {
-        Command::Dev(args) => args.run(output).await,
+        Command::Dev(args) => Ok(console::finish(output, args.run(output).await)),
         Command::Init(args) => args.run(output),
         Command::Genesis(command) => command.run(output),
-        Command::Run(args) => run::run(&args, output).await,
+        Command::Run(args) => Ok(console::finish(output, run::run(&args, output).await)),
         Command::Validator(command) => command.run(output).await,
         Command::Keys(args) => args.run(output),
         Command::History(command) => command.run(output),

@@ -1,6 +1,7 @@
 //! How far a node is that catches up with the network: one line that is redrawn on a terminal, a line of the log every 10 s elsewhere.
 
-use crate::cli::output::{Output, end_line, redraw};
+use super::console::{end_line, redraw};
+use crate::cli::output::Output;
 use crate::rpc::{duration, percent};
 use crate::view::View;
 use std::collections::VecDeque;

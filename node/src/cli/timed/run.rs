@@ -1,14 +1,16 @@
 //! `timed run`: one node until it is told to stop.
 
+use super::console::{self, end_line};
 use super::flags::NodeFlags;
-use super::progress;
+use super::{logging, monitor, progress};
 use crate::cli::devnet::{keypair, random_key};
 use crate::cli::failure::Failure;
-use crate::cli::output::{GOOD, Output, end_line, styled};
+use crate::cli::output::{GOOD, Output, styled};
 use crate::config::{GenesisFile, NodeConfig, RpcConfig, WebConfig, parse, public_network};
 use crate::exit::Exit;
 use crate::node::{Node, NodeOptions};
 use crate::rpc::{Pages, RpcOptions};
+use crate::signals::StopSignals;
 use crate::wallet::{PrivateFileError, create_key, read_key};
 use crate::web::WebOptions;
 use clap::Args;
@@ -19,7 +21,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use timecoin_protocol::keys::SecretKey;
-use tokio::sync::Notify;
 
 /// Longest that a node may take to stop.
 const STOP_GRACE: Duration = Duration::from_secs(2);
@@ -48,26 +49,32 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
         Some(name) => public_network(name)?,
         None => GenesisFile::read(&config.genesis)?,
     };
-    super::logging::start(&config.log)?;
+    logging::start(&config.log)?;
     crate::open_files::allow_many();
     // Installed before the start, so that a signal during the start is not lost.
-    let mut signals = StopSignal::install()?;
+    let mut signals = StopSignals::listen().map_err(Failure::Runtime)?;
     if args.stop_with_stdin {
         signals.watch_stdin().map_err(Failure::Runtime)?;
     }
+    let watched = Arc::new(config.watch.clone());
     let mut options = options(config, network)?;
+    let data_dir = std::path::absolute(&options.data_dir).unwrap_or_else(|_| options.data_dir.clone());
+    tracing::info!(version = env!("CARGO_PKG_VERSION"), ?data_dir, "starting");
     let mut node = tokio::select! {
         node = Box::pin(Node::start(options.clone())) => node?,
-        () = signals.received() => return Ok(Exit::Ok),
+        () = signals.requested() => return Ok(Exit::Ok),
     };
-    announce(&node, output);
+    announce(&node, &data_dir, output);
     #[cfg(unix)]
     tell_systemd(NotifyState::Ready);
     let failure = loop {
+        node.view.watched.store(Arc::clone(&watched));
         tokio::select! {
-            () = signals.received() => break None,
+            () = signals.requested() => break None,
             () = node.stop_requested() => break None,
             reason = node.failed() => break Some(Failure::Stopped(reason)),
+            failure = logging::thread_died() => break Some(failure),
+            never = monitor::run(&node.view) => match never {},
             () = node.snapshot_fetched() => {}
             never = progress::show(&node.view, output) => match never {},
         }
@@ -80,7 +87,7 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
         };
         node = tokio::select! {
             node = Box::pin(restart) => node?,
-            () = signals.received() => return Ok(Exit::Ok),
+            () = signals.requested() => return Ok(Exit::Ok),
         };
     };
     end_line();
@@ -94,7 +101,7 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
             None => Err(Failure::Unclean { seconds: STOP_GRACE.as_secs() }),
         },
         // A second signal says that the wait is too long; what was committed is safe.
-        () = signals.received() => Ok(Exit::Runtime),
+        () = signals.requested() => Ok(Exit::Runtime),
     }
 }
 
@@ -138,7 +145,7 @@ fn node_key(file: &Path) -> Result<SecretKey, Failure> {
     }
 }
 
-fn announce(node: &Node, output: Output) {
+fn announce(node: &Node, data_dir: &Path, output: Output) {
     let peers: Vec<String> = node.addresses.iter().map(ToString::to_string).collect();
     let rpc = node.rpc.map(|address| format!("http://{address}"));
     let metrics = node.metrics.map(|address| format!("http://{address}/metrics"));
@@ -149,13 +156,15 @@ fn announce(node: &Node, output: Output) {
         "genesis_hash": node.view.genesis_hash,
         "peer_id": node.view.peer_id.to_string(),
         "validator": node.view.validator,
+        "data_dir": data_dir.to_string_lossy(),
         "peers": peers,
         "rpc": rpc,
         "metrics": metrics,
         "web": web,
     });
-    output.result(&value, || {
+    console::event(output, &value, || {
         let mut lines = vec![format!("network {} ({})", node.view.genesis.name, node.view.genesis_hash)];
+        lines.push(format!("data    {}", data_dir.display()));
         lines.extend(peers.iter().map(|address| format!("peers   {address}")));
         lines.extend(rpc.iter().map(|url| format!("rpc     {url}")));
         lines.extend(metrics.iter().map(|url| format!("metrics {url}")));
@@ -170,68 +179,5 @@ fn announce(node: &Node, output: Output) {
 fn tell_systemd(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
         tracing::warn!(%error, "systemd cannot be told the state of this service");
-    }
-}
-
-/// Ctrl-C, SIGTERM where there is such a thing, and the end of standard input if it is watched.
-#[derive(Debug)]
-pub struct StopSignal {
-    stdin_closed: Arc<Notify>,
-    #[cfg(unix)]
-    terminate: tokio::signal::unix::Signal,
-    #[cfg(unix)]
-    interrupt: tokio::signal::unix::Signal,
-}
-
-/// Listens for signals that ask to stop, from now on.
-pub fn stop_signal() -> Result<StopSignal, Failure> {
-    StopSignal::install()
-}
-
-impl StopSignal {
-    #[cfg(unix)]
-    fn install() -> Result<Self, Failure> {
-        use tokio::signal::unix::{SignalKind, signal};
-        let listen = |kind| signal(kind).map_err(Failure::Runtime);
-        let (terminate, interrupt) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
-        Ok(Self { stdin_closed: Arc::default(), terminate, interrupt })
-    }
-
-    #[cfg(not(unix))]
-    fn install() -> Result<Self, Failure> {
-        Ok(Self { stdin_closed: Arc::default() })
-    }
-
-    /// From now on the end of standard input counts as a signal.
-    ///
-    /// A thread of its own reads: the runtime's would hold up the end of the process until somebody
-    /// writes.
-    fn watch_stdin(&self) -> std::io::Result<()> {
-        let closed = self.stdin_closed.clone();
-        let watch = move || {
-            // Whatever is written there means nothing; an error is as good as the end.
-            let _ = std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink());
-            closed.notify_one();
-        };
-        std::thread::Builder::new().name("stdin".into()).spawn(watch).map(drop)
-    }
-
-    /// Resolves at the next signal.
-    #[cfg(unix)]
-    pub async fn received(&mut self) {
-        tokio::select! {
-            () = self.stdin_closed.notified() => {}
-            _ = self.terminate.recv() => {}
-            _ = self.interrupt.recv() => {}
-        }
-    }
-
-    /// Resolves at the next Ctrl-C.
-    #[cfg(not(unix))]
-    pub async fn received(&mut self) {
-        tokio::select! {
-            () = self.stdin_closed.notified() => {}
-            Ok(()) = tokio::signal::ctrl_c() => {}
-        }
     }
 }

@@ -1,0 +1,86 @@
+//! Addresses and ports of the servers of a development network.
+
+use crate::config::{host_name, web_origin};
+use crate::node::{Node, NodeOptions};
+use crate::rpc::{Pages, RpcOptions};
+use crate::web::WebOptions;
+use clap::Args;
+use std::net::{IpAddr, SocketAddr, TcpListener};
+use std::path::Path;
+
+/// Ports of RPC, metrics and pages; 0 lets the system choose.
+pub type Ports = [u16; 3];
+
+/// The ports at which `time-cli` and `timed healthcheck` look for a node.
+const DEFAULT_PORTS: Ports = [24_101, 24_102, 24_103];
+/// File with the ports of the last run.
+const PORTS_FILE: &str = "ports.json";
+
+/// Flags for the servers.
+#[derive(Clone, Debug, Args)]
+pub struct Servers {
+    /// Address of RPC, metrics and pages; 0.0.0.0 in a container. They ask for no password.
+    #[arg(long, value_name = "IP", default_value = "127.0.0.1")]
+    host: IpAddr,
+    /// Port of node 1's JSON-RPC; 0 lets the system choose [default: as last time or 24101, if free].
+    #[arg(long, value_name = "PORT")]
+    rpc_port: Option<u16>,
+    /// Port of node 1's metrics and health [default: as last time or 24102, if free].
+    #[arg(long, value_name = "PORT")]
+    metrics_port: Option<u16>,
+    /// Port of node 1's block explorer [default: as last time or 24103, if free].
+    #[arg(long, value_name = "PORT")]
+    web_port: Option<u16>,
+    /// Let web pages of this origin read and send payments, e.g. http://localhost:5173; may be repeated.
+    #[arg(long, value_name = "ORIGIN", value_parser = |text: &str| web_origin(text.trim_end_matches('/')))]
+    allow_origin: Vec<String>,
+    /// Answer requests for this host name, e.g. the name of the container; may be repeated.
+    #[arg(long, value_name = "NAME", value_parser = host_name)]
+    allow_host: Vec<String>,
+}
+
+impl Servers {
+    /// Returns the ports for node `index` (from 0): as given by flags, else `preferred` where free.
+    pub fn ports(&self, index: usize, preferred: Ports) -> Ports {
+        let flags = [self.rpc_port, self.metrics_port, self.web_port];
+        let is_free = |port: &u16| !flags.contains(&Some(*port)) && TcpListener::bind((self.host, *port)).is_ok();
+        let mut ports = preferred;
+        for (port, flag) in ports.iter_mut().zip(flags) {
+            *port = flag.filter(|_| index == 0).or_else(|| Some(*port).filter(is_free)).unwrap_or(0);
+        }
+        ports
+    }
+
+    /// Returns `options` with servers on `ports`.
+    pub fn apply(&self, options: &NodeOptions, ports: Ports) -> NodeOptions {
+        let [rpc, metrics, web] = ports.map(|port| SocketAddr::new(self.host, port));
+        NodeOptions {
+            // The money is worthless: no cookie, so that a plain curl command works.
+            rpc: Some(RpcOptions {
+                listen: rpc,
+                cookie: None,
+                unsafe_methods: false,
+                allowed_hosts: self.allow_host.clone(),
+                pages: Pages { origins: self.allow_origin.clone(), may_send: true },
+            }),
+            metrics: Some(metrics),
+            web: Some(WebOptions { listen: web, allowed_hosts: self.allow_host.clone() }),
+            ..options.clone()
+        }
+    }
+}
+
+/// Returns the ports of each node in the last run, or the default ports for node 1.
+pub fn preferred_ports(home: &Path) -> Vec<Ports> {
+    let saved = std::fs::read(home.join(PORTS_FILE)).unwrap_or_default();
+    serde_json::from_slice(&saved).unwrap_or_else(|_| vec![DEFAULT_PORTS])
+}
+
+/// Saves the ports of `nodes` for the next run.
+pub fn save_ports(home: &Path, nodes: &[Node]) {
+    let port = |address: Option<SocketAddr>| address.map_or(0, |address| address.port());
+    let ports: Vec<Ports> = nodes.iter().map(|node| [node.rpc, node.metrics, node.web].map(port)).collect();
+    if let Err(error) = std::fs::write(home.join(PORTS_FILE), serde_json::json!(ports).to_string()) {
+        tracing::error!(%error, "cannot save the ports for the next run");
+    }
+}

@@ -1,0 +1,154 @@
+//! Output of a running node, which never blocks and never fails.
+//!
+//! A terminal can be paused or closed, and a disk can be full. Each standard stream therefore has a
+//! bounded queue and a thread that writes it. Lines that do not fit or cannot be written are
+//! dropped and counted.
+
+use crate::cli::failure::Failure;
+use crate::cli::output::Output;
+use crate::exit::Exit;
+use crate::metrics::LOG_LINES_DROPPED;
+use serde_json::Value;
+use std::io::{self, IsTerminal, Write};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::mpsc::{Sender, channel};
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, Instant};
+
+/// Maximum number of bytes that wait for one stream.
+const QUEUE_BYTES_MAX: usize = 1024 * 1024;
+/// Time limit for writing the queues, and again for the last error, when the process ends.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+/// Carriage return and "erase line" (ECMA-48).
+const ERASE: &str = "\r\x1b[2K";
+
+static STDOUT: LazyLock<Queue> = LazyLock::new(|| Queue::start(io::stdout()));
+static STDERR: LazyLock<Queue> = LazyLock::new(|| {
+    // One queue keeps the log and the status line of a terminal in order.
+    let one_terminal = io::stdout().is_terminal() && io::stderr().is_terminal();
+    if one_terminal { STDOUT.clone() } else { Queue::start(io::stderr()) }
+});
+/// Whether the cursor is at the end of a status line.
+static IS_LINE_OPEN: AtomicBool = AtomicBool::new(false);
+
+#[derive(Clone)]
+struct Queue {
+    lines: Sender<Vec<u8>>,
+    bytes: Arc<AtomicUsize>,
+}
+
+impl Queue {
+    fn start(mut stream: impl Write + Send + 'static) -> Self {
+        let (lines, queued) = channel::<Vec<u8>>();
+        let bytes = Arc::new(AtomicUsize::new(0));
+        let queue = Self { lines, bytes: Arc::clone(&bytes) };
+        // Without a thread the channel is closed, and all lines count as dropped.
+        let _ = std::thread::Builder::new().name("output".into()).spawn(move || {
+            for line in queued {
+                if stream.write_all(&line).and_then(|()| stream.flush()).is_err() {
+                    LOG_LINES_DROPPED.fetch_add(1, Ordering::Relaxed);
+                }
+                bytes.fetch_sub(line.len(), Ordering::Relaxed);
+            }
+        });
+        queue
+    }
+
+    fn push(&self, line: impl Into<Vec<u8>>) {
+        let line = line.into();
+        let length = line.len();
+        let is_full = self.bytes.fetch_add(length, Ordering::Relaxed) >= QUEUE_BYTES_MAX;
+        if is_full || self.lines.send(line).is_err() {
+            self.bytes.fetch_sub(length, Ordering::Relaxed);
+            LOG_LINES_DROPPED.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.bytes.load(Ordering::Relaxed) == 0
+    }
+}
+
+/// Standard error for the log. Each call of `write` takes one whole line.
+pub struct Log;
+
+impl Write for Log {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        close_line(ERASE);
+        STDERR.push(line);
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Prints an event on standard output: `value` for programs, `text` for people.
+pub fn event(output: Output, value: &Value, text: impl FnOnce() -> String) {
+    static IS_PLAIN: LazyLock<bool> =
+        LazyLock::new(|| anstream::AutoStream::choice(&io::stdout()) == anstream::ColorChoice::Never);
+    close_line(ERASE);
+    STDOUT.push(match (output.json, *IS_PLAIN) {
+        (true, _) => format!("{value}\n"),
+        (false, true) => format!("{}\n", anstream::adapter::strip_str(&text())),
+        (false, false) => format!("{}\n", text()),
+    });
+}
+
+/// Replaces the status line on the terminal.
+pub fn redraw(text: &str) {
+    STDOUT.push(format!("{ERASE}{text}"));
+    IS_LINE_OPEN.store(true, Ordering::Relaxed);
+}
+
+/// Ends the status line, if there is one.
+pub fn end_line() {
+    close_line("\n");
+}
+
+fn close_line(with: &str) {
+    if IS_LINE_OPEN.swap(false, Ordering::Relaxed) {
+        STDOUT.push(with);
+    }
+}
+
+/// Writes the queues and the error, if any, within a time limit. Returns the exit code.
+pub fn finish(output: Output, result: Result<Exit, Failure>) -> Exit {
+    wait_until(|| STDOUT.is_empty() && STDERR.is_empty());
+    result.unwrap_or_else(|failure| {
+        let exit = failure.exit();
+        let failure = Arc::new(failure);
+        let print = move || output.failure(&*failure);
+        match std::thread::Builder::new().spawn(print.clone()) {
+            Ok(printing) => wait_until(|| printing.is_finished()),
+            Err(_) => print(),
+        }
+        exit
+    })
+}
+
+fn wait_until(is_done: impl Fn() -> bool) {
+    let deadline = Instant::now() + FLUSH_TIMEOUT;
+    while !is_done() && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_blocked_stream_gets_whole_lines_in_order_and_the_rest_is_counted() {
+        let (reader, writer) = io::pipe().unwrap();
+        let queue = Queue::start(writer);
+        (0..5_000).for_each(|number| queue.push(format!("{number:01023}\n")));
+        assert!(queue.bytes.load(Ordering::Relaxed) <= QUEUE_BYTES_MAX);
+        drop(queue);
+        let text = io::read_to_string(reader).unwrap();
+        let numbers: Vec<u64> = text.lines().map(|line| line.parse().unwrap()).collect();
+        assert!(numbers.is_sorted() && (1_024..5_000).contains(&numbers.len()));
+        assert_eq!(numbers.len() as u64 + LOG_LINES_DROPPED.load(Ordering::Relaxed), 5_000);
+    }
+}

@@ -1,0 +1,48 @@
+//! Parsers for host names, web origins and watched validators.
+
+use super::error::Fault;
+use std::net::Ipv6Addr;
+use timecoin_protocol::keys::PublicKey;
+
+/// Maximum length of the name of a watched validator, in characters.
+const NAME_CHARS_MAX: usize = 64;
+
+/// A validator that metrics and log report on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WatchedValidator {
+    /// The operator's name for the validator.
+    pub name: String,
+    /// The validator key.
+    pub key: PublicKey,
+}
+
+/// Parses `NAME=KEY`.
+pub(super) fn watched_validator(text: &str) -> Result<WatchedValidator, Fault> {
+    let parsed = text.rsplit_once('=').and_then(|(name, key)| {
+        let (name, key) = (name.trim(), key.trim().parse().ok()?);
+        let fits = (1..=NAME_CHARS_MAX).contains(&name.chars().count());
+        (fits && !name.contains(char::is_control)).then(|| WatchedValidator { name: name.to_owned(), key })
+    });
+    parsed.ok_or_else(|| Fault::Watched(text.to_owned()))
+}
+
+/// Parses a name or IP address into the form that it has in a `Host` header, without a port.
+pub(crate) fn host_name(text: &str) -> Result<String, Fault> {
+    if let Ok(ip) = text.trim_matches(['[', ']']).parse::<Ipv6Addr>() {
+        return Ok(format!("[{ip}]"));
+    }
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    let is_name = !text.is_empty() && !text.starts_with('.') && text.bytes().all(is_allowed);
+    if is_name { Ok(text.to_owned()) } else { Err(Fault::HostName(text.to_owned())) }
+}
+
+/// Parses an origin into the form that browsers send: scheme, host, and any non-default port.
+pub(crate) fn web_origin(text: &str) -> Result<String, Fault> {
+    for (scheme, default_port) in [("https://", ":443"), ("http://", ":80")] {
+        let Some(host) = text.strip_prefix(scheme) else { continue };
+        if !host.is_empty() && !host.contains(['/', '*', '?', '#', '@', ' ']) && host == host.to_lowercase() {
+            return Ok(text.strip_suffix(default_port).unwrap_or(text).to_owned());
+        }
+    }
+    Err(Fault::WebOrigin(text.to_owned()))
+}

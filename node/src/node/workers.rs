@@ -1,0 +1,70 @@
+//! Async runtimes that belong to one node and end with it.
+//!
+//! Libraries spawn tasks that hold sockets and cannot be cancelled from outside: a QUIC endpoint
+//! keeps its port until all connections have drained. Ending the runtime closes them at once, so a
+//! node can start again on the same ports.
+
+use crate::priority::{BEHIND_CONSENSUS, stand_back};
+use std::io;
+use tokio::runtime::{Builder, EnterGuard, Handle, Runtime};
+use tokio::time::Instant;
+
+/// Number of threads that serve clients, not counting those that read the database.
+const CLIENT_THREADS: usize = 2;
+/// Maximum number of threads that serve peers.
+const PEER_THREADS_MAX: usize = 8;
+
+/// A runtime that may be dropped in an async task.
+#[derive(Debug)]
+pub(super) struct Workers {
+    handle: Handle,
+    runtime: Option<Runtime>,
+}
+
+impl Workers {
+    /// Starts low-priority threads for RPC and web pages, so that clients cannot delay consensus.
+    pub(super) fn for_clients() -> io::Result<Self> {
+        let mut builder = Builder::new_multi_thread();
+        builder.worker_threads(CLIENT_THREADS).thread_name("clients");
+        Self::start(builder.on_thread_start(|| stand_back(BEHIND_CONSENSUS)))
+    }
+
+    /// Starts threads for the swarm and its connections.
+    pub(super) fn for_peers() -> io::Result<Self> {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let mut builder = Builder::new_multi_thread();
+        Self::start(builder.worker_threads(cores.min(PEER_THREADS_MAX)).thread_name("peers"))
+    }
+
+    fn start(builder: &mut Builder) -> io::Result<Self> {
+        let runtime = builder.enable_all().build()?;
+        Ok(Self { handle: runtime.handle().clone(), runtime: Some(runtime) })
+    }
+
+    /// Runs `work`, and all tasks that it spawns, on this runtime.
+    pub(super) async fn run<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) -> T {
+        let result = self.handle.spawn(work).await;
+        result.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+    }
+
+    /// Directs `tokio::spawn` to this runtime until the guard is dropped.
+    pub(super) fn enter(&self) -> EnterGuard<'_> {
+        self.handle.enter()
+    }
+
+    /// Drops all tasks and waits for the threads, until `deadline` at the latest.
+    pub(super) async fn end(&mut self, deadline: Instant) {
+        let Some(runtime) = self.runtime.take() else { return };
+        let left = deadline.saturating_duration_since(Instant::now());
+        let _ = tokio::task::spawn_blocking(move || runtime.shutdown_timeout(left)).await;
+    }
+}
+
+impl Drop for Workers {
+    fn drop(&mut self) {
+        // Dropping a runtime waits for its threads, which an async task may not do.
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! Nodes join, survive their surroundings, and say what is wrong.
+#![cfg(unix)]
+
+use crate::support::{Port, Process, command, run, text};
+use serde_json::Value;
+use std::fs::{File, read_to_string};
+use std::io::Write;
+use std::net::{TcpListener, TcpStream};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::{Duration, Instant};
+use timecoin_node::config::GenesisFile;
+
+const TIMED: &str = env!("CARGO_BIN_EXE_timed");
+const PATIENCE: Duration = Duration::from_secs(240);
+const EPOCH_BLOCKS: u64 = 5;
+
+/// The directories of a network with short epochs.
+pub struct Network(tempfile::TempDir);
+
+impl Network {
+    pub fn new(validators: u8) -> Self {
+        let network = Self(tempfile::tempdir().unwrap());
+        let init =
+            format!("init --output net --block-time 100 --epoch-blocks {EPOCH_BLOCKS} --validators {validators}");
+        assert_eq!(run(command(TIMED).args(init.split(' ')).current_dir(&network.0)).code, 0);
+        // The genesis file names fixed ports, which tests must not dial.
+        let path = network.path("genesis.toml");
+        let file = GenesisFile { bootstrap: Vec::new(), ..GenesisFile::read(&path).unwrap() };
+        std::fs::write(path, file.to_toml().unwrap()).unwrap();
+        network
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join("net").join(name)
+    }
+
+    /// Returns the command for a validator `node-K`, or for a follower with any other name.
+    pub fn timed(&self, name: &str) -> Command {
+        self.wrapped(&["env"], name)
+    }
+
+    pub fn wrapped(&self, wrapper: &[&str], name: &str) -> Command {
+        let directory = self.path(name);
+        std::fs::create_dir_all(&directory).unwrap();
+        let mut timed = command(wrapper[0]);
+        timed.args(&wrapper[1..]).args([TIMED, "--json", "run"]).current_dir(&directory);
+        timed.env("TIMED_NODE__GENESIS", text(&self.path("genesis.toml")));
+        timed.env("TIMED_NETWORK__LISTEN", "/ip4/127.0.0.1/udp/0/quic-v1");
+        timed.envs(["RPC", "METRICS", "WEB"].map(|server| (format!("TIMED_{server}__LISTEN"), "127.0.0.1:0")));
+        timed.envs(name.starts_with("node-").then_some(("TIMED_VALIDATOR__KEY_FILE", "validator.key")));
+        timed.stderr(File::create(directory.join("node.log")).unwrap());
+        timed
+    }
+
+    fn log(&self, name: &str) -> String {
+        read_to_string(self.path(name).join("node.log")).unwrap()
+    }
+
+    fn await_log(&self, name: &str, line: &str) {
+        until(line, || self.log(name).contains(line));
+    }
+}
+
+/// A running node.
+pub struct Node {
+    process: Process,
+    pub ready: Value,
+}
+
+impl Node {
+    pub fn start(timed: &mut Command) -> Self {
+        let mut process = Process::start(timed);
+        let line = process.line().expect("timed ended early");
+        Self { process, ready: serde_json::from_str(&line).unwrap() }
+    }
+
+    fn join(&self, mut timed: Command) -> Self {
+        Self::start(timed.args(["--bootstrap", self.ready["peers"][0].as_str().unwrap()]))
+    }
+
+    fn get(&self, path: &str) -> String {
+        http(&self.ready["metrics"], &format!("GET {path} HTTP/1.0"))
+    }
+
+    fn metric(&self, name: &str) -> u64 {
+        let all = self.get("/metrics");
+        all.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap_or(0)
+    }
+
+    fn await_blocks(&self, count: u64) {
+        let target = self.metric("timecoin_block_height") + count;
+        until("new blocks", || self.metric("timecoin_block_height") >= target);
+    }
+
+    fn stop(mut self, signal: &str) {
+        self.process.signal(signal);
+        assert_eq!(self.process.wait().code(), Some(0), "{signal}");
+    }
+}
+
+/// Sends a request without a body to the server of `url`. Returns the answer, or an empty string.
+pub fn http(url: &Value, head: &str) -> String {
+    let ask = || {
+        let mut stream = TcpStream::connect(url.as_str().unwrap().split('/').nth(2).unwrap())?;
+        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.write_all(format!("{head}\r\n\r\n").as_bytes())?;
+        std::io::read_to_string(stream)
+    };
+    ask().unwrap_or_default()
+}
+
+fn until(what: &str, mut holds: impl FnMut() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    while !holds() {
+        assert!(Instant::now() < deadline, "timed out waiting for: {what}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+/// A node restarts in its process after fetching a snapshot, and its QUIC port was still bound.
+fn join_over_quic(validators: u8, epochs: u64, starts: usize) {
+    let network = Network::new(validators);
+    let first = Node::start(&mut network.timed("node-1"));
+    let _others: Vec<_> = (2..=validators).map(|number| first.join(network.timed(&format!("node-{number}")))).collect();
+    (0..epochs).for_each(|_| first.await_blocks(EPOCH_BLOCKS));
+    for start in 1..=starts {
+        let (name, begin) = (format!("late-{start}"), Instant::now());
+        let late = first.join(network.timed(&name));
+        until("a ready node", || {
+            assert!(!network.log(&name).contains("\"error\""), "{}", network.log(&name));
+            late.get("/readyz").contains(" 200 ") && late.metric("timecoin_epoch") > 6
+        });
+        println!("start {start}: ready after {:?}", begin.elapsed());
+        let block = http(&late.ready["web"], "GET /block/1 HTTP/1.0");
+        assert!(block.contains("only later blocks"), "no snapshot was used: {}", network.log(&name));
+        late.stop("-TERM");
+    }
+}
+
+#[test]
+fn new_nodes_join_by_snapshot_over_quic_at_their_first_start() {
+    join_over_quic(3, 14, 3);
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn fifty_new_nodes_join_a_network_of_a_hundred_epochs() {
+    join_over_quic(4, 100, 50);
+}
+
+/// Returns a stream that blocks like a paused terminal, and its other end.
+fn blocked_stream() -> (OwnedFd, UnixStream) {
+    let (mut stream, other_end) = UnixStream::pair().unwrap();
+    stream.set_nonblocking(true).unwrap();
+    while stream.write(b"\n").is_ok() {}
+    stream.set_nonblocking(false).unwrap();
+    (stream.into(), other_end)
+}
+
+#[test]
+fn a_validator_votes_and_stops_while_its_log_is_blocked_or_closed() {
+    let network = Network::new(1);
+    for closes in [false, true] {
+        let (log, terminal) = blocked_stream();
+        let node = Node::start(network.timed("node-1").stderr(log));
+        node.await_blocks(2 * EPOCH_BLOCKS);
+        if closes {
+            drop(terminal);
+            node.await_blocks(2 * EPOCH_BLOCKS);
+            until("dropped lines", || node.metric("timecoin_log_lines_dropped_total") > 0);
+        }
+        node.stop("-TERM");
+    }
+}
+
+#[test]
+fn a_failed_start_ends_although_its_error_cannot_be_written() {
+    let (network, (log, _terminal)) = (Network::new(1), blocked_stream());
+    let mut process = Process::start(network.timed("node-1").arg("--genesis=missing").stderr(log));
+    assert_eq!(process.wait().code(), Some(2));
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_node_runs_with_its_output_on_a_full_disk() {
+    let network = Network::new(1);
+    let process = Process::start(&mut network.wrapped(&["sh", "-c", r#"exec "$0" "$@" >/dev/full"#], "node-1"));
+    network.await_log("node-1", "epoch=2");
+    Node { process, ready: Value::Null }.stop("-TERM");
+}
+
+#[test]
+fn a_hangup_stops_a_node_cleanly_unless_it_runs_under_nohup() {
+    let network = Network::new(1);
+    Node::start(&mut network.timed("node-1")).stop("-HUP");
+    assert!(!network.path("node-1/data/rpc.cookie").exists());
+
+    let node = Node::start(&mut network.wrapped(&["nohup"], "node-1"));
+    node.process.signal("-HUP");
+    node.await_blocks(EPOCH_BLOCKS);
+    node.stop("-TERM");
+}
+
+#[test]
+fn ipv4_and_ipv6_share_a_port() {
+    if TcpListener::bind("[::1]:0").is_err() {
+        return eprintln!("skipped: no IPv6");
+    }
+    let (network, reserved) = (Network::new(1), Port::reserve());
+    let port = reserved.address().port();
+    let listen = ["ip4/0.0.0.0", "ip6/::"].map(|ip| format!("--listen=/{ip}/tcp/{port},/{ip}/udp/{port}/quic-v1"));
+    let node = Node::start(network.timed("node-1").args(listen));
+    assert!(TcpStream::connect(("127.0.0.1", port)).is_ok() && TcpStream::connect(("::1", port)).is_ok());
+    node.stop("-TERM");
+}
+
+#[test]
+fn the_log_follows_the_quorum_and_watched_validators() {
+    let network = Network::new(2);
+    let key = timecoin_node::wallet::read_key(&network.path("node-2/validator.key")).unwrap().public();
+    let first = Node::start(network.timed("node-1").env("TIMED_METRICS__WATCH", format!("berlin={key}")));
+    let second = first.join(network.timed("node-2"));
+    network.await_log("node-1", "watched validator is voting name=\"berlin\"");
+    second.stop("-TERM");
+    for line in ["quorum lost", "heard=\"50 %\" missing=\"berlin\"", "watched validator is offline"] {
+        network.await_log("node-1", line);
+    }
+    let _second = first.join(network.timed("node-2"));
+    network.await_log("node-1", "quorum restored");
+}
+
+#[test]
+#[ignore = "takes a minute"]
+fn the_log_has_a_summary_each_minute() {
+    let network = Network::new(1);
+    let _node = Node::start(&mut network.timed("node-1"));
+    network.await_log("node-1", "peers=0 heard=\"100 %\" payments=0");
+}
+
+#[test]
+fn a_node_with_a_copied_key_says_that_its_peer_id_is_in_use() {
+    let network = Network::new(1);
+    let validator = Node::start(&mut network.timed("node-1"));
+    let follower = |name| {
+        let mut timed = network.timed(name);
+        timed.args(["--set=node.key_file=../shared.key", "--set=node.archive=true"]);
+        validator.join(timed)
+    };
+    let original = follower("original");
+    network.await_log("original", "quorum reached");
+    let copy = follower("copy");
+    network.await_log("copy", "seems to be in use by another node");
+    assert!(copy.get("/healthz?verbose").contains("identity: the peer id"));
+    assert!(!original.get("/healthz?verbose").contains("identity"));
+}
