@@ -120,3 +120,11 @@ groups:
         annotations:
           summary: The validator of {{ $labels.instance }} missed {{ $value | humanizePercentage }} of the last blocks
           description: It signs too late to be rewarded. Look at its disk, CPU and round-trip time on the dashboard My node.
+
+      - alert: WatchedValidatorDown
+        expr: max by (name) (timecoin_watched_up) == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The validator {{ $labels.name }} is not voting
+          description: The log of the watching node has the reason under this name. Check the validator's node, or tell its operator.

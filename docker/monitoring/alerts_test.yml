@@ -152,3 +152,13 @@ tests:
     promql_expr_test:
       - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [] }
       - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: [{ labels: '{alertname="MissedBlocks", instance="bad"}', value: 1 }] }
+
+  - name: WatchedValidatorDown, but not while another node sees it vote
+    interval: 30s
+    input_series:
+      - { series: 'timecoin_watched_up{instance="a", name="bad"}', values: '1x10 0x30' }
+      - { series: 'timecoin_watched_up{instance="a", name="good"}', values: '0x40' }
+      - { series: 'timecoin_watched_up{instance="b", name="good"}', values: '1x40' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, name) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [] }
+      - { expr: 'count by (alertname, name) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: [{ labels: '{alertname="WatchedValidatorDown", name="bad"}', value: 1 }] }

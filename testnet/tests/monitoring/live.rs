@@ -3,7 +3,7 @@
 
 use crate::dashboards::{NAMES, NODES_QUERY, read};
 use crate::prometheus::{Prometheus, has_prometheus, metrics};
-use crate::support::timed;
+use crate::support::{output, timed};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -64,15 +64,20 @@ async fn every_metric_is_shown_by_a_panel_or_read_by_an_alert() {
 }
 
 async fn start_cluster(nodes: usize, directory: &Path) -> Cluster {
+    // Create the network first, so that its nodes can watch one of its validators.
+    let directory = directory.join("cluster");
+    let init = format!("init --validators {nodes} --block-time 500 --epoch-blocks 10 --output");
+    assert!(output(Command::new(timed()).args(init.split(' ')).arg(&directory)).status.success());
+    let key = timecoin_node::wallet::read_key(&directory.join("node-1/validator.key")).unwrap();
     let options = ClusterOptions {
         nodes,
-        directory: directory.join("cluster"),
+        directory,
         base_port: None,
         program: timed().to_owned(),
         block_time_ms: 500,
         epoch_blocks: 10,
         log_level: "info".into(),
-        settings: Vec::new(),
+        settings: vec![format!("metrics.watch=first={}", key.public())],
     };
     Cluster::start(&options).await.unwrap()
 }
