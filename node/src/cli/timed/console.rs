@@ -119,7 +119,7 @@ pub fn finish(output: Output, result: Result<Exit, Failure>) -> Exit {
     result.unwrap_or_else(|failure| {
         let exit = failure.exit();
         let failure = Arc::new(failure);
-        let print = move || output.failure(&*failure);
+        let print = move || _ = output.failure(&*failure, exit, failure.hint());
         match std::thread::Builder::new().spawn(print.clone()) {
             Ok(printing) => wait_until(|| printing.is_finished()),
             Err(_) => print(),
