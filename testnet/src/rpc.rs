@@ -3,23 +3,18 @@
 use jsonrpsee::core::JsonRawValue;
 use jsonrpsee::core::client::{ClientT, Error as ClientError, Subscription, SubscriptionClientT};
 use jsonrpsee::core::traits::ToRpcParams;
-use jsonrpsee::ws_client::{WsClient, WsClientBuilder};
+use jsonrpsee::ws_client::WsClient;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::time::Duration;
+use timecoin_client::{Client, RpcFailure};
 use timecoin_protocol::hash::Txid;
 
-/// Longest that a call may take; longer than any wait that is asked for.
-const CALL_TIMEOUT: Duration = Duration::from_secs(60);
-/// Longest that connecting may take.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Longest that a call waits on purpose.
+const WAIT_MAX: Duration = Duration::from_secs(30);
 /// Calls on the way on one connection; further ones wait.
 pub const CALLS_IN_FLIGHT_MAX: usize = 4_096;
-/// Notifications of one subscription that wait to be read; when there are more it is closed.
-const NOTIFICATIONS_WAITING_MAX: usize = 65_536;
-/// Largest answer, in bytes: the ids of a full block in JSON.
-const ANSWER_BYTES_MAX: u32 = 16 * 1024 * 1024;
 
 /// Why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -48,6 +43,20 @@ pub enum CallError {
         /// What is wrong with it.
         why: String,
     },
+}
+
+impl From<RpcFailure> for CallError {
+    fn from(failure: RpcFailure) -> Self {
+        match failure {
+            RpcFailure::Unreachable { url, why } | RpcFailure::Url { url, why } => Self::Unreachable { url, why },
+            RpcFailure::Answer { method, what } => Self::Answer { method, why: format!("{what} is malformed") },
+            RpcFailure::Refused(no) if no.reason().is_empty() => {
+                Self::Refused { reason: format!("code {}", no.code), message: no.message }
+            }
+            RpcFailure::Refused(no) => Self::Refused { reason: no.reason().to_owned(), message: no.message },
+            other => Self::Refused { message: other.to_string(), reason: "access".to_owned() },
+        }
+    }
 }
 
 impl CallError {
@@ -94,6 +103,7 @@ impl ToRpcParams for Params {
 #[derive(Debug)]
 pub struct NodeClient {
     url: String,
+    node: Client,
     client: WsClient,
 }
 
@@ -103,16 +113,14 @@ impl NodeClient {
     /// # Errors
     /// Nobody answers there.
     pub async fn connect(url: &str) -> Result<Self, CallError> {
-        let client = WsClientBuilder::default()
-            .request_timeout(CALL_TIMEOUT)
-            .connection_timeout(CONNECT_TIMEOUT)
-            .max_concurrent_requests(CALLS_IN_FLIGHT_MAX)
-            .max_buffer_capacity_per_subscription(NOTIFICATIONS_WAITING_MAX)
-            .max_response_size(ANSWER_BYTES_MAX)
-            .build(url)
-            .await
-            .map_err(|error| CallError::Unreachable { url: url.to_owned(), why: error.to_string() })?;
-        Ok(Self { url: url.to_owned(), client })
+        let node = Client::with_nodes([(url, None)], WAIT_MAX)?;
+        // No pings: tests pause nodes and expect the connection to survive.
+        Ok(Self { url: url.to_owned(), client: node.socket(None).await?, node })
+    }
+
+    /// Returns the wallet library's connection to the same node.
+    pub(crate) const fn node(&self) -> &Client {
+        &self.node
     }
 
     /// Where the node is.
@@ -156,15 +164,8 @@ impl NodeClient {
 
     fn failure(&self, method: &'static str, error: ClientError) -> CallError {
         match error {
-            ClientError::Call(error) => {
-                let data: Value =
-                    error.data().and_then(|data| serde_json::from_str(data.get()).ok()).unwrap_or_default();
-                let reason = data.get("reason").and_then(Value::as_str);
-                let reason = reason.map_or_else(|| format!("code {}", error.code()), str::to_owned);
-                CallError::Refused { message: error.message().to_owned(), reason }
-            }
             ClientError::ParseError(error) => CallError::Answer { method, why: error.to_string() },
-            other => CallError::Unreachable { url: self.url.clone(), why: other.to_string() },
+            other => self.node.failure(other).into(),
         }
     }
 }
@@ -258,17 +259,4 @@ pub struct BlockInfo {
     pub size: u64,
     /// Its transactions, the coinbase first.
     pub tx: Vec<Txid>,
-}
-
-/// One entry of `listunspent`, as far as it is used here.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub struct UnspentInfo {
-    /// Transaction that made the output.
-    pub txid: Txid,
-    /// Its position.
-    pub vout: u32,
-    /// Its units.
-    pub amount: u64,
-    /// Whether a plain payment may spend it now.
-    pub spendable: bool,
 }

@@ -1,10 +1,10 @@
-//! What a wallet needs of a node: the network, spendable coins, sending, waiting.
+//! Typed calls to a node. Their answers are the node's word; [`Chain`] checks proofs.
 
-use crate::Error;
 use crate::cli::output::Output;
-use crate::wallet::Coin;
+use crate::wallet::{Coin, fee_limit};
+use crate::{Chain, Error};
 use crate::{Client, RpcFailure};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::time::Duration;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
@@ -14,6 +14,12 @@ use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::transaction::{Input, OutPoint, Transaction};
 
+/// Number of unused addresses in a row that ends the search for a wallet's addresses.
+pub(crate) const GAP: usize = 20;
+/// Maximum number of outputs read per address, the largest first.
+const OUTPUTS_MAX: usize = 1_000_000;
+/// JSON-RPC's error code for unknown or malformed parameters.
+const INVALID_PARAMS: i32 = -32_602;
 /// Outputs asked for at once.
 const PAGE_OUTPUTS: usize = 1_000;
 
@@ -44,19 +50,9 @@ impl Network {
     }
 }
 
-/// Reads an answer.
-fn parsed<T: serde::de::DeserializeOwned>(
-    method: &'static str,
-    what: &'static str,
-    value: Value,
-) -> Result<T, RpcFailure> {
-    serde_json::from_value(value).map_err(|_| RpcFailure::Answer { method, what })
-}
-
 /// Asks a node for its network.
 pub async fn network(client: &Client) -> Result<Network, RpcFailure> {
-    let method = "getblockchaininfo";
-    parsed(method, "chain, genesis_hash or blocks", client.call(method, json!([])).await?)
+    client.ask("getblockchaininfo", json!([])).await
 }
 
 /// How an output is locked.
@@ -98,16 +94,15 @@ impl Unspent {
 
 /// All unspent outputs of an owner.
 pub async fn unspent(client: &Client, owner: &Owner, network: NetworkKind) -> Result<Vec<Unspent>, RpcFailure> {
-    let method = "listunspent";
     let address = address_text(owner, network);
     let mut all: Vec<Unspent> = Vec::new();
     loop {
         let after = all.last().map(|last| json!({"txid": last.txid, "vout": last.vout, "amount": last.amount}));
         let options = json!({"limit": PAGE_OUTPUTS, "after": after});
-        let page: Vec<Unspent> = parsed(method, "an output", client.call(method, json!([address, options])).await?)?;
+        let page: Vec<Unspent> = client.ask("listunspent", json!([address, options])).await?;
         let last = page.len() < PAGE_OUTPUTS;
         all.extend(page);
-        if last {
+        if last || all.len() >= OUTPUTS_MAX {
             return Ok(all);
         }
     }
@@ -134,14 +129,31 @@ pub async fn fee_rate(client: &Client) -> Result<u64, RpcFailure> {
     struct Fees {
         minfee_per_byte: u64,
     }
-    let method = "getmempoolinfo";
-    let fees: Fees = parsed(method, "minfee_per_byte", client.call(method, json!([])).await?)?;
+    let fees: Fees = client.ask("getmempoolinfo", json!([])).await?;
     Ok(fees.minfee_per_byte)
 }
 
 /// Hands a transaction to a node.
 pub async fn submit(client: &Client, transaction: &Transaction) -> Result<(), RpcFailure> {
-    client.call("sendrawtransaction", json!([hex::encode(encode(transaction))])).await.map(drop)
+    submit_with(client, transaction, None).await
+}
+
+/// Hands a transaction to a node, and replaces the node's fee ceiling by `max_fee` if necessary.
+pub(crate) async fn submit_with(
+    client: &Client,
+    transaction: &Transaction,
+    max_fee: Option<Amount>,
+) -> Result<(), RpcFailure> {
+    let (method, bytes) = ("sendrawtransaction", hex::encode(encode(transaction)));
+    let fee = transaction.body.fee().unwrap_or_default();
+    if max_fee.is_some() && fee > fee_limit(transaction.encoded_len(), transaction.body.new_outputs()) {
+        match client.call(method, json!([bytes, max_fee])).await {
+            // Older nodes have neither the ceiling nor the parameter.
+            Err(RpcFailure::Refused(rejection)) if rejection.code == INVALID_PARAMS => {}
+            answer => return answer.map(drop),
+        }
+    }
+    client.call(method, json!([bytes])).await.map(drop)
 }
 
 /// Where a transaction stands.
@@ -164,9 +176,8 @@ pub struct Finality {
 /// # Errors
 /// It was rejected, or nothing was decided within `wait`.
 pub async fn wait_final(client: &Client, txid: &Txid, wait: Duration) -> Result<Finality, Error> {
-    let method = "waittransactionfinality";
     let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
-    let finality: Finality = parsed(method, "status", client.call(method, json!([txid, wait_ms])).await?)?;
+    let finality: Finality = client.ask("waittransactionfinality", json!([txid, wait_ms])).await?;
     rejected(finality, txid)
 }
 
@@ -177,14 +188,73 @@ fn rejected(finality: Finality, txid: &Txid) -> Result<Finality, Error> {
     let reason = finality.reason_text.unwrap_or_else(|| "no reason given".to_owned());
     match finality.reason.as_deref() {
         // The node forgot the payment; others may not have.
-        Some("evicted" | "expired") => Err(Error::NotFinal { txid: *txid, reason }),
+        Some("evicted" | "expired") => Err(Error::NotFinal { txid: *txid, reason, was_accepted: true }),
         _ => Err(Error::Rejected { txid: *txid, reason }),
     }
 }
 
 /// Where a transaction stands now.
 pub async fn finality(client: &Client, txid: &Txid) -> Result<Finality, Error> {
-    let method = "gettransactionfinality";
-    let finality = parsed(method, "status", client.call(method, json!([txid])).await?)?;
+    let finality = client.ask("gettransactionfinality", json!([txid])).await?;
     rejected(finality, txid)
+}
+
+/// Sums of units, as the node answers.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Balance {
+    pub(crate) spendable: u64,
+    #[serde(rename = "final", skip_serializing)]
+    settled: u64,
+    pub(crate) pending: u64,
+    pub(crate) bonded: u64,
+    pub(crate) unbonding: u64,
+    /// Height of the first block that can spend all that is unbonding.
+    pub(crate) unbonding_until: Option<u64>,
+    /// Earned by validators and not paid yet.
+    pub(crate) rewards: u64,
+    /// Height of the first block that can pay the rewards.
+    pub(crate) rewards_from: Option<u64>,
+}
+
+impl Balance {
+    /// Returns the money after all final transactions, with bonds.
+    pub(crate) const fn total(self) -> u64 {
+        self.settled.saturating_add(self.bonded).saturating_add(self.unbonding)
+    }
+
+    fn plus(self, other: Self) -> Self {
+        Self {
+            spendable: self.spendable.saturating_add(other.spendable),
+            settled: self.settled.saturating_add(other.settled),
+            pending: self.pending.saturating_add(other.pending),
+            bonded: self.bonded.saturating_add(other.bonded),
+            unbonding: self.unbonding.saturating_add(other.unbonding),
+            unbonding_until: self.unbonding_until.max(other.unbonding_until),
+            rewards: self.rewards.saturating_add(other.rewards),
+            rewards_from: self.rewards_from.max(other.rewards_from),
+        }
+    }
+}
+
+/// Returns the money of several addresses together.
+pub(crate) async fn balance(chain: &Chain, owners: &[Owner]) -> Result<Balance, RpcFailure> {
+    let mut sum = Balance::default();
+    for owner in owners {
+        sum = sum.plus(chain.client().ask("getbalance", json!([chain.address(owner)])).await?);
+    }
+    Ok(sum)
+}
+
+/// Returns the number of owners up to and including the last one that has been used.
+pub(crate) async fn used_count(chain: &Chain, owners: &[Owner]) -> Result<usize, RpcFailure> {
+    for (at, owner) in owners.iter().enumerate().rev() {
+        let (client, address) = (chain.client(), chain.address(owner));
+        // Money from genesis or from pruned blocks is in no history.
+        let outputs: Vec<Value> = client.ask("listunspent", json!([address, {"limit": 1}])).await?;
+        let history = client.call("getaddresshistory", json!([address, 1])).await?;
+        if !outputs.is_empty() || history.pointer("/pool/0").or(history.pointer("/transactions/0")).is_some() {
+            return Ok(at + 1);
+        }
+    }
+    Ok(0)
 }

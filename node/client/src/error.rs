@@ -5,7 +5,7 @@ use crate::exit::Exit;
 use crate::wallet::{AmountError, BuildError, KeystoreError, PhraseError, PrivateFileError, RequestError, format_time};
 use std::path::{Path, PathBuf};
 use timecoin_protocol::address::AddressError;
-use timecoin_protocol::hash::Txid;
+use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::receipt::ReceiptError;
 
 /// An error of the client. Only after [`NotFinal`](Self::NotFinal) may a payment still succeed.
@@ -40,16 +40,42 @@ pub enum Error {
     /// The node is unreachable, or refused a call.
     #[error(transparent)]
     Rpc(#[from] RpcFailure),
+    /// The node is faulty or lies: its proof does not hold.
+    #[error("the node at {url} gave no valid proof: {why}")]
+    Unproven {
+        /// The node.
+        url: String,
+        /// The defect of the proof.
+        why: String,
+    },
+    /// The node is not on the network that was given or remembered.
+    #[error("WRONG NETWORK: the node at {url} has the genesis hash {found}, not {expected}; it may be an impostor")]
+    OtherNetwork {
+        /// The node.
+        url: String,
+        /// The node's network.
+        found: GenesisHash,
+        /// The caller's network.
+        expected: GenesisHash,
+    },
+    /// The caller has not followed a mainnet for too long, and needs a recent checkpoint (T-1).
+    #[error("the trusted validators are older than the unbonding time, so no proof can be checked")]
+    TrustExpired,
+    /// The wallet has paid this order before. Nothing was sent.
+    #[error("this was already paid by {0}; nothing was sent")]
+    AlreadyPaid(Txid),
+    /// Other payments hold the money that this one needs. Nothing was sent.
+    #[error("the wallet's money is tied up in payments that are not final yet; nothing was sent, try again later")]
+    Busy,
     /// A signed payment has left this machine, and its outcome is unknown.
-    #[error(
-        "{txid} may still become final, so do not pay a second time: {reason}; `time-cli gettransactionfinality {txid}` \
-         shows its status"
-    )]
+    #[error("{reason}; {txid} may still become final, so do not pay a second time from another wallet")]
     NotFinal {
         /// The payment.
         txid: Txid,
         /// The node's answer, or why there was none.
         reason: String,
+        /// `true` if a node said that it accepted the payment.
+        was_accepted: bool,
     },
     /// A payment that will never be final.
     #[error("the payment {txid} was rejected: {reason}")]
@@ -85,7 +111,9 @@ impl Error {
     #[must_use]
     pub const fn exit(&self) -> Exit {
         match self {
-            Self::Input(_) | Self::File(_) | Self::Keystore(_) => Exit::Usage,
+            Self::Input(_) | Self::File(_) | Self::Keystore(_) | Self::OtherNetwork { .. } | Self::TrustExpired => {
+                Exit::Usage
+            }
             Self::Rpc(error) => error.exit(),
             _ => Exit::Runtime,
         }
@@ -107,6 +135,16 @@ impl Error {
                  this fee, add --max-fee {}",
                 format_time(*fee)
             )),
+            Self::Unproven { .. } => Some("ask another node with --rpc".to_owned()),
+            Self::OtherNetwork { .. } => Some(
+                "check --rpc. If the network was replaced on purpose, as by a new `timed dev`, name it with --genesis HASH".to_owned(),
+            ),
+            Self::TrustExpired => Some("give a recent block from a source that you trust with --trust HEIGHT:HASH:TIME_MS".to_owned()),
+            Self::AlreadyPaid(_) => Some("add --again to pay it a second time".to_owned()),
+            Self::NotFinal { .. } => Some(
+                "repeat this command, with another --rpc or --fee-rate if needed: it spends the same coins, so only one \
+                 try can succeed. --forget TXID gives the payment up".to_owned(),
+            ),
             _ => None,
         }
     }

@@ -21,6 +21,8 @@ pub const DEV_ENTROPY: &[u8; 16] = b"timecoin devnet!";
 pub(crate) struct Definition {
     #[serde(flatten)]
     pub(crate) genesis: Genesis,
+    #[serde(default)]
+    pub(crate) checkpoints: Vec<String>,
 }
 
 impl Definition {

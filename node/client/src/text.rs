@@ -75,6 +75,11 @@ pub(crate) const fn is_blank(character: char) -> bool {
     character.is_whitespace() || matches!(character, '\u{feff}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2060}')
 }
 
+/// Replaces control characters, so that a stranger's text cannot steer a terminal or add lines.
+pub(crate) fn printable(text: &str) -> String {
+    text.replace(|character: char| character.is_control() || ('\u{2028}'..='\u{202e}').contains(&character), " ")
+}
+
 /// Removes blanks, line ends and one pair of quotation marks around a value.
 #[must_use]
 pub fn clean_text(text: &str) -> &str {

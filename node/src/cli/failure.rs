@@ -221,7 +221,7 @@ impl From<ClientError> for Failure {
         match error {
             ClientError::Build(error) => Self::Build(error),
             ClientError::Rpc(error) => Self::Rpc(error),
-            ClientError::NotFinal { txid, reason } => Self::NotFinal { txid, reason },
+            ClientError::NotFinal { txid, reason, .. } => Self::NotFinal { txid, reason },
             ClientError::Rejected { txid, reason } => Self::Rejected { txid: txid.to_string(), reason },
             other => Self::Client(other),
         }

@@ -1,16 +1,14 @@
-//! The faucet's wallet: pays one request after the other through a node.
+//! The faucet's wallet.
 
 use crate::failure::{Failure, Misuse};
 use std::path::PathBuf;
 use std::time::Duration;
-use timecoin_node::cli::account::{Network, coins, fee_rate, network, submit, wait_final};
-use timecoin_node::cli::{Client, Failure as NodeFailure};
-use timecoin_node::wallet::{Fees, Payment, Phrase, Plan, pay, read_private};
-use timecoin_protocol::address::{NetworkKind, Owner, address_text};
+use timecoin_client::wallet::{Phrase, read_private_text};
+use timecoin_client::{Chain, Client, Error, Order, Trust, Wallet};
+use timecoin_node::cli::Failure as NodeFailure;
+use timecoin_protocol::address::{NetworkKind, Owner};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::keys::SecretKey;
-use tokio::sync::Mutex;
 
 /// Longest that a payment may take to become final.
 const FINAL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -33,11 +31,8 @@ pub struct PayerOptions {
 /// Pays the faucet's money.
 #[derive(Debug)]
 pub struct Payer {
-    options: PayerOptions,
-    keys: Vec<SecretKey>,
-    network: Network,
-    /// Held while a payment is on its way: the next one spends its change.
-    turn: Mutex<()>,
+    wallet: Wallet,
+    amount: Amount,
 }
 
 impl Payer {
@@ -46,63 +41,44 @@ impl Payer {
     /// # Errors
     /// The file or the node cannot be used, or the network's money is real.
     pub async fn open(options: PayerOptions) -> Result<Self, Failure> {
-        let words = read_private(&options.mnemonic_file).map_err(NodeFailure::from)?;
-        let phrase = Phrase::parse(&String::from_utf8_lossy(&words)).map_err(NodeFailure::from)?;
-        let network = network(&client(&options)?).await.map_err(NodeFailure::from)?;
-        if network.kind == NetworkKind::Mainnet {
-            return Err(Misuse::RealMoney.into());
-        }
-        Ok(Self { keys: phrase.keys(network.kind, 0, ADDRESSES), options, network, turn: Mutex::default() })
+        let open = async {
+            let phrase = Phrase::parse(&read_private_text(&options.mnemonic_file)?)?;
+            let chain = Chain::connect(Client::new(&options.rpc, options.cookie.as_deref())?, Trust::default()).await?;
+            let keys = phrase.keys(chain.network().kind, 0, ADDRESSES);
+            Wallet::new(chain, keys, None)
+        };
+        let payer = Self { wallet: open.await.map_err(NodeFailure::from)?, amount: options.amount };
+        if payer.kind() == NetworkKind::Mainnet { Err(Misuse::RealMoney.into()) } else { Ok(payer) }
     }
 
     /// Returns the kind of network that the faucet pays in.
     #[must_use]
     pub const fn kind(&self) -> NetworkKind {
-        self.network.kind
+        self.wallet.chain().network().kind
     }
 
     /// Returns the amount of each payment.
     #[must_use]
     pub const fn amount(&self) -> Amount {
-        self.options.amount
+        self.amount
     }
 
     /// Returns the address that refills the faucet.
     #[must_use]
     pub fn address(&self) -> String {
-        address_text(&self.home(), self.network.kind)
-    }
-
-    fn home(&self) -> Owner {
-        self.keys.first().map(|key| Owner::from(&key.public())).unwrap_or(Owner([0; 20]))
+        self.wallet.chain().address(&self.wallet.home())
     }
 
     /// Pays `to`, and returns when the payment is final, or when that takes too long: it may still become final.
     ///
     /// # Errors
-    /// The faucet is empty, or the payment was refused: nothing was paid.
+    /// The faucet is empty, or the payment was refused. Asking again cannot pay twice.
     pub async fn pay(&self, to: Owner) -> Result<Txid, NodeFailure> {
-        let _turn = self.turn.lock().await;
-        let client = client(&self.options)?;
-        let coins = coins(&client, &self.keys, self.network.kind).await?;
-        let plan = Plan {
-            coins: &coins,
-            keys: &self.keys,
-            change: self.home(),
-            fees: Fees { rate: fee_rate(&client).await?, ..Fees::default() },
-            genesis: self.network.genesis_hash,
-        };
-        let (transaction, _) = pay(&plan, &Payment { to, amount: self.options.amount, memo: b"faucet".to_vec() })?;
-        let txid = transaction.txid();
-        submit(&client, &transaction).await?;
-        match wait_final(&client, &txid, FINAL_TIMEOUT).await {
-            Err(rejected @ NodeFailure::Rejected { .. }) => Err(rejected),
-            _ => Ok(txid),
+        let mut order = Order::new(to, self.amount).with_memo("faucet");
+        (order.wait, order.again) = (FINAL_TIMEOUT, true);
+        match self.wallet.pay(&order).await {
+            Err(Error::NotFinal { txid, was_accepted: true, .. }) => Ok(txid),
+            paid => Ok(paid?.txid),
         }
     }
-}
-
-/// A client with the cookie of now: a node that was restarted has another one.
-fn client(options: &PayerOptions) -> Result<Client, NodeFailure> {
-    Client::waiting(&options.rpc, options.cookie.as_deref(), FINAL_TIMEOUT)
 }

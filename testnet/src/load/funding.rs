@@ -1,15 +1,16 @@
 //! Splits the money of the funded accounts into one coin for each payment: two layers of
 //! transactions, all of them committed before a run begins.
 
-use super::sign::{COIN_UNITS, send_params};
+use super::sign::COIN_UNITS;
 use crate::endpoints::Endpoints;
 use crate::failure::Failure;
-use crate::rpc::{CallError, NodeClient, PoolInfo, Standing, UnspentInfo, Word};
+use crate::rpc::{CallError, NodeClient, PoolInfo};
 use futures::{StreamExt as _, TryStreamExt as _};
-use serde::de::IgnoredAny;
 use serde_json::json;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use timecoin_client::{Chain, Trust, account};
+use timecoin_node::cli::Failure as NodeFailure;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::{DUST_UNITS, FEE_RATE_MIN, TRANSACTION_BYTES_MAX};
@@ -24,11 +25,8 @@ const FAN_OUT: usize = 250;
 const FAN_OUT_FEE_UNITS: u64 = priced_bytes(TRANSACTION_BYTES_MAX, FAN_OUT);
 /// Transactions on the way at once.
 const AT_ONCE: usize = 32;
-/// Longest that a transaction may take to become final, in milliseconds.
-const FINAL_TIMEOUT_MS: u64 = 30_000;
-/// How often a transaction that a node cannot take yet is sent, and the pause before.
-const ATTEMPTS_MAX: usize = 100;
-const ATTEMPT_PAUSE: Duration = Duration::from_millis(100);
+/// Longest that a transaction may take to become final.
+const FINAL_TIMEOUT: Duration = Duration::from_secs(40);
 /// Longest that the pools may take to become empty.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// How often they are looked at.
@@ -41,7 +39,7 @@ struct Purse {
     key: SecretKey,
     coin: Input,
     /// The node that its transactions go to, so that each one finds its parent there.
-    client: Arc<NodeClient>,
+    chain: Chain,
 }
 
 /// One transaction of the second layer: coins `first..first + count`.
@@ -64,7 +62,7 @@ impl Batch {
 /// The first node does not answer.
 pub async fn fee_rate(clients: &[Arc<NodeClient>]) -> Result<u64, Failure> {
     let Some(client) = clients.first() else { return Ok(FEE_RATE_MIN) };
-    Ok(client.call::<PoolInfo>("getmempoolinfo", json!([])).await?.minfee_per_byte)
+    Ok(account::fee_rate(client.node()).await.map_err(CallError::from)?)
 }
 
 /// Makes `count` coins for payments at `fee_rate`; coin `k` belongs to key `k % keys`. Returns when no pool holds anything.
@@ -100,19 +98,18 @@ pub async fn fund(
 }
 
 /// The largest coin of each funded account.
-async fn purses(clients: &[Arc<NodeClient>], endpoints: &Endpoints) -> Result<Vec<Purse>, Failure> {
+async fn purses(clients: &[Arc<NodeClient>], endpoints: &Endpoints) -> Result<Vec<Purse>, NodeFailure> {
+    let trust = Trust { genesis: Some(endpoints.genesis_hash), ..Trust::default() };
     let mut purses = Vec::new();
     for (account, client) in endpoints.accounts.iter().zip(clients.iter().cycle()) {
         let Some(key) = account.key() else { continue };
-        let unspent: Vec<UnspentInfo> = client.call("listunspent", json!([account.address])).await?;
-        let largest = unspent.into_iter().filter(|unspent| unspent.spendable).max_by_key(|unspent| unspent.amount);
-        purses.extend(largest.map(|unspent| Purse {
+        let chain = Chain::connect(client.node().clone(), trust.clone()).await?;
+        let coins = account::coins(chain.client(), std::slice::from_ref(&key), chain.network().kind).await?;
+        let largest = coins.into_iter().max_by_key(|coin| coin.amount);
+        purses.extend(largest.map(|coin| Purse {
             key,
-            coin: Input {
-                outpoint: OutPoint { txid: unspent.txid, index: unspent.vout },
-                amount: Amount(unspent.amount),
-            },
-            client: client.clone(),
+            coin: Input { outpoint: coin.outpoint, amount: coin.amount },
+            chain,
         }));
     }
     Ok(purses)
@@ -165,24 +162,7 @@ const fn output(units: u64, owner: Owner) -> Output {
 async fn finish(purse: &Purse, input: Input, outputs: Vec<Output>, genesis: &GenesisHash) -> Result<Txid, Failure> {
     let body = TransactionBody { inputs: vec![input], outputs, memo: Vec::new(), signers: Vec::new() };
     let transaction = Transaction::sign(body, &[&purse.key], genesis);
-    let (txid, params) = (transaction.txid(), send_params(&transaction)?);
-    let mut attempts = 0;
-    while let Err(error) = purse.client.call_prepared::<IgnoredAny>("sendrawtransaction", params.clone()).await {
-        attempts += 1;
-        let passing = matches!(error.reason(), "busy" | "pool-full" | "missing-input" | "syncing");
-        if !passing || attempts >= ATTEMPTS_MAX {
-            return Err(error.into());
-        }
-        tokio::time::sleep(ATTEMPT_PAUSE).await;
-    }
-    let standing: Standing = purse.client.call("waittransactionfinality", json!([txid, FINAL_TIMEOUT_MS])).await?;
-    match standing.status {
-        Word::Rejected => Err(Failure::Call(CallError::Refused {
-            message: format!("the transaction {txid} that shares out money was rejected"),
-            reason: standing.reason.unwrap_or_default(),
-        })),
-        _ => Ok(txid),
-    }
+    Ok(purse.chain.send(&transaction, None, FINAL_TIMEOUT).await.map_err(NodeFailure::from)?.txid)
 }
 
 /// Waits until no pool holds anything.

@@ -1,17 +1,18 @@
 //! `time-cli bond` and `time-cli unbond`: becoming a validator and ceasing to be one.
 
 use super::NodeArgs;
-use super::money::{FeeArgs, Session, announce};
+use super::send::{FeeArgs, amount, announce, report};
 use super::source::WalletSource;
-use crate::Error;
-use crate::account::{LockShape, unspent};
+use crate::account::{LockShape, fee_rate, unspent};
 use crate::cli::output::Output;
 use crate::exit::Exit;
-use crate::wallet::{bond, parse_amount, read_key, withdraw};
+use crate::wallet::{Fees, fee_limit, read_key, withdraw};
+use crate::{Chain, Error, Order};
 use clap::Args;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::bounds::INPUTS_MAX;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
@@ -23,7 +24,7 @@ const PEER_ID_PREFIX: [u8; 6] = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20];
 /// Arguments of `bond`.
 #[derive(Clone, Debug, Args)]
 pub struct BondArgs {
-    /// How much: at least 1000 TIME. The weight counts from the epoch after the next on.
+    /// At least 1000 TIME. The weight counts from the epoch after the next one.
     amount: String,
     /// File of the validator's key (`timed keys`): it must sign for its bond.
     #[arg(long, value_name = "FILE")]
@@ -34,23 +35,20 @@ pub struct BondArgs {
 
 impl BondArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
-        let amount = parse_amount(&self.amount)?;
+        let amount = amount(&self.amount)?;
         let validator = read_key(&self.validator_key)?;
-        let session = Session::open(node, source, &self.fee, output).await?;
-        self.check_key(&validator, &session).await?;
-        let (transaction, selection) = bond(&session.plan()?, &validator, session.home()?, amount)?;
-        announce(&selection, output);
+        let wallet = source.open(node, output).await?;
+        self.check_key(&validator, wallet.chain()).await?;
         output.detail(&format!("bonded for validator key {}", validator.public()));
-        session.send(&transaction, output).await?;
-        Ok(Exit::Ok)
+        self.fee.pay(&wallet, Order::bond(validator, wallet.home(), amount), output).await.map(|_| Exit::Ok)
     }
 
     /// Refuses the network key of the node that is asked: its file looks like that of the validator key.
-    async fn check_key(&self, validator: &SecretKey, session: &Session) -> Result<(), Error> {
-        let info = session.client().call("getnetworkinfo", json!([])).await?;
+    async fn check_key(&self, validator: &SecretKey, chain: &Chain) -> Result<(), Error> {
+        let info = chain.client().call("getnetworkinfo", json!([])).await?;
         let peer_id = bs58::encode([&PEER_ID_PREFIX[..], &validator.public().0].concat()).into_string();
         if info.get("peer_id").is_some_and(|own| *own == peer_id) {
-            let (path, url) = (self.validator_key.display(), session.client().url());
+            let (path, url) = (self.validator_key.display(), chain.client().url());
             return Err(Error::input(format!(
                 "{path} is the network key of the node at {url}, which never votes; the money would be locked for \
                  nothing. Name its validator key (`timed keys` shows the file)"
@@ -73,14 +71,18 @@ pub struct UnbondArgs {
 impl UnbondArgs {
     /// Runs it: one transaction for each address that has bonds, and validator that it has them for, and more if they do not fit.
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
-        let session = Session::open(node, source, &self.fee, output).await?;
+        let wallet = source.open(node, output).await?;
+        let (chain, FeeArgs { max_fee, wait, .. }) = (wallet.chain(), &self.fee);
+        let rate = self.fee.fee_rate.unwrap_or(fee_rate(chain.client()).await?);
+        let fees = Fees { rate, max: max_fee.unwrap_or(fee_limit(0, 0)) };
         let mut withdrawn = false;
-        for key in &session.keys {
-            for (validator, bonds) in self.bonds_of(&session, key).await? {
+        for key in &wallet.keys().await? {
+            for (validator, bonds) in self.bonds_of(chain, key).await? {
                 for bonds in bonds.chunks(INPUTS_MAX) {
-                    let genesis = &session.network.genesis_hash;
-                    let transaction = withdraw(bonds.to_vec(), validator, key, &session.fees, genesis)?;
-                    session.send(&transaction, output).await?;
+                    let genesis = &chain.network().genesis_hash;
+                    let transaction = withdraw(bonds.to_vec(), validator, key, &fees, genesis)?;
+                    let sent = announce(&transaction, output);
+                    report(&chain.send(&transaction, *max_fee, Duration::from_secs(*wait)).await?, Some(sent), output);
                     withdrawn = true;
                 }
             }
@@ -93,8 +95,8 @@ impl UnbondArgs {
     }
 
     /// Returns the bonds to withdraw, by validator.
-    async fn bonds_of(&self, session: &Session, key: &SecretKey) -> Result<BTreeMap<PublicKey, Vec<Input>>, Error> {
-        let outputs = unspent(session.client(), &Owner::from(&key.public()), session.network.kind).await?;
+    async fn bonds_of(&self, chain: &Chain, key: &SecretKey) -> Result<BTreeMap<PublicKey, Vec<Input>>, Error> {
+        let outputs = unspent(chain.client(), &Owner::from(&key.public()), chain.network().kind).await?;
         let mut bonds: BTreeMap<PublicKey, Vec<Input>> = BTreeMap::new();
         for output in &outputs {
             if let LockShape::Bond { validator } = output.lock

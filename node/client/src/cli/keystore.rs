@@ -3,9 +3,9 @@
 use super::source::WalletSource;
 use crate::Error;
 use crate::cli::output::{BOLD, GOOD, Output, WARN, styled};
-use crate::cli::terminal::{new_passphrase, read_phrase, secret_line};
+use crate::cli::terminal::{new_passphrase, read_phrase, typed_phrase};
 use crate::exit::Exit;
-use crate::wallet::{Keystore, Phrase, UnlockedWallet, path_text};
+use crate::wallet::{Keystore, Phrase, UnlockedWallet, link_target, path_text};
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::json;
 use std::fs::File;
@@ -49,7 +49,7 @@ pub struct ImportArgs {
 /// Arguments of `wallet show`.
 #[derive(Clone, Debug, Args)]
 pub struct ShowArgs {
-    /// Show the recovery phrase. Whoever sees it can take all money.
+    /// Show the recovery phrase. Anyone who sees it can take all the money.
     #[arg(long)]
     phrase: bool,
 }
@@ -109,13 +109,14 @@ fn create(args: &NewArgs, source: &WalletSource, output: Output) -> Result<Exit,
     let passphrase = new_passphrase(source.passphrase_file.as_deref())?;
     let wallet = UnlockedWallet::new(Phrase::generate()?, args.network.into());
     wallet.seal(&passphrase)?.create(&file)?;
+    source.look_ahead(&wallet, wallet.keys().len());
     let words = wallet.phrase.words();
     let value =
         json!({"keystore": file, "network": wallet.network, "mnemonic": *words, "addresses": wallet.addresses()});
     output.result(&value, || {
         let mut lines = vec![
             styled(BOLD, "Recovery phrase: write it down and keep it offline."),
-            styled(WARN, "Whoever has it has the money; without it and the keystore the money is lost."),
+            styled(WARN, "Anyone who has it can spend the money. If you lose it and the keystore, the money is gone."),
             String::new(),
         ];
         lines.extend([format!("  {}", *words), String::new()]);
@@ -136,16 +137,14 @@ fn import(args: &ImportArgs, source: &WalletSource, output: Output) -> Result<Ex
     refuse_existing(&file)?;
     let phrase = match &args.phrase_file {
         Some(file) => read_phrase(file)?,
-        None => Phrase::parse(&secret_line("recovery phrase", "--phrase-file")?)?,
+        None => typed_phrase()?,
     };
     let mut wallet = UnlockedWallet::new(phrase, args.new.network.into());
     wallet.extend_to(args.addresses.into())?;
     wallet.seal(&new_passphrase(source.passphrase_file.as_deref())?)?.create(&file)?;
+    source.look_ahead(&wallet, wallet.keys().len());
     let value = json!({"keystore": file, "network": wallet.network, "addresses": wallet.addresses()});
     output.result(&value, || made(&wallet, &file).join("\n"));
-    output.note(
-        "if the wallet had more addresses, `time-cli address new` brings back one after the other, with their money",
-    );
     Ok(Exit::Ok)
 }
 
@@ -203,11 +202,12 @@ impl AddressArgs {
                 // Every child is hardened, so a new address needs the secret.
                 let (_, passphrase) = source.unlock(&keystore)?;
                 // Two commands at once would make the same address.
-                let _lock = lock_folder(&file);
+                let _lock = lock_folder(&link_target(&file));
                 let keystore = Keystore::read(&file)?;
                 let mut wallet = keystore.unlock(&passphrase)?;
                 wallet.extend_to(keystore.addresses().len().saturating_add(1))?;
                 wallet.seal(&passphrase)?.replace(&file)?;
+                source.look_ahead(&wallet, wallet.keys().len());
                 wallet.addresses().pop()
             }
         };

@@ -1,32 +1,36 @@
 //! The command line of `time-cli`: wallet, and every RPC method by its name.
 
+mod balance;
 mod bonds;
 pub mod completions;
 mod history;
 mod keystore;
 mod method;
-mod money;
 pub mod output;
 pub mod program;
 mod receipt;
 mod request;
+mod send;
 mod source;
 mod terminal;
 mod watch;
 
-use crate::Client;
-use crate::Error;
 use crate::exit::Exit;
+use crate::networks::Definition;
 use crate::text::{clean_path, clean_text};
+use crate::{Client, Error, Trust};
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand};
 use completions::Completions;
 use output::Output;
 use source::WalletSource;
 use std::any::TypeId;
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
+use timecoin_protocol::hash::GenesisHash;
+use timecoin_protocol::trust::Checkpoint;
 
 /// TimeCoin's wallet and RPC client.
 #[derive(Debug, Parser)]
@@ -60,7 +64,7 @@ struct TimeCli {
 /// Which node is asked.
 #[derive(Clone, Debug, Args)]
 struct NodeArgs {
-    /// URL of the node's JSON-RPC.
+    /// URL of the node's JSON-RPC. Of several, separated by commas, the first that works is used.
     #[arg(
         long,
         value_name = "URL",
@@ -69,20 +73,48 @@ struct NodeArgs {
         global = true,
         help_heading = "Node"
     )]
-    rpc: String,
-    /// The node's cookie file: DATA_DIR/rpc.cookie.
+    rpc: Vec<String>,
+    /// The node's cookie file: DATA_DIR/rpc.cookie. Repeat it in the order of --rpc.
     #[arg(long, value_name = "FILE", env = "TIME_CLI_COOKIE", global = true, help_heading = "Node")]
-    cookie: Option<PathBuf>,
+    cookie: Vec<PathBuf>,
+    /// The expected network: genesis hash or genesis file [default: the one that the wallet or
+    /// watcher saw first].
+    #[arg(long, value_name = "HASH|FILE", env = "TIME_CLI_GENESIS", global = true, help_heading = "Node")]
+    genesis: Option<String>,
+    /// A recent block from a source that you trust. A mainnet needs one after a long pause.
+    #[arg(long, value_name = "HEIGHT:HASH:TIME_MS", global = true, help_heading = "Node")]
+    trust: Option<Checkpoint>,
 }
 
 impl NodeArgs {
     fn client(&self) -> Result<Client, Error> {
-        Client::new(&self.rpc, self.cookie.as_deref())
+        self.waiting_client(Duration::ZERO)
     }
 
     /// A client for calls that wait up to `wait` on purpose.
     fn waiting_client(&self, wait: Duration) -> Result<Client, Error> {
-        Client::waiting(&self.rpc, self.cookie.as_deref(), wait)
+        // A password or a path may contain commas too.
+        let list = self.rpc.iter().map(|urls| clean_text(urls)).collect::<Vec<_>>().join(" ");
+        let list = list.replace(", ", " ").replace(",http", " http").replace(",ws", " ws");
+        let cookies = self.cookie.iter().map(|file| Some(file.as_path())).chain(std::iter::repeat(None));
+        Ok(Client::with_nodes(list.split_whitespace().zip(cookies), wait)?)
+    }
+
+    /// Returns the hash that `--genesis` names, and its genesis file if that is at hand.
+    fn named_network(&self) -> Result<(Option<GenesisHash>, Option<Definition>), Error> {
+        let Some(text) = &self.genesis else { return Ok((None, None)) };
+        if let Ok(hash) = clean_text(text).parse() {
+            return Ok((Some(hash), Definition::public(&hash)));
+        }
+        let file = Definition::read(&clean_path(text).map_err(Error::io("read", text))?)?;
+        Ok((Some(file.genesis.hash()), Some(file)))
+    }
+
+    fn trust(&self) -> Result<Trust, Error> {
+        let (genesis, file) = self.named_network()?;
+        let listed = file.iter().flat_map(|file| &file.checkpoints).map(|text| text.parse::<Checkpoint>());
+        let checkpoints: Result<_, _> = listed.chain(self.trust.map(Ok)).collect();
+        Ok(Trust { genesis, checkpoints: checkpoints.map_err(|error| Error::input(error.to_string()))?, file: None })
     }
 }
 
@@ -94,16 +126,22 @@ enum Command {
     /// Show the newest address, or make a new one.
     Address(keystore::AddressArgs),
     /// Show the money of the wallet, or of any address.
-    Balance(money::BalanceArgs),
+    Balance(balance::BalanceArgs),
     /// Pay, and wait until the payment is final.
-    Send(money::SendArgs),
-    /// Pay what a payment request asks for, and wait until the payment is final.
+    Send(send::SendArgs),
+    /// Pay the payees of a CSV file in one payment.
+    SendMany(send::SendManyArgs),
+    /// Pay a received payment back to an address that paid it, once.
+    Refund(send::RefundArgs),
+    /// Pay a payment request once, and wait until the payment is final.
     Pay(request::PayArgs),
     /// Make a payment request: a link, or a QR code.
     Request(request::RequestArgs),
-    /// Show the payments of the wallet, newest first.
+    /// Show whether a payment request is open, paid, underpaid, overpaid, late or expired.
+    Status(request::StatusArgs),
+    /// Show or export the payments of the wallet.
     History(history::HistoryArgs),
-    /// Get the proof that a payment is final, as a text that anybody can check.
+    /// Get and check the proof that a payment is final, as text to hand to others.
     Receipt(receipt::ReceiptArgs),
     /// Check a receipt, without a node.
     Verify(receipt::VerifyArgs),
@@ -125,7 +163,9 @@ enum Command {
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
-    let line = parse::<TimeCli>();
+    let mut words: Vec<OsString> = std::env::args_os().collect();
+    watch::exec_last(&mut words);
+    let line: TimeCli = parse_from(words);
     let output = Output { json: line.json };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let result = runtime.map_err(Error::io("start", "time-cli")).and_then(|runtime| {
@@ -143,7 +183,11 @@ pub fn main() -> ExitCode {
 /// Parses the command line of this process by the rules of [`tidy`], or exits.
 #[must_use]
 pub fn parse<T: Parser>() -> T {
-    T::from_arg_matches(&tidy(T::command()).get_matches()).unwrap_or_else(|error| error.exit())
+    parse_from(std::env::args_os().collect())
+}
+
+fn parse_from<T: Parser>(words: Vec<OsString>) -> T {
+    T::from_arg_matches(&tidy(T::command()).get_matches_from(words)).unwrap_or_else(|error| error.exit())
 }
 
 /// Makes a command clean all its paths with [`clean_path`] and ignore empty environment variables.
@@ -165,11 +209,14 @@ async fn dispatch(line: TimeCli, output: Output) -> Result<Exit, Error> {
         Command::Address(args) => args.run(&wallet, output),
         Command::Balance(args) => args.run(&node, &wallet, output).await,
         Command::Send(args) => args.run(&node, &wallet, output).await,
+        Command::SendMany(args) => args.run(&node, &wallet, output).await,
+        Command::Refund(args) => args.run(&node, &wallet, output).await,
+        Command::Status(args) => args.run(&node, &wallet, output).await,
         Command::Pay(args) => args.run(&node, &wallet, output).await,
         Command::Request(args) => args.run(output),
         Command::History(args) => args.run(&node, &wallet, output).await,
-        Command::Receipt(args) => args.run(&node, output).await,
-        Command::Verify(args) => args.run(output),
+        Command::Receipt(args) => args.run(&node, &wallet, output).await,
+        Command::Verify(args) => args.run(&node, output),
         Command::Watch(args) => args.run(&node, output).await,
         Command::Bond(args) => args.run(&node, &wallet, output).await,
         Command::Unbond(args) => args.run(&node, &wallet, output).await,

@@ -30,9 +30,6 @@ const REDRAW_PERIOD: Duration = Duration::from_millis(500);
 /// How often a new line is printed elsewhere.
 const PRINT_PERIOD: Duration = Duration::from_secs(10);
 
-/// Whether the last line on the terminal is one that is redrawn.
-static IS_LINE_OPEN: AtomicBool = AtomicBool::new(false);
-
 /// Set once a line could not be written to standard output.
 static IS_LOST: AtomicBool = AtomicBool::new(false);
 
@@ -60,34 +57,6 @@ fn write_line(line: &str) -> std::io::Result<()> {
 /// Turns success into failure if [`print()`] has lost a line.
 pub fn checked(exit: Exit) -> Exit {
     if exit == Exit::Ok && IS_LOST.load(Ordering::Acquire) { Exit::Runtime } else { exit }
-}
-
-/// Clears the line that is redrawn, if there is one: something else is about to be printed.
-pub fn clear_line() {
-    if IS_LINE_OPEN.swap(false, Ordering::AcqRel) {
-        erase(&mut stdout().lock());
-    }
-}
-
-/// Prints a line on the terminal in the place of the last one.
-pub fn redraw(text: &str) {
-    let mut out = stdout().lock();
-    erase(&mut out);
-    let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
-    IS_LINE_OPEN.store(true, Ordering::Release);
-}
-
-/// Ends the line that is redrawn, if there is one, so that what follows begins at its own.
-pub fn end_line() {
-    if IS_LINE_OPEN.swap(false, Ordering::AcqRel) {
-        print("");
-    }
-}
-
-/// Carriage return and "erase line" (ECMA-48).
-fn erase(out: &mut impl Write) {
-    // A terminal that is gone needs no line.
-    let _ = out.write_all(b"\r\x1b[2K").and_then(|()| out.flush());
 }
 
 /// How a command prints.

@@ -1,22 +1,24 @@
 //! `time-cli receipt` and `time-cli verify`.
 
 use super::NodeArgs;
+use super::program::{program, quoted};
+use super::source::WalletSource;
 use crate::Error;
-use crate::RpcFailure;
+use crate::Proof;
 use crate::cli::output::{GOOD, Output, styled};
 use crate::exit::Exit;
 use crate::networks::Definition;
 use crate::now_ms;
+use crate::text::{clean_path, clean_text, read_from, read_text};
 use crate::wallet::format_time;
 use clap::Args;
 use qrcodegen::{QrCode, QrCodeEcc};
 use serde_json::{Value, json};
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 use timecoin_protocol::address::address_text;
 use timecoin_protocol::genesis::Genesis;
-use timecoin_protocol::hash::{GenesisHash, Txid};
+use timecoin_protocol::hash::Txid;
 use timecoin_protocol::receipt::{Proven, Receipt, ReceiptNetwork};
 use timecoin_protocol::transaction::{Lock, Output as Payee};
 use timecoin_protocol::trust::Checkpoint;
@@ -32,23 +34,27 @@ pub struct ReceiptArgs {
     /// Show it as a QR code, without the description of the network: the reader needs its genesis file.
     #[arg(long, conflicts_with = "output")]
     qr: bool,
-    /// Height of a checkpoint that the reader knows, where the network is too old to begin with genesis.
+    /// Begin the receipt at the checkpoint of this height instead of genesis.
     #[arg(long, value_name = "HEIGHT")]
     checkpoint: Option<u64>,
 }
 
 impl ReceiptArgs {
-    pub async fn run(&self, node: &NodeArgs, output: Output) -> Result<Exit, Error> {
-        let method = "getreceipt";
-        let answer = node.client()?.call(method, json!([self.txid, !self.qr, self.checkpoint])).await?;
-        let text =
-            answer.get("receipt").and_then(Value::as_str).ok_or(RpcFailure::Answer { method, what: "a receipt" })?;
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+        let Proof { mut receipt, proven, checkpoint } =
+            source.chain(node, output).await?.receipt(self.txid, self.checkpoint).await?;
+        let (genesis, checkpoint) = (receipt.network.hash(), checkpoint.map(|checkpoint| checkpoint.to_string()));
+        if self.qr {
+            receipt.network = ReceiptNetwork::Hash(genesis);
+        }
+        let text = &receipt.text();
+        let answer = json!({"txid": self.txid, "receipt": text, "height": proven.height, "checkpoint": checkpoint});
         if let Some(path) = &self.output {
-            std::fs::write(path, format!("{text}\n")).map_err(|source| failed("write", path, source))?;
-            let checkpoint = answer.get("checkpoint").and_then(Value::as_str);
+            std::fs::write(path, format!("{text}\n")).map_err(Error::io("write", path))?;
             output.result(&json!({"txid": self.txid, "file": path, "checkpoint": checkpoint}), || {
                 let known = checkpoint.map(|block| format!(" --checkpoint {block}")).unwrap_or_default();
-                format!("{}: `time-cli verify {}{known}` checks it, without a node", path.display(), path.display())
+                let command = format!("{} verify {}", program("time-cli"), quoted(&path.to_string_lossy()));
+                format!("{}: `{command} --genesis {genesis}{known}` checks it, without a node", path.display())
             });
         } else if self.qr {
             // In upper case a character takes 5.5 bits in place of 8.
@@ -91,19 +97,17 @@ fn drawn(code: &QrCode) -> String {
 pub struct VerifyArgs {
     /// File with a receipt, or the receipt itself; - reads standard input.
     receipt: String,
-    /// The network that it has to be of: genesis hash, or genesis file.
-    #[arg(long, value_name = "HASH|FILE", env = "TIME_CLI_GENESIS")]
-    genesis: Option<String>,
     /// A block that is known to be on the chain, as `getblockchaininfo` shows it; several if repeated.
     #[arg(long = "checkpoint", value_name = "HEIGHT:HASH:TIME_MS")]
     checkpoints: Vec<Checkpoint>,
 }
 
 impl VerifyArgs {
-    pub fn run(&self, output: Output) -> Result<Exit, Error> {
+    pub fn run(&self, node: &NodeArgs, output: Output) -> Result<Exit, Error> {
         let receipt = Receipt::parse(self.text()?.trim())?;
-        let genesis = self.genesis_of(&receipt.network)?;
-        let proven = receipt.check(&genesis, &self.checkpoints, now_ms())?;
+        let genesis = Self::genesis_of(node, &receipt.network)?;
+        let proven =
+            receipt.check(&genesis, &[self.checkpoints.clone(), node.trust()?.checkpoints].concat(), now_ms())?;
         let payees: Vec<Value> = receipt
             .payment
             .outputs
@@ -114,7 +118,7 @@ impl VerifyArgs {
             })
             .collect();
         let facts = json!({
-            "txid": proven.txid, "final": true, "network": genesis.name, "genesis_hash": genesis.hash(), "epoch": proven.epoch,
+            "txid": proven.txid, "final": true, "coinbase": receipt.payment.signers.is_empty(), "network": genesis.name, "genesis_hash": genesis.hash(), "epoch": proven.epoch,
             "height": proven.height, "time_ms": proven.time_ms, "outputs": payees, "memo": hex::encode(&receipt.payment.memo),
         });
         output.result(&facts, || sentence(&receipt, &proven, &genesis));
@@ -122,29 +126,22 @@ impl VerifyArgs {
     }
 
     fn text(&self) -> Result<String, Error> {
-        if self.receipt == "-" {
-            let mut text = String::new();
-            let read = std::io::stdin().read_to_string(&mut text);
-            return read.map(|_| text).map_err(|source| failed("read", Path::new("standard input"), source));
-        }
-        match std::fs::read_to_string(&self.receipt) {
-            Ok(text) => Ok(text),
-            Err(_) if self.receipt.to_lowercase().starts_with("timereceipt1") => Ok(self.receipt.clone()),
-            Err(source) => Err(failed("read", Path::new(&self.receipt), source)),
-        }
+        let text = match clean_text(&self.receipt) {
+            "-" => read_from(std::io::stdin()).map_err(Error::io("read", "standard input"))?,
+            text if text.to_lowercase().starts_with("timereceipt1") && !Path::new(text).exists() => text.to_owned(),
+            _ => {
+                clean_path(&self.receipt).and_then(|path| read_text(&path)).map_err(Error::io("read", &self.receipt))?
+            }
+        };
+        // Mail programs break long lines.
+        Ok(clean_text(&text).split_whitespace().collect())
     }
 
     /// Returns the description of the network, if the reader has said that it is the right one, or it is public.
-    fn genesis_of(&self, network: &ReceiptNetwork) -> Result<Genesis, Error> {
+    fn genesis_of(node: &NodeArgs, network: &ReceiptNetwork) -> Result<Genesis, Error> {
         let hash = network.hash();
-        let (expected, file) = match self.genesis.as_deref().map(|text| (text, text.parse::<GenesisHash>())) {
-            Some((_, Ok(expected))) => (Some(expected), None),
-            Some((path, Err(_))) => {
-                let genesis = Definition::read(Path::new(path))?.genesis;
-                (Some(genesis.hash()), Some(genesis))
-            }
-            None => (None, Definition::public(&hash).map(|public| public.genesis)),
-        };
+        let (expected, file) = node.named_network()?;
+        let file = file.or_else(|| Definition::public(&hash)).map(|file| file.genesis);
         if let Some(expected) = expected.filter(|expected| *expected != hash) {
             return Err(Error::input(format!(
                 "the receipt is of the network with the genesis hash {hash}, not of {expected}: it proves nothing \
@@ -166,10 +163,6 @@ impl VerifyArgs {
     }
 }
 
-fn failed(action: &'static str, path: &Path, source: std::io::Error) -> Error {
-    Error::Io { action, path: path.to_owned(), source }
-}
-
 /// Returns what is proved, in one sentence.
 fn sentence(receipt: &Receipt, proven: &Proven, genesis: &Genesis) -> String {
     let payee = |Payee { amount, lock }: &Payee| {
@@ -187,14 +180,14 @@ fn sentence(receipt: &Receipt, proven: &Proven, genesis: &Genesis) -> String {
         None => format!("by votes after {time}"),
     };
     let reference = match std::str::from_utf8(&receipt.payment.memo) {
+        _ if receipt.payment.signers.is_empty() => " as validator rewards".to_owned(),
         Ok(memo) if !memo.is_empty() => format!(" for {memo:?}"),
         _ => String::new(),
     };
-    let result = styled(GOOD, "paid, final");
-    format!(
-        "{result}: {}{reference} on the network {}, {place} (txid {})",
-        payees.join(", "),
-        genesis.name,
-        proven.txid
-    )
+    let (result, payees) = if payees.is_empty() {
+        ("final".to_owned(), "nothing was paid".to_owned())
+    } else {
+        (styled(GOOD, "paid, final"), payees.join(", "))
+    };
+    format!("{result}: {payees}{reference} on the network {}, {place} (txid {})", genesis.name, proven.txid)
 }

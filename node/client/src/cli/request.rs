@@ -1,16 +1,16 @@
-//! `time-cli request` and `time-cli pay`.
+//! `time-cli request`, `pay` and `status`.
 
 use super::NodeArgs;
-use super::money::{FeeArgs, Session};
+use super::output::Output;
 use super::receipt::qr_code;
+use super::send::{FeeArgs, amount, free_text};
 use super::source::WalletSource;
-use crate::Error;
-use crate::cli::output::Output;
 use crate::exit::Exit;
-use crate::wallet::{PaymentRequest, format_time, parse_amount};
+use crate::wallet::{Payment, PaymentRequest, format_time, read_address};
+use crate::{Error, Invoice, Order};
 use clap::Args;
 use serde_json::json;
-use timecoin_protocol::address::{address_text, parse_any_address};
+use std::time::Duration;
 use timecoin_protocol::amount::Amount;
 
 /// Arguments of `request`.
@@ -19,14 +19,17 @@ pub struct RequestArgs {
     /// The address that is to be paid.
     address: String,
     /// Amount to be paid; without it the payer chooses.
-    #[arg(long, value_parser = parse_amount)]
+    #[arg(long, value_parser = amount)]
     amount: Option<Amount>,
-    /// Text by which you recognize the payment, such as an order number. It becomes the memo, which everybody can read.
-    #[arg(long, default_value = "", hide_default_value = true)]
+    /// Text that identifies the payment, such as an order number. It becomes the public memo.
+    #[arg(long, default_value = "", hide_default_value = true, allow_hyphen_values = true, value_parser = free_text)]
     reference: String,
     /// Text that the payer is shown, such as the name of a shop.
-    #[arg(long, default_value = "", hide_default_value = true)]
+    #[arg(long, default_value = "", hide_default_value = true, allow_hyphen_values = true, value_parser = free_text)]
     label: String,
+    /// Lifetime of the request, such as 15m, 2h or 7d.
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    expires: Option<Duration>,
     /// Show a QR code as well.
     #[arg(long)]
     qr: bool,
@@ -34,9 +37,11 @@ pub struct RequestArgs {
 
 impl RequestArgs {
     pub fn run(self, output: Output) -> Result<Exit, Error> {
-        let (to, network) = parse_any_address(&self.address)?;
+        let (to, network) = read_address(&self.address)?;
         let Self { amount, reference, label, .. } = self;
-        let uri = PaymentRequest { to, network, amount, reference, label }.uri()?;
+        let request = PaymentRequest { to, network, amount, reference, label };
+        request.uri()?;
+        let uri = Invoice::new(request, self.expires).to_string();
         let code = if self.qr { Some(qr_code(&uri)?) } else { None };
         output.result(&json!({"uri": uri}), || code.map_or_else(|| uri.clone(), |code| format!("{code}\n{uri}")));
         Ok(Exit::Ok)
@@ -47,9 +52,9 @@ impl RequestArgs {
 #[derive(Clone, Debug, Args)]
 pub struct PayArgs {
     /// The payment request: `timecoin:…`, in quotation marks.
-    request: PaymentRequest,
+    request: Invoice,
     /// Amount, if the request names none.
-    #[arg(value_parser = parse_amount)]
+    #[arg(value_parser = amount)]
     amount: Option<Amount>,
     #[command(flatten)]
     fee: FeeArgs,
@@ -57,16 +62,47 @@ pub struct PayArgs {
 
 impl PayArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
-        let PaymentRequest { to, network, reference, label, .. } = &self.request;
-        let amount = match (self.request.amount, self.amount) {
+        let PaymentRequest { to, network, reference, label, .. } = &self.request.request;
+        if self.request.is_expired() {
+            return Err(Error::input(
+                "the payment request has expired; if you have not tried to pay it before, ask for a new one",
+            ));
+        }
+        let amount = match (self.request.request.amount, self.amount) {
             (Some(amount), None) | (None, Some(amount)) => amount,
             (None, None) => return Err(Error::input("the request names no amount; write one after it")),
-            (Some(_), Some(_)) => return Err(Error::input("the request names the amount; leave yours away")),
+            (Some(_), Some(_)) => return Err(Error::input("the request names the amount; leave yours out")),
         };
-        let session = Session::open(node, source, &self.fee, output).await?;
-        let address = address_text(to, *network);
+        let wallet = source.open(node, output).await?;
+        let to = wallet.chain().owner((*to, *network))?;
+        let address = wallet.chain().address(&to);
         let payee = if label.is_empty() { address.clone() } else { format!("{label:?}, {address}") };
         output.detail(&format!("paying {} TIME to {payee}", format_time(amount)));
-        session.pay(&address, amount, reference, output).await
+        let order = Order::once(Payment { to, amount, memo: reference.clone().into() });
+        self.fee.pay(&wallet, order, output).await.map(|_| Exit::Ok)
+    }
+}
+
+/// Arguments of `status`.
+#[derive(Clone, Debug, Args)]
+pub struct StatusArgs {
+    /// The payment request: `timecoin:…`, in quotation marks.
+    request: Invoice,
+    /// Seconds to wait for the full amount.
+    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
+    wait: u64,
+}
+
+impl StatusArgs {
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+        let status = self.request.status(&source.chain(node, output).await?, Duration::from_secs(self.wait)).await?;
+        output.result(&json!(status), || {
+            let due = self.request.request.amount.map(|due| format!(" of {}", format_time(due))).unwrap_or_default();
+            let state = json!(status.state);
+            let line =
+                format!("{}: {}{due} TIME received", state.as_str().unwrap_or_default(), format_time(status.received));
+            status.txids.iter().fold(line, |text, txid| format!("{text}\n{txid}"))
+        });
+        Ok(Exit::Ok)
     }
 }

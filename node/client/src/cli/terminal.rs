@@ -51,7 +51,30 @@ pub fn read_phrase(file: &Path) -> Result<Phrase, Error> {
 }
 
 /// One line typed at the terminal without echo.
-pub fn secret_line(name: &str, flag: &str) -> Result<Zeroizing<String>, Error> {
+fn secret_line(name: &str, flag: &str) -> Result<Zeroizing<String>, Error> {
+    secret_lines(name, flag, |_| true)
+}
+
+/// Asks for a recovery phrase. The first of two pasted lines may be a valid phrase by itself, so
+/// only 24 words or an empty line end it.
+pub fn typed_phrase() -> Result<Phrase, Error> {
+    let is_whole = |text: &str| text.split(|c: char| !c.is_alphabetic()).filter(|word| !word.is_empty()).count() >= 24;
+    Ok(Phrase::parse(&secret_lines(
+        "recovery phrase (24 words, or fewer and an empty line)",
+        "--phrase-file",
+        is_whole,
+    )?)?)
+}
+
+/// Asks a question at the terminal. Without a terminal the answer is no.
+pub fn confirm(question: &str) -> bool {
+    let mut answer = String::new();
+    stdin().is_terminal()
+        && write!(stderr(), "{question} [y/N] ").and_then(|()| stdin().read_line(&mut answer)).is_ok()
+        && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
+}
+
+fn secret_lines(name: &str, flag: &str, is_whole: fn(&str) -> bool) -> Result<Zeroizing<String>, Error> {
     if !stdin().is_terminal() || !stderr().is_terminal() {
         return Err(Error::input(format!(
             "a {name} is needed and there is no terminal to ask at; give it with {flag}"
@@ -61,7 +84,8 @@ pub fn secret_line(name: &str, flag: &str) -> Result<Zeroizing<String>, Error> {
     let _ = write!(shown, "{name}: ");
     let line = without_echo(|| {
         let mut line = Zeroizing::new(String::new());
-        stdin().lock().read_line(&mut line).map(|_| line)
+        while stdin().lock().read_line(&mut line)? > 1 && !is_whole(&line) {}
+        Ok(line)
     });
     let _ = writeln!(shown);
     line.map(|line| Zeroizing::new(line.trim_end_matches(['\r', '\n']).to_owned()))

@@ -77,12 +77,6 @@ pub struct Plan<'a> {
 /// # Errors
 /// [`BuildError`]
 pub fn pay(plan: &Plan<'_>, payment: &Payment) -> Result<(Transaction, Selection), BuildError> {
-    if payment.amount.units() < DUST_UNITS {
-        return Err(BuildError::Dust(payment.amount));
-    }
-    if payment.memo.len() > MEMO_BYTES_MAX {
-        return Err(BuildError::MemoTooLong(payment.memo.len()));
-    }
     let output = Output { amount: payment.amount, lock: Lock::Address(payment.to) };
     plan.transaction(output, &payment.memo, None)
 }
@@ -98,9 +92,6 @@ pub fn bond(
     owner: Owner,
     amount: Amount,
 ) -> Result<(Transaction, Selection), BuildError> {
-    if amount.units() < BOND_UNITS_MIN {
-        return Err(BuildError::BondTooSmall(amount));
-    }
     let output = Output { amount, lock: Lock::Bond { validator: validator.public(), owner } };
     plan.transaction(output, b"", Some(validator))
 }
@@ -112,18 +103,28 @@ impl Plan<'_> {
         memo: &[u8],
         validator: Option<&SecretKey>,
     ) -> Result<(Transaction, Selection), BuildError> {
-        check_rate(self.fees.rate)?;
         // A validator that bonds its own money signs once for both; then the fee is a little high.
         let more_signers = usize::from(validator.is_some());
         let target = Target { outputs: std::slice::from_ref(&output), memo, more_signers, fee_rate: self.fees.rate };
+        check_target(target)?;
         let selection = choose(self.coins, target)?;
-        let mut outputs = vec![output];
+        Ok((self.sign(&selection, vec![output], memo, validator)?, selection))
+    }
+
+    /// Signs the transaction that spends a selection on these outputs and its change.
+    pub(crate) fn sign(
+        &self,
+        selection: &Selection,
+        mut outputs: Vec<Output>,
+        memo: &[u8],
+        validator: Option<&SecretKey>,
+    ) -> Result<Transaction, BuildError> {
         outputs.extend(selection.change.map(|amount| Output { amount, lock: Lock::Address(self.change) }));
         let inputs = selection.coins.iter().map(Coin::input).collect();
         let mut signers = self.signers(selection.coins.iter().map(|coin| coin.owner))?;
         signers.extend(validator);
         let body = TransactionBody { inputs, outputs, memo: memo.to_vec(), signers: Vec::new() };
-        Ok((sign(body, &signers, &self.fees, &self.genesis)?, selection))
+        sign(body, &signers, &self.fees, &self.genesis)
     }
 
     fn signers(&self, owners: impl Iterator<Item = Owner>) -> Result<Vec<&SecretKey>, BuildError> {
@@ -158,6 +159,21 @@ pub fn withdraw(
     let left =
         sum.checked_sub(fee).filter(|left| left.units() >= UNBONDING_UNITS_MIN).ok_or(BuildError::NothingLeft)?;
     sign(TransactionBody { outputs: vec![output(left)], ..whole }, &[owner], fees, genesis)
+}
+
+/// Refuses outputs, a memo or a fee rate that the network would refuse.
+pub(crate) fn check_target(target: Target<'_>) -> Result<(), BuildError> {
+    for &Output { amount, lock } in target.outputs {
+        match lock {
+            Lock::Bond { .. } if amount.units() < BOND_UNITS_MIN => return Err(BuildError::BondTooSmall(amount)),
+            _ if amount.units() < DUST_UNITS => return Err(BuildError::Dust(amount)),
+            _ => {}
+        }
+    }
+    if target.memo.len() > MEMO_BYTES_MAX {
+        return Err(BuildError::MemoTooLong(target.memo.len()));
+    }
+    check_rate(target.fee_rate)
 }
 
 const fn check_rate(rate: u64) -> Result<(), BuildError> {

@@ -80,6 +80,16 @@ pub struct Selection {
     pub bytes: usize,
 }
 
+impl Selection {
+    /// Returns the amount that is left for the payees.
+    pub(crate) fn paid(&self) -> Amount {
+        let spent = Amount::checked_sum(self.coins.iter().map(Coin::value));
+        spent
+            .and_then(|spent| spent.checked_sub(self.fee)?.checked_sub(self.change.unwrap_or_default()))
+            .unwrap_or_default()
+    }
+}
+
 /// What is to be paid.
 #[derive(Clone, Copy, Debug)]
 pub struct Target<'a> {
@@ -98,16 +108,52 @@ pub struct Target<'a> {
 /// # Errors
 /// [`SelectionError`]
 pub fn choose(coins: &[Coin], target: Target<'_>) -> Result<Selection, SelectionError> {
-    let pay = Amount::checked_sum(target.outputs.iter().map(|output| output.amount)).ok_or(SelectionError::Overflow)?;
+    choose_with(None, coins, target)
+}
+
+/// Returns `first`, and then the other coins from the largest down.
+fn largest_after(first: Option<Coin>, others: &[Coin]) -> Vec<Coin> {
+    let mut sorted = others.to_vec();
+    sorted.sort_by_key(|coin| (coin.burns, Reverse((coin.amount, coin.outpoint))));
+    sorted.splice(..0, first);
+    sorted
+}
+
+/// Chooses as many coins as fit one transaction without change, beginning with `first`.
+pub(crate) fn choose_all(
+    first: Option<Coin>,
+    others: &[Coin],
+    target: Target<'_>,
+) -> Result<Selection, SelectionError> {
+    let mut coins = largest_after(first, others);
+    coins.truncate(INPUTS_MAX);
+    while size(&coins, target, false) > TRANSACTION_BYTES_MAX && coins.pop().is_some() {}
+    let bytes = size(&coins, target, false);
+    let fee = fee_at(target.fee_rate, bytes, 0);
     let available = Amount::checked_sum(coins.iter().map(Coin::value)).ok_or(SelectionError::Overflow)?;
-    let mut sorted = coins.to_vec();
+    let needed = fee.checked_add(Amount(DUST_UNITS)).ok_or(SelectionError::Overflow)?;
+    if available < needed {
+        return Err(SelectionError::Insufficient { needed, available });
+    }
+    Ok(Selection { coins, change: None, fee, bytes })
+}
+
+/// Chooses coins as [`choose`] does, but always spends `first`.
+pub(crate) fn choose_with(
+    first: Option<Coin>,
+    coins: &[Coin],
+    target: Target<'_>,
+) -> Result<Selection, SelectionError> {
+    let pay = Amount::checked_sum(target.outputs.iter().map(|output| output.amount)).ok_or(SelectionError::Overflow)?;
+    let available = Amount::checked_sum(coins.iter().chain(&first).map(Coin::value)).ok_or(SelectionError::Overflow)?;
+    let mut sorted = first.map_or_else(|| coins.to_vec(), |first| vec![first]);
     sorted.sort_by_key(|coin| (coin.burns, coin.amount, coin.outpoint));
     for coin in &sorted {
         if let Some(selection) = settle(std::slice::from_ref(coin), target, pay) {
             return Ok(selection);
         }
     }
-    sorted.sort_by_key(|coin| (coin.burns, Reverse((coin.amount, coin.outpoint))));
+    let sorted = largest_after(first, coins);
     let mut needed = pay;
     for count in 2..=sorted.len() {
         let Some(biggest) = sorted.get(..count) else { break };

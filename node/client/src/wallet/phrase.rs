@@ -27,8 +27,21 @@ const ENTROPY_BYTES: usize = 32;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PhraseError {
     /// Wrong words, number of words, or checksum.
-    #[error("not a recovery phrase: {0}")]
+    #[error("not a recovery phrase: {}", explain(.0))]
     Malformed(bip39::Error),
+}
+
+fn explain(error: &bip39::Error) -> String {
+    match error {
+        bip39::Error::UnknownWord(index) => {
+            format!("word {} is not in the English word list; check its spelling", index + 1)
+        }
+        bip39::Error::BadWordCount(count) => {
+            format!("found {count} words; expected 12, 15, 18, 21 or 24 and nothing else")
+        }
+        bip39::Error::InvalidChecksum => "the checksum does not match; a word is wrong or out of order".to_owned(),
+        other => other.to_string(),
+    }
 }
 
 /// A recovery phrase; wiped from memory when dropped, and not shown by `Debug`.
@@ -65,12 +78,25 @@ impl Phrase {
         Mnemonic::from_entropy_in(Language::English, entropy).map(Self).map_err(PhraseError::Malformed)
     }
 
-    /// Reads English words; spaces and capitals do not matter.
+    /// Reads English words; lines, punctuation and capitals do not matter. If every word has a
+    /// number, the numbers give the order, as in a list with two columns.
     ///
     /// # Errors
     /// A word that is not in the list, a wrong number of words, or a wrong checksum.
     pub fn parse(words: &str) -> Result<Self, PhraseError> {
-        let tidy = Zeroizing::new(words.split_whitespace().collect::<Vec<_>>().join(" ").to_lowercase());
+        let runs = |is_part: fn(char) -> bool| words.split(move |c| !is_part(c)).filter(|run| !run.is_empty());
+        let numbers = || runs(char::is_numeric).map(|number| number.parse().unwrap_or(0));
+        let mut numbered: Vec<(usize, &str)> = numbers().zip(runs(char::is_alphabetic)).collect();
+        numbered.sort_unstable();
+        let count = runs(char::is_alphabetic).count();
+        let list: Vec<&str> = if numbers().count() == count && numbered.iter().map(|(number, _)| *number).eq(1..=count)
+        {
+            numbered.into_iter().map(|(_, word)| word).collect()
+        } else {
+            runs(char::is_alphanumeric).collect()
+        };
+        let mut tidy = Zeroizing::new(list.join(" "));
+        tidy.make_ascii_lowercase();
         Mnemonic::parse_in_normalized(Language::English, &tidy).map(Self).map_err(PhraseError::Malformed)
     }
 
@@ -138,6 +164,19 @@ mod tests {
     fn spaces_and_capitals_do_not_matter() {
         let text = format!("  {}\n About ", ["Abandon"; 11].join("  "));
         assert!(Phrase::parse(&text).is_ok());
+    }
+
+    #[test]
+    fn numbered_words_are_read_in_their_order_and_typos_are_counted_from_1() {
+        let words = Phrase::from_entropy(b"sixteen bytes ok").unwrap().words();
+        let mut list: Vec<&str> = words.split(' ').collect();
+        let columns: Vec<_> =
+            (0..6).map(|at| format!("{}. {}\t{}){}", at + 1, list[at], at + 7, list[at + 6])).collect();
+        assert_eq!(Phrase::parse(&columns.join("\n")).unwrap().words(), words);
+        assert_eq!(Phrase::parse(&list.join(", ")).unwrap().words(), words);
+        assert!(Phrase::parse(&format!("{} 13", *words)).is_err());
+        list[2] = "abandn";
+        assert!(Phrase::parse(&list.join(" ")).unwrap_err().to_string().contains("word 3 "));
     }
 
     #[test]

@@ -97,6 +97,14 @@ pub(crate) fn link_target(path: &Path) -> PathBuf {
     std::iter::successors(Some(path.to_owned()), next).take(LINKS_MAX).last().unwrap_or_default()
 }
 
+/// Returns the state directory of a keystore or progress file: its name with `.state` added.
+#[must_use]
+pub fn state_beside(file: &Path) -> PathBuf {
+    let mut name = link_target(file).into_os_string();
+    name.push(".state");
+    name.into()
+}
+
 fn directory_of(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }

@@ -3,12 +3,13 @@
 //! It follows BIP 321. The reference becomes the memo of the payment, so one address serves all customers.
 
 use super::{AmountError, format_time, parse_amount};
+use crate::text::clean_text;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use std::fmt;
 use std::str::FromStr;
 use timecoin_protocol::address::{AddressError, NetworkKind, Owner, address_text, parse_any_address};
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::bounds::MEMO_BYTES_MAX;
+use timecoin_protocol::bounds::{DUST_UNITS, MEMO_BYTES_MAX};
 
 /// Text before the colon.
 const SCHEME: &str = "timecoin";
@@ -51,6 +52,12 @@ pub enum RequestError {
     /// The reference does not fit a memo.
     #[error("the reference has {0} bytes, a payment can carry {MEMO_BYTES_MAX}")]
     TooLong(usize),
+    /// The amount is too small to be paid.
+    #[error(
+        "the smallest amount that can be paid is {}; leave the amount out to let the payer choose",
+        Amount(DUST_UNITS)
+    )]
+    TooSmall,
     /// Bytes that are no text.
     #[error("the payment request is damaged: \"{0}\" is not a text")]
     NotText(String),
@@ -60,8 +67,11 @@ impl PaymentRequest {
     /// Returns the URI, unless a payer's wallet would refuse it.
     ///
     /// # Errors
-    /// [`RequestError::TooLong`]: the reference.
+    /// The reference is too long, or the amount too small.
     pub fn uri(&self) -> Result<String, RequestError> {
+        if self.amount.is_some_and(|amount| amount.units() < DUST_UNITS) {
+            return Err(RequestError::TooSmall);
+        }
         let uri = self.to_string();
         uri.parse::<Self>().map(|_| uri)
     }
@@ -79,19 +89,34 @@ impl fmt::Display for PaymentRequest {
     }
 }
 
+/// Removes the blanks, quotation marks and angle brackets that mail puts around links.
+fn bare(link: &str) -> &str {
+    let link = clean_text(link);
+    link.strip_prefix('<').and_then(|link| link.strip_suffix('>')).unwrap_or(link)
+}
+
+/// Returns the names and encoded values in a link, also if it was copied from HTML or JSON source.
+pub(crate) fn link_parameters(link: &str) -> impl Iterator<Item = (&str, &str)> {
+    let query = bare(link).split_once('?').map_or("", |(_, query)| query);
+    query.split('&').flat_map(|part| part.split("\\u0026")).map(|parameter| {
+        let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
+        // A semicolon ends `&amp;` or `&#38;`.
+        (name.rsplit(';').next().unwrap_or(name).trim(), value)
+    })
+}
+
 impl FromStr for PaymentRequest {
     type Err = RequestError;
 
     fn from_str(text: &str) -> Result<Self, RequestError> {
-        let (scheme, rest) = text.split_once(':').ok_or(RequestError::Scheme)?;
+        let (scheme, rest) = bare(text).split_once(':').ok_or(RequestError::Scheme)?;
         if !scheme.eq_ignore_ascii_case(SCHEME) {
             return Err(RequestError::Scheme);
         }
-        let (address, query) = rest.split_once('?').unwrap_or((rest, ""));
+        let address = rest.split('?').next().unwrap_or(rest).trim_matches(['/', ' ']);
         let (to, network) = parse_any_address(address)?;
         let (mut amount, mut reference, mut label) = (None, None, None);
-        for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
-            let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
+        for (name, value) in link_parameters(text) {
             let place = match name.to_ascii_lowercase().as_str() {
                 "amount" => &mut amount,
                 "reference" => &mut reference,
@@ -146,6 +171,14 @@ mod tests {
         assert!(matches!(read("x"), Err(RequestError::Address(_))));
         assert_eq!("bitcoin:x".parse::<PaymentRequest>(), Err(RequestError::Scheme));
         assert!(read("?color=red").is_ok(), "what need not be understood is ignored");
+    }
+
+    #[test]
+    fn links_copied_from_html_json_or_mail_keep_their_reference() {
+        for and in ["&amp;", "&amp;amp;", "&#38;", "\\u0026"] {
+            let link = format!(" <timecoin://{ADDRESS}?amount=1{and}reference=a>\r\n");
+            assert_eq!(link.parse(), read("?amount=1&reference=a"), "{link}");
+        }
     }
 
     proptest! {

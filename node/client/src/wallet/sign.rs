@@ -6,13 +6,22 @@ use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::{FEE_RATE_MIN, TRANSACTION_BYTES_MAX};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::SecretKey;
+use timecoin_protocol::ledger::{fee_at, fee_ceiling};
 use timecoin_protocol::transaction::{Transaction, TransactionBody};
 
-/// Highest fee that the wallet pays unless it is told otherwise: 0.01 TIME. As long as blocks are not full (L-11), even
-/// the largest transaction needs less than a fiftieth of it, so a higher fee is most likely a mistake.
+/// Highest fee of [`Fees::default`], which is meant for payments to one payee: 0.01 TIME.
 pub const FEE_MAX: Amount = Amount(1_000_000);
 
 const _: () = assert!(FEE_MAX.units() > 50 * TRANSACTION_BYTES_MAX as u64 * FEE_RATE_MIN);
+
+/// Returns the default limit of [`Wallet::pay`](crate::Wallet::pay) for a transaction's fee.
+///
+/// It is the ceiling of nodes at the lowest fee rate. The present rate comes without proof, so a
+/// limit based on it would let a lying node burn any amount.
+#[must_use]
+pub fn fee_limit(bytes: usize, new_outputs: usize) -> Amount {
+    fee_ceiling(fee_at(FEE_RATE_MIN, bytes, new_outputs))
+}
 
 /// The fees that a wallet pays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,18 +1,17 @@
 //! One real payment over RPC, to show that the network works and how fast.
 
-use crate::cli::account::{coins, finality, network, submit, wait_final};
+use crate::cli::account::finality;
 use crate::cli::client::Client;
 use crate::cli::devnet::{Devnet, funded_keys};
 use crate::cli::failure::Failure;
 use crate::cli::output::{GOOD, Output, styled};
 use crate::cli::timed::console;
-use crate::wallet::{Fees, Payment, Plan, pay as build};
 use serde_json::json;
 use std::time::{Duration, Instant};
+use timecoin_client::{Chain, Order, Trust, Wallet};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::keys::SecretKey;
 
 /// Longest that the payment may take, to be final and again to be in a block.
 pub const WAIT: Duration = Duration::from_secs(30);
@@ -30,17 +29,14 @@ pub struct Demonstration {
 /// Pays 1 TIME from one account to the next, and waits for finality and for its block.
 pub async fn pay(client: &Client, devnet: &Devnet) -> Result<Demonstration, Failure> {
     let keys = funded_keys(&devnet.phrase);
-    let mut owners = keys.iter().map(|key: &SecretKey| Owner::from(&key.public()));
-    let (change, to) = (owners.next().unwrap_or(Owner([0; 20])), owners.next().unwrap_or(Owner([0; 20])));
-    let network = network(client).await?;
-    let coins = coins(client, &keys, network.kind).await?;
-    let plan = Plan { coins: &coins, keys: &keys, change, fees: Fees::default(), genesis: network.genesis_hash };
-    let payment = Payment { to, amount: Amount(UNITS_PER_TIME), memo: b"first payment".to_vec() };
-    let (transaction, _) = build(&plan, &payment)?;
-    let txid = transaction.txid();
-    let started = Instant::now();
-    submit(client, &transaction).await?;
-    wait_final(client, &txid, WAIT).await?;
+    let to = keys.get(1).map_or(Owner([0; 20]), |key| Owner::from(&key.public()));
+    let trust = Trust { genesis: Some(devnet.genesis.hash()), ..Trust::default() };
+    let chain = Chain::connect((**client).clone(), trust).await?;
+    let wallet = Wallet::new(chain, keys.into_iter().take(1).collect(), None)?;
+    let mut order = Order::new(to, Amount(UNITS_PER_TIME)).with_memo("first payment");
+    order.wait = WAIT;
+    let mut started = Instant::now();
+    let txid = Box::pin(wallet.pay_with(&order, |_| started = Instant::now())).await?.txid;
     let final_in = started.elapsed();
     Ok(Demonstration { txid, final_in, height: block_of(client, &txid).await? })
 }

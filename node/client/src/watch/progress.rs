@@ -1,7 +1,7 @@
 //! The file that remembers which payments were reported.
 
 use crate::Error;
-use crate::wallet::{PrivateFileError, create_private, read_private, replace_private};
+use crate::wallet::{PrivateFileError, create_private, read_private_text, replace_private};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -25,12 +25,12 @@ pub struct Progress {
 impl Progress {
     /// Reads the file; none if it does not exist.
     pub fn read(path: &Path, address: &str) -> Result<Option<Self>, Error> {
-        let text = match read_private(path) {
+        let text = match read_private_text(path) {
             Ok(text) => text,
             Err(PrivateFileError::Missing(_)) => return Ok(None),
             Err(error) => return Err(error.into()),
         };
-        let progress: Self = serde_json::from_slice(&text).map_err(|_| {
+        let progress: Self = serde_json::from_str(&text).map_err(|_| {
             Error::input(format!(
                 "{} does not hold the progress of `time-cli watch`; name a new file with --progress",
                 path.display()
@@ -76,13 +76,16 @@ impl Progress {
         Ok(())
     }
 
+    /// Returns whether a quiet stretch up to a height is worth recording. That happens at least once
+    /// per epoch, which also keeps the trusted validators current.
+    pub fn is_due(&self, height: u64, epoch_blocks: u64) -> bool {
+        height >= self.from.saturating_add(QUIET_BLOCKS.min(epoch_blocks))
+    }
+
     /// Notes that all payments in blocks below a height are reported.
     pub fn reach(&mut self, height: u64) -> Result<(), Error> {
-        if height >= self.from.saturating_add(QUIET_BLOCKS) {
-            self.go_on_from(height);
-            replace_private(&self.path, &self.text())?;
-        }
-        Ok(())
+        self.go_on_from(height);
+        Ok(replace_private(&self.path, &self.text())?)
     }
 
     fn go_on_from(&mut self, height: u64) {

@@ -1,11 +1,14 @@
 //! Handing payments over: webhooks as standardwebhooks.com describes them, and programs.
 
+use super::Declined;
 use crate::Error;
+use crate::connection::tls_for;
 use crate::wallet::read_private_text;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use hmac::{Hmac, KeyInit, Mac};
 use serde_json::Value;
 use sha2::Sha256;
+use std::io::ErrorKind;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -21,8 +24,9 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const SECRET_BYTES_MIN: usize = 24;
 
 /// A receiver of payments.
-#[derive(Debug)]
-pub enum Receiver {
+pub struct Receiver(Target);
+
+enum Target {
     /// A URL, with the secret that signs what is sent there.
     Webhook { agent: Agent, url: String, secret: Option<Zeroizing<Vec<u8>>> },
     /// A program with its arguments.
@@ -41,20 +45,20 @@ impl Receiver {
         };
         // The request that follows a redirection may have no body.
         let config = Agent::config_builder().max_redirects(0).http_status_as_error(false);
-        let agent = config.timeout_global(Some(PATIENCE)).build().into();
-        Ok(Self::Webhook { agent, url: url.to_owned(), secret })
+        let agent = config.tls_config(tls_for(url)).timeout_global(Some(PATIENCE)).build().into();
+        Ok(Self(Target::Webhook { agent, url: url.to_owned(), secret }))
     }
 
     /// Returns the receiver that a command line starts.
     pub fn program(command: &[String]) -> Result<Self, Error> {
         let (program, arguments) = command.split_first().ok_or(Error::input("--exec takes a program"))?;
-        Ok(Self::Program { program: program.clone(), arguments: arguments.to_vec() })
+        Ok(Self(Target::Program { program: program.clone(), arguments: arguments.to_vec() }))
     }
 
     /// Hands one payment over. Returns the reason if it is not accepted.
-    pub async fn deliver(&self, id: &str, payment: &Value) -> Result<(), String> {
-        match self {
-            Self::Webhook { agent, url, secret } => {
+    pub async fn deliver(&self, id: &str, payment: &Value) -> Result<(), Declined> {
+        match &self.0 {
+            Target::Webhook { agent, url, secret } => {
                 let body = payment.to_string();
                 let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
                 let mut request = agent
@@ -66,28 +70,42 @@ impl Receiver {
                     request = request.header("webhook-signature", signature(secret, id, now, &body));
                 }
                 let sent = tokio::task::spawn_blocking(move || request.send(body)).await;
-                let status = sent.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?.status();
-                if status.is_success() { Ok(()) } else { Err(format!("{url} answered {status}")) }
+                let status = match sent.map_err(|error| Declined::Refused(error.to_string()))? {
+                    Ok(response) => response.status(),
+                    Err(error) if is_down(&error) => return Err(Declined::Unavailable(format!("{url}: {error}"))),
+                    Err(error) => return Err(Declined::Refused(format!("{url}: {error}"))),
+                };
+                if status.is_success() { Ok(()) } else { Err(Declined::Refused(format!("{url} answered {status}"))) }
             }
-            Self::Program { program, arguments } => {
+            Target::Program { program, arguments } => {
                 let run = run(program, arguments, payment);
-                tokio::time::timeout(PATIENCE, run).await.map_err(|_| format!("{program} did not end"))?
+                tokio::time::timeout(PATIENCE, run)
+                    .await
+                    .map_err(|_| Declined::Refused(format!("{program} did not end")))?
             }
         }
     }
 }
 
+/// Returns whether a request failed before the receiver could see the payment.
+fn is_down(error: &ureq::Error) -> bool {
+    match error {
+        ureq::Error::Io(error) => error.kind() == ErrorKind::ConnectionRefused,
+        other => matches!(other, ureq::Error::HostNotFound | ureq::Error::ConnectionFailed),
+    }
+}
+
 /// Runs a program with a payment on its standard input.
-async fn run(program: &str, arguments: &[String], payment: &Value) -> Result<(), String> {
+async fn run(program: &str, arguments: &[String], payment: &Value) -> Result<(), Declined> {
     let mut command = Command::new(program);
     let started = command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::inherit()).kill_on_drop(true).spawn();
-    let mut child = started.map_err(|error| format!("{program} does not start: {error}"))?;
+    let mut child = started.map_err(|error| Declined::Unavailable(format!("{program} does not start: {error}")))?;
     if let Some(mut input) = child.stdin.take() {
         // A program that reads nothing may have ended already; its exit code counts.
         let _ = input.write_all(format!("{payment}\n").as_bytes()).await;
     }
-    let status = child.wait().await.map_err(|error| error.to_string())?;
-    if status.success() { Ok(()) } else { Err(format!("{program} ended with {status}")) }
+    let status = child.wait().await.map_err(|error| Declined::Refused(error.to_string()))?;
+    if status.success() { Ok(()) } else { Err(Declined::Refused(format!("{program} ended with {status}"))) }
 }
 
 /// Reads the secret of a webhook: `whsec_` and base64, as services show it.
@@ -139,7 +157,10 @@ mod tests {
             }
         });
         let receiver = Receiver::webhook(&url, None).unwrap();
-        assert_eq!(receiver.deliver("id", &json!({})).await, Err(format!("{url} answered 302 Found")));
+        assert_eq!(
+            receiver.deliver("id", &json!({})).await,
+            Err(Declined::Refused(format!("{url} answered 302 Found")))
+        );
         server.abort();
     }
 

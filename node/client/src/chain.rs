@@ -1,0 +1,393 @@
+//! A light client: asks nodes for receipts and believes only those that it has checked.
+//!
+//! Trust begins at a genesis hash or a checkpoint and follows the validator set from there (T-5).
+//! A node can withhold a payment, but it cannot invent or change one.
+
+use crate::account::{Network, network};
+use crate::wallet::{PrivateFileError, read_private_text, replace_private};
+use crate::{Client, Error, RpcFailure, now_ms};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::fmt::Display;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+use timecoin_protocol::address::{AddressError, NetworkKind, Owner, address_text};
+use timecoin_protocol::block::Header;
+use timecoin_protocol::bounds::RECEIPT_BYTES_MAX;
+use timecoin_protocol::codec::{Decode, Encode, decode_file, encode};
+use timecoin_protocol::genesis::Genesis;
+use timecoin_protocol::hash::{GenesisHash, Txid};
+use timecoin_protocol::receipt::{Link, Proven, Receipt, ReceiptNetwork};
+use timecoin_protocol::transaction::{Transaction, TransactionBody};
+use timecoin_protocol::trust::{Checkpoint, SignedHeader, TrustError, TrustedSet, trust_period_ms};
+use timecoin_protocol::validator::{Epoch, Height};
+
+/// Name of [`Trust::file`] in a state directory.
+pub(crate) const TRUST_FILE: &str = "trust.json";
+/// Number of headers that one call asks for.
+const HEADERS_PER_CALL: u64 = 1_000;
+
+/// The facts about a network that a client knows without asking a node.
+///
+/// The default knows nothing, and believes the first node about the network's identity.
+#[derive(Clone, Debug, Default)]
+pub struct Trust {
+    /// The expected network. It replaces one that `file` remembers.
+    pub genesis: Option<GenesisHash>,
+    /// Blocks that are known to be on the chain. A mainnet needs a recent one (T-1).
+    pub checkpoints: Vec<Checkpoint>,
+    /// File that remembers the network and its latest validators. It is created at first use.
+    pub file: Option<PathBuf>,
+}
+
+/// Content of [`Trust::file`].
+#[derive(Serialize, Deserialize)]
+struct Remembered {
+    genesis: GenesisHash,
+    /// The latest checked header with its validators, in hexadecimal.
+    latest: Option<String>,
+}
+
+/// A receipt that was checked on this machine.
+#[derive(Clone, Debug)]
+pub struct Proof {
+    /// The receipt, with the description of its network.
+    pub receipt: Receipt,
+    /// The facts that the receipt proves.
+    pub proven: Proven,
+    /// The block that other readers of the receipt must know, unless it begins at genesis.
+    pub checkpoint: Option<Checkpoint>,
+}
+
+/// A network, reached through nodes that need not be honest.
+#[derive(Debug)]
+pub struct Chain {
+    client: Client,
+    genesis: Genesis,
+    network: Network,
+    trust: Trust,
+    first: TrustedSet,
+    latest: Mutex<Option<SignedHeader>>,
+}
+
+/// Decodes canonical bytes in hexadecimal.
+pub(crate) fn from_hex<T: Encode + Decode<()>>(text: &str) -> Option<T> {
+    decode_file(&hex::decode(text).ok()?, RECEIPT_BYTES_MAX).ok()
+}
+
+/// Decodes the canonical bytes at a JSON pointer in the answer to `method`.
+fn field<T: Encode + Decode<()>>(method: &'static str, answer: &Value, pointer: &str) -> Result<T, RpcFailure> {
+    let text = answer.pointer(pointer).and_then(Value::as_str);
+    text.and_then(from_hex).ok_or(RpcFailure::Answer { method, what: "an encoded record" })
+}
+
+impl Trust {
+    fn remembered(&self) -> Result<Option<Remembered>, PrivateFileError> {
+        let Some(path) = self.file.clone().filter(|file| file.exists()) else { return Ok(None) };
+        let remembered: Remembered = serde_json::from_str(&read_private_text(&path)?)
+            .map_err(|_| PrivateFileError::Malformed { path, expected: "a genesis hash and a header" })?;
+        Ok(self.genesis.is_none_or(|given| given == remembered.genesis).then_some(remembered))
+    }
+}
+
+impl Chain {
+    /// Connects to the first of the client's nodes that is on the expected network.
+    ///
+    /// # Errors
+    /// [`Error::OtherNetwork`] if the network is not the given or remembered one.
+    pub async fn connect(client: Client, trust: Trust) -> Result<Self, Error> {
+        for _ in 1..client.node_count() {
+            match Self::connect_once(client.clone(), trust.clone()).await {
+                Err(Error::OtherNetwork { .. } | Error::Unproven { .. }) => {}
+                connected => return connected,
+            }
+        }
+        Self::connect_once(client, trust).await
+    }
+
+    async fn connect_once(client: Client, trust: Trust) -> Result<Self, Error> {
+        let remembered = trust.remembered()?;
+        let expected = trust.genesis.or(remembered.as_ref().map(|remembered| remembered.genesis));
+        let method = "getblockheader";
+        let genesis: Genesis = field(method, &client.call(method, json!([0, false])).await?, "")?;
+        let found = genesis.hash();
+        if let Some(expected) = expected.filter(|expected| *expected != found) {
+            return Err(Error::OtherNetwork { url: client.distrust(), found, expected });
+        }
+        let network = Network { kind: genesis.network, genesis_hash: found, ..network(&client).await? };
+        let latest = remembered.as_ref().and_then(|remembered| from_hex(remembered.latest.as_ref()?));
+        let first = TrustedSet::of_genesis(&genesis);
+        let mut chain = Self { client, genesis, network, trust, first, latest: Mutex::new(latest) };
+        let newest = chain.trust.checkpoints.iter().max_by_key(|checkpoint| checkpoint.height);
+        // A recent checkpoint overrules the memory, which may stem from a lie at first use.
+        let period_ms = trust_period_ms(&chain.genesis.params);
+        let is_recent = |checkpoint: &Checkpoint| checkpoint.time_ms.saturating_add(period_ms) >= now_ms();
+        let floor = if newest.is_some_and(is_recent) { Height(0) } else { chain.trusted().height };
+        if let Some(checkpoint) = newest.filter(|checkpoint| checkpoint.height > floor) {
+            match chain.header(checkpoint.height).await {
+                Ok(signed) if signed.header.hash() == checkpoint.hash => {
+                    chain.latest = Mutex::default();
+                    chain.remember(&signed)?;
+                }
+                Ok(_) => return Err(chain.unproven(format!("its chain contradicts the checkpoint {checkpoint}"))),
+                // The node may have pruned this block.
+                Err(Error::Rpc(RpcFailure::Refused(_))) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        if network.kind == NetworkKind::Mainnet && network.blocks > 0 {
+            if chain.ensure_current().is_ok() {
+                chain.reach(network.blocks).await?;
+            } else if expected.is_none() && newest.is_none() {
+                // First use: the node that names the network also names its validators.
+                chain.remember(&chain.header(Height(network.blocks)).await?)?;
+            }
+        }
+        if remembered.is_none() {
+            chain.save(chain.latest().as_ref())?;
+        }
+        Ok(chain)
+    }
+
+    /// Returns the connection. Its answers are not checked.
+    pub const fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// Returns the description of the network.
+    pub const fn genesis(&self) -> &Genesis {
+        &self.genesis
+    }
+
+    /// Returns the network's identity, and the height that the node claimed when connecting.
+    pub const fn network(&self) -> &Network {
+        &self.network
+    }
+
+    /// Returns the address of an owner on this network.
+    pub fn address(&self, owner: &Owner) -> String {
+        address_text(owner, self.network.kind)
+    }
+
+    /// Returns the owner of a parsed address.
+    ///
+    /// # Errors
+    /// The address is for another kind of network.
+    pub fn owner(&self, (owner, found): (Owner, NetworkKind)) -> Result<Owner, Error> {
+        let expected = self.network.kind;
+        if found == expected { Ok(owner) } else { Err(AddressError::Network { found, expected }.into()) }
+    }
+
+    /// Fetches and checks a receipt that can be handed to others. It begins at the block of height
+    /// `checkpoint` if that is given.
+    ///
+    /// # Errors
+    /// The node has no receipt, or [`Error::Unproven`] if its receipt does not prove this payment.
+    pub async fn receipt(&self, txid: Txid, checkpoint: Option<u64>) -> Result<Proof, Error> {
+        let (mut receipt, proven) = self.fetch(txid, checkpoint).await?;
+        let is_anchored = checkpoint.map_or(self.network.kind == NetworkKind::Mainnet, |height| height > 0);
+        let anchor = receipt.path.get(..1).filter(|_| is_anchored).and_then(|path| self.last_of(path));
+        if let Some(anchor) = &anchor {
+            self.confirm(anchor).await?;
+        }
+        let checkpoint = anchor.map(|anchor| Checkpoint::of_header(&anchor.header));
+        // The payment is proven. Other readers also need the headers before the last one intact.
+        receipt.check(&self.genesis, checkpoint.as_slice(), 0).map_err(|error| self.unproven(error))?;
+        receipt.network = ReceiptNetwork::Description(self.genesis.clone());
+        Ok(Proof { receipt, proven, checkpoint })
+    }
+
+    /// Returns a payment once its finality is proven.
+    pub(crate) async fn prove(&self, txid: Txid) -> Result<(TransactionBody, Proven), Error> {
+        self.fetch(txid, None).await.map(|(receipt, proven)| (receipt.payment, proven))
+    }
+
+    async fn fetch(&self, txid: Txid, checkpoint: Option<u64>) -> Result<(Receipt, Proven), Error> {
+        self.check(txid, &self.client.call("getreceipt", json!([txid, false, checkpoint])).await?).await
+    }
+
+    /// Checks the receipt in a node's answer. Usually only its last header has to be verified.
+    pub(crate) async fn check(&self, txid: Txid, answer: &Value) -> Result<(Receipt, Proven), Error> {
+        let text = answer.get("receipt").and_then(Value::as_str).unwrap_or_default();
+        let receipt = Receipt::parse(text).map_err(|error| self.unproven(error))?;
+        if receipt.payment.txid() != txid {
+            return Err(self.unproven(format!("the receipt is of another payment than {txid}")));
+        }
+        if receipt.network.hash() != self.network.genesis_hash {
+            return Err(self.unproven("the receipt is of another network"));
+        }
+        let (mut short, mut known) = (receipt.clone(), None);
+        if let Some(last) = self.last_of(&receipt.path) {
+            if !self.vouches_for(&last) && receipt.check(&self.genesis, &self.trust.checkpoints, now_ms()).is_err() {
+                self.confirm(&last).await?;
+            }
+            self.remember(&last)?;
+            known = Some(Checkpoint::of_header(&last.header));
+            short.path =
+                vec![Link { header: last.header, commit: last.commit, next_validators: Some(last.next_validators) }];
+        }
+        let proven = short.check(&self.genesis, known.as_slice(), now_ms()).map_err(|error| self.unproven(error))?;
+        Ok((receipt, proven))
+    }
+
+    /// Returns the content of a transaction, which its txid authenticates. It need not be final.
+    pub(crate) async fn body(&self, txid: Txid) -> Result<TransactionBody, Error> {
+        let method = "getrawtransaction";
+        let found: Transaction = field(method, &self.client.call(method, json!([txid])).await?, "")?;
+        if found.txid() != txid {
+            return Err(self.unproven(format!("it sent another transaction than {txid}")));
+        }
+        Ok(found.body.clone())
+    }
+
+    /// Proves that the chain has reached a height, and follows the validators up to there.
+    pub(crate) async fn reach(&self, height: u64) -> Result<(), Error> {
+        if height <= self.trusted().height.0 {
+            return Ok(());
+        }
+        // Every block has a coinbase, and its receipt leads over blocks that the node has pruned.
+        let block = self.client.call("getblock", json!([height, 1])).await?;
+        let coinbase = block.pointer("/tx/0").and_then(Value::as_str).and_then(|txid| txid.parse().ok());
+        self.prove(coinbase.ok_or(RpcFailure::Answer { method: "getblock", what: "the coinbase" })?).await?;
+        if height <= self.trusted().height.0 {
+            Ok(())
+        } else {
+            Err(self.unproven(format!("block {height} is missing")))
+        }
+    }
+
+    /// Fails if the trusted validators are too old to prove anything (T-1).
+    pub(crate) fn ensure_current(&self) -> Result<(), Error> {
+        let mut trusted = self.trusted();
+        // After a long halt, an old block is made a checkpoint with a later time (T-3).
+        let renewed = self.trust.checkpoints.iter().filter(|checkpoint| checkpoint.height == trusted.height);
+        trusted.time_ms = renewed.map(|checkpoint| checkpoint.time_ms).fold(trusted.time_ms, u64::max);
+        let is_current =
+            self.network.kind != NetworkKind::Mainnet || trusted.is_trusted(&self.genesis.params, now_ms());
+        if is_current { Ok(()) } else { Err(Error::TrustExpired) }
+    }
+
+    /// Blames the present node, and turns to the next one.
+    pub(crate) fn unproven(&self, why: impl Display) -> Error {
+        Error::Unproven { url: self.client.distrust(), why: why.to_string() }
+    }
+
+    fn latest(&self) -> Option<SignedHeader> {
+        self.latest.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn trusted(&self) -> TrustedSet {
+        self.latest().map_or_else(|| self.first.clone(), |latest| latest.names())
+    }
+
+    fn follow(&self, trusted: &TrustedSet, signed: &SignedHeader) -> Result<TrustedSet, TrustError> {
+        // Without a time a quorum of the set must have signed. Callers check the set's age.
+        trusted.follow(signed, &self.network.genesis_hash, &self.genesis.params, None)
+    }
+
+    fn last_of(&self, path: &[Link]) -> Option<SignedHeader> {
+        let Link { header, commit, .. } = path.last()?.clone();
+        let named = path.iter().rev().find_map(|link| link.next_validators.as_ref());
+        Some(SignedHeader { header, commit, next_validators: Arc::clone(named.unwrap_or(&self.first.validators)) })
+    }
+
+    /// Returns whether a header is the latest known one, or a quorum of the trusted set signed it.
+    fn vouches_for(&self, signed: &SignedHeader) -> bool {
+        if self.latest().is_some_and(|latest| latest.header == signed.header) {
+            return true;
+        }
+        // The argument for T-5 holds for older headers too: a validator that is still bonded and
+        // honest signed the block, so it names its true validators, and their quorum decided it.
+        let mut trusted = TrustedSet { height: Height(0), time_ms: 0, ..self.trusted() };
+        if signed.header.epoch < trusted.epoch {
+            if signed.header.epoch == Epoch(0) && trusted.validators != self.first.validators {
+                return false;
+            }
+            trusted.epoch = Epoch(0);
+        }
+        self.ensure_current().is_ok() && self.follow(&trusted, signed).is_ok()
+    }
+
+    /// Proves that a header is on the chain, fetching the headers between it and the trusted set.
+    async fn confirm(&self, wanted: &SignedHeader) -> Result<(), Error> {
+        let mut next = wanted.clone();
+        while !self.vouches_for(wanted) {
+            if let Some(latest) = self.latest().filter(|latest| latest.header.height >= wanted.header.height) {
+                return self.confirm_ancestor(&wanted.header, &latest.header).await;
+            }
+            self.ensure_current()?;
+            let trusted = self.trusted();
+            let (low, high) = (trusted.height.0, next.header.height.0);
+            let has_gap = high.saturating_sub(low) > 1;
+            next = match self.follow(&trusted, &next) {
+                Ok(_) => self.remember(&next).map(|()| wanted.clone())?,
+                Err(TrustError::ClosesLaterEpoch) if has_gap && next == *wanted => {
+                    self.header(Height(high - 1)).await?
+                }
+                Err(TrustError::ClosesLaterEpoch | TrustError::TooFewTrusted { .. }) if has_gap => {
+                    self.header(Height(low.midpoint(high))).await?
+                }
+                // Another task has followed the chain meanwhile.
+                Err(TrustError::NotNewer) if high <= low && next != *wanted => wanted.clone(),
+                Err(error) => return Err(self.unproven(error)),
+            };
+        }
+        Ok(())
+    }
+
+    /// Proves an old header by the parent hashes that lead down to it from a trusted one (T-6).
+    async fn confirm_ancestor(&self, old: &Header, latest: &Header) -> Result<(), Error> {
+        let (method, broken) = ("getheaders", || self.unproven("its block is not on the trusted chain"));
+        let (mut height, mut hash) = (old.height.0, old.hash());
+        while height < latest.height.0 {
+            let count = HEADERS_PER_CALL.min(latest.height.0 - height);
+            let page = self.client.call(method, json!([height + 1, count])).await?;
+            for entry in page.as_array().filter(|page| !page.is_empty()).ok_or_else(broken)? {
+                let header: Header = field(method, entry, "/header")?;
+                if header.parent != hash {
+                    return Err(broken());
+                }
+                (height, hash) = (height + 1, header.hash());
+            }
+            // Trusted validators may have signed a block on the way, which saves the rest of it.
+            let reached = self.header(Height(height)).await?;
+            if reached.header.hash() == hash && self.vouches_for(&reached) {
+                return Ok(());
+            }
+        }
+        if hash == latest.hash() { Ok(()) } else { Err(broken()) }
+    }
+
+    /// Fetches a header with its commit and validators. Signatures are not checked.
+    async fn header(&self, height: Height) -> Result<SignedHeader, Error> {
+        let page = self.client.call("getheaders", json!([height, 1])).await?;
+        let set = self.client.call("getvalidators", json!([height.next()])).await?;
+        let signed = SignedHeader {
+            header: field("getheaders", &page, "/0/header")?,
+            commit: field("getheaders", &page, "/0/commit")?,
+            next_validators: field("getvalidators", &set, "/hex")?,
+        };
+        if signed.header.height == height { Ok(signed) } else { Err(self.unproven("it sent another header")) }
+    }
+
+    /// Trusts the validators that a proven header names, if it is the newest one.
+    fn remember(&self, signed: &SignedHeader) -> Result<(), Error> {
+        signed.checked_names().map_err(|error| self.unproven(error))?;
+        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        if latest.as_ref().is_some_and(|latest| latest.header.height >= signed.header.height) {
+            return Ok(());
+        }
+        // Validators change only between epochs, so one write per epoch is enough.
+        match latest.replace(signed.clone()) {
+            Some(before) if before.header.next_epoch() == signed.header.next_epoch() => Ok(()),
+            _ => self.save(Some(signed)),
+        }
+    }
+
+    fn save(&self, latest: Option<&SignedHeader>) -> Result<(), Error> {
+        let Some(file) = &self.trust.file else { return Ok(()) };
+        let latest = latest.map(|latest| hex::encode(encode(latest)));
+        let text = json!(Remembered { genesis: self.network.genesis_hash, latest }).to_string();
+        Ok(replace_private(file, text.as_bytes())?)
+    }
+}

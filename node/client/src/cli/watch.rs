@@ -1,0 +1,83 @@
+//! `time-cli watch`.
+
+use super::output::Output;
+use super::{NodeArgs, TimeCli};
+use crate::Error;
+use crate::exit::Exit;
+use crate::text::clean_text;
+use crate::wallet::read_address;
+use crate::watch::{Incoming, Receiver, Watcher};
+use clap::{Args, CommandFactory};
+use serde_json::json;
+use std::ffi::{OsStr, OsString};
+use std::path::PathBuf;
+
+/// Arguments of `watch`.
+#[derive(Clone, Debug, Args)]
+pub struct WatchArgs {
+    /// The address whose payments are reported.
+    address: String,
+    /// File that records the progress; created at the first start. Refused payments wait in
+    /// FILE.state/refused.
+    #[arg(long, value_name = "FILE")]
+    progress: PathBuf,
+    /// Height of the first block whose payments are reported, when the file is new [default: the next block].
+    #[arg(long, value_name = "HEIGHT")]
+    from: Option<u64>,
+    /// Send each payment to a URL as a webhook (standardwebhooks.com); any status of 200 to 299 accepts it.
+    #[arg(long, value_name = "URL", required_unless_present = "exec")]
+    webhook: Option<String>,
+    /// File with the secret that signs webhooks.
+    #[arg(long, value_name = "FILE", requires = "webhook")]
+    secret_file: Option<PathBuf>,
+    /// Start a program for each payment, which is on its standard input as one line of JSON; exit code 0 accepts it.
+    #[arg(long, value_name = "PROGRAM [ARGUMENT]…", num_args = 1.., allow_hyphen_values = true, conflicts_with = "webhook")]
+    exec: Option<Vec<String>>,
+    /// Begin receipts at the checkpoint of this height instead of genesis.
+    #[arg(long, value_name = "HEIGHT")]
+    checkpoint: Option<u64>,
+}
+
+/// Returns the name of the long option that a word is.
+fn option_name(word: &OsStr) -> Option<&str> {
+    word.to_str()?.strip_prefix("--")?.split('=').next()
+}
+
+fn is_own_option(word: &OsStr) -> bool {
+    let command = WatchArgs::augment_args(TimeCli::command());
+    option_name(word).is_some_and(|name| command.get_arguments().any(|own| own.get_long() == Some(name)))
+}
+
+/// Moves `--exec PROGRAM…` to the end of a command line if it would swallow `--progress`.
+pub fn exec_last(words: &mut [OsString]) {
+    let position = |name| words.iter().position(|word| option_name(word) == Some(name));
+    if let (Some(exec), Some(progress)) = (position("exec"), position("progress"))
+        && exec < progress
+        && let Some(rest) = words.get_mut(exec..)
+        && let Some(length) = rest.iter().skip(1).position(|word| is_own_option(word))
+    {
+        rest.rotate_left(length + 1);
+    }
+}
+
+impl WatchArgs {
+    pub async fn run(&self, node: &NodeArgs, output: Output) -> Result<Exit, Error> {
+        let mut watcher = Watcher::new(node.client()?, read_address(&self.address)?, &self.progress);
+        (watcher.trust, watcher.from, watcher.checkpoint) = (node.trust()?, self.from, self.checkpoint);
+        let command = self.exec.as_deref().unwrap_or_default();
+        if let Some(word) = command.iter().find(|word| is_own_option(word.as_ref())) {
+            output.note(&format!("{word} is passed to the program; put it before --exec if it is meant for time-cli"));
+        }
+        let receiver = &match &self.webhook {
+            Some(url) => Receiver::webhook(clean_text(url), self.secret_file.as_deref())?,
+            None => Receiver::program(command)?,
+        };
+        let receive = |payment: Incoming| async move {
+            let message = json!(payment);
+            receiver.deliver(&payment.id, &message).await?;
+            output.result(&message, || format!("{} reported", payment.txid));
+            Ok(())
+        };
+        match Box::pin(watcher.run(receive, |text| output.announce(&json!({"note": text}), text))).await? {}
+    }
+}

@@ -1,0 +1,415 @@
+//! The payments of a set of addresses, for people and for accounts.
+//!
+//! The node supplies the list of txids. Amounts, payees and finality come from checked receipts.
+
+use crate::account::balance;
+use crate::text::printable;
+use crate::wallet::format_time;
+use crate::{Chain, Error};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::{Duration, UNIX_EPOCH};
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::{Lock, Output, TransactionBody};
+
+/// Number of transactions that one call asks for.
+const PAGE: usize = 1_000;
+/// The last millisecond of the year 9999. Later dates have no text.
+const DATE_MS_MAX: u64 = 253_402_300_799_999;
+
+/// The part of a history to read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Extent {
+    /// Maximum number of transactions, counted from the newest.
+    pub count: usize,
+    /// Time of the oldest block of interest, in milliseconds since 1970 UTC.
+    pub since_ms: u64,
+    /// Include the rewards of validators.
+    pub rewards: bool,
+}
+
+impl Extent {
+    /// The whole history.
+    pub const ALL: Self = Self { count: usize::MAX, since_ms: 0, rewards: true };
+}
+
+/// A transaction as it concerns a set of addresses. Amounts are in units.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Entry {
+    /// Id of the transaction.
+    pub txid: Txid,
+    /// `final` or `committed` if that is proven; else `pending`, `contested` or `prepared`.
+    pub status: String,
+    /// Height of its block.
+    pub height: Option<u64>,
+    /// Position in its block, according to the node.
+    pub position: Option<u32>,
+    /// Time of its block, in milliseconds since 1970 UTC.
+    pub time_ms: Option<u64>,
+    /// Time of its arrival at the node, if it is in no block.
+    pub admitted_ms: Option<u64>,
+    /// Sum paid to the addresses, with change and without bonds.
+    pub received: u64,
+    /// Unknown if an output that it spends is not on the node.
+    pub spent: Option<u64>,
+    /// `true` for rewards.
+    #[serde(default)]
+    pub coinbase: bool,
+    /// The figures for accounts.
+    #[serde(flatten, skip_deserializing)]
+    pub booking: Booking,
+}
+
+/// The figures of a transaction for accounts. Bonded money counts as its owner's.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Booking {
+    /// Date and time in RFC 3339, UTC.
+    pub date: Option<String>,
+    /// Income, or an expense if negative, without the fee.
+    pub amount: Option<i64>,
+    /// The fee, if these addresses alone paid it.
+    pub fee: u64,
+    /// The payees of an expense, or the own addresses that an income went to.
+    pub payees: Vec<Payee>,
+    /// The addresses whose money was spent.
+    pub payers: Vec<String>,
+    /// The memo: as text if it is UTF-8, else in hexadecimal after `0x`.
+    pub memo: String,
+    /// Balance after the transaction, if it is final and the whole history was read.
+    pub balance: Option<u64>,
+}
+
+/// An address and the units that it was paid.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Payee {
+    /// The address.
+    pub address: String,
+    /// The amount.
+    pub amount: u64,
+}
+
+impl Entry {
+    /// Returns whether the transaction is final.
+    #[must_use]
+    pub fn is_final(&self) -> bool {
+        matches!(self.status.as_str(), "final" | "committed")
+    }
+
+    fn net(&self) -> Option<i128> {
+        Some(i128::from(self.booking.amount?) - i128::from(self.booking.fee))
+    }
+}
+
+/// Returns the owners whose money a transaction spends. The validator of a new bond only co-signs.
+pub(crate) fn payers(body: &TransactionBody) -> Vec<Owner> {
+    let is_validator =
+        |key| body.outputs.iter().any(|output| matches!(output.lock, Lock::Bond { validator, .. } if validator == key));
+    body.signers.iter().filter(|key| body.signers.len() == 1 || !is_validator(**key)).map(Owner::from).collect()
+}
+
+/// Returns the sum that a transaction pays to these owners, without bonds.
+pub(crate) fn paid_to(body: &TransactionBody, owners: &[Owner]) -> Amount {
+    Amount(sum(body.outputs.iter().filter(|output| matches!(output.lock, Lock::Address(to) if owners.contains(&to)))))
+}
+
+/// Returns the income of an owner from a transaction. Change from its own payment is not income.
+pub(crate) fn income(body: &TransactionBody, owner: Owner) -> Amount {
+    if body.signers.iter().any(|key| Owner::from(key) == owner) { Amount::ZERO } else { paid_to(body, &[owner]) }
+}
+
+fn sum<'a>(outputs: impl Iterator<Item = &'a Output>) -> u64 {
+    outputs.fold(0, |sum, output| sum.saturating_add(output.amount.units()))
+}
+
+/// Returns a time in RFC 3339.
+pub(crate) fn date(time_ms: u64) -> String {
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(time_ms.min(DATE_MS_MAX))).to_string()
+}
+
+/// Returns the transactions that the node lists, unchecked, newest first.
+pub(crate) async fn listed(chain: &Chain, owners: &[Owner], extent: Extent) -> Result<Vec<Entry>, Error> {
+    #[derive(Deserialize)]
+    struct Page {
+        pool: Vec<Entry>,
+        transactions: Vec<Entry>,
+        next: Option<Place>,
+    }
+    #[derive(Clone, Copy, PartialEq, PartialOrd, Serialize, Deserialize)]
+    struct Place {
+        height: u64,
+        position: u32,
+    }
+    let is_recent = |entry: &Entry| entry.time_ms.is_none_or(|time_ms| time_ms >= extent.since_ms);
+    let limit = if extent.rewards { extent.count.clamp(1, PAGE) } else { PAGE };
+    let mut entries = Vec::new();
+    for owner in owners {
+        let (mut before, start) = (None, entries.len());
+        loop {
+            let page: Page =
+                chain.client().ask("getaddresshistory", json!([chain.address(owner), limit, before])).await?;
+            let goes_on = page.next.is_some() && page.transactions.last().is_some_and(is_recent);
+            let found = page.pool.into_iter().chain(page.transactions);
+            entries.extend(found.filter(|entry| is_recent(entry) && (extent.rewards || !entry.coinbase)));
+            if !goes_on || entries.len() - start >= extent.count {
+                break;
+            }
+            if before.is_some() && page.next >= before {
+                return Err(chain.unproven("its history runs in a circle"));
+            }
+            before = page.next;
+        }
+    }
+    Ok(newest(merge(entries), extent.count))
+}
+
+/// One entry for each transaction: what all addresses of the wallet received and spent together.
+fn merge(entries: Vec<Entry>) -> Vec<Entry> {
+    let mut merged: BTreeMap<Txid, Entry> = BTreeMap::new();
+    for entry in entries {
+        let (received, spent) = (entry.received, entry.spent);
+        merged
+            .entry(entry.txid)
+            .and_modify(|known| {
+                known.received = known.received.saturating_add(received);
+                known.spent = known.spent.zip(spent).map(|(known, more)| known.saturating_add(more));
+            })
+            .or_insert(entry);
+    }
+    merged.into_values().collect()
+}
+
+/// Returns the newest entries: those in no block by their arrival, then the others by their place in the chain.
+fn newest(mut entries: Vec<Entry>, limit: usize) -> Vec<Entry> {
+    entries.sort_by_key(|entry| Reverse((entry.height.unwrap_or(u64::MAX), entry.position, entry.admitted_ms)));
+    entries.truncate(limit);
+    entries
+}
+
+/// Returns the change of the balance outside of bonds, with its sign.
+pub(crate) fn net(entry: &Entry) -> String {
+    let Some(spent) = entry.spent else { return "unknown".to_owned() };
+    let (sign, units) = match entry.received.checked_sub(spent) {
+        Some(gain) => ("+", gain),
+        None => ("-", spent.saturating_sub(entry.received)),
+    };
+    format!("{sign}{}", format_time(Amount(units)))
+}
+
+impl Chain {
+    /// Returns the transactions of these addresses together, newest first.
+    ///
+    /// # Errors
+    /// The node does not answer, or calls a transaction final without proof.
+    pub async fn history(&self, owners: &[Owner], extent: Extent) -> Result<Vec<Entry>, Error> {
+        let is_pruned = extent == Extent::ALL && self.first_block().await? > 1;
+        let before = if is_pruned { Some(balance(self, owners).await?.total()) } else { None };
+        let mut entries = listed(self, owners, extent).await?;
+        let after = if is_pruned { Some(balance(self, owners).await?.total()) } else { None };
+        // Oldest first, so that the validators are followed forwards.
+        for entry in entries.iter_mut().rev() {
+            self.complete(entry, owners).await?;
+        }
+        let mut running = match after {
+            _ if extent != Extent::ALL || before != after => None,
+            // Without the old blocks, the opening balance follows from the present one.
+            Some(now) => entries
+                .iter()
+                .filter(|entry| entry.is_final())
+                .try_fold(i128::from(now), |sum, entry| Some(sum - entry.net()?)),
+            None => {
+                Some(sum(self.genesis().outputs.iter().filter(|output| owners.contains(output.lock.owner()))).into())
+            }
+        };
+        for entry in entries.iter_mut().rev().filter(|entry| entry.is_final()) {
+            running = running.zip(entry.net()).map(|(sum, net)| sum + net);
+            entry.booking.balance = running.and_then(|sum| sum.try_into().ok());
+        }
+        Ok(entries)
+    }
+
+    /// Returns the height of the oldest block that the node has. Histories begin there.
+    ///
+    /// # Errors
+    /// The node does not answer.
+    pub async fn first_block(&self) -> Result<u64, Error> {
+        let info = self.client().call("getblockchaininfo", json!([])).await?;
+        Ok(info.get("first_block").and_then(Value::as_u64).unwrap_or_default())
+    }
+
+    /// Replaces the node's claims in an entry by the facts of the transaction.
+    async fn complete(&self, entry: &mut Entry, owners: &[Owner]) -> Result<(), Error> {
+        let (body, height) = if entry.is_final() {
+            let (body, proven) = self.prove(entry.txid).await?;
+            entry.status = if proven.height.is_some() { "committed" } else { "final" }.to_owned();
+            (body, proven.height.map(|height| (height.0, proven.time_ms)))
+        } else {
+            if !matches!(entry.status.as_str(), "contested" | "prepared") {
+                entry.status = "pending".to_owned();
+            }
+            (self.body(entry.txid).await?, None)
+        };
+        (entry.height, entry.time_ms) = height.unzip();
+        entry.coinbase = body.signers.is_empty();
+        entry.received = paid_to(&body, owners).units();
+        entry.spent = self.spent(&body, owners).await;
+        let is_sole_payer = !entry.coinbase && entry.spent == body.input_sum().map(Amount::units);
+        let fee = body.fee().filter(|_| is_sole_payer).unwrap_or_default().units();
+        let (own, foreign): (Vec<&Output>, _) =
+            body.outputs.iter().partition(|output| owners.contains(output.lock.owner()));
+        let gross = i128::from(sum(own.iter().copied())) + i128::from(fee);
+        let payee =
+            |output: &Output| Payee { address: self.address(output.lock.owner()), amount: output.amount.units() };
+        entry.booking = Booking {
+            date: entry.time_ms.or(entry.admitted_ms).map(date),
+            amount: entry.spent.and_then(|spent| (gross - i128::from(spent)).try_into().ok()),
+            fee,
+            payees: if entry.spent == Some(0) { own } else { foreign }.into_iter().map(payee).collect(),
+            payers: payers(&body).iter().map(|payer| self.address(payer)).collect(),
+            memo: match std::str::from_utf8(&body.memo) {
+                _ if entry.coinbase => "validator reward".to_owned(),
+                Ok(text) => text.to_owned(),
+                Err(_) => format!("0x{}", hex::encode(&body.memo)),
+            },
+            balance: None,
+        };
+        Ok(())
+    }
+
+    /// Returns the units that a transaction takes from these owners. Each input's owner has signed.
+    async fn spent(&self, body: &TransactionBody, owners: &[Owner]) -> Option<u64> {
+        match body.signers.iter().filter(|key| owners.contains(&Owner::from(*key))).count() {
+            0 => return Some(0),
+            own if own == body.signers.len() => return body.input_sum().map(Amount::units),
+            _ => {}
+        }
+        let mut spent = Vec::new();
+        for input in &body.inputs {
+            let initial = self.genesis().utxos().find(|(outpoint, _)| *outpoint == input.outpoint);
+            spent.push(match initial {
+                Some((_, utxo)) => utxo.output,
+                None => *self.body(input.outpoint.txid).await.ok()?.outputs.get(input.outpoint.index as usize)?,
+            });
+        }
+        Some(sum(spent.iter().filter(|output| owners.contains(output.lock.owner()))))
+    }
+}
+
+/// Returns the final entries of a history as CSV for spreadsheets: oldest first, one row per payee.
+///
+/// With `decimal_comma`, numbers have a comma and columns are separated by semicolons.
+#[must_use]
+pub fn to_csv(entries: &[Entry], decimal_comma: bool) -> String {
+    let (separator, point) = if decimal_comma { (";", ",") } else { (",", ".") };
+    let number = |units: Option<i128>| {
+        let size = format_time(Amount(units?.unsigned_abs().try_into().ok()?)).replace('.', point);
+        Some(if units? < 0 { format!("-{size}") } else { size })
+    };
+    // Without a byte-order mark, Excel does not read UTF-8.
+    let mut text = "\u{feff}date,amount,fee,payee,payer,memo,balance,txid\r\n".replace(',', separator);
+    for entry in entries.iter().rev().filter(|entry| entry.is_final()) {
+        let Booking { date, amount, fee, payees, payers, memo, balance } = &entry.booking;
+        let (amount, mut fee) = (amount.map(i128::from), i128::from(*fee));
+        let share = |payee: &Payee| amount.map(|amount| amount.signum() * i128::from(payee.amount));
+        let mut rows: Vec<_> = payees.iter().map(|payee| (share(payee), payee.address.clone())).collect();
+        // A payment made together with others cannot be divided among its payees.
+        if rows.is_empty() || payees.iter().map(share).sum::<Option<i128>>() != amount {
+            rows = vec![(amount, rows.into_iter().map(|(_, address)| address).collect::<Vec<_>>().join(" "))];
+        }
+        let mut balance = balance.zip(amount).map(|(balance, amount)| i128::from(balance) - amount);
+        for (amount, payee) in rows {
+            balance = balance.zip(amount).map(|(balance, amount)| balance + amount);
+            let [amount, fee, balance] =
+                [amount, Some(std::mem::take(&mut fee)), balance].map(|units| number(units).unwrap_or_default());
+            let date = date.as_deref().unwrap_or_default().replace('T', " ").replace('Z', "");
+            text += &[date, amount, fee, payee, payers.join(" "), text_cell(memo), balance, entry.txid.to_string()]
+                .join(separator);
+            text += "\r\n";
+        }
+    }
+    text
+}
+
+/// Quotes a stranger's text so that a spreadsheet takes it for neither a formula nor a number,
+/// even if it splits rows at the other separator.
+fn text_cell(text: &str) -> String {
+    let mut cell = String::new();
+    for (at, part) in printable(text).split_inclusive([',', ';']).enumerate() {
+        if at == 0 && !part.starts_with(char::is_alphabetic) || part.trim_start().starts_with(['=', '+', '-', '@', '"'])
+        {
+            cell.push('\'');
+        }
+        cell += part;
+    }
+    format!("\"{}\"", cell.replace('"', "\"\""))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn entry(txid: u8, height: Option<u64>, received: u64, spent: u64) -> Entry {
+        let status = if height.is_some() { "committed" } else { "pending" };
+        let txid = Txid([txid; 32]);
+        Entry {
+            txid,
+            status: status.into(),
+            height,
+            position: height.map(|_| 1),
+            time_ms: None,
+            admitted_ms: None,
+            received,
+            spent: Some(spent),
+            coinbase: false,
+            booking: Booking::default(),
+        }
+    }
+
+    #[test]
+    fn what_several_addresses_saw_of_one_payment_is_one_entry() {
+        let merged = merge(vec![entry(1, Some(4), 0, 500_000_000), entry(1, Some(4), 299_999_000, 0)]);
+        assert_eq!(merged.iter().map(net).collect::<Vec<_>>(), ["-2.00001"]);
+    }
+
+    /// One such entry made the command fail on nodes that began with a snapshot, or removed old blocks.
+    #[test]
+    fn a_payment_whose_inputs_the_node_does_not_have_is_shown_without_its_amount() {
+        let text = r#"{"txid": "TXID", "status": "committed", "received": 5, "spent": null, "net": null}"#;
+        let known: Entry = serde_json::from_str(&text.replace("TXID", &"01".repeat(32))).unwrap();
+        let merged = merge(vec![known, entry(1, Some(4), 299_999_000, 0)]);
+        assert_eq!(merged.iter().map(net).collect::<Vec<_>>(), ["unknown"]);
+    }
+
+    #[test]
+    fn the_newest_come_first_and_those_in_no_block_before_them() {
+        let sorted = newest(vec![entry(1, Some(4), 1, 0), entry(2, None, 1, 0), entry(3, Some(9), 1, 0)], 2);
+        assert_eq!(sorted.iter().map(|entry| entry.height).collect::<Vec<_>>(), [None, Some(9)]);
+    }
+
+    /// They were ordered by their hashes.
+    #[test]
+    fn of_payments_in_no_block_the_last_one_comes_first() {
+        let pending = |txid, admitted_ms| Entry { admitted_ms: Some(admitted_ms), ..entry(txid, None, 1, 0) };
+        let sorted = newest(vec![pending(1, 30), pending(2, 50), pending(3, 40)], 3);
+        assert_eq!(sorted.iter().map(|entry| entry.txid.0[0]).collect::<Vec<_>>(), [2, 3, 1]);
+    }
+
+    #[test]
+    fn text_from_strangers_stays_text_in_a_spreadsheet() {
+        for (memo, cell) in [
+            ("order 17, tea", r#""order 17, tea""#),
+            ("=1+1", r#""'=1+1""#),
+            ("\t@SUM(A1)", r#""' @SUM(A1)""#),
+            ("007", r#""'007""#),
+            ("a;=1\r\n=2", r#""a;'=1  =2""#),
+            ("a\",-1", r#""a"",'-1""#),
+        ] {
+            assert_eq!(text_cell(memo), cell);
+        }
+    }
+}

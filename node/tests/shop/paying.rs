@@ -1,0 +1,216 @@
+//! Each payment is made once, whatever else happens.
+
+use crate::net::{ANN, BOB, Net, RICH, SHOP, TIME, by, key, until};
+use crate::proxy::{liar, refusal};
+use crate::support::{Process, run};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::{Duration, SystemTime};
+
+/// Runs a command line ten times at once, and returns the txids of those that succeed.
+fn ten_at_once(net: &Net, line: &str) -> Vec<String> {
+    let start = |mut command| std::thread::spawn(move || run(&mut command));
+    let running: Vec<_> = (0..10).map(|_| start(net.command(line))).collect();
+    running
+        .into_iter()
+        .map(|thread| thread.join().unwrap())
+        .filter(|ran| ran.code == 0)
+        .map(|ran| ran.first_line())
+        .collect()
+}
+
+/// Returns a node that passes payments on, claims that its pool is full, and gives no receipts.
+fn two_faced(net: &Net) -> String {
+    liar(net, |request, honest| match (request["method"].as_str(), honest()) {
+        (Some("sendrawtransaction" | "getreceipt"), _) => refusal("pool-full"),
+        (_, answer) => answer,
+    })
+}
+
+/// Returns a node that refuses payments and keeps them, and the list of those.
+fn hoarder(net: &Net) -> (String, Arc<Mutex<Vec<Value>>>) {
+    let kept = Arc::new(Mutex::new(Vec::new()));
+    let list = Arc::clone(&kept);
+    let url = liar(net, move |request, honest| {
+        if request["method"] != "sendrawtransaction" {
+            return honest();
+        }
+        list.lock().unwrap().push(request["params"][0].clone());
+        refusal("pool-full")
+    });
+    (url, kept)
+}
+
+#[test]
+fn ten_payments_at_once_from_three_coins_are_all_paid() {
+    let net = Net::new();
+    for (payee, wait) in [(10, 60), (11, 0)] {
+        let txids = ten_at_once(&net, &format!("{} send {} 1 --wait {wait}", by(ANN), net.address(payee)));
+        assert_eq!(BTreeSet::from_iter(txids).len(), 10);
+        assert_eq!(net.money(&net.address(payee)), 10 * TIME);
+    }
+}
+
+#[test]
+fn the_coins_of_a_killed_payment_are_released() {
+    let net = Net::new();
+    let ((url, kept), shop) = (hoarder(&net), net.address(SHOP));
+    let mut paying = Process::start(&mut net.command(&format!("{} --rpc {url} send {shop} 1", by(RICH))));
+    until("the payment is signed", || !kept.lock().unwrap().is_empty());
+    net.cli(&format!("{} send {shop} 2 --wait 1", by(RICH))).fails_with("tied up");
+    paying.kill();
+    net.send(RICH, &shop, "2");
+    // The killed payment has lost its coin for good, so an equal one starts afresh.
+    net.send(RICH, &shop, "1");
+    assert_eq!(net.money(&shop), 3 * TIME);
+}
+
+#[test]
+fn three_tries_at_a_node_that_claims_a_full_pool_cost_one_payment() {
+    let net = Net::new();
+    let (url, shop) = (two_faced(&net), net.address(SHOP));
+    let tries = [0, 0, 1].map(|wait| net.cli(&format!("{} --rpc {url} send {shop} 5 --wait {wait}", by(ANN))));
+    assert_eq!(net.money(&shop), 5 * TIME);
+    tries.into_iter().for_each(|ran| ran.fails_with("may still become final"));
+    net.await_empty_pool();
+    assert!(net.cli(&format!("{} send {shop} 5", by(ANN))).ok().out.contains("an earlier try paid this"));
+    assert_eq!(net.money(&shop), 5 * TIME);
+    net.send(ANN, &shop, "5");
+    assert_eq!(net.money(&shop), 10 * TIME, "after a success, an equal payment is a new one");
+}
+
+#[test]
+fn a_refused_try_cannot_be_cashed_after_a_retry_with_new_coins_and_another_fee() {
+    let net = Net::new();
+    let ((url, kept), shop) = (hoarder(&net), net.address(SHOP));
+    net.cli(&format!("{} --rpc {url} send {shop} 5 --wait 0", by(ANN))).fails_with("pool-full");
+    net.send(BOB, &net.address(ANN), "6");
+    net.send(ANN, &shop, "5 --fee-rate 2");
+    net.call("sendrawtransactions", json!([*kept.lock().unwrap()]));
+    assert_eq!(net.money(&shop), 5 * TIME);
+}
+
+#[test]
+fn an_unfinished_payment_of_last_month_does_not_pass_for_a_new_one() {
+    let net = Net::new();
+    let line = format!("{} send {} 5", by(ANN), net.address(SHOP));
+    net.cli(&format!("{line} --wait 0 --rpc {}", two_faced(&net))).fails_with("pool-full");
+    net.await_empty_pool();
+    let only = |directory: std::path::PathBuf| {
+        directory.read_dir().unwrap().map(|entry| entry.unwrap().path()).find(|path| !path.ends_with("lock")).unwrap()
+    };
+    let record = only(only(only(net.path(".timecoin/state"))).join("open"));
+    File::open(record).unwrap().set_modified(SystemTime::now() - Duration::from_secs(30 * 86_400)).unwrap();
+    net.cli(&line).fails_with("already paid");
+    net.cli(&format!("{line} --again")).ok();
+    assert_eq!(net.money(&net.address(SHOP)), 10 * TIME);
+}
+
+#[test]
+fn a_payment_whose_coin_a_copy_of_the_wallet_spent_is_made_with_another_coin() {
+    let net = Net::new();
+    let shop = net.address(SHOP);
+    net.cli(&format!("{} --rpc {} send {shop} 5 --wait 0", by(RICH), hoarder(&net).0)).fails_with("pool-full");
+    net.send(RICH, &shop, "1 --state-dir elsewhere");
+    net.await_empty_pool();
+    net.send(RICH, &shop, "5");
+    assert_eq!(net.money(&shop), 6 * TIME);
+}
+
+#[test]
+fn the_receipt_of_an_equal_earlier_payment_does_not_pass_for_a_new_one() {
+    let (net, first) = (Net::new(), OnceLock::new());
+    let url = liar(&net, move |request, honest| match request["method"].as_str() {
+        Some("listunspent") => first.get_or_init(honest).clone(),
+        Some("sendrawtransaction") => json!({"result": honest()["result"]}),
+        _ => honest(),
+    });
+    let line = format!("{} --rpc {url} send {} 5", by(ANN), net.address(SHOP));
+    net.cli(&line).ok();
+    net.cli(&format!("{line} --wait 1")).fails_with("offers coins");
+}
+
+#[test]
+fn a_request_is_paid_once_even_at_the_same_time_or_from_a_copy_of_the_wallet() {
+    let net = Net::new();
+    let shop = net.address(SHOP);
+    let line = format!("{} pay timecoin:{shop}?amount=2&reference=order-1", by(ANN));
+    assert_eq!(ten_at_once(&net, &line).len(), 1);
+    net.cli(&line).fails_with("--again");
+    net.cli(&format!("{line} --state-dir elsewhere")).fails_with("already paid");
+    assert_eq!(net.money(&shop), 2 * TIME);
+    net.cli(&format!("{line} --again")).ok();
+    net.cli(&line.replace("order-1", "order-2")).ok();
+    assert_eq!(net.money(&shop), 6 * TIME);
+}
+
+#[test]
+fn the_fee_limit_is_a_tenth_of_a_time_unless_the_user_raises_it() {
+    let net = Net::new();
+    let line = format!("{} send {} 1 --fee-rate", by(ANN), net.address(SHOP));
+    net.cli(&format!("{line} 909")).ok();
+    net.cli(&format!("{line} 910")).fails_with("--max-fee 0.1001");
+    net.cli(&format!("{line} 910 --max-fee 0.1001")).ok();
+}
+
+#[test]
+fn many_payees_are_paid_at_once_after_a_summary() {
+    let net = Net::new();
+    let rows: Vec<String> = (100..355).map(|payee| format!("J\u{fc}rgen;{};1,{payee}0", net.address(payee))).collect();
+    let latin1: Vec<u8> = format!("Name;Adresse;Betrag\r\n{}", rows.join("\r\n")).chars().map(|c| c as u8).collect();
+    std::fs::write(net.path("wages.csv"), latin1).unwrap();
+    let line = format!("{} send-many wages.csv", by(RICH));
+    net.cli(&line).fails_with("255 payee(s), total 312.885 TIME, fee 0.025");
+    assert_eq!(net.money(&net.address(100)), 0);
+    net.cli(&format!("{line} --yes")).ok();
+    assert!((100..355).all(|payee| net.money(&net.address(payee)) == TIME + u64::from(payee) * 100_000));
+}
+
+#[test]
+fn send_all_empties_a_wallet_with_more_coins_than_fit_one_payment() {
+    let net = Net::with(|genesis| genesis.outputs.extend([timecoin_testkit::coin(&key(SHOP).public(), TIME); 400]));
+    let sent = net.cli(&format!("{} --json send {} all", by(SHOP), net.address(10))).ok().out;
+    let fees: u64 =
+        sent.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["fee"].as_u64().unwrap()).sum();
+    assert_eq!((net.money(&net.address(SHOP)), net.money(&net.address(10))), (0, 400 * TIME - fees));
+    assert!(fees < 20_000, "{fees}");
+    net.cli(&format!("{} send {} all", by(SHOP), net.address(10))).fails_with("not enough money");
+}
+
+#[test]
+fn copied_and_restored_wallets_find_money_on_later_addresses() {
+    let net = Net::new();
+    let created = net.cli("--json wallet create --network devnet").json();
+    std::fs::write(net.path("words"), created["mnemonic"].as_str().unwrap()).unwrap();
+    std::fs::copy(net.path(".timecoin/wallet.json"), net.path("copied")).unwrap();
+    let import = "--json wallet import --network devnet --phrase-file words";
+    let addresses = net.cli(&format!("{import} --keystore long --addresses 50")).json()["addresses"].clone();
+    // The second payment lies at the end of the gap, and the third beyond the next one.
+    for (index, amount) in [(2, "1"), (22, "2"), (43, "4")] {
+        net.send(ANN, addresses[index].as_str().unwrap(), amount);
+    }
+    net.cli(&format!("{import} --keystore restored")).ok();
+    let locked = run(net.command("--json --keystore restored balance").env_remove("TIME_CLI_PASSPHRASE_FILE"));
+    assert_eq!(locked.json()["spendable"], 3 * TIME);
+    assert_eq!(net.cli("--json --keystore copied balance").json()["spendable"], 3 * TIME);
+    net.cli(&format!("--keystore copied send {} 2.5", net.address(SHOP))).ok();
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_payment_whose_output_is_lost_ends_with_0() {
+    let net = Net::new();
+    let full = || File::create("/dev/full").unwrap();
+    let mut send = net.command(&format!("{} send {} 1", by(ANN), net.address(SHOP)));
+    let sent = send.stdout(full()).output().unwrap();
+    assert!(
+        sent.status.success() && String::from_utf8_lossy(&sent.stderr).contains("the payment was made"),
+        "{sent:?}"
+    );
+    assert!(send.stderr(full()).status().unwrap().success());
+    assert_eq!(net.money(&net.address(SHOP)), 2 * TIME);
+    let export = net.command(&format!("{} history --csv", by(ANN))).stdout(full()).output().unwrap();
+    assert_eq!(export.status.code(), Some(1), "a lost export is a failure");
+}
