@@ -133,6 +133,13 @@ impl Handover {
         }
     }
 
+    /// Returns whether the block was made under later rules, which mark their coinbase memo (N-25).
+    #[must_use]
+    pub fn has_later_rules(&self) -> bool {
+        let block = &self.block.block;
+        block.coinbase.memo != block.header.height.0.to_le_bytes()
+    }
+
     /// Returns headers that lead from the first validators to the blocks after this one.
     #[must_use]
     pub fn path_onwards(&self) -> Vec<SignedHeader> {
@@ -146,7 +153,8 @@ impl Handover {
     pub fn follow_path(&self, first: &TrustedSet, genesis: &Genesis, now_ms: Option<u64>) -> Result<(), TrustError> {
         let next =
             |set: TrustedSet, header: &SignedHeader| set.follow(header, &genesis.hash(), &genesis.params, now_ms);
-        let path = self.path.iter().filter(|signed| signed.header.height > first.height);
+        // From genesis no header is skipped: the node keeps the whole path and passes it on.
+        let path = self.path.iter().filter(|signed| first.height.0 == 0 || signed.header.height > first.height);
         path.chain([&self.signed_header()]).try_fold(first.clone(), next).map(drop)
     }
 

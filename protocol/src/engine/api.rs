@@ -13,6 +13,7 @@ use crate::transaction::{OutPoint, Transaction};
 use crate::validator::{Epoch, Height, Round};
 use crate::wire::{Request, Response, Vote};
 use alloc::boxed::Box;
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -296,6 +297,15 @@ pub enum Event {
     Evidence(Arc<Evidence>),
     /// The signing state changed (D-15, D-18).
     Signing(super::Signing),
+}
+
+/// A decided block that breaks the rules of this program. The engine stops below it (N-24).
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Hold {
+    /// The block, with a valid commit.
+    pub block: Arc<CommittedBlock>,
+    /// The broken rule, as text for the operator.
+    pub reason: String,
 }
 
 /// An effect of a step outside of the engine.

@@ -10,7 +10,7 @@ impl<L: Ledger> Engine<L> {
     /// Lets the blocks do what waits for its turn. A block that they decide is put on the chain; then they go on with the next height.
     pub(super) fn run(&mut self, now: Time, turn: &mut Turn) {
         self.tell_news(now);
-        loop {
+        while self.chain.hold.is_none() {
             let (payments, blocks, mut cx) = self.parts(now, turn);
             let Some(decided) = blocks.run(payments, &mut cx) else { return };
             self.commit(decided, now, turn);

@@ -6,7 +6,7 @@ use super::forks::KnownBlocks;
 use super::peers::Peers;
 use super::recent::Recent;
 use super::signer::Signer;
-use super::{Kept, Ledger, Record, Tuning, Turn};
+use super::{Hold, Kept, Ledger, Record, Tuning, Turn};
 use crate::bounds::{RECENT_SPENDS_MAX, RECENT_TRANSACTIONS_MAX};
 use crate::genesis::{Genesis, Params};
 use crate::hash::{GenesisHash, Txid};
@@ -22,6 +22,10 @@ pub(super) struct Chain {
     pub params: Params,
     pub state: ChainState,
     pub known_blocks: KnownBlocks,
+    /// The decided block after the tip, if it breaks the known rules (N-24).
+    pub hold: Option<Hold>,
+    /// The date minus the time of the steps, in milliseconds.
+    pub date_offset_ms: i64,
     /// Spenders of outputs in recent blocks.
     recent_spends: Recent<OutPoint, Txid>,
     /// Heights of transactions in recent blocks.
@@ -35,6 +39,8 @@ impl Chain {
             params: genesis.params.clone(),
             known_blocks: KnownBlocks::new(&state),
             state,
+            hold: None,
+            date_offset_ms: 0,
             recent_spends: Recent::new(RECENT_SPENDS_MAX),
             recent_transactions: Recent::new(RECENT_TRANSACTIONS_MAX),
         }
@@ -104,6 +110,11 @@ pub(super) struct StepContext<'a> {
 }
 
 impl StepContext<'_> {
+    /// Returns the date, in milliseconds since 1970 UTC. Unlike `now`, it can go back.
+    pub const fn date_ms(&self) -> u64 {
+        self.now.millis().saturating_add_signed(self.chain.date_offset_ms)
+    }
+
     /// Adds a record that is durable before any effect of the turn leaves (D-1).
     pub fn record(&mut self, record: Record) {
         self.turn.record(record);

@@ -1,18 +1,46 @@
 //! Blocks that others decided (`SPEC.md` N-22): judged by a commit (B-3) and by the ledger rules (B-5), and put on the chain.
 
-use super::api::Time;
+use super::api::{Hold, Time};
 use super::context::Chain;
 use super::{Engine, Ledger, Turn};
 use crate::block::{Commit, CommittedBlock};
-use crate::ledger::{Unavailable, apply_block};
+use crate::ledger::{BlockDelta, Unavailable, apply_block};
+use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 impl<L: Ledger> Engine<L> {
+    /// Returns the block at which the engine holds (N-24). It then signs nothing, sends no request,
+    /// and does not answer local transactions.
+    #[must_use]
+    pub const fn hold(&self) -> Option<&Hold> {
+        self.chain.hold.as_ref()
+    }
+
+    /// Judges the block at which an earlier run held, and holds if it still breaks the rules (N-24).
+    /// Call it after [`restore`](Self::restore) and before [`start`](Self::start).
+    ///
+    /// # Errors
+    /// Storage failed.
+    pub fn restore_hold(&mut self, block: Arc<CommittedBlock>) -> Result<(), Unavailable> {
+        let header = &block.block.header;
+        let checkpoint = self.chain.known_blocks.checkpoint_at(header.height);
+        if header.parent == self.chain.state.hash
+            && checkpoint.is_none_or(|hash| hash == header.hash())
+            && with_proven_commits(alloc::vec![Arc::clone(&block)], &self.chain).is_some()
+        {
+            self.judge_decided(&block)?;
+        }
+        Ok(())
+    }
+
     /// Puts the next blocks on the chain that a peer gave: those of one answer, so that no turn takes long.
     pub(super) fn take_given_blocks(&mut self, now: Time, turn: &mut Turn) {
+        if self.chain.hold.is_some() {
+            return;
+        }
         let Some(given) = self.peers.take_given_blocks(self.chain.next_height()) else { return };
-        if !self.follow(given.blocks, now, turn) {
+        if !self.follow(given.blocks, now, turn) && self.chain.hold.is_none() {
             self.parts(now, turn).2.on_wrong_blocks(given.peer, given.asked_at);
         }
         self.run(now, turn);
@@ -39,16 +67,22 @@ impl<L: Ledger> Engine<L> {
             return false;
         }
         blocks.recognize_commit(&block, &mut cx);
-        let chain = cx.chain;
-        let judged =
-            apply_block(&chain.state, &chain.params, &cx.ledger, &block.block).and_then(|judged| match judged {
-                // D-11: a quorum found outputs that are missing here.
-                Err(error) if error.blames_utxo_set() && block.block.matches_header() => Err(Unavailable),
-                judged => Ok(judged),
-            });
-        let Some(Ok(delta)) = cx.read(judged) else { return false };
+        let Some(Some(delta)) = turn.note(self.judge_decided(&block)) else { return false };
         self.commit((block, Arc::new(delta)), now, turn);
         true
+    }
+
+    /// Returns the effect of the next block, whose commit is valid, or `None` if it breaks a rule.
+    fn judge_decided(&mut self, block: &Arc<CommittedBlock>) -> Result<Option<BlockDelta>, Unavailable> {
+        match apply_block(&self.chain.state, &self.chain.params, &self.ledger, &block.block)? {
+            Ok(delta) => return Ok(Some(delta)),
+            // The quorum did not sign this content, so the peer is at fault.
+            Err(error) if error.blames_lists() || !block.block.matches_header() => {}
+            // A quorum found outputs that are missing here: the ledger is damaged (D-11).
+            Err(error) if error.blames_utxo_set() => return Err(Unavailable),
+            Err(error) => self.chain.hold = Some(Hold { block: Arc::clone(block), reason: error.to_string() }),
+        }
+        Ok(None)
     }
 }
 

@@ -52,7 +52,7 @@ impl KnownBlocks {
         Kept::new("remembered hashes of recent blocks", self.recent.len(), RECENT_BLOCKS_MAX)
     }
 
-    fn checkpoint_at(&self, height: Height) -> Option<BlockHash> {
+    pub fn checkpoint_at(&self, height: Height) -> Option<BlockHash> {
         self.checkpoints.iter().find(|checkpoint| checkpoint.height == height).map(|checkpoint| checkpoint.hash)
     }
 }

@@ -101,6 +101,12 @@ impl<L: Ledger> Engine<L> {
     pub fn step(&mut self, now: Time, input: Input, turn: &mut Turn) -> Result<(), Unavailable> {
         let (payments, blocks, mut cx) = self.parts(now, turn);
         match input {
+            // A node that holds only answers requests (N-24).
+            Input::Asked(peer, tag, ask) => self.on_asked(peer, tag, ask, now, turn),
+            Input::Transactions(Source::Gossip(_, tag), _) if cx.chain.hold.is_some() => {
+                cx.effect(Effect::Verdict(tag, Verdict::Ignore));
+            }
+            _ if cx.chain.hold.is_some() => {}
             Input::Transactions(source, transactions) => {
                 transactions.iter().for_each(|transaction| blocks.on_body(transaction, now));
                 payments.on_transactions(source, transactions, &mut cx);
@@ -108,7 +114,6 @@ impl<L: Ledger> Engine<L> {
             Input::Test(tag, transaction) => payments.on_test(tag, &transaction, &mut cx),
             Input::Votes(peer, votes) => self.on_votes(peer, votes, now, turn),
             Input::Proposal(peer, proposal) => blocks.on_proposal(Some(peer), (*proposal).into_inner(), &mut cx),
-            Input::Asked(peer, tag, ask) => self.on_asked(peer, tag, ask, now, turn),
             Input::Answered(id, peer, response) => self.on_answered(id, peer, response, now, turn),
             Input::Failed(id) => self.on_failed(id, now, turn),
             Input::Wake => {}
@@ -124,6 +129,18 @@ impl<L: Ledger> Engine<L> {
     /// Storage failed; the node must stop without committing the turn.
     pub fn finish(&mut self, now: Time, turn: &mut Turn) -> Result<(), Unavailable> {
         self.take_given_blocks(now, turn);
+        if self.chain.hold.is_none() {
+            self.run_timers(now, turn);
+        }
+        let (payments, _, mut cx) = self.parts(now, turn);
+        payments.publish(&mut cx);
+        payments.record_deferred(&mut cx);
+        payments.trim_early();
+        turn.check()
+    }
+
+    /// Runs the timeouts, polls, votes and requests that are due.
+    fn run_timers(&mut self, now: Time, turn: &mut Turn) {
         let (payments, blocks, mut cx) = self.parts(now, turn);
         if cx.run_recovery() {
             payments.queue_commits(&mut cx);
@@ -146,16 +163,18 @@ impl<L: Ledger> Engine<L> {
 
         let (payments, blocks, mut cx) = self.parts(now, turn);
         blocks.request_seals(payments, &mut cx);
+        blocks.request_proposal(&mut cx);
         cx.request_bodies();
         payments.request_lost_votes(&mut cx);
         cx.run_catch_up();
         self.request_status(now, turn);
+    }
 
-        let (payments, _, mut cx) = self.parts(now, turn);
-        payments.publish(&mut cx);
-        payments.record_deferred(&mut cx);
-        payments.trim_early();
-        turn.check()
+    /// Sets the date to `offset_ms` after the time of the steps, because the system's date was set
+    /// or the machine slept. Block times follow the date (B-12); timeouts do not.
+    pub fn set_date_offset(&mut self, now: Time, offset_ms: i64) {
+        self.chain.date_offset_ms = offset_ms;
+        self.blocks.schedule_start(&self.chain, now);
     }
 
     /// Returns when the engine wants [`Input::Wake`] (or any other input) at the latest.
@@ -172,7 +191,7 @@ impl<L: Ledger> Engine<L> {
             self.signer.deadline(),
             Some(self.next_status),
         ];
-        deadlines.into_iter().flatten().min()
+        deadlines.into_iter().flatten().min().filter(|_| self.chain.hold.is_none())
     }
 
     /// Returns numbers for gauges and status lines.

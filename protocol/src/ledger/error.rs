@@ -166,6 +166,13 @@ pub enum TransactionError {
 }
 
 impl BlockError {
+    /// Returns whether the fault is in `listed`, the one part of a block that any peer can change
+    /// without breaking a hash or a signature (E-5).
+    pub(crate) const fn blames_lists(&self) -> bool {
+        use super::ClosingError::{List, ListBytes, ListCount};
+        matches!(self, Self::Closing(ListCount { .. } | ListBytes(_) | List(_)))
+    }
+
     /// Returns whether a block that a quorum decided can break this rule only because the UTXO set here is not that of the chain. Txids
     /// cover the outputs that are spent, and their amounts (L-10).
     #[must_use]

@@ -71,8 +71,9 @@ impl ValidatorSet {
     fn in_form(validators: Vec<Validator>) -> Option<Self> {
         let known = validators.len();
         let sorted = validators.is_sorted_by(|a, b| a.key < b.key);
+        validators.iter().try_fold(0_u64, |sum, validator| sum.checked_add(validator.weight.0))?;
         let set = Self::new(validators);
-        (sorted && set.len() == known && known <= VALIDATORS_MAX && set.total.0 < u64::MAX).then_some(set)
+        (sorted && set.len() == known && known <= VALIDATORS_MAX).then_some(set)
     }
 
     /// Returns all members in order of their keys.

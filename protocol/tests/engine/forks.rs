@@ -1,8 +1,9 @@
 //! Two histories: what proves them, what does not, and what a checkpoint decides. Rules: T-2, T-4, D-11.
 
-use crate::support::{Node, coin, node_that, payment, requests, turn};
+use crate::support::{Node, coin, commit, node_that, payment, requests, turn};
 use std::sync::Arc;
-use timecoin_protocol::block::CommittedBlock;
+use timecoin_protocol::bitmap::Bitmap;
+use timecoin_protocol::block::{Block, CommittedBlock};
 use timecoin_protocol::engine::{Effect, Event, Fork, Input, Offence, PeerTag, Record, RequestId};
 use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::keys::Verified;
@@ -205,4 +206,66 @@ fn a_decided_block_that_the_ledger_refuses_stops_the_node_and_blames_no_peer_d_1
     forged.block.transactions = vec![payment(5, "other")];
     let mut damaged = Node::with_damaged_ledger(other.me, &coin(5));
     assert!(is_penalized(&show(&mut damaged, forged, status).unwrap()));
+}
+
+/// Shows a node the first block of the network after `change`. Returns the node and its reaction.
+fn show_changed(change: impl Fn(&mut CommittedBlock, &[usize])) -> (Node, Vec<Effect>) {
+    let mut node = node_that(|me| turn(1) != me);
+    let mut other = Node::new(node.me);
+    other.decide(&[], &[]);
+    let mut block = last_block(&other);
+    block.commit = other.last_commit.clone().unwrap();
+    change(&mut block, &node.others());
+    let (id, _) = asked_for_blocks(&show_status(&mut node, other.status(0))).unwrap();
+    let effects = show_block(&mut node, id, block);
+    (node, effects)
+}
+
+fn under_later_rules(decided: &mut CommittedBlock, signers: &[usize]) {
+    let block = &mut decided.block;
+    block.coinbase.memo.push(2);
+    block.header.transactions_root = Block::transactions_root(&block.coinbase, &[]);
+    decided.commit = commit(Height(1), 0, block.header.hash(), signers);
+}
+
+/// A node took every honest peer for an offender after a change of the rules.
+#[test]
+fn a_decided_block_that_breaks_the_rules_makes_a_node_hold_n_24() {
+    let (mut node, effects) = show_changed(under_later_rules);
+    assert!(!is_penalized(&effects));
+    let hold = node.engine.hold().unwrap().clone();
+    assert!(hold.reason.contains("coinbase"), "{}", hold.reason);
+    for _ in 0..2 {
+        let mut effects = node.gossip(&[payment(0, "")]);
+        effects.extend(node.pass_ms(60_000));
+        assert!(matches!(effects[..], [Effect::Verdict(..)]), "it signs and asks nothing: {effects:?}");
+        assert_eq!(node.status(0).tip, Height(0), "it answers");
+        node.restart();
+        node.engine.restore_hold(Arc::clone(&hold.block)).unwrap();
+    }
+}
+
+#[test]
+fn less_than_a_quorum_cannot_make_a_node_hold_n_24() {
+    let forgeries: [fn(&mut CommittedBlock, &[usize]); 4] = [
+        |block, signers| under_later_rules(block, &signers[..2]),
+        |block, _| block.block.coinbase.memo.push(2),
+        |block, _| block.block.transactions.push(payment(0, "")),
+        |block, _| block.block.listed.push(Bitmap::default()),
+    ];
+    for forge in forgeries {
+        let (node, effects) = show_changed(forge);
+        assert!(is_penalized(&effects) && node.engine.hold().is_none());
+    }
+}
+
+#[test]
+fn a_program_that_accepts_the_block_of_an_earlier_hold_goes_on_n_24() {
+    let (mut ahead, _) = show_changed(|_, _| {});
+    let mut behind = Node::new(ahead.me);
+    let block = Arc::new(last_block(&ahead));
+    for node in [&mut behind, &mut ahead] {
+        node.engine.restore_hold(Arc::clone(&block)).unwrap();
+        assert_eq!(node.engine.hold(), None);
+    }
 }

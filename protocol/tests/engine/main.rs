@@ -9,6 +9,7 @@ mod forks;
 mod history;
 mod payments;
 mod polls;
+mod proposals;
 mod restart;
 mod rounds;
 mod support;

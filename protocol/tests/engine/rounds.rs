@@ -121,7 +121,7 @@ fn whoever_proposes_next_learns_of_a_lone_lock_from_a_status_and_proposes_its_bl
 }
 
 /// How long a node waits for the proposal of `round`, whose votes for nothing then come at once.
-fn wait_ms(node: &mut Node, round: u32) -> u64 {
+pub fn wait_ms(node: &mut Node, round: u32) -> u64 {
     let begun = node.now;
     loop {
         let effects = node.pass_ms(1);

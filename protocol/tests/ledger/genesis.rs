@@ -3,6 +3,7 @@
 use crate::support::{BOND, Chain, bond, genesis, pay, unbonding, validator_key};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::bounds::{BOND_UNITS_MIN, DUST_UNITS};
+use timecoin_protocol::codec::{decode, encode};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::{GenesisError, genesis_state};
 use timecoin_protocol::validator::{Epoch, Height};
@@ -87,4 +88,14 @@ fn a_network_for_everybody_needs_three_validators_and_a_devnet_one() {
     }
     assert_eq!(with(NetworkKind::Devnet, 0), few(NetworkKind::Devnet, 0, 1));
     assert_eq!(with(NetworkKind::Devnet, 1), Ok(1));
+}
+
+/// The validator set of such a network was stored, but did not decode, so no node started.
+#[test]
+fn bonds_can_hold_all_money_that_there_can_be_v_1() {
+    let mut genesis = genesis();
+    genesis.outputs = (0..3).map(|number| bond(0, validator_key(number).public(), u64::MAX / 3)).collect();
+    let state = genesis_state(&genesis).unwrap();
+    assert_eq!(state.validators.total().0, u64::MAX);
+    assert_eq!(decode(&encode(&state), usize::MAX), Ok(state));
 }

@@ -83,8 +83,11 @@ impl Blocks {
             Action::Propose { round, valid } => self.propose(round, valid, payments, cx),
             Action::Vote { round, phase, block } => self.vote(round, phase, block, payments, cx),
             Action::Schedule { round, step } => {
-                let at = cx.now.plus_ms(self.timeout_ms(round, step, cx));
-                self.rounds.timeouts.insert((round, step), at);
+                let timeout_ms = self.timeout_ms(round, step, cx);
+                self.rounds.timeouts.insert((round, step), cx.now.plus_ms(timeout_ms));
+                if step == Step::Propose {
+                    self.pacing.begin_round(round, timeout_ms, cx.now);
+                }
             }
             Action::Decide { round, block } => {
                 self.rounds.decided = Some((round, block));
@@ -99,8 +102,10 @@ impl Blocks {
     fn timeout_ms(&self, round: Round, step: Step, cx: &StepContext<'_>) -> u64 {
         let proposer = cx.chain.state.proposer(round);
         let is_silent = proposer.is_some_and(|member| self.attendance.has_missed_turn(&member.key));
-        let is_short = step != Step::Propose || is_silent;
-        timeout_ms(if is_short { cx.tuning.vote_timeout_ms } else { cx.tuning.propose_timeout_ms }, round)
+        if step != Step::Propose || is_silent {
+            return timeout_ms(cx.tuning.vote_timeout_ms, round);
+        }
+        timeout_ms(cx.tuning.propose_timeout_ms, round).max(self.pacing.timeout_ms())
     }
 
     /// Casts a prevote or precommit.

@@ -39,6 +39,9 @@ impl Blocks {
         let Some(candidate) = self.rounds.candidates.get(&round).cloned() else { return };
         let proposal = &candidate.proposal;
         let Some(valid) = self.is_valid_block(&candidate, payments, cx) else { return };
+        if valid {
+            self.pacing.note_proposal(round, cx.tuning.propose_timeout_ms, cx.now);
+        }
         if valid && proposal.block.closing.closes() && !self.rounds.started {
             self.rounds.start_at = cx.now; // E-5: it does not wait for the block interval
         }
@@ -79,6 +82,15 @@ impl Blocks {
     /// Returns a transaction that is in the pool, or that a proposal needs.
     pub(super) fn body_of(&self, txid: &Txid, payments: &Payments) -> Option<Arc<Transaction>> {
         payments.pool().get(txid).map(|entry| Arc::clone(&entry.transaction)).or_else(|| self.rounds.body(txid))
+    }
+
+    /// Keeps the transactions of a proposal until the height ends, since the pool may drop them (B-13).
+    pub(super) fn keep_bodies(&mut self, txids: &[Txid], payments: &Payments) {
+        for txid in txids {
+            if let Some(body) = self.body_of(txid, payments) {
+                self.rounds.keep_body(*txid, body);
+            }
+        }
     }
 
     /// Returns whether the ledger permits the block; `None` while something is missing.
@@ -166,7 +178,7 @@ impl Blocks {
 
     /// Returns whether this validator may prevote a valid block for the first time (B-11, B-12).
     fn acceptance(&self, proposal: &Proposal, payments: &Payments, cx: &StepContext<'_>) -> Acceptance {
-        if proposal.block.header.time_ms > cx.now.millis().saturating_add(CLOCK_DRIFT_MS_MAX) {
+        if proposal.block.header.time_ms > cx.date_ms().saturating_add(CLOCK_DRIFT_MS_MAX) {
             return Acceptance::Early; // B-12
         }
         if proposal.valid_round.is_none() && proposal.block.header.proposer != proposal.proposer {

@@ -11,6 +11,7 @@ mod agreement;
 mod ahead;
 mod attendance;
 mod judging;
+mod pacing;
 mod proofs;
 mod proposals;
 mod restore;
@@ -22,11 +23,10 @@ pub use attendance::Participation;
 
 use super::Kept;
 use super::api::{Destination, Time};
-use super::context::StepContext;
+use super::context::{Chain, StepContext};
 use super::payments::Payments;
 use super::peers::Purpose;
 use crate::block::{BlockPhase, BlockVote, Commit, CommitSignature, CommittedBlock, Proposal};
-use crate::genesis::Params;
 use crate::hash::{BlockHash, Txid};
 use crate::keys::PublicKey;
 use crate::ledger::{BlockDelta, ChainState};
@@ -36,6 +36,7 @@ use crate::wire::{BlocksRequest, Request};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use attendance::Attendance;
+use pacing::Pacing;
 use rounds::{Rounds, Task};
 use sealing::Sealing;
 
@@ -53,6 +54,7 @@ pub(super) struct Blocks {
     last_commit: Option<Commit>,
     sealing: Sealing,
     attendance: Attendance,
+    pacing: Pacing,
 }
 
 impl Blocks {
@@ -60,7 +62,13 @@ impl Blocks {
     pub fn new(state: &ChainState, last_commit: Option<Commit>) -> Self {
         let mut sealing = Sealing::default();
         sealing.note_block(&state.sealed_txids);
-        Self { rounds: Rounds::new(state, None), last_commit, sealing, attendance: Attendance::default() }
+        Self {
+            rounds: Rounds::new(state, None),
+            last_commit,
+            sealing,
+            attendance: Attendance::default(),
+            pacing: Pacing::default(),
+        }
     }
 
     /// Forgets who voted; see [`Engine::forget_voters`](crate::engine::Engine::forget_voters).
@@ -79,7 +87,8 @@ impl Blocks {
     }
 
     pub fn deadline(&self, is_sealing: bool) -> Option<Time> {
-        super::earlier(self.rounds.deadline(), is_sealing.then(|| self.sealing.deadline()))
+        let sealing = is_sealing.then(|| self.sealing.deadline());
+        [self.rounds.deadline(), self.pacing.deadline(), sealing].into_iter().flatten().min()
     }
 
     /// Returns the sizes in a set of `members`.
@@ -173,6 +182,7 @@ impl Blocks {
             self.sealing.note_block(&delta.txids);
         }
         self.last_commit = Some(block.commit.clone());
+        self.pacing.end_height();
     }
 
     /// Notes which precommits for the last block the next one has (S-15). Its own commit ends with the first quorum, so it
@@ -194,7 +204,7 @@ impl Blocks {
     pub fn begin_height(&mut self, cx: &mut StepContext<'_>) {
         let ahead = core::mem::take(&mut self.rounds.ahead);
         self.rounds = Rounds::new(&cx.chain.state, cx.signing_index());
-        self.rounds.start_at = start_at(&cx.chain.state, &cx.chain.params, cx.now);
+        self.schedule_start(cx.chain, cx.now);
         for proposal in ahead.proposals.into_values() {
             self.on_proposal(None, proposal, cx);
         }
@@ -202,9 +212,10 @@ impl Blocks {
             self.on_block_vote(None, vote, cx);
         }
     }
-}
 
-/// Returns when the height after `state` begins: when its block is due (B-14).
-fn start_at(state: &ChainState, params: &Params, now: Time) -> Time {
-    now.max(Time(state.next_due_ms(params).saturating_mul(1_000)))
+    /// Schedules the start of the height for the date at which its block is due (B-14).
+    pub fn schedule_start(&mut self, chain: &Chain, now: Time) {
+        let due_ms = chain.state.next_due_ms(&chain.params).saturating_sub_signed(chain.date_offset_ms);
+        self.rounds.start_at = now.max(Time(0).plus_ms(due_ms));
+    }
 }

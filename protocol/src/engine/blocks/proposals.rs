@@ -2,18 +2,20 @@
 
 use super::Blocks;
 use super::rounds::{Candidate, Checked, Task};
-use crate::bft::Event as RoundEvent;
+use crate::bft::{Event as RoundEvent, Step};
 use crate::block::{CompactBlock, Proposal};
 use crate::bounds::BLOCK_TRANSACTIONS_MAX;
 use crate::engine::PeerTag;
-use crate::engine::api::{Effect, Offence};
+use crate::engine::api::{Destination, Effect, Offence};
 use crate::engine::context::StepContext;
 use crate::engine::payments::{Entry, Payments, Stage};
+use crate::engine::peers::Purpose;
 use crate::hash::{BlockHash, Txid};
 use crate::keys::PublicKey;
 use crate::ledger::{BlockParts, build_block};
 use crate::transaction::Transaction;
 use crate::validator::Round;
+use crate::wire::Request;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -66,7 +68,7 @@ impl Blocks {
             &cx.chain.state,
             &cx.chain.params,
             &cx.ledger,
-            cx.now.millis(),
+            cx.date_ms(),
             cx.signer.public().unwrap_or(PublicKey([0; 32])),
             BlockParts {
                 parent_commit: self.last_commit.clone(),
@@ -76,6 +78,7 @@ impl Blocks {
             },
         );
         let (block, delta) = cx.read(built)?;
+        self.keep_bodies(&delta.txids, payments);
         let compact = CompactBlock {
             header: block.header.clone(),
             parent_commit: block.parent_commit.clone(),
@@ -85,6 +88,22 @@ impl Blocks {
         };
         self.rounds.checked.insert(block.header.hash(), (Arc::new(block), Arc::new(delta)));
         Some(compact)
+    }
+
+    /// Asks the proposer for its status while gossip does not deliver its proposal (B-13).
+    pub fn request_proposal(&mut self, cx: &mut StepContext<'_>) {
+        let round = self.round();
+        let is_missing = self.rounds.decided.is_none()
+            && self.rounds.agreement.current_step() == Step::Propose
+            && !self.rounds.candidates.contains_key(&round);
+        if self.pacing.take_request(is_missing, cx.now)
+            && cx.signing_index().is_some()
+            && let Some(proposer) = cx.chain.state.proposer(round)
+            && !cx.signer.is_own(&proposer.key)
+        {
+            let request = Request::Status(self.status_request(cx));
+            cx.request(Purpose::Status, Destination::Validator(proposer.key), request);
+        }
     }
 
     /// Takes a proposal whose signature was checked.

@@ -1,7 +1,7 @@
 //! The height in progress after a restart (`SPEC.md` R-9, D-13): a validator goes on where it was, and contradicts nothing that it
 //! signed.
 
-use super::{Blocks, start_at};
+use super::Blocks;
 use crate::bft::{Agreement, Event as RoundEvent, Locks};
 use crate::block::{BlockVote, CommitSignature, Proposal};
 use crate::engine::Record;
@@ -41,11 +41,7 @@ impl Blocks {
 
     /// Takes up a proposal that this validator made or voted for, with its transactions: the pool may have no room for them.
     pub fn restore_proposal(&mut self, proposal: Arc<Proposal>, payments: &Payments) {
-        for txid in &proposal.block.txids {
-            if let Some(body) = self.body_of(txid, payments) {
-                self.rounds.keep_body(*txid, body);
-            }
-        }
+        self.keep_bodies(&proposal.block.txids, payments);
         self.rounds.restored.proposals.push(proposal);
     }
 
@@ -80,7 +76,7 @@ impl Blocks {
     /// Goes on after everything was restored: takes up the height in progress where this validator left it. A node that asks for its
     /// own signatures only follows it until then (D-18).
     pub fn start(&mut self, cx: &mut StepContext<'_>) {
-        self.rounds.start_at = start_at(&cx.chain.state, &cx.chain.params, cx.now);
+        self.schedule_start(cx.chain, cx.now);
         if !cx.signer.is_recovering() {
             self.rejoin(Vec::new(), cx);
         }

@@ -75,7 +75,8 @@ impl StepContext<'_> {
 
     /// Returns this node's position among the validators, if it may sign (D-15, D-18).
     pub fn signing_index(&self) -> Option<ValidatorIndex> {
-        self.own_index().filter(|_| self.signer.suspension.is_none() && self.signer.recovery.is_none())
+        let is_enabled = self.signer.suspension.is_none() && self.signer.recovery.is_none();
+        self.own_index().filter(|_| is_enabled && self.chain.hold.is_none())
     }
 
     /// Returns whether Prepare and Commit votes of this epoch have ended here (E-3, E-4).

@@ -136,7 +136,7 @@ impl StepContext<'_> {
     fn suspend_signing(&mut self, cause: Cause, epoch: Epoch) -> bool {
         let tip = &self.chain.state;
         // The chain's time is a lower bound, in case the local clock is behind.
-        let now_ms = self.now.millis().max(tip.time_ms);
+        let now_ms = self.date_ms().max(tip.time_ms);
         // D-16: a history newer than the blocks knows the last epoch that the key voted in.
         let until_ms = if cause == Cause::NewerThanBlocks { 0 } else { now_ms.saturating_add(HISTORY_MARGIN_MS) };
         let before = self.signer.suspension;
