@@ -218,6 +218,7 @@ fn double_spends_end_in_the_shortest_epochs_with_a_liar_and_slow_answers() {
             partitions: 3,
             skew_ms: 50,
             drift_ppm: 50,
+            ..Scenario::calm(20).network
         },
         disks: DiskFaults { sync_us: 1_000, crashes: 2, full: 1, tidy_blocks: 1, ..Scenario::calm(20).disks },
         epoch_blocks: 2,
@@ -242,4 +243,52 @@ fn double_spends_end_in_the_shortest_epochs_with_a_liar_and_slow_answers() {
         let report = run(&scenario).unwrap();
         assert!(report.epochs >= 2, "{report}");
     }
+}
+
+/// Returns the longest time that a payment or double spend took to become final in three networks.
+fn slowest_ms(validators: usize, network: &NetworkFaults) -> u64 {
+    let scenario = |seed| Scenario {
+        weights: vec![1; validators],
+        network: network.clone(),
+        // The end of an epoch would settle the conflicts, too.
+        epoch_blocks: 16,
+        payments: 0,
+        double_spends: 12,
+        settle_ms: 600_000,
+        ..Scenario::calm(seed)
+    };
+    let outcome = run_all(0..3, 2, scenario, |_| {});
+    assert!(outcome.violations.is_empty(), "{:#?}", outcome.violations);
+    assert!(outcome.report.by_block > 0, "votes were split");
+    let slowest_ms = outcome.report.finality(100);
+    println!("{network:?}: settled after {slowest_ms} ms");
+    slowest_ms
+}
+
+/// Only round 0 settles split votes (B-11), and its timeout was 1 s however late proposals were.
+#[test]
+fn double_spends_are_settled_on_a_slow_network_r_17() {
+    for (delay_ms, limit_ms) in [(1_100, 60_000), (2_000, 60_000), (3_000, 120_000)] {
+        assert!(slowest_ms(4, &NetworkFaults { delay_ms, regions: 4, ..Scenario::calm(0).network }) < limit_ms);
+    }
+}
+
+#[test]
+fn double_spends_are_settled_when_the_mesh_forwards_nothing_b_13() {
+    assert!(slowest_ms(10, &NetworkFaults { silent_mesh: true, regions: 10, ..Scenario::calm(0).network }) < 60_000);
+}
+
+/// A run fails unless two epochs end in time: here 120 blocks.
+#[test]
+fn absent_validators_do_not_lengthen_the_timeouts_r_17() {
+    let calm = Scenario::calm(3);
+    let network = NetworkFaults { absent: 3, regions: 10, ..calm.network };
+    run(&Scenario { weights: vec![1; 10], byzantine: 3, network, epoch_blocks: 60, settle_ms: 400_000, ..calm })
+        .unwrap();
+}
+
+/// This seed spent change thirteen times in a row, and the last payment was dust.
+#[test]
+fn the_workload_has_no_invalid_payment() {
+    run(&Scenario::from_seed(7_203_258)).unwrap();
 }

@@ -95,7 +95,7 @@ impl Network {
             report.fault(Fault::Late);
             delay_us += chance.below(LATE_MS_MAX * 1_000);
         }
-        Time(now.0 + delay_us)
+        Time(now.0 + delay_us).plus_ms(self.faults.delay_ms)
     }
 }
 

@@ -55,6 +55,13 @@ pub struct NetworkFaults {
     pub skew_ms: u64,
     /// How much faster a node's clock may be than the slowest one, in millionths.
     pub drift_ppm: u64,
+    /// Extra delay of every message during the whole run, in milliseconds.
+    pub delay_ms: u64,
+    /// Whether silent peers fill the gossip mesh during the whole run. No proposal or transaction
+    /// arrives by gossip then, and half of the requests to any peer get no answer (N-22).
+    pub silent_mesh: bool,
+    /// Number of lying validators that never start.
+    pub absent: usize,
 }
 
 /// What disks and processes suffer.
@@ -100,6 +107,9 @@ impl Scenario {
                 partitions: 0,
                 skew_ms: 0,
                 drift_ppm: 0,
+                delay_ms: 0,
+                silent_mesh: false,
+                absent: 0,
             },
             disks: DiskFaults {
                 sync_us: 200,
@@ -152,6 +162,7 @@ impl Scenario {
                 partitions: small(5, 4),
                 skew_ms: one_of([0, 50, 1_500], pick(8, 3)),
                 drift_ppm: one_of([0, 50, 2_000], pick(12, 3)),
+                ..Self::calm(seed).network
             },
             disks: DiskFaults {
                 sync_us: one_of([0, 200, 1_000, 6_000], pick(13, 4)),

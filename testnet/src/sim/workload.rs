@@ -13,6 +13,8 @@ use timecoin_testkit::{coin, devnet, genesis_output, key, spend};
 
 const COIN_UNITS: u64 = 10_000_000_000;
 const FEE_UNITS: u64 = 12_000;
+/// Smallest change that can pay the fee and two outputs above dust.
+const SPENDABLE_UNITS_MIN: u64 = 2 * FEE_UNITS;
 const BOND_UNITS: u64 = 1_000 * 100_000_000;
 
 /// Returns the bond of a validator, which it owns itself.
@@ -82,7 +84,7 @@ impl Workload {
         let mut change: VecDeque<(usize, u64, OutPoint, u64)> = VecDeque::new();
         for index in 0..scenario.payments {
             let (payer, at_ms, input, amount) = match change.pop_front() {
-                Some((payer, at_ms, input, amount)) if chance.below(3) == 0 => {
+                Some((payer, at_ms, input, amount)) if chance.below(3) == 0 && amount >= SPENDABLE_UNITS_MIN => {
                     (payer, at_ms + chance.below(50), input, amount)
                 }
                 _ => (index, chance.below(scenario.faulty_ms), coins.coin(index), COIN_UNITS),

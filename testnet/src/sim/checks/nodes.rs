@@ -27,8 +27,8 @@ impl Checks {
 
     /// So was its vote history: it may remember less than it said, and still must not contradict what those heard of whom it must
     /// ask one (D-18). `is_missed` says whether it may ask enough others without any of these.
-    pub fn history_set_back(&mut self, index: usize, is_missed: impl Fn(&BTreeSet<usize>) -> bool) {
-        self.said.set_back(index, is_missed);
+    pub fn history_set_back(&mut self, index: usize, backup: usize, is_missed: impl Fn(&BTreeSet<usize>) -> bool) {
+        self.said.set_back(index, backup, is_missed);
     }
 
     /// After each turn of a node, and after each start.

@@ -22,6 +22,8 @@ pub(super) struct Said {
     hearers: BTreeMap<(usize, Word), BTreeSet<usize>>,
     /// Statements that a node made before it was set back, and could not learn of afterwards (D-18). Contradicting one is no fault of it (D-19).
     unlearned: BTreeSet<(usize, Word)>,
+    /// Position of each statement in the order in which they were first made.
+    order: BTreeMap<(usize, Word), usize>,
 }
 
 /// One thing that a node said.
@@ -35,8 +37,10 @@ enum Word {
 
 impl Said {
     /// A node is set back. Where it may ask enough others of whom none heard what it said, it cannot know that it said it (D-18).
-    pub fn set_back(&mut self, node: usize, is_missed: impl Fn(&BTreeSet<usize>) -> bool) {
-        let own = self.hearers.iter().filter(|((by, _), hearers)| *by == node && is_missed(hearers));
+    pub fn set_back(&mut self, node: usize, backup: usize, is_missed: impl Fn(&BTreeSet<usize>) -> bool) {
+        // Statements from before the backup are in it, and are never excused.
+        let is_forgotten = |said: &(usize, Word)| said.0 == node && self.order.get(said) >= Some(&backup);
+        let own = self.hearers.iter().filter(|(said, hearers)| is_forgotten(said) && is_missed(hearers));
         let lost: Vec<Word> = own.map(|((_, word), _)| *word).collect();
         for word in lost {
             self.hearers.remove(&(node, word));
@@ -72,11 +76,18 @@ impl Said {
     }
 
     fn says(&mut self, node: usize, word: Word) {
+        let position = self.order.len();
+        self.order.entry((node, word)).or_insert(position);
         self.hearers.entry((node, word)).or_default();
     }
 }
 
 impl Checks {
+    /// Returns the number of statements so far, which dates a backup.
+    pub fn statements(&self) -> usize {
+        self.said.order.len()
+    }
+
     /// A node hears a vote of another one.
     pub fn vote_heard(&mut self, (node, hearer): (usize, usize), vote: &Vote) {
         match vote {

@@ -44,7 +44,11 @@ pub(super) enum NodeFault {
     /// Somebody copies everything, to put some of it back later.
     Backup(SetBack),
     /// The node dies and starts again with that of the copy.
-    OldImage(Box<Backup>, SetBack),
+    OldImage {
+        backup: Box<Backup>,
+        of: SetBack,
+        statements: usize,
+    },
     /// The node dies and its history is gone; so are blocks and ledger, if asked.
     HistoryLost(bool),
     Full,
@@ -87,7 +91,7 @@ impl World {
             return Ok(());
         }
         self.trace.note(self.now, index, || match &fault {
-            NodeFault::OldImage(_, of) => format!("n{index} is set back to an old image: {of:?}"),
+            NodeFault::OldImage { of, .. } => format!("n{index} is set back to an old image: {of:?}"),
             fault => format!("n{index} suffers {fault:?}"),
         });
         match fault {
@@ -105,11 +109,12 @@ impl World {
                     SetBack::Ledger => 200 + self.chance.below(self.scenario.faulty_ms / 2),
                     SetBack::Data | SetBack::Machine => 10 + self.chance.below(SET_BACK_MS_MAX),
                 };
-                self.after_ms(wait_ms, Happening::Strike(index, NodeFault::OldImage(backup, of)));
+                let fault = NodeFault::OldImage { backup, of, statements: self.checks.statements() };
+                self.after_ms(wait_ms, Happening::Strike(index, fault));
             }
             // Where data was lost since, or is older itself, the ledger would be ahead of it: that is refused (D-8).
-            NodeFault::OldImage(_, SetBack::Ledger) if self.nodes[index].is_set_back => {}
-            NodeFault::OldImage(backup, of) => {
+            NodeFault::OldImage { of: SetBack::Ledger, .. } if self.nodes[index].is_set_back => {}
+            NodeFault::OldImage { backup, of, statements } => {
                 self.checks.report.fault(of.fault());
                 if of == SetBack::Ledger {
                     self.crash(index, Loss::Nothing);
@@ -117,7 +122,7 @@ impl World {
                     self.set_back(index);
                 }
                 if of == SetBack::Machine {
-                    self.history_set_back(index);
+                    self.history_set_back(index, statements);
                 }
                 self.nodes[index].disk.restore(&backup, of.files());
             }
@@ -182,7 +187,7 @@ impl World {
     }
 
     /// Its vote history is an old one as well, so others must tell it what it said since (D-18).
-    fn history_set_back(&mut self, index: usize) {
+    fn history_set_back(&mut self, index: usize, backup: usize) {
         let newest = self.nodes.iter().filter_map(Node::engine).max_by_key(|engine| engine.chain_state().height);
         let Some(validators) = newest.map(|engine| Arc::clone(&engine.chain_state().validators)) else { return };
         let weight = |node: &usize| self.nodes[*node].key().map_or(0, |key| validators.weight_of(&key.public()).0);
@@ -190,7 +195,7 @@ impl World {
             let heard: u64 = hearers.iter().filter(|node| **node != index).map(weight).sum();
             validators.is_quorum(Weight(validators.total().0 - heard))
         };
-        self.checks.history_set_back(index, is_missed);
+        self.checks.history_set_back(index, backup, is_missed);
     }
 
     pub(super) fn cut(&mut self, cut: Cut) {

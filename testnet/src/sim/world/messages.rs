@@ -50,6 +50,10 @@ impl World {
     }
 
     fn send_at(&mut self, leaves: Time, from: usize, to: usize, message: &Rc<Envelope>) {
+        let uses_mesh = matches!(message.message, Message::Proposal(_) | Message::Transactions(_));
+        if uses_mesh && self.scenario.network.silent_mesh {
+            return;
+        }
         let report = &mut self.checks.report;
         (report.messages, report.bytes) = (report.messages + 1, report.bytes + message.bytes);
         for at in self.network.arrivals(leaves, (from, to), &mut self.chance, report) {
@@ -155,6 +159,7 @@ impl World {
                 self.nodes.iter().position(|other| other.key().is_some_and(|own| own.public() == key))
             }
             Destination::Peer(peer) => usize::try_from(peer.0).ok(),
+            Destination::Any if self.scenario.network.silent_mesh && self.chance.below(2) == 0 => None,
             Destination::Any => {
                 let other = self.chance.index(self.nodes.len() - 1);
                 Some(if other >= node { other + 1 } else { other })
@@ -168,7 +173,8 @@ impl World {
         }
         let serial = self.next_tag();
         self.open.insert((node, id), OnTheWay { serial, to: peer });
-        self.after_ms(REQUEST_TIMEOUT_MS, Happening::Unanswered { node, request: id, serial });
+        let timeout_ms = REQUEST_TIMEOUT_MS + 2 * self.scenario.network.delay_ms;
+        self.after_ms(timeout_ms, Happening::Unanswered { node, request: id, serial });
         if let Some(peer) = peer.filter(|peer| *peer != node && *peer < self.nodes.len()) {
             self.send(node, peer, &Envelope::new(Message::Asked(id, request), serial));
         }

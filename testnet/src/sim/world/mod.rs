@@ -143,7 +143,7 @@ impl World {
         self.plan_faults();
         self.after_ms(WARM_UP_MS + self.scenario.faulty_ms, Happening::HealAll);
         let late = self.scenario.spare().first().copied();
-        for node in 0..self.nodes.len() {
+        for node in 0..self.nodes.len() - self.scenario.network.absent {
             self.nodes[node].sync_us = self.scenario.disks.sync_us;
             self.nodes[node].peers = self.nodes.len() - 1;
             self.nodes[node].believes_all = self.scenario.disks.believes_all;
