@@ -61,6 +61,12 @@ pub const SUBNET_CONNECTIONS_PER_SECOND_MAX: u32 = 4;
 /// Streams of requests on one connection: those on the way in both directions, with some
 /// room for those that only one side counts as over. When reached: the stream is dropped.
 pub const REQUEST_STREAMS_MAX: usize = 2 * REQUESTS_PER_PEER_MAX + 32;
+/// Bytes of incomplete requests on one connection. When reached: further requests are refused.
+pub(crate) const ARRIVING_REQUESTS_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// Bytes of a TCP connection that no stream has read. When reached: the socket is not read.
+pub(crate) const UNREAD_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// Bytes per millisecond that leave [`UNREAD_BYTES_MAX`] unread: frame headers and dropped streams.
+pub(crate) const UNREAD_BYTES_FORGIVEN_PER_MS: usize = 128;
 /// Requests of validators' nodes that wait for an answer. When reached: further ones are refused.
 pub const INBOUND_REQUESTS_MAX: usize = 4_096;
 /// Requests of all other peers that wait for an answer. A request is refused if its peer has as many as there are places left, so one

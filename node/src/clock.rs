@@ -1,26 +1,54 @@
-//! The node's clock: the wall clock at the start, monotonic from then on.
+//! Time: a monotonic [`Clock`] for timeouts, the system's [`date`] for blocks and announcements,
+//! and the comparison of that date with those of the validators.
 
 use crate::bounds::CLOCK_OFFSET_MS_MAX;
-use std::collections::VecDeque;
+use std::collections::HashMap;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use timecoin_protocol::engine::Time;
+use timecoin_protocol::keys::PublicKey;
+use timecoin_protocol::validator::{ValidatorSet, Weight};
 
-/// Blocks whose times are compared with the clock.
-const BLOCKS_COMPARED: usize = 5;
+/// Smallest jump of the system's date that the node follows, in milliseconds.
+const JUMP_MS_MIN: i64 = 100;
+/// Maximum lag of a correct clock, in milliseconds. Beyond it, new blocks are refused (B-12).
+const BEHIND_MS_MAX: u64 = 2_000;
+
+/// Returns the system's date. It jumps when it is set.
+#[must_use]
+pub fn date() -> Time {
+    Time(micros(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()))
+}
 
 /// A clock that never goes back within a run, whatever happens to the system's date.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     started: Instant,
     started_at: u64,
+    date_offset_ms: i64,
 }
 
 impl Clock {
     /// A clock that shows the system's date now.
     #[must_use]
     pub fn start() -> Self {
-        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        Self { started: Instant::now(), started_at: micros(since_1970) }
+        Self { started: Instant::now(), started_at: date().0, date_offset_ms: 0 }
+    }
+
+    /// Returns the system's date minus this clock as of the last jump, in milliseconds.
+    pub(crate) const fn date_offset_ms(&self) -> i64 {
+        self.date_offset_ms
+    }
+
+    /// Returns the jump of the system's date since the last call, in milliseconds.
+    pub(crate) fn take_jump(&mut self) -> Option<i64> {
+        let (before, date, after) = (self.now(), date(), self.now());
+        let jump_ms = difference_ms(date.millis(), after.millis()).saturating_sub(self.date_offset_ms);
+        // A thread that was paused between the readings has measured only its pause.
+        let is_exact = difference_ms(after.millis(), before.millis()) < JUMP_MS_MIN / 2;
+        (is_exact && jump_ms.saturating_abs() >= JUMP_MS_MIN).then(|| {
+            self.date_offset_ms = self.date_offset_ms.saturating_add(jump_ms);
+            jump_ms
+        })
     }
 
     /// The time now.
@@ -39,37 +67,73 @@ impl Clock {
     }
 }
 
-/// How far the clock of this machine is from those of the validators, as the times of new blocks show it.
+/// The dates of the validators, taken from their announcements (N-4). Unlike blocks, these still
+/// arrive when wrong clocks have stopped the chain.
 #[derive(Debug, Default)]
-pub struct ClockOffset {
-    ahead_ms: VecDeque<i64>,
-    last: Time,
+pub(crate) struct ValidatorDates {
+    /// The date of each validator minus the monotonic clock, in milliseconds.
+    offsets_ms: HashMap<PublicKey, i64>,
 }
 
-impl ClockOffset {
-    /// Takes a block that this node has just heard of, and returns how far the clock is ahead, in milliseconds; negative if it is behind. Of
-    /// the latest blocks the one that shows least counts: one that came late, or has a wrong time, says nothing. Nor do blocks that follow
-    /// one another faster than they are made, every `interval_ms`: the node is catching up.
-    pub fn note(&mut self, now: Time, block_ms: u64, interval_ms: u64) -> i64 {
-        let is_old = now.millis().saturating_sub(self.last.millis()) < interval_ms / 2;
-        self.last = now;
-        if is_old {
-            self.ahead_ms.clear();
-        }
-        let ahead = i64::try_from(i128::from(now.millis()) - i128::from(block_ms)).unwrap_or(i64::MAX);
-        self.ahead_ms.push_back(ahead);
-        if self.ahead_ms.len() <= BLOCKS_COMPARED {
-            return 0;
-        }
-        self.ahead_ms.pop_front();
-        self.ahead_ms.iter().copied().min_by_key(|ahead| ahead.unsigned_abs()).unwrap_or_default()
+impl ValidatorDates {
+    /// Notes the date of an announcement that arrived at `now`.
+    pub(crate) fn note(&mut self, validator: PublicKey, date_ms: u64, now: Time) {
+        self.offsets_ms.insert(validator, difference_ms(date_ms, now.millis()));
+    }
+
+    /// Returns the milliseconds by which the own date is ahead of more than a third of the weight,
+    /// or the negative number by which it is behind. Forgets former validators.
+    pub(crate) fn ahead_ms(&mut self, own_offset_ms: i64, validators: &ValidatorSet) -> i64 {
+        self.offsets_ms.retain(|key, _| validators.index_of(key).is_some());
+        let lead = |(key, offset_ms): (&PublicKey, &i64)| (own_offset_ms.saturating_sub(*offset_ms), validators.weight_of(key));
+        let mut leads: Vec<(i64, Weight)> = self.offsets_ms.iter().map(lead).collect();
+        leads.sort_unstable();
+        let behind_ms = first_honest(leads.iter(), validators).min(0);
+        let ahead_ms = first_honest(leads.iter().rev(), validators).max(0);
+        if is_wrong(behind_ms) || ahead_ms == 0 { behind_ms } else { ahead_ms }
     }
 }
 
-/// Returns whether a clock that is so far ahead, or behind, is wrong.
+/// Returns the value at which the weights add up to more than a third, or 0.
+fn first_honest<'a>(mut values: impl Iterator<Item = &'a (i64, Weight)>, validators: &ValidatorSet) -> i64 {
+    let mut sum = Weight(0);
+    let found = values.find(|(_, weight)| {
+        sum.0 = sum.0.saturating_add(weight.0);
+        validators.has_honest(sum)
+    });
+    found.map_or(0, |(value, _)| *value)
+}
+
+/// Returns whether a clock that is `ahead_ms` ahead is wrong. Late messages make a clock seem
+/// ahead, so that side has the wider margin.
 #[must_use]
 pub const fn is_wrong(ahead_ms: i64) -> bool {
-    ahead_ms.unsigned_abs() > CLOCK_OFFSET_MS_MAX
+    ahead_ms.unsigned_abs() > if ahead_ms > 0 { CLOCK_OFFSET_MS_MAX } else { BEHIND_MS_MAX }
+}
+
+/// Returns the cause and remedy if the clock differs from the validators' or from the last block.
+pub(crate) fn problem(ahead_ms: i64, tip_ms: u64, date_ms: u64) -> Option<String> {
+    if is_wrong(ahead_ms) {
+        let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
+        let seconds = ahead_ms.unsigned_abs().saturating_add(500) / 1_000;
+        return Some(format!(
+            "{seconds} s {side} those of the validators (more than a third of the weight); set the date of this machine, \
+             or tell their operators if it is right. No restart is needed"
+        ));
+    }
+    let early_ms = tip_ms.saturating_sub(date_ms);
+    (early_ms > CLOCK_OFFSET_MS_MAX).then(|| {
+        format!(
+            "{} s behind the date of the last block; set the date of this machine. If it is right, the next block must wait \
+             until then",
+            early_ms / 1_000
+        )
+    })
+}
+
+fn difference_ms(left: u64, right: u64) -> i64 {
+    let distance = i64::try_from(left.abs_diff(right)).unwrap_or(i64::MAX);
+    if left >= right { distance } else { -distance }
 }
 
 fn micros(duration: Duration) -> u64 {
@@ -89,16 +153,26 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_is_off_only_if_every_recent_block_says_so() {
-        let mut offset = ClockOffset::default();
-        let mut note = |at_s: u64, block_s: u64| offset.note(Time(at_s * 1_000_000), block_s * 1_000, 1_000);
-        assert!((0..5).all(|block| note(5_000 + block, 1_400 + block) == 0), "too few blocks to tell");
-        assert_eq!(note(5_005, 1_405), 3_600_000, "an hour ahead");
-        assert_eq!(note(5_006, 5_004), 2_000);
-        assert!((0..4).all(|block| note(5_010 + block, 8_610 + block) == 2_000));
-        assert_eq!(note(5_014, 8_614), -3_600_000, "an hour behind");
-        let mut offset = ClockOffset::default();
-        assert!((0..50).all(|block| offset.note(Time(5_000_000_000), block * 1_000, 1_000) == 0), "it catches up");
+    fn a_clock_is_off_only_if_more_than_a_third_of_the_weight_says_so() {
+        let keys = [1, 2, 3, 4].map(|byte| PublicKey([byte; 32]));
+        let genesis = timecoin_testkit::devnet("dates", 2, keys.map(|key| timecoin_testkit::bond(key, 1)));
+        let validators = timecoin_protocol::ledger::validators_from_bonds(genesis.utxos());
+        let (mut dates, now) = (ValidatorDates::default(), Time(0).plus_ms(5_000_000));
+        dates.note(keys[0], u64::MAX, now);
+        dates.note(keys[1], 5_000_000, now);
+        assert_eq!(dates.ahead_ms(0, &validators), 0, "one validator may lie");
+        dates.note(keys[2], 8_600_000, now);
+        assert_eq!(dates.ahead_ms(0, &validators), -3_600_000);
+        assert_eq!(dates.ahead_ms(3_600_000, &validators), 0, "the own date was set");
+        assert_eq!(dates.ahead_ms(7_200_000, &validators), 3_600_000);
+    }
+
+    #[test]
+    fn a_jump_of_the_date_is_reported_once() {
+        let mut clock = Clock::start();
+        clock.started_at += 7_200_000_000;
+        let jumps: Vec<i64> = (0..10).filter_map(|_| clock.take_jump()).collect();
+        assert!(matches!(jumps[..], [-7_210_000..-7_190_000]), "{jumps:?}");
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //! reads whole values; nobody who reads can make consensus wait.
 
 use crate::bounds::NEWS_MAX;
-use crate::network::{BootstrapInfo, PeerInfo, RelayNeeds};
+use crate::network::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds};
 use crate::store::{ChainReader, KeptSnapshots};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use dashmap::DashMap;
@@ -229,6 +229,12 @@ pub struct View {
     pub fetching: ArcSwapOption<Fetching>,
     /// Whether a snapshot is preferred to blocks when this node is far behind.
     pub prefers_snapshot: AtomicBool,
+    /// The reason why this node holds, if it does (N-24).
+    pub(crate) hold: ArcSwapOption<String>,
+    /// Peers that may follow later rules (N-25).
+    pub peer_rules: Arc<PeerRules>,
+    /// Monotonic time of the start.
+    pub(crate) started: Instant,
     /// The pool, by txid.
     pub pool: DashMap<Txid, PoolEntry>,
     /// Recent outcomes, by txid (bounded by `OUTCOMES_MAX`).
@@ -286,6 +292,9 @@ impl View {
             snapshots: KeptSnapshots::new(Arc::clone(&chain), Arc::clone(&genesis)),
             fetching: ArcSwapOption::empty(),
             prefers_snapshot: AtomicBool::new(false),
+hold: ArcSwapOption::empty(),
+peer_rules: Arc::default(),
+started: Instant::now(),
             genesis,
             validator,
             peer_id,
@@ -327,6 +336,15 @@ impl View {
     pub fn is_far_behind(&self) -> bool {
         let height = self.state.load().height.0.saturating_add(KeptSnapshots::distance(&self.genesis));
         self.peers_height.load(Ordering::Relaxed) >= height
+    }
+
+    /// Returns the name of the signing state, and the reason if signing is not enabled.
+    pub(crate) fn signing(&self) -> (&'static str, Option<String>) {
+        let signing = self.gauges.load().signing;
+        match self.hold.load().as_deref() {
+            Some(reason) if self.validator.is_some() => ("disabled", Some(reason.clone())),
+            _ => (crate::signing::word(&signing), crate::signing::reason(&signing)),
+        }
     }
 
     /// Kind of network, for address texts.

@@ -4,6 +4,7 @@
 use crate::bounds::{COMPACT_BLOCKS, COMPACT_BYTES};
 use crate::store::{JournalFile, LedgerStore, StoreError, SyncTimes};
 use std::sync::Arc;
+use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::engine::{Effect, Engine, Input, Record, Time, Turn};
 use timecoin_protocol::ledger::Unavailable;
 
@@ -50,6 +51,19 @@ impl Consensus {
         engine.ledger_mut().publish()?;
         let compacted_at = engine.chain_state().height.0;
         Ok(Self { engine, journal, compacted_bytes: 0, compacted_at })
+    }
+
+    /// Judges the block at which the last run held (N-24). Call it before [`start`](Self::start).
+    ///
+    /// # Errors
+    /// Storage failed.
+    pub fn restore_hold(&mut self, block: Arc<CommittedBlock>) -> Result<(), TurnError> {
+        self.engine.restore_hold(block).map_err(|error| reason(&self.engine, error))
+    }
+
+    /// Corrects the date; see [`Engine::set_date_offset`].
+    pub(crate) fn set_date_offset(&mut self, now: Time, offset_ms: i64) {
+        self.engine.set_date_offset(now, offset_ms);
     }
 
     /// The first turn, after which the node takes part.

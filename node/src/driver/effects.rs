@@ -14,13 +14,12 @@ use crate::view::{SubmitError, View};
 use libp2p::PeerId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Instant;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::{Admitted, Destination, Effect, Refusal, ReplyTag, RequestId, Status, Time};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
-use timecoin_protocol::wire::{Request, RequestKind, Topic, Vote};
+use timecoin_protocol::wire::{Request, Topic, Vote};
 use tokio::sync::mpsc;
 
 /// Local callers that wait for the admission of their transaction.
@@ -172,7 +171,7 @@ impl EffectHandler {
 
     fn request(&self, id: RequestId, destination: Destination, request: &Request) -> Option<RequestId> {
         let kind = request.kind();
-        if self.is_useless(kind) {
+        if crate::sync::supersedes(&self.view, kind) {
             return Some(id);
         }
         let Some(peer) = self.resolve(destination) else { return Some(id) };
@@ -182,19 +181,6 @@ impl EffectHandler {
         }
         self.view.overload.commands.count();
         Some(id)
-    }
-
-    /// Returns whether what is asked for will come in another way.
-    fn is_useless(&self, kind: RequestKind) -> bool {
-        let view = &self.view;
-        match kind {
-            // With a snapshot (D-21).
-            RequestKind::Blocks => view.prefers_snapshot.load(Ordering::Relaxed) && view.is_far_behind(),
-            // Payments that new ones spend are in the blocks that this node lacks. But a validator needs those that others propose and vote for, and whether it
-            // is behind is only what its peers say.
-            RequestKind::Transactions => view.validator.is_none() && !view.synced.load(Ordering::Relaxed),
-            _ => false,
-        }
     }
 
     fn send(&self, command: Command) {

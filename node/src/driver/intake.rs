@@ -3,7 +3,7 @@
 
 use super::blocks::BlockServer;
 use super::listeners::Listeners;
-use super::snapshots::SnapshotRequests;
+use crate::sync::SnapshotRequests;
 use super::tags::{PeerTags, Waiting, request};
 use crate::bounds::LONE_BYTES_MAX;
 use crate::masternodes::Directory;
@@ -111,7 +111,7 @@ impl Intake {
             Ok(Request::Snapshot(request)) => return self.blocks.serve_snapshot(id, request),
             Ok(request) => request,
             Err(_) => {
-                self.command(Command::Penalize(peer, Offence::InvalidAnswer));
+self.unreadable(peer);
                 return self.command(Command::Refuse(id));
             }
         };
@@ -147,7 +147,7 @@ impl Intake {
         let answer = Response::decode(RequestKind::Query, body);
         let input = answer.map(|answer| Input::Answered(id, from.tag, Verified::by_own_hand(answer)));
         let input = input.unwrap_or_else(|_| {
-            self.command(Command::Penalize(from.peer, Offence::InvalidAnswer));
+            self.unreadable(from.peer);
             Input::Failed(id)
         });
         if self.driver.try_push(Lane::Urgent, Checked::Input(input), body.len()).is_err() {
@@ -176,6 +176,13 @@ impl Intake {
             && let Job::Local { admission, .. } = *job
         {
             let _ = admission.send(Err(SubmitError::Busy));
+        }
+    }
+
+    /// Penalizes a peer for a message that does not decode, unless it may follow later rules (N-25).
+    fn unreadable(&self, peer: PeerId) {
+        if !self.view.peer_rules.may_be_newer(&peer) {
+            self.command(Command::Penalize(peer, Offence::InvalidAnswer));
         }
     }
 

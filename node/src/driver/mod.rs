@@ -16,17 +16,16 @@
 pub mod consensus;
 pub mod effects;
 pub mod intake;
-pub mod snapshots;
 pub mod tags;
 
 pub mod blocks;
-mod level;
 mod listeners;
 mod outbox;
 mod readers;
 mod rebroadcast;
 
-pub use level::Level;
+#[doc(hidden)]
+pub use crate::sync::{self as snapshots, Level};
 pub use listeners::Listeners;
 pub use outbox::Outbox;
 pub use readers::Readers;
@@ -35,8 +34,9 @@ pub use rebroadcast::Rebroadcast;
 use crate::bounds::{
     DRIVER_BULK_BYTES_MAX, DRIVER_INPUTS_MAX, DRIVER_URGENT_BYTES_MAX, TURN_BULK_BYTES_MAX, TURN_INPUTS_MAX,
 };
-use crate::clock::Clock;
+use crate::clock::{Clock, date};
 use crate::exit::Exit;
+use crate::sync::hold;
 use crate::verify::lanes::{Lanes, Limits, Portion, Taken};
 use crate::verify::{Checked, VerifierOutputs};
 use crate::view::Question;
@@ -44,7 +44,6 @@ use consensus::{Consensus, TurnError};
 use effects::EffectHandler;
 use std::cell::RefCell;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use timecoin_protocol::engine::{Effect, Event, Fork, Input, RequestId, Source, Time};
 use timecoin_protocol::wire::Response;
 
@@ -97,6 +96,8 @@ pub struct Driver {
     handler: EffectHandler,
     clock: Clock,
     level: Level,
+    /// Whether the hold of the engine has been reported.
+    is_holding: bool,
     /// Requests that could not be sent; the next turn tells the engine.
     failed: Vec<RequestId>,
 }
@@ -111,7 +112,7 @@ impl Driver {
         handler: EffectHandler,
         clock: Clock,
     ) -> Self {
-        Self { consensus, queue, verifier, handler, clock, level: Level::default(), failed: Vec::new() }
+        Self { consensus, queue, verifier, handler, clock, level: Level::default(), is_holding: false, failed: Vec::new() }
     }
 
     /// Takes turns until the queue is closed, then closes storage.
@@ -120,6 +121,13 @@ impl Driver {
     /// Storage failed, or there are two histories: nothing of the turn in progress left the node.
     pub fn run(mut self) -> Result<(), DriverError> {
         let now = self.clock.now();
+        self.follow_date(now);
+        if let Some(block) = hold::saved(&self.handler.view) {
+            self.consensus.restore_hold(block)?;
+        }
+        if self.consensus.engine().hold().is_none() {
+            hold::forget(&self.handler.view);
+        }
         let effects = self.consensus.start(now)?;
         self.handle(now, effects)?;
         while let Some(items) = self.wait() {
@@ -149,6 +157,7 @@ impl Driver {
 
     fn turn(&mut self, items: Vec<Checked>) -> Result<(), DriverError> {
         let now = self.clock.now();
+self.follow_date(now);
         let mut inputs: Vec<Input> = self.failed.drain(..).map(Input::Failed).collect();
         let mut questions = Vec::new();
         for item in self.checked(items) {
@@ -162,6 +171,15 @@ impl Driver {
         self.handle(now, effects)?;
         self.answer(questions);
         Ok(())
+    }
+
+    /// Passes a jump of the system's date on to the engine and to readers.
+    fn follow_date(&mut self, now: Time) {
+        if let Some(jump_ms) = self.clock.take_jump() {
+            tracing::warn!(jump_ms, "the clock was set, or the machine slept; following the new date");
+            self.consensus.set_date_offset(now, self.clock.date_offset_ms());
+            self.handler.readers.date_offset_ms = self.clock.date_offset_ms();
+        }
     }
 
     /// Checks lone messages, which nobody has checked yet.
@@ -185,11 +203,11 @@ impl Driver {
                     && let Response::Status(status) = &**response
                 {
                     self.level.note(*peer, status.tip, |peer| self.handler.peers.peer(peer).is_some());
-                    let height = self.level.height().unwrap_or_default();
-                    self.handler.view.peers_height.store(height.0, Ordering::Relaxed);
+self.level.publish(&self.handler.view, date().millis());
                 }
                 Some(input)
             }
+            Checked::Local { .. } if self.is_holding => None,
             Checked::Local { transaction, test_only, admission } => {
                 let tag = self.handler.callers.add(admission);
                 Some(if test_only {
@@ -212,6 +230,10 @@ impl Driver {
         }
         self.handler.readers.refresh(now, &self.consensus, &self.level);
         self.failed = self.handler.perform(now, effects);
+        if let Some(held) = self.consensus.engine().hold().filter(|_| !self.is_holding) {
+            self.is_holding = true;
+            hold::begin(&self.handler.view, held).map_err(TurnError::from)?;
+        }
         Ok(())
     }
 

@@ -2,13 +2,11 @@
 //! things happened, and only once they are durable.
 
 use super::consensus::Consensus;
-use super::level::Level;
+use crate::sync::Level;
 use crate::bounds::{GAUGES_INTERVAL_MS, OUTCOMES_MAX};
-use crate::clock::{ClockOffset, is_wrong};
 use crate::view::{News, Outcome, PoolEntry, View};
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use timecoin_protocol::engine::{Admitted, Event, Signing, Status, Time};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
@@ -22,14 +20,15 @@ pub struct Readers {
     /// What became final by the last piece of news.
     just_final: Option<(Txid, Outcome)>,
     gauges_at: Time,
-    clock: ClockOffset,
+    /// The date minus the time of the engine, in milliseconds.
+    pub(super) date_offset_ms: i64,
 }
 
 impl Readers {
     /// Writes into `view`.
     #[must_use]
     pub fn new(view: Arc<View>) -> Self {
-        Self { view, finished: VecDeque::new(), just_final: None, gauges_at: Time(0), clock: ClockOffset::default() }
+        Self { view, finished: VecDeque::new(), just_final: None, gauges_at: Time(0), date_offset_ms: 0 }
     }
 
     /// Shows where consensus stands. Called before the news of the same turn, so that whoever
@@ -42,43 +41,24 @@ impl Readers {
             self.view.participation.store(Arc::new(consensus.engine().participation()));
             self.view.accused.retain(|validator, _| state.is_accusable(validator));
             self.view.heard.retain(|validator, _| state.is_validator(validator));
-            if self.view.synced.load(Ordering::Relaxed) {
-                self.compare_clock(now, state.time_ms);
-            }
         }
         if moved || now >= self.gauges_at {
             self.gauges_at = now.plus_ms(GAUGES_INTERVAL_MS);
             self.view.gauges.store(Arc::new(consensus.engine().gauges()));
-            let alone = state.validators.len() == 1 && self.is_member(state.validators.members().first());
-            let is_synced = self.view.has_new_block(now.millis()) || level.is_level(state.height, alone);
-            self.view.synced.store(is_synced, Ordering::Relaxed);
+            level.publish(&self.view, self.date(now).millis());
         }
     }
 
-    /// Tells the operator when the clock of this machine is wrong: its blocks would be refused, or those of others.
-    fn compare_clock(&mut self, now: Time, block_ms: u64) {
-        let ahead_ms = self.clock.note(now, block_ms, self.view.genesis.params.block_interval_ms);
-        let was_wrong = is_wrong(self.view.clock_ahead_ms.swap(ahead_ms, Ordering::Relaxed));
-        match (was_wrong, is_wrong(ahead_ms)) {
-            (false, true) => tracing::warn!(
-                ahead_s = ahead_ms / 1_000,
-                "the clock of this machine differs from those of the validators; set it and restart the node, unless the machine is \
-                 overloaded and hears of blocks late"
-            ),
-            (true, false) => tracing::info!("the clock agrees with those of the validators"),
-            _ => {}
-        }
-    }
-
-    fn is_member(&self, member: Option<&timecoin_protocol::validator::Validator>) -> bool {
-        member.is_some_and(|member| self.view.validator == Some(member.key))
+    /// Converts a time of the engine to a date.
+    const fn date(&self, at: Time) -> Time {
+        Time(at.0.saturating_add_signed(self.date_offset_ms.saturating_mul(1_000)))
     }
 
     /// Takes one piece of news.
     pub fn tell(&mut self, event: Event) {
         match event {
-            Event::Admitted { transaction, admitted, at } => self.admitted(transaction, admitted, at),
-            Event::Status { txid, status, at } => self.status(txid, status, at),
+            Event::Admitted { transaction, admitted, at } => self.admitted(transaction, admitted, self.date(at)),
+            Event::Status { txid, status, at } => self.status(txid, status, self.date(at)),
             Event::Block { block, delta } => {
                 tracing::debug!(
                     height = delta.state.height.0,

@@ -4,12 +4,13 @@
 //! other and nothing has to be remembered, bounded or cleaned up.
 
 use crate::bounds::PEER_TAGS_MAX;
-use crate::network::{InboundId, OutboundId, RequestKind};
+use crate::network::InboundId;
+pub use crate::network::{outbound, request};
 use crate::verify::From;
 use libp2p::PeerId;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use timecoin_protocol::engine::{PeerTag, ReplyTag, RequestId};
+use timecoin_protocol::engine::{PeerTag, ReplyTag};
 
 /// The numbers of peers. A peer has the same one from its first message until it is gone.
 #[derive(Debug)]
@@ -71,23 +72,6 @@ impl PeerTags {
     }
 }
 
-/// Bits of an [`OutboundId`] that say what kind of request it names.
-const KIND_BITS: u32 = 3;
-
-/// The network's name of a request of the engine.
-#[must_use]
-pub const fn outbound(request: RequestId, kind: RequestKind) -> OutboundId {
-    OutboundId(request.0 << KIND_BITS | kind as u64)
-}
-
-/// The engine's name of a request, and its kind.
-#[must_use]
-pub fn request(id: OutboundId) -> (RequestId, Option<RequestKind>) {
-    let number = id.0 & ((1 << KIND_BITS) - 1);
-    let kind = usize::try_from(number).ok().and_then(|at| RequestKind::ALL.get(at)).copied();
-    (RequestId(id.0 >> KIND_BITS), kind)
-}
-
 /// Who waits for a reply of the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Waiting {
@@ -117,6 +101,8 @@ impl Waiting {
 #[cfg(test)]
 mod tests {
     use super::*;
+use crate::network::{OutboundId, RequestKind};
+use timecoin_protocol::engine::RequestId;
 
     #[test]
     fn a_peer_keeps_its_number_until_it_is_gone() {

@@ -6,7 +6,7 @@ use super::known_peers::{KnownPeer, KnownPeers};
 use crate::bounds::{
     ANNOUNCE_FIRST_MS, ANNOUNCE_MAX_MS, DIAL_FIRST_MS, DIAL_MAX_MS, DIAL_WITHOUT_QUORUM_MAX_MS, FOLLOWER_PATIENCE_MS,
 };
-use crate::clock::Clock;
+use crate::clock::{self, Clock, ValidatorDates, date};
 use crate::network::{Command, GossipId, is_loopback};
 use crate::view::{MasternodeEntry, View};
 use libp2p::multiaddr::Protocol;
@@ -15,10 +15,11 @@ use rand::seq::IndexedRandom;
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use timecoin_protocol::bounds::{ANNOUNCED_ADDRESS_BYTES_MAX, ANNOUNCED_ADDRESSES_MAX};
 use timecoin_protocol::codec::encode;
-use timecoin_protocol::engine::Time;
+use timecoin_protocol::engine::{Time, Verdict};
 use timecoin_protocol::keys::{SecretKey, Verified};
 use timecoin_protocol::wire::{Announcement, Topic};
 use tokio::sync::{mpsc, watch};
@@ -73,6 +74,9 @@ pub struct ValidatorDiscovery {
     directory: Arc<Directory>,
     commands: mpsc::Sender<Command>,
     clock: Clock,
+    dates: ValidatorDates,
+    /// Whether the log says that the clock is wrong.
+    is_clock_wrong: bool,
     key: Option<SecretKey>,
     external: Vec<Multiaddr>,
     file: KnownPeers,
@@ -110,6 +114,8 @@ impl ValidatorDiscovery {
             directory,
             commands,
             clock,
+dates: ValidatorDates::default(),
+is_clock_wrong: false,
             key,
             external,
             file: KnownPeers::new(data_dir),
@@ -143,19 +149,42 @@ impl ValidatorDiscovery {
         self.save().await;
     }
 
-    fn judge(&self, id: GossipId, announcement: &Announcement) {
-        let verdict = self.directory.accept(announcement, self.clock.now().millis());
+    fn judge(&mut self, id: GossipId, announcement: &Announcement) {
+        let verdict = self.directory.accept(announcement, date().millis());
+        // Only an announcement that is not older than the known one shows its signer's clock.
+        let Announcement { validator, time_ms, .. } = *announcement;
+        let is_new = verdict == Verdict::Accept || time_ms > date().millis();
+        if is_new && self.view.state.load().is_validator(&validator) {
+            self.dates.note(validator, time_ms, self.clock.now());
+        }
         self.command(Command::Verdict(id, verdict));
     }
 
     async fn tick(&mut self) {
         let now = self.clock.now();
+        if self.clock.take_jump().is_some() {
+            self.announcing.restart(now);
+        }
         self.announce(now);
         self.dial_missing(now);
         if now >= self.refresh_at {
             self.refresh_at = now.plus_ms(REFRESH_MS);
             self.directory.renew_nodes();
+self.compare_dates();
             self.save().await;
+        }
+    }
+
+    /// Publishes the offset of this machine's clock, and logs when it becomes wrong or right.
+    fn compare_dates(&mut self) {
+        let state = self.view.state.load();
+        let ahead_ms = self.dates.ahead_ms(self.clock.date_offset_ms(), &state.validators);
+        self.view.clock_ahead_ms.store(ahead_ms, Ordering::Relaxed);
+        let problem = clock::problem(ahead_ms, state.time_ms, date().millis());
+        match (std::mem::replace(&mut self.is_clock_wrong, problem.is_some()), problem) {
+            (false, Some(problem)) => tracing::warn!("the clock is {problem}"),
+            (true, None) => tracing::info!("the clock agrees with those of the validators"),
+            _ => {}
         }
     }
 
@@ -167,9 +196,9 @@ impl ValidatorDiscovery {
         }
         let addresses = self.own_addresses();
         let bytes = addresses.iter().map(Multiaddr::to_vec).collect();
+let now_ms = date().millis();
         let announcement =
-            Announcement::sign(self.view.peer_id.to_bytes(), bytes, now.millis(), key, &self.view.genesis_hash);
-        let now_ms = now.millis();
+            Announcement::sign(self.view.peer_id.to_bytes(), bytes, now_ms, key, &self.view.genesis_hash);
         let entry = MasternodeEntry { peer: self.view.peer_id, addresses, announced_ms: now_ms };
         self.view.masternodes.insert(key.public(), entry);
         self.command(Command::Publish(Topic::Masternodes, encode(&announcement)));
@@ -205,7 +234,7 @@ impl ValidatorDiscovery {
     /// nothing, since old ones can be sent again.
     fn dial_one(&mut self, now: Time) {
         let has_just_started = now < self.view.started_at.plus_ms(FOLLOWER_PATIENCE_MS);
-        let is_late = !self.view.has_new_block(now.millis().saturating_sub(FOLLOWER_PATIENCE_MS));
+        let is_late = !self.view.has_new_block(date().millis().saturating_sub(FOLLOWER_PATIENCE_MS));
         if has_just_started || !is_late || self.directory.has_quorum() {
             self.seeking = DIALLING;
         } else if self.seeking.is_due(now, DIAL_MAX_MS)

@@ -4,10 +4,10 @@ use crate::bounds::DISK_FREE_BYTES_MIN;
 use crate::clock;
 use crate::disk_space::{DiskSpace, free_bytes};
 use crate::quorum::Heard;
-use crate::view::{Fetching, View};
+use crate::sync::SyncState;
+use crate::view::View;
 use axum::http::StatusCode;
 use std::sync::atomic::Ordering;
-use std::time::{SystemTime, UNIX_EPOCH};
 use timecoin_protocol::keys::PublicKey;
 
 /// How many block intervals a tip may be old.
@@ -55,8 +55,7 @@ struct Facts {
     tip_ms: u64,
     height: u64,
     interval_ms: u64,
-    synced: bool,
-    fetching: Option<Fetching>,
+sync: SyncState,
     peers: usize,
     /// Bootstrap addresses that do not lead into the network, each with the reason.
     unreachable: Vec<String>,
@@ -156,9 +155,8 @@ fn unreachable(view: &View) -> Vec<String> {
 fn signing(view: &View) -> Option<Check> {
     let key = view.validator?;
     let has_vote = view.state.load().validators.index_of(&key).is_some();
-    let signing = &view.gauges.load().signing;
-    let word = crate::signing::word(signing);
-    let (outcome, text) = match crate::signing::reason(signing) {
+    let (word, reason) = view.signing();
+    let (outcome, text) = match reason {
         Some(reason) => (Outcome::Degraded, format!("{word}: {reason}")),
         None if has_vote => (Outcome::Passed, word.to_owned()),
         None => (
@@ -178,16 +176,16 @@ pub fn warnings(view: &View) -> Vec<String> {
 impl Facts {
     fn of(view: &View) -> Self {
         let state = view.state.load();
-        let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |age| age.as_millis());
+        let now_ms = clock::date().millis();
+let uptime_ms = u64::try_from(view.started.elapsed().as_millis()).unwrap_or(u64::MAX);
         let own = view.validator.is_some_and(|key| state.validators.index_of(&key).is_some());
         Self {
-            now_ms: u64::try_from(now_ms).unwrap_or(u64::MAX),
-            started_ms: view.started_at.millis(),
+            now_ms,
+            started_ms: now_ms.saturating_sub(uptime_ms),
             tip_ms: state.time_ms,
             height: state.height.0,
             interval_ms: view.genesis.params.block_interval_ms,
-            synced: view.synced.load(Ordering::Relaxed),
-            fetching: view.fetching.load().as_deref().copied(),
+            sync: SyncState::of(view),
             peers: view.peers.load().len(),
             unreachable: unreachable(view),
             heard: Heard::of(view),
@@ -201,29 +199,18 @@ impl Facts {
     }
 
     fn clock(&self) -> Check {
-        let seconds = self.clock_ahead_ms.unsigned_abs() / 1_000;
-        let (side, unless) = if self.clock_ahead_ms > 0 {
-            ("ahead of", ", unless the machine is overloaded and hears of blocks late")
-        } else {
-            ("behind", "")
-        };
-        let (outcome, text) = if clock::is_wrong(self.clock_ahead_ms) {
-            let text = format!("{seconds} s {side} those of the validators; set it and restart the node{unless}");
-            (Outcome::Degraded, text)
-        } else {
-            (Outcome::Passed, "agrees with those of the validators".to_owned())
-        };
-        Check { name: "clock", outcome, text }
+        match clock::problem(self.clock_ahead_ms, self.tip_ms, self.now_ms) {
+            Some(text) => Check { name: "clock", outcome: Outcome::Degraded, text },
+            None => Check::new("clock", true, "agrees with those of the validators"),
+        }
     }
 
     fn sync(&self) -> Check {
-        let text = match (self.synced, self.fetching, self.peers) {
-            (true, ..) => "level with the network".to_owned(),
-            (false, Some(snapshot), _) => format!("fetching a snapshot, {} % is here", snapshot.percent()),
-            (false, None, 0) => "unknown without a peer".to_owned(),
-            (false, None, _) => "catching up with the network".to_owned(),
+        let text = match &self.sync {
+            SyncState::FetchingBlocks if self.peers == 0 => "unknown without a peer".to_owned(),
+            state => state.to_string(),
         };
-        Check::new("sync", self.synced, text)
+        Check::new("sync", self.sync == SyncState::Following, text)
     }
 
     fn tip(&self) -> Check {
@@ -284,8 +271,7 @@ mod tests {
             tip_ms: NOW_MS - 10_000,
             height: 7,
             interval_ms: 30_000,
-            synced: true,
-            fetching: None,
+            sync: SyncState::Following,
             peers: 3,
             unreachable: Vec::new(),
             heard: Heard { weight: Weight(4), total: Weight(4), quorum: Weight(3), missing: Vec::new() },
@@ -315,6 +301,12 @@ mod tests {
         let report = report(Facts { clock_ahead_ms: -3_600_000, ..well() });
         assert_eq!(report.status(), StatusCode::OK, "clients are served");
         assert!(report.lines().contains("[-] clock: 3600 s behind those of the validators"), "{}", report.lines());
+    }
+
+    #[test]
+    fn a_chain_that_waits_for_the_date_of_its_last_block_says_so() {
+        let lines = report(Facts { tip_ms: NOW_MS + 7_200_000, ..well() }).lines();
+        assert!(lines.contains("[-] clock: 7200 s behind the date of the last block"), "{lines}");
     }
 
     #[test]
@@ -348,18 +340,18 @@ mod tests {
 
     #[test]
     fn what_is_wrong_is_in_the_answer() {
-        let report = report(Facts { synced: false, ..well() });
+        let report = report(Facts { sync: SyncState::FetchingBlocks, ..well() });
         assert_eq!(report.summary(), "sync: catching up with the network\n");
         assert!(report.lines().starts_with("[!] sync"));
-        let fetching = Some(Fetching { height: Height(9), parts: 256, fetched: 255, bytes: 0 });
-        let summary = self::report(Facts { synced: false, fetching, ..well() }).summary();
+        let sync = SyncState::FetchingSnapshot(crate::view::Fetching { height: Height(9), parts: 256, fetched: 255, bytes: 0 });
+        let summary = self::report(Facts { sync, ..well() }).summary();
         assert_eq!(summary, "sync: fetching a snapshot, 99 % is here\n");
     }
 
     /// A node that could reach nobody said that it was catching up, and its operator waited.
     #[test]
     fn a_node_without_peers_does_not_claim_to_catch_up() {
-        let summary = report(Facts { synced: false, peers: 0, ..well() }).summary();
+        let summary = report(Facts { sync: SyncState::FetchingBlocks, peers: 0, ..well() }).summary();
         assert!(summary.starts_with("sync: unknown without a peer"), "{summary}");
     }
 

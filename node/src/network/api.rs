@@ -3,7 +3,7 @@
 
 use super::Room;
 use libp2p::{Multiaddr, PeerId};
-use timecoin_protocol::engine::{Offence, Verdict};
+use timecoin_protocol::engine::{Offence, RequestId, Verdict};
 pub use timecoin_protocol::wire::RequestKind;
 use timecoin_protocol::wire::Topic;
 
@@ -16,6 +16,23 @@ pub struct InboundId(pub u64);
 /// Names a request of our own; chosen by the sender of the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct OutboundId(pub u64);
+
+/// Bits of an [`OutboundId`] that say what kind of request it names.
+const KIND_BITS: u32 = 3;
+
+/// The network's name of a request of the engine.
+#[must_use]
+pub const fn outbound(request: RequestId, kind: RequestKind) -> OutboundId {
+    OutboundId(request.0 << KIND_BITS | kind as u64)
+}
+
+/// The engine's name of a request, and its kind.
+#[must_use]
+pub fn request(id: OutboundId) -> (RequestId, Option<RequestKind>) {
+    let number = id.0 & ((1 << KIND_BITS) - 1);
+    let kind = usize::try_from(number).ok().and_then(|at| RequestKind::ALL.get(at)).copied();
+    (RequestId(id.0 >> KIND_BITS), kind)
+}
 
 /// What the swarm is told to do. Every command is carried out or fails at once; none waits.
 #[derive(Clone, Debug)]

@@ -5,11 +5,11 @@ use super::config::{NetworkConfig, NetworkError};
 use super::gate::Gate;
 use super::gossip::{Channel, Gossip, gossip};
 use super::names::{kademlia_protocol, network_name, request_protocol};
-use crate::bounds::{PING_INTERVAL_MS, PING_TIMEOUT_MS, REQUEST_STREAMS_MAX, REQUEST_TIMEOUT_MS};
+use crate::bounds::{ADDRESSES_PER_PEER_MAX, PING_INTERVAL_MS, PING_TIMEOUT_MS, REQUEST_STREAMS_MAX, REQUEST_TIMEOUT_MS};
 use libp2p::kad::store::MemoryStore;
 use libp2p::request_response::{self, ProtocolSupport};
 use libp2p::swarm::NetworkBehaviour;
-use libp2p::{PeerId, identify, kad, ping};
+use libp2p::{Multiaddr, PeerId, identify, kad, ping};
 use libp2p_allow_block_list as block_list;
 use std::time::Duration;
 use timecoin_protocol::hash::GenesisHash;
@@ -49,6 +49,14 @@ impl Behaviour {
                     .with_timeout(Duration::from_millis(PING_TIMEOUT_MS)),
             ),
         })
+    }
+
+    /// Replaces the addresses of a peer in the routing table, which has no limit of its own (N-18).
+    pub(super) fn set_addresses<'a>(&mut self, peer: &PeerId, addresses: impl Iterator<Item = &'a Multiaddr>) {
+        self.kademlia.remove_peer(peer);
+        for address in addresses.take(ADDRESSES_PER_PEER_MAX) {
+            self.kademlia.add_address(peer, address.clone());
+        }
     }
 
     /// The gossip of one topic.
@@ -92,4 +100,22 @@ fn identify(config: &NetworkConfig) -> identify::Behaviour {
         // Addresses of peers are filtered and kept by the redialer.
         .with_cache_size(0);
     identify::Behaviour::new(settings)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use libp2p::identity::Keypair;
+
+    /// The routing table kept every address that a peer ever claimed, and the node dialled them all.
+    #[tokio::test]
+    async fn new_addresses_of_a_peer_replace_the_old_ones_n_18() {
+        let config = NetworkConfig::new(GenesisHash([7; 32]), Keypair::generate_ed25519());
+        let (mut behaviour, peer) = (Behaviour::new(&config).unwrap(), PeerId::random());
+        let claimed: Vec<Multiaddr> = (1..=100).map(|port| format!("/ip4/127.0.0.1/tcp/{port}").parse().unwrap()).collect();
+        claimed.chunks(10).for_each(|some| behaviour.set_addresses(&peer, some.iter()));
+        let kept = behaviour.kademlia.remove_peer(&peer).unwrap().node.value;
+        assert_eq!(kept.len(), ADDRESSES_PER_PEER_MAX);
+        assert_eq!(*kept.first(), claimed[90].clone().with_p2p(peer).unwrap());
+    }
 }

@@ -1,7 +1,9 @@
 //! Requests and responses on a stream: of a request first its kind in one byte, then a length of four bytes, little-endian, and the
 //! body (N-14). Runs in the task of the connection, not in the swarm's.
 
-use super::RequestKind;
+use super::{Load, RequestKind};
+use crate::bounds::ARRIVING_REQUESTS_BYTES_MAX;
+use std::sync::Arc;
 use super::requests::Answer;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::{StreamProtocol, request_response};
@@ -12,8 +14,19 @@ use timecoin_protocol::bounds::{REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX};
 const RESERVED_BYTES: usize = 64 * 1024;
 
 /// Bodies as bytes; what they mean is checked elsewhere.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct BytesCodec;
+#[derive(Debug, Default)]
+pub(super) struct BytesCodec {
+    /// Bytes of incomplete requests on this connection; `None` in the behaviour's own codec.
+    arriving: Option<Arc<Load>>,
+}
+
+/// libp2p clones the behaviour's codec for each connection, and that clone for each stream. So the
+/// streams of one connection share a count.
+impl Clone for BytesCodec {
+    fn clone(&self) -> Self {
+        Self { arriving: Some(self.arriving.clone().unwrap_or_default()) }
+    }
+}
 
 impl request_response::Codec for BytesCodec {
     type Protocol = StreamProtocol;
@@ -29,7 +42,10 @@ impl request_response::Codec for BytesCodec {
         let [number] = kind;
         let unknown = || io::Error::new(io::ErrorKind::InvalidData, format!("there is no request of kind {number}"));
         let kind = RequestKind::ALL.get(usize::from(number)).copied().ok_or_else(unknown)?;
-        Ok((kind, read(io, REQUEST_BYTES_MAX).await?))
+        let len = read_len(io, REQUEST_BYTES_MAX).await?;
+        let room = self.arriving.get_or_insert_default().room(len, ARRIVING_REQUESTS_BYTES_MAX);
+        let _room = room.ok_or(io::ErrorKind::QuotaExceeded)?;
+        Ok((kind, read_body(io, len).await?))
     }
 
     async fn read_response<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Answer>
@@ -67,6 +83,11 @@ fn too_long(len: usize, max: usize) -> io::Error {
 }
 
 async fn read<T: AsyncRead + Unpin + Send>(io: &mut T, max: usize) -> io::Result<Vec<u8>> {
+    let len = read_len(io, max).await?;
+    read_body(io, len).await
+}
+
+async fn read_len<T: AsyncRead + Unpin + Send>(io: &mut T, max: usize) -> io::Result<usize> {
     let mut prefix = [0; 4];
     io.read_exact(&mut prefix).await?;
     let declared = u32::from_le_bytes(prefix);
@@ -74,8 +95,12 @@ async fn read<T: AsyncRead + Unpin + Send>(io: &mut T, max: usize) -> io::Result
     if len > max {
         return Err(too_long(len, max));
     }
+    Ok(len)
+}
+
+async fn read_body<T: AsyncRead + Unpin + Send>(io: &mut T, len: usize) -> io::Result<Vec<u8>> {
     let mut body = Vec::with_capacity(len.min(RESERVED_BYTES));
-    io.take(u64::from(declared)).read_to_end(&mut body).await?;
+    io.take(len as u64).read_to_end(&mut body).await?;
     if body.len() < len {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
@@ -119,13 +144,24 @@ mod tests {
         for kind in RequestKind::ALL {
             let mut out = Cursor::new(Vec::new());
             let request = (kind, b"abc".to_vec());
-            block_on(BytesCodec.write_request(&name, &mut out, request.clone())).unwrap();
+            block_on(BytesCodec::default().write_request(&name, &mut out, request.clone())).unwrap();
             let mut bytes = out.into_inner();
             assert_eq!(bytes, [&[kind as u8], b"\x03\0\0\0abc".as_slice()].concat());
-            assert_eq!(block_on(BytesCodec.read_request(&name, &mut Cursor::new(bytes.clone()))).unwrap(), request);
+            assert_eq!(block_on(BytesCodec::default().read_request(&name, &mut Cursor::new(bytes.clone()))).unwrap(), request);
             bytes[0] = u8::try_from(RequestKind::ALL.len()).unwrap();
-            assert!(block_on(BytesCodec.read_request(&name, &mut Cursor::new(bytes))).is_err());
+            assert!(block_on(BytesCodec::default().read_request(&name, &mut Cursor::new(bytes))).is_err());
         }
+    }
+
+    #[test]
+    fn incomplete_requests_are_bounded_for_each_connection_n_14() {
+        let behaviour = BytesCodec::default();
+        let (full, other) = (behaviour.clone(), behaviour.clone());
+        let _arriving = full.arriving.as_ref().unwrap().room(ARRIVING_REQUESTS_BYTES_MAX, usize::MAX);
+        let name = StreamProtocol::new("/test");
+        let ask = |connection: &BytesCodec| block_on(connection.clone().read_request(&name, &mut Cursor::new(b"\0\x01\0\0\0a")));
+        assert_eq!(ask(&full).unwrap_err().kind(), io::ErrorKind::QuotaExceeded);
+        assert!(ask(&other).is_ok());
     }
 
     #[test]

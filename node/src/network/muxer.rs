@@ -1,6 +1,7 @@
 //! yamux whose connections close in time. By itself it waits until the other side has taken all that was to be written, and a peer that
 //! does not read could never be disconnected.
 
+use super::unread::{Metered, Unread};
 use futures::future::{Ready, ready};
 use futures::{AsyncRead, AsyncWrite};
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
@@ -23,26 +24,27 @@ pub(super) struct Yamux(yamux::Config);
 #[derive(Debug)]
 pub(super) struct InTime<M> {
     muxer: M,
+unread: Unread,
     /// Ends when the connection is given up.
     closing: Option<Pin<Box<Sleep>>>,
 }
 
 impl<M> InTime<M> {
-    const fn new(muxer: M) -> Self {
-        Self { muxer, closing: None }
+    const fn new(muxer: M, unread: Unread) -> Self {
+        Self { muxer, unread, closing: None }
     }
 }
 
-impl<M: StreamMuxer + Unpin> StreamMuxer for InTime<M> {
-    type Substream = M::Substream;
+impl<M: StreamMuxer<Substream: Unpin> + Unpin> StreamMuxer for InTime<M> {
+    type Substream = Metered<M::Substream>;
     type Error = M::Error;
 
-    fn poll_inbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<M::Substream, M::Error>> {
-        Pin::new(&mut self.muxer).poll_inbound(cx)
+    fn poll_inbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<Self::Substream, M::Error>> {
+        Pin::new(&mut self.muxer).poll_inbound(cx).map_ok(|stream| self.unread.stream(stream))
     }
 
-    fn poll_outbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<M::Substream, M::Error>> {
-        Pin::new(&mut self.muxer).poll_outbound(cx)
+    fn poll_outbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<Self::Substream, M::Error>> {
+        Pin::new(&mut self.muxer).poll_outbound(cx).map_ok(|stream| self.unread.stream(stream))
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), M::Error>> {
@@ -68,22 +70,26 @@ impl UpgradeInfo for Yamux {
 }
 
 impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrade<C> for Yamux {
-    type Output = InTime<yamux::Muxer<C>>;
+    type Output = InTime<yamux::Muxer<Metered<C>>>;
     type Error = io::Error;
     type Future = Ready<io::Result<Self::Output>>;
 
     fn upgrade_inbound(self, socket: C, info: Self::Info) -> Self::Future {
-        ready(self.0.upgrade_inbound(socket, info).into_inner().map(InTime::new))
+        let unread = Unread::default();
+let muxer = self.0.upgrade_inbound(unread.socket(socket), info).into_inner();
+ready(muxer.map(|muxer| InTime::new(muxer, unread)))
     }
 }
 
 impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgrade<C> for Yamux {
-    type Output = InTime<yamux::Muxer<C>>;
+    type Output = InTime<yamux::Muxer<Metered<C>>>;
     type Error = io::Error;
     type Future = Ready<io::Result<Self::Output>>;
 
     fn upgrade_outbound(self, socket: C, info: Self::Info) -> Self::Future {
-        ready(self.0.upgrade_outbound(socket, info).into_inner().map(InTime::new))
+        let unread = Unread::default();
+let muxer = self.0.upgrade_outbound(unread.socket(socket), info).into_inner();
+ready(muxer.map(|muxer| InTime::new(muxer, unread)))
     }
 }
 
@@ -91,6 +97,8 @@ impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgra
 mod tests {
     use super::*;
     use futures::io::Cursor;
+use futures::AsyncReadExt;
+use crate::bounds::{UNREAD_BYTES_FORGIVEN_PER_MS, UNREAD_BYTES_MAX};
     use libp2p::core::muxing::StreamMuxerExt;
 
     /// A connection whose other side takes nothing.
@@ -117,11 +125,61 @@ mod tests {
         }
     }
 
+    /// yamux buffered 64 MiB for streams that the node had not accepted yet.
+    #[tokio::test]
+    async fn a_peer_cannot_fill_memory_through_unread_streams_n_19() {
+        const WINDOW: u32 = 256 * 1024;
+        let mut frames = Vec::new();
+        for stream in 0..256_u32 {
+            // A data frame that opens the stream and fills its window.
+            frames.extend([[0, 0, 0, 1], (2 * stream + 1).to_be_bytes(), WINDOW.to_be_bytes()].concat());
+            frames.extend_from_slice(&vec![0; WINDOW as usize]);
+        }
+        let begin = std::time::Instant::now();
+        let socket = Script(Cursor::new(frames));
+        let mut muxer = Yamux::default().upgrade_inbound(socket, "/yamux/1.0.0").await.unwrap();
+        let mut cx = Context::from_waker(std::task::Waker::noop());
+        let mut streams = Vec::new();
+        while let Poll::Ready(Ok(stream)) = muxer.poll_inbound_unpin(&mut cx) {
+            streams.push(stream);
+        }
+        let forgiven = UNREAD_BYTES_FORGIVEN_PER_MS * usize::try_from(begin.elapsed().as_millis()).unwrap();
+        assert!((streams.len() - 1) * WINDOW as usize <= UNREAD_BYTES_MAX + forgiven, "{}", streams.len());
+
+        for stream in &mut streams {
+            stream.read_exact(&mut vec![0; WINDOW as usize]).await.unwrap();
+        }
+        assert!(matches!(muxer.poll_inbound_unpin(&mut cx), Poll::Ready(Ok(_))), "reading makes room");
+    }
+
+    /// A socket that delivers prepared bytes and discards all writes.
+    struct Script(Cursor<Vec<u8>>);
+
+    impl AsyncRead for Script {
+        fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
+            Pin::new(&mut self.0).poll_read(cx, buffer)
+        }
+    }
+
+    impl AsyncWrite for Script {
+        fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+            Poll::Ready(Ok(bytes.len()))
+        }
+
+        fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Poll::Ready(Ok(()))
+        }
+
+        fn poll_close(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Poll::Ready(Ok(()))
+        }
+    }
+
     /// A connection once stayed open for ever if its peer did not read. A node with too many peers parted with that peer again and again, and
     /// there was no limit for others.
     #[tokio::test]
     async fn a_connection_with_a_peer_that_does_not_read_closes_in_time_n_19() {
-        let closed = tokio::time::timeout(2 * CLOSE_MAX, InTime::new(Stuck).close()).await;
+        let closed = tokio::time::timeout(2 * CLOSE_MAX, InTime::new(Stuck, Unread::default()).close()).await;
         assert!(matches!(closed, Ok(Ok(()))), "{closed:?}");
     }
 }

@@ -6,7 +6,7 @@ use super::discovery::{Dial, Discovery, Target};
 use super::peers::{Peer, Peers};
 use super::penalties::Penalties;
 use super::task::Task;
-use super::{BootstrapInfo, Event, PeerInfo, RelayNeeds};
+use super::{BootstrapInfo, Event, PeerInfo, PeerRules, RelayNeeds};
 use crate::bounds::{DIALS_MAX, PEERS_WANTED};
 use arc_swap::ArcSwap;
 use libp2p::swarm::ConnectionId;
@@ -42,6 +42,8 @@ pub(super) struct PeerManager {
     pub(super) validators: Arc<ArcSwap<HashSet<PeerId>>>,
     /// Whether votes have to be passed on.
     pub(super) relay_needs: Arc<RelayNeeds>,
+    /// Peers that may follow later rules.
+    pub(super) rules: Arc<PeerRules>,
 }
 
 impl PeerManager {
@@ -59,6 +61,7 @@ impl PeerManager {
             peers_max: config.peers_max,
             validators: Arc::clone(&config.validators),
             relay_needs: Arc::clone(&config.relay_needs),
+rules: Arc::clone(&config.peer_rules),
         }
     }
 
@@ -213,9 +216,8 @@ impl Task {
         let remote = self.manager.peers.peer(&peer).map(|peer| &peer.address);
         let addresses = usable(peer, claimed, remote);
         if self.manager.search {
-            for address in &addresses {
-                self.swarm.behaviour_mut().kademlia.add_address(&peer, address.clone());
-            }
+            let dialled = self.manager.peers.peer(&peer).filter(|peer| !peer.inbound).map(|peer| &peer.address);
+            self.swarm.behaviour_mut().set_addresses(&peer, dialled.into_iter().chain(&addresses));
         }
         self.manager.discovery.connected(peer, addresses);
     }
@@ -232,6 +234,9 @@ impl Task {
 
     /// Counts an offence (N-17).
     pub(super) fn penalize(&mut self, peer: PeerId, offence: Offence, now: Instant) {
+if offence == Offence::InvalidTransaction && self.manager.rules.may_be_newer(&peer) {
+return; // the transaction may be valid under its rules (N-25)
+}
         let too_much = self.manager.penalties.offend(peer, offence, now);
         tracing::debug!(%peer, ?offence, "a peer did wrong");
         self.after_penalty(peer, too_much, now);

@@ -7,6 +7,7 @@ use super::headers::not_here;
 use super::shape;
 use super::table::{Access, Answer, Handler, Method, optional, required};
 use crate::metrics::warnings;
+use crate::sync::SyncState;
 use crate::store::SnapshotSummary;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -23,7 +24,7 @@ pub const METHODS: &[Method] = &[
         about: "The state of the chain: height, tip, epoch, supply, and whether this node is level with the network.",
         params: &[],
         result: "object: chain, name, genesis_hash, blocks, first_block (height of the first block that this node has), bestblockhash, time, \
-                 time_ms, checkpoint (the last block as other nodes take it in `network.checkpoints`), epoch, validators, utxo_set, txouts, supply, initialblockdownload, \
+                 time_ms, checkpoint (the last block as other nodes take it in `network.checkpoints`), epoch, validators, utxo_set, txouts, supply, initialblockdownload, sync (following, fetching_blocks, fetching_snapshot or holding), \
                  snapshot (if one is fetched: its height, parts, how many are fetched, bytes), warnings (list of texts: reasons why this \
                  node may not know the last blocks, as in /readyz; empty if all is well)",
         errors: &[],
@@ -135,6 +136,7 @@ fn chain_info(context: &Context, _: &Args) -> Answer {
         "txouts": state.utxo_count,
         "supply": state.supply,
         "initialblockdownload": !context.synced(),
+        "sync": SyncState::of(view).name(),
         "snapshot": context.view.fetching.load().as_deref(),
         "warnings": warnings(view),
     }))

@@ -10,6 +10,9 @@ use crate::view::MasternodeEntry;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use crate::clock;
+use crate::sync::SyncState;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::engine::{Participation, Signing};
 use timecoin_protocol::keys::PublicKey;
@@ -173,14 +176,23 @@ fn own_status(context: &Context, state: &ChainState, key: Option<PublicKey>) -> 
     let bond_free = key.and_then(|key| bond_free(context, state, &key).transpose()).transpose()?;
     let bond_changes = key.is_some_and(|key| bond_changes(context, state, &key));
     let params = &context.view.genesis.params;
+    let mut status = match SyncState::of(&context.view) {
+        holding @ SyncState::Holding(_) => format!("This node does not vote. It is {holding}."),
+        _ => Facts { key, state, params, synced, signing, bond_free, bond_changes }.sentence(),
+    };
+    let ahead_ms = context.view.clock_ahead_ms.load(Ordering::Relaxed);
+    if let Some(problem) = clock::problem(ahead_ms, state.time_ms, clock::date().millis()) {
+        status.push_str(&format!(" Its clock is {problem}."));
+    }
+    let (signing, signing_reason) = context.view.signing();
     Ok(json!({
         "validator": key,
         "active": false,
-        "status": Facts { key, state, params, synced, signing, bond_free, bond_changes }.sentence(),
+        "status": status,
         "synced": synced,
         "peer_id": context.view.peer_id.to_string(),
-        "signing": crate::signing::word(&signing),
-        "signing_reason": crate::signing::reason(&signing),
+        "signing": signing,
+        "signing_reason": signing_reason,
         "signing_after_epoch": suspension.map(|suspension| suspension.after_epoch),
         "signing_after_ms": suspension.map(|suspension| suspension.after_ms),
     }))

@@ -5,6 +5,8 @@ use super::calls::Calls;
 use super::error::{RpcError, code};
 use super::table::Answer;
 use super::waiters::Waiters;
+pub use crate::clock::date as now;
+use crate::sync::SyncState;
 use crate::view::{Outcome, View};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -100,6 +102,16 @@ impl Context {
         self.view.synced.load(Ordering::Relaxed)
     }
 
+    /// Fails if the node holds, since it then takes no transactions (N-24).
+    pub(super) fn check_not_holding(&self) -> Result<(), RpcError> {
+        match SyncState::of(&self.view) {
+            holding @ SyncState::Holding(_) => {
+                Err(RpcError::new(code::IN_WARMUP, format!("this node is {holding}"), "holding", "use another node"))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// The text of an address on this network.
     #[must_use]
     pub fn address(&self, owner: &Owner) -> String {
@@ -153,13 +165,6 @@ impl Context {
         let stored = self.view.chain.transaction(&outpoint.txid)?;
         Ok(stored.and_then(|stored| stored.transaction.body.outputs.get(index).copied()))
     }
-}
-
-/// Now, by the system's clock.
-#[must_use]
-pub fn now() -> Time {
-    let micros = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |age| age.as_micros());
-    Time(u64::try_from(micros).unwrap_or(u64::MAX))
 }
 
 /// The answer of a method whose result serializes.

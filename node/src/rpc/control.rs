@@ -79,7 +79,7 @@ fn discover(_: &Context, _: &Args) -> Answer {
 }
 
 fn uptime(context: &Context, _: &Args) -> Answer {
-    Ok(json!(now().micros_since(context.view.started_at) / 1_000_000))
+    Ok(json!(context.view.started.elapsed().as_secs()))
 }
 
 fn stop(context: &Context, _: &Args) -> Answer {

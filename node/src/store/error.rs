@@ -70,8 +70,8 @@ pub enum StoreError {
     },
     /// The data have another table layout than this program knows.
     #[error(
-        "{file} has layout version {found}, this program knows version {supported}; use the program that wrote it, \
-         or {}", file.renewal()
+        "{file} has layout version {found}, this program knows version {supported}; {}",
+        file.version_advice(found > supported)
     )]
     OtherVersion {
         /// The file.
@@ -249,7 +249,9 @@ impl StoreError {
     /// Returns the file that is of no use as it is, if that is the reason.
     pub(super) fn damaged(&self) -> Option<StoreFile> {
         match self {
-            Self::Corrupt { file, .. } | Self::OtherVersion { file, .. } => Some(*file),
+            Self::Corrupt { file, .. } => Some(*file),
+            // A later version is no damage, and must not be "repaired".
+            Self::OtherVersion { file, found, supported } if found < supported => Some(*file),
             Self::Ledger(error) => error.damaged(),
             _ => None,
         }
@@ -299,15 +301,13 @@ impl StoreFile {
         }
     }
 
-    /// Returns how to go on without what another version wrote.
-    const fn renewal(self) -> &'static str {
+    /// Returns the advice for a file of a later or an earlier version.
+    const fn version_advice(self, is_later: bool) -> &'static str {
         match self {
-            Self::History => {
-                "remove the file that validator.history_file names: signing is disabled until an epoch begins in which the key \
-                 cannot have voted"
-            }
-            Self::Journal | Self::Ledger => "run `timed db repair`, which makes this file anew",
-            Self::Blocks => "run `timed db repair --delete-blocks`, and the node begins anew from its peers",
+            _ if is_later => "install a newer program and keep all files",
+            Self::History => "use the program that wrote it, and keep the file: it protects the validator from signing twice",
+            Self::Journal | Self::Ledger => "use the program that wrote it, or run `timed db repair` to rebuild this file",
+            Self::Blocks => "use the program that wrote it, or run `timed db repair --delete-blocks` to sync again from peers",
         }
     }
 
@@ -348,5 +348,20 @@ impl StoreFile {
 impl fmt::Display for StoreFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The advice was to remove the vote history, and `timed db repair` deleted the other files.
+    #[test]
+    fn files_of_a_later_version_are_never_given_up_d_8() {
+        for file in [StoreFile::History, StoreFile::Journal, StoreFile::Blocks, StoreFile::Ledger] {
+            let error = file.other_version(u32::MAX);
+            assert!(error.to_string().ends_with("install a newer program and keep all files"), "{error}");
+            assert_eq!(error.damaged(), None);
+        }
     }
 }

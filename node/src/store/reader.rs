@@ -12,7 +12,7 @@ use timecoin_protocol::address::Owner;
 use timecoin_protocol::block::{Block, CommittedBlock};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{BlockHash, MerklePath, Txid, merkle_path};
-use timecoin_protocol::snapshot::{CheckedPart, Handover};
+use timecoin_protocol::snapshot::{CheckedPart, Handover, PartialUtxoSet};
 use timecoin_protocol::transaction::{OutPoint, Transaction, Utxo};
 use timecoin_protocol::trust::{SignedHeader, TrustedSet};
 use timecoin_protocol::validator::{Epoch, Height};
@@ -150,6 +150,15 @@ impl ChainReader {
         take_over::prepare(self.dir().unwrap_or(Path::new("")), genesis, handover, parts)
     }
 
+    /// Checks all unspent outputs against the hash in the last header (H-4). Reads the whole set.
+    pub(crate) fn check_outputs(&self) -> Result<(), StoreError> {
+        let (file, ledger) = (StoreFile::Ledger, self.published.overlay().clone());
+        if file.tried(|| set_of(ledger.outputs()?))?.is_of(ledger.state()) {
+            return Ok(());
+        }
+        Err(file.corrupt("its unspent outputs do not match the last block"))
+    }
+
     /// Decoded blocks in memory.
     #[must_use]
     pub fn blocks_cached(&self) -> usize {
@@ -223,6 +232,21 @@ impl ChainReader {
         let mut found = StoreFile::Ledger.tried(|| self.published.overlay().history_of(owner, before, limit))?;
         found.retain(|(height, ..)| *height >= first);
         Ok(found)
+    }
+}
+
+/// Outputs that are hashed at once.
+const OUTPUTS_AT_ONCE: usize = 16_384;
+
+/// Reads a table of outputs, in any order.
+pub(super) fn set_of<E>(mut outputs: impl Iterator<Item = Result<(OutPoint, Utxo), E>>) -> Result<PartialUtxoSet, E> {
+    let mut set = PartialUtxoSet::default();
+    loop {
+        let some: Vec<_> = outputs.by_ref().take(OUTPUTS_AT_ONCE).collect::<Result<_, _>>()?;
+        if some.is_empty() {
+            return Ok(set);
+        }
+        set.add_outputs(&some);
     }
 }
 

@@ -37,7 +37,7 @@ pub enum SnapshotError {
         source: io::Error,
     },
     /// The file is something else, or damaged.
-    #[error("{} is no whole snapshot of this version; fetch it again", .0.display())]
+    #[error("{} is not a complete snapshot of this version; fetch it again, or install a newer program if one wrote it", .0.display())]
     Malformed(PathBuf),
     /// There is no block, or its ledger has been replaced by that of a later one.
     #[error("there is no block to make a snapshot of")]
@@ -64,6 +64,9 @@ pub enum SnapshotError {
     /// A signature in its block is invalid.
     #[error("the snapshot is forged or damaged: a signature in its block is invalid")]
     Signature,
+    /// The block is on the chain, after a change of the rules (N-25).
+    #[error("the snapshot of block {0} follows rules that this program does not know; install a newer program")]
+    LaterRules(Height),
     /// The node stopped before all was written.
     #[error("the node stops")]
     Stopped,

@@ -53,12 +53,13 @@ impl Trust<'_> {
                 return Err(SnapshotError::OtherHistory(*checkpoint));
             }
         }
-        if !self.is_vouched_for(handover, genesis) {
-            if self.block != Some(block.hash) && known(header).is_none() {
-                return Err(SnapshotError::Unknown(block));
-            }
-            // Nodes that join through this one, and readers of its receipts, follow the path.
-            handover.follow_path(&TrustedSet::of_genesis(genesis), genesis, None).map_err(SnapshotError::Path)?;
+        if !self.is_vouched_for(handover, genesis) && self.block != Some(block.hash) && known(header).is_none() {
+            return Err(SnapshotError::Unknown(block));
+        }
+        // Nodes that join through this one, and readers of its receipts, follow the path.
+        handover.follow_path(&TrustedSet::of_genesis(genesis), genesis, None).map_err(SnapshotError::Path)?;
+        if handover.has_later_rules() && handover.block.block.matches_header() {
+            return Err(SnapshotError::LaterRules(block.height));
         }
         handover.check(&genesis.hash())?;
         let mut signatures = Vec::new();

@@ -89,7 +89,7 @@ impl Sorted {
         match job {
             Job::Gossip { id, from, topic, bytes } => match gossip(topic, &bytes) {
                 Ok(message) => self.add_gossip(Origin::Gossip(id, from), message, judge),
-                Err(Malformed) => judge.refuse(Origin::Gossip(id, from)),
+                Err(Malformed) => judge.unreadable(from, Origin::Gossip(id, from)),
             },
             Job::Votes { from, bytes, room } => match votes(&bytes) {
                 Ok(mut votes) => {
@@ -98,11 +98,11 @@ impl Sorted {
                         self.votes.push((Origin::Votes(from, room), votes));
                     }
                 }
-                Err(Malformed) => judge.refuse(Origin::Votes(from, room)),
+                Err(Malformed) => judge.unreadable(from, Origin::Votes(from, room)),
             },
             Job::Answer { request, from, kind, bytes } => match Response::decode(kind, &bytes) {
                 Ok(response) => self.add_response(Origin::Answer(request, from), response, judge),
-                Err(_) => judge.refuse(Origin::Answer(request, from)),
+                Err(_) => judge.unreadable(from, Origin::Answer(request, from)),
             },
             Job::Local { transaction, test_only, admission } => {
                 self.transactions.push((Origin::Local { test_only, admission }, vec![*transaction]));
@@ -294,9 +294,16 @@ impl Judge<'_> {
     }
 
     fn ignore(&self, origin: &Origin) {
-        if let Origin::Gossip(id, _) = origin {
-            self.verdict(*id, Verdict::Ignore);
+        match origin {
+            Origin::Gossip(id, _) => self.verdict(*id, Verdict::Ignore),
+            Origin::Answer(request, _) => (self.hand_over)(Lane::Urgent, Checked::Input(Input::Failed(*request)), 0),
+            Origin::Votes(..) | Origin::Local { .. } => {}
         }
+    }
+
+    /// Refuses a message that does not decode, or ignores it if the peer may follow later rules (N-25).
+    fn unreadable(&self, from: From, origin: Origin) {
+        if self.outputs.view.peer_rules.may_be_newer(&from.peer) { self.ignore(&origin) } else { self.refuse(origin) }
     }
 
     /// Malformed, or a bad signature.

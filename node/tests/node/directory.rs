@@ -103,6 +103,8 @@ fn n_31_an_announcement_from_the_future_is_ignored() {
     let at = |time| announcement(&validator(0), PeerId::random(), time, &fixture);
     assert_eq!(directory.accept(&at(limit + 1), NOW_MS), Verdict::Ignore);
     assert_eq!(directory.accept(&at(limit), NOW_MS), Verdict::Accept);
+    let corrected = NOW_MS - 7_200_000;
+    assert_eq!(directory.accept(&at(corrected), corrected), Verdict::Accept, "both dates were set back");
 }
 
 #[test]

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use timecoin_node::clock::Clock;
-use timecoin_node::driver::snapshots::SnapshotRequests;
-use timecoin_node::driver::snapshots::fetch::{BLOCKLESS_MAX, Fetcher};
+use timecoin_node::sync::SnapshotRequests;
+use timecoin_node::sync::fetch::{BLOCKLESS_MAX, Fetcher};
 use timecoin_node::driver::tags::request;
 use timecoin_node::masternodes::Directory;
 use timecoin_node::network::Command;
@@ -93,11 +93,24 @@ async fn a_node_that_gets_no_blocks_asks_for_a_snapshot_whatever_blocks_it_has_d
     let Fixture { view, _dir, .. } = fixture();
     let height = Height(KeptSnapshots::distance(&view.genesis));
     view.state.store(Arc::new(ChainState { height, ..ChainState::clone(&view.state.load()) }));
+let blockless_max = Duration::from_secs(2);
+let (fetcher, mut sent) = far_behind(&view, blockless_max);
+    let begin = Instant::now();
+    let stop = CancellationToken::new();
+    let running = tokio::spawn(Arc::new(fetcher).run(stop.clone()));
+    let Some(Command::Request { kind: RequestKind::Snapshot, .. }) = sent.recv().await else { panic!("no request") };
+    assert!(begin.elapsed() >= blockless_max, "a block may still come");
+    assert!(!view.prefers_snapshot.load(Ordering::Relaxed), "it goes on asking for blocks");
+    stop.cancel();
+    running.await.unwrap();
+}
+
+/// Returns the fetcher of a node whose one peer claims the greatest height, and its commands.
+fn far_behind(view: &Arc<timecoin_node::view::View>, blockless_max: Duration) -> (Fetcher, mpsc::Receiver<Command>) {
     view.peers_height.store(u64::MAX, Ordering::Relaxed);
-    let (commands, mut sent) = mpsc::channel(64);
-    let directory = Arc::new(Directory::new(Arc::clone(&view)));
+    let (commands, sent) = mpsc::channel(64);
+    let directory = Arc::new(Directory::new(Arc::clone(view)));
     directory.peer_ready(PeerId::random());
-    let blockless_max = Duration::from_secs(2);
     let fetcher = Fetcher {
         directory,
         requests: Arc::new(SnapshotRequests::new(commands.clone())),
@@ -107,14 +120,18 @@ async fn a_node_that_gets_no_blocks_asks_for_a_snapshot_whatever_blocks_it_has_d
         blockless_max,
         fetched: CancellationToken::new(),
     };
-    let begin = Instant::now();
-    let stop = CancellationToken::new();
-    let running = tokio::spawn(Arc::new(fetcher).run(stop.clone()));
-    let Some(Command::Request { kind: RequestKind::Snapshot, .. }) = sent.recv().await else { panic!("no request") };
-    assert!(begin.elapsed() >= blockless_max, "a block may still come");
-    assert!(!view.prefers_snapshot.load(Ordering::Relaxed), "it goes on asking for blocks");
-    stop.cancel();
-    running.await.unwrap();
+(fetcher, sent)
+}
+
+/// Peers that claimed a long chain and never sent its snapshot kept a new node idle for a minute.
+#[tokio::test]
+async fn an_unproven_height_does_not_keep_a_new_node_from_asking_for_blocks_d_21() {
+    let Fixture { view, _dir, .. } = fixture();
+    let (fetcher, mut sent) = far_behind(&view, BLOCKLESS_MAX);
+    tokio::spawn(Arc::new(fetcher).run(CancellationToken::new()));
+    assert!(matches!(sent.recv().await, Some(Command::Request { kind: RequestKind::Snapshot, .. })));
+    assert!(view.prefers_snapshot.load(Ordering::Relaxed));
+    within("requests for blocks", async || (!view.prefers_snapshot.load(Ordering::Relaxed)).then_some(())).await;
 }
 
 /// How a peer answers.

@@ -16,6 +16,7 @@ mod history;
 mod http;
 mod intake;
 mod joining;
+mod later_rules;
 mod payments;
 mod restart;
 mod snapshot;

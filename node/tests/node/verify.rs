@@ -389,3 +389,20 @@ fn only_what_anybody_can_send_any_amount_of_travels_in_bulk() {
     let room = Load::default().room(1, 1).unwrap();
     assert_eq!(Job::Votes { from, bytes: Vec::new(), room }.lane(), Lane::Urgent);
 }
+
+#[tokio::test]
+async fn unknown_variants_are_forgiven_only_to_peers_that_list_later_rules_n_25() {
+    let mut pool = Pool::start();
+    let listed = [("/net/rules/1/a", Verdict::Reject), ("/other/rules/200/a", Verdict::Reject), ("/net/rules/200/a", Verdict::Ignore)];
+    for (name, expected) in listed {
+        pool.fixture.view.peer_rules.identified(pool.from.peer, "/net", &[libp2p::StreamProtocol::new(name)]);
+        pool.gossip(1, Topic::Transactions, vec![1, 0, 1, 0, 99]);
+        assert!(matches!(pool.command().await, Command::Verdict(_, verdict) if verdict == expected), "{name}");
+    }
+    pool.gossip_bundle(vec![1, 99]);
+    pool.put(Job::Answer { request: RequestId(1), from: pool.from, kind: RequestKind::Blocks, bytes: vec![1, 99] });
+    assert!(matches!(pool.next(true), Checked::Input(Input::Failed(RequestId(1)))));
+    pool.gossip_transactions(2, vec![forged(&pool.fixture.view, "")]);
+    let command = pool.command().await;
+    assert!(matches!(command, Command::Verdict(_, Verdict::Reject)), "only the bad signature counts: {command:?}");
+}

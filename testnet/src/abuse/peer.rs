@@ -6,12 +6,13 @@ use libp2p::multiaddr::Protocol;
 use libp2p::request_response::{self, Event, Message, ProtocolSupport};
 use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
-use libp2p::{Multiaddr, PeerId, StreamProtocol, Swarm, SwarmBuilder, identify, noise, tcp, yamux};
+use libp2p::{Multiaddr, PeerId, StreamProtocol, Swarm, SwarmBuilder, gossipsub, identify, noise, tcp, yamux};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 use timecoin_node::network::{RequestKind, network_name};
 use timecoin_protocol::hash::GenesisHash;
+use timecoin_protocol::wire::Topic;
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 
 /// Longest that a request may take; the same as at a node.
@@ -223,8 +224,24 @@ impl request_response::Codec for Raw {
 
 #[derive(NetworkBehaviour)]
 struct Protocols {
+    gossip: gossipsub::Behaviour,
     identify: identify::Behaviour,
     requests: request_response::Behaviour<Raw>,
+}
+
+/// Returns a gossipsub that takes places in the mesh and forwards nothing: no message gets a verdict.
+fn silent_gossip(network: &str) -> io::Result<gossipsub::Behaviour> {
+    let config = gossipsub::ConfigBuilder::default()
+        .validation_mode(gossipsub::ValidationMode::Anonymous)
+        .validate_messages()
+        .max_transmit_size(2 * timecoin_protocol::bounds::GOSSIP_BYTES_MAX)
+        .build()
+        .map_err(io::Error::other)?;
+    let mut gossip = gossipsub::Behaviour::new(gossipsub::MessageAuthenticity::Anonymous, config).map_err(io::Error::other)?;
+    for topic in [Topic::Transactions, Topic::Blocks, Topic::Masternodes] {
+        gossip.subscribe(&gossipsub::IdentTopic::new(format!("{network}/{}", topic.name()))).map_err(io::Error::other)?;
+    }
+    Ok(gossip)
 }
 
 /// The peer.
@@ -244,6 +261,7 @@ impl Peer {
     pub async fn new(target: &Target, way: Way, reads: bool) -> io::Result<Self> {
         let network = network_name(&target.genesis);
         let protocol = StreamProtocol::try_from_owned(format!("{network}/requests")).map_err(io::Error::other)?;
+let gossip = silent_gossip(&network)?;
         let config = request_response::Config::default().with_request_timeout(REQUEST_TIMEOUT);
         let mut swarm = SwarmBuilder::with_new_identity()
             .with_tokio()
@@ -251,6 +269,7 @@ impl Peer {
             .map_err(io::Error::other)?
             .with_quic()
             .with_behaviour(|keypair| Protocols {
+gossip,
                 identify: identify::Behaviour::new(identify::Config::new(network, keypair.public())),
                 requests: request_response::Behaviour::with_codec(
                     Raw { reads },

@@ -3,6 +3,7 @@
 use crate::store::block_file::BlockFile;
 use crate::store::open::block_gone;
 use crate::store::overlay::Overlay;
+use crate::store::reader::set_of;
 use crate::store::snapshot::Snapshot;
 use crate::store::tables::{self, OWNER_UTXOS, Rank, owner_key};
 use crate::store::{StoreError, StoreFile};
@@ -12,21 +13,6 @@ use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::ledger::{ChainState, genesis_state};
 use timecoin_protocol::snapshot::PartialUtxoSet;
 use timecoin_protocol::transaction::{OutPoint, Utxo};
-
-/// Outputs that are hashed at once.
-const OUTPUTS_AT_ONCE: usize = 16_384;
-
-/// Reads a table of outputs, in any order.
-fn set_of<E>(mut outputs: impl Iterator<Item = Result<(OutPoint, Utxo), E>>) -> Result<PartialUtxoSet, E> {
-    let mut set = PartialUtxoSet::default();
-    loop {
-        let some: Vec<_> = outputs.by_ref().take(OUTPUTS_AT_ONCE).collect::<Result<_, _>>()?;
-        if some.is_empty() {
-            return Ok(set);
-        }
-        set.add_outputs(&some);
-    }
-}
 
 /// Checks the state and both tables of outputs against the header of the checkpoint's block, or against genesis.
 pub fn check_ledger(ledger: &Database, blocks: &BlockFile, genesis: &Genesis) -> Result<ChainState, StoreError> {

@@ -1,6 +1,8 @@
 //! Whether this node is level with its peers.
 
+use crate::view::View;
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use timecoin_protocol::engine::PeerTag;
 use timecoin_protocol::validator::Height;
 
@@ -11,6 +13,15 @@ pub struct Level {
 }
 
 impl Level {
+    /// Shows readers the height of the peers, and whether this node is level with them.
+    pub(crate) fn publish(&self, view: &View, date_ms: u64) {
+        let state = view.state.load();
+        let alone = matches!(state.validators.members(), [only] if view.validator == Some(only.key));
+        let is_level = view.has_new_block(date_ms) || self.is_level(state.height, alone);
+        view.peers_height.store(self.height().unwrap_or_default().0, Ordering::Relaxed);
+        view.synced.store(is_level && view.hold.load().is_none(), Ordering::Relaxed);
+    }
+
     /// Notes the height that a peer claims, and forgets the claims of peers that are no longer connected.
     pub fn note(&mut self, peer: PeerTag, tip: Height, is_connected: impl Fn(PeerTag) -> bool) {
         self.tips.insert(peer, tip);

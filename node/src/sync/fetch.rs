@@ -5,7 +5,7 @@ use super::parts::Missing;
 use crate::bounds::{
     SNAPSHOT_ATTEMPTS_MAX, SNAPSHOT_OFFERS_MAX, SNAPSHOT_PEERS_MAX, SNAPSHOT_PIECES_MAX, SNAPSHOT_SILENCE_MS_MAX,
 };
-use crate::clock::Clock;
+use crate::clock::{Clock, date};
 use crate::masternodes::Directory;
 use crate::network::Command;
 use crate::store::{KeptSnapshots, SnapshotError, SnapshotSummary, Trust};
@@ -14,6 +14,7 @@ use futures::future::join_all;
 use libp2p::PeerId;
 use rand::seq::SliceRandom;
 use std::collections::HashSet;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -37,6 +38,8 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Time without a new block after which a node that is far behind takes a snapshot: longer than any request for blocks.
 pub const BLOCKLESS_MAX: Duration = Duration::from_secs(60);
+/// Maximum time that a new node waits for a proven snapshot before it also asks for blocks.
+const OFFER_TIME: Duration = Duration::from_secs(3);
 /// Time between two lines about the progress.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 /// Checked parts that wait to be written.
@@ -53,7 +56,7 @@ pub struct Fetcher {
     pub commands: mpsc::Sender<Command>,
     /// Blocks that are known to be on the chain (T-2).
     pub checkpoints: Vec<Checkpoint>,
-    /// The time.
+    /// The clock of the node.
     pub clock: Clock,
     /// Time without a new block after which a node that is far behind takes a snapshot, whatever blocks it has: its peers do not have the next one any more.
     pub blockless_max: Duration,
@@ -77,51 +80,78 @@ struct Download {
 impl Fetcher {
     /// Fetches a snapshot when this node is far behind, if it is new or no peer gives it blocks. Ends after that, or when told to.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let view = Arc::clone(self.view());
-        let fetch = async {
-            let (mut attempts, mut peers_max) = (0, SNAPSHOT_PEERS_MAX);
-            let mut last = (Height(0), Instant::now());
-            loop {
-                let height = view.state.load().height;
-                let is_new = attempts < SNAPSHOT_ATTEMPTS_MAX && height.0 < KeptSnapshots::distance(&view.genesis);
-                view.prefers_snapshot.store(is_new, Ordering::Relaxed);
-                if height != last.0 || !view.is_far_behind() {
-                    last = (height, Instant::now());
-                }
-                if !(is_new && view.is_far_behind() || last.1.elapsed() >= self.blockless_max) {
-                    sleep(if is_new { LOOK_INTERVAL } else { self.blockless_max / 5 }).await;
-                    continue;
-                }
-                let stuck_at = (!is_new).then_some(height);
-                if stuck_at.is_some() {
-                    tracing::warn!(%height, "no peer gives the next block; a snapshot will take the place of the blocks here");
-                }
-                match Arc::clone(&self).fetch(stuck_at, peers_max).await {
-                    Ok(Some(SnapshotSummary { block, outputs })) => {
-                        tracing::info!(height = %block.height, outputs, "the snapshot is complete");
-                        return self.fetched.cancel();
-                    }
-                    Ok(None) => {}
-                    Err(SnapshotError::Unneeded) => {
-                        tracing::info!("peers give blocks again; the snapshot is not needed")
-                    }
-                    Err(error) => {
-                        tracing::warn!(%error, "the snapshot is given up");
-                        // The line may be too slow for so many answers at once.
-                        peers_max = (peers_max / 2).max(1);
-                    }
-                }
-                view.fetching.store(None);
-                attempts = SNAPSHOT_ATTEMPTS_MAX.min(attempts + 1);
-                if is_new && attempts == SNAPSHOT_ATTEMPTS_MAX {
-                    tracing::info!("no snapshot can be had; fetching all blocks");
-                }
-                last.1 = Instant::now();
-                sleep(RETRY_PAUSE * attempts).await;
+        let view = self.view();
+        view.prefers_snapshot.store(self.has_few_blocks(), Ordering::Relaxed);
+        let work = async {
+            tokio::select! {
+                () = self.fetch_when_needed() => {}
+                never = self.limit_offer_time() => match never {},
             }
         };
-        stop.run_until_cancelled(fetch).await;
+        stop.run_until_cancelled(work).await;
         view.prefers_snapshot.store(false, Ordering::Relaxed);
+    }
+
+    /// Lets the engine ask for blocks if no snapshot is proven soon: heights are unsigned claims.
+    async fn limit_offer_time(&self) -> Infallible {
+        let view = self.view();
+        while self.has_few_blocks() && !view.is_far_behind() {
+            sleep(LOOK_INTERVAL).await;
+        }
+        sleep(OFFER_TIME).await;
+        if view.fetching.load().is_none() {
+            view.prefers_snapshot.store(false, Ordering::Relaxed);
+        }
+        std::future::pending().await
+    }
+
+    /// Returns once a snapshot is complete, or the node holds.
+    async fn fetch_when_needed(self: &Arc<Self>) {
+        let view = self.view();
+        let (mut attempts, mut peers_max) = (0, SNAPSHOT_PEERS_MAX);
+        let mut last = (Height(0), Instant::now());
+        let mut is_new = self.has_few_blocks();
+        while view.hold.load().is_none() {
+            let height = view.state.load().height;
+            is_new &= attempts < SNAPSHOT_ATTEMPTS_MAX && (self.has_few_blocks() || view.is_far_behind());
+            if height != last.0 || !view.is_far_behind() {
+                last = (height, Instant::now());
+            }
+            if !(is_new && view.is_far_behind() || last.1.elapsed() >= self.blockless_max) {
+                sleep(if is_new { LOOK_INTERVAL } else { self.blockless_max / 5 }).await;
+                continue;
+            }
+            let stuck_at = (!is_new).then_some(height);
+            if stuck_at.is_some() {
+                tracing::warn!(%height, "no peer has the next block; a snapshot will replace the local blocks");
+            }
+            match Arc::clone(self).fetch(stuck_at, peers_max).await {
+                Ok(Some(SnapshotSummary { block, outputs })) => {
+                    tracing::info!(height = %block.height, outputs, "the snapshot is complete");
+                    return self.fetched.cancel();
+                }
+                Ok(None) => {}
+                Err(SnapshotError::Unneeded) => tracing::info!("blocks arrive again; the snapshot is not needed"),
+                Err(error) => {
+                    tracing::warn!(%error, "snapshot download abandoned");
+                    view.prefers_snapshot.store(false, Ordering::Relaxed);
+                    // The line may be too slow for so many answers at once.
+                    peers_max = (peers_max / 2).max(1);
+                }
+            }
+            view.fetching.store(None);
+            attempts = SNAPSHOT_ATTEMPTS_MAX.min(attempts + 1);
+            if is_new && attempts == SNAPSHOT_ATTEMPTS_MAX {
+                tracing::info!("no snapshot is available; fetching all blocks");
+            }
+            last.1 = Instant::now();
+            sleep(RETRY_PAUSE * attempts).await;
+        }
+    }
+
+    /// Returns whether the own chain is too short to have a snapshot.
+    fn has_few_blocks(&self) -> bool {
+        self.view().state.load().height.0 < KeptSnapshots::distance(&self.view().genesis)
     }
 
     fn view(&self) -> &Arc<View> {
@@ -146,7 +176,9 @@ impl Fetcher {
         let peers = self.peers().into_iter().take(SNAPSHOT_OFFERS_MAX);
         let offers: Vec<Handover> = join_all(peers.map(|peer| self.offer(peer))).await.into_iter().flatten().collect();
         let best = offers.into_iter().max_by_key(|offer| offer.block.block.header.height);
+        let best = best.filter(|offer| offer.block.block.header.height > self.view().state.load().height);
         let Some(handover) = best.map(Arc::new) else { return Ok(None) };
+        self.view().prefers_snapshot.store(stuck_at.is_none(), Ordering::Relaxed);
 
         let (checked, mut parts) = mpsc::channel(PARTS_WAITING_MAX);
         let (view, content) = (Arc::clone(self.view()), Arc::clone(&handover));
@@ -167,11 +199,14 @@ impl Fetcher {
     async fn offer(&self, peer: PeerId) -> Option<Handover> {
         let body = self.requests.ask(peer, SnapshotRequest::Latest).await?;
         let (view, checkpoints, now_ms) =
-            (Arc::clone(self.view()), self.checkpoints.clone(), self.clock.now().millis());
+            (Arc::clone(self.view()), self.checkpoints.clone(), date().millis());
         let checked = spawn_blocking(move || {
             let Ok(Response::Snapshot(SnapshotPiece::Handover(handover))) =
                 Response::decode(RequestKind::Snapshot, &body)
             else {
+                if view.peer_rules.may_be_newer(&peer) {
+                    tracing::warn!(%peer, "cannot read the snapshot of a peer that lists newer rules; install a newer program if the network has changed them");
+                }
                 return None;
             };
             if !KeptSnapshots::is_due(&handover.block.block.header, handover.state.epoch_start) {
@@ -183,6 +218,11 @@ impl Fetcher {
             match trust.check(&handover, &view.genesis) {
                 Ok(block) if block.height > state.height => Some(*handover),
                 Ok(_) => None,
+                Err(SnapshotError::LaterRules(height)) => {
+                    let reason = format!("the snapshot of block {height} follows rules that this program does not know");
+                    super::hold::report(&view, reason);
+                    None
+                }
                 Err(error @ SnapshotError::Unknown(_)) => {
                     tracing::warn!(%error, "a snapshot cannot be taken");
                     None

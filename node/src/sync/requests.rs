@@ -1,7 +1,6 @@
 //! Requests for snapshots, which no engine makes.
 
-use crate::driver::tags::outbound;
-use crate::network::{Command, RequestKind};
+use crate::network::{Command, RequestKind, outbound};
 use libp2p::PeerId;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,0 +1,51 @@
+//! Holding at a decided block that breaks the rules of this program (`SPEC.md` N-24).
+//!
+//! The block is kept in a file of its own and judged again at each start. The file proves itself,
+//! so a newer program needs no migration, and a lost or torn file only costs fetching the block.
+
+use super::SyncState;
+use crate::store::StoreError;
+use crate::view::View;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use timecoin_protocol::block::CommittedBlock;
+use timecoin_protocol::bounds::RESPONSE_BYTES_MAX;
+use timecoin_protocol::codec::{decode, encode};
+use timecoin_protocol::engine::Hold;
+
+fn file(view: &View) -> Option<PathBuf> {
+    Some(view.chain.dir()?.join("held.block"))
+}
+
+/// Returns the block at which the last run held.
+pub(crate) fn saved(view: &View) -> Option<Arc<CommittedBlock>> {
+    decode(&std::fs::read(file(view)?).ok()?, RESPONSE_BYTES_MAX).ok()
+}
+
+/// Removes the block of an earlier hold. If that fails, the next start judges it once more.
+pub(crate) fn forget(view: &View) {
+    let _ = file(view).map(std::fs::remove_file);
+}
+
+/// Saves the block for the next start and informs the operator.
+///
+/// # Errors
+/// The ledger is damaged. That, and not a new rule, is why the block does not fit (D-11).
+pub(crate) fn begin(view: &View, hold: &Hold) -> Result<(), StoreError> {
+    view.chain.check_outputs()?;
+    if let Some(Err(error)) = file(view).map(|file| std::fs::write(file, encode(&hold.block))) {
+        tracing::warn!(%error, "cannot save the held block; the next start fetches it again");
+    }
+    let height = hold.block.block.header.height;
+    report(view, format!("the network decided block {height} under rules that this program does not know"));
+    tracing::info!(%height, reason = hold.reason, "the held block breaks a known rule");
+    Ok(())
+}
+
+/// Shows readers that the node holds, and logs it.
+pub(super) fn report(view: &View, reason: String) {
+    view.synced.store(false, Ordering::Relaxed);
+    view.hold.store(Some(Arc::new(reason)));
+    tracing::error!("{}", SyncState::of(view));
+}
