@@ -9,8 +9,8 @@
 //! This crate holds no consensus rule: those are in `timecoin-protocol`. It blocks an async thread
 //! with neither disk nor cryptography.
 //!
-//! Modules, each depending only on those above it: [`bounds`], [`exit`], [`failure`], [`disk_space`], [`open_files`], [`http_server`], [`priority`], [`clock`], [`signing`], [`config`], [`wallet`],
-//! [`store`], [`network`], [`view`], [`quorum`], [`masternodes`], [`verify`], [`driver`], [`metrics`], [`rpc`], [`web`], [`node`], [`cli`].
+//! Modules, each depending only on those above it: [`bounds`], [`exit`], [`failure`], [`disk_space`], [`open_files`], [`http_server`], [`priority`], [`signals`], [`clock`], [`signing`], [`config`], [`wallet`],
+//! [`store`], [`network`], [`view`], [`quorum`], [`masternodes`], [`sync`], `health`, [`verify`], [`driver`], [`metrics`], [`rpc`], [`web`], [`node`], [`cli`].
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
 
 pub mod bounds;
@@ -19,8 +19,8 @@ pub mod clock;
 pub mod config;
 pub mod disk_space;
 pub mod driver;
-pub mod exit;
 pub mod failure;
+mod health;
 pub mod http_server;
 pub mod masternodes;
 pub mod metrics;
@@ -30,9 +30,12 @@ pub mod open_files;
 pub mod priority;
 pub mod quorum;
 pub mod rpc;
+pub mod signals;
 pub mod signing;
 pub mod store;
+pub mod sync;
 pub mod verify;
 pub mod view;
-pub mod wallet;
 pub mod web;
+
+pub use timecoin_client::{exit, wallet};

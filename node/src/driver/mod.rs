@@ -19,14 +19,16 @@ pub mod intake;
 pub mod tags;
 
 pub mod blocks;
-mod listeners;
+mod recovery_quota;
 mod outbox;
 mod readers;
 mod rebroadcast;
 
 #[doc(hidden)]
 pub use crate::sync::{self as snapshots, Level};
-pub use listeners::Listeners;
+pub use recovery_quota::RecoveryQuota;
+#[doc(hidden)]
+pub use recovery_quota::RecoveryQuota as Listeners;
 pub use outbox::Outbox;
 pub use readers::Readers;
 pub use rebroadcast::Rebroadcast;
@@ -38,7 +40,7 @@ use crate::clock::{Clock, date};
 use crate::exit::Exit;
 use crate::sync::hold;
 use crate::verify::lanes::{Lanes, Limits, Portion, Taken};
-use crate::verify::{Checked, VerifierOutputs};
+use crate::verify::{DriverInput, VerifierOutputs};
 use crate::view::Question;
 use consensus::{Consensus, TurnError};
 use effects::EffectHandler;
@@ -49,7 +51,7 @@ use timecoin_protocol::wire::Response;
 
 /// The driver's queue, with its bounds.
 #[must_use]
-pub fn queue() -> Arc<Lanes<Checked>> {
+pub fn queue() -> Arc<Lanes<DriverInput>> {
     Arc::new(Lanes::new(
         Limits { items: DRIVER_INPUTS_MAX, bytes: DRIVER_URGENT_BYTES_MAX },
         Limits { items: DRIVER_INPUTS_MAX, bytes: DRIVER_BULK_BYTES_MAX },
@@ -90,7 +92,7 @@ impl DriverError {
 #[derive(Debug)]
 pub struct Driver {
     consensus: Consensus,
-    queue: Arc<Lanes<Checked>>,
+    queue: Arc<Lanes<DriverInput>>,
     /// Checks lone messages.
     verifier: Arc<VerifierOutputs>,
     handler: EffectHandler,
@@ -107,7 +109,7 @@ impl Driver {
     #[must_use]
     pub fn new(
         consensus: Consensus,
-        queue: Arc<Lanes<Checked>>,
+        queue: Arc<Lanes<DriverInput>>,
         verifier: Arc<VerifierOutputs>,
         handler: EffectHandler,
         clock: Clock,
@@ -137,7 +139,7 @@ impl Driver {
     }
 
     /// Waits for inputs or for a deadline; nothing once the queue is closed.
-    fn wait(&self) -> Option<Vec<Checked>> {
+    fn wait(&self) -> Option<Vec<DriverInput>> {
         let all =
             Portion { urgent: TURN_INPUTS_MAX, urgent_bytes: usize::MAX, bulk_bytes: TURN_BULK_BYTES_MAX, takers: 1 };
         let until = match self.deadline() {
@@ -155,7 +157,7 @@ impl Driver {
         [self.consensus.engine().deadline(), self.handler.deadline()].into_iter().flatten().min()
     }
 
-    fn turn(&mut self, items: Vec<Checked>) -> Result<(), DriverError> {
+    fn turn(&mut self, items: Vec<DriverInput>) -> Result<(), DriverError> {
         let now = self.clock.now();
 self.follow_date(now);
         let mut inputs: Vec<Input> = self.failed.drain(..).map(Input::Failed).collect();
@@ -183,11 +185,11 @@ self.follow_date(now);
     }
 
     /// Checks lone messages, which nobody has checked yet.
-    fn checked(&self, items: Vec<Checked>) -> Vec<Checked> {
+    fn checked(&self, items: Vec<DriverInput>) -> Vec<DriverInput> {
         let checked = RefCell::new(Vec::with_capacity(items.len()));
         for item in items {
             match item {
-                Checked::Job(job) => {
+                DriverInput::Job(job) => {
                     self.verifier.check(vec![*job], &|_, result, _| checked.borrow_mut().push(result));
                 }
                 item => checked.borrow_mut().push(item),
@@ -196,9 +198,9 @@ self.follow_date(now);
         checked.into_inner()
     }
 
-    fn input(&mut self, item: Checked, questions: &mut Vec<Question>) -> Option<Input> {
+    fn input(&mut self, item: DriverInput, questions: &mut Vec<Question>) -> Option<Input> {
         match item {
-            Checked::Input(input) => {
+            DriverInput::Input(input) => {
                 if let Input::Answered(_, peer, response) = &input
                     && let Response::Status(status) = &**response
                 {
@@ -207,8 +209,8 @@ self.level.publish(&self.handler.view, date().millis());
                 }
                 Some(input)
             }
-            Checked::Local { .. } if self.is_holding => None,
-            Checked::Local { transaction, test_only, admission } => {
+            DriverInput::Local { .. } if self.is_holding => None,
+            DriverInput::Local { transaction, test_only, admission } => {
                 let tag = self.handler.callers.add(admission);
                 Some(if test_only {
                     Input::Test(tag, transaction)
@@ -216,8 +218,8 @@ self.level.publish(&self.handler.view, date().millis());
                     Input::Transactions(Source::Local(tag), vec![transaction])
                 })
             }
-            Checked::Job(_) => None, // checked by now
-            Checked::Question(question) => {
+            DriverInput::Job(_) => None, // checked by now
+            DriverInput::Question(question) => {
                 questions.push(question);
                 None
             }

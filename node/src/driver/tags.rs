@@ -6,7 +6,7 @@
 use crate::bounds::PEER_TAGS_MAX;
 use crate::network::InboundId;
 pub use crate::network::{outbound, request};
-use crate::verify::From;
+use crate::verify::SourcePeer;
 use libp2p::PeerId;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -40,10 +40,10 @@ impl PeerTags {
 
     /// The peer by both names; a peer that has no number gets the next one, which may take away the
     /// oldest number of all.
-    pub fn of(&self, peer: PeerId) -> From {
+    pub fn of(&self, peer: PeerId) -> SourcePeer {
         let mut table = self.table();
         if let Some(tag) = table.tags.get(&peer) {
-            return From { peer, tag: *tag };
+            return SourcePeer { peer, tag: *tag };
         }
         let tag = PeerTag(table.next);
         table.next = table.next.wrapping_add(1);
@@ -54,7 +54,7 @@ impl PeerTags {
         {
             table.tags.remove(&oldest);
         }
-        From { peer, tag }
+        SourcePeer { peer, tag }
     }
 
     /// The peer with this number, unless it is gone.
@@ -119,7 +119,7 @@ use timecoin_protocol::engine::RequestId;
     #[test]
     fn the_oldest_number_makes_room() {
         let tags = PeerTags { table: Mutex::default(), max: 2 };
-        let froms: Vec<From> = (0..3).map(|_| tags.of(PeerId::random())).collect();
+        let froms: Vec<SourcePeer> = (0..3).map(|_| tags.of(PeerId::random())).collect();
         let known: Vec<bool> = froms.iter().map(|from| tags.peer(from.tag).is_some()).collect();
         assert_eq!(known, [false, true, true]);
     }

@@ -1,10 +1,9 @@
 //! Numbers that the node keeps anyway, read from the view each time somebody asks.
 
 use super::families::{Families, Family};
-use super::health::Report;
+use crate::health::Report;
 use crate::network::{Counters, PeerInfo};
 use crate::quorum::Heard;
-use crate::signing;
 use crate::view::View;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
@@ -113,7 +112,7 @@ impl Gauges {
     /// Whether this node's validator signs, and with what weight; nothing for a node without a validator key.
     fn encode_own(&self, families: &mut Families<'_>) -> Result<(), Error> {
         let Some(key) = self.view.validator else { return Ok(()) };
-        let state = signing::word(&self.view.gauges.load().signing);
+        let (state, _) = self.view.signing();
         let about = "1 for the signing state of this validator's key";
         let states = SIGNING.map(|word| (word.to_owned(), u64::from(word == state)));
         families.gauges(&Family::new("own_signing", about), "state", states)?;
@@ -172,7 +171,7 @@ fn median<T: Copy + Ord>(mut values: Vec<T>) -> Option<T> {
 }
 
 /// Returns the share of blocks that a validator signed; none before a block was seen.
-fn signed_share(seen: &Participation) -> Option<f64> {
+pub(super) fn signed_share(seen: &Participation) -> Option<f64> {
     (seen.blocks > 0).then(|| f64::from(seen.signed) / f64::from(seen.blocks))
 }
 
@@ -196,6 +195,10 @@ impl Collector for Gauges {
         self.encode_own(&mut families)?;
         self.encode_peers(&mut families)?;
         self.encode_validators(&mut families)?;
+        super::watched::encode(&self.view, &mut families)?;
+        let about = "Lines of output that were dropped because they could not be written";
+        let lines = super::LOG_LINES_DROPPED.load(Ordering::Relaxed);
+        families.counter(&Family::new("log_lines_dropped", about), lines)?;
         let about = "What was dropped because the node had no room for it";
         families.counters(&Family::new("dropped", about), "kind", self.dropped())?;
         let about = "Requests of peers that were refused because they asked too often";

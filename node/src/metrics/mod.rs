@@ -7,9 +7,9 @@ mod events;
 mod exposition;
 mod families;
 mod gauges;
-mod health;
 mod own;
 mod process;
+pub(crate) mod watched;
 
 use crate::http_server;
 use crate::network::Counters;
@@ -22,8 +22,8 @@ use axum::routing::get;
 use events::Events;
 use exposition::Format;
 use gauges::Gauges;
-use health::Report;
-pub use health::warnings;
+use crate::health::Report;
+pub use crate::health::warnings;
 use own::OwnValidator;
 pub use process::Databases;
 use process::ProcessFigures;
@@ -31,10 +31,14 @@ use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 const TEXT: &str = "text/plain; charset=utf-8";
+
+/// Number of lines of output that this process could not write.
+pub(crate) static LOG_LINES_DROPPED: AtomicU64 = AtomicU64::new(0);
 
 /// Registers the metrics of a node in `registry`: what `view` shows, what the swarm dropped, and its databases. Must be called
 /// within a tokio runtime: a task counts the news until the view is gone.

@@ -6,7 +6,7 @@ use super::error::{RpcError, code};
 use super::headers::not_here;
 use super::shape;
 use super::table::{Access, Answer, Handler, Method, optional, required};
-use crate::metrics::warnings;
+use crate::health::warnings;
 use crate::sync::SyncState;
 use crate::store::SnapshotSummary;
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! The server itself: help, description, uptime, stop.
 
 use super::args::Args;
-use super::context::{Context, now};
+use super::context::{Context};
 use super::error::{RpcError, code};
 use super::table::{self, Access, Answer, Handler, Method, optional};
 use serde_json::json;

@@ -15,7 +15,7 @@ mod context;
 mod control;
 mod cookie;
 mod error;
-mod explain;
+mod unknown_method;
 mod finality;
 mod headers;
 mod history;
@@ -58,7 +58,7 @@ use bounds::{
     SUBSCRIPTIONS_PER_CONNECTION_MAX, UNREAD_BYTES_MAX,
 };
 use cookie::Cookie;
-use explain::Explain;
+use unknown_method::Explain;
 use http::FrontLayer;
 use jsonrpsee::RpcModule;
 use jsonrpsee::core::RegisterMethodError;
@@ -128,6 +128,16 @@ pub async fn serve(
         );
         return Err(Error::new(ErrorKind::InvalidInput, text));
     }
+    serve_on_any_address(options, view, calls, stop).await
+}
+
+/// Like [`serve`], but does not require a password on addresses other than loopback.
+pub(crate) async fn serve_on_any_address(
+    options: RpcOptions,
+    view: Arc<View>,
+    calls: Calls,
+    stop: CancellationToken,
+) -> Result<RpcServer, Error> {
     let listener = listen(options.listen)?;
     let address = listener.local_addr()?;
     // After the port is ours: a second node that fails to start leaves the first one's cookie alone.

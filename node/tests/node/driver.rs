@@ -17,7 +17,7 @@ use timecoin_node::store::{Disks, Opened, Store};
 use timecoin_node::verify::cache::CheckedSignatures;
 use timecoin_node::verify::lanes::{Lane, Lanes};
 use timecoin_node::verify::seen::SeenVotes;
-use timecoin_node::verify::{Checked, VerifierOutputs};
+use timecoin_node::verify::{DriverInput, VerifierOutputs};
 use timecoin_node::view::{News, Question, SubmitError, View};
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
 use timecoin_protocol::engine::{Admitted, Config, Engine, Path, Status, Tuning};
@@ -41,7 +41,7 @@ struct Solo {
     key: SecretKey,
     journal: Disk,
     view: Arc<View>,
-    queue: Arc<Lanes<Checked>>,
+    queue: Arc<Lanes<DriverInput>>,
     commands: mpsc::Receiver<Command>,
     driver: Option<Driver>,
 }
@@ -121,8 +121,8 @@ impl Solo {
         let (admission, admitted) = oneshot::channel();
         let (reply, certificate) = oneshot::channel();
         let transaction = Verified::by_own_hand(transaction);
-        self.queue.try_push(Lane::Bulk, Checked::Local { transaction, test_only: false, admission }, 300).unwrap();
-        self.queue.try_push(Lane::Urgent, Checked::Question(Question::Certificate(txid, reply)), 0).unwrap();
+        self.queue.try_push(Lane::Bulk, DriverInput::Local { transaction, test_only: false, admission }, 300).unwrap();
+        self.queue.try_push(Lane::Urgent, DriverInput::Question(Question::Certificate(txid, reply)), 0).unwrap();
         (txid, (admitted, certificate))
     }
 }

@@ -93,7 +93,8 @@ async fn start(home: &Path, bootstrap: Vec<Multiaddr>) -> Node {
 }
 
 async fn ask(node: &Node, method: &str, params: Value) -> String {
-    format!("{:?}", crate::http::call(&node.rpc.unwrap(), method, params).await)
+    let call = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
+crate::http::post(node.rpc.unwrap(), &call.to_string()).await.json().to_string()
 }
 
 #[tokio::test(flavor = "multi_thread")]

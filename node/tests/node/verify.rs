@@ -9,7 +9,7 @@ use timecoin_node::network::{Command, GossipId, Load, RequestKind};
 use timecoin_node::verify::cache::CheckedSignatures;
 use timecoin_node::verify::lanes::{Lane, Lanes, Limits, Portion, Taken};
 use timecoin_node::verify::seen::SeenVotes;
-use timecoin_node::verify::{self, Checked, From, Job, VerifierOutputs, Verifiers};
+use timecoin_node::verify::{self, DriverInput, SourcePeer, Job, VerifierOutputs, Verifiers};
 use timecoin_node::view::SubmitError;
 use timecoin_protocol::block::evidence::TwoBlockVotes;
 use timecoin_protocol::block::{BlockPhase, BlockVote, Evidence};
@@ -31,12 +31,12 @@ const BULK_MAX: usize = 2;
 struct Pool {
     fixture: Fixture,
     jobs: Arc<Lanes<Job>>,
-    driver: Arc<Lanes<Checked>>,
+    driver: Arc<Lanes<DriverInput>>,
     outputs: Arc<VerifierOutputs>,
     commands: mpsc::Receiver<Command>,
     announcements: mpsc::Receiver<(GossipId, Verified<Announcement>)>,
     verifiers: Option<Verifiers>,
-    from: From,
+    from: SourcePeer,
     waiting: Load,
 }
 
@@ -65,7 +65,7 @@ impl Pool {
             commands: command_sender,
         });
         let verifiers = Verifiers::start(Arc::clone(&jobs), &outputs, &driver, &Failure::default()).unwrap();
-        let from = From { peer: PeerId::random(), tag: PeerTag(1) };
+        let from = SourcePeer { peer: PeerId::random(), tag: PeerTag(1) };
         let (verifiers, waiting) = (Some(verifiers), Load::default());
         Self { fixture, jobs, driver, outputs, commands, announcements, verifiers, from, waiting }
     }
@@ -112,7 +112,7 @@ impl Pool {
     }
 
     /// The next input of the driver; only from the urgent lane, if so wanted.
-    fn next(&self, urgent_only: bool) -> Checked {
+    fn next(&self, urgent_only: bool) -> DriverInput {
         let portion = Portion { urgent: 1, urgent_bytes: 1, bulk_bytes: usize::from(!urgent_only), takers: 1 };
         match self.driver.take(&[portion], Some(Instant::now() + PATIENCE)) {
             Taken::Items(mut items) => items.remove(0),
@@ -176,7 +176,7 @@ async fn evidence_is_passed_on_once_for_each_validator_that_it_is_against() {
         pool.gossip_evidence(pool.evidence(round, &validator(who)));
         pool.passes_on(count).await;
         if count > 0 {
-            assert!(matches!(pool.next(true), Checked::Input(Input::Votes(..))));
+            assert!(matches!(pool.next(true), DriverInput::Input(Input::Votes(..))));
         }
     }
     assert!(pool.commands.try_recv().is_err());
@@ -190,7 +190,7 @@ async fn a_batch_with_a_forged_signature_is_rejected_whole_and_a_good_one_awaits
     assert_eq!(pool.verdict().await, (1, Verdict::Reject));
     pool.gossip_transactions(2, vec![transaction(&view, "c"), transaction(&view, "d")]);
     match pool.next(false) {
-        Checked::Input(Input::Transactions(Source::Gossip(PeerTag(1), tag), transactions)) => {
+        DriverInput::Input(Input::Transactions(Source::Gossip(PeerTag(1), tag), transactions)) => {
             assert_eq!((tag.0, transactions.len()), (2, 2));
         }
         other => panic!("{other:?}"),
@@ -206,7 +206,7 @@ async fn a_validators_vote_is_passed_on_at_once_and_a_strangers_goes_nowhere() {
     pool.gossip_vote(0, &validator(0));
     pool.passes_on(1).await;
     match pool.next(true) {
-        Checked::Input(Input::Votes(PeerTag(1), votes)) => assert_eq!(*votes[0], pool.vote(0, &validator(0))),
+        DriverInput::Input(Input::Votes(PeerTag(1), votes)) => assert_eq!(*votes[0], pool.vote(0, &validator(0))),
         other => panic!("{other:?}"),
     }
 }
@@ -230,7 +230,7 @@ async fn of_a_bundle_only_what_is_new_is_handed_in_and_passed_on() {
         }
         // Before the next bundle, which another thread may hand in first.
         match pool.next(true) {
-            Checked::Input(Input::Votes(PeerTag(1), votes)) => {
+            DriverInput::Input(Input::Votes(PeerTag(1), votes)) => {
                 assert!(votes.iter().map(|vote| &**vote).eq(&new), "{votes:?}");
             }
             other => panic!("{other:?}"),
@@ -250,7 +250,7 @@ async fn a_bundle_with_a_forged_vote_is_rejected_whole_and_its_good_votes_are_ne
     pool.blames_sender().await;
     pool.gossip_votes(vec![good]);
     pool.passes_on(1).await;
-    assert!(matches!(pool.next(true), Checked::Input(Input::Votes(_, votes)) if votes.len() == 1));
+    assert!(matches!(pool.next(true), DriverInput::Input(Input::Votes(_, votes)) if votes.len() == 1));
 }
 
 #[tokio::test]
@@ -262,7 +262,7 @@ async fn a_vote_of_a_later_epoch_is_taken_if_it_is_the_own_keys_and_never_passed
     pool.gossip_vote(5, &own());
     pool.passes_on(0).await;
     match pool.next(true) {
-        Checked::Input(Input::Votes(_, votes)) => assert_eq!(votes.len(), 1),
+        DriverInput::Input(Input::Votes(_, votes)) => assert_eq!(votes.len(), 1),
         other => panic!("no vote: {other:?}"),
     }
     assert!(pool.commands.try_recv().is_err());
@@ -296,7 +296,7 @@ async fn a_bad_answer_fails_its_request_and_penalizes_who_gave_it() {
     for (number, bytes) in [(1, vec![0xff; 9]), (2, forged)] {
         let request = RequestId(number);
         pool.put(Job::Answer { request, from: pool.from, kind: RequestKind::Transactions, bytes });
-        assert!(matches!(pool.next(true), Checked::Input(Input::Failed(id)) if id == request));
+        assert!(matches!(pool.next(true), DriverInput::Input(Input::Failed(id)) if id == request));
         match pool.command().await {
             Command::Penalize(peer, Offence::InvalidAnswer) => assert_eq!(peer, pool.from.peer),
             other => panic!("{other:?}"),
@@ -305,7 +305,7 @@ async fn a_bad_answer_fails_its_request_and_penalizes_who_gave_it() {
     let bytes = encode(&vec![transaction(&view, "a")]);
     pool.put(Job::Answer { request: RequestId(3), from: pool.from, kind: RequestKind::Transactions, bytes });
     match pool.next(true) {
-        Checked::Input(Input::Answered(RequestId(3), PeerTag(1), response)) => {
+        DriverInput::Input(Input::Answered(RequestId(3), PeerTag(1), response)) => {
             assert!(matches!(&*response, Response::Transactions(all) if all.len() == 1));
         }
         other => panic!("{other:?}"),
@@ -339,7 +339,7 @@ async fn a_signature_found_valid_is_remembered_and_not_checked_again() {
     bad.signature_checks(&view.genesis_hash, &mut checks);
     pool.outputs.signatures.insert(&checks[0]);
     pool.gossip_transactions(2, vec![bad]);
-    assert!(matches!(pool.next(false), Checked::Input(Input::Transactions(..))));
+    assert!(matches!(pool.next(false), DriverInput::Input(Input::Transactions(..))));
 }
 
 #[tokio::test]
@@ -355,7 +355,7 @@ async fn a_flood_of_transactions_that_the_driver_does_not_take_delays_no_vote() 
         let batch = VoteBatch::sign(Epoch(0), Phase::Prepare.votes(&txids), &validator(0), &view.genesis_hash);
         pool.gossip_votes(vec![Vote::Finality(Arc::new(batch))]);
         pool.passes_on(1).await;
-        assert!(matches!(pool.next(true), Checked::Input(Input::Votes(..))));
+        assert!(matches!(pool.next(true), DriverInput::Input(Input::Votes(..))));
     }
 }
 
@@ -382,7 +382,7 @@ async fn announcements_go_to_the_directory_and_the_surplus_is_ignored() {
 
 #[test]
 fn only_what_anybody_can_send_any_amount_of_travels_in_bulk() {
-    let from = From { peer: PeerId::random(), tag: PeerTag(0) };
+    let from = SourcePeer { peer: PeerId::random(), tag: PeerTag(0) };
     let lane = |topic| Job::Gossip { id: GossipId(0), from, topic, bytes: Vec::new() }.lane();
     let topics = [Topic::Transactions, Topic::Blocks, Topic::Masternodes];
     assert_eq!(topics.map(lane), [Lane::Bulk, Lane::Urgent, Lane::Bulk]);
@@ -401,7 +401,7 @@ async fn unknown_variants_are_forgiven_only_to_peers_that_list_later_rules_n_25(
     }
     pool.gossip_bundle(vec![1, 99]);
     pool.put(Job::Answer { request: RequestId(1), from: pool.from, kind: RequestKind::Blocks, bytes: vec![1, 99] });
-    assert!(matches!(pool.next(true), Checked::Input(Input::Failed(RequestId(1)))));
+    assert!(matches!(pool.next(true), DriverInput::Input(Input::Failed(RequestId(1)))));
     pool.gossip_transactions(2, vec![forged(&pool.fixture.view, "")]);
     let command = pool.command().await;
     assert!(matches!(command, Command::Verdict(_, Verdict::Reject)), "only the bad signature counts: {command:?}");

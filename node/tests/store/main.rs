@@ -9,7 +9,6 @@ mod model;
 mod power_loss;
 mod pruning;
 mod rebuild;
-mod released;
 mod support;
 mod upkeep;
 mod versions;

@@ -51,7 +51,7 @@ impl Cut {
 
 /// The network between the nodes.
 #[derive(Debug)]
-pub(super) struct Network {
+pub(super) struct FaultyLinks {
     faults: NetworkFaults,
     regions: Regions,
     places: Vec<Region>,
@@ -60,7 +60,7 @@ pub(super) struct Network {
     pub healed: bool,
 }
 
-impl Network {
+impl FaultyLinks {
     pub fn new(faults: NetworkFaults, regions: Regions, nodes: usize, chance: &mut Chance) -> Self {
         let first = chance.index(regions.len());
         let places = (0..nodes)

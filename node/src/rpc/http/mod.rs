@@ -7,7 +7,7 @@ mod gate;
 pub use gate::{FromPage, Gate, Pages};
 
 use super::bounds::{REQUEST_BYTES_MAX, REQUEST_MS_MAX, RESPONSE_BYTES_MAX};
-use super::explain::OverHttp;
+use super::unknown_method::OverHttp;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_MAX_AGE,

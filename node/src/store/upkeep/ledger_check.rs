@@ -12,7 +12,7 @@ use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::ledger::{ChainState, genesis_state};
 use timecoin_protocol::snapshot::PartialUtxoSet;
-use timecoin_protocol::transaction::{OutPoint, Utxo};
+use timecoin_protocol::transaction::Utxo;
 
 /// Checks the state and both tables of outputs against the header of the checkpoint's block, or against genesis.
 pub fn check_ledger(ledger: &Database, blocks: &BlockFile, genesis: &Genesis) -> Result<ChainState, StoreError> {

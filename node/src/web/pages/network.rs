@@ -2,6 +2,7 @@
 //! people live.
 
 use super::Frame;
+use crate::sync::SyncState;
 use crate::network::PeerInfo;
 use crate::rpc::duration;
 use crate::web::bounds::PAGE_MEMBERS_MAX;
@@ -24,7 +25,7 @@ const OWN_AGENT: &str = concat!("timed/", env!("CARGO_PKG_VERSION"));
 
 #[derive(Debug, Template)]
 #[template(path = "network.html")]
-struct Network {
+struct NetworkPage {
     frame: Frame,
     state: String,
     total: usize,
@@ -57,14 +58,14 @@ pub async fn show(State(site): State<Arc<Site>>, headers: HeaderMap) -> Result<R
     let frame = site.live_frame("network", site.version(&Subject::Blocks));
     let view = &site.context.view;
     let (peers, state) = (view.peers.load(), view.state.load_full());
-    let said = match (site.context.synced(), peers.is_empty()) {
-        (true, _) => format!("This node is level with the network, at block {}.", state.height),
-        (false, true) => format!("This node has no connection; its last block is {}.", state.height),
-        (false, false) => format!("This node is catching up with the network, at block {}.", state.height),
-    };
+let said = match SyncState::of(view) {
+SyncState::FetchingBlocks if peers.is_empty() => format!("This node has no connection; its last block is {}.", state.height),
+holding @ SyncState::Holding(_) => format!("This node is {holding}."),
+sync => format!("This node is {sync}, at block {}.", state.height),
+};
     Ok(page(
         StatusCode::OK,
-        &Network {
+        &NetworkPage {
             frame,
             state: said,
             total: peers.len(),

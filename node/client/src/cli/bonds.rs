@@ -1,0 +1,108 @@
+//! `time-cli bond` and `time-cli unbond`: becoming a validator and ceasing to be one.
+
+use super::NodeArgs;
+use super::money::{FeeArgs, Session, announce};
+use super::source::WalletSource;
+use crate::Error;
+use crate::account::{LockShape, unspent};
+use crate::cli::output::Output;
+use crate::exit::Exit;
+use crate::wallet::{bond, parse_amount, read_key, withdraw};
+use clap::Args;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::bounds::INPUTS_MAX;
+use timecoin_protocol::keys::{PublicKey, SecretKey};
+use timecoin_protocol::transaction::Input;
+
+/// Bytes before the ed25519 key in a libp2p peer id.
+const PEER_ID_PREFIX: [u8; 6] = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20];
+
+/// Arguments of `bond`.
+#[derive(Clone, Debug, Args)]
+pub struct BondArgs {
+    /// How much: at least 1000 TIME. The weight counts from the epoch after the next on.
+    amount: String,
+    /// File of the validator's key (`timed keys`): it must sign for its bond.
+    #[arg(long, value_name = "FILE")]
+    validator_key: PathBuf,
+    #[command(flatten)]
+    fee: FeeArgs,
+}
+
+impl BondArgs {
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+        let amount = parse_amount(&self.amount)?;
+        let validator = read_key(&self.validator_key)?;
+        let session = Session::open(node, source, &self.fee, output).await?;
+        self.check_key(&validator, &session).await?;
+        let (transaction, selection) = bond(&session.plan()?, &validator, session.home()?, amount)?;
+        announce(&selection, output);
+        output.detail(&format!("bonded for validator key {}", validator.public()));
+        session.send(&transaction, output).await?;
+        Ok(Exit::Ok)
+    }
+
+    /// Refuses the network key of the node that is asked: its file looks like that of the validator key.
+    async fn check_key(&self, validator: &SecretKey, session: &Session) -> Result<(), Error> {
+        let info = session.client().call("getnetworkinfo", json!([])).await?;
+        let peer_id = bs58::encode([&PEER_ID_PREFIX[..], &validator.public().0].concat()).into_string();
+        if info.get("peer_id").is_some_and(|own| *own == peer_id) {
+            let (path, url) = (self.validator_key.display(), session.client().url());
+            return Err(Error::input(format!(
+                "{path} is the network key of the node at {url}, which never votes; the money would be locked for \
+                 nothing. Name its validator key (`timed keys` shows the file)"
+            )));
+        }
+        Ok(())
+    }
+}
+
+/// Arguments of `unbond`.
+#[derive(Clone, Debug, Args)]
+pub struct UnbondArgs {
+    /// Only the bonds of this validator (its public key); else all bonds of the wallet.
+    #[arg(long, value_name = "KEY")]
+    validator: Option<PublicKey>,
+    #[command(flatten)]
+    fee: FeeArgs,
+}
+
+impl UnbondArgs {
+    /// Runs it: one transaction for each address that has bonds, and validator that it has them for, and more if they do not fit.
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+        let session = Session::open(node, source, &self.fee, output).await?;
+        let mut withdrawn = false;
+        for key in &session.keys {
+            for (validator, bonds) in self.bonds_of(&session, key).await? {
+                for bonds in bonds.chunks(INPUTS_MAX) {
+                    let genesis = &session.network.genesis_hash;
+                    let transaction = withdraw(bonds.to_vec(), validator, key, &session.fees, genesis)?;
+                    session.send(&transaction, output).await?;
+                    withdrawn = true;
+                }
+            }
+        }
+        if withdrawn {
+            Ok(Exit::Ok)
+        } else {
+            Err(Error::input("the wallet has no bond to withdraw; `time-cli balance` shows what is unbonding"))
+        }
+    }
+
+    /// Returns the bonds to withdraw, by validator.
+    async fn bonds_of(&self, session: &Session, key: &SecretKey) -> Result<BTreeMap<PublicKey, Vec<Input>>, Error> {
+        let outputs = unspent(session.client(), &Owner::from(&key.public()), session.network.kind).await?;
+        let mut bonds: BTreeMap<PublicKey, Vec<Input>> = BTreeMap::new();
+        for output in &outputs {
+            if let LockShape::Bond { validator } = output.lock
+                && self.validator.is_none_or(|only| only == validator)
+            {
+                bonds.entry(validator).or_default().push(output.input());
+            }
+        }
+        Ok(bonds)
+    }
+}

@@ -1,0 +1,180 @@
+//! The command line of `time-cli`: wallet, and every RPC method by its name.
+
+mod bonds;
+pub mod completions;
+mod history;
+mod keystore;
+mod method;
+mod money;
+pub mod output;
+pub mod program;
+mod receipt;
+mod request;
+mod source;
+mod terminal;
+mod watch;
+
+use crate::Client;
+use crate::Error;
+use crate::exit::Exit;
+use crate::text::{clean_path, clean_text};
+use clap::builder::{OsStringValueParser, TypedValueParser};
+use clap::{Args, Parser, Subcommand};
+use completions::Completions;
+use output::Output;
+use source::WalletSource;
+use std::any::TypeId;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+/// TimeCoin's wallet and RPC client.
+#[derive(Debug, Parser)]
+#[command(
+    name = "time-cli",
+    version,
+    about = "TimeCoin's wallet, and a client for a node's JSON-RPC",
+    after_help = "Amounts are exact decimal TIME (1.5) or whole units with a u (150000000u).\n\n\
+        Examples:\n  \
+        time-cli wallet create --network testnet       a new wallet; write its recovery phrase down\n  \
+        time-cli send ttime1… 2.5                      pay, and wait until the payment is final\n  \
+        time-cli --dev balance                         the accounts of `timed dev`\n  \
+        time-cli receipt TXID --output paid.txt        proof of a payment, which `time-cli verify paid.txt` checks\n  \
+        time-cli getblockcount                         any RPC method by its name\n  \
+        time-cli rpc getblock 12 2                     the same, with parameters (JSON where it is JSON)\n  \
+        time-cli rpc help getblock                     what the node says about a method\n\n\
+        Exit codes: 0 ok, 1 failed or refused, 2 wrong command line, wallet or access, 5 node unreachable."
+)]
+struct TimeCli {
+    #[command(flatten)]
+    node: NodeArgs,
+    #[command(flatten)]
+    wallet: WalletSource,
+    /// Print JSON: results on standard output, errors on standard error.
+    #[arg(long, global = true, help_heading = "Output")]
+    json: bool,
+    #[command(subcommand)]
+    command: Command,
+}
+
+/// Which node is asked.
+#[derive(Clone, Debug, Args)]
+struct NodeArgs {
+    /// URL of the node's JSON-RPC.
+    #[arg(
+        long,
+        value_name = "URL",
+        env = "TIME_CLI_RPC",
+        default_value = "http://127.0.0.1:24101",
+        global = true,
+        help_heading = "Node"
+    )]
+    rpc: String,
+    /// The node's cookie file: DATA_DIR/rpc.cookie.
+    #[arg(long, value_name = "FILE", env = "TIME_CLI_COOKIE", global = true, help_heading = "Node")]
+    cookie: Option<PathBuf>,
+}
+
+impl NodeArgs {
+    fn client(&self) -> Result<Client, Error> {
+        Client::new(&self.rpc, self.cookie.as_deref())
+    }
+
+    /// A client for calls that wait up to `wait` on purpose.
+    fn waiting_client(&self, wait: Duration) -> Result<Client, Error> {
+        Client::waiting(&self.rpc, self.cookie.as_deref(), wait)
+    }
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Create, import or show the wallet.
+    #[command(subcommand)]
+    Wallet(keystore::WalletCommand),
+    /// Show the newest address, or make a new one.
+    Address(keystore::AddressArgs),
+    /// Show the money of the wallet, or of any address.
+    Balance(money::BalanceArgs),
+    /// Pay, and wait until the payment is final.
+    Send(money::SendArgs),
+    /// Pay what a payment request asks for, and wait until the payment is final.
+    Pay(request::PayArgs),
+    /// Make a payment request: a link, or a QR code.
+    Request(request::RequestArgs),
+    /// Show the payments of the wallet, newest first.
+    History(history::HistoryArgs),
+    /// Get the proof that a payment is final, as a text that anybody can check.
+    Receipt(receipt::ReceiptArgs),
+    /// Check a receipt, without a node.
+    Verify(receipt::VerifyArgs),
+    /// Call a program or a webhook for each payment to an address.
+    Watch(watch::WatchArgs),
+    /// Bond money for a validator.
+    Bond(bonds::BondArgs),
+    /// Withdraw bonds; the money can be spent after the unbonding time.
+    Unbond(bonds::UnbondArgs),
+    /// Call an RPC method with parameters.
+    Rpc(method::RpcArgs),
+    /// Print a completion script for a shell.
+    Completions(Completions),
+    /// Any RPC method by its name.
+    #[command(external_subcommand)]
+    Method(Vec<String>),
+}
+
+/// Runs the command line of this process.
+#[must_use]
+pub fn main() -> ExitCode {
+    let line = parse::<TimeCli>();
+    let output = Output { json: line.json };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let result = runtime.map_err(Error::io("start", "time-cli")).and_then(|runtime| {
+        let result = runtime.block_on(dispatch(line, output));
+        // A blocking call that still runs must not keep the process alive.
+        runtime.shutdown_background();
+        result
+    });
+    match result {
+        Ok(exit) => output::checked(exit).into(),
+        Err(error) => output.failure(&error, error.exit(), error.hint()),
+    }
+}
+
+/// Parses the command line of this process by the rules of [`tidy`], or exits.
+#[must_use]
+pub fn parse<T: Parser>() -> T {
+    T::from_arg_matches(&tidy(T::command()).get_matches()).unwrap_or_else(|error| error.exit())
+}
+
+/// Makes a command clean all its paths with [`clean_path`] and ignore empty environment variables.
+#[must_use]
+pub fn tidy(command: clap::Command) -> clap::Command {
+    command.mut_subcommands(tidy).mut_args(|mut arg| {
+        if arg.get_value_parser().type_id() == TypeId::of::<PathBuf>() {
+            arg = arg.value_parser(OsStringValueParser::new().try_map(clean_path));
+        }
+        let value = arg.get_env().and_then(|name| std::env::var(name).ok());
+        if value.is_some_and(|value| clean_text(&value).is_empty()) { arg.env(None) } else { arg }
+    })
+}
+
+async fn dispatch(line: TimeCli, output: Output) -> Result<Exit, Error> {
+    let TimeCli { node, wallet, command, .. } = line;
+    match command {
+        Command::Wallet(command) => command.run(&wallet, output),
+        Command::Address(args) => args.run(&wallet, output),
+        Command::Balance(args) => args.run(&node, &wallet, output).await,
+        Command::Send(args) => args.run(&node, &wallet, output).await,
+        Command::Pay(args) => args.run(&node, &wallet, output).await,
+        Command::Request(args) => args.run(output),
+        Command::History(args) => args.run(&node, &wallet, output).await,
+        Command::Receipt(args) => args.run(&node, output).await,
+        Command::Verify(args) => args.run(output),
+        Command::Watch(args) => args.run(&node, output).await,
+        Command::Bond(args) => args.run(&node, &wallet, output).await,
+        Command::Unbond(args) => args.run(&node, &wallet, output).await,
+        Command::Rpc(args) => args.run(&node, output).await,
+        Command::Completions(args) => Ok(args.run::<TimeCli>()),
+        Command::Method(words) => method::RpcArgs::of_words(words).run(&node, output).await,
+    }
+}

@@ -1,0 +1,173 @@
+//! Printing: text for people, colored on a terminal only, or one JSON value for programs.
+
+use crate::exit::Exit;
+use anstyle::{AnsiColor, Style};
+use serde_json::{Value, json};
+use std::fmt::Display;
+use std::io::{ErrorKind, IsTerminal, Write, stdout};
+use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+/// Headings and prompts.
+pub const BOLD: Style = Style::new().bold();
+/// What went well.
+pub const GOOD: Style = AnsiColor::Green.on_default().bold();
+/// What is dangerous.
+pub const WARN: Style = AnsiColor::Yellow.on_default().bold();
+/// What went wrong.
+pub const BAD: Style = AnsiColor::Red.on_default().bold();
+/// What matters less.
+pub const DIM: Style = Style::new().dimmed();
+
+/// Text in a style; the style is dropped where the output is no terminal.
+pub fn styled(style: Style, text: &str) -> String {
+    format!("{style}{text}{style:#}")
+}
+
+/// How often a line is redrawn on a terminal.
+const REDRAW_PERIOD: Duration = Duration::from_millis(500);
+/// How often a new line is printed elsewhere.
+const PRINT_PERIOD: Duration = Duration::from_secs(10);
+
+/// Whether the last line on the terminal is one that is redrawn.
+static IS_LINE_OPEN: AtomicBool = AtomicBool::new(false);
+
+/// Set once a line could not be written to standard output.
+static IS_LOST: AtomicBool = AtomicBool::new(false);
+
+/// Prints a line on standard output. The first failure is reported on standard error, unless the
+/// reader has closed the pipe, as `head` does.
+pub fn print(line: &str) {
+    if let Err(error) = write_line(line)
+        && error.kind() != ErrorKind::BrokenPipe
+        && !IS_LOST.swap(true, Ordering::AcqRel)
+    {
+        print_error(&format!("{} cannot write to standard output: {error}", styled(BAD, "error:")));
+    }
+}
+
+/// Prints a line on standard error, and ignores a failure.
+pub fn print_error(line: &str) {
+    let _ = anstream::stderr().write_all(format!("{line}\n").as_bytes());
+}
+
+fn write_line(line: &str) -> std::io::Result<()> {
+    let mut out = anstream::stdout().lock();
+    out.write_all(format!("{line}\n").as_bytes()).and_then(|()| out.flush())
+}
+
+/// Turns success into failure if [`print()`] has lost a line.
+pub fn checked(exit: Exit) -> Exit {
+    if exit == Exit::Ok && IS_LOST.load(Ordering::Acquire) { Exit::Runtime } else { exit }
+}
+
+/// Clears the line that is redrawn, if there is one: something else is about to be printed.
+pub fn clear_line() {
+    if IS_LINE_OPEN.swap(false, Ordering::AcqRel) {
+        erase(&mut stdout().lock());
+    }
+}
+
+/// Prints a line on the terminal in the place of the last one.
+pub fn redraw(text: &str) {
+    let mut out = stdout().lock();
+    erase(&mut out);
+    let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+    IS_LINE_OPEN.store(true, Ordering::Release);
+}
+
+/// Ends the line that is redrawn, if there is one, so that what follows begins at its own.
+pub fn end_line() {
+    if IS_LINE_OPEN.swap(false, Ordering::AcqRel) {
+        print("");
+    }
+}
+
+/// Carriage return and "erase line" (ECMA-48).
+fn erase(out: &mut impl Write) {
+    // A terminal that is gone needs no line.
+    let _ = out.write_all(b"\r\x1b[2K").and_then(|()| out.flush());
+}
+
+/// How a command prints.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Output {
+    /// JSON instead of text.
+    pub json: bool,
+}
+
+impl Output {
+    /// Prints one result: `value` for programs, `text` for people.
+    pub fn result(self, value: &Value, text: impl FnOnce() -> String) {
+        print(&if self.json { value.to_string() } else { text() });
+    }
+
+    /// Prints the result of a payment. If that fails, the result goes to standard error and the
+    /// exit code stays 0: a script would otherwise pay again.
+    pub(crate) fn payment(self, value: &Value, text: &str) {
+        if let Err(error) = write_line(&if self.json { value.to_string() } else { text.to_owned() }) {
+            let warning = format!("the payment was made, but its output was lost: {error}");
+            self.announce(&json!({"warning": warning, "result": value}), &format!("{warning}\n{text}"));
+        }
+    }
+
+    /// Returns whether a line can be redrawn: text for people, on a terminal.
+    pub fn is_live(self) -> bool {
+        !self.json && stdout().is_terminal()
+    }
+
+    /// Returns how often to tell how something goes on: a line that is redrawn more often than a new one.
+    pub fn update_period(self) -> Duration {
+        if self.is_live() { REDRAW_PERIOD } else { PRINT_PERIOD }
+    }
+
+    /// Prints a remark on standard error; programs are not told.
+    pub fn note(self, text: &str) {
+        if !self.json {
+            print_error(&format!("{} {text}", styled(WARN, "note:")));
+        }
+    }
+
+    /// Prints a detail on standard error, unless JSON is wanted.
+    pub fn detail(self, text: &str) {
+        if !self.json {
+            print_error(&styled(DIM, text));
+        }
+    }
+
+    /// Prints on standard error what is about to happen: `value` for programs, `text` for people.
+    pub fn announce(self, value: &Value, text: &str) {
+        if self.json {
+            print_error(&value.to_string());
+        } else {
+            self.detail(text);
+        }
+    }
+
+    /// Prints why a command failed, on standard error.
+    pub fn failure(self, failure: &dyn Display, exit: Exit, hint: Option<String>) -> ExitCode {
+        if self.json {
+            let error = json!({"kind": exit, "exit": exit.code(), "message": failure.to_string(), "hint": hint});
+            print_error(&json!({"error": error}).to_string());
+        } else {
+            let hint = hint.map_or_else(String::new, |hint| format!("; {hint}"));
+            print_error(&format!("{} {failure}{hint}", styled(BAD, "error:")));
+        }
+        exit.into()
+    }
+}
+
+/// A table without rules: cells in columns, a heading above.
+pub fn table(heading: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
+    let mut table = comfy_table::Table::new();
+    table.load_style(comfy_table::presets::NOTHING).set_header(heading);
+    for row in rows {
+        table.add_row(row);
+    }
+    table.column_iter_mut().for_each(|column| {
+        column.set_padding((0, 2));
+    });
+    let lines: Vec<String> = table.to_string().lines().map(|line| line.trim_end().to_owned()).collect();
+    lines.join("\n")
+}

@@ -1,0 +1,98 @@
+//! The file that remembers which payments were reported.
+
+use crate::Error;
+use crate::wallet::{PrivateFileError, create_private, read_private, replace_private};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use timecoin_protocol::hash::Txid;
+
+/// Blocks without a payment after which the file is written all the same: a node may remove old blocks.
+const QUIET_BLOCKS: u64 = 100;
+
+/// The place of a receiver of payments in the chain. It is on the disk before the next payment is reported.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    address: String,
+    /// Height of the first block that may have something to report.
+    from: u64,
+    /// Payments that were reported and may be told again: those in the block at that height or above, or in none yet.
+    reported: BTreeMap<Txid, Option<u64>>,
+    #[serde(skip)]
+    path: PathBuf,
+}
+
+impl Progress {
+    /// Reads the file; none if it does not exist.
+    pub fn read(path: &Path, address: &str) -> Result<Option<Self>, Error> {
+        let text = match read_private(path) {
+            Ok(text) => text,
+            Err(PrivateFileError::Missing(_)) => return Ok(None),
+            Err(error) => return Err(error.into()),
+        };
+        let progress: Self = serde_json::from_slice(&text).map_err(|_| {
+            Error::input(format!(
+                "{} does not hold the progress of `time-cli watch`; name a new file with --progress",
+                path.display()
+            ))
+        })?;
+        if progress.address != address {
+            return Err(Error::input(format!(
+                "{} belongs to the address {}; name another file with --progress",
+                path.display(),
+                progress.address
+            )));
+        }
+        Ok(Some(Self { path: path.to_owned(), ..progress }))
+    }
+
+    /// Makes the file.
+    pub fn create(path: &Path, address: &str, from: u64) -> Result<Self, Error> {
+        let progress = Self { address: address.to_owned(), from, reported: BTreeMap::new(), path: path.to_owned() };
+        create_private(path, &progress.text())?;
+        Ok(progress)
+    }
+
+    /// Returns the height of the first block that may have something to report.
+    pub const fn from(&self) -> u64 {
+        self.from
+    }
+
+    /// Returns whether a payment was accepted before.
+    pub fn is_reported(&self, txid: &Txid) -> bool {
+        self.reported.contains_key(txid)
+    }
+
+    /// Remembers where a payment stands. With `reported`, it was accepted.
+    pub fn advance(&mut self, txid: Txid, height: Option<u64>, reported: bool) -> Result<(), Error> {
+        let before = (self.from, self.reported.len());
+        if reported || self.is_reported(&txid) {
+            self.reported.insert(txid, height);
+        }
+        self.go_on_from(height.unwrap_or_default());
+        if reported || before != (self.from, self.reported.len()) {
+            replace_private(&self.path, &self.text())?;
+        }
+        Ok(())
+    }
+
+    /// Notes that all payments in blocks below a height are reported.
+    pub fn reach(&mut self, height: u64) -> Result<(), Error> {
+        if height >= self.from.saturating_add(QUIET_BLOCKS) {
+            self.go_on_from(height);
+            replace_private(&self.path, &self.text())?;
+        }
+        Ok(())
+    }
+
+    fn go_on_from(&mut self, height: u64) {
+        if height > self.from {
+            self.from = height;
+            self.reported.retain(|_, at| at.is_none_or(|at| at >= height));
+        }
+    }
+
+    fn text(&self) -> Vec<u8> {
+        serde_json::to_vec(self).unwrap_or_default()
+    }
+}
