@@ -85,7 +85,9 @@ impl ValidatorDates {
     /// or the negative number by which it is behind. Forgets former validators.
     pub(crate) fn ahead_ms(&mut self, own_offset_ms: i64, validators: &ValidatorSet) -> i64 {
         self.offsets_ms.retain(|key, _| validators.index_of(key).is_some());
-        let lead = |(key, offset_ms): (&PublicKey, &i64)| (own_offset_ms.saturating_sub(*offset_ms), validators.weight_of(key));
+        let lead = |(key, offset_ms): (&PublicKey, &i64)| {
+            (own_offset_ms.saturating_sub(*offset_ms), validators.weight_of(key))
+        };
         let mut leads: Vec<(i64, Weight)> = self.offsets_ms.iter().map(lead).collect();
         leads.sort_unstable();
         let behind_ms = first_honest(leads.iter(), validators).min(0);

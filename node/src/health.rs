@@ -55,7 +55,7 @@ struct Facts {
     tip_ms: u64,
     height: u64,
     interval_ms: u64,
-sync: SyncState,
+    sync: SyncState,
     peers: usize,
     /// Bootstrap addresses that do not lead into the network, each with the reason.
     unreachable: Vec<String>,
@@ -185,11 +185,10 @@ impl Facts {
     fn of(view: &View) -> Self {
         let state = view.state.load();
         let now_ms = clock::date().millis();
-let uptime_ms = u64::try_from(view.started.elapsed().as_millis()).unwrap_or(u64::MAX);
         let own = view.validator.is_some_and(|key| state.validators.index_of(&key).is_some());
         Self {
             now_ms,
-            started_ms: now_ms.saturating_sub(uptime_ms),
+            started_ms: now_ms.saturating_sub(view.uptime_ms()),
             tip_ms: state.time_ms,
             height: state.height.0,
             interval_ms: view.genesis.params.block_interval_ms,
@@ -351,7 +350,12 @@ mod tests {
         let report = report(Facts { sync: SyncState::FetchingBlocks, ..well() });
         assert_eq!(report.summary(), "sync: catching up with the network\n");
         assert!(report.lines().starts_with("[!] sync"));
-        let sync = SyncState::FetchingSnapshot(crate::view::Fetching { height: Height(9), parts: 256, fetched: 255, bytes: 0 });
+        let sync = SyncState::FetchingSnapshot(crate::view::Fetching {
+            height: Height(9),
+            parts: 256,
+            fetched: 255,
+            bytes: 0,
+        });
         let summary = self::report(Facts { sync, ..well() }).summary();
         assert_eq!(summary, "sync: fetching a snapshot, 99 % is here\n");
     }

@@ -2,8 +2,9 @@
 //! reads whole values; nobody who reads can make consensus wait.
 
 use crate::bounds::NEWS_MAX;
-use crate::network::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds};
+use crate::clock::Clock;
 use crate::config::WatchedValidator;
+use crate::network::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds};
 use crate::store::{ChainReader, KeptSnapshots};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use dashmap::DashMap;
@@ -234,8 +235,6 @@ pub struct View {
     pub(crate) hold: ArcSwapOption<String>,
     /// Peers that may follow later rules (N-25).
     pub peer_rules: Arc<PeerRules>,
-    /// Monotonic time of the start.
-    pub(crate) started: Instant,
     /// The pool, by txid.
     pub pool: DashMap<Txid, PoolEntry>,
     /// Recent outcomes, by txid (bounded by `OUTCOMES_MAX`).
@@ -276,6 +275,7 @@ pub struct View {
     pub peer_id_in_use: Arc<AtomicBool>,
     /// Validators that the operator listed in `metrics.watch`.
     pub watched: ArcSwap<Vec<WatchedValidator>>,
+    clock: Clock,
     news: broadcast::Sender<News>,
     calls: mpsc::Sender<Call>,
 }
@@ -297,9 +297,9 @@ impl View {
             snapshots: KeptSnapshots::new(Arc::clone(&chain), Arc::clone(&genesis)),
             fetching: ArcSwapOption::empty(),
             prefers_snapshot: AtomicBool::new(false),
-hold: ArcSwapOption::empty(),
-peer_rules: Arc::default(),
-started: Instant::now(),
+            hold: ArcSwapOption::empty(),
+            peer_rules: Arc::default(),
+            clock: Clock::start(),
             genesis,
             validator,
             peer_id,
@@ -352,6 +352,11 @@ started: Instant::now(),
             Some(reason) if self.validator.is_some() => ("disabled", Some(reason.clone())),
             _ => (crate::signing::word(&signing), crate::signing::reason(&signing)),
         }
+    }
+
+    /// Returns the time since the start in milliseconds, even if the date was set since.
+    pub(crate) fn uptime_ms(&self) -> u64 {
+        self.clock.now().micros_since(self.started_at) / 1_000
     }
 
     /// Kind of network, for address texts.

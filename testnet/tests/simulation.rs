@@ -278,13 +278,14 @@ fn double_spends_are_settled_when_the_mesh_forwards_nothing_b_13() {
     assert!(slowest_ms(10, &NetworkFaults { silent_mesh: true, regions: 10, ..Scenario::calm(0).network }) < 60_000);
 }
 
-/// Without the pace of R-17 these 120 blocks take BASE s. A run fails unless they end in time.
+/// Without the pace of R-17 these 120 blocks take 183 s. The run fails after 219 s.
 #[test]
 fn absent_validators_slow_blocks_by_at_most_a_fifth_more_r_17() {
     let calm = Scenario::calm(3);
     let network = NetworkFaults { absent: 3, regions: 10, ..calm.network };
-    let scenario = Scenario { weights: vec![1; 10], byzantine: 3, network, epoch_blocks: 60, settle_ms: 400_000, ..calm };
-    timecoin_testnet::sim::run_traced(&scenario, |l| println!("{l}")).unwrap();
+    let scenario =
+        Scenario { weights: vec![1; 10], byzantine: 3, network, epoch_blocks: 60, settle_ms: 214_000, ..calm };
+    run(&scenario).unwrap();
 }
 
 /// This seed spent change thirteen times in a row, and the last payment was dust.

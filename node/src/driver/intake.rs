@@ -3,13 +3,13 @@
 
 use super::blocks::BlockServer;
 use super::recovery_quota::RecoveryQuota;
-use crate::sync::SnapshotRequests;
 use super::tags::{PeerTags, Waiting, request};
 use crate::bounds::LONE_BYTES_MAX;
 use crate::masternodes::Directory;
 use crate::network::{Command, Event, InboundId, OutboundId, RequestKind};
+use crate::sync::SnapshotRequests;
 use crate::verify::lanes::{Lane, Lanes};
-use crate::verify::{DriverInput, SourcePeer, Job};
+use crate::verify::{DriverInput, Job, SourcePeer};
 use crate::view::{Call, SubmitError, View};
 use libp2p::PeerId;
 use std::sync::Arc;
@@ -111,7 +111,7 @@ impl Intake {
             Ok(Request::Snapshot(request)) => return self.blocks.serve_snapshot(id, request),
             Ok(request) => request,
             Err(_) => {
-self.unreadable(peer);
+                self.unreadable(peer);
                 return self.command(Command::Refuse(id));
             }
         };

@@ -19,19 +19,19 @@ pub mod intake;
 pub mod tags;
 
 pub mod blocks;
-mod recovery_quota;
 mod outbox;
 mod readers;
 mod rebroadcast;
+mod recovery_quota;
 
 #[doc(hidden)]
 pub use crate::sync::{self as snapshots, Level};
-pub use recovery_quota::RecoveryQuota;
-#[doc(hidden)]
-pub use recovery_quota::RecoveryQuota as Listeners;
 pub use outbox::Outbox;
 pub use readers::Readers;
 pub use rebroadcast::Rebroadcast;
+pub use recovery_quota::RecoveryQuota;
+#[doc(hidden)]
+pub use recovery_quota::RecoveryQuota as Listeners;
 
 use crate::bounds::{
     DRIVER_BULK_BYTES_MAX, DRIVER_INPUTS_MAX, DRIVER_URGENT_BYTES_MAX, TURN_BULK_BYTES_MAX, TURN_INPUTS_MAX,
@@ -114,7 +114,16 @@ impl Driver {
         handler: EffectHandler,
         clock: Clock,
     ) -> Self {
-        Self { consensus, queue, verifier, handler, clock, level: Level::default(), is_holding: false, failed: Vec::new() }
+        Self {
+            consensus,
+            queue,
+            verifier,
+            handler,
+            clock,
+            level: Level::default(),
+            is_holding: false,
+            failed: Vec::new(),
+        }
     }
 
     /// Takes turns until the queue is closed, then closes storage.
@@ -159,7 +168,7 @@ impl Driver {
 
     fn turn(&mut self, items: Vec<DriverInput>) -> Result<(), DriverError> {
         let now = self.clock.now();
-self.follow_date(now);
+        self.follow_date(now);
         let mut inputs: Vec<Input> = self.failed.drain(..).map(Input::Failed).collect();
         let mut questions = Vec::new();
         for item in self.checked(items) {
@@ -205,7 +214,7 @@ self.follow_date(now);
                     && let Response::Status(status) = &**response
                 {
                     self.level.note(*peer, status.tip, |peer| self.handler.peers.peer(peer).is_some());
-self.level.publish(&self.handler.view, date().millis());
+                    self.level.publish(&self.handler.view, date().millis());
                 }
                 Some(input)
             }

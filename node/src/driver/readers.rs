@@ -2,8 +2,8 @@
 //! things happened, and only once they are durable.
 
 use super::consensus::Consensus;
-use crate::sync::Level;
 use crate::bounds::{GAUGES_INTERVAL_MS, OUTCOMES_MAX};
+use crate::sync::Level;
 use crate::view::{News, Outcome, PoolEntry, View};
 use std::collections::VecDeque;
 use std::sync::Arc;

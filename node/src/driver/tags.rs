@@ -101,8 +101,8 @@ impl Waiting {
 #[cfg(test)]
 mod tests {
     use super::*;
-use crate::network::{OutboundId, RequestKind};
-use timecoin_protocol::engine::RequestId;
+    use crate::network::{OutboundId, RequestKind};
+    use timecoin_protocol::engine::RequestId;
 
     #[test]
     fn a_peer_keeps_its_number_until_it_is_gone() {

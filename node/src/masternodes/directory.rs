@@ -136,13 +136,13 @@ impl Directory {
         // N-30: it names a peer and addresses; anything else no honest node signs.
         let Some(entry) = entry_of(announcement) else { return Verdict::Reject };
         // N-31: one from the future would shut out all that follow it.
-let latest_ms = now_ms.saturating_add(ANNOUNCEMENT_AHEAD_MS_MAX);
+        let latest_ms = now_ms.saturating_add(ANNOUNCEMENT_AHEAD_MS_MAX);
         if announcement.time_ms > latest_ms {
             return Verdict::Ignore;
         }
         let known = self.view.masternodes.get(&announcement.validator).map(|known| known.announced_ms);
-// A known one lies in the future if the own date was set back since.
-let known = known.filter(|known| *known <= latest_ms);
+        // A known one lies in the future if the own date was set back since.
+        let known = known.filter(|known| *known <= latest_ms);
         // N-32: the latest wins, and nobody makes others forward more than a few in a second.
         if known.is_some_and(|known| announcement.time_ms < known.saturating_add(ANNOUNCEMENT_DISTANCE_MS_MIN)) {
             return Verdict::Ignore;

@@ -114,8 +114,8 @@ impl ValidatorDiscovery {
             directory,
             commands,
             clock,
-dates: ValidatorDates::default(),
-is_clock_wrong: false,
+            dates: ValidatorDates::default(),
+            is_clock_wrong: false,
             key,
             external,
             file: KnownPeers::new(data_dir),
@@ -170,7 +170,7 @@ is_clock_wrong: false,
         if now >= self.refresh_at {
             self.refresh_at = now.plus_ms(REFRESH_MS);
             self.directory.renew_nodes();
-self.compare_dates();
+            self.compare_dates();
             self.save().await;
         }
     }
@@ -196,7 +196,7 @@ self.compare_dates();
         }
         let addresses = self.own_addresses();
         let bytes = addresses.iter().map(Multiaddr::to_vec).collect();
-let now_ms = date().millis();
+        let now_ms = date().millis();
         let announcement =
             Announcement::sign(self.view.peer_id.to_bytes(), bytes, now_ms, key, &self.view.genesis_hash);
         let entry = MasternodeEntry { peer: self.view.peer_id, addresses, announced_ms: now_ms };

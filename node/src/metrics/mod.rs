@@ -11,6 +11,8 @@ mod own;
 mod process;
 pub(crate) mod watched;
 
+use crate::health::Report;
+pub use crate::health::warnings;
 use crate::http_server;
 use crate::network::Counters;
 use crate::view::View;
@@ -22,8 +24,6 @@ use axum::routing::get;
 use events::Events;
 use exposition::Format;
 use gauges::Gauges;
-use crate::health::Report;
-pub use crate::health::warnings;
 use own::OwnValidator;
 pub use process::Databases;
 use process::ProcessFigures;

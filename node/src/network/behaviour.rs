@@ -5,7 +5,9 @@ use super::config::{NetworkConfig, NetworkError};
 use super::gate::Gate;
 use super::gossip::{Channel, Gossip, gossip};
 use super::names::{kademlia_protocol, network_name, request_protocol};
-use crate::bounds::{ADDRESSES_PER_PEER_MAX, PING_INTERVAL_MS, PING_TIMEOUT_MS, REQUEST_STREAMS_MAX, REQUEST_TIMEOUT_MS};
+use crate::bounds::{
+    ADDRESSES_PER_PEER_MAX, PING_INTERVAL_MS, PING_TIMEOUT_MS, REQUEST_STREAMS_MAX, REQUEST_TIMEOUT_MS,
+};
 use libp2p::kad::store::MemoryStore;
 use libp2p::request_response::{self, ProtocolSupport};
 use libp2p::swarm::NetworkBehaviour;
@@ -112,7 +114,8 @@ mod tests {
     async fn new_addresses_of_a_peer_replace_the_old_ones_n_18() {
         let config = NetworkConfig::new(GenesisHash([7; 32]), Keypair::generate_ed25519());
         let (mut behaviour, peer) = (Behaviour::new(&config).unwrap(), PeerId::random());
-        let claimed: Vec<Multiaddr> = (1..=100).map(|port| format!("/ip4/127.0.0.1/tcp/{port}").parse().unwrap()).collect();
+        let claimed: Vec<Multiaddr> =
+            (1..=100).map(|port| format!("/ip4/127.0.0.1/tcp/{port}").parse().unwrap()).collect();
         claimed.chunks(10).for_each(|some| behaviour.set_addresses(&peer, some.iter()));
         let kept = behaviour.kademlia.remove_peer(&peer).unwrap().node.value;
         assert_eq!(kept.len(), ADDRESSES_PER_PEER_MAX);

@@ -1,13 +1,13 @@
 //! Requests and responses on a stream: of a request first its kind in one byte, then a length of four bytes, little-endian, and the
 //! body (N-14). Runs in the task of the connection, not in the swarm's.
 
+use super::requests::Answer;
 use super::{Load, RequestKind};
 use crate::bounds::ARRIVING_REQUESTS_BYTES_MAX;
-use std::sync::Arc;
-use super::requests::Answer;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::{StreamProtocol, request_response};
 use std::io;
+use std::sync::Arc;
 use timecoin_protocol::bounds::{REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX};
 
 /// Bytes reserved for a body before any of it has come: a length alone costs the reader no more.
@@ -147,7 +147,10 @@ mod tests {
             block_on(BytesCodec::default().write_request(&name, &mut out, request.clone())).unwrap();
             let mut bytes = out.into_inner();
             assert_eq!(bytes, [&[kind as u8], b"\x03\0\0\0abc".as_slice()].concat());
-            assert_eq!(block_on(BytesCodec::default().read_request(&name, &mut Cursor::new(bytes.clone()))).unwrap(), request);
+            assert_eq!(
+                block_on(BytesCodec::default().read_request(&name, &mut Cursor::new(bytes.clone()))).unwrap(),
+                request
+            );
             bytes[0] = u8::try_from(RequestKind::ALL.len()).unwrap();
             assert!(block_on(BytesCodec::default().read_request(&name, &mut Cursor::new(bytes))).is_err());
         }
@@ -159,7 +162,9 @@ mod tests {
         let (full, other) = (behaviour.clone(), behaviour.clone());
         let _arriving = full.arriving.as_ref().unwrap().room(ARRIVING_REQUESTS_BYTES_MAX, usize::MAX);
         let name = StreamProtocol::new("/test");
-        let ask = |connection: &BytesCodec| block_on(connection.clone().read_request(&name, &mut Cursor::new(b"\0\x01\0\0\0a")));
+        let ask = |connection: &BytesCodec| {
+            block_on(connection.clone().read_request(&name, &mut Cursor::new(b"\0\x01\0\0\0a")))
+        };
         assert_eq!(ask(&full).unwrap_err().kind(), io::ErrorKind::QuotaExceeded);
         assert!(ask(&other).is_ok());
     }

@@ -65,7 +65,7 @@ impl NetworkConfig {
             peers_max: PEERS_MAX,
             validators: Arc::default(),
             relay_needs: Arc::default(),
-peer_rules: Arc::default(),
+            peer_rules: Arc::default(),
             // Nobody holds the other end, so that it stays as it is.
             active: watch::channel(true).1,
             peers: Arc::default(),

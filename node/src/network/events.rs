@@ -169,16 +169,16 @@ impl Task {
             self.manager.discovery.resolved(&address, peer);
         }
         let now = Instant::now();
-if !self.manager.peers.contains(&peer) {
-self.manager.rules.connected(peer);
-}
+        if !self.manager.peers.contains(&peer) {
+            self.manager.rules.connected(peer);
+        }
         self.manager.peers.connected(peer, endpoint, now);
         self.prune(now);
     }
 
     fn on_gone(&mut self, peer: PeerId) {
         self.forget_taker(&peer);
-self.manager.rules.forget(&peer);
+        self.manager.rules.forget(&peer);
         let Some(gone) = self.manager.peers.gone(&peer) else { return };
         // Also if it never became a peer: its requests were passed on, and what is remembered of them must go.
         self.notify(Event::PeerGone(peer));
@@ -234,9 +234,9 @@ self.manager.rules.forget(&peer);
             self.disconnect(peer);
             return;
         }
-if self.manager.peers.contains(&peer) {
-self.manager.rules.identified(peer, &self.version, &info.protocols);
-}
+        if self.manager.peers.contains(&peer) {
+            self.manager.rules.identified(peer, &self.version, &info.protocols);
+        }
         self.manager.peers.identified(&peer, &info.agent_version);
         self.learn_addresses(peer, info.listen_addrs);
         self.announce_if_ready(peer);

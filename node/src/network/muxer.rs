@@ -24,7 +24,7 @@ pub(super) struct Yamux(yamux::Config);
 #[derive(Debug)]
 pub(super) struct InTime<M> {
     muxer: M,
-unread: Unread,
+    unread: Unread,
     /// Ends when the connection is given up.
     closing: Option<Pin<Box<Sleep>>>,
 }
@@ -76,8 +76,8 @@ impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrad
 
     fn upgrade_inbound(self, socket: C, info: Self::Info) -> Self::Future {
         let unread = Unread::default();
-let muxer = self.0.upgrade_inbound(unread.socket(socket), info).into_inner();
-ready(muxer.map(|muxer| InTime::new(muxer, unread)))
+        let muxer = self.0.upgrade_inbound(unread.socket(socket), info).into_inner();
+        ready(muxer.map(|muxer| InTime::new(muxer, unread)))
     }
 }
 
@@ -88,17 +88,17 @@ impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgra
 
     fn upgrade_outbound(self, socket: C, info: Self::Info) -> Self::Future {
         let unread = Unread::default();
-let muxer = self.0.upgrade_outbound(unread.socket(socket), info).into_inner();
-ready(muxer.map(|muxer| InTime::new(muxer, unread)))
+        let muxer = self.0.upgrade_outbound(unread.socket(socket), info).into_inner();
+        ready(muxer.map(|muxer| InTime::new(muxer, unread)))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::bounds::{UNREAD_BYTES_FORGIVEN_PER_MS, UNREAD_BYTES_MAX};
+    use futures::AsyncReadExt;
     use futures::io::Cursor;
-use futures::AsyncReadExt;
-use crate::bounds::{UNREAD_BYTES_FORGIVEN_PER_MS, UNREAD_BYTES_MAX};
     use libp2p::core::muxing::StreamMuxerExt;
 
     /// A connection whose other side takes nothing.

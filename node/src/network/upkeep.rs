@@ -61,7 +61,7 @@ impl PeerManager {
             peers_max: config.peers_max,
             validators: Arc::clone(&config.validators),
             relay_needs: Arc::clone(&config.relay_needs),
-rules: Arc::clone(&config.peer_rules),
+            rules: Arc::clone(&config.peer_rules),
         }
     }
 
@@ -234,9 +234,9 @@ impl Task {
 
     /// Counts an offence (N-17).
     pub(super) fn penalize(&mut self, peer: PeerId, offence: Offence, now: Instant) {
-if offence == Offence::InvalidTransaction && self.manager.rules.may_be_newer(&peer) {
-return; // the transaction may be valid under its rules (N-25)
-}
+        if offence == Offence::InvalidTransaction && self.manager.rules.may_be_newer(&peer) {
+            return; // the transaction may be valid under its rules (N-25)
+        }
         let too_much = self.manager.penalties.offend(peer, offence, now);
         tracing::debug!(%peer, ?offence, "a peer did wrong");
         self.after_penalty(peer, too_much, now);

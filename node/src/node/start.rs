@@ -7,17 +7,17 @@ use crate::driver::blocks::BlockServer;
 use crate::driver::consensus::Consensus;
 use crate::driver::effects::{Callers, EffectHandler};
 use crate::driver::intake::Intake;
-use crate::sync::SnapshotRequests;
-use crate::sync::fetch::{BLOCKLESS_MAX, Fetcher};
-use crate::sync::keep::keep;
 use crate::driver::tags::PeerTags;
-use crate::driver::{self, Driver, RecoveryQuota, Outbox, Readers, Rebroadcast};
+use crate::driver::{self, Driver, Outbox, Readers, Rebroadcast, RecoveryQuota};
 use crate::failure::Failure;
 use crate::masternodes::{Directory, DiscoveryEvents, ValidatorDiscovery};
 use crate::metrics::{self, Databases};
 use crate::network::{self, Counters, Network, NetworkConfig};
 use crate::rpc::Calls;
 use crate::store::{ChainReader, HistoryAt, Opened, Store, StoreFile, SyncTimes, remove_unfinished};
+use crate::sync::SnapshotRequests;
+use crate::sync::fetch::{BLOCKLESS_MAX, Fetcher};
+use crate::sync::keep::keep;
 use crate::verify::cache::CheckedSignatures;
 use crate::verify::seen::SeenVotes;
 use crate::verify::{self, VerifierOutputs, Verifiers};
@@ -190,7 +190,7 @@ impl Core {
             peers: Arc::clone(&self.view.peers),
             bootstrap_state: Arc::clone(&self.view.bootstrap),
             relay_needs: Arc::clone(&self.view.relay_needs),
-peer_rules: Arc::clone(&self.view.peer_rules),
+            peer_rules: Arc::clone(&self.view.peer_rules),
             ..NetworkConfig::new(self.view.genesis_hash, self.options.node_key.clone())
         }
     }

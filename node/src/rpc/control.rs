@@ -1,7 +1,7 @@
 //! The server itself: help, description, uptime, stop.
 
 use super::args::Args;
-use super::context::{Context};
+use super::context::Context;
 use super::error::{RpcError, code};
 use super::table::{self, Access, Answer, Handler, Method, optional};
 use serde_json::json;
@@ -79,7 +79,7 @@ fn discover(_: &Context, _: &Args) -> Answer {
 }
 
 fn uptime(context: &Context, _: &Args) -> Answer {
-    Ok(json!(context.view.started.elapsed().as_secs()))
+    Ok(json!(context.view.uptime_ms() / 1_000))
 }
 
 fn stop(context: &Context, _: &Args) -> Answer {

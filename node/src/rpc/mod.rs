@@ -15,7 +15,6 @@ mod context;
 mod control;
 mod cookie;
 mod error;
-mod unknown_method;
 mod finality;
 mod headers;
 mod history;
@@ -31,6 +30,7 @@ mod standing;
 mod subscriptions;
 pub mod table;
 mod transactions;
+mod unknown_method;
 mod waiters;
 
 pub use calls::Calls;
@@ -58,7 +58,6 @@ use bounds::{
     SUBSCRIPTIONS_PER_CONNECTION_MAX, UNREAD_BYTES_MAX,
 };
 use cookie::Cookie;
-use unknown_method::Explain;
 use http::FrontLayer;
 use jsonrpsee::RpcModule;
 use jsonrpsee::core::RegisterMethodError;
@@ -74,6 +73,7 @@ use table::{Access, Answer, Handler, Method};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use unknown_method::Explain;
 
 /// How RPC is served.
 #[derive(Clone, Debug)]

@@ -206,7 +206,7 @@ fn send_raw_transaction(context: Arc<Context>, args: Args) -> BoxFuture<'static,
 
 async fn send(context: &Context, transaction: Transaction) -> Answer {
     let txid = transaction.txid();
-context.check_not_holding()?;
+    context.check_not_holding()?;
     match context.view.submit(transaction, false).await {
         // Sending twice is how a client makes sure: not an error (Bitcoin does the same).
         Ok(_) | Err(SubmitError::Refused(Refusal::Known)) => Ok(json!(txid)),
@@ -264,7 +264,7 @@ fn test_mempool_accept(context: Arc<Context>, args: Args) -> BoxFuture<'static, 
 
 async fn verdict(context: &Context, transaction: Transaction) -> Answer {
     let txid = transaction.txid();
-context.check_not_holding()?;
+    context.check_not_holding()?;
     match context.view.submit(transaction, true).await {
         Ok(admitted) => Ok(json!({
             "txid": txid,

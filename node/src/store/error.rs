@@ -305,9 +305,15 @@ impl StoreFile {
     const fn version_advice(self, is_later: bool) -> &'static str {
         match self {
             _ if is_later => "install a newer program and keep all files",
-            Self::History => "use the program that wrote it, and keep the file: it protects the validator from signing twice",
-            Self::Journal | Self::Ledger => "use the program that wrote it, or run `timed db repair` to rebuild this file",
-            Self::Blocks => "use the program that wrote it, or run `timed db repair --delete-blocks` to sync again from peers",
+            Self::History => {
+                "use the program that wrote it, and keep the file: it protects the validator from signing twice"
+            }
+            Self::Journal | Self::Ledger => {
+                "use the program that wrote it, or run `timed db repair` to rebuild this file"
+            }
+            Self::Blocks => {
+                "use the program that wrote it, or run `timed db repair --delete-blocks` to sync again from peers"
+            }
         }
     }
 

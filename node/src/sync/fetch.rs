@@ -198,8 +198,7 @@ impl Fetcher {
     /// Returns what a peer offers, if that is ahead of this node, on the chain, and what other peers have as well.
     async fn offer(&self, peer: PeerId) -> Option<Handover> {
         let body = self.requests.ask(peer, SnapshotRequest::Latest).await?;
-        let (view, checkpoints, now_ms) =
-            (Arc::clone(self.view()), self.checkpoints.clone(), date().millis());
+        let (view, checkpoints, now_ms) = (Arc::clone(self.view()), self.checkpoints.clone(), date().millis());
         let checked = spawn_blocking(move || {
             let Ok(Response::Snapshot(SnapshotPiece::Handover(handover))) =
                 Response::decode(RequestKind::Snapshot, &body)
@@ -219,7 +218,8 @@ impl Fetcher {
                 Ok(block) if block.height > state.height => Some(*handover),
                 Ok(_) => None,
                 Err(SnapshotError::LaterRules(height)) => {
-                    let reason = format!("the snapshot of block {height} follows rules that this program does not know");
+                    let reason =
+                        format!("the snapshot of block {height} follows rules that this program does not know");
                     super::hold::report(&view, reason);
                     None
                 }

@@ -7,7 +7,7 @@ use super::lanes::Lane;
 use super::passing_on::VoterQuotas;
 use super::proposals::is_due;
 use super::seen::{SeenVotes, VoteName};
-use super::{Admission, DriverInput, SourcePeer, Job};
+use super::{Admission, DriverInput, Job, SourcePeer};
 use crate::network::{Command, GossipId, Room};
 use crate::view::{SubmitError, View};
 use std::sync::Arc;
@@ -296,7 +296,9 @@ impl Judge<'_> {
     fn ignore(&self, origin: &Origin) {
         match origin {
             Origin::Gossip(id, _) => self.verdict(*id, Verdict::Ignore),
-            Origin::Answer(request, _) => (self.hand_over)(Lane::Urgent, DriverInput::Input(Input::Failed(*request)), 0),
+            Origin::Answer(request, _) => {
+                (self.hand_over)(Lane::Urgent, DriverInput::Input(Input::Failed(*request)), 0)
+            }
             Origin::Votes(..) | Origin::Local { .. } => {}
         }
     }

@@ -36,7 +36,7 @@ impl Site {
     pub fn version(&self, subject: &Subject) -> String {
         let view = &self.context.view;
         let height = view.state.load().height;
-        let age = crate::rpc::now().micros_since(view.started_at) / 1_000_000 / AGE_SECONDS_MAX;
+        let age = view.uptime_ms() / 1_000 / AGE_SECONDS_MAX;
         let number = match subject {
             Subject::Everything => self.activity.count(),
             Subject::Blocks => 0,

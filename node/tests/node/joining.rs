@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use timecoin_node::clock::Clock;
-use timecoin_node::sync::SnapshotRequests;
-use timecoin_node::sync::fetch::{BLOCKLESS_MAX, Fetcher};
 use timecoin_node::driver::tags::request;
 use timecoin_node::masternodes::Directory;
 use timecoin_node::network::Command;
 use timecoin_node::store::{KeptSnapshots, Store};
+use timecoin_node::sync::SnapshotRequests;
+use timecoin_node::sync::fetch::{BLOCKLESS_MAX, Fetcher};
 use timecoin_protocol::bounds::REQUEST_BYTES_MAX;
 use timecoin_protocol::codec::{decode, encode};
 use timecoin_protocol::engine::Signing;
@@ -93,8 +93,8 @@ async fn a_node_that_gets_no_blocks_asks_for_a_snapshot_whatever_blocks_it_has_d
     let Fixture { view, _dir, .. } = fixture();
     let height = Height(KeptSnapshots::distance(&view.genesis));
     view.state.store(Arc::new(ChainState { height, ..ChainState::clone(&view.state.load()) }));
-let blockless_max = Duration::from_secs(2);
-let (fetcher, mut sent) = far_behind(&view, blockless_max);
+    let blockless_max = Duration::from_secs(2);
+    let (fetcher, mut sent) = far_behind(&view, blockless_max);
     let begin = Instant::now();
     let stop = CancellationToken::new();
     let running = tokio::spawn(Arc::new(fetcher).run(stop.clone()));
@@ -120,7 +120,7 @@ fn far_behind(view: &Arc<timecoin_node::view::View>, blockless_max: Duration) ->
         blockless_max,
         fetched: CancellationToken::new(),
     };
-(fetcher, sent)
+    (fetcher, sent)
 }
 
 /// Peers that claimed a long chain and never sent its snapshot kept a new node idle for a minute.

@@ -86,7 +86,13 @@ async fn start(home: &Path, bootstrap: Vec<Multiaddr>) -> Node {
         validator_key: Some(own()),
         history_file: home.join("history"),
         bootstrap,
-        rpc: Some(RpcOptions { listen, cookie: None, unsafe_methods: true, allowed_hosts: Vec::new(), pages: Pages::default() }),
+        rpc: Some(RpcOptions {
+            listen,
+            cookie: None,
+            unsafe_methods: true,
+            allowed_hosts: Vec::new(),
+            pages: Pages::default(),
+        }),
         ..NodeOptions::local(Arc::new(genesis()), home.join("data"), Keypair::generate_ed25519())
     };
     Box::pin(Node::start(options)).await.unwrap()
@@ -94,7 +100,7 @@ async fn start(home: &Path, bootstrap: Vec<Multiaddr>) -> Node {
 
 async fn ask(node: &Node, method: &str, params: Value) -> String {
     let call = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
-crate::http::post(node.rpc.unwrap(), &call.to_string()).await.json().to_string()
+    crate::http::post(node.rpc.unwrap(), &call.to_string()).await.json().to_string()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -104,7 +110,11 @@ async fn a_node_holds_and_says_why_also_after_a_restart_without_peers_n_24() {
         let peers = bootstrap.len();
         let node = start(home.path(), bootstrap).await;
         within("the hold", async || matches!(SyncState::of(&node.view), SyncState::Holding(_)).then_some(())).await;
-        let calls = [("getblockchaininfo", json!([])), ("masternodestatus", json!([])), ("sendrawtransaction", json!(["0000000000"]))];
+        let calls = [
+            ("getblockchaininfo", json!([])),
+            ("masternodestatus", json!([])),
+            ("sendrawtransaction", json!(["0000000000"])),
+        ];
         for (method, params) in calls {
             let answer = ask(&node, method, params).await;
             assert!(answer.contains(ADVICE), "{method}: {answer}");

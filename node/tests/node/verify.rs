@@ -9,7 +9,7 @@ use timecoin_node::network::{Command, GossipId, Load, RequestKind};
 use timecoin_node::verify::cache::CheckedSignatures;
 use timecoin_node::verify::lanes::{Lane, Lanes, Limits, Portion, Taken};
 use timecoin_node::verify::seen::SeenVotes;
-use timecoin_node::verify::{self, DriverInput, SourcePeer, Job, VerifierOutputs, Verifiers};
+use timecoin_node::verify::{self, DriverInput, Job, SourcePeer, VerifierOutputs, Verifiers};
 use timecoin_node::view::SubmitError;
 use timecoin_protocol::block::evidence::TwoBlockVotes;
 use timecoin_protocol::block::{BlockPhase, BlockVote, Evidence};
@@ -393,7 +393,11 @@ fn only_what_anybody_can_send_any_amount_of_travels_in_bulk() {
 #[tokio::test]
 async fn unknown_variants_are_forgiven_only_to_peers_that_list_later_rules_n_25() {
     let mut pool = Pool::start();
-    let listed = [("/net/rules/1/a", Verdict::Reject), ("/other/rules/200/a", Verdict::Reject), ("/net/rules/200/a", Verdict::Ignore)];
+    let listed = [
+        ("/net/rules/1/a", Verdict::Reject),
+        ("/other/rules/200/a", Verdict::Reject),
+        ("/net/rules/200/a", Verdict::Ignore),
+    ];
     for (name, expected) in listed {
         pool.fixture.view.peer_rules.identified(pool.from.peer, "/net", &[libp2p::StreamProtocol::new(name)]);
         pool.gossip(1, Topic::Transactions, vec![1, 0, 1, 0, 99]);

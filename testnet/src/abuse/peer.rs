@@ -237,9 +237,12 @@ fn silent_gossip(network: &str) -> io::Result<gossipsub::Behaviour> {
         .max_transmit_size(2 * timecoin_protocol::bounds::GOSSIP_BYTES_MAX)
         .build()
         .map_err(io::Error::other)?;
-    let mut gossip = gossipsub::Behaviour::new(gossipsub::MessageAuthenticity::Anonymous, config).map_err(io::Error::other)?;
+    let mut gossip =
+        gossipsub::Behaviour::new(gossipsub::MessageAuthenticity::Anonymous, config).map_err(io::Error::other)?;
     for topic in [Topic::Transactions, Topic::Blocks, Topic::Masternodes] {
-        gossip.subscribe(&gossipsub::IdentTopic::new(format!("{network}/{}", topic.name()))).map_err(io::Error::other)?;
+        gossip
+            .subscribe(&gossipsub::IdentTopic::new(format!("{network}/{}", topic.name())))
+            .map_err(io::Error::other)?;
     }
     Ok(gossip)
 }
@@ -261,7 +264,7 @@ impl Peer {
     pub async fn new(target: &Target, way: Way, reads: bool) -> io::Result<Self> {
         let network = network_name(&target.genesis);
         let protocol = StreamProtocol::try_from_owned(format!("{network}/requests")).map_err(io::Error::other)?;
-let gossip = silent_gossip(&network)?;
+        let gossip = silent_gossip(&network)?;
         let config = request_response::Config::default().with_request_timeout(REQUEST_TIMEOUT);
         let mut swarm = SwarmBuilder::with_new_identity()
             .with_tokio()
@@ -269,7 +272,7 @@ let gossip = silent_gossip(&network)?;
             .map_err(io::Error::other)?
             .with_quic()
             .with_behaviour(|keypair| Protocols {
-gossip,
+                gossip,
                 identify: identify::Behaviour::new(identify::Config::new(network, keypair.public())),
                 requests: request_response::Behaviour::with_codec(
                     Raw { reads },

@@ -22,9 +22,9 @@ pub async fn show(view: &View, output: Output) -> Infallible {
         let now = ticks.tick().await.into_std();
         let (height, peers) = (view.state.load().height.0, view.peers_height.load(Ordering::Relaxed));
         let state = SyncState::of(view);
-let text = if matches!(state, SyncState::Holding(_)) {
-state.to_string()
-} else if state == SyncState::Following || peers <= height {
+        let text = if matches!(state, SyncState::Holding(_)) {
+            state.to_string()
+        } else if state == SyncState::Following || peers <= height {
             if std::mem::take(&mut seen).is_empty() {
                 continue;
             }
@@ -35,8 +35,8 @@ state.to_string()
                 seen.pop_front();
             }
             match state {
-SyncState::FetchingSnapshot(_) => state.to_string(),
-_ => Progress { height, peers, rate: rate(&seen) }.text(),
+                SyncState::FetchingSnapshot(_) => state.to_string(),
+                _ => Progress { height, peers, rate: rate(&seen) }.text(),
             }
         };
         if output.is_live() {

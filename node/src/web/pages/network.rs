@@ -2,9 +2,9 @@
 //! people live.
 
 use super::Frame;
-use crate::sync::SyncState;
 use crate::network::PeerInfo;
 use crate::rpc::duration;
+use crate::sync::SyncState;
 use crate::web::bounds::PAGE_MEMBERS_MAX;
 use crate::web::live::Subject;
 use crate::web::text::{Id, Moment, Money};
@@ -58,11 +58,13 @@ pub async fn show(State(site): State<Arc<Site>>, headers: HeaderMap) -> Result<R
     let frame = site.live_frame("network", site.version(&Subject::Blocks));
     let view = &site.context.view;
     let (peers, state) = (view.peers.load(), view.state.load_full());
-let said = match SyncState::of(view) {
-SyncState::FetchingBlocks if peers.is_empty() => format!("This node has no connection; its last block is {}.", state.height),
-holding @ SyncState::Holding(_) => format!("This node is {holding}."),
-sync => format!("This node is {sync}, at block {}.", state.height),
-};
+    let said = match SyncState::of(view) {
+        SyncState::FetchingBlocks if peers.is_empty() => {
+            format!("This node has no connection; its last block is {}.", state.height)
+        }
+        holding @ SyncState::Holding(_) => format!("This node is {holding}."),
+        sync => format!("This node is {sync}, at block {}.", state.height),
+    };
     Ok(page(
         StatusCode::OK,
         &NetworkPage {
