@@ -10,7 +10,7 @@
 //! with neither disk nor cryptography.
 //!
 //! Modules, each depending only on those above it: [`bounds`], [`exit`], [`failure`], [`disk_space`], [`open_files`], [`http_server`], [`priority`], [`signals`], [`clock`], [`signing`], [`config`], [`wallet`],
-//! [`store`], [`network`], [`view`], [`quorum`], [`masternodes`], [`verify`], [`driver`], [`metrics`], [`rpc`], [`web`], [`node`], [`cli`].
+//! [`store`], [`network`], [`view`], [`quorum`], [`masternodes`], [`sync`], `health`, [`verify`], [`driver`], [`metrics`], [`rpc`], [`web`], [`node`], [`cli`].
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
 
 pub mod bounds;
@@ -20,6 +20,7 @@ pub mod config;
 pub mod disk_space;
 pub mod driver;
 pub mod failure;
+mod health;
 pub mod http_server;
 pub mod masternodes;
 pub mod metrics;
@@ -32,6 +33,7 @@ pub mod rpc;
 pub mod signals;
 pub mod signing;
 pub mod store;
+pub mod sync;
 pub mod verify;
 pub mod view;
 pub mod web;

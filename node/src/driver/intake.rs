@@ -2,14 +2,14 @@
 //! block server, to the directory. Nothing here waits, so the swarm calls it; what finds no room is dropped and counted.
 
 use super::blocks::BlockServer;
-use super::listeners::Listeners;
-use super::snapshots::SnapshotRequests;
+use super::recovery_quota::RecoveryQuota;
 use super::tags::{PeerTags, Waiting, request};
 use crate::bounds::LONE_BYTES_MAX;
 use crate::masternodes::Directory;
 use crate::network::{Command, Event, InboundId, OutboundId, RequestKind};
+use crate::sync::SnapshotRequests;
 use crate::verify::lanes::{Lane, Lanes};
-use crate::verify::{Checked, From, Job};
+use crate::verify::{DriverInput, Job, SourcePeer};
 use crate::view::{Call, SubmitError, View};
 use libp2p::PeerId;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub struct Intake {
     /// To the verifiers.
     pub jobs: Arc<Lanes<Job>>,
     /// To the driver: what carries no signatures, and lone messages, which it checks itself.
-    pub driver: Arc<Lanes<Checked>>,
+    pub driver: Arc<Lanes<DriverInput>>,
     /// To the swarm.
     pub commands: mpsc::Sender<Command>,
     /// Numbers of peers.
@@ -40,7 +40,7 @@ pub struct Intake {
     /// Requests for snapshots that wait for an answer.
     pub snapshots: Arc<SnapshotRequests>,
     /// Who asked how often what is held of a validator's signatures.
-    pub listeners: Listeners,
+    pub listeners: RecoveryQuota,
     /// Told when a peer becomes ready, so that this node announces itself to it.
     pub arrivals: watch::Sender<()>,
 }
@@ -99,8 +99,8 @@ impl Intake {
         if bytes > LONE_BYTES_MAX {
             return self.jobs.try_push(lane, job, bytes).map_err(Box::new);
         }
-        match self.driver.hand_over(lane, Checked::Job(Box::new(job)), bytes) {
-            Err(Checked::Job(job)) => self.jobs.try_push(lane, *job, bytes).map_err(Box::new),
+        match self.driver.hand_over(lane, DriverInput::Job(Box::new(job)), bytes) {
+            Err(DriverInput::Job(job)) => self.jobs.try_push(lane, *job, bytes).map_err(Box::new),
             _ => Ok(()),
         }
     }
@@ -111,7 +111,7 @@ impl Intake {
             Ok(Request::Snapshot(request)) => return self.blocks.serve_snapshot(id, request),
             Ok(request) => request,
             Err(_) => {
-                self.command(Command::Penalize(peer, Offence::InvalidAnswer));
+                self.unreadable(peer);
                 return self.command(Command::Refuse(id));
             }
         };
@@ -121,7 +121,7 @@ impl Intake {
             return self.command(Command::Refuse(id)); // N-16
         }
         let input = Input::Asked(self.peers.of(peer).tag, Waiting::Peer(id).tag(), request);
-        if self.driver.try_push(Lane::Urgent, Checked::Input(input), body.len()).is_err() {
+        if self.driver.try_push(Lane::Urgent, DriverInput::Input(input), body.len()).is_err() {
             self.view.overload.requests.count();
             self.command(Command::Refuse(id));
         }
@@ -143,21 +143,21 @@ impl Intake {
         }
     }
 
-    fn opinions(&self, id: RequestId, from: From, body: &[u8]) {
+    fn opinions(&self, id: RequestId, from: SourcePeer, body: &[u8]) {
         let answer = Response::decode(RequestKind::Query, body);
         let input = answer.map(|answer| Input::Answered(id, from.tag, Verified::by_own_hand(answer)));
         let input = input.unwrap_or_else(|_| {
-            self.command(Command::Penalize(from.peer, Offence::InvalidAnswer));
+            self.unreadable(from.peer);
             Input::Failed(id)
         });
-        if self.driver.try_push(Lane::Urgent, Checked::Input(input), body.len()).is_err() {
+        if self.driver.try_push(Lane::Urgent, DriverInput::Input(input), body.len()).is_err() {
             self.view.overload.answers.count();
         }
     }
 
     /// Tells the engine that a request failed. If even this finds no room, the engine gives the request up after some seconds.
     fn failed(&self, id: RequestId) {
-        if self.driver.try_push(Lane::Urgent, Checked::Input(Input::Failed(id)), 0).is_err() {
+        if self.driver.try_push(Lane::Urgent, DriverInput::Input(Input::Failed(id)), 0).is_err() {
             self.view.overload.answers.count();
         }
     }
@@ -168,7 +168,7 @@ impl Intake {
             Call::Test(transaction, admission) => (transaction, admission, true),
             Call::Ask(question) => {
                 // Dropping the question tells the caller that there is no answer to be had now.
-                let _ = self.driver.try_push(Lane::Urgent, Checked::Question(question), 0);
+                let _ = self.driver.try_push(Lane::Urgent, DriverInput::Question(question), 0);
                 return;
             }
         };
@@ -176,6 +176,13 @@ impl Intake {
             && let Job::Local { admission, .. } = *job
         {
             let _ = admission.send(Err(SubmitError::Busy));
+        }
+    }
+
+    /// Penalizes a peer for a message that does not decode, unless it may follow later rules (N-25).
+    fn unreadable(&self, peer: PeerId) {
+        if !self.view.peer_rules.may_be_newer(&peer) {
+            self.command(Command::Penalize(peer, Offence::InvalidAnswer));
         }
     }
 

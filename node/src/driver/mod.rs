@@ -16,41 +16,42 @@
 pub mod consensus;
 pub mod effects;
 pub mod intake;
-pub mod snapshots;
 pub mod tags;
 
 pub mod blocks;
-mod level;
-mod listeners;
 mod outbox;
 mod readers;
 mod rebroadcast;
+mod recovery_quota;
 
-pub use level::Level;
-pub use listeners::Listeners;
+#[doc(hidden)]
+pub use crate::sync::{self as snapshots, Level};
 pub use outbox::Outbox;
 pub use readers::Readers;
 pub use rebroadcast::Rebroadcast;
+pub use recovery_quota::RecoveryQuota;
+#[doc(hidden)]
+pub use recovery_quota::RecoveryQuota as Listeners;
 
 use crate::bounds::{
     DRIVER_BULK_BYTES_MAX, DRIVER_INPUTS_MAX, DRIVER_URGENT_BYTES_MAX, TURN_BULK_BYTES_MAX, TURN_INPUTS_MAX,
 };
-use crate::clock::Clock;
+use crate::clock::{Clock, date};
 use crate::exit::Exit;
+use crate::sync::hold;
 use crate::verify::lanes::{Lanes, Limits, Portion, Taken};
-use crate::verify::{Checked, VerifierOutputs};
+use crate::verify::{DriverInput, VerifierOutputs};
 use crate::view::Question;
 use consensus::{Consensus, TurnError};
 use effects::EffectHandler;
 use std::cell::RefCell;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use timecoin_protocol::engine::{Effect, Event, Fork, Input, RequestId, Source, Time};
 use timecoin_protocol::wire::Response;
 
 /// The driver's queue, with its bounds.
 #[must_use]
-pub fn queue() -> Arc<Lanes<Checked>> {
+pub fn queue() -> Arc<Lanes<DriverInput>> {
     Arc::new(Lanes::new(
         Limits { items: DRIVER_INPUTS_MAX, bytes: DRIVER_URGENT_BYTES_MAX },
         Limits { items: DRIVER_INPUTS_MAX, bytes: DRIVER_BULK_BYTES_MAX },
@@ -91,12 +92,14 @@ impl DriverError {
 #[derive(Debug)]
 pub struct Driver {
     consensus: Consensus,
-    queue: Arc<Lanes<Checked>>,
+    queue: Arc<Lanes<DriverInput>>,
     /// Checks lone messages.
     verifier: Arc<VerifierOutputs>,
     handler: EffectHandler,
     clock: Clock,
     level: Level,
+    /// Whether the hold of the engine has been reported.
+    is_holding: bool,
     /// Requests that could not be sent; the next turn tells the engine.
     failed: Vec<RequestId>,
 }
@@ -106,12 +109,21 @@ impl Driver {
     #[must_use]
     pub fn new(
         consensus: Consensus,
-        queue: Arc<Lanes<Checked>>,
+        queue: Arc<Lanes<DriverInput>>,
         verifier: Arc<VerifierOutputs>,
         handler: EffectHandler,
         clock: Clock,
     ) -> Self {
-        Self { consensus, queue, verifier, handler, clock, level: Level::default(), failed: Vec::new() }
+        Self {
+            consensus,
+            queue,
+            verifier,
+            handler,
+            clock,
+            level: Level::default(),
+            is_holding: false,
+            failed: Vec::new(),
+        }
     }
 
     /// Takes turns until the queue is closed, then closes storage.
@@ -120,6 +132,13 @@ impl Driver {
     /// Storage failed, or there are two histories: nothing of the turn in progress left the node.
     pub fn run(mut self) -> Result<(), DriverError> {
         let now = self.clock.now();
+        self.follow_date(now);
+        if let Some(block) = hold::saved(&self.handler.view) {
+            self.consensus.restore_hold(block)?;
+        }
+        if self.consensus.engine().hold().is_none() {
+            hold::forget(&self.handler.view);
+        }
         let effects = self.consensus.start(now)?;
         self.handle(now, effects)?;
         while let Some(items) = self.wait() {
@@ -129,7 +148,7 @@ impl Driver {
     }
 
     /// Waits for inputs or for a deadline; nothing once the queue is closed.
-    fn wait(&self) -> Option<Vec<Checked>> {
+    fn wait(&self) -> Option<Vec<DriverInput>> {
         let all =
             Portion { urgent: TURN_INPUTS_MAX, urgent_bytes: usize::MAX, bulk_bytes: TURN_BULK_BYTES_MAX, takers: 1 };
         let until = match self.deadline() {
@@ -147,8 +166,9 @@ impl Driver {
         [self.consensus.engine().deadline(), self.handler.deadline()].into_iter().flatten().min()
     }
 
-    fn turn(&mut self, items: Vec<Checked>) -> Result<(), DriverError> {
+    fn turn(&mut self, items: Vec<DriverInput>) -> Result<(), DriverError> {
         let now = self.clock.now();
+        self.follow_date(now);
         let mut inputs: Vec<Input> = self.failed.drain(..).map(Input::Failed).collect();
         let mut questions = Vec::new();
         for item in self.checked(items) {
@@ -164,12 +184,21 @@ impl Driver {
         Ok(())
     }
 
+    /// Passes a jump of the system's date on to the engine and to readers.
+    fn follow_date(&mut self, now: Time) {
+        if let Some(jump_ms) = self.clock.take_jump() {
+            tracing::warn!(jump_ms, "the clock was set, or the machine slept; following the new date");
+            self.consensus.set_date_offset(now, self.clock.date_offset_ms());
+            self.handler.readers.date_offset_ms = self.clock.date_offset_ms();
+        }
+    }
+
     /// Checks lone messages, which nobody has checked yet.
-    fn checked(&self, items: Vec<Checked>) -> Vec<Checked> {
+    fn checked(&self, items: Vec<DriverInput>) -> Vec<DriverInput> {
         let checked = RefCell::new(Vec::with_capacity(items.len()));
         for item in items {
             match item {
-                Checked::Job(job) => {
+                DriverInput::Job(job) => {
                     self.verifier.check(vec![*job], &|_, result, _| checked.borrow_mut().push(result));
                 }
                 item => checked.borrow_mut().push(item),
@@ -178,19 +207,19 @@ impl Driver {
         checked.into_inner()
     }
 
-    fn input(&mut self, item: Checked, questions: &mut Vec<Question>) -> Option<Input> {
+    fn input(&mut self, item: DriverInput, questions: &mut Vec<Question>) -> Option<Input> {
         match item {
-            Checked::Input(input) => {
+            DriverInput::Input(input) => {
                 if let Input::Answered(_, peer, response) = &input
                     && let Response::Status(status) = &**response
                 {
                     self.level.note(*peer, status.tip, |peer| self.handler.peers.peer(peer).is_some());
-                    let height = self.level.height().unwrap_or_default();
-                    self.handler.view.peers_height.store(height.0, Ordering::Relaxed);
+                    self.level.publish(&self.handler.view, date().millis());
                 }
                 Some(input)
             }
-            Checked::Local { transaction, test_only, admission } => {
+            DriverInput::Local { .. } if self.is_holding => None,
+            DriverInput::Local { transaction, test_only, admission } => {
                 let tag = self.handler.callers.add(admission);
                 Some(if test_only {
                     Input::Test(tag, transaction)
@@ -198,8 +227,8 @@ impl Driver {
                     Input::Transactions(Source::Local(tag), vec![transaction])
                 })
             }
-            Checked::Job(_) => None, // checked by now
-            Checked::Question(question) => {
+            DriverInput::Job(_) => None, // checked by now
+            DriverInput::Question(question) => {
                 questions.push(question);
                 None
             }
@@ -212,6 +241,10 @@ impl Driver {
         }
         self.handler.readers.refresh(now, &self.consensus, &self.level);
         self.failed = self.handler.perform(now, effects);
+        if let Some(held) = self.consensus.engine().hold().filter(|_| !self.is_holding) {
+            self.is_holding = true;
+            hold::begin(&self.handler.view, held).map_err(TurnError::from)?;
+        }
         Ok(())
     }
 

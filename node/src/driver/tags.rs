@@ -4,12 +4,13 @@
 //! other and nothing has to be remembered, bounded or cleaned up.
 
 use crate::bounds::PEER_TAGS_MAX;
-use crate::network::{InboundId, OutboundId, RequestKind};
-use crate::verify::From;
+use crate::network::InboundId;
+pub use crate::network::{outbound, request};
+use crate::verify::SourcePeer;
 use libp2p::PeerId;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use timecoin_protocol::engine::{PeerTag, ReplyTag, RequestId};
+use timecoin_protocol::engine::{PeerTag, ReplyTag};
 
 /// The numbers of peers. A peer has the same one from its first message until it is gone.
 #[derive(Debug)]
@@ -39,10 +40,10 @@ impl PeerTags {
 
     /// The peer by both names; a peer that has no number gets the next one, which may take away the
     /// oldest number of all.
-    pub fn of(&self, peer: PeerId) -> From {
+    pub fn of(&self, peer: PeerId) -> SourcePeer {
         let mut table = self.table();
         if let Some(tag) = table.tags.get(&peer) {
-            return From { peer, tag: *tag };
+            return SourcePeer { peer, tag: *tag };
         }
         let tag = PeerTag(table.next);
         table.next = table.next.wrapping_add(1);
@@ -53,7 +54,7 @@ impl PeerTags {
         {
             table.tags.remove(&oldest);
         }
-        From { peer, tag }
+        SourcePeer { peer, tag }
     }
 
     /// The peer with this number, unless it is gone.
@@ -69,23 +70,6 @@ impl PeerTags {
             table.peers.remove(&tag);
         }
     }
-}
-
-/// Bits of an [`OutboundId`] that say what kind of request it names.
-const KIND_BITS: u32 = 3;
-
-/// The network's name of a request of the engine.
-#[must_use]
-pub const fn outbound(request: RequestId, kind: RequestKind) -> OutboundId {
-    OutboundId(request.0 << KIND_BITS | kind as u64)
-}
-
-/// The engine's name of a request, and its kind.
-#[must_use]
-pub fn request(id: OutboundId) -> (RequestId, Option<RequestKind>) {
-    let number = id.0 & ((1 << KIND_BITS) - 1);
-    let kind = usize::try_from(number).ok().and_then(|at| RequestKind::ALL.get(at)).copied();
-    (RequestId(id.0 >> KIND_BITS), kind)
 }
 
 /// Who waits for a reply of the engine.
@@ -117,6 +101,8 @@ impl Waiting {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::network::{OutboundId, RequestKind};
+    use timecoin_protocol::engine::RequestId;
 
     #[test]
     fn a_peer_keeps_its_number_until_it_is_gone() {
@@ -133,7 +119,7 @@ mod tests {
     #[test]
     fn the_oldest_number_makes_room() {
         let tags = PeerTags { table: Mutex::default(), max: 2 };
-        let froms: Vec<From> = (0..3).map(|_| tags.of(PeerId::random())).collect();
+        let froms: Vec<SourcePeer> = (0..3).map(|_| tags.of(PeerId::random())).collect();
         let known: Vec<bool> = froms.iter().map(|from| tags.peer(from.tag).is_some()).collect();
         assert_eq!(known, [false, true, true]);
     }

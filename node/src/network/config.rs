@@ -1,6 +1,6 @@
 //! What the network is started with, and why it did not start.
 
-use super::{BootstrapInfo, PeerInfo, RelayNeeds};
+use super::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds};
 use crate::bounds::{BAN_MS, PEERS_MAX};
 use arc_swap::ArcSwap;
 use libp2p::identity::Keypair;
@@ -38,6 +38,8 @@ pub struct NetworkConfig {
     pub validators: Arc<ArcSwap<HashSet<PeerId>>>,
     /// Whether votes have to be passed on (N-36).
     pub relay_needs: Arc<RelayNeeds>,
+    /// Peers that may follow later rules, kept up to date by the network (N-25).
+    pub peer_rules: Arc<PeerRules>,
     /// Whether this node takes part in the network. While it does not, it has no connection, makes
     /// none and takes none; it goes on listening, so that it keeps its ports.
     pub active: watch::Receiver<bool>,
@@ -63,6 +65,7 @@ impl NetworkConfig {
             peers_max: PEERS_MAX,
             validators: Arc::default(),
             relay_needs: Arc::default(),
+            peer_rules: Arc::default(),
             // Nobody holds the other end, so that it stays as it is.
             active: watch::channel(true).1,
             peers: Arc::default(),

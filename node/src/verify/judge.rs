@@ -7,7 +7,7 @@ use super::lanes::Lane;
 use super::passing_on::VoterQuotas;
 use super::proposals::is_due;
 use super::seen::{SeenVotes, VoteName};
-use super::{Admission, Checked, From, Job};
+use super::{Admission, DriverInput, Job, SourcePeer};
 use crate::network::{Command, GossipId, Room};
 use crate::view::{SubmitError, View};
 use std::sync::Arc;
@@ -41,9 +41,9 @@ pub struct VerifierOutputs {
 /// Whose message it was, and what hangs on its outcome.
 #[derive(Debug)]
 enum Origin {
-    Gossip(GossipId, From),
-    Votes(From, Room),
-    Answer(RequestId, From),
+    Gossip(GossipId, SourcePeer),
+    Votes(SourcePeer, Room),
+    Answer(RequestId, SourcePeer),
     Local { test_only: bool, admission: Admission },
 }
 
@@ -61,7 +61,7 @@ struct Sorted {
 }
 
 /// Takes what was checked on to the driver: its class, and its size in bytes.
-type HandOver<'a> = &'a dyn Fn(Lane, Checked, usize);
+type HandOver<'a> = &'a dyn Fn(Lane, DriverInput, usize);
 
 impl VerifierOutputs {
     /// Decodes and checks jobs; what is good goes to `hand_over`.
@@ -89,20 +89,20 @@ impl Sorted {
         match job {
             Job::Gossip { id, from, topic, bytes } => match gossip(topic, &bytes) {
                 Ok(message) => self.add_gossip(Origin::Gossip(id, from), message, judge),
-                Err(Malformed) => judge.refuse(Origin::Gossip(id, from)),
+                Err(Malformed) => judge.unreadable(from, Origin::Gossip(id, from)),
             },
             Job::Votes { from, bytes, room } => match votes(&bytes) {
                 Ok(mut votes) => {
-                    votes.retain(|vote| judge.standing_of(vote) != Standing::Stranger);
+                    votes.retain(|vote| judge.role_of(vote) != SignerRole::Stranger);
                     if !votes.is_empty() {
                         self.votes.push((Origin::Votes(from, room), votes));
                     }
                 }
-                Err(Malformed) => judge.refuse(Origin::Votes(from, room)),
+                Err(Malformed) => judge.unreadable(from, Origin::Votes(from, room)),
             },
             Job::Answer { request, from, kind, bytes } => match Response::decode(kind, &bytes) {
                 Ok(response) => self.add_response(Origin::Answer(request, from), response, judge),
-                Err(_) => judge.refuse(Origin::Answer(request, from)),
+                Err(_) => judge.unreadable(from, Origin::Answer(request, from)),
             },
             Job::Local { transaction, test_only, admission } => {
                 self.transactions.push((Origin::Local { test_only, admission }, vec![*transaction]));
@@ -114,16 +114,16 @@ impl Sorted {
         match message {
             Gossiped::Transactions(transactions) => self.transactions.push((origin, transactions)),
             Gossiped::Announcement(announcement) => self.announcements.push((origin, vec![announcement])),
-            Gossiped::Proposal(proposal) => match judge.standing(&proposal.proposer, proposal.block.header.epoch) {
-                Standing::Stranger => judge.ignore(&origin),
-                Standing::Member | Standing::Own => self.proposals.push((origin, vec![*proposal])),
+            Gossiped::Proposal(proposal) => match judge.role(&proposal.proposer, proposal.block.header.epoch) {
+                SignerRole::Stranger => judge.ignore(&origin),
+                SignerRole::Member | SignerRole::Own => self.proposals.push((origin, vec![*proposal])),
             },
         }
     }
 
     fn add_response(&mut self, origin: Origin, mut response: Response, judge: &Judge<'_>) {
         if let Response::Certificates(batches) = &mut response {
-            batches.retain(|batch| judge.standing(&batch.voter, batch.epoch) != Standing::Stranger);
+            batches.retain(|batch| judge.role(&batch.voter, batch.epoch) != SignerRole::Stranger);
         }
         self.responses.push((origin, vec![response]));
     }
@@ -131,7 +131,7 @@ impl Sorted {
 
 /// Who signed, as far as this node can tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum SignerRole {
     /// A validator of the message's epoch (the present one, the next one, or that of the last block): it is
     /// forwarded.
     Member,
@@ -143,28 +143,28 @@ enum Standing {
 }
 
 impl Judge<'_> {
-    fn standing_of(&self, vote: &Vote) -> Standing {
+    fn role_of(&self, vote: &Vote) -> SignerRole {
         match vote {
-            Vote::Finality(batch) => self.standing(&batch.voter, batch.epoch),
-            Vote::Block(vote) if vote.height < self.outputs.view.state.load().height => Standing::Stranger,
-            Vote::Block(vote) => self.standing(&vote.voter, vote.epoch),
-            Vote::Seal(seal) => self.standing(&seal.voter, seal.epoch),
+            Vote::Finality(batch) => self.role(&batch.voter, batch.epoch),
+            Vote::Block(vote) if vote.height < self.outputs.view.state.load().height => SignerRole::Stranger,
+            Vote::Block(vote) => self.role(&vote.voter, vote.epoch),
+            Vote::Seal(seal) => self.role(&seal.voter, seal.epoch),
             // the first against each that has a vote to lose, whatever the epoch.
             Vote::Evidence(evidence) => {
                 let offender = evidence.offender();
                 let is_new = !self.outputs.view.accused.contains_key(&offender);
                 let counts = is_new && self.outputs.view.state.load().is_accusable(&offender);
-                if counts { Standing::Member } else { Standing::Stranger }
+                if counts { SignerRole::Member } else { SignerRole::Stranger }
             }
         }
     }
 
-    fn standing(&self, key: &PublicKey, epoch: Epoch) -> Standing {
+    fn role(&self, key: &PublicKey, epoch: Epoch) -> SignerRole {
         let state = self.outputs.view.state.load();
         match state.set_of(epoch) {
-            Some(set) if set.index_of(key).is_some() => Standing::Member,
-            None if epoch > state.epoch && self.outputs.view.validator == Some(*key) => Standing::Own,
-            _ => Standing::Stranger,
+            Some(set) if set.index_of(key).is_some() => SignerRole::Member,
+            None if epoch > state.epoch && self.outputs.view.validator == Some(*key) => SignerRole::Own,
+            _ => SignerRole::Stranger,
         }
     }
 
@@ -190,13 +190,13 @@ impl Judge<'_> {
                 let bytes = transactions.iter().map(|transaction| transaction.encoded_len()).sum();
                 let source = Source::Gossip(from.tag, GossipTag(id.0));
                 // The engine gives the verdict: only it knows whether the ledger's rules hold.
-                (self.hand_over)(Lane::Bulk, Checked::Input(Input::Transactions(source, transactions)), bytes);
+                (self.hand_over)(Lane::Bulk, DriverInput::Input(Input::Transactions(source, transactions)), bytes);
             }
             Origin::Votes(..) | Origin::Answer(..) => {} // neither holds transactions of its own
             Origin::Local { test_only, admission } => {
                 if let Some(transaction) = transactions.into_iter().next() {
                     let bytes = transaction.encoded_len();
-                    (self.hand_over)(Lane::Bulk, Checked::Local { transaction, test_only, admission }, bytes);
+                    (self.hand_over)(Lane::Bulk, DriverInput::Local { transaction, test_only, admission }, bytes);
                 }
             }
         }
@@ -213,7 +213,7 @@ impl Judge<'_> {
                 return false;
             }
             bytes += encoded.len();
-            if self.standing_of(vote) == Standing::Member {
+            if self.role_of(vote) == SignerRole::Member {
                 let voter = voter(vote);
                 if passes_on
                     && !self.is_settled(vote)
@@ -236,7 +236,7 @@ impl Judge<'_> {
             self.command(Command::Relay(passed_on));
         }
         if !fresh.is_empty() {
-            (self.hand_over)(Lane::Urgent, Checked::Input(Input::Votes(from.tag, fresh)), bytes);
+            (self.hand_over)(Lane::Urgent, DriverInput::Input(Input::Votes(from.tag, fresh)), bytes);
         }
     }
 
@@ -251,14 +251,14 @@ impl Judge<'_> {
     fn proposal(&self, origin: Origin, proposals: Vec<Verified<Proposal>>) {
         let Origin::Gossip(id, from) = origin else { return };
         for proposal in proposals {
-            let standing = self.standing(&proposal.proposer, proposal.block.header.epoch);
-            if standing == Standing::Member {
+            let role = self.role(&proposal.proposer, proposal.block.header.epoch);
+            if role == SignerRole::Member {
                 self.outputs.view.heard.insert(proposal.proposer, Instant::now());
             }
-            let goes_on = standing == Standing::Member && self.passes_on(&proposal);
+            let goes_on = role == SignerRole::Member && self.passes_on(&proposal);
             self.verdict(id, if goes_on { Verdict::Accept } else { Verdict::Ignore });
             let bytes = encoded_len(&*proposal);
-            (self.hand_over)(Lane::Urgent, Checked::Input(Input::Proposal(from.tag, Box::new(proposal))), bytes);
+            (self.hand_over)(Lane::Urgent, DriverInput::Input(Input::Proposal(from.tag, Box::new(proposal))), bytes);
         }
     }
 
@@ -289,14 +289,23 @@ impl Judge<'_> {
         let Origin::Answer(request, from) = origin else { return };
         for response in responses {
             let bytes = encoded_len(&*response);
-            (self.hand_over)(Lane::Urgent, Checked::Input(Input::Answered(request, from.tag, response)), bytes);
+            (self.hand_over)(Lane::Urgent, DriverInput::Input(Input::Answered(request, from.tag, response)), bytes);
         }
     }
 
     fn ignore(&self, origin: &Origin) {
-        if let Origin::Gossip(id, _) = origin {
-            self.verdict(*id, Verdict::Ignore);
+        match origin {
+            Origin::Gossip(id, _) => self.verdict(*id, Verdict::Ignore),
+            Origin::Answer(request, _) => {
+                (self.hand_over)(Lane::Urgent, DriverInput::Input(Input::Failed(*request)), 0)
+            }
+            Origin::Votes(..) | Origin::Local { .. } => {}
         }
+    }
+
+    /// Refuses a message that does not decode, or ignores it if the peer may follow later rules (N-25).
+    fn unreadable(&self, from: SourcePeer, origin: Origin) {
+        if self.outputs.view.peer_rules.may_be_newer(&from.peer) { self.ignore(&origin) } else { self.refuse(origin) }
     }
 
     /// Malformed, or a bad signature.
@@ -307,7 +316,7 @@ impl Judge<'_> {
             Origin::Votes(from, _) => self.command(Command::Penalize(from.peer, Offence::InvalidVote)),
             Origin::Answer(request, from) => {
                 self.command(Command::Penalize(from.peer, Offence::InvalidAnswer));
-                (self.hand_over)(Lane::Urgent, Checked::Input(Input::Failed(request)), 0);
+                (self.hand_over)(Lane::Urgent, DriverInput::Input(Input::Failed(request)), 0);
             }
             Origin::Local { admission, .. } => {
                 let _ = admission.send(Err(SubmitError::Signature));

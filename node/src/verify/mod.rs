@@ -20,6 +20,8 @@ mod decode;
 mod judge;
 mod proposals;
 
+#[doc(hidden)]
+pub use self::{DriverInput as Checked, SourcePeer as From};
 pub use judge::VerifierOutputs;
 
 use crate::bounds::{
@@ -41,7 +43,7 @@ use tokio::sync::oneshot;
 
 /// A peer, by both of its names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct From {
+pub struct SourcePeer {
     /// For commands to the network.
     pub peer: PeerId,
     /// For inputs to the engine.
@@ -59,7 +61,7 @@ pub enum Job {
         /// For the verdict.
         id: GossipId,
         /// The sender.
-        from: From,
+        from: SourcePeer,
         /// Decides what it decodes to.
         topic: Topic,
         /// Content.
@@ -68,7 +70,7 @@ pub enum Job {
     /// A bundle of votes. It is not forwarded, so it gets no verdict.
     Votes {
         /// The sender.
-        from: From,
+        from: SourcePeer,
         /// Content.
         bytes: Vec<u8>,
         /// Given back to the sender when the votes are checked.
@@ -79,7 +81,7 @@ pub enum Job {
         /// The request.
         request: RequestId,
         /// Who answered.
-        from: From,
+        from: SourcePeer,
         /// Decides what it decodes to.
         kind: RequestKind,
         /// Content.
@@ -118,7 +120,7 @@ impl Job {
 
 /// An item of the driver's queue: decoded, within bounds, every signature checked, except for a [`Job`](Self::Job).
 #[derive(Debug)]
-pub enum Checked {
+pub enum DriverInput {
     /// For the engine as it is.
     Input(Input),
     /// A transaction of a local caller, to be admitted or only tested.
@@ -161,7 +163,7 @@ impl Verifiers {
     pub fn start(
         jobs: Arc<Lanes<Job>>,
         outputs: &Arc<VerifierOutputs>,
-        driver: &Arc<Lanes<Checked>>,
+        driver: &Arc<Lanes<DriverInput>>,
         failure: &Failure,
     ) -> std::io::Result<Self> {
         let cores = std::thread::available_parallelism().map_or(1, usize::from).min(VERIFY_THREADS_MAX);
@@ -198,7 +200,7 @@ impl Verifiers {
 struct Worker {
     jobs: Arc<Lanes<Job>>,
     /// Waits when a lane is full.
-    driver: Arc<Lanes<Checked>>,
+    driver: Arc<Lanes<DriverInput>>,
     outputs: Arc<VerifierOutputs>,
     takers: usize,
     takes_bulk: bool,

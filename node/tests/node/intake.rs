@@ -13,7 +13,7 @@ use timecoin_node::driver::tags::{PeerTags, Waiting, outbound};
 use timecoin_node::masternodes::Directory;
 use timecoin_node::network::{Command, Event, GossipId, InboundId, RequestFailure, RequestKind};
 use timecoin_node::verify::lanes::{Lanes, Limits, Portion, Taken};
-use timecoin_node::verify::{Checked, Job};
+use timecoin_node::verify::{DriverInput, Job};
 use timecoin_protocol::bitmap::Bitmap;
 use timecoin_protocol::bounds::QUERY_TXIDS_MAX;
 use timecoin_protocol::codec::encode;
@@ -31,7 +31,7 @@ const PEERS_REQUEST: InboundId = InboundId(5);
 struct Desk {
     intake: Intake,
     jobs: Arc<Lanes<Job>>,
-    driver: Arc<Lanes<Checked>>,
+    driver: Arc<Lanes<DriverInput>>,
     commands: mpsc::Receiver<Command>,
     arrivals: watch::Receiver<()>,
     peer: PeerId,
@@ -96,7 +96,7 @@ async fn a_query_goes_straight_to_the_driver() {
     let desk = desk(1);
     desk.ask(RequestKind::Query, query(2));
     match taken(&desk.driver) {
-        Some(Checked::Input(Input::Asked(tag, reply, Request::Query(query)))) => {
+        Some(DriverInput::Input(Input::Asked(tag, reply, Request::Query(query)))) => {
             assert_eq!(desk.intake.peers.peer(tag), Some(desk.peer));
             assert_eq!(Waiting::of(reply), Waiting::Peer(PEERS_REQUEST));
             assert_eq!(query.txids.len(), 2);
@@ -164,7 +164,7 @@ async fn opinions_skip_the_verifiers_and_other_answers_do_not() {
     desk.answer(RequestKind::Query, encode(&Answer { opinions: vec![Opinion::Preferred] }));
     let answered = taken(&desk.driver);
     assert!(
-        matches!(answered, Some(Checked::Input(Input::Answered(RequestId(9), _, answer))) if matches!(*answer, Response::Query(_)))
+        matches!(answered, Some(DriverInput::Input(Input::Answered(RequestId(9), _, answer))) if matches!(*answer, Response::Query(_)))
     );
     desk.answer(RequestKind::Status, vec![1]);
     let job = taken(&desk.jobs);
@@ -175,7 +175,7 @@ async fn opinions_skip_the_verifiers_and_other_answers_do_not() {
 async fn malformed_opinions_fail_the_request_and_penalize_the_peer() {
     let mut desk = desk(1);
     desk.answer(RequestKind::Query, vec![0xff; 3]);
-    assert!(matches!(taken(&desk.driver), Some(Checked::Input(Input::Failed(RequestId(9))))));
+    assert!(matches!(taken(&desk.driver), Some(DriverInput::Input(Input::Failed(RequestId(9))))));
     assert!(matches!(desk.command().await, Command::Penalize(peer, Offence::InvalidAnswer) if peer == desk.peer));
 }
 
@@ -195,10 +195,10 @@ async fn a_request_that_failed_or_whose_answer_finds_no_room_ends_as_failed() {
     let desk = desk(1);
     let id = outbound(RequestId(4), RequestKind::Status);
     desk.intake.event(Event::RequestFailed { id, failure: RequestFailure::Timeout });
-    assert!(matches!(taken(&desk.driver), Some(Checked::Input(Input::Failed(RequestId(4))))));
+    assert!(matches!(taken(&desk.driver), Some(DriverInput::Input(Input::Failed(RequestId(4))))));
     desk.gossip(Topic::Blocks);
     desk.answer(RequestKind::Blocks, vec![1]);
-    assert!(matches!(taken(&desk.driver), Some(Checked::Input(Input::Failed(RequestId(9))))));
+    assert!(matches!(taken(&desk.driver), Some(DriverInput::Input(Input::Failed(RequestId(9))))));
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ mod turns;
 use super::byzantine::{Habits, Knowledge, Liar};
 use super::chance::Chance;
 use super::checks::Checks;
-use super::network::{Cut, Network};
+use super::network::{Cut, FaultyLinks};
 use super::node::Node;
 use super::regions::Regions;
 use super::report::{Invariant, Report, Violation};
@@ -77,7 +77,7 @@ pub(super) struct World {
     queue: BTreeMap<(Time, u64), Happening>,
     sequence: u64,
     now: Time,
-    network: Network,
+    network: FaultyLinks,
     /// Requests without a reply, by node and tag.
     asked: BTreeMap<(usize, ReplyTag), Question>,
     /// Requests that wait for an answer.
@@ -102,7 +102,7 @@ impl World {
         let now = Time(START_MS * 1_000);
         let mut world = Self {
             habits: (scenario.honest()..count).map(|index| (index, Habits::draw(&mut chance))).collect(),
-            network: Network::new(scenario.network.clone(), regions, count, &mut chance),
+            network: FaultyLinks::new(scenario.network.clone(), regions, count, &mut chance),
             trace: Trace::new(now, print),
             knowledge: Knowledge::default(),
             hash: genesis.hash(),
@@ -143,7 +143,7 @@ impl World {
         self.plan_faults();
         self.after_ms(WARM_UP_MS + self.scenario.faulty_ms, Happening::HealAll);
         let late = self.scenario.spare().first().copied();
-        for node in 0..self.nodes.len() {
+        for node in 0..self.nodes.len() - self.scenario.network.absent {
             self.nodes[node].sync_us = self.scenario.disks.sync_us;
             self.nodes[node].peers = self.nodes.len() - 1;
             self.nodes[node].believes_all = self.scenario.disks.believes_all;

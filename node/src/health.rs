@@ -4,10 +4,10 @@ use crate::bounds::DISK_FREE_BYTES_MIN;
 use crate::clock;
 use crate::disk_space::{DiskSpace, free_bytes};
 use crate::quorum::Heard;
-use crate::view::{Fetching, View};
+use crate::sync::SyncState;
+use crate::view::View;
 use axum::http::StatusCode;
 use std::sync::atomic::Ordering;
-use std::time::{SystemTime, UNIX_EPOCH};
 use timecoin_protocol::keys::PublicKey;
 
 /// How many block intervals a tip may be old.
@@ -21,7 +21,7 @@ const NAMES_MAX: usize = 5;
 
 /// Result of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Outcome {
+enum CheckStatus {
     Passed,
     /// Its operator has something to do, and clients are served all the same.
     Degraded,
@@ -32,14 +32,14 @@ enum Outcome {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Check {
     name: &'static str,
-    outcome: Outcome,
+    outcome: CheckStatus,
     text: String,
 }
 
 impl Check {
     /// A check that fails the node unless it passed.
     fn new(name: &'static str, passed: bool, text: impl Into<String>) -> Self {
-        Self { name, outcome: if passed { Outcome::Passed } else { Outcome::Failed }, text: text.into() }
+        Self { name, outcome: if passed { CheckStatus::Passed } else { CheckStatus::Failed }, text: text.into() }
     }
 }
 
@@ -55,8 +55,7 @@ struct Facts {
     tip_ms: u64,
     height: u64,
     interval_ms: u64,
-    synced: bool,
-    fetching: Option<Fetching>,
+    sync: SyncState,
     peers: usize,
     /// Bootstrap addresses that do not lead into the network, each with the reason.
     unreachable: Vec<String>,
@@ -84,13 +83,13 @@ impl Report {
 
     /// Returns 503 if a check failed, else 200.
     pub fn status(&self) -> StatusCode {
-        let failed = self.0.iter().any(|check| check.outcome == Outcome::Failed);
+        let failed = self.0.iter().any(|check| check.outcome == CheckStatus::Failed);
         if failed { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK }
     }
 
     /// Returns the name of each check, and whether it passed.
     pub fn results(&self) -> impl Iterator<Item = (&'static str, bool)> {
-        self.0.iter().map(|check| (check.name, check.outcome == Outcome::Passed))
+        self.0.iter().map(|check| (check.name, check.outcome == CheckStatus::Passed))
     }
 
     /// `ok`, or what is wrong.
@@ -98,7 +97,7 @@ impl Report {
         let failed: Vec<String> = self
             .0
             .iter()
-            .filter(|check| check.outcome == Outcome::Failed)
+            .filter(|check| check.outcome == CheckStatus::Failed)
             .map(|check| format!("{}: {}\n", check.name, check.text))
             .collect();
         if failed.is_empty() { "ok\n".to_owned() } else { failed.concat() }
@@ -108,9 +107,9 @@ impl Report {
     pub fn lines(&self) -> String {
         let line = |check: &Check| {
             let mark = match check.outcome {
-                Outcome::Passed => "[+]",
-                Outcome::Degraded => "[-]",
-                Outcome::Failed => "[!]",
+                CheckStatus::Passed => "[+]",
+                CheckStatus::Degraded => "[-]",
+                CheckStatus::Failed => "[!]",
             };
             format!("{mark} {}: {}\n", check.name, check.text)
         };
@@ -138,10 +137,10 @@ fn database(view: &View) -> Check {
 fn disk(free_bytes: u64) -> Check {
     let left = format!("{} MB are left", free_bytes / 1_000_000);
     let (outcome, text) = match DiskSpace::of(free_bytes) {
-        DiskSpace::Enough => (Outcome::Passed, left),
+        DiskSpace::Enough => (CheckStatus::Passed, left),
         DiskSpace::Low | DiskSpace::Exhausted => {
             let needed = DISK_FREE_BYTES_MIN / 1_000_000;
-            (Outcome::Degraded, format!("{left}; make room, since the node stops below {needed} MB"))
+            (CheckStatus::Degraded, format!("{left}; make room, since the node stops below {needed} MB"))
         }
     };
     Check { name: "disk", outcome, text }
@@ -150,7 +149,7 @@ fn disk(free_bytes: u64) -> Check {
 /// Reports a duplicate peer id. Peers can fake the symptom, so it fails only a node without quorum.
 fn identity(view: &View) -> Option<Check> {
     let text = crate::quorum::duplicate_peer_id(view)?;
-    let outcome = if Heard::of(view).is_quorum() { Outcome::Degraded } else { Outcome::Failed };
+    let outcome = if Heard::of(view).is_quorum() { CheckStatus::Degraded } else { CheckStatus::Failed };
     Some(Check { name: "identity", outcome, text })
 }
 
@@ -164,13 +163,12 @@ fn unreachable(view: &View) -> Vec<String> {
 fn signing(view: &View) -> Option<Check> {
     let key = view.validator?;
     let has_vote = view.state.load().validators.index_of(&key).is_some();
-    let signing = &view.gauges.load().signing;
-    let word = crate::signing::word(signing);
-    let (outcome, text) = match crate::signing::reason(signing) {
-        Some(reason) => (Outcome::Degraded, format!("{word}: {reason}")),
-        None if has_vote => (Outcome::Passed, word.to_owned()),
+    let (word, reason) = view.signing();
+    let (outcome, text) = match reason {
+        Some(reason) => (CheckStatus::Degraded, format!("{word}: {reason}")),
+        None if has_vote => (CheckStatus::Passed, word.to_owned()),
         None => (
-            Outcome::Passed,
+            CheckStatus::Passed,
             format!("{word}, but this key has no vote in this epoch; `timed validator status` says what to do"),
         ),
     };
@@ -179,23 +177,22 @@ fn signing(view: &View) -> Option<Check> {
 
 /// Returns what is wrong between this node and the network. Reads no database.
 pub fn warnings(view: &View) -> Vec<String> {
-    let checks = Facts::of(view).checks().into_iter().filter(|check| check.outcome != Outcome::Passed);
+    let checks = Facts::of(view).checks().into_iter().filter(|check| check.outcome != CheckStatus::Passed);
     checks.map(|check| format!("{}: {}", check.name, check.text)).collect()
 }
 
 impl Facts {
     fn of(view: &View) -> Self {
         let state = view.state.load();
-        let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |age| age.as_millis());
+        let now_ms = clock::date().millis();
         let own = view.validator.is_some_and(|key| state.validators.index_of(&key).is_some());
         Self {
-            now_ms: u64::try_from(now_ms).unwrap_or(u64::MAX),
-            started_ms: view.started_at.millis(),
+            now_ms,
+            started_ms: now_ms.saturating_sub(view.uptime_ms()),
             tip_ms: state.time_ms,
             height: state.height.0,
             interval_ms: view.genesis.params.block_interval_ms,
-            synced: view.synced.load(Ordering::Relaxed),
-            fetching: view.fetching.load().as_deref().copied(),
+            sync: SyncState::of(view),
             peers: view.peers.load().len(),
             unreachable: unreachable(view),
             heard: Heard::of(view),
@@ -209,29 +206,18 @@ impl Facts {
     }
 
     fn clock(&self) -> Check {
-        let seconds = self.clock_ahead_ms.unsigned_abs() / 1_000;
-        let (side, unless) = if self.clock_ahead_ms > 0 {
-            ("ahead of", ", unless the machine is overloaded and hears of blocks late")
-        } else {
-            ("behind", "")
-        };
-        let (outcome, text) = if clock::is_wrong(self.clock_ahead_ms) {
-            let text = format!("{seconds} s {side} those of the validators; set it and restart the node{unless}");
-            (Outcome::Degraded, text)
-        } else {
-            (Outcome::Passed, "agrees with those of the validators".to_owned())
-        };
-        Check { name: "clock", outcome, text }
+        match clock::problem(self.clock_ahead_ms, self.tip_ms, self.now_ms) {
+            Some(text) => Check { name: "clock", outcome: CheckStatus::Degraded, text },
+            None => Check::new("clock", true, "agrees with those of the validators"),
+        }
     }
 
     fn sync(&self) -> Check {
-        let text = match (self.synced, self.fetching, self.peers) {
-            (true, ..) => "level with the network".to_owned(),
-            (false, Some(snapshot), _) => format!("fetching a snapshot, {} % is here", snapshot.percent()),
-            (false, None, 0) => "unknown without a peer".to_owned(),
-            (false, None, _) => "catching up with the network".to_owned(),
+        let text = match &self.sync {
+            SyncState::FetchingBlocks if self.peers == 0 => "unknown without a peer".to_owned(),
+            state => state.to_string(),
         };
-        Check::new("sync", self.synced, text)
+        Check::new("sync", self.sync == SyncState::Following, text)
     }
 
     fn tip(&self) -> Check {
@@ -292,8 +278,7 @@ mod tests {
             tip_ms: NOW_MS - 10_000,
             height: 7,
             interval_ms: 30_000,
-            synced: true,
-            fetching: None,
+            sync: SyncState::Following,
             peers: 3,
             unreachable: Vec::new(),
             heard: Heard { weight: Weight(4), total: Weight(4), quorum: Weight(3), missing: Vec::new() },
@@ -323,6 +308,12 @@ mod tests {
         let report = report(Facts { clock_ahead_ms: -3_600_000, ..well() });
         assert_eq!(report.status(), StatusCode::OK, "clients are served");
         assert!(report.lines().contains("[-] clock: 3600 s behind those of the validators"), "{}", report.lines());
+    }
+
+    #[test]
+    fn a_chain_that_waits_for_the_date_of_its_last_block_says_so() {
+        let lines = report(Facts { tip_ms: NOW_MS + 7_200_000, ..well() }).lines();
+        assert!(lines.contains("[-] clock: 7200 s behind the date of the last block"), "{lines}");
     }
 
     #[test]
@@ -356,18 +347,23 @@ mod tests {
 
     #[test]
     fn what_is_wrong_is_in_the_answer() {
-        let report = report(Facts { synced: false, ..well() });
+        let report = report(Facts { sync: SyncState::FetchingBlocks, ..well() });
         assert_eq!(report.summary(), "sync: catching up with the network\n");
         assert!(report.lines().starts_with("[!] sync"));
-        let fetching = Some(Fetching { height: Height(9), parts: 256, fetched: 255, bytes: 0 });
-        let summary = self::report(Facts { synced: false, fetching, ..well() }).summary();
+        let sync = SyncState::FetchingSnapshot(crate::view::Fetching {
+            height: Height(9),
+            parts: 256,
+            fetched: 255,
+            bytes: 0,
+        });
+        let summary = self::report(Facts { sync, ..well() }).summary();
         assert_eq!(summary, "sync: fetching a snapshot, 99 % is here\n");
     }
 
     /// A node that could reach nobody said that it was catching up, and its operator waited.
     #[test]
     fn a_node_without_peers_does_not_claim_to_catch_up() {
-        let summary = report(Facts { synced: false, peers: 0, ..well() }).summary();
+        let summary = report(Facts { sync: SyncState::FetchingBlocks, peers: 0, ..well() }).summary();
         assert!(summary.starts_with("sync: unknown without a peer"), "{summary}");
     }
 
@@ -399,7 +395,7 @@ mod tests {
 
     #[test]
     fn a_degraded_node_is_ready() {
-        let degraded = Check { name: "signing", outcome: Outcome::Degraded, text: "why".to_owned() };
+        let degraded = Check { name: "signing", outcome: CheckStatus::Degraded, text: "why".to_owned() };
         let report = Report(vec![degraded]);
         assert_eq!((report.status(), report.lines().as_str()), (StatusCode::OK, "[-] signing: why\n"));
         assert_eq!(report.results().collect::<Vec<_>>(), [("signing", false)]);

@@ -13,9 +13,9 @@ const BURST: f64 = 2.0 * PER_SECOND;
 
 /// The quotas of the peers that asked.
 #[derive(Debug, Default)]
-pub struct Listeners(Mutex<HashMap<PeerId, Bucket>>);
+pub struct RecoveryQuota(Mutex<HashMap<PeerId, Bucket>>);
 
-impl Listeners {
+impl RecoveryQuota {
     fn buckets(&self) -> MutexGuard<'_, HashMap<PeerId, Bucket>> {
         // Nothing in this file panics while it holds the lock.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -43,7 +43,7 @@ mod tests {
 
     #[test]
     fn a_validator_that_listens_is_always_answered_and_whoever_asks_more_often_is_not_n_16() {
-        let (listeners, start) = (Listeners::default(), Instant::now());
+        let (listeners, start) = (RecoveryQuota::default(), Instant::now());
         let (honest, greedy) = (PeerId::random(), PeerId::random());
         let mut answered = 0;
         for ms in (0..10_000).step_by(10) {
@@ -58,7 +58,7 @@ mod tests {
 
     #[test]
     fn a_peer_that_is_gone_costs_nothing() {
-        let (listeners, peer) = (Listeners::default(), PeerId::random());
+        let (listeners, peer) = (RecoveryQuota::default(), PeerId::random());
         assert!(listeners.allow(peer, Instant::now()));
         listeners.forget(&peer);
         assert!(listeners.buckets().is_empty());
