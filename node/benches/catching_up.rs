@@ -1,5 +1,6 @@
-//! How fast a node that has nothing gets the blocks of a network from four peers, near ones and far ones, beside what the signatures alone cost. All in
-//! one process: `cargo bench -p timecoin-node --bench catching_up -- 400 500` for 400 blocks with 500 payments each.
+//! Measures how fast an empty node fetches blocks from four near or distant peers, compared with
+//! the cost of the signatures alone. Runs in one process: `cargo bench -p timecoin-node --bench
+//! catching_up -- 400 500` uses 400 blocks of 500 payments.
 #![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout)]
 
 use libp2p::Multiaddr;
@@ -55,7 +56,7 @@ async fn main() {
     }
 }
 
-/// One user has a coin for each payment of a block.
+/// Returns a network in which one user has a coin for each payment of a block.
 fn network(payments: usize) -> Network {
     let validators: Vec<SecretKey> = (0..VALIDATORS).map(|number| key(1, number)).collect();
     let bonds = validators.iter().map(|key| bond(key.public(), BOND_UNITS_MIN));
@@ -63,7 +64,7 @@ fn network(payments: usize) -> Network {
     Network::new(devnet("catching up", 1_000_000, bonds.chain(coins)), validators.clone())
 }
 
-/// Each payment spends one of the block below.
+/// Builds a chain in which each payment spends one from the previous block.
 fn chain(network: &Network, blocks: u32, payments: usize) -> Vec<Decided> {
     let (user, params) = (key(2, 0), &network.genesis.params);
     let (mut state, mut ledger) = (network.state.clone(), MemoryLedger::new(network.genesis.utxos()));
@@ -117,7 +118,7 @@ fn store(genesis: &Genesis, dir: &Path, chain: &[Decided]) {
     opened.ledger.checkpoint().unwrap();
 }
 
-/// Returns how long all cores take for the signatures of all payments.
+/// Returns the time to verify all payment signatures on all cores.
 fn check(network: &Network, chain: Vec<Decided>) -> Duration {
     let cores = std::thread::available_parallelism().unwrap().get();
     let begin = Instant::now();
@@ -178,7 +179,7 @@ fn socket(address: &Multiaddr) -> Option<SocketAddr> {
     }
 }
 
-/// A way to a node on which everything takes a while.
+/// A proxy that delays a node's traffic.
 struct Line {
     address: Multiaddr,
     leads_to: watch::Sender<Option<SocketAddr>>,

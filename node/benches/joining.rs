@@ -1,5 +1,6 @@
-//! How long a new node takes to have the ledger of a network, and what that costs the payments of others. A validator and two more nodes give it
-//! away, all in one process: `cargo bench -p timecoin-node --bench joining -- 1000000` for so many unspent outputs.
+//! Measures how long a new node takes to fetch a snapshot, and how much that slows other payments.
+//! A validator and two more nodes serve it, all in one process:
+//! `cargo bench -p timecoin-node --bench joining -- 1000000` uses a million unspent outputs.
 #![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout)]
 
 use libp2p::Multiaddr;
@@ -29,9 +30,9 @@ use tokio_util::sync::CancellationToken;
 const COIN: u64 = 1_000_000;
 /// Coins that the payments spend.
 const COINS: usize = 20_000;
-/// Outputs of the payments that make the ledger as large as is wanted.
+/// Outputs per payment that fills the ledger.
 const FILLING_OUTPUTS: u32 = 250;
-/// Amount of the coin that each of these payments spends, in units.
+/// Input amount of each filling payment, in units.
 const FILLING_COIN: u64 = 2 * FILLING_OUTPUTS as u64 * COIN;
 /// Time between two payments.
 const PAYMENT_INTERVAL: Duration = Duration::from_millis(20);
@@ -92,13 +93,13 @@ fn epoch_of(offer: &[u8]) -> Epoch {
     }
 }
 
-/// A network of one validator, whose user can pay and make so many outputs.
+/// Returns a one-validator network whose user can fund the payments and `outputs` outputs.
 fn genesis(outputs: u32, validator: &SecretKey, user: &SecretKey) -> Genesis {
     let fillings = usize::try_from(outputs / FILLING_OUTPUTS).unwrap();
     let others = std::iter::repeat_n(coin(&user.public(), FILLING_COIN), fillings);
     let coins = std::iter::repeat_n(coin(&user.public(), COIN), COINS);
     let bond = bond(validator.public(), BOND_UNITS_MIN);
-    // Snapshots are made as often as the slowest disk can follow.
+    // Take snapshots as often as a slow disk can sustain.
     let mut genesis =
         devnet("joining", 10 + u64::from(outputs / 200_000), std::iter::once(bond).chain(coins).chain(others));
     genesis.params.block_interval_ms = 500;
@@ -120,7 +121,7 @@ async fn start(
     Box::pin(Node::start(options)).await.unwrap()
 }
 
-/// Pays again and again.
+/// Sends a stream of payments.
 struct Payer<'a> {
     node: &'a Node,
     genesis: &'a Genesis,
@@ -128,7 +129,7 @@ struct Payer<'a> {
 }
 
 impl Payer<'_> {
-    /// Makes outputs of as many owners.
+    /// Creates `outputs` outputs with distinct owners.
     async fn fill(&self, outputs: u32) {
         let mut news = self.node.view.subscribe();
         let coins: Vec<OutPoint> = self.genesis.utxos().skip(1 + COINS).map(|(outpoint, _)| outpoint).collect();
@@ -149,7 +150,7 @@ impl Payer<'_> {
         }
     }
 
-    /// Sends payments until told to stop, `count` at most. Returns the median time until one is final.
+    /// Sends up to `count` payments until stopped. Returns their median finality time.
     async fn pay(&self, first: usize, stop: &CancellationToken, count: usize) -> Duration {
         let coins: Vec<OutPoint> =
             self.genesis.utxos().skip(1 + first).take(count).map(|(outpoint, _)| outpoint).collect();

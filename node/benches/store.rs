@@ -1,4 +1,4 @@
-//! What storage costs: commits of the journal, checkpoints, lookups. Run on the disk that matters:
+//! Benchmarks journal commits, checkpoints and lookups. Run on the disk of interest:
 //! `TMPDIR=/that/disk cargo bench -p timecoin-node --bench store`.
 #![allow(missing_docs, clippy::unwrap_used, clippy::indexing_slicing)]
 
@@ -125,7 +125,7 @@ impl Bench {
         Self { dir, opened, chain }
     }
 
-    /// Makes a block durable without showing it.
+    /// Makes a block durable without publishing it.
     fn append(&mut self) -> Arc<BlockDelta> {
         let (block, delta) = self.chain.grow();
         self.opened.journal.append(&[Record::Block(block)]).unwrap();
@@ -145,7 +145,7 @@ impl Bench {
     }
 }
 
-/// One turn with the votes of five validators for 20 payments, in a journal with so many blocks.
+/// One turn with the votes of five validators for 20 payments, in a journal with `blocks` blocks.
 #[divan::bench(sample_count = 300, sample_size = 1, args = [0, 2_000])]
 fn journal_append_votes(bencher: Bencher, blocks: u32) {
     let mut bench = Bench::new(1);
@@ -171,7 +171,7 @@ fn journal_append_block(bencher: Bencher) {
         .bench_local_values(|block| opened.journal.append(&[block]).unwrap());
 }
 
-/// From the decision to what readers see, without the journal.
+/// Measures pushing and publishing a block, excluding the journal.
 #[divan::bench(sample_count = 20, sample_size = 1)]
 fn push_and_publish_block(bencher: Bencher) {
     let bench = RefCell::new(Bench::new(UTXOS));
@@ -181,7 +181,7 @@ fn push_and_publish_block(bencher: Bencher) {
         .bench_local_values(|delta| bench.borrow_mut().show(&delta));
 }
 
-/// Ten blocks into a tree of [`UTXOS`] outputs.
+/// Measures a checkpoint of ten blocks into a tree of [`UTXOS`] outputs.
 #[divan::bench(sample_count = 8, sample_size = 1)]
 fn checkpoint_10_blocks(bencher: Bencher) {
     let bench = RefCell::new(Bench::new(UTXOS));
@@ -191,7 +191,7 @@ fn checkpoint_10_blocks(bencher: Bencher) {
         .bench_local_values(|()| bench.borrow().opened.ledger.checkpoint().unwrap());
 }
 
-/// In the database's cache, below 20 layers that do not have it.
+/// Measures a lookup that misses 20 layers and hits the database cache.
 #[divan::bench]
 fn lookup_warm(bencher: Bencher) {
     let mut bench = Bench::new(UTXOS);
@@ -202,7 +202,7 @@ fn lookup_warm(bencher: Bencher) {
     bencher.bench_local(|| opened.ledger.utxo(next.next().unwrap()).unwrap().unwrap());
 }
 
-/// The first lookups after opening; the operating system may have the pages.
+/// Measures the first lookups after opening. The OS may have cached the pages.
 #[divan::bench(sample_count = 500, sample_size = 1)]
 fn lookup_cold(bencher: Bencher) {
     let Bench { dir, opened, chain } = Bench::new(UTXOS);
@@ -212,7 +212,7 @@ fn lookup_cold(bencher: Bencher) {
     bencher.bench_local(|| opened.ledger.utxo(&next.next().unwrap().0).unwrap().unwrap());
 }
 
-/// Opening what a killed process left: a copy of the files of an open store.
+/// Measures opening after a kill, using a copy of an open store's files.
 #[divan::bench(sample_count = 20, sample_size = 1)]
 fn open_after_kill(bencher: Bencher) {
     let mut bench = Bench::new(UTXOS);

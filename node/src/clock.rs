@@ -28,7 +28,7 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// A clock that shows the system's date now.
+    /// Starts a clock at the current system time.
     #[must_use]
     pub fn start() -> Self {
         Self { started: Instant::now(), started_at: date().0, date_offset_ms: 0 }
@@ -51,18 +51,17 @@ impl Clock {
         })
     }
 
-    /// The time now.
+    /// Returns the current time.
     #[must_use]
     pub fn now(&self) -> Time {
         Time(self.started_at.saturating_add(micros(self.started.elapsed())))
     }
 
-    /// The moment on the system's monotonic clock that is `time` here; moments long before the
-    /// start are the start.
+    /// Converts `time` to an `Instant`. Times before the clock's start are clamped to it.
     #[must_use]
     pub fn instant(&self, time: Time) -> Instant {
         let after_start = Duration::from_micros(time.0.saturating_sub(self.started_at));
-        // A time that no `Instant` can hold is as good as never; nobody waits for longer than a day.
+        // Treat an unrepresentable time as a day away, which is longer than any real wait.
         self.started.checked_add(after_start).unwrap_or_else(|| Instant::now() + Duration::from_secs(86_400))
     }
 }

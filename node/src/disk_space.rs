@@ -1,4 +1,4 @@
-//! Room on the disk. A node stops before there is none: cleanly, while there is room for what it has to write (`SPEC.md` D-23).
+//! Free disk space. A node stops cleanly while it still has enough space to do so (`SPEC.md` D-23).
 
 use crate::bounds::{DISK_FREE_BYTES_MIN, DISK_FREE_BYTES_WARNED};
 use std::path::Path;
@@ -11,26 +11,26 @@ pub fn free_bytes(path: &Path) -> Option<u64> {
     Some(disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
-/// Returns nothing: this system is not asked.
+/// Returns `None`, since this platform is not supported.
 #[cfg(not(unix))]
 #[must_use]
 pub fn free_bytes(_: &Path) -> Option<u64> {
     None
 }
 
-/// Room on a disk, as far as a node is concerned.
+/// The level of free disk space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskSpace {
     /// There is enough.
     Enough,
-    /// The operator has to make room.
+    /// The operator should free some space.
     Low,
     /// The node stops, or does not start.
     Exhausted,
 }
 
 impl DiskSpace {
-    /// Returns how much room so many bytes are.
+    /// Classifies a number of free bytes.
     #[must_use]
     pub const fn of(free_bytes: u64) -> Self {
         match free_bytes {

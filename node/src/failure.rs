@@ -1,4 +1,5 @@
-//! The first reason why this node cannot go on (storage failed, or a part of it panicked), and how reasons are found in errors.
+//! Records the node's first fatal error (a storage failure or a panic), and finds the root causes
+//! of errors.
 
 use crate::exit::Exit;
 use std::error::Error;
@@ -7,16 +8,16 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// Why the node must stop.
+/// The reason the node must stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reason {
-    /// The reason, for people.
+    /// Human-readable message.
     pub text: String,
-    /// Exit code of the process: whether another start may help.
+    /// Process exit code, which shows whether a restart may help.
     pub exit: Exit,
 }
 
-/// Where every part reports that the node must stop; the first report stays.
+/// A shared slot for reporting that the node must stop. Keeps the first report.
 #[derive(Clone, Debug)]
 pub struct Failure(Arc<watch::Sender<Option<Reason>>>);
 
@@ -27,7 +28,7 @@ impl Default for Failure {
 }
 
 impl Failure {
-    /// Says why the node must stop. Only the first reason is kept: later ones follow from it.
+    /// Reports a fatal error. Only the first is kept, since later ones are its consequences.
     pub fn report(&self, text: String) {
         self.report_as(Exit::Runtime, text);
     }
@@ -45,7 +46,7 @@ impl Failure {
         }
     }
 
-    /// The reason, if there is one.
+    /// Returns the reason, if there is one.
     #[must_use]
     pub fn reason(&self) -> Option<Reason> {
         self.0.borrow().clone()
@@ -62,14 +63,14 @@ impl Failure {
         }
     }
 
-    /// Runs the whole work of a thread; a panic in it is reported under the name `part`.
+    /// Runs the body of a thread, reporting any panic under the name `part`.
     pub fn watch_thread(&self, part: &str, work: impl FnOnce()) {
         if let Err(panic) = catch_unwind(AssertUnwindSafe(work)) {
             self.report(format!("{part} panicked: {}", panic_text(panic.as_ref())));
         }
     }
 
-    /// Runs the whole work of a task; a panic in it is reported under the name `part`.
+    /// Runs the body of a task, reporting any panic under the name `part`.
     pub async fn watch_task(self, part: &'static str, work: impl Future<Output = ()>) {
         use futures::FutureExt;
         if let Err(panic) = AssertUnwindSafe(work).catch_unwind().await {
@@ -95,7 +96,8 @@ pub(crate) fn root_cause(error: &(dyn Error + 'static)) -> String {
     innermost.to_string()
 }
 
-/// Returns the cause of `error`. An `io::Error` passes over the error that it wraps, so that one is looked at first.
+/// Returns the cause of `error`. `io::Error::source` skips the wrapped error, so that case is
+/// handled first.
 fn cause<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a (dyn Error + 'static)> {
     let wrapped = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
     wrapped.map(|inner| inner as &(dyn Error + 'static)).or_else(|| error.source())

@@ -1,4 +1,4 @@
-//! Whether the node is fit to serve: checks over the view. Each says what is wrong and what to do.
+//! Health checks over the view. Each failure says what is wrong and what to do.
 
 use crate::bounds::DISK_FREE_BYTES_MIN;
 use crate::clock;
@@ -10,10 +10,10 @@ use axum::http::StatusCode;
 use std::sync::atomic::Ordering;
 use timecoin_protocol::keys::PublicKey;
 
-/// How many block intervals a tip may be old.
+/// Maximum age of the tip, in block intervals.
 const TIP_AGE_INTERVALS_MAX: u64 = 10;
-/// Least age of a tip that is too old, in milliseconds: short intervals stall for longer than ten
-/// of them when a proposer is away.
+/// Lower bound on the maximum tip age, in milliseconds. With short intervals, an absent proposer
+/// can cost more than ten of them.
 const TIP_AGE_MS_MIN: u64 = 60_000;
 
 /// Maximum number of validators that a check names.
@@ -23,7 +23,7 @@ const NAMES_MAX: usize = 5;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum CheckStatus {
     Passed,
-    /// Its operator has something to do, and clients are served all the same.
+    /// The operator should act, but clients are still served.
     Degraded,
     Failed,
 }
@@ -37,7 +37,7 @@ struct Check {
 }
 
 impl Check {
-    /// A check that fails the node unless it passed.
+    /// Creates a check that either passes or fails.
     fn new(name: &'static str, passed: bool, text: impl Into<String>) -> Self {
         Self { name, outcome: if passed { CheckStatus::Passed } else { CheckStatus::Failed }, text: text.into() }
     }
@@ -47,7 +47,7 @@ impl Check {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report(Vec<Check>);
 
-/// What the checks are about, so that they can be judged without a node.
+/// The inputs of the checks, separated so that they can be tested without a node.
 #[derive(Clone, Debug)]
 struct Facts {
     now_ms: u64,
@@ -57,10 +57,10 @@ struct Facts {
     interval_ms: u64,
     sync: SyncState,
     peers: usize,
-    /// Bootstrap addresses that do not lead into the network, each with the reason.
+    /// Unreachable bootstrap addresses, each with the reason.
     unreachable: Vec<String>,
     heard: Heard,
-    /// Whether this node's key is the only validator: it needs nobody.
+    /// Whether this node is the only validator, and so needs no peers.
     alone: bool,
     clock_ahead_ms: i64,
 }
@@ -76,7 +76,7 @@ impl Report {
         Self(checks)
     }
 
-    /// A report that says only that there is none.
+    /// Returns a report saying that the checks could not run.
     pub fn failed(text: &str) -> Self {
         Self(vec![Check::new("checks", false, text)])
     }
@@ -92,7 +92,7 @@ impl Report {
         self.0.iter().map(|check| (check.name, check.outcome == CheckStatus::Passed))
     }
 
-    /// `ok`, or what is wrong.
+    /// Returns `ok`, or a list of the failures.
     pub fn summary(&self) -> String {
         let failed: Vec<String> = self
             .0
@@ -103,7 +103,7 @@ impl Report {
         if failed.is_empty() { "ok\n".to_owned() } else { failed.concat() }
     }
 
-    /// One line for each check.
+    /// Returns one line for each check.
     pub fn lines(&self) -> String {
         let line = |check: &Check| {
             let mark = match check.outcome {
@@ -117,7 +117,7 @@ impl Report {
     }
 }
 
-/// Reads the last block; at height 0, an output of genesis.
+/// Checks the database by reading the last block, or a genesis output at height 0.
 fn database(view: &View) -> Check {
     let height = view.state.load().height;
     let read = if height.0 == 0 {
@@ -133,7 +133,7 @@ fn database(view: &View) -> Check {
     }
 }
 
-/// Checks the room on the disk with the data directory.
+/// Checks the free space on the data directory's disk.
 fn disk(free_bytes: u64) -> Check {
     let left = format!("{} MB are left", free_bytes / 1_000_000);
     let (outcome, text) = match DiskSpace::of(free_bytes) {
@@ -159,7 +159,7 @@ fn unreachable(view: &View) -> Vec<String> {
     all.iter().filter_map(|one| Some(format!("{}: {}", one.address, one.error.as_ref()?))).collect()
 }
 
-/// Whether a validator signs. A node that has no validator key has nothing to check.
+/// Checks whether the validator signs. Returns `None` without a validator key.
 fn signing(view: &View) -> Option<Check> {
     let key = view.validator?;
     let has_vote = view.state.load().validators.index_of(&key).is_some();
@@ -175,7 +175,7 @@ fn signing(view: &View) -> Option<Check> {
     Some(Check { name: "signing", outcome, text })
 }
 
-/// Returns what is wrong between this node and the network. Reads no database.
+/// Returns warnings about this node's connection to the network. Does not read the database.
 pub fn warnings(view: &View) -> Vec<String> {
     let checks = Facts::of(view).checks().into_iter().filter(|check| check.outcome != CheckStatus::Passed);
     checks.map(|check| format!("{}: {}", check.name, check.text)).collect()
@@ -221,7 +221,7 @@ impl Facts {
     }
 
     fn tip(&self) -> Check {
-        // A node that has just started gets as long as a running one before its tip is too old.
+        // Count from startup at the earliest, to give a restarted node time to catch up.
         let age_ms = self.now_ms.saturating_sub(self.tip_ms.max(self.started_ms));
         let most_ms = self.interval_ms.saturating_mul(TIP_AGE_INTERVALS_MAX).max(TIP_AGE_MS_MIN);
         let passed = age_ms <= most_ms;
@@ -302,7 +302,7 @@ mod tests {
         );
     }
 
-    /// Its blocks were refused, and nothing said why.
+    /// Regression test: the validator's blocks were refused without explanation.
     #[test]
     fn a_validator_with_a_wrong_clock_is_told() {
         let report = report(Facts { clock_ahead_ms: -3_600_000, ..well() });
@@ -360,14 +360,14 @@ mod tests {
         assert_eq!(summary, "sync: fetching a snapshot, 99 % is here\n");
     }
 
-    /// A node that could reach nobody said that it was catching up, and its operator waited.
+    /// Regression test: an isolated node reported that it was catching up, so its operator waited.
     #[test]
     fn a_node_without_peers_does_not_claim_to_catch_up() {
         let summary = report(Facts { sync: SyncState::FetchingBlocks, peers: 0, ..well() }).summary();
         assert!(summary.starts_with("sync: unknown without a peer"), "{summary}");
     }
 
-    /// With half of the weight cut off, nodes once said for a minute that they were ready.
+    /// Regression test: with half of the weight cut off, nodes stayed ready for a minute.
     #[test]
     fn without_a_quorum_a_node_is_not_ready_and_says_who_is_missing() {
         let missing = (1..=7).map(|byte| PublicKey([byte; 32])).collect();

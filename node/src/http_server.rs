@@ -1,4 +1,4 @@
-//! Connections with clients over HTTP: how many, and for how long.
+//! Serves HTTP connections, limiting their number and lifetime.
 
 use crate::bounds::{
     HTTP_CONNECTION_MS_MAX, HTTP_CONNECTIONS_MAX, HTTP_HEADERS_BYTES_MAX, HTTP_HEADERS_MS_MAX, HTTP_LAST_ANSWER_MS_MAX,
@@ -31,7 +31,8 @@ pub async fn run(listener: TcpListener, router: Router, stop: CancellationToken)
     accept(listener, HTTP_CONNECTIONS_MAX, connect, &stop).await;
 }
 
-/// Serves connections with `connect` until `stop`, `most` of them at once. Further ones are closed, and so are those for which no files are left.
+/// Serves up to `most` concurrent connections with `connect` until `stop`. Closes new connections
+/// beyond that, or when file descriptors run low.
 pub async fn accept<C: Future<Output = ()> + Send + 'static>(
     mut listener: TcpListener,
     most: usize,
@@ -57,7 +58,8 @@ pub async fn accept<C: Future<Output = ()> + Send + 'static>(
     }
 }
 
-/// Serves one connection, and accepts no more requests after `life`. Its errors are the client's: it went away, was too slow, or does not speak HTTP.
+/// Serves one connection, accepting no new requests after `life`. Errors are the client's: it
+/// disconnected, was too slow, or does not speak HTTP.
 pub async fn connection<S, B>(stream: TcpStream, service: S, life: impl Future)
 where
     S: tower::Service<Request<Incoming>, Response = Response<B>, Future: Send> + Clone + Send + 'static,

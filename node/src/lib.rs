@@ -1,16 +1,19 @@
-//! The TimeCoin node: the shell around `timecoin-protocol`.
+//! The TimeCoin node: networking, storage and APIs around `timecoin-protocol`.
 //!
-//! A libp2p `NetworkBehaviour` is the front door; consensus and storage sit behind it. Everything
-//! flows one way: [`network`] events → [`verify`] (decoding and signatures, in parallel) →
-//! [`driver`] (the one owner of consensus state, steps the engine) → [`store`] (one group commit
-//! for each turn) → effects back to [`network`] and news to [`view`], which [`rpc`], [`web`] and
-//! [`metrics`] read. Readers never wait for consensus, and the swarm task never waits on anybody.
+//! Messages enter through a libp2p `NetworkBehaviour` and flow one way: [`network`] events →
+//! [`verify`] (parallel decoding and signature checks) → [`driver`] (owns and steps the engine) →
+//! [`store`] (one group commit per turn) → effects to [`network`] and events to [`view`], which
+//! [`rpc`], [`web`] and [`metrics`] read. Readers never wait for consensus, and the swarm task
+//! never blocks.
 //!
-//! This crate holds no consensus rule: those are in `timecoin-protocol`. It blocks an async thread
-//! with neither disk nor cryptography.
+//! All consensus rules are in `timecoin-protocol`. Disk I/O and cryptography never block an async
+//! thread.
 //!
-//! Modules, each depending only on those above it: [`bounds`], [`exit`], [`failure`], [`disk_space`], [`open_files`], [`http_server`], [`priority`], [`signals`], [`clock`], [`signing`], [`config`], [`wallet`],
-//! [`store`], [`network`], [`view`], [`quorum`], [`masternodes`], [`sync`], `health`, [`verify`], [`driver`], [`metrics`], [`rpc`], [`web`], [`node`], [`cli`].
+//! Modules, each depending only on those above it: [`bounds`], [`exit`], [`failure`],
+//! [`disk_space`], [`open_files`], [`http_server`], [`priority`], [`signals`], [`clock`],
+//! [`signing`], [`config`], [`wallet`], [`store`], [`network`], [`view`], [`quorum`],
+//! [`masternodes`], [`sync`], `health`, [`verify`], [`driver`], [`metrics`], [`rpc`], [`web`],
+//! [`node`], [`cli`].
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
 
 pub mod bounds;

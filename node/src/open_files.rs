@@ -1,11 +1,11 @@
-//! How many files and sockets the process may have open.
+//! The process's limit on open files and sockets.
 
-/// Part of the files that connections of others leave free, as a divisor: for the node's own connections, and for the files that it writes.
+/// The limit is divided by this to get the descriptors reserved for outgoing connections and files.
 #[cfg(unix)]
 const OWN_PART: u64 = 4;
 
-/// Asks the system for as many as it allows. Each connection is one, and the usual 1,024 are fewer than a node among many
-/// validators needs (N-19).
+/// Raises the limit as far as the OS allows. The usual 1,024 is too low for a network with many
+/// validators (N-19).
 pub fn allow_many() {
     #[cfg(unix)]
     {
@@ -16,13 +16,14 @@ pub fn allow_many() {
         }
         match setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
             Ok(()) => tracing::debug!(?current, ?maximum, "more files may be open"),
-            // With fewer the node works as well, as long as they are enough.
+            // The current limit may still be enough.
             Err(error) => tracing::warn!(%error, ?current, "no more files may be open than before"),
         }
     }
 }
 
-/// Returns whether enough files are left for one more connection that somebody else has opened. Always where the system has no limit.
+/// Returns whether enough descriptors are left for another incoming connection. Always true if
+/// there is no limit.
 #[must_use]
 pub fn has_room() -> bool {
     #[cfg(unix)]
@@ -31,7 +32,7 @@ pub fn has_room() -> bool {
         use std::fs::File;
         use std::os::fd::AsRawFd as _;
         let Some(limit) = getrlimit(Resource::Nofile).current else { return true };
-        // The system gives each file the lowest number that is free.
+        // The OS assigns the lowest free descriptor.
         let Ok(next) = File::open("/dev/null") else { return false };
         u64::try_from(next.as_raw_fd()).is_ok_and(|number| number < limit - limit / OWN_PART)
     }

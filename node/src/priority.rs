@@ -1,12 +1,12 @@
-//! Which threads go first where processors are scarce.
+//! Thread priorities.
 
-/// How far the threads that serve clients stand back behind those of consensus.
+/// Niceness of the threads that serve clients.
 pub const BEHIND_CONSENSUS: i32 = 5;
-/// How far a thread stands back that is to have a processor only when nobody else wants it.
+/// Niceness of threads that should run only when the CPU is otherwise idle.
 pub const BEHIND_EVERYBODY: i32 = 19;
 
-/// Lets other threads go before this one; `niceness` is from 0 to 19. Elsewhere than on Linux the whole process would stand back, so nothing
-/// happens.
+/// Lowers the current thread's priority to `niceness` (0 to 19). Does nothing outside Linux, where
+/// it would affect the whole process.
 pub fn stand_back(niceness: i32) {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::setpriority_process(None, niceness) {

@@ -1,4 +1,4 @@
-//! Voting weight that this node hears from: without two thirds of it no payment becomes final.
+//! The voting weight that is online, as seen by this node. Finality needs more than two thirds.
 
 use crate::view::View;
 use std::collections::HashSet;
@@ -7,27 +7,27 @@ use std::time::Duration;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::validator::{Validator, Weight};
 
-/// How long after a block is due a validator may be silent before it is no longer heard from.
+/// Time after a block is due at which a silent validator counts as missing.
 const SILENCE: Duration = Duration::from_secs(10);
 
-/// The validators of this epoch that this node hears from.
+/// The validators of this epoch that this node sees online.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heard {
-    /// Weight of the validators that are heard from, this node's own included.
+    /// Weight of the online validators, including this node.
     pub weight: Weight,
     /// Weight of all validators.
     pub total: Weight,
-    /// Least weight that makes anything final.
+    /// Minimum weight of a quorum.
     pub quorum: Weight,
-    /// The validators that are not heard from.
+    /// The validators that appear to be offline.
     pub missing: Vec<PublicKey>,
 }
 
 impl Heard {
-    /// Looks at who is connected, and whose votes arrived lately.
+    /// Counts the validators that are connected or have voted recently.
     ///
-    /// Votes alone do not show who is there: while no block can be decided, nobody signs a new one. Connections alone do
-    /// not either: a node that only follows is connected with a few validators, and gets the votes of the others by gossip.
+    /// Both signals are needed. No new votes are signed while the chain is halted, and a follower
+    /// connects to only a few validators and gets the other votes through relays.
     pub fn of(view: &View) -> Self {
         let patience = SILENCE + Duration::from_millis(view.genesis.params.block_interval_ms);
         let state = view.state.load_full();
@@ -50,7 +50,7 @@ impl Heard {
         }
     }
 
-    /// Whether enough weight is heard from to make payments final.
+    /// Returns whether enough weight is online to finalize payments.
     pub fn is_quorum(&self) -> bool {
         self.weight >= self.quorum
     }

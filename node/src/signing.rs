@@ -1,5 +1,5 @@
-//! The signing state of this node's validator key in words, for logs, health checks, RPC and the command line
-//! (`SPEC.md` D-15, D-18).
+//! The signing state of this node's validator key in words, for logs, health checks, RPC and the
+//! command line (`SPEC.md` D-15, D-18).
 
 use std::time::{Duration, UNIX_EPOCH};
 use timecoin_protocol::engine::{Cause, Signing, Suspension};
@@ -15,7 +15,8 @@ pub const fn word(signing: &Signing) -> &'static str {
     }
 }
 
-/// Returns why signing is not enabled and when it will be; `None` if it is, or if there is no validator key.
+/// Returns why signing is not enabled and when it will be; `None` if it is, or if there is no
+/// validator key.
 #[must_use]
 pub fn reason(signing: &Signing) -> Option<String> {
     match signing {

@@ -1,5 +1,5 @@
-//! What readers see of the node: RPC, metrics and status lines. The driver writes, everyone else
-//! reads whole values; nobody who reads can make consensus wait.
+//! The node's state as seen by RPC, metrics and status lines. The driver writes it, and readers
+//! load whole values, so they never block consensus.
 
 use crate::bounds::NEWS_MAX;
 use crate::clock::Clock;
@@ -25,9 +25,9 @@ use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::Height;
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
-/// A node whose last block is no older than so many intervals is level with the network.
+/// A node counts as in sync if its last block is at most this many block intervals old.
 const NEW_BLOCK_INTERVALS: u64 = 2;
-/// Longest that a reader waits for the votes for a transaction.
+/// Timeout for a reader's query of a transaction's votes.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A transaction in the pool.
@@ -37,18 +37,18 @@ pub struct PoolEntry {
     pub transaction: Arc<Transaction>,
     /// Fee, size, conflict.
     pub admitted: Admitted,
-    /// When it entered the pool.
+    /// Time of admission to the pool.
     pub admitted_at: Time,
-    /// Where it stands.
+    /// Its status.
     pub status: Status,
-    /// When a quorum had voted Prepare, if it has.
+    /// Time at which a quorum voted Prepare, if one has.
     pub prepared_at: Option<Time>,
-    /// When it became final, if it did.
+    /// Time at which it became final, if it has.
     pub final_at: Option<Time>,
 }
 
 impl PoolEntry {
-    /// Where it stands.
+    /// Returns the status with its timestamps.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         let mut outcome = Outcome::new(self.status.clone());
@@ -58,23 +58,23 @@ impl PoolEntry {
     }
 }
 
-/// The status of a transaction, and how it got there.
+/// The status of a transaction, with its timestamps.
 #[derive(Clone, Debug)]
 pub struct Outcome {
     /// The status.
     pub status: Status,
-    /// When it entered the pool, if it did here.
+    /// Time of admission to this node's pool, if any.
     pub admitted_at: Option<Time>,
-    /// When a quorum had voted Prepare for it, if this node saw that.
+    /// Time at which this node saw a Prepare quorum, if it did.
     pub prepared_at: Option<Time>,
-    /// When it became final here, if it did.
+    /// Time at which this node saw it become final, if it did.
     pub final_at: Option<Time>,
-    /// How, if it did here.
+    /// The way it became final, if this node saw that.
     pub path: Option<Path>,
 }
 
 impl Outcome {
-    /// A status of which no more is known.
+    /// Creates an outcome without timestamps.
     #[must_use]
     pub const fn new(status: Status) -> Self {
         let path = if let Status::Final(path) = &status { Some(*path) } else { None };
@@ -82,23 +82,25 @@ impl Outcome {
     }
 }
 
-/// News for subscribers, in the order in which things happened. Sent only once durable.
+/// An event for subscribers. Events are sent in order, and only once durable.
 #[derive(Clone, Debug)]
 pub enum News {
     /// A transaction entered the pool.
     Admitted(Arc<Transaction>, Admitted),
     /// A transaction's status changed.
     Status {
-        /// Which.
+        /// The transaction.
         txid: Txid,
-        /// The new status, and when the transaction had which one.
+        /// The new status, with its timestamps.
         outcome: Outcome,
-        /// The notification for subscribers to all payments: the first one who needs it writes it for the others.
+        /// Cached notification for subscribers to all payments, serialized by the first that needs
+        /// it.
         text: Arc<OnceLock<Box<JsonRawValue>>>,
     },
     /// A block was committed.
     Block(Arc<CommittedBlock>, Arc<BlockDelta>),
-    /// Something final was in no block when its epoch ended: a third of the weight is faulty (E-8).
+    /// A final transaction was in no block when its epoch ended, so a third of the weight is
+    /// faulty (E-8).
     FinalityLost,
 }
 
@@ -109,22 +111,23 @@ pub struct MasternodeEntry {
     pub peer: PeerId,
     /// Its addresses.
     pub addresses: Vec<Multiaddr>,
-    /// When it signed the announcement, in milliseconds since 1970 UTC.
+    /// Time of the announcement, in milliseconds since 1970 UTC.
     pub announced_ms: u64,
 }
 
-/// What RPC asks the driver; the driver answers through the channel inside.
+/// A call from RPC to the driver, with its reply channel.
 #[derive(Debug)]
 pub enum Call {
     /// Admit a transaction and gossip it.
     Submit(Transaction, oneshot::Sender<Result<Admitted, SubmitError>>),
-    /// Say whether it would be admitted.
+    /// Check whether a transaction would be admitted.
     Test(Transaction, oneshot::Sender<Result<Admitted, SubmitError>>),
     /// Answer a question about a transaction.
     Ask(Question),
 }
 
-/// A question about a transaction. The driver answers after its turn, since the answer may hold a vote of that very turn.
+/// A question about a transaction. The driver answers after committing its turn, since the answer
+/// may include a vote from that turn.
 #[derive(Debug)]
 pub enum Question {
     /// The proof that it is final, if this node has one.
@@ -133,7 +136,7 @@ pub enum Question {
     Support(Txid, oneshot::Sender<Support>),
 }
 
-/// Why a local transaction was not taken.
+/// The reason a local transaction was not admitted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SubmitError {
     /// The engine refused it.
@@ -142,7 +145,7 @@ pub enum SubmitError {
     /// A signature is invalid.
     #[error("a signature is invalid")]
     Signature,
-    /// More calls at once than the node takes.
+    /// Too many concurrent calls.
     #[error("the node is busy; try again")]
     Busy,
 }
@@ -152,7 +155,7 @@ pub enum SubmitError {
 pub struct Counter(AtomicU64);
 
 impl Counter {
-    /// One more.
+    /// Counts one event.
     pub fn count(&self) {
         self.add(1);
     }
@@ -162,45 +165,45 @@ impl Counter {
         self.0.fetch_add(count, Ordering::Relaxed);
     }
 
-    /// How many so far.
+    /// Returns the current count.
     #[must_use]
     pub fn total(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
 
-/// What was dropped because a queue was full.
+/// Counts of messages dropped because a queue was full.
 #[derive(Debug, Default)]
 pub struct Overload {
-    /// Gossiped transactions, votes and proposals that no verifier had room for.
+    /// Gossip dropped by the verifier queue.
     pub gossip: Counter,
-    /// Peers' requests that the driver or the readers of blocks had no room for.
+    /// Peer requests dropped by the driver queue or the block server.
     pub requests: Counter,
-    /// Answers to own requests that no verifier had room for.
+    /// Responses dropped by the verifier queue.
     pub answers: Counter,
-    /// Announcements that the directory had no room for.
+    /// Announcements dropped by the directory queue.
     pub announcements: Counter,
-    /// Commands that the swarm had no room for.
+    /// Commands dropped by the swarm queue.
     pub commands: Counter,
-    /// News that came too fast for the metrics.
+    /// Events that the metrics task missed.
     pub news: Counter,
 }
 
-/// How far a snapshot is fetched (D-21).
+/// The progress of a snapshot download (D-21).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Fetching {
     /// Height of its block.
     pub height: Height,
-    /// Parts of the UTXO set that have outputs.
+    /// Number of non-empty parts in the UTXO set.
     pub parts: usize,
-    /// Parts that are here.
+    /// Number of parts fetched.
     pub fetched: usize,
-    /// Bytes that came so far.
+    /// Bytes received so far.
     pub bytes: u64,
 }
 
 impl Fetching {
-    /// Returns the percentage that is here, rounded down.
+    /// Returns the percentage fetched, rounded down.
     #[must_use]
     pub const fn percent(&self) -> usize {
         match self.fetched.saturating_mul(100).checked_div(self.parts) {
@@ -210,24 +213,24 @@ impl Fetching {
     }
 }
 
-/// Everything readers see.
+/// The node's state, shared with readers.
 #[derive(Debug)]
 pub struct View {
     /// The network.
     pub genesis: Arc<Genesis>,
-    /// Its hash.
+    /// The genesis hash.
     pub genesis_hash: GenesisHash,
     /// This node's validator key, if it has one.
     pub validator: Option<PublicKey>,
     /// This node's peer id.
     pub peer_id: PeerId,
-    /// The chain after the last block.
+    /// The chain state after the last block.
     pub state: ArcSwap<ChainState>,
-    /// Blocks, transactions and outputs in storage; sees what `state` says.
+    /// Stored blocks, transactions and outputs, at least up to `state`.
     pub chain: Arc<ChainReader>,
     /// Snapshots of the chain for nodes that join.
     pub snapshots: KeptSnapshots,
-    /// The snapshot that this node fetches, since it is far behind.
+    /// The snapshot download in progress, if any.
     pub fetching: ArcSwapOption<Fetching>,
     /// Whether a snapshot is preferred to blocks when this node is far behind.
     pub prefers_snapshot: AtomicBool,
@@ -239,37 +242,38 @@ pub struct View {
     pub pool: DashMap<Txid, PoolEntry>,
     /// Recent outcomes, by txid (bounded by `OUTCOMES_MAX`).
     pub outcomes: DashMap<Txid, Outcome>,
-    /// Numbers of the last turn.
+    /// Gauges as of the last turn.
     pub gauges: ArcSwap<Gauges>,
-    /// Participation of each validator as this node has seen it, in the order of the set; refreshed with each block.
+    /// Participation of each validator as this node has seen it, in the order of the set; refreshed
+    /// with each block.
     pub participation: ArcSwap<Vec<Participation>>,
     /// Connected peers, refreshed each second.
     pub peers: Arc<ArcSwap<Vec<PeerInfo>>>,
     /// State of each bootstrap address, refreshed each second.
     pub bootstrap: Arc<ArcSwap<Vec<BootstrapInfo>>>,
-    /// Whether votes have to be passed on (N-36).
+    /// Demand for relayed votes (N-36).
     pub relay_needs: Arc<RelayNeeds>,
     /// Validators' nodes.
     pub masternodes: DashMap<PublicKey, MasternodeEntry>,
-    /// When the latest vote or proposal of each validator arrived by gossip.
+    /// Arrival time of each validator's latest gossiped vote or proposal.
     pub heard: DashMap<PublicKey, Instant>,
-    /// Validators against whom there is evidence that is in no block yet, and what they did twice.
+    /// Validators with pending evidence against them, and its kind.
     pub accused: DashMap<PublicKey, EvidenceKind>,
-    /// Where this node listens.
+    /// This node's listening addresses.
     pub listening: ArcSwap<Vec<Multiaddr>>,
-    /// When this node started.
+    /// This node's start time.
     pub started_at: Time,
-    /// Whether the node is level with its peers.
+    /// Whether the node is in sync with its peers.
     pub synced: AtomicBool,
-    /// How far this machine's clock is ahead of those of the validators, in milliseconds; negative if it is behind.
+    /// Offset of the local clock from the validators', in milliseconds. Positive if ahead.
     pub clock_ahead_ms: AtomicI64,
-    /// Height that half of the peers claim to have reached; 0 before any peer has answered.
+    /// Median height claimed by peers; 0 until one has answered.
     pub peers_height: AtomicU64,
     /// Prepare and Commit votes for payments that this validator signed.
     pub payment_votes: Counter,
-    /// What was dropped because a queue was full.
+    /// Counts of messages dropped because a queue was full.
     pub overload: Overload,
-    /// Whether this node takes part in the network; the swarm follows it.
+    /// Whether networking is enabled. The swarm watches this.
     pub network_active: watch::Sender<bool>,
     /// Whether another node seems to use this node's peer id.
     pub peer_id_in_use: Arc<AtomicBool>,
@@ -281,7 +285,7 @@ pub struct View {
 }
 
 impl View {
-    /// A view of a node that is about to start; `calls` leads to the driver.
+    /// Creates the view of a starting node. `calls` leads to the driver.
     #[must_use]
     pub fn new(
         genesis: Arc<Genesis>,
@@ -330,7 +334,8 @@ impl View {
         }
     }
 
-    /// Returns whether the last block was made lately. A quorum has signed it: while it is new, there is no later one, whatever heights strangers claim.
+    /// Returns whether the last block is recent. If so, no later block exists, whatever heights
+    /// peers claim.
     #[must_use]
     pub fn has_new_block(&self, now_ms: u64) -> bool {
         let state = self.state.load();
@@ -338,7 +343,7 @@ impl View {
         state.height.0 > 0 && now_ms.saturating_sub(state.time_ms) <= age_ms_max
     }
 
-    /// Returns whether the chain is longer than this node's by so many blocks that there must be a snapshot of one of them.
+    /// Returns whether this node is so far behind that a newer snapshot must exist.
     #[must_use]
     pub fn is_far_behind(&self) -> bool {
         let height = self.state.load().height.0.saturating_add(KeptSnapshots::distance(&self.genesis));
@@ -359,24 +364,24 @@ impl View {
         self.clock.now().micros_since(self.started_at) / 1_000
     }
 
-    /// Kind of network, for address texts.
+    /// Returns the kind of network, for formatting addresses.
     #[must_use]
     pub fn network(&self) -> NetworkKind {
         self.genesis.network
     }
 
-    /// News from now on.
+    /// Subscribes to future events.
     #[must_use]
     pub fn subscribe(&self) -> broadcast::Receiver<News> {
         self.news.subscribe()
     }
 
-    /// Tells subscribers; without any, nothing happens.
+    /// Sends an event to all subscribers, if any.
     pub fn publish(&self, news: News) {
         let _ = self.news.send(news);
     }
 
-    /// Hands a transaction to the driver, to be admitted (`submit`) or only tested.
+    /// Submits a transaction to the driver, for admission or as a dry run.
     ///
     /// # Errors
     /// [`SubmitError`]: refused, badly signed, or too many calls at once.
@@ -387,21 +392,22 @@ impl View {
         answer.await.map_err(|_| SubmitError::Busy)?
     }
 
-    /// The best certificate that the node holds for a transaction in the pool.
+    /// Returns the best certificate that the node holds for a transaction in the pool.
     pub async fn certificate(&self, txid: Txid) -> Option<Certificate> {
         let (reply, answer) = oneshot::channel();
         self.calls.send(Call::Ask(Question::Certificate(txid, reply))).await.ok()?;
         answer.await.ok()?
     }
 
-    /// The votes that the node has counted for a transaction that is in no block yet; `None` if the driver has no time.
+    /// Returns the votes counted for a transaction that is not yet in a block, or `None` if the
+    /// driver is busy.
     pub async fn support(&self, txid: Txid) -> Option<Support> {
         let (reply, answer) = oneshot::channel();
         self.calls.try_send(Call::Ask(Question::Support(txid, reply))).ok()?;
         tokio::time::timeout(ANSWER_TIMEOUT, answer).await.ok()?.ok()
     }
 
-    /// Where a transaction stands: in the pool, or finished lately, or in a block.
+    /// Looks up a transaction's status in the pool, the recent outcomes and the blocks.
     #[must_use]
     pub fn outcome(&self, txid: &Txid) -> Option<Outcome> {
         if let Some(entry) = self.pool.get(txid) {

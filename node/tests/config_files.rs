@@ -1,4 +1,4 @@
-//! The configuration files of the repository, and what is said about wrong ones.
+//! Tests of the repository's configuration files, and of the errors for invalid ones.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic, missing_docs)]
 
 use std::path::PathBuf;
@@ -220,7 +220,8 @@ fn is_allowed(expression: &str, allowed: &[String]) -> bool {
     }
 }
 
-/// `cargo deny` would say so as well, but takes minutes to build, and its database of defects is not reachable from everywhere.
+/// Replaces `cargo deny`, which takes minutes to build and needs network access to its advisory
+/// database.
 #[test]
 fn all_dependencies_have_licences_that_deny_toml_allows() {
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..");

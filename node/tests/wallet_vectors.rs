@@ -89,7 +89,7 @@ fn derived_keys_are_those_of_slip_0010() {
     }
 }
 
-/// The wallet's own path, pinned: a change would lose everybody's money.
+/// Pins the derivation path, since changing it would lose every user's money.
 #[test]
 fn the_wallets_path_never_changes() {
     let phrase = Phrase::from_entropy(&[0; 16]).unwrap();

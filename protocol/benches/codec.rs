@@ -1,4 +1,4 @@
-//! What encoding and hashing cost beside a signature check.
+//! Benchmarks encoding and hashing, compared with a signature check.
 #![allow(missing_docs)]
 
 use divan::{Bencher, black_box};
@@ -14,7 +14,7 @@ fn main() {
     divan::main();
 }
 
-/// A payment of two inputs of distinct owners and two outputs.
+/// Returns a payment of two inputs of distinct owners and two outputs.
 fn payment() -> Transaction {
     let keys = [1, 2].map(|seed| SecretKey::from_seed(&[seed; 32]));
     let output = |units| Output { amount: Amount(units), lock: Lock::Address(Owner([7; 20])) };

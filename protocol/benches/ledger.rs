@@ -1,4 +1,4 @@
-//! How long a block of payments takes to judge, and entries of the UTXO set to hash.
+//! Benchmarks block validation and UTXO set hashing.
 
 #![allow(missing_docs, clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
@@ -18,7 +18,7 @@ use timecoin_protocol::ledger::{
 use timecoin_protocol::transaction::{Input, OutPoint, Transaction, TransactionBody, Utxo};
 use timecoin_testkit::{bond, coin, devnet};
 
-/// Entries of the UTXO set below the block.
+/// Size of the UTXO set before the block.
 const UTXOS: u32 = 100_000;
 
 fn main() {
@@ -39,7 +39,7 @@ fn key(n: u32) -> PublicKey {
     PublicKey(key)
 }
 
-/// A genesis with [`UTXOS`] coins, and its chain.
+/// Returns a genesis with [`UTXOS`] coins, and its chain.
 fn chain() -> (Genesis, ChainState, Memory) {
     let coins = (0..UTXOS).map(|n| coin(&key(n), UNITS_PER_TIME));
     let genesis = Genesis { time_ms: 0, ..devnet("bench", 60, coins.chain([bond(key(0), BOND_UNITS_MIN)])) };
@@ -48,8 +48,8 @@ fn chain() -> (Genesis, ChainState, Memory) {
     (genesis, state, utxos)
 }
 
-/// A payment with change from each of the first `count` coins. Signatures are checked before a
-/// block is judged, so these are blank.
+/// Returns a payment with change from each of the first `count` coins. Signatures are blank, since
+/// block validation does not check them.
 fn payments(genesis: &Genesis, count: u32) -> Vec<Arc<Transaction>> {
     let txid = Txid(genesis.hash().0);
     let payment = |n: u32| {
@@ -100,7 +100,7 @@ fn build_block_of_payments(bencher: Bencher, count: u32) {
     });
 }
 
-/// On top of a set whose parts are all in use.
+/// Hashes new outputs into a set with no empty parts.
 #[divan::bench(args = [1, 10, 1_000])]
 fn hash_new_outputs(bencher: Bencher, count: u32) {
     let entry = |n: u32| {

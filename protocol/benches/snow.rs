@@ -1,4 +1,4 @@
-//! What a poll costs beside the network: drawing the sample and counting the answers.
+//! Benchmarks the local cost of a poll: drawing the sample and counting the answers.
 #![allow(missing_docs)]
 
 use divan::{Bencher, black_box};

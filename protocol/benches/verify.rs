@@ -1,4 +1,4 @@
-//! The floor under everything: signature checks, alone and in batches.
+//! Benchmarks single and batch signature checks, which bound all throughput.
 #![allow(missing_docs)]
 
 use divan::counter::ItemsCount;
@@ -42,7 +42,7 @@ fn verify_a_batch_of(bencher: Bencher<'_, '_>, count: u32) {
     bencher.counter(ItemsCount::new(count)).bench_local(|| verify_batch(black_box(&checks), &mut rng));
 }
 
-/// Messages of one signature each, of which the last is bad: what a sender of bad signatures makes a node do.
+/// Measures the cost of one bad signature among `count` single-signature messages.
 #[divan::bench(args = [64, 256])]
 fn find_one_culprit_among(bencher: Bencher<'_, '_>, count: u32) {
     let mut checks = checks(count);
@@ -54,7 +54,7 @@ fn find_one_culprit_among(bencher: Bencher<'_, '_>, count: u32) {
     bencher.counter(ItemsCount::new(count)).bench_local(|| verify_groups(black_box(&messages), &mut rng));
 }
 
-/// One message of so many signatures, of which the last is bad.
+/// Measures one message with `count` signatures, of which the last is bad.
 #[divan::bench(args = [64, 256])]
 fn refuse_a_message_of(bencher: Bencher<'_, '_>, count: u32) {
     let mut checks = checks(count);

@@ -7,7 +7,7 @@ use bech32::primitives::decode::CheckedHrpstring;
 use bech32::{Bech32m, Hrp};
 
 hex_newtype!(
-    /// The first 20 bytes of the hash of a public key: who may spend an output.
+    /// The owner of an output: the first 20 bytes of the hash of a public key.
     Owner, 20
 );
 
@@ -22,7 +22,7 @@ impl From<&PublicKey> for Owner {
     }
 }
 
-/// Which kind of network an address is for; it decides the text's prefix.
+/// The kind of network an address belongs to, which determines its prefix.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, crate::codec::Encode, crate::codec::Decode, serde::Serialize, serde::Deserialize,
 )]
@@ -57,13 +57,13 @@ impl NetworkKind {
     }
 }
 
-/// Why a text is not an address.
+/// An error from parsing an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AddressError {
     /// Not bech32m, or the checksum is wrong: a typing mistake.
     #[error("not a valid address: the checksum does not match; check it for typing mistakes")]
     Checksum,
-    /// The prefix is of no network of TimeCoin.
+    /// The prefix belongs to no TimeCoin network.
     #[error("not a TimeCoin address: it must begin with time1, ttime1 or dtime1")]
     Prefix,
     /// The address is for another network.
@@ -71,7 +71,7 @@ pub enum AddressError {
     Network {
         /// Network of the address.
         found: NetworkKind,
-        /// Network wanted.
+        /// Expected network.
         expected: NetworkKind,
     },
     /// A version other than 0, not 20 bytes, or padded with anything but zero bits.
@@ -93,7 +93,7 @@ pub fn address_text(owner: &Owner, network: NetworkKind) -> String {
     bech32::encode::<Bech32m>(Hrp::parse_unchecked(network.prefix()), &payload).unwrap_or_default()
 }
 
-/// Reads an address of any network.
+/// Parses an address of any network.
 ///
 /// # Errors
 /// [`AddressError`] says what is wrong with the text.
@@ -110,14 +110,14 @@ pub fn parse_any_address(text: &str) -> Result<(Owner, NetworkKind), AddressErro
         *to = from;
     }
     let owner = Owner(owner);
-    // One owner has one text: bech32m alone ignores what the last characters pad with.
+    // bech32m ignores padding bits, but each owner must have exactly one address.
     if !address_text(&owner, network).eq_ignore_ascii_case(text) {
         return Err(AddressError::Version);
     }
     Ok((owner, network))
 }
 
-/// Reads an address of `network`.
+/// Parses an address of `network`.
 ///
 /// # Errors
 /// [`AddressError`] says what is wrong with the text.
@@ -128,7 +128,7 @@ pub fn parse_address(text: &str, network: NetworkKind) -> Result<Owner, AddressE
 
 #[cfg(test)]
 mod tests {
-    //! Rules.
+    //! Tests of owners and their address format.
 
     use super::*;
     use alloc::string::ToString;
@@ -185,8 +185,8 @@ mod tests {
         assert_eq!(parse_any_address(&old), Err(AddressError::Checksum), "bech32 is not bech32m");
     }
 
-    /// 21 bytes fill 33 characters and 3 of 5 bits of one more: its other bits, and a 35th
-    /// character, are lost when bytes are taken out.
+    /// 21 bytes fill 33 characters and 3 bits of the 34th. Decoding drops the remaining bits, and
+    /// any 35th character.
     #[test]
     fn texts_that_differ_in_padding_alone_are_not_the_same_address_a_2() {
         let with_end = |last: u8, extra: Option<Fe32>| -> String {

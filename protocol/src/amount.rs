@@ -6,7 +6,7 @@ use core::fmt;
 /// Units in one TIME.
 pub const UNITS_PER_TIME: u64 = 100_000_000;
 
-/// An amount in units; 1 TIME = 10^8 units. Arithmetic is checked, always.
+/// An amount in units; 1 TIME = 10^8 units. All arithmetic is checked.
 #[derive(
     Clone,
     Copy,
@@ -26,10 +26,10 @@ pub const UNITS_PER_TIME: u64 = 100_000_000;
 pub struct Amount(pub u64);
 
 impl Amount {
-    /// Nothing.
+    /// Zero units.
     pub const ZERO: Self = Self(0);
 
-    /// `whole` TIME, or `None` above `u64::MAX` units.
+    /// Converts whole TIME to an amount. Returns `None` on overflow.
     #[must_use]
     pub const fn from_time(whole: u64) -> Option<Self> {
         match whole.checked_mul(UNITS_PER_TIME) {
@@ -62,13 +62,13 @@ impl Amount {
         }
     }
 
-    /// Returns the sum of all, or `None` on overflow.
+    /// Returns the sum of `amounts`, or `None` on overflow.
     pub fn checked_sum(amounts: impl IntoIterator<Item = Self>) -> Option<Self> {
         amounts.into_iter().try_fold(Self::ZERO, Self::checked_add)
     }
 }
 
-/// Shows the amount in TIME with eight decimals, for people; programs exchange units.
+/// Formats the amount in TIME with eight decimals. APIs use units instead.
 impl fmt::Display for Amount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{:08} TIME", self.0 / UNITS_PER_TIME, self.0 % UNITS_PER_TIME)

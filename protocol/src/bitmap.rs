@@ -1,5 +1,6 @@
-//! Sets of small numbers as bits (`SPEC.md` E-5, N-6): number `i` is bit `i mod 8`, counted from the
-//! lowest, of byte `i div 8`. No zero byte ends one, so a set has one form (W-2).
+//! Bit sets of small numbers (`SPEC.md` E-5, N-6). Number `i` is bit `i mod 8` of byte `i div 8`,
+//! least significant bit first. Trailing zero bytes are forbidden, so each set has one
+//! encoding (W-2).
 
 use crate::codec::encode_as_field;
 use alloc::vec::Vec;
@@ -17,7 +18,7 @@ impl Bitmap {
         (bytes.last() != Some(&0)).then_some(Self { bytes })
     }
 
-    /// Its length in bytes, without the length that stands before them when it is encoded.
+    /// Returns the length in bytes, excluding the length prefix.
     #[must_use]
     pub const fn byte_len(&self) -> usize {
         self.bytes.len()
@@ -57,7 +58,7 @@ impl FromIterator<usize> for Bitmap {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: E-5, N-6, W-2.
+    //! Tests of bitmaps (E-5, N-6) and their canonical form (W-2).
 
     use super::*;
     use crate::codec::{DecodeError, decode, encode};

@@ -1,9 +1,8 @@
-//! The one canonical encoding (`SPEC.md` W-1…W-3): bincode 2 with little-endian, variable-length
-//! integers, behind this module so that nothing else names the library.
+//! The canonical encoding (`SPEC.md` W-1…W-3): bincode 2 with little-endian, variable-length
+//! integers. No other module uses bincode directly.
 //!
-//! bincode alone accepts integers that are longer than need be and ignores trailing bytes. Here
-//! bytes decode only if they are exactly what the value encodes to (W-2), so one value has one
-//! encoding and a hash of bytes is a hash of the value.
+//! bincode accepts overlong integers and ignores trailing bytes. This module rejects both (W-2), so
+//! each value has exactly one encoding and one hash.
 
 use alloc::vec::Vec;
 use bincode::enc::EncoderImpl;
@@ -11,10 +10,10 @@ use bincode::enc::write::{SizeWriter, Writer};
 use bincode::error::EncodeError;
 pub use bincode::{Decode, Encode};
 
-/// Why bytes were refused. The sender is to blame.
+/// A decoding error. The sender is at fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// More bytes than the limit of this kind of message.
+    /// The message exceeds its size limit.
     #[error("message of {len} bytes is above the limit of {max} bytes")]
     TooLong {
         /// Bytes received.
@@ -25,14 +24,14 @@ pub enum DecodeError {
     /// The bytes are not an encoding of the type.
     #[error("malformed message")]
     Malformed,
-    /// The bytes decode, but are not the canonical encoding of what they decode to.
+    /// The bytes decode, but are not in canonical form.
     #[error("message is not in canonical form")]
     NotCanonical,
 }
 
-/// Upper bounds for what a decoder may claim for containers, in bytes, for messages of up to
-/// [`SHORT_BYTES_MAX`], up to [`MEDIUM_BYTES_MAX`], and longer ones (W-3). Every element costs
-/// at least one byte on the wire and the largest are some hundred bytes in memory.
+/// Allocation limits in bytes for decoding messages of up to [`SHORT_BYTES_MAX`], up to
+/// [`MEDIUM_BYTES_MAX`], and longer (W-3). An element takes at least one byte on the wire and at
+/// most a few hundred in memory.
 const SHORT_CLAIM_MAX: usize = 1024 * 1024;
 const MEDIUM_CLAIM_MAX: usize = 8 * 1024 * 1024;
 const LONG_CLAIM_MAX: usize = 32 * 1024 * 1024;
@@ -63,7 +62,7 @@ impl Writer for Append<'_> {
     }
 }
 
-/// Length of the canonical bytes of `value`.
+/// Returns the length of the canonical bytes of `value`.
 #[must_use]
 pub fn encoded_len<T: Encode>(value: &T) -> usize {
     let mut sizer = EncoderImpl::new(SizeWriter::default(), bincode::config::standard());
@@ -89,8 +88,9 @@ pub fn decode<T: Encode + Decode<()>>(bytes: &[u8], max: usize) -> Result<T, Dec
     canonical(decoded, bytes)
 }
 
-/// Decodes like [`decode`] something that is read once, and not sent by peers. With one bound on memory for all lengths there is one decoder in the
-/// program in place of three, and every browser that checks a receipt loads it.
+/// Like [`decode`], for data that is read once and does not come from peers. It uses a single
+/// allocation limit, so the receipt verifier that browsers download needs one decoder instead of
+/// three.
 ///
 /// # Errors
 /// As [`decode`].
@@ -105,7 +105,7 @@ fn canonical<T: Encode>((value, consumed): (T, usize), bytes: &[u8]) -> Result<T
     if consumed == bytes.len() && encodes_to(&value, bytes) { Ok(value) } else { Err(DecodeError::NotCanonical) }
 }
 
-/// Decodes bytes of any length that [`encode`] or [`append`] made and that nobody has changed since, as a checksum shows.
+/// Decodes checksummed output of [`encode`] or [`append`], without a size limit.
 ///
 /// # Errors
 /// [`DecodeError::Malformed`] if they are the encoding of another type.
@@ -114,7 +114,8 @@ pub fn decode_trusted<T: Decode<()>>(bytes: &[u8]) -> Result<T, DecodeError> {
     decoded.map(|(value, _)| value).map_err(|_| DecodeError::Malformed)
 }
 
-/// A length that claims more memory than `CLAIM_MAX` fails before anything is allocated for it.
+/// Decodes with an allocation limit. A length that claims more than `CLAIM_MAX` fails before
+/// allocating.
 fn decode_within<T: Decode<()>, const CLAIM_MAX: usize>(bytes: &[u8]) -> Result<(T, usize), DecodeError> {
     bincode::decode_from_slice(bytes, bincode::config::standard().with_limit::<CLAIM_MAX>())
         .map_err(|_| DecodeError::Malformed)
@@ -126,7 +127,7 @@ fn encodes_to<T: Encode>(value: &T, bytes: &[u8]) -> bool {
     value.encode(&mut encoder).is_ok() && encoder.into_writer().0.is_empty()
 }
 
-/// Takes only the bytes that it expects.
+/// A writer that accepts only the expected bytes.
 struct Expect<'a>(&'a [u8]);
 
 impl Writer for Expect<'_> {
@@ -136,8 +137,8 @@ impl Writer for Expect<'_> {
     }
 }
 
-/// Encodes a type as one of its fields, and decodes it from there by a function that gives
-/// `None` for what breaks the type's own rules (W-2).
+/// Encodes a type as one of its fields. Decoding uses a function that returns `None` for values
+/// that violate the type's invariants (W-2).
 macro_rules! encode_as_field {
     ($name:ty, $field:ident: $inner:ty, $check:expr) => {
         impl bincode::Encode for $name {
@@ -187,7 +188,7 @@ mod tests {
         text: String,
     }
 
-    /// Written by hand from W-1, byte for byte.
+    /// The expected bytes are written out from the encoding table in W-1.
     #[test]
     fn the_encoding_is_the_one_of_w_1() {
         let value = Everything {
@@ -241,7 +242,7 @@ mod tests {
         for bytes in long {
             assert_eq!(decode::<u64>(bytes, 16), Err(DecodeError::NotCanonical), "{bytes:?}");
         }
-        // A length, an enum tag.
+        // An overlong length, then an overlong enum tag.
         assert_eq!(decode::<Vec<u8>>(&[251, 1, 0, 9], 16), Err(DecodeError::NotCanonical));
         assert_eq!(decode::<Kind>(&[251, 0, 0], 16), Err(DecodeError::NotCanonical));
     }
@@ -268,7 +269,7 @@ mod tests {
         assert_eq!(decode::<u64>(&[0; 17], 16), Err(DecodeError::TooLong { len: 17, max: 16 }));
     }
 
-    /// A kilobyte in memory for one byte on the wire; decoding one is a failure of the test.
+    /// Takes a kilobyte in memory but one byte on the wire. Decoding one fails the test.
     struct Huge(#[allow(dead_code)] [u8; 1024]);
 
     impl Encode for Huge {

@@ -1,4 +1,4 @@
-//! The genesis description: what a network is, named by its hash (`SPEC.md` G-1…G-3).
+//! The genesis description, which defines a network and identifies it by hash (`SPEC.md` G-1…G-3).
 
 use crate::address::NetworkKind;
 use crate::amount::Amount;
@@ -15,13 +15,13 @@ use alloc::vec::Vec;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode, serde::Serialize, serde::Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Params {
-    /// Least time between two blocks, in milliseconds.
+    /// Minimum time between two blocks, in milliseconds.
     pub block_interval_ms: u64,
-    /// Minted by each block, in units.
+    /// Amount minted by each block, in units.
     pub block_reward_units: u64,
-    /// Blocks between the withdrawal of a bond and the spending of what it returns.
+    /// Number of blocks before a withdrawn bond can be spent.
     pub unbonding_blocks: u64,
-    /// Blocks of an epoch, at least; its end waits for seals (E-1).
+    /// Minimum epoch length, in blocks. An epoch lasts longer if it must wait for seals (E-1).
     pub epoch_blocks: u64,
 }
 
@@ -29,19 +29,19 @@ pub struct Params {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, serde::Serialize, serde::Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Genesis {
-    /// A name for people.
+    /// Human-readable name.
     pub name: String,
-    /// Decides the prefix of addresses.
+    /// Kind of network, which determines the address prefix.
     pub network: NetworkKind,
-    /// When the network began, in milliseconds since 1970 UTC.
+    /// Start time of the network, in milliseconds since 1970 UTC.
     pub time_ms: u64,
     /// Fixed rules.
     pub params: Params,
-    /// Money that exists from the start, bonds of the first validators among it.
+    /// Initial outputs, including the bonds of the first validators.
     pub outputs: Vec<Output>,
 }
 
-/// Why a genesis description is unusable (G-3). Outputs are counted from 0.
+/// An error in a genesis description (G-3). Output indices start at 0.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GenesisError {
     /// The outputs hold more than 2^64 - 1 units.
@@ -50,23 +50,23 @@ pub enum GenesisError {
     /// An output is too small (L-4).
     #[error("genesis output {output} holds {found} units, at least {DUST_UNITS} are needed")]
     Dust {
-        /// Which output.
+        /// Index of the output.
         output: usize,
-        /// Its units.
+        /// Its amount, in units.
         found: u64,
     },
     /// A bond is too small (L-8).
     #[error("genesis output {output} is a bond of {found} units, at least {BOND_UNITS_MIN} are needed")]
     BondTooSmall {
-        /// Which output.
+        /// Index of the output.
         output: usize,
-        /// Its units.
+        /// Its amount, in units.
         found: u64,
     },
     /// An output is unbonding, which only the withdrawal of a bond may make (L-9).
     #[error("genesis output {output} is unbonding; use an address or a bond")]
     Unbonding {
-        /// Which output.
+        /// Index of the output.
         output: usize,
     },
     /// The epochs are too short.
@@ -77,9 +77,9 @@ pub enum GenesisError {
         "unbonding_blocks is {found}, less than {UNBONDING_EPOCHS_MIN} epochs; write unbonding_blocks = {needed} or more (--unbonding-blocks)"
     )]
     UnbondingTooShort {
-        /// Blocks in the description.
+        /// Configured number of blocks.
         found: u64,
-        /// Least number.
+        /// Minimum number of blocks.
         needed: u64,
     },
     /// Too few validators have a bond.
@@ -87,7 +87,7 @@ pub enum GenesisError {
     TooFewValidators {
         /// Distinct validator keys.
         found: usize,
-        /// Least number.
+        /// Minimum number of validators.
         needed: usize,
         /// Kind of the network.
         network: NetworkKind,
@@ -95,7 +95,7 @@ pub enum GenesisError {
 }
 
 impl NetworkKind {
-    /// Fewest validators that a network of this kind may begin with (G-3).
+    /// Returns the minimum number of genesis validators for this kind of network (G-3).
     #[must_use]
     pub const fn validators_min(self) -> usize {
         match self {
@@ -106,13 +106,14 @@ impl NetworkKind {
 }
 
 impl Genesis {
-    /// Returns the network's hash: in every signature, protocol name and topic.
+    /// Returns the genesis hash, which is part of every signature, protocol name and topic.
     #[must_use]
     pub fn hash(&self) -> GenesisHash {
         GenesisHash(hash_of(Domain::Genesis, self))
     }
 
-    /// Returns the UTXO set before the first block (G-2): output `i` has the outpoint `(genesis hash, i)`.
+    /// Returns the UTXO set before the first block (G-2): output `i` has the outpoint
+    /// `(genesis hash, i)`.
     pub fn utxos(&self) -> impl Iterator<Item = (OutPoint, Utxo)> + '_ {
         let txid = Txid(self.hash().0);
         (0_u32..).zip(&self.outputs).map(move |(index, output)| {
@@ -120,10 +121,10 @@ impl Genesis {
         })
     }
 
-    /// Checks whether a network can begin like this (G-3), and returns the sum of all outputs.
+    /// Validates the description (G-3) and returns the sum of all outputs.
     ///
     /// # Errors
-    /// [`GenesisError`] names the first defect.
+    /// [`GenesisError`] describes the first problem.
     pub fn check(&self) -> Result<Amount, GenesisError> {
         if self.params.epoch_blocks < EPOCH_BLOCKS_MIN {
             return Err(GenesisError::EpochTooShort(self.params.epoch_blocks));
@@ -136,10 +137,12 @@ impl Genesis {
         for (output, Output { amount, lock }) in self.outputs.iter().enumerate() {
             let found = amount.units();
             match lock {
-                _ if found < DUST_UNITS => return Err(GenesisError::Dust { output, found }), // L-4
-                Lock::Unbonding { .. } => return Err(GenesisError::Unbonding { output }),    // L-9
+                // No dust (L-4).
+                _ if found < DUST_UNITS => return Err(GenesisError::Dust { output, found }),
+                // Only a withdrawal creates unbonding outputs (L-9).
+                Lock::Unbonding { .. } => return Err(GenesisError::Unbonding { output }),
                 Lock::Bond { .. } if found < BOND_UNITS_MIN => {
-                    return Err(GenesisError::BondTooSmall { output, found }); // L-8
+                    return Err(GenesisError::BondTooSmall { output, found }); // minimum bond (L-8)
                 }
                 Lock::Bond { validator, .. } => _ = validators.insert(*validator),
                 Lock::Address(_) => {}
@@ -149,10 +152,10 @@ impl Genesis {
         if found < needed {
             return Err(GenesisError::TooFewValidators { found, needed, network: self.network });
         }
-        self.supply().ok_or(GenesisError::AmountOverflow) // L-3
+        self.supply().ok_or(GenesisError::AmountOverflow) // sums must fit 64 bits (L-3)
     }
 
-    /// Sum of all outputs, or `None` on overflow.
+    /// Returns the sum of all outputs, or `None` on overflow.
     #[must_use]
     pub fn supply(&self) -> Option<Amount> {
         Amount::checked_sum(self.outputs.iter().map(|output| output.amount))

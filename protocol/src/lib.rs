@@ -1,17 +1,18 @@
 //! TimeCoin's protocol as pure state machines.
 //!
-//! This crate is the whole of what nodes must agree on: types and their one canonical encoding,
-//! hashing, signatures, ledger rules, Avalanche (Snow) sampling, the two vote phases that make a
-//! payment final, BFT blocks, and the [`engine`] that ties them together. It never opens a
-//! socket or a file, starts no thread, reads no clock and owns no source of randomness: time,
-//! chance and bytes are arguments, so the same inputs give the same outputs. It is `no_std`.
+//! This crate holds everything that nodes must agree on: types and their canonical encoding,
+//! hashing, signatures, ledger rules, Avalanche (Snow) sampling, the two vote phases that finalize
+//! a payment, BFT blocks, and the [`engine`] that ties them together. It is `no_std` and uses no
+//! sockets, files, threads or clocks. Time, randomness and I/O are arguments, so the same inputs
+//! produce the same outputs.
 //!
 //! Data flows one way: bytes → [`codec`] → [`keys::Verified`] → [`engine`] step → records to make
 //! durable → messages. The normative text is `protocol/SPEC.md`; rules are cited by number.
 //!
-//! Modules, each depending only on those above it: [`bounds`], [`mutation`], [`codec`], [`bitmap`], [`hash`], [`keys`],
-//! [`amount`], [`address`], [`transaction`], [`validator`], [`finality`], [`block`], [`genesis`],
-//! [`ledger`], [`trust`], [`receipt`], [`snapshot`], [`wire`], [`snow`], [`bft`], [`engine`].
+//! Modules, each depending only on those above it: [`bounds`], [`mutation`], [`codec`], [`bitmap`],
+//! [`hash`], [`keys`], [`amount`], [`address`], [`transaction`], [`validator`], [`finality`],
+//! [`block`], [`genesis`], [`ledger`], [`trust`], [`receipt`], [`snapshot`], [`wire`], [`snow`],
+//! [`bft`], [`engine`].
 #![no_std]
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
 

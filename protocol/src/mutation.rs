@@ -1,9 +1,8 @@
-//! Rules broken on purpose, to show that the checks notice (`MUTATIONS.md`).
+//! Deliberately broken rules, to show that the checks detect them (`MUTATIONS.md`).
 //!
-//! Each [`Mutation`] is asked for at the place of the rule that it breaks, so what is checked is the
-//! code that ships with one rule less. Without the feature `mutations` nothing can be broken: the
-//! question has the constant answer no, and costs nothing. The feature does not build without debug
-//! assertions, so no release has it.
+//! Each [`Mutation`] is a hook in the code of the rule it breaks, so the checks run on production
+//! code minus one rule. Without the `mutations` feature, the hooks are constant and compile away.
+//! The feature requires debug assertions, so no release contains it.
 
 macro_rules! mutations {
     ($($(#[$doc:meta])* $name:ident,)+) => {
@@ -15,7 +14,7 @@ macro_rules! mutations {
         }
 
         impl Mutation {
-            /// All of them.
+            /// All mutations.
             pub const ALL: &[Self] = &[$(Self::$name,)+];
 
             /// Returns its name.
@@ -32,7 +31,7 @@ macro_rules! mutations {
 mutations! {
     /// V-2: exactly two thirds are a quorum.
     QuorumOfTwoThirds,
-    /// a vote that comes again counts again.
+    /// a repeated vote counts twice.
     RoundVoteCountsTwice,
     /// a new block is prevoted although another one is locked.
     PrevoteAgainstLock,
@@ -40,23 +39,23 @@ mutations! {
     PrevoteInvalid,
     /// a re-proposal needs no quorum of prevotes.
     ReproposalWithoutQuorum,
-    /// a re-proposal of a round below the locked one unlocks.
+    /// a re-proposal from before the locked round releases the lock.
     OlderRoundUnlocks,
     /// a block is locked and precommitted without a quorum of prevotes.
     PrecommitWithoutQuorum,
     /// a block is precommitted and not locked.
     PrecommitWithoutLock,
-    /// prevotes of a quorum that come after their round move the lock as well, not the valid block alone.
+    /// a late prevote quorum moves the lock as well as the valid block.
     LateProofMovesLock,
     /// locked and valid block are forgotten on restart.
     LocksForgottenOnRestart,
-    /// votes of before a restart do not keep from voting again.
+    /// votes cast before a restart do not prevent voting again.
     VotesForgottenOnRestart,
     /// more than a third of precommits decides.
     DecideWithoutQuorum,
-    /// a proof of prevotes counts, whatever their weight.
+    /// a proof of lock counts regardless of its weight.
     ProofWithoutQuorum,
-    /// F-1: inputs that are locked to another transaction do not keep from voting.
+    /// F-1: inputs locked to another transaction do not prevent a vote.
     VoteAgainstLock,
     /// D-1, D-12: locks are not recorded.
     LockNotDurable,
@@ -66,9 +65,9 @@ mutations! {
     VoterCountsTwice,
     /// F-4: any vote takes effect as if it completed a certificate.
     CommitWithoutCertificate,
-    /// B-11: locks may take the place of certificates in every round.
+    /// B-11: blocks may contain uncertified transactions in every round.
     UncertifiedInLaterRounds,
-    /// E-4: Prepare and Commit votes go on after the seal.
+    /// E-4: Prepare and Commit votes continue after the seal.
     VoteAfterSeal,
     /// E-4: the seal leaves out one transaction.
     SealOmitsCommit,
@@ -76,12 +75,12 @@ mutations! {
     ClosedWithoutQuorum,
     /// E-4: the seal lists payments that lost to a block.
     SealListsLosers,
-    /// B-11: Commit is voted against a transaction in a block that was prevoted without its certificate.
+    /// B-11: a Commit vote may conflict with an uncertified transaction in a prevoted block.
     CommitDespitePromise,
-    /// B-11: a block is prevoted with an uncertified transaction although a conflicting one has a certificate or an
-    /// own Commit vote.
+    /// B-11: a block is prevoted with an uncertified transaction although a conflicting one has a
+    /// certificate or our Commit vote.
     PrevoteAgainstCommit,
-    /// B-11: a block may have uncertified transactions where the epoch can be closed.
+    /// B-11: blocks may contain uncertified transactions during sealing.
     UncertifiedWhileSealing,
 }
 
@@ -93,11 +92,12 @@ mod active {
     use super::Mutation;
     use core::sync::atomic::{AtomicU8, Ordering};
 
-    /// The broken rule by its number from 1 on; 0 is none. One for the process: checkers have many threads.
+    /// The 1-based number of the broken rule, or 0 for none. Process-wide, since checkers are
+    /// multithreaded.
     static BROKEN: AtomicU8 = AtomicU8::new(0);
 
     impl Mutation {
-        /// Breaks one rule from now on, in the whole process; none heals all.
+        /// Breaks one rule for the whole process. `None` restores all rules.
         pub fn set(broken: Option<Self>) {
             BROKEN.store(broken.map_or(0, |mutation| mutation as u8 + 1), Ordering::SeqCst);
         }

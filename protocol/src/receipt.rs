@@ -1,4 +1,4 @@
-//! Payments that prove themselves, without a server (`SPEC.md` T-7, T-8).
+//! Receipts: proofs of payment that can be verified offline (`SPEC.md` T-7, T-8).
 
 use crate::address::NetworkKind;
 use crate::block::{Commit, Header};
@@ -41,23 +41,23 @@ impl ReceiptNetwork {
     }
 }
 
-/// A header on the way from validators that the reader trusts to the proof.
+/// One header in the path from a trusted validator set to the proof.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Link {
     /// The header.
     pub header: Header,
     /// Precommits of a quorum for its block.
     pub commit: Commit,
-    /// Validators of the next height, if they differ from those that are trusted before the header.
+    /// Validators of the next height, if they differ from the previously trusted set.
     pub next_validators: Option<Arc<ValidatorSet>>,
 }
 
-/// The reason why the payment of a receipt is final.
+/// The proof that a receipt's payment is final.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ReceiptProof {
     /// Commit votes of a quorum of the last trusted validators, as in a [`Certificate`].
     Votes(Vec<CertificateVote>),
-    /// The payment is in the block of the last header: the path from it to `transactions_root`.
+    /// Merkle path from the payment to the `transactions_root` of the last header.
     Block(MerklePath),
 }
 
@@ -68,9 +68,9 @@ pub struct Receipt {
     pub network: ReceiptNetwork,
     /// The payment.
     pub payment: TransactionBody,
-    /// The reason why it is final.
+    /// The proof that the payment is final.
     pub proof: ReceiptProof,
-    /// Headers that lead from the first validators, or from a checkpoint, to the proof (T-5).
+    /// Headers that lead from the genesis validators, or from a checkpoint, to the proof (T-5).
     pub path: Vec<Link>,
 }
 
@@ -81,25 +81,25 @@ pub struct Proven {
     pub txid: Txid,
     /// Epoch in which it became final.
     pub epoch: Epoch,
-    /// Height of its block; none if votes prove it.
+    /// Height of the payment's block; `None` for a proof by votes.
     pub height: Option<Height>,
-    /// Time of its block. If votes prove it, it became final at this time or later.
+    /// Time of the payment's block. For a proof by votes, a lower bound on the time of finality.
     pub time_ms: u64,
 }
 
-/// The reason why a receipt proves nothing.
+/// An error from parsing or verifying a receipt.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReceiptError {
     /// The text is not a receipt, or was changed.
     #[error("not a receipt, or a damaged one: the checksum does not match")]
     Damaged,
-    /// The receipt is of another network.
+    /// The receipt belongs to another network.
     #[error("the receipt is of another network, whose genesis hash is {0}")]
     OtherNetwork(GenesisHash),
     /// A header contradicts a checkpoint.
     #[error("the receipt is of another history than the checkpoint {0}")]
     OtherHistory(Checkpoint),
-    /// The headers do not lead to the proof, or the votes prove nothing.
+    /// The header path or the votes are invalid.
     #[error(transparent)]
     Trust(#[from] TrustError),
     /// The payment is not in the block.
@@ -108,7 +108,8 @@ pub enum ReceiptError {
 }
 
 impl Receipt {
-    /// Returns the receipt of a payment. The headers in `path` lead to the proof, beginning with the validators in `first`.
+    /// Returns the receipt of a payment. The headers in `path` lead to the proof, beginning with
+    /// the validators in `first`.
     #[must_use]
     pub fn new(
         network: ReceiptNetwork,
@@ -128,10 +129,10 @@ impl Receipt {
         Self { network, payment, proof, path: path.into_iter().map(link).collect() }
     }
 
-    /// Checks that the payment is final on the network of `genesis`, by a clock that shows `now_ms` (T-8).
+    /// Checks that the payment is final on the network of `genesis`, as of `now_ms` (T-8).
     ///
     /// # Errors
-    /// [`ReceiptError`] names the first defect.
+    /// [`ReceiptError`] describes the first problem.
     pub fn check(&self, genesis: &Genesis, checkpoints: &[Checkpoint], now_ms: u64) -> Result<Proven, ReceiptError> {
         let hash = self.network.hash();
         if genesis.hash() != hash {
@@ -171,16 +172,16 @@ impl Receipt {
         }
     }
 
-    /// Returns the text of the receipt. In upper case it is the same receipt, and takes less room in a QR code.
+    /// Returns the receipt as text. Upper case is equivalent, and more compact in a QR code.
     #[must_use]
     pub fn text(&self) -> String {
         let mut bytes = encode(self);
         bytes.extend(checksum(&bytes));
-        // Without a checksum of its own, the encoding has no limit of length.
+        // Without a bech32 checksum, the encoding has no length limit.
         bech32::encode::<NoChecksum>(Hrp::parse_unchecked(PREFIX), &bytes).unwrap_or_default()
     }
 
-    /// Reads the text of a receipt.
+    /// Parses the text of a receipt.
     ///
     /// # Errors
     /// [`ReceiptError::Damaged`]
@@ -192,7 +193,7 @@ impl Receipt {
             return Err(ReceiptError::Damaged);
         }
         let receipt: Self = decode_file(record, RECEIPT_BYTES_MAX).map_err(|_| ReceiptError::Damaged)?;
-        // A receipt has one text: prefix and padding are not covered by the checksum.
+        // Require the canonical text, since the checksum covers neither prefix nor padding.
         if receipt.text().eq_ignore_ascii_case(text) { Ok(receipt) } else { Err(ReceiptError::Damaged) }
     }
 }

@@ -1,4 +1,5 @@
-//! Going on from a block without those before it (`SPEC.md` B-8, D-20, D-21).
+//! Snapshots, which let a node start from a block without its predecessors
+//! (`SPEC.md` B-8, D-20, D-21).
 
 use crate::amount::Amount;
 use crate::block::{CommitError, CommittedBlock};
@@ -15,31 +16,34 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// A block and all that a node needs to go on after it, except for the UTXO set.
+/// A block and everything a node needs to continue from it, except the UTXO set.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Handover {
-    /// The block. It may not close an epoch: whether `listed` of such a block is right depends on earlier ones (E-5).
+    /// The block. It must not close an epoch, since validating `listed` requires earlier
+    /// blocks (E-5).
     pub block: Arc<CommittedBlock>,
-    /// The state after it that is not in its header.
+    /// The state after the block that its header does not contain.
     pub state: CarriedState,
     /// Validators of the next height.
     pub validators: Arc<ValidatorSet>,
     /// Hash of each part of the UTXO set (H-4), so that a part can be checked without the others.
     pub parts: Box<[Hash; 256]>,
-    /// Headers that lead from the first validators to the block (T-5); none if enough of these validators signed the block itself.
+    /// Headers leading from the genesis validators to the block (T-5). Empty if enough of them
+    /// signed the block itself.
     pub path: Vec<SignedHeader>,
 }
 
-/// The reason why a snapshot is refused.
+/// An error from verifying a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HandoverError {
     /// The block closes an epoch.
     #[error("the block closes an epoch; one above or below it is needed")]
     Closing,
-    /// Something is not what the header commits to.
+    /// The named field does not match the header.
     #[error("{0} is not what the header of the block commits to")]
     Header(&'static str),
-    /// Outputs are not those of their part, or not in strictly ascending order: one could stand there so often that it does not count (H-4).
+    /// The outputs do not match their part's hash, or are not strictly ascending. Enough duplicates
+    /// would cancel out in the hash (H-4).
     #[error("the outputs whose txids begin with {0:02x} are not what the header of the block commits to")]
     Part(u8),
     /// The commit of the block is invalid.
@@ -47,7 +51,7 @@ pub enum HandoverError {
     Commit(#[from] CommitError),
 }
 
-/// Outputs that are a whole part of the UTXO set after a block.
+/// One complete, verified part of the UTXO set after a block.
 #[derive(Clone, Debug)]
 pub struct CheckedPart {
     outputs: Vec<(OutPoint, Utxo)>,
@@ -62,7 +66,7 @@ impl CheckedPart {
     }
 }
 
-/// A UTXO set whose parts are added one by one, in any order: its hash, its value and its bonds.
+/// Accumulates the hash, value and bonds of a UTXO set from its parts, in any order.
 #[derive(Clone, Debug, Default)]
 pub struct PartialUtxoSet {
     hash: UtxoSetHash,
@@ -94,7 +98,7 @@ impl PartialUtxoSet {
         }
     }
 
-    /// Returns whether these are all unspent outputs of a state, and no others.
+    /// Returns whether the outputs added are exactly the UTXO set of `state`.
     #[must_use]
     pub fn is_of(&self, state: &ChainState) -> bool {
         let supply = self.units.saturating_add(u128::from(state.rewards_due().units()));
@@ -106,7 +110,8 @@ impl PartialUtxoSet {
 }
 
 impl Handover {
-    /// Returns the handover at `block`, after which the chain is in `state`. The headers in `path` lead from the first validators to there.
+    /// Creates the handover for `block` and the `state` after it. `path` leads from the genesis
+    /// validators to the block.
     ///
     /// # Errors
     /// [`HandoverError::Closing`]
@@ -123,7 +128,7 @@ impl Handover {
         })
     }
 
-    /// Returns the header of the block, with what shows that the block was decided.
+    /// Returns the block's header with the proof that it was decided.
     #[must_use]
     pub fn signed_header(&self) -> SignedHeader {
         SignedHeader {
@@ -140,16 +145,17 @@ impl Handover {
         block.coinbase.memo != block.header.height.0.to_le_bytes()
     }
 
-    /// Returns headers that lead from the first validators to the blocks after this one.
+    /// Returns headers that lead from the genesis validators to the blocks after this one.
     #[must_use]
     pub fn path_onwards(&self) -> Vec<SignedHeader> {
         self.path.iter().cloned().chain([self.signed_header()]).collect()
     }
 
-    /// Checks that the validators in `first` vouch for the block, by way of the headers above theirs in the path, as [`TrustedSet::follow`] does.
+    /// Verifies the header path from the validators in `first` to the block, using
+    /// [`TrustedSet::follow`]. Skips headers that are not newer than `first`.
     ///
     /// # Errors
-    /// [`TrustError`] names what breaks the path.
+    /// [`TrustError`] if a step of the path fails.
     pub fn follow_path(&self, first: &TrustedSet, genesis: &Genesis, now_ms: Option<u64>) -> Result<(), TrustError> {
         let next =
             |set: TrustedSet, header: &SignedHeader| set.follow(header, &genesis.hash(), &genesis.params, now_ms);
@@ -158,10 +164,11 @@ impl Handover {
         path.chain([&self.signed_header()]).try_fold(first.clone(), next).map(drop)
     }
 
-    /// Checks that all but the signatures of [`Signed`] belongs to the block. Whether that is on the chain is another question.
+    /// Checks that all fields match the block. Checks neither the signatures covered by [`Signed`]
+    /// nor that the block is on the chain.
     ///
     /// # Errors
-    /// [`HandoverError`] names the first thing that does not belong to it.
+    /// [`HandoverError`] names the first mismatch.
     pub fn check(&self, genesis: &GenesisHash) -> Result<(), HandoverError> {
         let Self { block: committed, state, validators, parts, .. } = self;
         let (block, header) = (&committed.block, &committed.block.header);
@@ -181,7 +188,7 @@ impl Handover {
         Ok(committed.commit.verify(header.epoch, &state.signers.validators, genesis)?)
     }
 
-    /// Checks the outputs whose txids begin with `first`: whether they are all of the set, and no others.
+    /// Checks that `outputs` is exactly the part of the set whose txids begin with `first`.
     ///
     /// # Errors
     /// [`HandoverError::Part`]
@@ -197,10 +204,10 @@ impl Handover {
         }
     }
 
-    /// Returns the state to go on from, if this and the UTXO set belong to the block.
+    /// Returns the chain state after the block, if this handover and the UTXO set match it.
     ///
     /// # Errors
-    /// [`HandoverError`] names the first thing that does not belong to it.
+    /// [`HandoverError`] names the first mismatch.
     pub fn state_with(&self, set: PartialUtxoSet, genesis: &GenesisHash) -> Result<ChainState, HandoverError> {
         self.check(genesis)?;
         let Self { block: committed, state, validators, .. } = self;
@@ -230,7 +237,8 @@ impl Handover {
             supply: Amount::default(),
         };
         let supply = set.units.saturating_add(u128::from(after.rewards_due().units()));
-        after.supply = Amount(u64::try_from(supply).unwrap_or(u64::MAX)); // A block with more money is on no chain (L-3).
+        // No valid chain overflows (L-3).
+        after.supply = Amount(u64::try_from(supply).unwrap_or(u64::MAX));
         Ok(after)
     }
 }

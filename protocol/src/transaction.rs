@@ -1,4 +1,4 @@
-//! Transactions: what is spent, what is made, and who agreed (`SPEC.md` L-1).
+//! Transactions, with their inputs, outputs and signatures (`SPEC.md` L-1).
 
 use crate::address::Owner;
 use crate::amount::Amount;
@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::ops::Deref;
 
-/// One output of one transaction.
+/// A reference to a transaction output.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode, serde::Serialize, serde::Deserialize,
 )]
@@ -28,8 +28,8 @@ impl fmt::Display for OutPoint {
 
 /// An output to be spent, and the amount that it holds.
 ///
-/// Signatures cover both. A wallet that was told a wrong amount therefore signs a transaction that nobody accepts
-/// (L-10), and not one that leaves the difference to the fee.
+/// Signatures cover both. A wallet that was told a wrong amount therefore signs an invalid
+/// transaction (L-10), instead of losing the difference as a fee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub struct Input {
     /// The output.
@@ -42,7 +42,7 @@ pub struct Input {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode, Decode, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Lock {
-    /// The owner of the address, at any time.
+    /// Spendable by the owner at any time.
     Address(Owner),
     /// Collateral of a validator (L-8): the owner may withdraw it into [`Lock::Unbonding`].
     Bond {
@@ -51,10 +51,11 @@ pub enum Lock {
         /// Owner that receives the rewards and may withdraw.
         owner: Owner,
     },
-    /// Collateral on its way back: the owner may spend it once the unbonding time has passed
-    /// since the block that holds it (L-9).
+    /// Withdrawn collateral. The owner may spend it once the unbonding time has passed, counted
+    /// from its block (L-9).
     Unbonding {
-        /// The key that voted with the bond: a part burns if it contradicted itself (L-12).
+        /// The key that voted with the bond. If it equivocated, part of the amount is
+        /// burned (L-12).
         validator: PublicKey,
         /// Owner of the money.
         owner: Owner,
@@ -84,27 +85,28 @@ impl Lock {
 /// An amount under a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub struct Output {
-    /// How much.
+    /// The amount.
     pub amount: Amount,
     /// Condition for spending it.
     pub lock: Lock,
 }
 
-/// All of a transaction but its signatures; its hash is the txid.
+/// A transaction without its signatures. Its hash is the txid.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub struct TransactionBody {
-    /// Outputs spent, in any order, none twice. A coinbase has one input that names no output.
+    /// Outputs spent, in any order, without duplicates. A coinbase has one input that names no
+    /// output.
     pub inputs: Vec<Input>,
-    /// Outputs made.
+    /// Outputs created.
     pub outputs: Vec<Output>,
     /// A short note; a coinbase has its height here, 8 bytes little-endian.
     pub memo: Vec<u8>,
-    /// Keys that must sign, sorted, none twice (L-6); none of a coinbase.
+    /// Keys that must sign, strictly ascending (L-6). Empty in a coinbase.
     pub signers: Vec<PublicKey>,
 }
 
 impl TransactionBody {
-    /// Returns the transaction's id (L-1). It decides who signs, but no signature can change it.
+    /// Returns the transaction's id (L-1), which covers the signers but not their signatures.
     #[must_use]
     pub fn txid(&self) -> Txid {
         Txid(hash_of(Domain::Txid, self))
@@ -127,29 +129,30 @@ impl TransactionBody {
         Amount::checked_sum(self.outputs.iter().map(|output| output.amount))
     }
 
-    /// Returns by how many outputs this makes the UTXO set larger: those beyond the number of inputs (L-5).
+    /// Returns the number of outputs in excess of the inputs, by which the UTXO set grows (L-5).
     #[must_use]
     pub const fn new_outputs(&self) -> usize {
         self.outputs.len().saturating_sub(self.inputs.len())
     }
 
-    /// Returns the fee: inputs minus outputs (L-5). `None` if a sum overflows or the outputs hold more than the inputs.
+    /// Returns the fee: inputs minus outputs (L-5). `None` if a sum overflows or the outputs hold
+    /// more than the inputs.
     #[must_use]
     pub fn fee(&self) -> Option<Amount> {
         self.input_sum()?.checked_sub(self.output_sum()?)
     }
 }
 
-/// A body with the agreement of everyone whose money it spends: the parts of a [`Transaction`].
+/// The body and signatures of a [`Transaction`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub struct TransactionParts {
     /// Inputs, outputs, memo and signers.
     pub body: TransactionBody,
-    /// One of each signer over [`spend_digest`], in the order of the signers.
+    /// One signature per signer over [`spend_digest`], in signer order.
     pub signatures: Vec<Signature>,
 }
 
-/// A transaction with its id and its size. It cannot be changed, so they are computed once.
+/// An immutable transaction with its id and size cached.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 #[serde(from = "TransactionParts", into = "TransactionParts")]
 pub struct Transaction {
@@ -158,7 +161,7 @@ pub struct Transaction {
     parts: TransactionParts,
 }
 
-// A transaction has one signature of each signer and no others, so whether it is valid depends on nothing that its txid does not cover.
+// Require exactly one signature per signer, so that validity depends only on what the txid covers.
 crate::codec::encode_as_field!(Transaction, parts: TransactionParts, |parts: TransactionParts| {
     (parts.signatures.len() == parts.body.signers.len()).then(|| Self::from(parts))
 });
@@ -184,7 +187,7 @@ impl Deref for Transaction {
 }
 
 impl Transaction {
-    /// Puts the parts together; nothing is checked.
+    /// Creates a transaction without validating it.
     #[must_use]
     pub fn new(body: TransactionBody, signatures: Vec<Signature>) -> Self {
         TransactionParts { body, signatures }.into()

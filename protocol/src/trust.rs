@@ -1,7 +1,8 @@
-//! How long validator sets are trusted, and how a light client follows them (`SPEC.md` T-1…T-6).
+//! Trust periods of validator sets, and light client verification (`SPEC.md` T-1…T-6).
 //!
-//! Keys that held two thirds of the weight in a past epoch can sign another history once their money is free again. Signatures
-//! do not show it, so the age of a set decides, and checkpoints take over from there.
+//! Keys that held two thirds of the weight in a past epoch can sign another history once their
+//! bonds are released. Signatures cannot reveal this, so a set is trusted only for a limited time.
+//! After that, a checkpoint is needed.
 
 use crate::block::{Commit, CommitError, Header};
 use crate::codec::{Decode, Encode};
@@ -15,7 +16,7 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::str::FromStr;
 
-/// Epochs that may have passed between the withdrawal of a bond and the last block that its validator votes on (E-6).
+/// Maximum number of epochs between the withdrawal of a bond and its validator's last vote (E-6).
 const EPOCHS_BEFORE_USE: u64 = 2;
 
 /// A block that is known to be on the chain (T-2). Its text is `height:hash:time_ms`.
@@ -25,7 +26,8 @@ pub struct Checkpoint {
     pub height: Height,
     /// Hash of the block.
     pub hash: BlockHash,
-    /// When the block was known to be on the chain, in milliseconds since 1970 UTC: the time of the block, or later.
+    /// A time at which the block was known to be on the chain, in milliseconds since 1970 UTC. At
+    /// least the block's own time.
     pub time_ms: u64,
 }
 
@@ -71,7 +73,8 @@ impl fmt::Display for Checkpoint {
     }
 }
 
-/// Returns how long after the time of its latest known block a validator set is trusted, in milliseconds (T-1).
+/// Returns how long a validator set stays trusted after its latest known block, in
+/// milliseconds (T-1).
 #[must_use]
 pub const fn trust_period_ms(params: &Params) -> u64 {
     let used = params.epoch_blocks.saturating_mul(EPOCHS_BEFORE_USE);
@@ -110,8 +113,8 @@ impl SignedHeader {
         TrustedSet { height, time_ms, epoch: self.header.next_epoch(), validators: Arc::clone(&self.next_validators) }
     }
 
-    /// Returns the validators of the next height if they are those that the header names. The header itself is known to be on the chain, for
-    /// example by a checkpoint.
+    /// Returns the validators of the next height, after checking them against the header. The
+    /// header must already be trusted, for example through a checkpoint.
     ///
     /// # Errors
     /// [`TrustError::OtherValidators`]
@@ -124,7 +127,7 @@ impl SignedHeader {
     }
 }
 
-/// Why a light client does not accept a header or a certificate (T-5, T-6).
+/// The reason a light client rejects a header or a certificate (T-5, T-6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TrustError {
     /// The trusted set is too old (T-1).
@@ -136,13 +139,13 @@ pub enum TrustError {
     /// The commit is for another block.
     #[error("the commit is for another block")]
     OtherBlock,
-    /// The validators are not those that the header names.
+    /// The validators do not match the header.
     #[error("the validators are not those that the header names")]
     OtherValidators,
-    /// The header closes an epoch after that of the trusted set, so it does not name the validators that signed it.
+    /// The header closes a later epoch than the trusted one, so it does not name its own signers.
     #[error("the header closes a later epoch, so it does not name its own validators; take one below or above")]
     ClosesLaterEpoch,
-    /// Too little of the trusted weight signed: a header in between leads on.
+    /// Too little of the trusted weight signed. Try an intermediate header.
     #[error(
         "validators with {found} of {total} of the trusted weight signed, which is too little: take an older header first"
     )]
@@ -155,7 +158,7 @@ pub enum TrustError {
     /// The commit is invalid.
     #[error(transparent)]
     Commit(#[from] CommitError),
-    /// The certificate is of another epoch.
+    /// The certificate belongs to another epoch.
     #[error("the certificate is of another epoch than the trusted validator set")]
     OtherEpoch,
     /// The certificate is invalid.
@@ -171,27 +174,30 @@ impl TrustedSet {
         Self { height: Height(0), time_ms: genesis.time_ms, epoch: Epoch(0), validators }
     }
 
-    /// Returns the validators after the last block of a chain that is known to be right.
+    /// Returns the validators after the last block of a trusted chain.
     #[must_use]
     pub fn after(state: &ChainState) -> Self {
         let validators = Arc::clone(&state.validators);
         Self { height: state.height, time_ms: state.time_ms, epoch: state.epoch, validators }
     }
 
-    /// Returns whether the money of these validators is still locked, so that their signatures count (T-1).
+    /// Returns whether the money of these validators is still locked, so that their signatures
+    /// count (T-1).
     #[must_use]
     pub const fn is_trusted(&self, params: &Params, now_ms: u64) -> bool {
         now_ms <= self.time_ms.saturating_add(trust_period_ms(params))
     }
 
-    /// Returns the validators that a newer header names, if validators of this set vouch for it (T-5). The header may be any
-    /// number of epochs ahead as long as enough of this set still votes.
+    /// Returns the validators that a newer header names, if validators of this set vouch for
+    /// it (T-5). The header may be any number of epochs ahead as long as enough of this set still
+    /// votes.
     ///
-    /// Without a time, sets are trusted at any age. A quorum of this set must have signed then, and not only a third: so old keys can deceive
-    /// no more than they could if every block was followed (D-20).
+    /// Without `now_ms`, sets never expire, but a quorum of this set must have signed instead of a
+    /// third. Old keys then gain nothing over a node that follows every block (D-20).
     ///
     /// # Errors
-    /// [`TrustError`]. After [`TrustError::TooFewTrusted`] and [`TrustError::ClosesLaterEpoch`] another header may lead on.
+    /// [`TrustError`]. After [`TrustError::TooFewTrusted`] or [`TrustError::ClosesLaterEpoch`],
+    /// another header may succeed.
     pub fn follow(
         &self,
         signed: &SignedHeader,
@@ -207,7 +213,8 @@ impl TrustedSet {
         Ok(signed.names())
     }
 
-    /// Returns the validators whose commit makes a header trusted, if this set vouches for them (T-5). Signatures are not checked.
+    /// Returns the validators whose commit makes a header trusted, if this set vouches for
+    /// them (T-5). Signatures are not checked.
     fn signers_of<'a>(
         &'a self,
         signed: &'a SignedHeader,
@@ -239,9 +246,9 @@ impl TrustedSet {
         }
     }
 
-    /// Returns headers of a chain that is known to be right, of which this set vouches for the first one and each for the next one, up to
-    /// the last of `count` headers: as few as the changes of the validators allow (T-5). `header_at` returns the headers by their numbers,
-    /// from 1 on.
+    /// Returns a short path of headers from this set to the last of `count` headers of a trusted
+    /// chain. Each header is vouched for by the set before it (T-5). `header_at` looks up headers
+    /// by number, starting at 1.
     ///
     /// # Errors
     /// The errors of `header_at`.
@@ -256,7 +263,7 @@ impl TrustedSet {
             let next = loop {
                 let next = header_at(at)?;
                 match trusted.signers_of(&next, false) {
-                    // The next header always leads on: it is of the epoch of the trusted set.
+                    // The next header always works, since it is in the trusted set's epoch.
                     Ok(_) => break next,
                     Err(_) if at <= passed.saturating_add(1) => break next,
                     Err(TrustError::ClosesLaterEpoch) => at = at.saturating_sub(1),
@@ -276,8 +283,8 @@ impl TrustedSet {
         Weight(keys.fold(0, |sum, key| sum.saturating_add(self.validators.weight_of(key).0)))
     }
 
-    /// Checks the proof that a payment is final (F-5), which is one only as long as its validators are trusted (T-6). Without a time, they
-    /// are trusted at any age.
+    /// Verifies a finality certificate (F-5), which is valid only while its validators are
+    /// trusted (T-6). Without `now_ms`, they never expire.
     ///
     /// # Errors
     /// [`TrustError`]: the set is too old or of another epoch, or the certificate is invalid.
@@ -300,7 +307,7 @@ impl TrustedSet {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: T-1, T-2.
+    //! Tests of the trust period (T-1) and checkpoints (T-2).
 
     use super::*;
     use alloc::format;

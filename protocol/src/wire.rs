@@ -57,8 +57,8 @@ impl Topic {
 pub struct TransactionBatch {
     /// The transactions; parents before children.
     pub transactions: Vec<Transaction>,
-    /// Zero in the first message about these transactions, another number in each message that repeats them. Gossip would
-    /// take a repetition with equal content for the message that peers already have (N-12).
+    /// Zero when first sent, and a new number on each rebroadcast. Otherwise gossip would drop the
+    /// rebroadcast as a duplicate (N-12).
     pub repeat: u64,
 }
 
@@ -93,7 +93,8 @@ impl Signed for Vote {
     }
 }
 
-/// On [`Topic::Masternodes`]: where a validator can be reached, signed with its validator key (N-4).
+/// On [`Topic::Masternodes`]: where a validator can be reached, signed with its validator
+/// key (N-4).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Announcement {
     /// The validator.
@@ -102,7 +103,7 @@ pub struct Announcement {
     pub peer_id: Vec<u8>,
     /// Its listening addresses, as the bytes of multiaddrs.
     pub addresses: Vec<Vec<u8>>,
-    /// When it was signed, in milliseconds since 1970 UTC; the latest wins.
+    /// Time of signing, in milliseconds since 1970 UTC. The latest announcement wins.
     pub time_ms: u64,
     /// Signature of `validator`.
     pub signature: Signature,
@@ -152,7 +153,7 @@ impl Signed for Announcement {
     }
 }
 
-/// The kind of a request. Its number, in this order from 0, is the first byte of a request (N-5).
+/// The kind of a request. Its zero-based variant number is the request's first byte (N-5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RequestKind {
     /// Sampling queries.
@@ -163,7 +164,7 @@ pub enum RequestKind {
     Certificates,
     /// Committed blocks.
     Blocks,
-    /// Height, round, and what is known of them.
+    /// The current height and round, with their messages.
     Status,
     /// The ledger after an earlier block.
     Snapshot,
@@ -182,11 +183,12 @@ pub enum Request {
     Query(Arc<Query>),
     /// The transactions with these txids, up to `REQUEST_TRANSACTIONS_MAX`.
     Transactions(Vec<Txid>),
-    /// Votes that the peer holds for these transactions of the current epoch, up to `REQUEST_CERTIFICATES_MAX`.
+    /// Votes that the peer holds for these transactions of the current epoch, up to
+    /// `REQUEST_CERTIFICATES_MAX`.
     Certificates(Vec<Txid>),
     /// Committed blocks.
     Blocks(BlocksRequest),
-    /// The height and round of the peer, and what it knows of them.
+    /// The peer's height and round, with their messages.
     Status(StatusRequest),
     /// A piece of a snapshot.
     Snapshot(SnapshotRequest),
@@ -209,7 +211,7 @@ impl Request {
     /// Decodes the body of a request.
     ///
     /// # Errors
-    /// [`DecodeError`] if it is malformed, or asks for more than one may.
+    /// [`DecodeError`] if it is malformed, or exceeds a limit.
     pub fn decode(kind: RequestKind, body: &[u8]) -> Result<Self, DecodeError> {
         let request = match kind {
             RequestKind::Query => Self::Query(decode(body, REQUEST_BYTES_MAX)?),
@@ -253,7 +255,7 @@ pub enum Response {
     Certificates(Vec<Arc<VoteBatch>>),
     /// Consecutive blocks from the height asked for, as many as fit; empty if the peer has none.
     Blocks(Vec<Arc<CommittedBlock>>),
-    /// The height and round of the peer, and what it knows of them.
+    /// The peer's height and round, with their messages.
     Status(StatusResponse),
     /// A piece of a snapshot.
     Snapshot(SnapshotPiece),
@@ -263,7 +265,7 @@ impl Response {
     /// Decodes the body of a response. Its signatures are still unchecked.
     ///
     /// # Errors
-    /// [`DecodeError`] if it is malformed, or has more than it may.
+    /// [`DecodeError`] if it is malformed, or exceeds a limit.
     pub fn decode(kind: RequestKind, body: &[u8]) -> Result<Self, DecodeError> {
         let response = match kind {
             RequestKind::Query => Self::Query(decode(body, ANSWER_BYTES_MAX)?),
@@ -313,7 +315,7 @@ impl Encode for Response {
     }
 }
 
-/// All signatures must hold, or the response is worth nothing (N-7).
+/// One bad signature invalidates the whole response (N-7).
 impl Signed for Response {
     fn signature_checks(&self, genesis: &GenesisHash, checks: &mut Vec<SignatureCheck>) {
         match self {
@@ -337,10 +339,10 @@ fn all_checks<T: Signed>(items: &[T], genesis: &GenesisHash, checks: &mut Vec<Si
     items.iter().for_each(|item| item.signature_checks(genesis, checks));
 }
 
-/// [`Request::Query`]: what do you prefer? (S-1)
+/// [`Request::Query`]: asks a validator for its preferences (S-1).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Query {
-    /// Epoch of the asker.
+    /// The requester's epoch.
     pub epoch: Epoch,
     /// Up to `QUERY_TXIDS_MAX` transactions.
     pub txids: Vec<Txid>,
@@ -371,7 +373,7 @@ pub struct Answer {
 pub struct BlocksRequest {
     /// First height wanted.
     pub from: Height,
-    /// How many, up to `REQUEST_BLOCKS_MAX`.
+    /// Number of blocks, up to `REQUEST_BLOCKS_MAX`.
     pub count: u32,
 }
 
@@ -386,7 +388,7 @@ pub enum SnapshotRequest {
         height: Height,
         /// First byte of the txids.
         part: u8,
-        /// Number of the piece of that part.
+        /// Index of the piece within the part.
         piece: u32,
     },
 }
@@ -396,22 +398,24 @@ pub enum SnapshotRequest {
 pub enum SnapshotPiece {
     /// The answer to [`SnapshotRequest::Latest`].
     Handover(Box<Handover>),
-    /// The next `SNAPSHOT_PIECE_OUTPUTS` outputs of a part, in order of outpoint. The last piece has fewer, or none.
+    /// The next `SNAPSHOT_PIECE_OUTPUTS` outputs of a part, in order of outpoint. The last piece
+    /// has fewer, or none.
     Outputs(Vec<(OutPoint, Utxo)>),
 }
 
-/// [`Request::Status`]: where are you, and what do you know of the height I work on? (N-6)
+/// [`Request::Status`]: asks for a peer's tip and its messages for the requester's current
+/// height (N-6).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StatusRequest {
-    /// The asker's last committed height.
+    /// The requester's last committed height.
     pub tip: Height,
-    /// The asker's round at `tip + 1`.
+    /// The requester's round at `tip + 1`.
     pub round: Round,
-    /// The validators, by index, whose seals of the epoch the asker has.
+    /// Indices of the validators whose seals the requester already has for this epoch.
     pub seals: Bitmap,
-    /// Against whom the asker has evidence: positions in the validator set of this epoch, then in that of the next.
+    /// Keys that the requester has evidence against, by position among all accusable keys.
     pub evidence: Bitmap,
-    /// Ask for what the peer holds of the signatures of this validator instead (D-18).
+    /// If set, asks instead for this validator's signatures that the peer holds (D-18).
     pub voter: Option<PublicKey>,
 }
 
@@ -420,19 +424,22 @@ pub struct StatusRequest {
 pub struct StatusResponse {
     /// The peer's last committed height.
     pub tip: Height,
-    /// Hash of that block.
+    /// Hash of the block at `tip`.
     pub hash: BlockHash,
-    /// Its epoch.
+    /// The peer's epoch.
     pub epoch: Epoch,
-    /// If both work on the same height: proposals the peer holds for it, from the asker's round on.
+    /// Proposals from the requester's round on. Empty unless both are at the same height.
     pub proposals: Vec<Proposal>,
-    /// Likewise block votes from the round below on, and the prevotes of the latest quorum that the peer knows of.
+    /// Block votes from the requester's previous round on, and the latest known prevote
+    /// quorum. Empty unless both are at the same height.
     pub votes: Vec<BlockVote>,
-    /// Likewise seals of the epoch that the asker lacks, as many as fit `STATUS_SEALS_BYTES_MAX`.
+    /// Seals that the requester lacks, up to `STATUS_SEALS_BYTES_MAX`. Empty unless both are at the
+    /// same height.
     pub seals: Vec<Seal>,
-    /// Likewise evidence that the asker lacks, as much as fits `STATUS_EVIDENCE_BYTES_MAX`.
+    /// Evidence that the requester lacks, up to `STATUS_EVIDENCE_BYTES_MAX`. Empty unless both are
+    /// at the same height.
     pub evidence: Vec<Evidence>,
-    /// If a voter was asked for: its newest vote batches of the epoch, as many as fit `STATUS_BATCHES_BYTES_MAX`.
+    /// The requested voter's newest vote batches of the epoch, up to `STATUS_BATCHES_BYTES_MAX`.
     pub batches: Vec<Arc<VoteBatch>>,
 }
 

@@ -8,7 +8,7 @@ fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_path_buf()
 }
 
-/// The text of each claim, from its number on.
+/// Returns the text of each claim, from its number on.
 fn claims() -> Vec<String> {
     let spec = fs::read_to_string(repository().join("protocol/SPEC.md")).unwrap();
     let (_, section) = spec.split_once("\n## Safety argument").unwrap();
@@ -16,13 +16,13 @@ fn claims() -> Vec<String> {
     section.split("\n- **").skip(1).map(ToOwned::to_owned).collect()
 }
 
-/// The names after "Checks:".
+/// Returns the names after "Checks:".
 fn checks(claim: &str) -> Vec<&str> {
     let (_, list) = claim.split_once("Checks:").unwrap_or_default();
     list.split('`').skip(1).step_by(2).collect()
 }
 
-/// All code of the tests and models.
+/// Returns all code of the tests and models.
 fn sources() -> String {
     let mut text = String::new();
     let mut todo: Vec<PathBuf> = ["protocol", "node", "testnet"].iter().map(|name| repository().join(name)).collect();
@@ -46,7 +46,7 @@ fn every_claim_has_a_number_and_checks() {
     }
 }
 
-/// A check is a test, or a broken rule that some model notices (`MUTATIONS.md`).
+/// A check is a test, or a mutation that some model catches (`MUTATIONS.md`).
 #[test]
 fn every_check_that_a_claim_names_exists() {
     let sources = sources();

@@ -6,8 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Rules that say what bytes or names are, or what other rules add up to: their types or tests carry
-/// no citation of their own.
+/// Rules that need no citation in code, such as pure definitions or consequences of other rules.
 const UNCITED_IN_CODE: [&str; 0] = [];
 
 fn repository() -> PathBuf {
@@ -56,7 +55,7 @@ fn expand_ranges(text: &str, found: &mut BTreeSet<String>) {
     }
 }
 
-/// Code and tests of all crates: what stands before `#[cfg(test)]`, and everything else.
+/// Returns the code of all crates (everything before `#[cfg(test)]`), and their tests.
 fn sources() -> (String, String) {
     let (mut code, mut tests) = (String::new(), String::new());
     let mut todo: Vec<PathBuf> = ["protocol", "node", "testnet"].iter().map(|name| repository().join(name)).collect();

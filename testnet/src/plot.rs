@@ -8,7 +8,7 @@ const HEIGHT: f64 = 470.0;
 const PANEL: f64 = 360.0;
 const TOP: f64 = 56.0;
 const BOTTOM: f64 = 380.0;
-/// Least distance between two labels of the horizontal axis.
+/// Minimum distance between two labels of the horizontal axis.
 const LABEL: f64 = 32.0;
 /// Entries in a row of the legend.
 const LEGEND_ROW: usize = 4;
@@ -20,7 +20,7 @@ pub struct Line {
     pub name: &'static str,
     /// Its color, as `#rrggbb`.
     pub color: &'static str,
-    /// A value for each position on the horizontal axis; what is not above 0 is left out.
+    /// One value per horizontal position. Values that are not positive are skipped.
     pub values: Vec<f64>,
 }
 
@@ -53,7 +53,7 @@ pub fn svg(panels: &[Panel]) -> String {
     text
 }
 
-/// Returns the powers of ten around positive values.
+/// Returns the powers of ten that enclose the positive values.
 fn decades(values: impl Iterator<Item = f64>) -> (i32, i32) {
     let logs: Vec<f64> = values.filter(|value| *value > 0.0).map(f64::log10).collect();
     let least = logs.iter().copied().fold(f64::INFINITY, f64::min);
@@ -65,7 +65,7 @@ fn decades(values: impl Iterator<Item = f64>) -> (i32, i32) {
     (low, high.max(low + 1))
 }
 
-/// Returns a power of ten as text: 1000 as `1k`, 0.1 as it is.
+/// Formats a power of ten, such as `1k` or `0.1`.
 fn label(power: i32) -> String {
     match power {
         6.. => format!("{}M", 10_f64.powi(power - 6)),

@@ -1,9 +1,9 @@
-//! The timers of libp2p, run by tokio.
+//! A replacement for `futures-timer` that uses tokio's timer.
 //!
-//! libp2p takes its timers from the crate `futures-timer`, which runs them on a thread of its own and wakes that thread whenever one
-//! is made or dropped. gossipsub makes one for each message and peer, so a node spent a sixteenth of its processor time on this.
-//! `Cargo.toml` puts this crate in its place (`[patch.crates-io]`): the same [`Delay`], on the timer that the runtime has anyway. One that
-//! is never polled costs nothing; those of gossipsub are polled when their message is sent.
+//! The original runs its own thread and wakes it whenever a timer is created or dropped. gossipsub
+//! creates one per message and peer, which cost a sixteenth of a node's CPU time. `Cargo.toml`
+//! patches this crate in (`[patch.crates-io]`) with the same [`Delay`] API. A timer costs nothing
+//! until it is polled, which gossipsub does when it sends the message.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 use std::fmt;
@@ -16,7 +16,7 @@ use tokio::time::Sleep;
 /// A future that completes after some time. It has to be polled within a tokio runtime.
 pub struct Delay {
     at: Instant,
-    /// Made when somebody waits.
+    /// Created on the first poll.
     sleep: Option<Pin<Box<Sleep>>>,
 }
 
@@ -27,7 +27,7 @@ impl Delay {
         Self { at: after(duration), sleep: None }
     }
 
-    /// Lets the future complete `duration` from now.
+    /// Resets the future to complete `duration` from now.
     pub fn reset(&mut self, duration: Duration) {
         self.at = after(duration);
         if let Some(sleep) = &mut self.sleep {
@@ -36,7 +36,7 @@ impl Delay {
     }
 }
 
-/// Returns the moment after `duration`; a day is as good as never for those that no `Instant` can hold.
+/// Returns the instant `duration` from now, or a day from now on overflow.
 fn after(duration: Duration) -> Instant {
     let now = Instant::now();
     now.checked_add(duration).unwrap_or_else(|| now + Duration::from_secs(86_400))

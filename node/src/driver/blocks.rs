@@ -13,7 +13,7 @@ use timecoin_protocol::wire::{BlocksRequest, Response, SnapshotRequest};
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::task::TaskTracker;
 
-/// Serves blocks and snapshots to peers; a bounded number of requests at once.
+/// Serves blocks and snapshots to peers, with bounded concurrency.
 #[derive(Clone, Debug)]
 pub struct BlockServer {
     view: Arc<View>,
@@ -23,7 +23,7 @@ pub struct BlockServer {
 }
 
 impl BlockServer {
-    /// A server of the blocks that `view` sees; what it reads is one of `tasks`.
+    /// Creates a server for the blocks in `view`. Its reads are tracked by `tasks`.
     #[must_use]
     pub fn new(view: Arc<View>, commands: mpsc::Sender<Command>, tasks: TaskTracker) -> Self {
         Self { view, commands, permits: Arc::new(Semaphore::new(BLOCK_READS_MAX)), tasks }
@@ -39,7 +39,7 @@ impl BlockServer {
         self.answer(id, move |view| view.snapshots.answer(request));
     }
 
-    /// Answers on a thread that may block; refuses when too many are being answered, or there is nothing.
+    /// Answers on a blocking thread. Refuses if the server is busy or has no data.
     fn answer(&self, id: InboundId, read: impl FnOnce(&View) -> Option<Vec<u8>> + Send + 'static) {
         let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
             self.view.overload.requests.count();
@@ -59,7 +59,8 @@ impl BlockServer {
     }
 }
 
-/// Returns the body of the response: consecutive blocks, as many as are there and fit, and one at least (N-5).
+/// Returns a response with as many consecutive blocks as exist and fit. The first block always
+/// fits (N-5).
 fn response(
     request: BlocksRequest,
     block: impl Fn(Height) -> Result<Option<Arc<CommittedBlock>>, StoreError>,
@@ -67,7 +68,7 @@ fn response(
     let count = usize::try_from(request.count).unwrap_or(usize::MAX).min(REQUEST_BLOCKS_MAX);
     let mut blocks: Vec<Arc<CommittedBlock>> = Vec::new();
     let (mut height, mut bytes) = (request.from, 0_usize);
-    // Height 0 is the genesis description, which is no block.
+    // Height 0 is the genesis description, which is not a block.
     while blocks.len() < count
         && height.0 > 0
         && let Some(block) = block(height)?

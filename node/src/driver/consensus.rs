@@ -1,5 +1,5 @@
-//! The engine and its storage, run turn by turn (`SPEC.md` D-1). No clock and no channel here: a
-//! simulation runs the same code in virtual time.
+//! Runs the engine and its storage turn by turn (`SPEC.md` D-1). Uses no clock or channel, so
+//! simulations can run the same code in virtual time.
 
 use crate::bounds::{COMPACT_BLOCKS, COMPACT_BYTES};
 use crate::store::{JournalFile, LedgerStore, StoreError, SyncTimes};
@@ -8,13 +8,13 @@ use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::engine::{Effect, Engine, Input, Record, Time, Turn};
 use timecoin_protocol::ledger::Unavailable;
 
-/// Why consensus cannot go on.
+/// A fatal consensus error.
 #[derive(Debug, thiserror::Error)]
 pub enum TurnError {
     /// The journal or the ledger failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The ledger does not fit the journal, or a block that a quorum decided (D-11).
+    /// The ledger contradicts the journal or a decided block (D-11).
     #[error("ledger.redb is damaged (it does not fit the blocks); check the disk, then run `timed db repair`")]
     Ledger(#[from] Unavailable),
 }
@@ -29,14 +29,15 @@ fn reason(engine: &Engine<LedgerStore>, unavailable: Unavailable) -> TurnError {
 pub struct Consensus {
     engine: Engine<LedgerStore>,
     journal: JournalFile,
-    /// Size of the log after the last compaction, in bytes; 0 since a start, so that the whole log counts as added.
+    /// Size of the log after the last compaction, in bytes. Zero after startup, so that the whole
+    /// log counts as new.
     compacted_bytes: u64,
     /// Height at the last compaction.
     compacted_at: u64,
 }
 
 impl Consensus {
-    /// Brings `engine` to where the journal's `records` left it.
+    /// Restores `engine` by replaying the journal's `records`.
     ///
     /// # Errors
     /// Storage failed.
@@ -66,19 +67,19 @@ impl Consensus {
         self.engine.set_date_offset(now, offset_ms);
     }
 
-    /// The first turn, after which the node takes part.
+    /// Runs the first turn.
     ///
     /// # Errors
-    /// Storage failed; nothing leaves, and the node must stop.
+    /// Storage failed. No effects are released, and the node must stop.
     pub fn start(&mut self, now: Time) -> Result<Vec<Effect>, TurnError> {
         let turn = self.engine.start(now).map_err(|error| reason(&self.engine, error))?;
         self.end(now, turn)
     }
 
-    /// One turn: all inputs, one commit, and then the effects.
+    /// Runs one turn: processes all inputs, commits once, and returns the effects.
     ///
     /// # Errors
-    /// Storage failed; nothing leaves, and the node must stop.
+    /// Storage failed. No effects are released, and the node must stop.
     pub fn turn(&mut self, now: Time, inputs: impl IntoIterator<Item = Input>) -> Result<Vec<Effect>, TurnError> {
         let mut turn = Turn::default();
         for input in inputs {
@@ -90,13 +91,13 @@ impl Consensus {
     fn end(&mut self, now: Time, mut turn: Turn) -> Result<Vec<Effect>, TurnError> {
         self.engine.finish(now, &mut turn).map_err(|error| reason(&self.engine, error))?;
         let effects = turn.commit(&mut self.journal)?;
-        // Readers see a block before anybody is told of it.
+        // Publish blocks before the events that mention them.
         self.engine.ledger_mut().publish()?;
         self.compact_if_due()?;
         Ok(effects)
     }
 
-    /// D-4: the log keeps what a restart needs, and no more than a bounded rest.
+    /// Compacts the log once it has grown enough (D-4).
     fn compact_if_due(&mut self) -> Result<(), StoreError> {
         let (bytes, blocks) = self.since_compaction();
         if blocks >= COMPACT_BLOCKS || bytes >= COMPACT_BYTES {
@@ -105,8 +106,8 @@ impl Consensus {
         Ok(())
     }
 
-    /// Drops from the log what a restart would not need (D-4). Turns do it when it is due; whoever
-    /// calls it by hand moves the moment, and changes nothing else.
+    /// Drops the records that a restart does not need (D-4). Turns do this automatically; calling
+    /// it directly only changes the timing.
     ///
     /// # Errors
     /// Storage failed; the log is as it was, and the node must stop.
@@ -118,8 +119,8 @@ impl Consensus {
         Ok(())
     }
 
-    /// Bytes and blocks that turns have added to the log since it was compacted, or the whole log since a start: below
-    /// [`COMPACT_BYTES`] and [`COMPACT_BLOCKS`] after each turn (D-4).
+    /// Returns the bytes and blocks added to the log since compaction; after startup, the whole log
+    /// counts. They are below [`COMPACT_BYTES`] and [`COMPACT_BLOCKS`] after every turn (D-4).
     #[must_use]
     pub fn since_compaction(&self) -> (u64, u64) {
         let bytes = self.journal.bytes().saturating_sub(self.compacted_bytes);
@@ -135,7 +136,7 @@ impl Consensus {
         self.engine.ledger_mut().checkpoint()
     }
 
-    /// Leaves as little as possible to the next start. Nothing is lost if it fails.
+    /// Closes the storage, minimizing the work of the next start. Nothing is lost if this fails.
     ///
     /// # Errors
     /// Storage failed.
@@ -144,13 +145,13 @@ impl Consensus {
         self.checkpoint()
     }
 
-    /// Returns how long it takes until what a turn changed is on the disk.
+    /// Returns the statistics of journal sync times.
     #[must_use]
     pub fn syncs(&self) -> Arc<SyncTimes> {
         self.journal.syncs()
     }
 
-    /// The engine, to read.
+    /// Returns the engine.
     #[must_use]
     pub const fn engine(&self) -> &Engine<LedgerStore> {
         &self.engine

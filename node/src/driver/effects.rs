@@ -1,5 +1,5 @@
-//! Carries out the effects of a committed turn: commands for the swarm, answers for callers, news
-//! for readers. Nothing here waits.
+//! Performs the effects of a committed turn: swarm commands, replies to callers and events for
+//! readers. Never blocks.
 
 use super::outbox::{Outbox, pack};
 use super::readers::Readers;
@@ -30,7 +30,7 @@ pub struct Callers {
 }
 
 impl Callers {
-    /// Gives a caller its name.
+    /// Registers a caller and returns its reply tag.
     pub fn add(&mut self, admission: Admission) -> ReplyTag {
         let number = self.next;
         self.next = self.next.wrapping_add(1);
@@ -51,32 +51,32 @@ impl Callers {
     }
 }
 
-/// Where effects go.
+/// Routes effects to their destinations.
 #[derive(Debug)]
 pub struct EffectHandler {
-    /// To the swarm. When full the command is dropped and counted.
+    /// Commands for the swarm. If the queue is full, they are dropped and counted.
     pub commands: mpsc::Sender<Command>,
-    /// Names of peers.
+    /// The engine's tags for peers.
     pub peers: Arc<PeerTags>,
-    /// Nodes of validators.
+    /// Directory of validator nodes.
     pub directory: Arc<Directory>,
-    /// What readers see.
+    /// Updates the view for readers.
     pub readers: Readers,
-    /// For its counters.
+    /// The view, used for its counters.
     pub view: Arc<View>,
-    /// Votes and proposals that this node has had.
+    /// Votes and proposals already seen.
     pub votes: Arc<SeenVotes>,
     /// Local callers.
     pub callers: Callers,
-    /// Transactions on their way into gossip.
+    /// Transactions waiting to be gossiped.
     pub outbox: Outbox,
-    /// Local transactions that nobody seems to know.
+    /// Local transactions to rebroadcast.
     pub rebroadcast: Rebroadcast,
 }
 
 impl EffectHandler {
-    /// Carries out the effects of one turn, and gossips what is due. Gives the requests that failed
-    /// at once, because nobody is connected who could be asked.
+    /// Performs the effects of one turn and sends any gossip that is due. Returns the requests that
+    /// failed at once because no suitable peer is connected.
     pub fn perform(&mut self, now: Time, effects: Vec<Effect>) -> Vec<RequestId> {
         let mut rest = Vec::with_capacity(effects.len());
         for effect in effects {
@@ -85,7 +85,7 @@ impl EffectHandler {
                 effect => rest.push(effect),
             }
         }
-        // Bodies leave before the votes and queries that name them.
+        // Send transactions before the votes and queries that name them.
         self.gossip(now);
         let mut votes = Bundle::default();
         let failed = rest.into_iter().filter_map(|effect| self.carry_out(now, effect, &mut votes)).collect();
@@ -93,7 +93,7 @@ impl EffectHandler {
         failed
     }
 
-    /// When something is due even if no effect comes.
+    /// Returns the time at which gossip is next due.
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
         [self.outbox.deadline(), self.rebroadcast.deadline()].into_iter().flatten().min()
@@ -112,7 +112,7 @@ impl EffectHandler {
         }
         let entry = |txid: &Txid| self.view.pool.get(txid);
         let unnoticed = self.rebroadcast.due(now, |txid| {
-            // A quorum has voted for what is prepared: others know it.
+            // A prepared transaction is already known to a quorum.
             entry(txid).is_some_and(|entry| matches!(entry.status, Status::Pending | Status::Contested(_)))
         });
         let again: Vec<_> = unnoticed.iter().filter_map(|txid| Some(Arc::clone(&entry(txid)?.transaction))).collect();
@@ -137,7 +137,8 @@ impl EffectHandler {
                     self.view.payment_votes.add(u64::try_from(batch.votes.len()).unwrap_or(u64::MAX));
                 }
                 let vote = encode(&vote);
-                // It comes back from peers, and is not news then; nor is what was passed on already, as evidence may be.
+                // Mark the vote as seen, to ignore echoes. Skip it if it was already relayed, as
+                // evidence may have been.
                 if self.votes.insert(VoteName::of(&vote), Instant::now()) {
                     self.publish_votes(votes.add(vote));
                 }

@@ -1,5 +1,6 @@
-//! Sorts what the swarm reports and what callers want: to the verifiers, to the driver, to the
-//! block server, to the directory. Nothing here waits, so the swarm calls it; what finds no room is dropped and counted.
+//! Routes swarm events and local calls to the verifiers, the driver, the block server or the
+//! directory. It runs in the swarm task and never blocks: messages for a full queue are dropped and
+//! counted.
 
 use super::blocks::BlockServer;
 use super::recovery_quota::RecoveryQuota;
@@ -20,40 +21,40 @@ use timecoin_protocol::wire::{Request, Response};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-/// Where events go.
+/// Routes incoming events to their queues.
 #[derive(Debug)]
 pub struct Intake {
-    /// Counters of what was dropped.
+    /// The view, used to count dropped messages.
     pub view: Arc<View>,
-    /// To the verifiers.
+    /// The verifiers' queue.
     pub jobs: Arc<Lanes<Job>>,
-    /// To the driver: what carries no signatures, and lone messages, which it checks itself.
+    /// The driver's queue, for unsigned messages and for lone messages that it verifies itself.
     pub driver: Arc<Lanes<DriverInput>>,
-    /// To the swarm.
+    /// Commands for the swarm.
     pub commands: mpsc::Sender<Command>,
-    /// Numbers of peers.
+    /// The engine's tags for peers.
     pub peers: Arc<PeerTags>,
     /// Connected peers.
     pub directory: Arc<Directory>,
-    /// Blocks for peers.
+    /// Serves blocks to peers.
     pub blocks: BlockServer,
     /// Requests for snapshots that wait for an answer.
     pub snapshots: Arc<SnapshotRequests>,
-    /// Who asked how often what is held of a validator's signatures.
+    /// Rate limit for signature recovery requests.
     pub listeners: RecoveryQuota,
-    /// Told when a peer becomes ready, so that this node announces itself to it.
+    /// Notified when a peer becomes ready, so that this node announces itself to it.
     pub arrivals: watch::Sender<()>,
 }
 
 impl Intake {
-    /// Takes calls until told to stop.
+    /// Handles calls until stopped.
     pub async fn take_calls(self: Arc<Self>, mut calls: mpsc::Receiver<Call>, stop: CancellationToken) {
         while let Some(Some(call)) = stop.run_until_cancelled(calls.recv()).await {
             self.call(call);
         }
     }
 
-    /// Passes on one event.
+    /// Routes one event.
     pub fn event(&self, event: Event) {
         match event {
             Event::Gossip { id, peer, topic, bytes } => {
@@ -118,7 +119,7 @@ impl Intake {
         let asks_of_voter = matches!(&request, Request::Status(status) if status.voter.is_some());
         if asks_of_voter && !self.listeners.allow(peer, Instant::now()) {
             self.view.overload.requests.count();
-            return self.command(Command::Refuse(id)); // N-16
+            return self.command(Command::Refuse(id)); // over quota (N-16)
         }
         let input = Input::Asked(self.peers.of(peer).tag, Waiting::Peer(id).tag(), request);
         if self.driver.try_push(Lane::Urgent, DriverInput::Input(input), body.len()).is_err() {
@@ -130,7 +131,7 @@ impl Intake {
     fn answered(&self, id: OutboundId, peer: PeerId, body: Vec<u8>) {
         let from = self.peers.of(peer);
         match request(id) {
-            // Opinions carry no signatures and cannot wait: straight to the driver.
+            // Opinions are unsigned and urgent, so they go straight to the driver.
             (id, Some(RequestKind::Query)) => self.opinions(id, from, &body),
             (id, Some(RequestKind::Snapshot)) => self.snapshots.answered(id, body),
             (request, Some(kind)) => {
@@ -155,7 +156,8 @@ impl Intake {
         }
     }
 
-    /// Tells the engine that a request failed. If even this finds no room, the engine gives the request up after some seconds.
+    /// Tells the engine that a request failed. If the queue is full, the engine times the request
+    /// out instead.
     fn failed(&self, id: RequestId) {
         if self.driver.try_push(Lane::Urgent, DriverInput::Input(Input::Failed(id)), 0).is_err() {
             self.view.overload.answers.count();
@@ -167,7 +169,7 @@ impl Intake {
             Call::Submit(transaction, admission) => (transaction, admission, false),
             Call::Test(transaction, admission) => (transaction, admission, true),
             Call::Ask(question) => {
-                // Dropping the question tells the caller that there is no answer to be had now.
+                // Dropping the question tells the caller that the node is busy.
                 let _ = self.driver.try_push(Lane::Urgent, DriverInput::Question(question), 0);
                 return;
             }
@@ -179,7 +181,8 @@ impl Intake {
         }
     }
 
-    /// Penalizes a peer for a message that does not decode, unless it may follow later rules (N-25).
+    /// Penalizes a peer for a message that does not decode, unless it may follow later
+    /// rules (N-25).
     fn unreadable(&self, peer: PeerId) {
         if !self.view.peer_rules.may_be_newer(&peer) {
             self.command(Command::Penalize(peer, Offence::InvalidAnswer));

@@ -1,17 +1,17 @@
-//! The driver: one thread that owns the engine, and what lies around it.
+//! The driver: the thread that owns the engine, with its input and output stages.
 //!
 //! ```text
-//! swarm ─► intake ─► verifiers ─► Lanes<Checked> ─► driver thread: step* ─ finish ─ commit ─ release ─► swarm
-//!            │  └── queries, status requests, ─────►      │                                        └► view
-//!            │      lone messages
-//!            ├─► block server (storage only)              └ consensus.rs          effects.rs, readers.rs
+//! swarm ─► intake ─► verifiers ─► Lanes<Checked> ─► driver thread ─┬► swarm (effects.rs)
+//!            │                      ▲               (consensus.rs) └► view (readers.rs)
+//!            ├── queries, status requests, lone messages
+//!            ├─► block server (storage only)
 //!            ├─► snapshots (a node that is far behind)
 //!            └─► validator discovery (masternodes)
 //! ```
 //!
-//! A turn takes the inputs that wait, up to a bound, and makes all that they changed durable with
-//! one commit; only then anything leaves (`SPEC.md` D-1). The thread waits for inputs and for the
-//! disk, and for nothing else.
+//! A turn steps through a bounded number of queued inputs, finishes, and persists their changes in
+//! one commit. Only then are its effects released (`SPEC.md` D-1). The thread blocks only on inputs
+//! and on the disk.
 
 pub mod consensus;
 pub mod effects;
@@ -49,7 +49,7 @@ use std::sync::Arc;
 use timecoin_protocol::engine::{Effect, Event, Fork, Input, RequestId, Source, Time};
 use timecoin_protocol::wire::Response;
 
-/// The driver's queue, with its bounds.
+/// Creates the driver's bounded queue.
 #[must_use]
 pub fn queue() -> Arc<Lanes<DriverInput>> {
     Arc::new(Lanes::new(
@@ -58,13 +58,13 @@ pub fn queue() -> Arc<Lanes<DriverInput>> {
     ))
 }
 
-/// Why the driver stopped.
+/// The reason the driver stopped.
 #[derive(Debug, thiserror::Error)]
 pub enum DriverError {
-    /// Consensus cannot go on.
+    /// A fatal consensus error.
     #[error(transparent)]
     Turn(#[from] TurnError),
-    /// There are two histories (T-4).
+    /// A fork was detected (T-4).
     #[error(
         "there are two histories: block {} is {} here, and validators with more than two thirds of the voting weight signed \
          {}. A third of the weight signed both, or old keys forged one of them, so payments that are final here may not be \
@@ -77,7 +77,7 @@ pub enum DriverError {
 }
 
 impl DriverError {
-    /// Returns the exit code of the process: after a fork another start does not help.
+    /// Returns the process exit code. After a fork, restarting does not help.
     #[must_use]
     pub fn exit(&self) -> Exit {
         match self {
@@ -88,7 +88,7 @@ impl DriverError {
     }
 }
 
-/// The one owner of consensus. Runs on a thread of its own.
+/// The sole owner of the consensus state. Runs on its own thread.
 #[derive(Debug)]
 pub struct Driver {
     consensus: Consensus,
@@ -105,7 +105,7 @@ pub struct Driver {
 }
 
 impl Driver {
-    /// A driver over restored consensus.
+    /// Creates a driver for restored consensus state.
     #[must_use]
     pub fn new(
         consensus: Consensus,
@@ -126,10 +126,10 @@ impl Driver {
         }
     }
 
-    /// Takes turns until the queue is closed, then closes storage.
+    /// Runs turns until the queue closes, then closes the storage.
     ///
     /// # Errors
-    /// Storage failed, or there are two histories: nothing of the turn in progress left the node.
+    /// Storage failed or a fork was detected. No effect of the current turn was released.
     pub fn run(mut self) -> Result<(), DriverError> {
         let now = self.clock.now();
         self.follow_date(now);
@@ -147,7 +147,7 @@ impl Driver {
         Ok(self.consensus.close().map_err(TurnError::from)?)
     }
 
-    /// Waits for inputs or for a deadline; nothing once the queue is closed.
+    /// Waits for inputs or a deadline. Returns `None` once the queue is closed.
     fn wait(&self) -> Option<Vec<DriverInput>> {
         let all =
             Portion { urgent: TURN_INPUTS_MAX, urgent_bytes: usize::MAX, bulk_bytes: TURN_BULK_BYTES_MAX, takers: 1 };
@@ -176,7 +176,7 @@ impl Driver {
         }
         let is_due = self.deadline().is_some_and(|at| at <= now);
         if inputs.is_empty() && questions.is_empty() && !is_due {
-            return Ok(()); // nothing of a lone message was of use
+            return Ok(()); // a lone message yielded no input
         }
         let effects = self.consensus.turn(now, inputs)?;
         self.handle(now, effects)?;
@@ -193,7 +193,7 @@ impl Driver {
         }
     }
 
-    /// Checks lone messages, which nobody has checked yet.
+    /// Verifies the lone messages that bypassed the verifier threads.
     fn checked(&self, items: Vec<DriverInput>) -> Vec<DriverInput> {
         let checked = RefCell::new(Vec::with_capacity(items.len()));
         for item in items {
@@ -227,7 +227,7 @@ impl Driver {
                     Input::Transactions(Source::Local(tag), vec![transaction])
                 })
             }
-            DriverInput::Job(_) => None, // checked by now
+            DriverInput::Job(_) => None, // already verified
             DriverInput::Question(question) => {
                 questions.push(question);
                 None
@@ -248,7 +248,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Answers questions. Whoever asked may have given up by now.
+    /// Answers questions. Their callers may have given up by now.
     fn answer(&self, questions: Vec<Question>) {
         let engine = self.consensus.engine();
         for question in questions {

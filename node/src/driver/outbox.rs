@@ -1,4 +1,4 @@
-//! Transactions on their way into gossip: the first leaves at once, those that follow within a few
+//! Batches outgoing transactions. The first is gossiped at once, and those that follow within a few
 //! milliseconds share a message (`SPEC.md` N-3).
 
 use crate::bounds::GOSSIP_INTERVAL_MS;
@@ -8,8 +8,8 @@ use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::Time;
 use timecoin_protocol::transaction::Transaction;
 
-/// Transactions that wait for company. Bounded by what the engine admits within
-/// [`GOSSIP_INTERVAL_MS`]: it leaves at the end of the first turn after that.
+/// Transactions waiting to be batched. They are sent at the end of the first turn after
+/// [`GOSSIP_INTERVAL_MS`], which bounds their number.
 #[derive(Debug, Default)]
 pub struct Outbox {
     waiting: Vec<Arc<Transaction>>,
@@ -22,13 +22,13 @@ impl Outbox {
         self.waiting.extend(transactions);
     }
 
-    /// When what waits is due.
+    /// Returns the time at which the waiting transactions are due.
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
         (!self.waiting.is_empty()).then_some(self.free_at)
     }
 
-    /// The encoded messages that are due, each a `TransactionBatch`.
+    /// Returns the encoded messages that are due, each a `TransactionBatch`.
     pub fn due(&mut self, now: Time) -> Vec<Vec<u8>> {
         if self.waiting.is_empty() || now < self.free_at {
             return Vec::new();
@@ -38,7 +38,8 @@ impl Outbox {
     }
 }
 
-/// Encodes transactions as messages, each a `TransactionBatch`. `repeat` is zero for transactions that were not sent before.
+/// Encodes transactions as messages, each a `TransactionBatch`. `repeat` is zero for transactions
+/// that were not sent before.
 pub(super) fn pack(transactions: &[Arc<Transaction>], repeat: u64) -> Vec<Vec<u8>> {
     let mut messages = Vec::new();
     let (mut batch, mut bytes): (Vec<&Arc<Transaction>>, usize) = (Vec::new(), 0);
@@ -53,7 +54,8 @@ pub(super) fn pack(transactions: &[Arc<Transaction>], repeat: u64) -> Vec<Vec<u8
         bytes += len;
         batch.push(transaction);
     }
-    // A list of references encodes as the list, and a tuple as the batch with these fields (W-1).
+    // A list of references has the same encoding as a list of values, and a tuple the same as the
+    // batch (W-1).
     messages.push(encode(&(&batch, repeat)));
     messages
 }
@@ -93,7 +95,8 @@ mod tests {
         assert_eq!(outbox.deadline(), None);
     }
 
-    /// A payment that was gossiped again during a network cut was taken for the first message, and refused (N-12).
+    /// Regression test: a payment rebroadcast during a partition was dropped as a duplicate
+    /// message (N-12).
     #[test]
     fn transactions_that_are_sent_again_make_another_message_n_3() {
         let all = [transaction(1, 0)];

@@ -1,5 +1,5 @@
-//! Keeps what readers see up to date: the pool, outcomes, numbers and news, in the order in which
-//! things happened, and only once they are durable.
+//! Updates the view's pool, outcomes, gauges and events, in order and only after the changes are
+//! durable.
 
 use super::consensus::Consensus;
 use crate::bounds::{GAUGES_INTERVAL_MS, OUTCOMES_MAX};
@@ -11,13 +11,13 @@ use timecoin_protocol::engine::{Admitted, Event, Signing, Status, Time};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 
-/// The only writer of the view's pool, outcomes, state and numbers.
+/// The only writer of the view's pool, outcomes, state and gauges.
 #[derive(Debug)]
 pub struct Readers {
     view: Arc<View>,
-    /// Outcomes in the order in which they came, to forget the oldest.
+    /// Outcomes in arrival order, for evicting the oldest.
     finished: VecDeque<Txid>,
-    /// What became final by the last piece of news.
+    /// The transaction finalized by the last event.
     just_final: Option<(Txid, Outcome)>,
     gauges_at: Time,
     /// The date minus the time of the engine, in milliseconds.
@@ -25,14 +25,14 @@ pub struct Readers {
 }
 
 impl Readers {
-    /// Writes into `view`.
+    /// Creates the writer of `view`.
     #[must_use]
     pub fn new(view: Arc<View>) -> Self {
         Self { view, finished: VecDeque::new(), just_final: None, gauges_at: Time(0), date_offset_ms: 0 }
     }
 
-    /// Shows where consensus stands. Called before the news of the same turn, so that whoever
-    /// hears of a block finds it.
+    /// Publishes the consensus state. Called before the turn's events, so that a block is readable
+    /// by the time it is announced.
     pub fn refresh(&mut self, now: Time, consensus: &Consensus, level: &Level) {
         let (shown, state) = (self.view.state.load(), consensus.engine().chain_state());
         let moved = shown.hash != state.hash;
@@ -54,7 +54,7 @@ impl Readers {
         Time(at.0.saturating_add_signed(self.date_offset_ms.saturating_mul(1_000)))
     }
 
-    /// Takes one piece of news.
+    /// Applies one event to the view.
     pub fn tell(&mut self, event: Event) {
         match event {
             Event::Admitted { transaction, admitted, at } => self.admitted(transaction, admitted, self.date(at)),
@@ -85,7 +85,7 @@ impl Readers {
         }
     }
 
-    /// Whether this validator signs: an operator must see it when it does not.
+    /// Reports a change of the signing state to the operator.
     fn signing(&mut self, signing: &Signing) {
         match (crate::signing::reason(signing), signing) {
             (Some(reason), Signing::Disabled(_)) => {
@@ -112,7 +112,8 @@ impl Readers {
     }
 
     fn status(&mut self, txid: Txid, status: Status, at: Time) {
-        // A block makes transactions final and committed at once, also such as were never in the pool.
+        // A block can finalize and commit a transaction at once, even one that was never in the
+        // pool.
         let just_final = self.just_final.take_if(|(other, _)| *other == txid).map(|(_, outcome)| outcome);
         let known = self.view.pool.get(&txid).map(|entry| entry.outcome()).or(just_final);
         let mut outcome = known.unwrap_or_else(|| Outcome::new(status.clone()));
@@ -128,7 +129,8 @@ impl Readers {
         }
         match &outcome.status {
             Status::Committed(_) | Status::Rejected(_) => {
-                // First there, then gone here: a reader finds it in one of them at any moment.
+                // Add the outcome before removing the pool entry, so that readers always find one
+                // of them.
                 self.finish(txid, outcome.clone());
                 self.view.pool.remove(&txid);
             }

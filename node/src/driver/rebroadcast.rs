@@ -1,20 +1,20 @@
-//! Gossips local transactions again for as long as nobody seems to have taken notice: the first
-//! message may have found no peer, and a node that only follows has no votes that name them.
+//! Rebroadcasts local transactions until the network picks them up. The first message may have
+//! reached no peer, and a follower casts no votes that would prompt peers to fetch them.
 
 use crate::bounds::{REBROADCAST_FIRST_MS, REBROADCAST_MAX, REBROADCAST_MAX_MS};
 use std::collections::BTreeMap;
 use timecoin_protocol::engine::Time;
 use timecoin_protocol::hash::Txid;
 
-/// Local transactions that are gossiped again when their time comes, earliest first.
+/// Local transactions scheduled for rebroadcast, earliest first.
 #[derive(Debug, Default)]
 pub struct Rebroadcast {
     due: BTreeMap<(Time, Txid), u64>,
 }
 
 impl Rebroadcast {
-    /// Looks after a transaction that is gossiped now for the first time. With too many to look
-    /// after, the one whose time is furthest away is left to itself.
+    /// Tracks a transaction that was just gossiped for the first time. If too many are tracked, the
+    /// one due last is dropped.
     pub fn watch(&mut self, txid: Txid, now: Time) {
         self.schedule(txid, now, REBROADCAST_FIRST_MS);
         if self.due.len() > REBROADCAST_MAX {
@@ -33,14 +33,14 @@ impl Rebroadcast {
         }
     }
 
-    /// When the next one is due.
+    /// Returns the time of the next rebroadcast.
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
         self.due.first_key_value().map(|((at, _), _)| *at)
     }
 
-    /// Takes those that are due and still unnoticed, as `is_unnoticed` says; they come again after
-    /// twice the pause. Forgets the others.
+    /// Returns the due transactions for which `is_unnoticed` holds, and reschedules them with twice
+    /// the delay. Drops the other due ones.
     pub fn due(&mut self, now: Time, is_unnoticed: impl Fn(&Txid) -> bool) -> Vec<Txid> {
         let mut again = Vec::new();
         while let Some(entry) = self.due.first_entry()

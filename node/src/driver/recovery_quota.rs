@@ -1,5 +1,5 @@
-//! How often peers may ask what this node holds of a validator's signatures (`SPEC.md` N-6, N-16, D-18): an answer may have
-//! megabytes, where that to any other status request has kilobytes.
+//! Rate limit for signature recovery requests (`SPEC.md` N-6, N-16, D-18). Their responses can take
+//! megabytes, while other status responses take kilobytes.
 
 use crate::bounds::{PEER_TAGS_MAX, VOTER_REQUESTS_PER_SECOND_MAX};
 use crate::network::Bucket;
@@ -11,7 +11,7 @@ use std::time::Instant;
 const PER_SECOND: f64 = VOTER_REQUESTS_PER_SECOND_MAX as f64;
 const BURST: f64 = 2.0 * PER_SECOND;
 
-/// The quotas of the peers that asked.
+/// Per-peer quotas for signature recovery requests.
 #[derive(Debug, Default)]
 pub struct RecoveryQuota(Mutex<HashMap<PeerId, Bucket>>);
 
@@ -21,16 +21,16 @@ impl RecoveryQuota {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether one more such request of a peer is within its quota; it is counted then.
+    /// Counts a request against the peer's quota, and returns whether it is allowed.
     pub fn allow(&self, peer: PeerId, now: Instant) -> bool {
         let mut buckets = self.buckets();
         if buckets.len() >= PEER_TAGS_MAX && !buckets.contains_key(&peer) {
-            return false; // more than can be connected
+            return false; // more peers than can be connected
         }
         buckets.entry(peer).or_insert_with(|| Bucket::full(BURST, now)).take(now, PER_SECOND, BURST)
     }
 
-    /// A peer is gone.
+    /// Forgets a disconnected peer.
     pub fn forget(&self, peer: &PeerId) {
         self.buckets().remove(peer);
     }
@@ -49,7 +49,7 @@ mod tests {
         for ms in (0..10_000).step_by(10) {
             let now = start + Duration::from_millis(ms);
             answered += u32::from(listeners.allow(greedy, now));
-            // Twice a second, as D-18 has it.
+            // An honest validator asks twice per second (D-18).
             assert!(ms % 500 != 0 || listeners.allow(honest, now), "{ms}");
         }
         let most = VOTER_REQUESTS_PER_SECOND_MAX * (10 + 2);

@@ -1,7 +1,7 @@
-//! The engine's names for peers, requests, replies and gossip, and the network's.
+//! Converts between the engine's and the network's ids for peers, requests, replies and gossip.
 //!
-//! Only peers need a table. The others are numbers on both sides, so one is computed from the
-//! other and nothing has to be remembered, bounded or cleaned up.
+//! Only peers need a table. The other ids are numbers on both sides, so they are converted without
+//! any state.
 
 use crate::bounds::PEER_TAGS_MAX;
 use crate::network::InboundId;
@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use timecoin_protocol::engine::{PeerTag, ReplyTag};
 
-/// The numbers of peers. A peer has the same one from its first message until it is gone.
+/// Maps peers to tags. A peer keeps its tag from its first message until it disconnects.
 #[derive(Debug)]
 pub struct PeerTags {
     table: Mutex<Table>,
@@ -38,8 +38,7 @@ impl PeerTags {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The peer by both names; a peer that has no number gets the next one, which may take away the
-    /// oldest number of all.
+    /// Returns a peer's id and tag. Assigning a new tag may evict the oldest one.
     pub fn of(&self, peer: PeerId) -> SourcePeer {
         let mut table = self.table();
         if let Some(tag) = table.tags.get(&peer) {
@@ -57,13 +56,13 @@ impl PeerTags {
         SourcePeer { peer, tag }
     }
 
-    /// The peer with this number, unless it is gone.
+    /// Returns the peer with this tag, unless it has disconnected.
     #[must_use]
     pub fn peer(&self, tag: PeerTag) -> Option<PeerId> {
         self.table().peers.get(&tag).copied()
     }
 
-    /// Takes the number of a peer that is gone away.
+    /// Releases the tag of a disconnected peer.
     pub fn forget(&self, peer: &PeerId) {
         let mut table = self.table();
         if let Some(tag) = table.tags.remove(peer) {
@@ -72,7 +71,7 @@ impl PeerTags {
     }
 }
 
-/// Who waits for a reply of the engine.
+/// The recipient of a reply from the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Waiting {
     /// A peer's request.
@@ -82,7 +81,7 @@ pub enum Waiting {
 }
 
 impl Waiting {
-    /// The engine's name of it.
+    /// Converts to the engine's reply tag.
     #[must_use]
     pub const fn tag(self) -> ReplyTag {
         match self {
@@ -91,7 +90,7 @@ impl Waiting {
         }
     }
 
-    /// Who is meant by the engine's name.
+    /// Converts from the engine's reply tag.
     #[must_use]
     pub const fn of(tag: ReplyTag) -> Self {
         if tag.0 & 1 == 0 { Self::Peer(InboundId(tag.0 >> 1)) } else { Self::Local(tag.0 >> 1) }

@@ -1,5 +1,4 @@
-//! Where validators can be reached: their announcements, and which peers are connected
-//! (`SPEC.md` N-30…N-33).
+//! The directory of validator announcements and connected peers (`SPEC.md` N-30…N-33).
 
 use crate::bounds::{ANNOUNCED_STRANGERS_MAX, ANNOUNCEMENT_AHEAD_MS_MAX, ANNOUNCEMENT_DISTANCE_MS_MIN};
 use crate::view::{MasternodeEntry, View};
@@ -16,13 +15,13 @@ use timecoin_protocol::wire::Announcement;
 #[derive(Debug, Default)]
 struct Ready {
     peers: BTreeSet<PeerId>,
-    /// The peer asked last when any would do.
+    /// The peer last chosen for a request to any peer.
     last: Option<PeerId>,
-    /// The same of those that are nodes of validators.
+    /// The validator last chosen for a request to any peer.
     last_validator: Option<PeerId>,
-    /// Whether it is the turn of these.
+    /// Whether the next request to any peer goes to a validator.
     validators_turn: bool,
-    /// Whether a peer became ready while there was none.
+    /// Whether a peer became ready while no other was connected.
     rejoined: bool,
 }
 
@@ -31,39 +30,40 @@ struct Ready {
 pub struct Directory {
     view: Arc<View>,
     ready: Mutex<Ready>,
-    /// Nodes of present validators, as of the last renewal.
+    /// Nodes of the current validators, as of the last refresh.
     nodes: Arc<ArcSwap<HashSet<PeerId>>>,
 }
 
 impl Directory {
-    /// An empty directory over `view`.
+    /// Creates an empty directory over `view`.
     #[must_use]
     pub fn new(view: Arc<View>) -> Self {
         Self { view, ready: Mutex::default(), nodes: Arc::default() }
     }
 
-    /// What readers see of this node.
+    /// Returns the node's view.
     #[must_use]
     pub const fn view(&self) -> &Arc<View> {
         &self.view
     }
 
-    /// Nodes of validators of this epoch and the next one, for the network (N-19).
+    /// Returns the nodes of validators of this epoch and the next one, for the network (N-19).
     #[must_use]
     pub fn nodes(&self) -> Arc<ArcSwap<HashSet<PeerId>>> {
         Arc::clone(&self.nodes)
     }
 
-    /// Returns whether a validator that takes part in blocks is not connected: votes of it come by way of others (N-36).
+    /// Returns whether an active validator is not connected, so that its votes must be
+    /// relayed (N-36).
     fn lacks_votes(&self) -> bool {
         let own = self.view.validator;
         let lacks = |member: &Participation| Some(member.key) != own && self.node_of(&member.key).is_none();
-        // Before the first blocks nobody has shown that it takes part.
+        // Until a block has been observed, assume that a validator is active.
         let takes_part = |member: &Participation| member.blocks == 0 || member.signed > 0;
         self.view.participation.load().iter().any(|member| takes_part(member) && lacks(member))
     }
 
-    /// Brings [`Self::nodes`] up to date, and whether votes of others are needed.
+    /// Refreshes [`Self::nodes`] and the need for relayed votes.
     pub fn renew_nodes(&self) {
         self.view.relay_needs.set_own(self.lacks_votes());
         let state = self.view.state.load();
@@ -79,19 +79,19 @@ impl Directory {
         self.ready.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A peer is connected and identified.
+    /// Records that a peer is connected and identified.
     pub fn peer_ready(&self, peer: PeerId) {
         let mut ready = self.ready();
         ready.rejoined |= ready.peers.is_empty();
         ready.peers.insert(peer);
     }
 
-    /// Returns whether this node has found a peer after it had none, since the last call.
+    /// Returns whether this node has gone from no peers to some since the last call.
     pub fn take_rejoined(&self) -> bool {
         std::mem::take(&mut self.ready().rejoined)
     }
 
-    /// A peer's last connection is gone.
+    /// Records that a peer's last connection has closed.
     pub fn peer_gone(&self, peer: &PeerId) {
         self.ready().peers.remove(peer);
     }
@@ -102,20 +102,21 @@ impl Directory {
         self.ready().peers.iter().copied().collect()
     }
 
-    /// Whether a peer is connected and identified.
+    /// Returns whether a peer is connected and identified.
     #[must_use]
     pub fn is_ready(&self, peer: &PeerId) -> bool {
         self.ready().peers.contains(peer)
     }
 
-    /// The connected node of a validator.
+    /// Returns the connected node of a validator.
     #[must_use]
     pub fn node_of(&self, validator: &PublicKey) -> Option<PeerId> {
         let peer = self.view.masternodes.get(validator)?.peer;
         self.is_ready(&peer).then_some(peer)
     }
 
-    /// Some connected peer, another one each time. Every second one is the node of a validator, if there is any, however many strangers are connected.
+    /// Returns connected peers in rotation. Every second pick is a validator if one is connected,
+    /// however many other peers there are.
     #[must_use]
     pub fn any(&self) -> Option<PeerId> {
         let (mut ready, nodes) = (self.ready(), self.nodes.load());
@@ -131,11 +132,11 @@ impl Directory {
         *last
     }
 
-    /// Takes an announcement whose signature was checked; says whether to forward it.
+    /// Handles a verified announcement and returns whether to forward it.
     pub fn accept(&self, announcement: &Announcement, now_ms: u64) -> Verdict {
-        // N-30: it names a peer and addresses; anything else no honest node signs.
+        // An honest node signs only a valid peer id and addresses (N-30).
         let Some(entry) = entry_of(announcement) else { return Verdict::Reject };
-        // N-31: one from the future would shut out all that follow it.
+        // A future-dated announcement would block all later ones (N-31).
         let latest_ms = now_ms.saturating_add(ANNOUNCEMENT_AHEAD_MS_MAX);
         if announcement.time_ms > latest_ms {
             return Verdict::Ignore;
@@ -143,12 +144,12 @@ impl Directory {
         let known = self.view.masternodes.get(&announcement.validator).map(|known| known.announced_ms);
         // A known one lies in the future if the own date was set back since.
         let known = known.filter(|known| *known <= latest_ms);
-        // N-32: the latest wins, and nobody makes others forward more than a few in a second.
+        // The latest wins, and the minimum interval limits forwarding to a few per second (N-32).
         if known.is_some_and(|known| announcement.time_ms < known.saturating_add(ANNOUNCEMENT_DISTANCE_MS_MIN)) {
             return Verdict::Ignore;
         }
         let is_validator = self.view.state.load().is_validator(&announcement.validator);
-        // N-33: others may be validators once this node has caught up; a bounded number is kept.
+        // Keep a bounded number from unknown keys, which may be validators once we catch up (N-33).
         if !is_validator && known.is_none() && self.strangers() >= ANNOUNCED_STRANGERS_MAX {
             return Verdict::Ignore;
         }
@@ -161,7 +162,8 @@ impl Directory {
         self.view.masternodes.iter().filter(|entry| !state.is_validator(entry.key())).count()
     }
 
-    /// Returns whether the validators whose nodes are connected are a quorum together with this node.
+    /// Returns whether the validators whose nodes are connected are a quorum together with this
+    /// node.
     #[must_use]
     pub fn has_quorum(&self) -> bool {
         let validators = &self.view.state.load().validators;
@@ -170,7 +172,7 @@ impl Directory {
         validators.is_quorum(Weight(present.map(|member| member.weight.0).fold(0, u64::saturating_add)))
     }
 
-    /// Returns the nodes of present validators that are not connected, but for this one.
+    /// Returns the nodes of the other current validators that are not connected.
     #[must_use]
     pub fn missing(&self) -> Vec<(PeerId, Vec<Multiaddr>)> {
         let state = self.view.state.load();
@@ -180,7 +182,8 @@ impl Directory {
                 nodes.entry(entry.peer).or_default().extend(entry.addresses.iter().cloned().enumerate());
             }
         }
-        // Others may name the same node with wrong addresses, which then take turns with the right ones.
+        // Interleave the addresses, since another validator may announce wrong ones for the same
+        // node.
         let in_turns = |mut addresses: Vec<(usize, Multiaddr)>| {
             addresses.sort_by_key(|(place, _)| *place);
             addresses.into_iter().map(|(_, address)| address).collect()
@@ -189,7 +192,7 @@ impl Directory {
     }
 }
 
-/// Returns the first peer after `last` that is `wanted`; behind the last one the first one comes again.
+/// Returns the first `wanted` peer after `last`, wrapping around.
 fn after(peers: &BTreeSet<PeerId>, last: Option<PeerId>, wanted: impl Fn(&PeerId) -> bool) -> Option<PeerId> {
     use std::ops::Bound::{Excluded, Unbounded};
     let later = last.into_iter().flat_map(|last| peers.range((Excluded(last), Unbounded)));

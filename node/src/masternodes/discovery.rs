@@ -1,5 +1,5 @@
-//! Keeps this node findable and connected: announces it, dials the nodes of validators that are
-//! not connected, remembers them in a file.
+//! Validator discovery: announces this node, dials unconnected validators, and saves their
+//! addresses to a file.
 
 use super::directory::Directory;
 use super::known_peers::{KnownPeer, KnownPeers};
@@ -26,18 +26,18 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-/// How often due announcements and dials are looked for.
+/// Interval between checks for due announcements and dials.
 const TICK: Duration = Duration::from_millis(250);
-/// How often the list of peers is renewed, and the file of known peers if they changed.
+/// Interval between refreshes of the peer list and the known peers file.
 const REFRESH_MS: u64 = 1_000;
 
-/// Pauses between dials, before the first one.
+/// Initial backoff for dials.
 const DIALLING: Pauses = Pauses::new(DIAL_FIRST_MS, DIAL_MAX_MS);
 
-/// Pauses that double from `first_ms` to `max_ms`.
+/// Exponential backoff from `first_ms` to `max_ms`.
 #[derive(Clone, Copy, Debug)]
 struct Pauses {
-    /// When the pause in progress began.
+    /// Start of the current pause.
     since: Time,
     pause_ms: u64,
     first_ms: u64,
@@ -59,7 +59,7 @@ impl Pauses {
         due
     }
 
-    /// Begins again with the first pause, from now on.
+    /// Resets the backoff to its first pause.
     fn restart(&mut self, now: Time) {
         let left_ms = self.since.plus_ms(self.pause_ms).millis().saturating_sub(now.millis());
         self.since = now;
@@ -82,7 +82,7 @@ pub struct ValidatorDiscovery {
     file: KnownPeers,
     announcing: Pauses,
     dialling: HashMap<PeerId, Pauses>,
-    /// Pauses between dials of a node that does not vote.
+    /// Dial backoff for a node that does not vote.
     seeking: Pauses,
     refresh_at: Time,
     saved: Vec<KnownPeer>,
@@ -91,15 +91,15 @@ pub struct ValidatorDiscovery {
 /// Events that [`ValidatorDiscovery`] reacts to.
 #[derive(Debug)]
 pub struct DiscoveryEvents {
-    /// Checked announcements, each to get a verdict.
+    /// Verified announcements awaiting a verdict.
     pub announcements: mpsc::Receiver<(GossipId, Verified<Announcement>)>,
     /// A peer became ready, or an address was added.
     pub arrivals: watch::Receiver<()>,
 }
 
 impl ValidatorDiscovery {
-    /// Returns the discovery of the node that `directory` belongs to; `key` signs its announcements, `external` are the
-    /// addresses to announce instead of those listened on.
+    /// Creates the discovery task. `key` signs announcements, and `external` replaces the listening
+    /// addresses in them.
     #[must_use]
     pub fn new(
         directory: Arc<Directory>,
@@ -127,7 +127,7 @@ impl ValidatorDiscovery {
         }
     }
 
-    /// Works until told to stop.
+    /// Runs until stopped.
     pub async fn run(mut self, mut events: DiscoveryEvents, stop: CancellationToken) {
         self.dial_known().await;
         let mut tick = tokio::time::interval(TICK);
@@ -188,7 +188,8 @@ impl ValidatorDiscovery {
         }
     }
 
-    /// N-34: a node with a validator key says where it is, often at first and when peers come.
+    /// Announces this validator's addresses, more often after startup and when peers
+    /// connect (N-34).
     fn announce(&mut self, now: Time) {
         let Some(key) = &self.key else { return };
         if !self.announcing.is_due(now, ANNOUNCE_MAX_MS) {
@@ -211,7 +212,8 @@ impl ValidatorDiscovery {
         announced(&self.view.listening.load())
     }
 
-    /// Dials nodes of validators (N-35): all that are missing if this node votes itself, else one at a time while it has no new blocks.
+    /// Dials validators (N-35). A validator dials all missing ones; a follower dials one at a time
+    /// while it gets no new blocks.
     fn dial_missing(&mut self, now: Time) {
         if self.key.is_none() {
             return self.dial_one(now);
@@ -230,8 +232,8 @@ impl ValidatorDiscovery {
         }
     }
 
-    /// Dials the node of some validator if this node has no new blocks: it may be surrounded by strangers that pass nothing on. Votes that arrive prove
-    /// nothing, since old ones can be sent again.
+    /// Dials one validator if no new blocks arrive, in case this node is eclipsed. Incoming votes
+    /// prove nothing, since old ones can be replayed.
     fn dial_one(&mut self, now: Time) {
         let has_just_started = now < self.view.started_at.plus_ms(FOLLOWER_PATIENCE_MS);
         let is_late = !self.view.has_new_block(date().millis().saturating_sub(FOLLOWER_PATIENCE_MS));
@@ -244,7 +246,8 @@ impl ValidatorDiscovery {
         }
     }
 
-    /// Dials everybody in the file once; the network goes on by itself with those who answer.
+    /// Dials each peer in the known peers file once. The network layer maintains the connections
+    /// that succeed.
     async fn dial_known(&mut self) {
         let file = self.file.clone();
         let Ok(known) = tokio::task::spawn_blocking(move || file.read()).await else { return };
@@ -256,7 +259,8 @@ impl ValidatorDiscovery {
         self.saved = known;
     }
 
-    /// Writes the file if the nodes of validators changed; one that is forgotten by all stays until then.
+    /// Rewrites the known peers file if the validators' nodes changed. Stale entries stay until
+    /// then.
     async fn save(&mut self) {
         let (own, state) = (self.view.peer_id, self.view.state.load_full());
         let others = self.view.masternodes.iter().filter(|entry| entry.peer != own && state.is_validator(entry.key()));
@@ -280,8 +284,8 @@ impl ValidatorDiscovery {
     }
 }
 
-/// Addresses worth announcing: loopback ones only if there are no others, none that is too long,
-/// without the peer id, which the announcement names anyway.
+/// Returns the addresses to announce, without their peer id. Skips overlong ones, and loopback ones
+/// unless there are no others.
 fn announced(addresses: &[Multiaddr]) -> Vec<Multiaddr> {
     let plain = |address: &Multiaddr| -> Multiaddr {
         address.iter().filter(|part| !matches!(part, Protocol::P2p(_))).collect()

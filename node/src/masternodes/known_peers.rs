@@ -1,6 +1,5 @@
-//! `peers.json`: the nodes of validators that were known when the node last looked, so that it
-//! finds the network again when no bootstrap peer answers. A hint only: what is wrong in it costs
-//! a dial.
+//! `peers.json`: the last known validator nodes, used to rejoin the network when no bootstrap peer
+//! answers. It is only a hint: a wrong entry costs one dial.
 
 use crate::bounds::KNOWN_NODES_MAX;
 use libp2p::{Multiaddr, PeerId};
@@ -20,20 +19,20 @@ struct Entry {
     addresses: Vec<Multiaddr>,
 }
 
-/// The file in a data directory.
+/// The known peers file of a data directory.
 #[derive(Clone, Debug)]
 pub struct KnownPeers {
     dir: PathBuf,
 }
 
 impl KnownPeers {
-    /// The file in `dir`.
+    /// Returns the file in `dir`.
     #[must_use]
     pub fn new(dir: &Path) -> Self {
         Self { dir: dir.to_owned() }
     }
 
-    /// What the file holds; nothing, and a line in the log, if it cannot be read. Blocks the thread.
+    /// Reads the file. On error, logs it and returns no peers. Blocks the thread.
     #[must_use]
     pub fn read(&self) -> Vec<KnownPeer> {
         let path = self.dir.join(FILE);
@@ -71,8 +70,8 @@ impl KnownPeers {
         fs::rename(&new, self.dir.join(FILE))
     }
 
-    /// Removes the file, for nodes whose addresses are new at each start: a dial to where nobody
-    /// listens any more takes seconds to fail over QUIC, and holds up dials to where they are now.
+    /// Removes the file, for networks whose addresses change on every start. A QUIC dial to a stale
+    /// address takes seconds to fail and delays dials to the new one.
     pub fn forget(&self) {
         let path = self.dir.join(FILE);
         match fs::remove_file(&path) {

@@ -1,11 +1,11 @@
-//! Which of the addresses that a peer claims to have are kept.
+//! Filters the addresses that peers advertise.
 
 use crate::bounds::{ADDRESS_BYTES_MAX, ADDRESSES_PER_PEER_MAX};
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Returns whether an address leads to the machine that uses it.
+/// Returns whether an address refers to the local machine.
 pub(crate) fn is_loopback(address: &Multiaddr) -> bool {
     address.iter().any(|part| match part {
         Protocol::Ip4(ip) => ip.is_loopback(),
@@ -15,8 +15,8 @@ pub(crate) fn is_loopback(address: &Multiaddr) -> bool {
     })
 }
 
-/// Returns the network that an address belongs to: the first 24 bits of IPv4, the first 48 of IPv6. Whoever has one address can
-/// usually have all of these.
+/// Returns an address's subnet: /24 for IPv4, /48 for IPv6. One operator can usually obtain all
+/// addresses in it.
 pub(super) fn subnet(address: &Multiaddr) -> Option<IpAddr> {
     match address.iter().next()? {
         Protocol::Ip4(ip) => {
@@ -31,7 +31,7 @@ pub(super) fn subnet(address: &Multiaddr) -> Option<IpAddr> {
     }
 }
 
-/// Whether an address is one that this node's transports can dial.
+/// Returns whether this node's transports can dial an address.
 fn is_dialable(address: &Multiaddr) -> bool {
     let mut parts = address.iter();
     let host = match parts.next() {
@@ -48,7 +48,7 @@ fn is_dialable(address: &Multiaddr) -> bool {
     host && port && parts.next().is_none()
 }
 
-/// The address without a trailing `/p2p/<peer id>`, and that peer id.
+/// Splits the trailing `/p2p/<peer id>` off an address.
 pub(super) fn split_peer(mut address: Multiaddr) -> (Multiaddr, Option<PeerId>) {
     let peer = match address.iter().last() {
         Some(Protocol::P2p(peer)) => Some(peer),
@@ -60,9 +60,9 @@ pub(super) fn split_peer(mut address: Multiaddr) -> (Multiaddr, Option<PeerId>) 
     (address, peer)
 }
 
-/// The addresses of `peer` worth keeping, seen from a connection with `remote`: short, dialable,
-/// few. Loopback addresses count only from a peer on this machine; private ones always, for whole
-/// networks live on them.
+/// Returns a few short, dialable addresses among those that `peer` claims. Loopback addresses count
+/// only if `remote` is loopback too. Private addresses always count, since whole networks run on
+/// them.
 pub(super) fn usable(peer: PeerId, claimed: Vec<Multiaddr>, remote: Option<&Multiaddr>) -> Vec<Multiaddr> {
     let local = remote.is_none_or(is_loopback);
     let mut kept: Vec<Multiaddr> = Vec::new();

@@ -1,5 +1,5 @@
-//! What goes into the swarm task and what comes out. Message bodies are bytes here: they are
-//! decoded and checked by the verifiers, off the swarm task.
+//! Commands and events of the swarm task. Message bodies stay raw bytes here; the verifier threads
+//! decode and check them.
 
 use super::Room;
 use libp2p::{Multiaddr, PeerId};
@@ -7,26 +7,26 @@ use timecoin_protocol::engine::{Offence, RequestId, Verdict};
 pub use timecoin_protocol::wire::RequestKind;
 use timecoin_protocol::wire::Topic;
 
-/// Names a gossiped message until its verdict is in.
+/// Identifies a gossip message awaiting its verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct GossipId(pub u64);
-/// Names a peer's request until it is answered.
+/// Identifies a peer's request until it is answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct InboundId(pub u64);
-/// Names a request of our own; chosen by the sender of the command.
+/// Identifies an outgoing request. Chosen by the sender of the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct OutboundId(pub u64);
 
-/// Bits of an [`OutboundId`] that say what kind of request it names.
+/// Number of bits of an [`OutboundId`] that hold the request kind.
 const KIND_BITS: u32 = 3;
 
-/// The network's name of a request of the engine.
+/// Converts an engine request id to a network id.
 #[must_use]
 pub const fn outbound(request: RequestId, kind: RequestKind) -> OutboundId {
     OutboundId(request.0 << KIND_BITS | kind as u64)
 }
 
-/// The engine's name of a request, and its kind.
+/// Converts a network id to an engine request id and its kind.
 #[must_use]
 pub fn request(id: OutboundId) -> (RequestId, Option<RequestKind>) {
     let number = id.0 & ((1 << KIND_BITS) - 1);
@@ -34,20 +34,20 @@ pub fn request(id: OutboundId) -> (RequestId, Option<RequestKind>) {
     (RequestId(id.0 >> KIND_BITS), kind)
 }
 
-/// What the swarm is told to do. Every command is carried out or fails at once; none waits.
+/// A command for the swarm. Commands never block: they are executed or fail at once.
 #[derive(Clone, Debug)]
 pub enum Command {
     /// Gossip a message.
     Publish(Topic, Vec<u8>),
-    /// Pass encoded votes of others on to the peers that want them (N-36).
+    /// Relay other validators' encoded votes to subscribed peers (N-36).
     Relay(Vec<Vec<u8>>),
-    /// Forward a gossiped message, or not; `Reject` also scores the sender down.
+    /// Forward or drop a gossip message. `Reject` also lowers the sender's score.
     Verdict(GossipId, Verdict),
     /// Ask a peer; ends with [`Event::Response`] or [`Event::RequestFailed`].
     Request {
-        /// Name of the request.
+        /// Id of the request.
         id: OutboundId,
-        /// Whom.
+        /// The peer to ask.
         peer: PeerId,
         /// The kind of request.
         kind: RequestKind,
@@ -58,7 +58,7 @@ pub enum Command {
     Respond(InboundId, Vec<u8>),
     /// Leave a peer's request without an answer.
     Refuse(InboundId),
-    /// Score a peer down; enough of it disconnects and blocks the peer for a while.
+    /// Penalize a peer. Enough penalties cause a temporary ban.
     Penalize(PeerId, Offence),
     /// Connect to a peer at these addresses, unless connected already.
     Dial(PeerId, Vec<Multiaddr>),
@@ -68,7 +68,7 @@ pub enum Command {
     Unban(PeerId),
 }
 
-/// Why a request of ours got no answer.
+/// The reason an outgoing request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequestFailure {
     /// Not connected, and could not connect.
@@ -77,18 +77,18 @@ pub enum RequestFailure {
     Timeout,
     /// The peer does not speak the protocol, refused, or the connection broke.
     Refused,
-    /// Too many requests on the way to this peer.
+    /// Too many requests in flight to this peer.
     Busy,
 }
 
-/// What the swarm reports.
+/// An event reported by the swarm.
 #[derive(Debug)]
 pub enum Event {
     /// A gossiped message, not yet forwarded: a [`Command::Verdict`] must follow.
     Gossip {
-        /// For the verdict.
+        /// Id to pass with the verdict.
         id: GossipId,
-        /// The peer that sent it here (not always its author).
+        /// The peer that delivered it, which may not be its author.
         peer: PeerId,
         /// Topic.
         topic: Topic,
@@ -97,56 +97,56 @@ pub enum Event {
     },
     /// A bundle of votes. It is not forwarded, so no verdict follows.
     Votes {
-        /// The peer that sent it here.
+        /// The peer that delivered it.
         peer: PeerId,
         /// Content.
         bytes: Vec<u8>,
-        /// Held until the votes are checked.
+        /// The peer's share of the queue, held until the votes are verified.
         room: Room,
     },
-    /// A peer asks; [`Command::Respond`] or [`Command::Refuse`] must follow.
+    /// A request from a peer; [`Command::Respond`] or [`Command::Refuse`] must follow.
     Request {
-        /// For the answer.
+        /// Id to pass with the response.
         id: InboundId,
-        /// Who.
+        /// The requesting peer.
         peer: PeerId,
         /// The kind of request.
         kind: RequestKind,
         /// The encoded request.
         body: Vec<u8>,
     },
-    /// An answer.
+    /// The response to an outgoing request.
     Response {
-        /// Which request of ours.
+        /// Id of the request.
         id: OutboundId,
-        /// Who answered.
+        /// The responding peer.
         peer: PeerId,
         /// The encoded answer.
         body: Vec<u8>,
     },
-    /// No answer will come.
+    /// An outgoing request failed.
     RequestFailed {
-        /// Which request of ours.
+        /// Id of the request.
         id: OutboundId,
-        /// Why.
+        /// The reason.
         failure: RequestFailure,
     },
     /// A peer of this network is connected and identified (same genesis).
     PeerReady(PeerId),
     /// The last connection with a peer is gone.
     PeerGone(PeerId),
-    /// This node listens here.
+    /// This node is listening on a new address.
     Listening(Multiaddr),
 }
 
-/// A bootstrap address and whether it leads into the network, for RPC and health checks.
+/// A bootstrap address and its connection state, for RPC and health checks.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct BootstrapInfo {
     /// The address as configured.
     pub address: String,
     /// Whether the peer is connected.
     pub connected: bool,
-    /// Why the last attempt to connect failed; `None` if it succeeded or is in progress.
+    /// Error of the last dial, or `None` if it succeeded or is in progress.
     pub error: Option<String>,
 }
 
@@ -159,11 +159,11 @@ pub struct PeerInfo {
     pub address: String,
     /// Whether the peer connected to us.
     pub inbound: bool,
-    /// What it calls itself.
+    /// The peer's user agent.
     pub agent: String,
     /// Round-trip time of the last ping, in microseconds.
     pub ping_us: Option<u64>,
-    /// Seconds since 1970 UTC when the connection was made.
+    /// Time of connection, in seconds since 1970 UTC.
     pub connected_at: u64,
     /// Sum of penalties that have not decayed yet.
     pub penalty: u32,

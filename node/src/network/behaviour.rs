@@ -20,7 +20,8 @@ use timecoin_protocol::wire::Topic;
 /// Requests and responses of all kinds.
 pub(super) type Requests = request_response::Behaviour<BytesCodec>;
 
-/// The protocols. Limits and bans come first: what they refuse costs the others nothing.
+/// The node's protocols. Limits and bans come first, so that refused connections cost the others
+/// nothing.
 #[derive(NetworkBehaviour)]
 pub(super) struct Behaviour {
     pub(super) gate: Gate,
@@ -34,7 +35,7 @@ pub(super) struct Behaviour {
 }
 
 impl Behaviour {
-    /// The protocols of the node that `config` describes.
+    /// Sets up the protocols from `config`.
     pub(super) fn new(config: &NetworkConfig) -> Result<Self, NetworkError> {
         let genesis = &config.genesis_hash;
         Ok(Self {
@@ -61,7 +62,7 @@ impl Behaviour {
         }
     }
 
-    /// The gossip of one topic.
+    /// Returns the gossipsub instance that carries a topic.
     pub(super) fn gossip(&mut self, topic: Topic) -> &mut Gossip {
         match topic {
             Topic::Votes => &mut self.votes,
@@ -70,7 +71,8 @@ impl Behaviour {
     }
 }
 
-/// All requests share one protocol: each protocol is polled on each connection whenever anything happens there.
+/// Sets up one protocol for all requests, since libp2p polls every protocol on any activity of a
+/// connection.
 fn requests(genesis: &GenesisHash) -> Requests {
     let config = request_response::Config::default()
         .with_request_timeout(Duration::from_millis(REQUEST_TIMEOUT_MS))
@@ -78,8 +80,8 @@ fn requests(genesis: &GenesisHash) -> Requests {
     Requests::new([(request_protocol(genesis), ProtocolSupport::Full)], config)
 }
 
-/// Only for finding peers: nothing is stored for anybody, and only peers that identified
-/// themselves as nodes of this network enter the table.
+/// Sets up Kademlia for peer discovery only. It stores no records, and its table holds only
+/// identified nodes of this network.
 fn kademlia(config: &NetworkConfig) -> kad::Behaviour<MemoryStore> {
     let peer_id = PeerId::from(config.keypair.public());
     let mut settings = kad::Config::new(kademlia_protocol(&config.genesis_hash));
@@ -90,7 +92,7 @@ fn kademlia(config: &NetworkConfig) -> kad::Behaviour<MemoryStore> {
         .set_query_timeout(Duration::from_secs(10))
         .set_periodic_bootstrap_interval(config.discovery.then_some(Duration::from_secs(60)));
     let mut behaviour = kad::Behaviour::with_config(peer_id, MemoryStore::new(peer_id), settings);
-    // The automatic choice waits for a confirmed external address, which few nodes ever have.
+    // Automatic mode waits for a confirmed external address, which few nodes ever have.
     behaviour.set_mode(Some(kad::Mode::Server));
     behaviour
 }
@@ -109,7 +111,8 @@ mod tests {
     use super::*;
     use libp2p::identity::Keypair;
 
-    /// The routing table kept every address that a peer ever claimed, and the node dialled them all.
+    /// The routing table kept every address that a peer ever claimed, and the node dialled them
+    /// all.
     #[tokio::test]
     async fn new_addresses_of_a_peer_replace_the_old_ones_n_18() {
         let config = NetworkConfig::new(GenesisHash([7; 32]), Keypair::generate_ed25519());

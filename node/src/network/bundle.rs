@@ -1,9 +1,10 @@
-//! Votes that leave in one message (`SPEC.md` N-36).
+//! Bundles votes into one message (`SPEC.md` N-36).
 
 use timecoin_protocol::bounds::VOTES_BUNDLE_BYTES_TARGET;
 use timecoin_protocol::codec::append;
 
-/// Encoded votes that wait. What reaches [`VOTES_BUNDLE_BYTES_TARGET`] leaves, so there are never more.
+/// Encoded votes waiting to be sent. A bundle is sent as soon as it reaches
+/// [`VOTES_BUNDLE_BYTES_TARGET`].
 #[derive(Debug, Default)]
 pub struct Bundle {
     votes: Vec<Vec<u8>>,
@@ -18,18 +19,18 @@ impl Bundle {
         if self.bytes >= VOTES_BUNDLE_BYTES_TARGET { self.take() } else { None }
     }
 
-    /// Returns whether there is no vote.
+    /// Returns whether the bundle is empty.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.votes.is_empty()
     }
 
-    /// Returns the message, an encoded `VoteBundle`, and begins the next one; none if there is no vote.
+    /// Returns the encoded `VoteBundle` and starts a new one. Returns `None` if it is empty.
     pub fn take(&mut self) -> Option<Vec<u8>> {
         if self.is_empty() {
             return None;
         }
-        // A list is its length and what is in it (W-1); the votes are encoded already.
+        // A list is encoded as its length and its elements (W-1), which are already encoded.
         let mut message = Vec::with_capacity(self.bytes.saturating_add(9));
         append(&(self.votes.len() as u64), &mut message);
         self.votes.drain(..).for_each(|vote| message.extend(vote));

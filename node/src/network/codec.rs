@@ -1,5 +1,5 @@
-//! Requests and responses on a stream: of a request first its kind in one byte, then a length of four bytes, little-endian, and the
-//! body (N-14). Runs in the task of the connection, not in the swarm's.
+//! Framing of requests and responses (N-14): a kind byte (requests only), a 4-byte little-endian
+//! length, and the body. Runs in the connection's task, not the swarm's.
 
 use super::requests::Answer;
 use super::{Load, RequestKind};
@@ -10,10 +10,10 @@ use std::io;
 use std::sync::Arc;
 use timecoin_protocol::bounds::{REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX};
 
-/// Bytes reserved for a body before any of it has come: a length alone costs the reader no more.
+/// Maximum allocation for a body before its data arrives, so that a false length costs little.
 const RESERVED_BYTES: usize = 64 * 1024;
 
-/// Bodies as bytes; what they mean is checked elsewhere.
+/// A codec for raw bodies, which are decoded elsewhere.
 #[derive(Debug, Default)]
 pub(super) struct BytesCodec {
     /// Bytes of incomplete requests on this connection; `None` in the behaviour's own codec.
@@ -112,7 +112,7 @@ async fn write<T: AsyncWrite + Unpin + Send>(io: &mut T, kind: &[u8], mut body: 
     let Some(prefix) = prefix else {
         return Err(too_long(body.len(), max));
     };
-    // Moving the body by some bytes is cheaper than a frame of its own for the length.
+    // Shifting the body is cheaper than sending the length in its own frame.
     body.splice(0..0, kind.iter().copied().chain(prefix.to_le_bytes()));
     io.write_all(&body).await
 }
@@ -132,14 +132,14 @@ mod tests {
 
     #[test]
     fn a_body_follows_its_length_in_four_little_endian_bytes() {
-        // N-14
+        // A body has a 4-byte length prefix (N-14).
         assert_eq!(written(b"abc"), b"\x03\0\0\0abc");
         assert_eq!(written(b""), b"\0\0\0\0");
     }
 
     #[test]
     fn a_request_begins_with_its_kind_and_an_unknown_one_is_refused() {
-        // N-14
+        // A request starts with its kind (N-14).
         let name = StreamProtocol::new("/test");
         for kind in RequestKind::ALL {
             let mut out = Cursor::new(Vec::new());
@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn a_body_above_the_limit_is_neither_written_nor_read() {
-        // N-14
+        // Bodies have a size limit (N-14).
         let mut out = Cursor::new(Vec::new());
         assert_eq!(block_on(write(&mut out, b"", vec![0; 101], 100)).unwrap_err().kind(), io::ErrorKind::InvalidData);
         assert!(out.into_inner().is_empty());

@@ -1,4 +1,4 @@
-//! What the network is started with, and why it did not start.
+//! Network configuration and startup errors.
 
 use super::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds};
 use crate::bounds::{BAN_MS, PEERS_MAX};
@@ -11,46 +11,48 @@ use std::time::Duration;
 use timecoin_protocol::hash::GenesisHash;
 use tokio::sync::watch;
 
-/// What the network is started with.
+/// Configuration of the network layer.
 #[derive(Clone, Debug)]
 pub struct NetworkConfig {
     /// The network to join.
     pub genesis_hash: GenesisHash,
-    /// The key behind the peer id. Not the validator key: a peer id reveals the public key.
+    /// The network key. It is separate from the validator key, because a peer id reveals its public
+    /// key.
     pub keypair: Keypair,
     /// Addresses to listen on (TCP and QUIC); port 0 lets the system choose.
     pub listen: Vec<Multiaddr>,
-    /// Peers to join through, each ending in `/p2p/<peer id>`. Those that cannot be resolved or
-    /// reached are tried again and again and hinder no other.
+    /// Bootstrap peers, each ending in `/p2p/<peer id>`. Unreachable ones are retried indefinitely,
+    /// without delaying the others.
     pub bootstrap: Vec<Multiaddr>,
     /// Addresses to announce in place of those listened on (behind NAT); usually empty.
     pub external: Vec<Multiaddr>,
-    /// What this node calls itself.
+    /// This node's user agent.
     pub agent: String,
-    /// Whether peers are searched in the distributed hash table. Off, a node knows only bootstrap
-    /// peers and those it is told to dial: for tests of topologies.
+    /// Whether to discover peers through the DHT. Topology tests disable it, leaving only bootstrap
+    /// peers and explicit dials.
     pub discovery: bool,
-    /// How long a peer stays blocked for its penalties.
+    /// Duration of an automatic ban.
     pub ban: Duration,
-    /// How many peers may be connected besides nodes of validators (N-19).
+    /// Maximum number of connected non-validator peers (N-19).
     pub peers_max: usize,
-    /// Nodes of validators, which whoever starts the network keeps up to date: they take nobody's place (N-19).
+    /// Validator nodes, kept up to date by the caller. They do not count towards the peer
+    /// limit (N-19).
     pub validators: Arc<ArcSwap<HashSet<PeerId>>>,
-    /// Whether votes have to be passed on (N-36).
+    /// Demand for relayed votes (N-36).
     pub relay_needs: Arc<RelayNeeds>,
     /// Peers that may follow later rules, kept up to date by the network (N-25).
     pub peer_rules: Arc<PeerRules>,
-    /// Whether this node takes part in the network. While it does not, it has no connection, makes
-    /// none and takes none; it goes on listening, so that it keeps its ports.
+    /// Whether networking is enabled. If not, the node closes and refuses all connections, but
+    /// keeps listening to hold its ports.
     pub active: watch::Receiver<bool>,
-    /// Connected peers, renewed by the network each second.
+    /// Connected peers, refreshed every second.
     pub peers: Arc<ArcSwap<Vec<PeerInfo>>>,
-    /// State of each bootstrap address, renewed by the network each second.
+    /// State of each bootstrap address, refreshed every second.
     pub bootstrap_state: Arc<ArcSwap<Vec<BootstrapInfo>>>,
 }
 
 impl NetworkConfig {
-    /// A node that neither listens nor knows anybody.
+    /// Creates a configuration without listening addresses or bootstrap peers.
     #[must_use]
     pub fn new(genesis_hash: GenesisHash, keypair: Keypair) -> Self {
         Self {
@@ -66,7 +68,7 @@ impl NetworkConfig {
             validators: Arc::default(),
             relay_needs: Arc::default(),
             peer_rules: Arc::default(),
-            // Nobody holds the other end, so that it stays as it is.
+            // The sender is dropped, so the value never changes.
             active: watch::channel(true).1,
             peers: Arc::default(),
             bootstrap_state: Arc::default(),
@@ -74,15 +76,15 @@ impl NetworkConfig {
     }
 }
 
-/// Why the network did not start.
+/// An error from starting the network.
 #[derive(Debug, thiserror::Error)]
 pub enum NetworkError {
-    /// An address cannot be listened on: in use, not of this machine, or of an unknown kind.
+    /// An address cannot be bound: it is in use, not local, or unsupported.
     #[error("cannot listen on {address}: {source}")]
     Listen {
         /// The address.
         address: Multiaddr,
-        /// The system's reason.
+        /// The OS error.
         source: std::io::Error,
     },
     /// The transport or a protocol could not be set up.

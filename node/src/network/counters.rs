@@ -2,19 +2,19 @@
 
 use prometheus_client::metrics::counter::Counter;
 
-/// Counters of what was lost at a bound or refused; all start at zero.
+/// Counters of dropped and refused messages.
 #[derive(Clone, Debug, Default)]
 pub struct Counters {
-    /// Votes ignored because too many of their sender waited to be checked.
+    /// Votes ignored because their sender had too many awaiting verification.
     pub gossip_dropped: Counter,
-    /// Gossiped messages ignored because no verdict came before too many others waited.
+    /// Gossip messages ignored because their verdict was overdue.
     pub verdicts_overdue: Counter,
-    /// Requests of peers refused because too many waited for an answer, or too many answers were not read.
+    /// Requests refused because of too many pending requests or unread responses.
     pub requests_dropped: Counter,
-    /// Requests of peers refused because they asked too often.
+    /// Requests refused because the peer exceeded its quota.
     pub requests_over_quota: Counter,
-    /// Messages of this node that reached nobody at once.
+    /// Messages that could not be published to any peer.
     pub publish_failed: Counter,
-    /// Peers blocked for their penalties.
+    /// Peers banned for their penalties.
     pub bans: Counter,
 }

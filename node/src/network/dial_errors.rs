@@ -1,4 +1,4 @@
-//! Reasons for failed dials, in words that tell an operator which address to correct.
+//! Describes failed dials, so that an operator can tell which address to correct.
 
 use super::addresses::split_peer;
 use crate::failure::root_cause;
@@ -26,7 +26,7 @@ pub(super) fn reasons(error: &DialError) -> Vec<(Multiaddr, String)> {
     }
 }
 
-/// Returns the reason of the operating system, which libp2p wraps several times.
+/// Returns the OS error, which libp2p wraps several times.
 fn transport(failure: &TransportError<io::Error>) -> String {
     let TransportError::Other(error) = failure else { return "not a TCP or QUIC address".to_owned() };
     root_cause(error)

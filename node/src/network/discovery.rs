@@ -1,5 +1,5 @@
-//! Whom to dial, and when: bootstrap peers and peers that were connected before, again and again
-//! with growing pauses. A peer that cannot be reached or resolved never delays another one.
+//! Schedules dials to bootstrap peers and previously connected peers, with exponential backoff. An
+//! unreachable peer never delays another.
 
 use super::BootstrapInfo;
 use super::addresses::{split_peer, usable};
@@ -9,12 +9,12 @@ use libp2p::{Multiaddr, PeerId};
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-/// Whom an entry stands for: a peer, or whoever answers at a bootstrap address without a peer id.
+/// The target of a dial.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum Target {
-    /// This peer.
+    /// A known peer.
     Peer(PeerId),
-    /// Whoever answers there.
+    /// A bootstrap address without a peer id.
     Address(Multiaddr),
 }
 
@@ -22,21 +22,21 @@ pub(super) enum Target {
 #[derive(Clone, Debug)]
 struct Given {
     address: Multiaddr,
-    /// Why the last dial to it failed.
+    /// Error of the last dial.
     error: Option<String>,
-    /// Whether the operator was told this error.
+    /// Whether the error has been logged.
     is_reported: bool,
 }
 
-/// What is known of a target.
+/// Addresses and dial state of a target.
 #[derive(Clone, Debug, Default)]
 struct Known {
     /// Configured addresses; only a bootstrap peer has any.
     given: Vec<Given>,
-    /// Addresses that the peer or others told.
+    /// Addresses learned from the peer or from others.
     learned: Vec<Multiaddr>,
     failures: u32,
-    /// When to dial next; none while connected or dialling.
+    /// Time of the next dial, or `None` while connected or dialling.
     next_dial: Option<Instant>,
 }
 
@@ -62,25 +62,25 @@ impl Known {
 /// A dial that is due.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Dial {
-    /// Whom.
+    /// The peer or address to dial.
     pub(super) target: Target,
-    /// Where.
+    /// The addresses to try.
     pub(super) addresses: Vec<Multiaddr>,
 }
 
-/// Failed dials after which a bootstrap address is reported: some seconds after the first one.
+/// Number of failed dials before a bootstrap address is reported. This takes a few seconds.
 const REPORTED_FAILURES: u32 = 5;
 
 /// The targets and their next dials.
 #[derive(Debug)]
 pub(super) struct Discovery {
     known: HashMap<Target, Known>,
-    /// When the next dial is due, or earlier.
+    /// A lower bound on the time of the next dial.
     next: Option<Instant>,
 }
 
-/// The pause after a number of failures: doubled each time up to a limit, and spread by half, so
-/// that nodes that lost one another do not meet in lockstep. `chance` is from 0 to 1.
+/// Returns the capped exponential backoff after `failures`. Jitter of ±25 % keeps two nodes from
+/// redialling in lockstep; `chance` is a random number from 0 to 1.
 fn pause(failures: u32, chance: f64) -> Duration {
     let doubled = REDIAL_FIRST_MS.saturating_mul(1_u64.checked_shl(failures.min(16)).unwrap_or(u64::MAX));
     Duration::from_millis(doubled.min(REDIAL_MAX_MS)).mul_f64(0.75 + chance / 2.0)
@@ -92,12 +92,12 @@ fn earlier(left: Option<Instant>, right: Option<Instant>) -> Option<Instant> {
 }
 
 impl Discovery {
-    /// Returns when [`due`](Self::due) is to be called.
+    /// Returns the time at which to call [`due`](Self::due).
     pub(super) const fn next(&self) -> Option<Instant> {
         self.next
     }
 
-    /// Knows the bootstrap addresses, all due at once; `own` is this node, which it does not dial.
+    /// Schedules immediate dials to all bootstrap addresses except those of `own`, this node.
     pub(super) fn new(bootstrap: &[Multiaddr], own: PeerId, now: Instant) -> Self {
         let mut known: HashMap<Target, Known> = HashMap::new();
         for address in bootstrap {
@@ -112,12 +112,12 @@ impl Discovery {
         Self { next: (!known.is_empty()).then_some(now), known }
     }
 
-    /// Whether this is a bootstrap peer.
+    /// Returns whether this is a bootstrap peer.
     pub(super) fn is_bootstrap(&self, peer: &PeerId) -> bool {
         self.known.get(&Target::Peer(*peer)).is_some_and(Known::is_bootstrap)
     }
 
-    /// Takes dials that are due, leaving out those whom `skip` names (connected, or blocked).
+    /// Takes the dials that are due, except to peers for which `skip` holds (connected or banned).
     pub(super) fn due(&mut self, now: Instant, skip: impl Fn(&PeerId) -> bool) -> Vec<Dial> {
         let mut dials = Vec::new();
         if self.next.is_none_or(|at| at > now) {
@@ -158,7 +158,7 @@ impl Discovery {
         known
     }
 
-    /// Notes that the connection with a peer is gone: dial it again soon.
+    /// Schedules a prompt redial of a disconnected peer.
     pub(super) fn lost(&mut self, peer: PeerId, now: Instant, chance: f64) {
         if let Some(known) = self.known.get_mut(&Target::Peer(peer)) {
             known.next_dial = now.checked_add(pause(0, chance));
@@ -166,7 +166,7 @@ impl Discovery {
         }
     }
 
-    /// Notes that a dial was in vain; forgets peers that never answer.
+    /// Records a failed dial. Forgets peers that never answer.
     pub(super) fn failed(&mut self, target: &Target, now: Instant, chance: f64) {
         let Some(known) = self.known.get_mut(target) else { return };
         known.failures = known.failures.saturating_add(1);
@@ -178,8 +178,8 @@ impl Discovery {
         self.next = earlier(self.next, known.next_dial);
     }
 
-    /// Notes why a bootstrap address does not lead into the network. Returns whether the operator has to be told: once for
-    /// each reason, and not for peers that are only a moment late, as when a whole network starts.
+    /// Records the error of a bootstrap address, and returns whether to log it. Each error is
+    /// logged once, and only after several failures, since the peer may still be starting.
     pub(super) fn explain(&mut self, target: &Target, address: &Multiaddr, error: &str) -> bool {
         let Some(known) = self.known.get_mut(target) else { return false };
         let is_lasting = known.failures >= REPORTED_FAILURES;
@@ -208,7 +208,7 @@ impl Discovery {
         infos
     }
 
-    /// Notes who answers at a bootstrap address that had no peer id.
+    /// Records the peer found at a bootstrap address that had no peer id.
     pub(super) fn resolved(&mut self, address: &Multiaddr, peer: PeerId) {
         let Some(known) = self.known.remove(&Target::Address(address.clone())) else { return };
         let entry = self.known.entry(Target::Peer(peer)).or_default();
@@ -217,7 +217,7 @@ impl Discovery {
         }
     }
 
-    /// Notes where a peer can be reached that is to be connected as soon as possible.
+    /// Records a peer's addresses and schedules a dial as soon as possible.
     pub(super) fn wanted(&mut self, peer: PeerId, addresses: Vec<Multiaddr>, now: Instant) {
         self.learn(peer, addresses).next_dial = Some(now);
         self.next = Some(now);
@@ -230,8 +230,8 @@ impl Discovery {
         }
     }
 
-    /// While few peers are connected, every known one that is neither connected nor scheduled is
-    /// dialled again; bootstrap peers always are.
+    /// Schedules dials to idle bootstrap peers, and to all other idle known peers if few are
+    /// connected.
     pub(super) fn reschedule(&mut self, connected: usize, now: Instant, is_connected: impl Fn(&PeerId) -> bool) {
         for (target, known) in &mut self.known {
             let wanted = known.is_bootstrap() || connected < PEERS_WANTED;
@@ -246,7 +246,7 @@ impl Discovery {
         }
     }
 
-    /// Everybody known is due at once, as at the start: this node takes part in the network again.
+    /// Makes all known peers due at once, after networking is re-enabled.
     pub(super) fn awake(&mut self, now: Instant) {
         for known in self.known.values_mut() {
             known.failures = 0;
@@ -278,7 +278,7 @@ mod tests {
 
     #[test]
     fn bootstrap_peers_are_dialled_at_once_and_one_dial_has_all_their_addresses() {
-        // N-18
+        // The dialling schedule (N-18).
         let (peer, now) = (PeerId::random(), Instant::now());
         let mut addresses = bootstrap(peer);
         addresses.push(format!("/ip4/127.0.0.1/udp/4000/quic-v1/p2p/{peer}").parse().unwrap());
@@ -297,7 +297,7 @@ mod tests {
 
     #[test]
     fn a_lost_peer_is_dialled_again_within_a_fraction_of_a_second() {
-        // N-18
+        // The dialling schedule (N-18).
         let (peer, now) = (PeerId::random(), Instant::now());
         let mut discovery = Discovery::new(&[], PeerId::random(), now);
         discovery.connected(peer, vec!["/ip4/127.0.0.1/tcp/4000".parse().unwrap()]);
@@ -321,7 +321,7 @@ mod tests {
 
     #[test]
     fn pauses_grow_up_to_a_limit() {
-        // N-18
+        // The redial delay doubles up to a limit (N-18).
         assert_eq!(pause(0, 0.5), Duration::from_millis(REDIAL_FIRST_MS));
         assert_eq!(pause(3, 0.5), Duration::from_millis(8 * REDIAL_FIRST_MS));
         assert_eq!(pause(u32::MAX, 0.5), Duration::from_millis(REDIAL_MAX_MS));
@@ -330,7 +330,7 @@ mod tests {
 
     #[test]
     fn a_bootstrap_peer_is_never_given_up_and_another_one_is() {
-        // N-18
+        // Only bootstrap peers are redialled forever (N-18).
         let (peer, other, mut now) = (PeerId::random(), PeerId::random(), Instant::now());
         let mut discovery = Discovery::new(&bootstrap(peer), PeerId::random(), now);
         discovery.connected(other, vec!["/ip4/127.0.0.1/tcp/4001".parse().unwrap()]);
@@ -372,7 +372,7 @@ mod tests {
         assert_eq!(discovery.due(later(now, 1_000), |_| false)[0].target, Target::Peer(peer));
     }
 
-    /// A validator that is dialled each second once had its reason logged each second, and forgotten in between.
+    /// Regression test: a validator dialled every second had the same error logged every second.
     #[test]
     fn a_lasting_reason_is_reported_once_also_for_a_peer_that_is_wanted() {
         let (peer, now) = (PeerId::random(), Instant::now());

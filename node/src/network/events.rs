@@ -1,4 +1,4 @@
-//! What the swarm reports, and what becomes of it.
+//! Handles swarm events.
 
 use super::addresses::split_peer;
 use super::behaviour::BehaviourEvent;
@@ -21,7 +21,7 @@ use timecoin_protocol::wire::Topic;
 type Exchange = request_response::Event<(RequestKind, Vec<u8>), Answer>;
 
 impl Task {
-    /// Handles one event; never waits.
+    /// Handles one event without blocking.
     pub(super) fn on_swarm_event(&mut self, event: SwarmEvent<BehaviourEvent>) {
         match event {
             SwarmEvent::Behaviour(event) => self.on_behaviour_event(event),
@@ -75,14 +75,15 @@ impl Task {
                 self.announce_if_ready(peer_id);
             }
             gossipsub::Event::SlowPeer { peer_id, .. } => {
-                // The gossipsub of votes has no scores; the other one scores it down by itself.
+                // No penalty here: the main gossipsub lowers the score itself, and the one for
+                // votes has no scores.
                 tracing::debug!(peer = %peer_id, "a peer reads too slowly and loses gossip");
             }
             _ => {}
         }
     }
 
-    /// Hands a bundle of votes on. gossipsub forwards none of them (N-36), so it needs no verdict.
+    /// Reports a vote bundle. It needs no verdict, since gossipsub never forwards votes (N-36).
     fn on_votes(&mut self, peer: PeerId, id: &MessageId, Message { topic, data: bytes, .. }: Message) {
         if is_relay_topic(&topic) {
             self.relay.note_votes(&peer);
@@ -135,7 +136,7 @@ impl Task {
                     self.request_failed(id, failure(&error));
                 }
             }
-            // The channel is closed now; upkeep forgets it.
+            // The channel is now closed, so periodic maintenance will drop the request.
             Exchange::InboundFailure { .. } | Exchange::ResponseSent { .. } => {}
         }
     }
@@ -144,7 +145,7 @@ impl Task {
     fn on_request(&mut self, peer: PeerId, kind: RequestKind, body: Vec<u8>, channel: ResponseChannel<Answer>) {
         let (now, is_validator) = (Instant::now(), self.manager.is_validator(&peer));
         if kind == RequestKind::Query && !is_validator {
-            return; // Nobody else has a vote to decide on (S-12).
+            return; // only validators poll (S-12)
         }
         if !self.manager.peers.allow_request(&peer, kind, body.len(), is_validator, now) {
             self.counters.requests_over_quota.inc();
@@ -180,7 +181,8 @@ impl Task {
         self.forget_taker(&peer);
         self.manager.rules.forget(&peer);
         let Some(gone) = self.manager.peers.gone(&peer) else { return };
-        // Also if it never became a peer: its requests were passed on, and what is remembered of them must go.
+        // Report this even if the peer was never ready, since its requests may have left state
+        // behind.
         self.notify(Event::PeerGone(peer));
         let (now, chance) = (Instant::now(), rand::random());
         if gone.ready {
@@ -188,17 +190,17 @@ impl Task {
                 self.manager.discovery.lost(peer, now, chance);
             }
         } else {
-            // It never became a peer: of another network, or too busy for us.
+            // The peer never became ready: it is on another network, or too busy.
             self.manager.discovery.failed(&Target::Peer(peer), now, chance);
         }
     }
 
-    /// Somebody could not be reached; also for dials that never began.
+    /// Handles a failed dial, including one that never started.
     pub(super) fn on_dial_failed(&mut self, connection: ConnectionId, peer: Option<PeerId>, error: &DialError) {
         let target = self.manager.dials.remove(&connection).or(peer.map(Target::Peer));
-        // Somebody else's dial to the same peer is on the way: its outcome counts.
+        // If another dial to this peer is in progress, its outcome counts instead.
         let waits = matches!(error, DialError::DialPeerConditionFalse(_));
-        // While this node takes no part in the network, that is nobody's fault.
+        // Failures do not count while networking is disabled.
         if let Some(target) = target.filter(|_| !waits && self.manager.active) {
             tracing::debug!(?target, %error, "cannot connect");
             for (address, reason) in reasons(error) {
@@ -208,16 +210,16 @@ impl Task {
         }
     }
 
-    /// Tells the operator, once for each reason, why a bootstrap address does not lead into the network.
+    /// Logs the error of a bootstrap address, once per distinct reason.
     fn explain(&mut self, target: &Target, address: &Multiaddr, reason: &str) {
         if self.manager.discovery.explain(target, address, reason) {
             tracing::warn!(%address, reason, "cannot join through a bootstrap address; trying again");
         }
     }
 
-    /// Accepts a peer that has identified itself as a node of this network (N-10). A node of another network is
-    /// disconnected by the side that dialled, so that both learn the reason; if that side does not, it is disconnected like a peer
-    /// that never identified itself.
+    /// Accepts a peer that identifies as a node of this network (N-10). On a mismatch, the dialling
+    /// side disconnects, so that both sides learn the reason. Failing that, the identify timeout
+    /// closes the connection.
     fn on_identified(&mut self, peer: PeerId, info: identify::Info) {
         if info.protocol_version != self.version {
             tracing::debug!(%peer, version = info.protocol_version, "a node of another network is connected");
@@ -253,7 +255,7 @@ impl Task {
             Ok(time) => self.manager.peers.pinged(&event.peer, *time),
             Err(ping::Failure::Unsupported) => {}
             Err(error) => {
-                // libp2p keeps a connection whose other end has vanished until TCP gives up.
+                // libp2p would keep a dead connection until TCP gives up.
                 tracing::debug!(peer = %event.peer, %error, "closes a connection that does not answer");
                 self.swarm.close_connection(event.connection);
             }

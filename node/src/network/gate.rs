@@ -1,5 +1,5 @@
-//! Limits for connections (`SPEC.md` N-19): how many there are with one peer, and how many are in the making. Nobody keeps others out with handshakes that
-//! never end, or keeps the node busy with new connections.
+//! Limits on connections per peer and on pending handshakes (`SPEC.md` N-19). They keep an attacker
+//! from blocking others with stalled handshakes or flooding the node with connections.
 
 use super::addresses::subnet;
 use super::quota::Bucket;
@@ -21,23 +21,24 @@ use std::net::IpAddr;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
-/// The connections, and the incoming ones in the making.
+/// Tracks established connections and incoming handshakes.
 #[derive(Debug)]
 pub(super) struct Gate {
-    /// Whether there may be connections at all.
+    /// Whether connections are allowed at all.
     is_open: bool,
     connections: HashMap<PeerId, usize>,
     pending: HashMap<ConnectionId, Caller>,
-    /// Connections that public subnets opened lately.
+    /// Connection rate limit of each public subnet.
     recent: HashMap<Caller, Bucket>,
 }
 
 /// The origin of an incoming connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Caller {
-    /// The subnet of its address; none if the whole world may be behind that, as behind the address of a container engine.
+    /// The caller's subnet. `None` for an address that all callers may share, such as a container
+    /// engine's gateway.
     subnet: Option<IpAddr>,
-    /// Anybody can make up the sender of a UDP packet, so QUIC and TCP do not share their limits.
+    /// UDP source addresses can be spoofed, so QUIC and TCP have separate limits.
     is_quic: bool,
 }
 
@@ -47,17 +48,17 @@ struct Caller {
 struct Crowded;
 
 impl Gate {
-    /// Returns a gate without connections; closed, it lets none be made.
+    /// Creates a gate. A closed gate refuses all connections.
     pub(super) fn new(is_open: bool) -> Self {
         Self { is_open, connections: HashMap::new(), pending: HashMap::new(), recent: HashMap::new() }
     }
 
-    /// Allows connections, or none.
+    /// Opens or closes the gate.
     pub(super) const fn set_open(&mut self, is_open: bool) {
         self.is_open = is_open;
     }
 
-    /// Returns whether the origin of a new connection has not made too many.
+    /// Returns whether a caller is within its limits.
     fn admits(&mut self, caller: Caller, now: Instant) -> bool {
         let count = |alike: &dyn Fn(&Caller) -> bool| self.pending.values().filter(|other| alike(other)).count();
         if count(&|other| other.is_quic == caller.is_quic) >= HANDSHAKES_MAX {
@@ -86,8 +87,8 @@ impl Gate {
     }
 }
 
-/// Returns whether an address is one that only a part of the world can have. Of the loopback addresses only those are that are in use: with the others
-/// `testnet abuse` stands for strangers in many networks.
+/// Returns whether a subnet is private. Only the usual loopback addresses count as private, so that
+/// `testnet abuse` can use the others to simulate many public subnets.
 const fn is_private(subnet: IpAddr) -> bool {
     match subnet {
         IpAddr::V4(ip) => ip.is_private() || ip.is_link_local() || matches!(ip.octets(), [127, 0, 0, _]),
@@ -174,7 +175,7 @@ impl NetworkBehaviour for Gate {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: N-19.
+    //! Tests of connection limits (N-19).
 
     use super::*;
     use std::time::Duration;
@@ -185,7 +186,7 @@ mod tests {
         Caller { subnet: subnet(&address).filter(|subnet| !is_private(*subnet)), is_quic }
     }
 
-    /// Counts the connections that callers may make, each a second after the one before.
+    /// Counts the callers admitted when they arrive one second apart.
     fn admitted(gate: &mut Gate, callers: impl Iterator<Item = String>) -> usize {
         let mut now = Instant::now();
         let mut next = gate.pending.len();
@@ -215,8 +216,8 @@ mod tests {
         assert_eq!(admitted(&mut gate, std::iter::once("/ip4/9.1.3.1/tcp/1".to_owned())), 1);
     }
 
-    /// 300 identities of one subnet once connected again and again, and each handshake took half a millisecond. A stranger that made up the sender of
-    /// QUIC packets could keep a chosen subnet out.
+    /// Regression test: 300 identities in one subnet reconnected constantly, at 0.5 ms per
+    /// handshake. Spoofed QUIC packets could also lock out a chosen subnet.
     #[test]
     fn a_subnet_opens_few_connections_in_a_second_and_others_do_not_suffer() {
         let (mut gate, start) = (Gate::new(true), Instant::now());

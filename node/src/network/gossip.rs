@@ -1,5 +1,5 @@
-//! How gossipsub is set up: what is a message, who gets it, and who is trusted to send more. A node runs two instances: one for
-//! votes, which go to all peers at once and no further (N-36), and one for everything else.
+//! gossipsub setup: message ids, topics and peer scoring. A node runs two instances: one for votes,
+//! which travel one hop to all peers (N-36), and one for everything else.
 
 use super::config::{NetworkConfig, NetworkError};
 use super::names::{is_relay_topic, network_name, relay_topic, topic_name};
@@ -18,17 +18,17 @@ use timecoin_protocol::bounds::GOSSIP_BYTES_MAX;
 use timecoin_protocol::hash::{Domain, DomainHasher, GenesisHash};
 use timecoin_protocol::wire::Topic;
 
-/// gossipsub with topics of one network and no others.
+/// gossipsub restricted to this network's topics.
 pub(super) type Gossip = Behaviour<gossipsub::IdentityTransform, MaxCountSubscriptionFilter<KnownTopics>>;
 
-/// Topics that are remembered of a peer: those of the network, and of nodes that pass votes on to it.
+/// Maximum number of subscriptions tracked per peer: the network's topics and those of its relays.
 const PEER_TOPICS_MAX: usize = 16;
 
-/// The topics that matter: others are neither subscribed to, nor remembered of peers.
+/// A subscription filter that ignores unknown topics.
 #[derive(Clone, Debug)]
 pub(super) struct KnownTopics {
     topics: HashSet<TopicHash>,
-    /// The topic of votes that this node passes on, to a limited number of peers.
+    /// This node's relay topic, which admits a limited number of subscribers.
     own_relay: TopicHash,
     relay_needs: Arc<RelayNeeds>,
 }
@@ -42,24 +42,24 @@ impl TopicSubscriptionFilter for KnownTopics {
 
 /// Length of a message id, in bytes (N-12).
 const MESSAGE_ID_BYTES: usize = 20;
-/// Room above the largest message, in bytes: gossipsub compares its limit with the whole read
-/// buffer, so a message close to the limit that arrives together with the next one would break
-/// the stream.
+/// Headroom above the largest message, in bytes. gossipsub applies its limit to the whole read
+/// buffer, so a large message read together with the next would otherwise break the stream.
 const TRANSMIT_SLACK_BYTES: usize = 16 * 1024;
-/// Largest control message, in bytes. One IHAVE may name 5,000 messages; a receiver with the
-/// default of 16 KiB closes the stream on some 700 of them, and the sender never opens it again.
+/// Maximum size of a control message, in bytes. One IHAVE may name 5,000 messages. With the default
+/// of 16 KiB, about 700 close the stream, and the sender never reopens it.
 const CONTROL_BYTES_MAX: usize = 256 * 1024;
 const HEARTBEAT: Duration = Duration::from_millis(700);
-/// The same for votes, which have no mesh to be kept up.
+/// Heartbeat interval for votes, which have no mesh to maintain.
 const VOTES_HEARTBEAT: Duration = Duration::from_secs(5);
-/// Heartbeats for which a message is kept: a verdict may take so long (N-13).
+/// Number of heartbeats for which a message is kept. This bounds the time for its verdict (N-13).
 const HISTORY_HEARTBEATS: usize = 10;
-/// Heartbeats for which a message is offered to peers outside of the mesh.
+/// Number of heartbeats for which a message is advertised outside the mesh.
 const GOSSIP_HEARTBEATS: usize = 4;
-/// How long the id of a message is remembered, so that it is taken, or published, only once.
+/// Time for which message ids are remembered, to suppress duplicates.
 const DUPLICATES: Duration = Duration::from_secs(30);
 
-/// The id of a message (N-12): the first 20 bytes of the hash of topic, a zero byte, and content.
+/// Returns the id of a message (N-12): the first 20 bytes of the hash of topic, a zero byte, and
+/// content.
 fn message_id(message: &Message) -> MessageId {
     let mut id = [0; MESSAGE_ID_BYTES];
     DomainHasher::new(Domain::MessageId)
@@ -70,15 +70,17 @@ fn message_id(message: &Message) -> MessageId {
     MessageId::new(&id)
 }
 
-/// Returns ids for messages of votes: each has one of its own, whatever is in it (N-36). A bundle that is passed on may be the same
-/// bytes as the one that came, and with an id of its content gossipsub would take it for one that everybody has. Nobody else sees
-/// these ids: bundles are neither forwarded nor offered. They begin anywhere, so nobody can ask for bundles by guessing.
+/// Returns a generator of unique, content-independent ids for vote messages (N-36).
+///
+/// A relayed bundle may be identical to the received one, so gossipsub would drop it under a
+/// content-based id. The ids never leave this node, and start at a random value so that peers
+/// cannot request bundles by guessing.
 fn fresh_ids() -> impl Fn(&Message) -> MessageId + Send + Sync + 'static {
     let next = AtomicU64::new(rand::random());
     move |_| MessageId::new(&next.fetch_add(1, Ordering::Relaxed).to_le_bytes())
 }
 
-/// One of the two instances.
+/// One of the two gossipsub instances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Channel {
     /// Everything but votes.
@@ -93,15 +95,15 @@ impl Channel {
     }
 }
 
-/// Settings; those that peers notice are rules (N-11).
+/// Returns the gossipsub settings. Those visible to peers are protocol rules (N-11).
 fn config(genesis: &GenesisHash, channel: Channel) -> Result<gossipsub::Config, NetworkError> {
     let mut config = ConfigBuilder::default();
     if channel == Channel::Votes {
         config.protocol_id_prefix(format!("{}/votes", network_name(genesis))).message_id_fn(fresh_ids());
-        // All peers get what is published, so there is no mesh, and no offer.
+        // Publish to all peers, without a mesh or IHAVE messages.
         config.flood_publish(true).mesh_outbound_min(0).mesh_n_low(0).mesh_n(0).mesh_n_high(0).gossip_lazy(0);
         config.idontwant_message_size_threshold(usize::MAX).connection_handler_queue_len(VOTES_UNREAD_MAX);
-        // Nobody asks for a message again, and none comes twice.
+        // Vote messages are never requested again or received twice.
         config
             .heartbeat_interval(VOTES_HEARTBEAT)
             .history_length(1)
@@ -110,8 +112,8 @@ fn config(genesis: &GenesisHash, channel: Channel) -> Result<gossipsub::Config, 
     } else {
         // A set of up to twelve nodes is fully meshed; a hundred are two or three hops apart.
         config.flood_publish(false).mesh_outbound_min(3).mesh_n_low(6).mesh_n(8).mesh_n_high(12);
-        // Six of the peers outside of the mesh get an offer, not a quarter of them: with 256 peers the lists of ids
-        // would be more bytes than what is in them. What is lost can be asked for (N-13).
+        // Advertise to six peers outside the mesh instead of a quarter: with 256 peers, the id
+        // lists would outweigh the messages. Lost messages can be requested (N-13).
         config.gossip_lazy(6).message_id_fn(message_id).idontwant_message_size_threshold(4 * 1024);
         config
             .heartbeat_interval(HEARTBEAT)
@@ -134,8 +136,8 @@ fn config(genesis: &GenesisHash, channel: Channel) -> Result<gossipsub::Config, 
         .map_err(|error| NetworkError::Setup(error.to_string()))
 }
 
-/// Scores of one topic: invalid messages count, quadratically and for ten minutes; how many
-/// messages a mesh peer delivers does not, for a quiet network is no fault (N-15).
+/// Returns a topic's score parameters (N-15). Invalid messages count quadratically, for ten
+/// minutes. Low delivery rates do not count, since the network may be quiet.
 fn topic_score() -> TopicScoreParams {
     TopicScoreParams {
         topic_weight: 1.0,
@@ -161,7 +163,7 @@ fn score(topics: &[TopicHash]) -> PeerScoreParams {
         app_specific_weight: 1.0,
         // Whole test networks live behind one address.
         ip_colocation_factor_weight: 0.0,
-        // Broken promises happen to busy honest peers; only many of them matter.
+        // Busy honest peers break some promises too, so tolerate a few.
         behaviour_penalty_weight: -0.5,
         behaviour_penalty_threshold: 20.0,
         behaviour_penalty_decay: score_parameter_decay(Duration::from_secs(10)),
@@ -223,7 +225,7 @@ mod tests {
         NetworkConfig::new(GenesisHash([1; 32]), libp2p::identity::Keypair::generate_ed25519())
     }
 
-    /// Each of them costs as much as the votes of all validators.
+    /// Each relay subscriber costs the bandwidth of all validators' votes.
     #[test]
     fn only_so_many_peers_are_passed_votes_on_to_n_36() {
         let node = node();
@@ -240,7 +242,7 @@ mod tests {
 
     #[test]
     fn a_message_id_is_20_bytes_of_the_hash_of_topic_zero_and_content() {
-        // N-12
+        // The id is a hash of topic and content (N-12).
         let hash = timecoin_protocol::hash::hash_bytes(Domain::MessageId, b"topic\0content");
         assert_eq!(message_id(&message("topic", b"content")).0, hash[..20]);
     }
@@ -266,7 +268,7 @@ mod tests {
 
     #[test]
     fn a_rejected_message_weighs_and_a_quiet_or_crowded_address_does_not() {
-        // N-15
+        // Invalid messages lower the score; silence does not (N-15).
         let topic = topic_score();
         assert!(topic.invalid_message_deliveries_weight < 0.0);
         assert!(topic.mesh_message_deliveries_weight == 0.0 && topic.mesh_failure_penalty_weight == 0.0);
@@ -286,7 +288,7 @@ mod tests {
 
     #[test]
     fn an_ihave_of_the_most_messages_fits_a_control_message() {
-        // N-11
+        // The largest IHAVE must fit in a control message (N-11).
         let config = config(&GenesisHash([1; 32]), Channel::Main).unwrap();
         let entry = MESSAGE_ID_BYTES + 2;
         assert!(config.max_control_messages_sent() * entry + 256 < config.max_control_message_size());

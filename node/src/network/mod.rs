@@ -1,13 +1,13 @@
-//! The libp2p swarm: one task that owns it, commands in, events out.
+//! The libp2p swarm, owned by one task that takes commands and reports events.
 //!
-//! [`listen`] listens, and [`Network::run`] spawns the task. The task never waits: commands come from a bounded
-//! queue, events go to a function that does not block, and whatever takes time
-//! (decoding, signatures, storage) is done elsewhere.
+//! [`listen`] binds the addresses, and [`Network::run`] spawns the task. The task never blocks:
+//! commands come from a bounded queue, events go to a non-blocking callback, and decoding,
+//! signature checks and storage happen elsewhere.
 //!
-//! A connection is a peer of this network once identify has shown the same protocol version and
-//! genesis ([`Event::PeerReady`]); other connections are closed. Addresses of one peer are dialled
-//! all at once and the fastest answer wins: on one machine that is TCP (1-2 ms) rather than QUIC
-//! (80-110 ms), so listen on both and list both.
+//! A peer is ready once identify shows the same protocol version and genesis
+//! ([`Event::PeerReady`]); other connections are closed. All of a peer's addresses are dialled at
+//! once, and the fastest wins. On one machine that is TCP (1-2 ms) rather than QUIC (80-110 ms), so
+//! listen on both and list both.
 
 mod addresses;
 mod api;

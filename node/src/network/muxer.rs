@@ -1,5 +1,5 @@
-//! yamux whose connections close in time. By itself it waits until the other side has taken all that was to be written, and a peer that
-//! does not read could never be disconnected.
+//! yamux with a close timeout. Plain yamux waits until all data is flushed, so a peer that stops
+//! reading could never be disconnected.
 
 use super::unread::{Metered, Unread};
 use futures::future::{Ready, ready};
@@ -13,19 +13,19 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::time::{Sleep, sleep};
 
-/// How long a connection may take to close.
+/// Timeout for closing a connection.
 const CLOSE_MAX: Duration = Duration::from_secs(1);
 
-/// The settings of yamux, for connections that close in time.
+/// A yamux configuration that adds the close timeout.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Yamux(yamux::Config);
 
-/// A connection that closes in time.
+/// A connection with a close timeout.
 #[derive(Debug)]
 pub(super) struct InTime<M> {
     muxer: M,
     unread: Unread,
-    /// Ends when the connection is given up.
+    /// The close timer, once started.
     closing: Option<Pin<Box<Sleep>>>,
 }
 
@@ -101,7 +101,7 @@ mod tests {
     use futures::io::Cursor;
     use libp2p::core::muxing::StreamMuxerExt;
 
-    /// A connection whose other side takes nothing.
+    /// A connection whose remote side never reads.
     struct Stuck;
 
     impl StreamMuxer for Stuck {
@@ -175,8 +175,8 @@ mod tests {
         }
     }
 
-    /// A connection once stayed open for ever if its peer did not read. A node with too many peers parted with that peer again and again, and
-    /// there was no limit for others.
+    /// Regression test: the connection stayed open forever. A full node kept trying to evict that
+    /// same peer, so the peer limit had no effect.
     #[tokio::test]
     async fn a_connection_with_a_peer_that_does_not_read_closes_in_time_n_19() {
         let closed = tokio::time::timeout(2 * CLOSE_MAX, InTime::new(Stuck, Unread::default()).close()).await;

@@ -6,18 +6,18 @@ use libp2p::{PeerId, StreamProtocol};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::wire::{PROTOCOL_VERSION, Topic};
 
-/// First part of the topics of votes that are passed on; the peer id of the node that does it follows.
+/// Prefix of relay topics, followed by the relay's peer id.
 const RELAY_PREFIX: &str = "votes/";
 
-/// What nodes of one network have in common in identify's `protocol_version` (N-10), and the first
-/// part of all names (N-1).
+/// Returns the network name, which is identify's `protocol_version` (N-10) and the prefix of all
+/// protocol and topic names (N-1).
 #[must_use]
 pub fn network_name(genesis: &GenesisHash) -> String {
     format!("/timecoin/{PROTOCOL_VERSION}/{genesis}")
 }
 
-/// Returns the gossipsub topic (N-1). That of votes is short, since it is in each of many small messages: the gossipsub of votes
-/// has the network in its own name.
+/// Returns a gossipsub topic (N-1). The votes topic omits the network name to keep its many
+/// messages small; its gossipsub protocol name has it instead.
 #[must_use]
 pub(super) fn topic_name(genesis: &GenesisHash, topic: Topic) -> IdentTopic {
     match topic {
@@ -26,20 +26,20 @@ pub(super) fn topic_name(genesis: &GenesisHash, topic: Topic) -> IdentTopic {
     }
 }
 
-/// Returns the topic of the votes that a node passes on (N-36).
+/// Returns the topic on which a node relays votes (N-36).
 pub(super) fn relay_topic(relay: &PeerId) -> IdentTopic {
     IdentTopic::new(format!("{RELAY_PREFIX}{relay}"))
 }
 
-/// Returns whether a topic is of votes that some node passes on.
+/// Returns whether a topic is a relay topic.
 pub(super) fn is_relay_topic(topic: &TopicHash) -> bool {
     topic.as_str().starts_with(RELAY_PREFIX)
 }
 
-/// The name of a stream protocol of this network (N-1).
+/// Returns the name of a stream protocol of this network (N-1).
 fn stream_protocol(genesis: &GenesisHash, name: &str) -> StreamProtocol {
     let full = format!("{}/{name}", network_name(genesis));
-    // It begins with a slash, which is all that is asked of a name.
+    // This cannot fail: a name only has to start with a slash.
     StreamProtocol::try_from_owned(full).unwrap_or(StreamProtocol::new("/timecoin/unnamed"))
 }
 
@@ -48,7 +48,7 @@ pub(super) fn request_protocol(genesis: &GenesisHash) -> StreamProtocol {
     stream_protocol(genesis, "requests")
 }
 
-/// The name of the Kademlia protocol (N-1).
+/// Returns the name of the Kademlia protocol (N-1).
 pub(super) fn kademlia_protocol(genesis: &GenesisHash) -> StreamProtocol {
     stream_protocol(genesis, "kad")
 }
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn names_carry_version_and_genesis_hash() {
-        // N-1
+        // Names contain the version and the genesis hash (N-1).
         let genesis = GenesisHash([0xab; 32]);
         let hex = "ab".repeat(32);
         assert_eq!(topic_name(&genesis, Topic::Blocks).hash().as_str(), format!("/timecoin/3/{hex}/blocks"));

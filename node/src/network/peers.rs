@@ -1,4 +1,4 @@
-//! The peers that are connected now.
+//! The table of connected peers.
 
 use super::addresses::subnet;
 use super::quota::Quotas;
@@ -34,17 +34,17 @@ pub(super) struct Peer {
     connected: Instant,
     connected_at: u64,
     quotas: Quotas,
-    /// Bytes of its votes that wait to be checked.
+    /// Bytes of its votes awaiting verification.
     votes: Load,
-    /// Bytes of its transactions that wait for a verdict.
+    /// Bytes of its transactions awaiting a verdict.
     transactions: Load,
     /// Bytes of answers that it has not read yet.
     unread: Load,
-    /// Bytes of unread answers to requests of which it may have several on the way.
+    /// Bytes of unread responses to the kinds of request that may run concurrently.
     answers: Load,
-    /// Requests for blocks and snapshots whose answers it has not read yet.
+    /// Block and snapshot requests with unread responses.
     blocks: Load,
-    /// Requests for certificates whose answers it has not read yet, unless it is the node of a validator.
+    /// Certificate requests with unread responses. Not counted for validators.
     certificates: Load,
 }
 
@@ -53,22 +53,21 @@ pub(super) struct Peer {
 pub(super) struct Peers(HashMap<PeerId, Peer>);
 
 impl Peers {
-    /// How many.
     pub(super) fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// How many there are of a kind.
+    /// Returns the number of peers for which `of` holds.
     pub(super) fn count(&self, of: impl Fn(&PeerId) -> bool) -> usize {
         self.0.keys().filter(|peer| of(peer)).count()
     }
 
-    /// Whether a peer is connected.
+    /// Returns whether a peer is connected.
     pub(super) fn contains(&self, peer: &PeerId) -> bool {
         self.0.contains_key(peer)
     }
 
-    /// A connected peer.
+    /// Returns a connected peer.
     pub(super) fn peer(&self, peer: &PeerId) -> Option<&Peer> {
         self.0.get(peer)
     }
@@ -95,15 +94,15 @@ impl Peers {
         });
     }
 
-    /// Notes that the last connection is gone; gives what was known of the peer.
+    /// Removes a disconnected peer and returns its entry.
     pub(super) fn gone(&mut self, peer: &PeerId) -> Option<Peer> {
         self.0.remove(peer)
     }
 
-    /// Notes who a peer is (N-10).
+    /// Marks a peer as identified (N-10).
     pub(super) fn identified(&mut self, peer: &PeerId, agent: &str) {
         let Some(peer) = self.0.get_mut(peer) else { return };
-        // What it calls itself is shown to people: no line breaks, nor other control characters.
+        // Strip control characters, since the user agent is displayed.
         peer.agent = agent.chars().filter(|char| !char.is_control()).take(AGENT_CHARS_MAX).collect();
         peer.identified = true;
     }
@@ -115,15 +114,14 @@ impl Peers {
         }
     }
 
-    /// Whether a peer has just become ready: identified, and subscribed to all topics, so that
-    /// what is published now reaches it.
+    /// Returns whether a peer has just become ready: identified and subscribed to all topics.
     pub(super) fn becomes_ready(&mut self, peer: &PeerId) -> bool {
         let Some(peer) = self.0.get_mut(peer) else { return false };
         let usable = peer.takes_part_in_gossip();
         usable && !std::mem::replace(&mut peer.ready, true)
     }
 
-    /// Peers that have become ready although they do not subscribe: they can still be asked.
+    /// Marks peers that did not subscribe in time as ready for requests, and returns them.
     pub(super) fn ready_without_gossip(&mut self, now: Instant) -> Vec<PeerId> {
         let limit = Duration::from_millis(SUBSCRIBE_TIMEOUT_MS);
         let waits =
@@ -144,12 +142,14 @@ impl Peers {
         }
     }
 
-    /// Returns room for votes of a peer, unless too many of it wait to be checked (N-13).
+    /// Reserves queue space for a peer's votes, unless it has too many awaiting
+    /// verification (N-13).
     pub(super) fn room_for_votes(&self, peer: &PeerId, bytes: usize) -> Option<Room> {
         self.0.get(peer)?.votes.room(bytes.max(VOTES_ROOM_BYTES_MIN), VOTES_PEER_BYTES_MAX)
     }
 
-    /// Returns room for a message of transactions, unless too many bytes of the peer wait for a verdict (N-13).
+    /// Reserves queue space for a peer's transactions, unless it has too many awaiting a
+    /// verdict (N-13).
     pub(super) fn room_for_transactions(&self, peer: &PeerId, bytes: usize) -> Option<Room> {
         self.0.get(peer)?.transactions.room(bytes.max(TRANSACTIONS_ROOM_BYTES_MIN), TRANSACTIONS_PEER_BYTES_MAX)
     }
@@ -164,7 +164,7 @@ impl Peers {
         self.0.iter().filter(|(_, peer)| peer.takes_part_in_gossip()).map(|(id, _)| *id)
     }
 
-    /// Whether a peer may send one more request, of so many bytes (N-16).
+    /// Returns whether a request of this size is within the peer's quota (N-16).
     pub(super) fn allow_request(
         &mut self,
         peer: &PeerId,
@@ -176,8 +176,8 @@ impl Peers {
         self.0.get_mut(peer).is_some_and(|peer| peer.quotas.allow(kind, bytes, is_validator, now))
     }
 
-    /// Returns the request of a peer, to be answered; none if it has one such request at a time, and has not read the answer to the last
-    /// one (N-16).
+    /// Registers a peer's request. Returns `None` if only one of its kind is allowed at a time and
+    /// the previous response is unread (N-16).
     pub(super) fn asked(
         &self,
         peer: PeerId,
@@ -194,8 +194,8 @@ impl Peers {
         Some(Asked { peer, kind, channel, only })
     }
 
-    /// Returns room for an answer of so many bytes, unless the peer has not read too many bytes of others (N-16). The answer takes up what its
-    /// request took up, and counts in the quota of the peer.
+    /// Reserves space for a response, unless the peer has too many unread bytes (N-16). The
+    /// response takes over its request's reservation and is charged to the peer's quota.
     pub(super) fn rooms_for_answer(
         &mut self,
         peer: &PeerId,
@@ -214,22 +214,22 @@ impl Peers {
         Some(vec![own, peer.unread.room(bytes, usize::MAX)?])
     }
 
-    /// Returns the peer, of those that are not `kept`, that has not read most bytes of answers.
+    /// Returns the peer with the most unread response bytes, excluding `kept` peers.
     pub(super) fn greediest(&self, kept: impl Fn(&PeerId) -> bool) -> Option<PeerId> {
         let others = self.0.iter().filter(|(id, peer)| !kept(id) && peer.unread.amount() > 0);
         others.max_by_key(|(_, peer)| peer.unread.amount()).map(|(id, _)| *id)
     }
 
-    /// Peers that have been connected for long without saying who they are.
+    /// Returns the peers that have not identified themselves in time.
     pub(super) fn silent(&self, now: Instant) -> Vec<PeerId> {
         let limit = Duration::from_millis(IDENTIFY_TIMEOUT_MS);
         let silent = |peer: &Peer| !peer.identified && now.saturating_duration_since(peer.connected) > limit;
         self.0.iter().filter(|(_, peer)| silent(peer)).map(|(id, _)| *id).collect()
     }
 
-    /// Returns the peer to part with when too many are connected (N-19): of those that are not `kept`, one that has had the time to identify itself and
-    /// did not, else the one with the highest penalty, else the latest of the subnet that most of them are in. It does not matter who dialled: strangers
-    /// can make a node dial them.
+    /// Returns the peer to disconnect when there are too many (N-19): one that failed to identify
+    /// itself, else the highest penalty, else the newest from the most crowded subnet. `kept` peers
+    /// are exempt. Outbound peers are not, since an attacker can make a node dial them.
     pub(super) fn dispensable(
         &self,
         kept: impl Fn(&PeerId) -> bool,
@@ -249,7 +249,7 @@ impl Peers {
         first.map(|(id, _)| *id)
     }
 
-    /// All peers, for RPC.
+    /// Returns all peers, for RPC.
     pub(super) fn snapshot(&self, penalty: impl Fn(&PeerId) -> u32) -> Vec<PeerInfo> {
         let mut infos: Vec<_> = self.0.iter().map(|(id, peer)| peer.info(id, penalty(id))).collect();
         infos.sort_by(|one, two| one.peer_id.cmp(&two.peer_id));
@@ -290,7 +290,7 @@ mod tests {
 
     #[test]
     fn a_peer_is_ready_once_when_identified_and_subscribed_to_every_topic() {
-        // N-10
+        // A peer must identify itself to become ready (N-10).
         let (mut peers, peer, now) = (Peers::default(), PeerId::random(), Instant::now());
         peers.identified(&peer, "too early");
         peers.connected(peer, &inbound(), now);
@@ -306,7 +306,7 @@ mod tests {
 
     #[test]
     fn a_peer_without_gossip_is_ready_after_a_while() {
-        // N-10
+        // A peer must identify itself to become ready (N-10).
         let (mut peers, peer, now) = (Peers::default(), PeerId::random(), Instant::now());
         peers.connected(peer, &inbound(), now);
         let later = now + Duration::from_millis(SUBSCRIBE_TIMEOUT_MS + 1);
@@ -329,7 +329,7 @@ mod tests {
 
     #[test]
     fn the_first_to_go_is_who_never_identified_then_who_offended_then_who_came_last() {
-        // N-19
+        // The eviction order (N-19).
         let (mut peers, now) = (Peers::default(), Instant::now());
         let [old, new, silent] = [0, 1, 0].map(|second| {
             let peer = PeerId::random();
@@ -346,8 +346,8 @@ mod tests {
         assert_eq!(peers.dispensable(|_| true, |_| 0, later), None);
     }
 
-    /// 256 identities from one address once kept everybody else out: whoever came had not identified itself yet, and was the
-    /// first to go.
+    /// Regression test: 256 identities from one address locked out all others, because each
+    /// newcomer was still unidentified and so was evicted first.
     #[test]
     fn of_a_crowd_from_one_subnet_one_goes_and_not_the_newcomer_from_elsewhere_n_19() {
         let (mut peers, now) = (Peers::default(), Instant::now());

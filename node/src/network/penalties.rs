@@ -1,5 +1,5 @@
-//! Who did wrong, and who is blocked for it (N-17). Only what no honest node does is penalized:
-//! being behind, slow or silent is not.
+//! Penalties and bans (N-17). Only dishonest behaviour is penalized; being behind, slow or silent
+//! is not.
 
 use crate::bounds::{BANNED_PEERS_MAX, PENALIZED_PEERS_MAX, PENALTY_BAN, PENALTY_DECAY_MS};
 use libp2p::PeerId;
@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 use timecoin_protocol::engine::Offence;
 
-/// Penalty points of an offence (N-17).
+/// Returns the penalty points of an offence (N-17).
 const fn points(offence: Offence) -> u32 {
     match offence {
         Offence::InvalidTransaction | Offence::InvalidAnswer => 20,
@@ -15,10 +15,10 @@ const fn points(offence: Offence) -> u32 {
     }
 }
 
-/// Requests above the quota within a second that cost a point (N-17).
+/// Number of over-quota requests within a second that cost one point (N-17).
 const OVER_QUOTA_PER_POINT: u32 = 50;
 
-/// A sum of points that is forgiven at a constant rate.
+/// Penalty points that decay at a constant rate.
 #[derive(Clone, Copy, Debug)]
 struct Sum {
     points: u32,
@@ -40,30 +40,30 @@ impl Sum {
     }
 }
 
-/// Penalties and blocks of all peers; they outlast connections, not the run.
+/// Penalties and bans of all peers. They survive reconnects, but not restarts.
 #[derive(Debug)]
 pub(super) struct Penalties {
     sums: HashMap<PeerId, Sum>,
-    /// Requests above the quota in the second that began then.
+    /// Start of each peer's one-second window, and its over-quota requests in that window.
     over_quota: HashMap<PeerId, (Instant, u32)>,
-    /// When a block ends; never, if an operator set it.
+    /// End of each ban, or `None` for an operator's ban.
     bans: HashMap<PeerId, Option<Instant>>,
     ban: Duration,
 }
 
 impl Penalties {
-    /// Nobody is penalized; later blocks last for `ban`.
+    /// Creates an empty table whose automatic bans last for `ban`.
     pub(super) fn new(ban: Duration) -> Self {
         Self { sums: HashMap::new(), over_quota: HashMap::new(), bans: HashMap::new(), ban }
     }
 
-    /// Counts an offence; says whether the peer is to be blocked now.
+    /// Counts an offence. Returns whether the peer should now be banned.
     pub(super) fn offend(&mut self, peer: PeerId, offence: Offence, now: Instant) -> bool {
         self.add(peer, points(offence), now)
     }
 
-    /// Counts a request above the quota: each 50 of them within a second cost a point. So an honest peer that asks too much for a while is never
-    /// blocked, and a flood ends within moments.
+    /// Counts an over-quota request. Every 50 within a second cost a point, so a flood is banned
+    /// quickly but an honest burst never is.
     pub(super) fn over_quota(&mut self, peer: PeerId, now: Instant) -> bool {
         let is_recent = |at: &Instant| now.saturating_duration_since(*at) < Duration::from_secs(1);
         let requests = match self.over_quota.get_mut(&peer).filter(|(at, _)| is_recent(at)) {
@@ -91,13 +91,13 @@ impl Penalties {
         banned
     }
 
-    /// Points of a peer that are not forgiven yet.
+    /// Returns a peer's current penalty points.
     pub(super) fn of(&self, peer: &PeerId, now: Instant) -> u32 {
         self.sums.get(peer).map_or(0, |sum| sum.at(now))
     }
 
-    /// Notes a block for penalties; it ends by itself, and with it the penalties.
-    /// Returns a peer whose block had to be lifted to make room.
+    /// Bans a peer temporarily. Its penalties expire with the ban. Returns any peer that was
+    /// unbanned to make room.
     pub(super) fn ban_for_a_while(&mut self, peer: PeerId, now: Instant) -> Option<PeerId> {
         self.sums.remove(&peer);
         let until = now.checked_add(self.ban);
@@ -111,24 +111,23 @@ impl Penalties {
         Some(first)
     }
 
-    /// Notes an operator's block; it lasts until [`forgive`](Self::forgive).
+    /// Bans a peer for the operator, until [`forgive`](Self::forgive).
     pub(super) fn ban(&mut self, peer: PeerId) {
         self.bans.insert(peer, None);
     }
 
-    /// Forgets block and penalties.
+    /// Clears a peer's ban and penalties.
     pub(super) fn forgive(&mut self, peer: &PeerId) {
         self.sums.remove(peer);
         self.over_quota.remove(peer);
         self.bans.remove(peer);
     }
 
-    /// Whether a peer is blocked.
     pub(super) fn is_banned(&self, peer: &PeerId) -> bool {
         self.bans.contains_key(peer)
     }
 
-    /// Peers whose block ends now; forgets sums that are all forgiven.
+    /// Returns the peers whose ban has expired, and drops fully decayed penalties.
     pub(super) fn expire(&mut self, now: Instant) -> Vec<PeerId> {
         self.sums.retain(|_, sum| sum.at(now) > 0);
         let ended = |until: &Option<Instant>| until.is_some_and(|until| until <= now);
@@ -148,7 +147,7 @@ mod tests {
 
     #[test]
     fn offences_add_up_to_a_block() {
-        // N-17
+        // Penalties, their decay and bans (N-17).
         let (mut penalties, now) = (Penalties::new(Duration::from_secs(60)), Instant::now());
         let peer = PeerId::random();
         assert!(!penalties.offend(peer, Offence::InvalidVote, now));
@@ -157,7 +156,7 @@ mod tests {
 
     #[test]
     fn points_are_forgiven_with_time() {
-        // N-17
+        // Penalties, their decay and bans (N-17).
         let (mut penalties, now) = (Penalties::new(Duration::from_secs(60)), Instant::now());
         let peer = PeerId::random();
         penalties.offend(peer, Offence::InvalidVote, now);
@@ -169,7 +168,7 @@ mod tests {
 
     #[test]
     fn a_little_above_the_quota_costs_nothing_however_long_it_lasts() {
-        // N-17
+        // Penalties, their decay and bans (N-17).
         let (mut penalties, now) = (Penalties::new(Duration::from_secs(60)), Instant::now());
         let peer = PeerId::random();
         for request in 0..40_000 {
@@ -180,7 +179,7 @@ mod tests {
 
     #[test]
     fn a_flood_that_lasts_leads_to_a_block() {
-        // N-17
+        // Penalties, their decay and bans (N-17).
         let (mut penalties, now) = (Penalties::new(Duration::from_secs(60)), Instant::now());
         let peer = PeerId::random();
         assert!((0..6_000).any(|request| penalties.over_quota(peer, after(now, request / 10))), "within a second");
@@ -188,7 +187,7 @@ mod tests {
 
     #[test]
     fn a_block_for_penalties_ends_and_an_operators_does_not() {
-        // N-17
+        // Penalties, their decay and bans (N-17).
         let (mut penalties, now) = (Penalties::new(Duration::from_secs(60)), Instant::now());
         let (one, two) = (PeerId::random(), PeerId::random());
         penalties.ban_for_a_while(one, now);

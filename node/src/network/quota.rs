@@ -1,6 +1,8 @@
-//! How much a peer may ask (`SPEC.md` N-16): one token bucket for each peer and kind of request, and one for the txids in them.
-//! libp2p has no such limit. The numbers are above what an honest node needs, but for a validator in the midst of thousands of double
-//! spends: what it asks for beyond them is refused, and asked for again.
+//! Request quotas (`SPEC.md` N-16), which libp2p lacks: one token bucket per peer and request kind,
+//! and one for txids.
+//!
+//! The quotas exceed an honest node's needs, except for a validator facing thousands of double
+//! spends. Its excess requests are refused and retried.
 
 use super::RequestKind;
 use crate::bounds;
@@ -14,7 +16,7 @@ pub(crate) struct Bucket {
 }
 
 impl Bucket {
-    /// One that nothing was taken from.
+    /// Creates a full bucket.
     pub(crate) const fn full(burst: f64, now: Instant) -> Self {
         Self { tokens: burst, refilled: now }
     }
@@ -24,7 +26,7 @@ impl Bucket {
         self.take_many(1.0, now, rate, burst)
     }
 
-    /// Takes so many tokens, if they are there.
+    /// Takes `tokens` tokens, if available.
     pub(crate) fn take_many(&mut self, tokens: f64, now: Instant, rate: f64, burst: f64) -> bool {
         let elapsed = now.saturating_duration_since(self.refilled).as_secs_f64();
         self.tokens = (self.tokens + elapsed * rate).min(burst);
@@ -44,7 +46,7 @@ pub(super) struct Quotas {
     txids: Bucket,
 }
 
-/// Requests of one kind a second; twice as many at once (N-16).
+/// Returns the allowed requests per second for a kind. The burst is twice that (N-16).
 const fn per_second(kind: RequestKind) -> u32 {
     match kind {
         RequestKind::Query => bounds::QUERIES_PER_SECOND_MAX,
@@ -54,10 +56,10 @@ const fn per_second(kind: RequestKind) -> u32 {
     }
 }
 
-/// Bytes of an answer that count like one txid.
+/// Number of response bytes charged as one txid.
 const ANSWER_BYTES_PER_TXID: usize = 256;
 
-/// Returns how many txids a request of so many bytes has at most.
+/// Returns the maximum number of txids in a request of this size.
 const fn txids(kind: RequestKind, bytes: usize) -> usize {
     match kind {
         RequestKind::Query | RequestKind::Transactions | RequestKind::Certificates => bytes / 32,
@@ -71,13 +73,13 @@ const fn is_cheap(kind: RequestKind) -> bool {
 }
 
 impl Quotas {
-    /// Full buckets.
+    /// Creates full buckets.
     pub(super) fn new(now: Instant) -> Self {
         let requests = RequestKind::ALL.map(|kind| Bucket::full(f64::from(per_second(kind)) * 2.0, now));
         Self { requests, txids: Bucket::full(f64::from(bounds::STRANGER_TXIDS_PER_SECOND_MAX) * 2.0, now) }
     }
 
-    /// Whether one more request, of so many bytes, is within the quota; it is counted then.
+    /// Counts a request of this size against the quota, and returns whether it is allowed.
     pub(super) fn allow(&mut self, kind: RequestKind, bytes: usize, is_validator: bool, now: Instant) -> bool {
         let rate = f64::from(per_second(kind));
         let index = RequestKind::ALL.iter().position(|each| *each == kind);
@@ -94,7 +96,7 @@ impl Quotas {
         is_cheap(kind) || self.txids.take_many(f64::from(txids), now, rate, rate * 2.0)
     }
 
-    /// Counts the bytes of an answer, which may be many for one txid: the next requests wait for it.
+    /// Charges the size of a response to the quota, since one txid can yield many bytes.
     pub(super) fn charge(&mut self, kind: RequestKind, bytes: usize) {
         if !is_cheap(kind) {
             self.txids.tokens -= f64::from(u32::try_from(bytes / ANSWER_BYTES_PER_TXID).unwrap_or(u32::MAX));
@@ -109,7 +111,7 @@ mod tests {
 
     #[test]
     fn a_burst_is_allowed_and_then_the_rate() {
-        // N-16
+        // The burst is twice the rate (N-16).
         let start = Instant::now();
         let mut quotas = Quotas::new(start);
         let burst = bounds::STATUS_REQUESTS_PER_SECOND_MAX * 2;
@@ -122,14 +124,14 @@ mod tests {
 
     #[test]
     fn each_kind_of_request_has_a_quota_of_its_own() {
-        // N-16
+        // Each kind of request has its own quota (N-16).
         let now = Instant::now();
         let mut quotas = Quotas::new(now);
         while quotas.allow(RequestKind::Status, 9, false, now) {}
         assert!(quotas.allow(RequestKind::Query, 33, false, now));
     }
 
-    /// Answers to requests for the status can have megabytes, and delayed none of them.
+    /// Regression test: status responses of several megabytes did not count against the quota.
     #[test]
     fn the_next_request_waits_for_a_long_answer_n_16() {
         let start = Instant::now();
@@ -141,7 +143,7 @@ mod tests {
         assert_eq!([1, 3].map(allows_after), [false, true]);
     }
 
-    /// A hundred queries of 4,096 txids a second once kept a core busy.
+    /// Regression test: a hundred queries of 4,096 txids per second kept a core busy.
     #[test]
     fn txids_have_a_quota_and_nodes_of_validators_a_larger_one_n_16() {
         let start = Instant::now();

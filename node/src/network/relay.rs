@@ -1,5 +1,5 @@
-//! Votes that are passed on to peers without a connection to the validator that cast them (`SPEC.md` N-36). Such a peer subscribes to the
-//! votes that two of its own peers pass on; nobody else gets a second copy.
+//! Relays votes to peers that are not connected to the voter (`SPEC.md` N-36). Such a peer
+//! subscribes to two relays. No other peer receives extra copies.
 
 use super::bundle::Bundle;
 use super::names::relay_topic;
@@ -12,65 +12,65 @@ use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-/// Whether votes have to be passed on, as the network and the rest of the node tell each other.
+/// Demand for relayed votes, shared between the network and the rest of the node.
 #[derive(Debug, Default)]
 pub struct RelayNeeds {
-    /// Whether this node lacks a connection with a validator that takes part in blocks.
+    /// Whether this node lacks a connection to an active validator.
     own: AtomicBool,
-    /// Number of peers that want votes of others from this node.
+    /// Number of peers that use this node as a relay.
     takers: AtomicUsize,
 }
 
 impl RelayNeeds {
-    /// Says whether this node needs votes that peers pass on.
+    /// Sets whether this node needs relayed votes.
     pub fn set_own(&self, needs: bool) {
         self.own.store(needs, Ordering::Relaxed);
     }
 
-    /// Says how many peers want votes of others from this node.
+    /// Sets the number of peers that use this node as a relay.
     pub fn set_takers(&self, takers: usize) {
         self.takers.store(takers, Ordering::Relaxed);
     }
 
-    /// Returns whether this node can pass votes on to another peer.
+    /// Returns whether this node can relay votes to one more peer.
     pub(super) fn takes_more(&self) -> bool {
         self.takers.load(Ordering::Relaxed) < RELAY_TAKERS_MAX
     }
 
-    /// Returns whether votes of others are to be passed on with [`Command::Relay`](super::Command::Relay).
+    /// Returns whether any peer wants votes relayed with [`Command::Relay`](super::Command::Relay).
     #[must_use]
     pub fn has_takers(&self) -> bool {
         self.takers.load(Ordering::Relaxed) > 0
     }
 }
 
-/// A peer that passes votes on to this node.
+/// A peer that relays votes to this node.
 #[derive(Clone, Copy, Debug)]
 struct Giver {
     peer: PeerId,
-    /// When votes came from it last, or when it was chosen.
+    /// Time of its last votes, or of its selection.
     last: Instant,
 }
 
-/// Votes that this node passes on, and peers that pass votes on to it.
+/// Relay state in both directions.
 #[derive(Debug, Default)]
 pub(super) struct Relay {
     waiting: Bundle,
-    /// When the next bundle may leave.
+    /// Earliest time to send the next bundle.
     free_at: Option<Instant>,
     /// Peers that want votes from this node.
     takers: HashSet<PeerId>,
-    /// Peers that pass votes on to this node.
+    /// Peers that relay votes to this node.
     givers: Vec<Giver>,
 }
 
 impl Relay {
-    /// Returns when the votes that wait are due; none if there are none.
+    /// Returns the time at which the waiting votes are due, if there are any.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.free_at.filter(|_| !self.waiting.is_empty())
     }
 
-    /// Notes that a peer has passed votes on to this node.
+    /// Records that a relay has delivered votes.
     pub(super) fn note_votes(&mut self, peer: &PeerId) {
         if let Some(giver) = self.givers.iter_mut().find(|giver| giver.peer == *peer) {
             giver.last = Instant::now();
@@ -91,7 +91,7 @@ impl Task {
         self.relay_if_due(now);
     }
 
-    /// Passes the votes on that are due.
+    /// Sends the waiting votes if they are due.
     pub(super) fn relay_if_due(&mut self, now: Instant) {
         if self.relay.deadline().is_some_and(|at| at <= now)
             && let Some(bundle) = self.relay.waiting.take()
@@ -103,14 +103,14 @@ impl Task {
     fn publish_relayed(&mut self, bundle: Vec<u8>) {
         self.relay.free_at = Instant::now().checked_add(Duration::from_millis(RELAY_INTERVAL_MS));
         let topic = relay_topic(self.swarm.local_peer_id());
-        // An error means that the last taker has just left.
+        // An error means that the last subscriber has just left.
         let _ = self.swarm.behaviour_mut().votes.publish(topic, bundle);
     }
 
-    /// Notes that a peer wants votes of others from this node, or does not any more.
+    /// Records that a peer subscribed to or unsubscribed from a relay topic.
     pub(super) fn set_taker(&mut self, peer: PeerId, topic: &TopicHash, takes: bool) {
         if *topic != relay_topic(self.swarm.local_peer_id()).hash() {
-            return; // It gets them from somebody else.
+            return; // another node's relay topic
         }
         if takes && self.manager.peers.contains(&peer) {
             self.relay.takers.insert(peer);
@@ -120,14 +120,14 @@ impl Task {
         }
     }
 
-    /// Notes that a peer gets no votes from this node any more.
+    /// Removes a relay subscriber.
     pub(super) fn forget_taker(&mut self, peer: &PeerId) {
         self.relay.takers.remove(peer);
         self.manager.relay_needs.set_takers(self.relay.takers.len());
     }
 
-    /// Chooses the peers that pass votes on to this node, if it needs any. Nodes of validators come first; a peer from which nothing comes
-    /// is replaced by any other one, since it may have refused or lack votes itself.
+    /// Chooses relays for this node if it needs any, preferring validators. A silent relay is
+    /// replaced by any other peer, since it may have refused us or lack votes itself.
     pub(super) fn renew_relays(&mut self, now: Instant) {
         let needed = if self.manager.relay_needs.own.load(Ordering::Relaxed) { RELAYS } else { 0 };
         let before = self.relay.givers.clone();
@@ -155,8 +155,8 @@ impl Task {
 }
 
 impl super::upkeep::PeerManager {
-    /// Returns a peer that could pass votes on beside `chosen`, by chance. Nodes of validators are preferred unless one of the peers `before`
-    /// has just been dropped.
+    /// Picks a random relay that is not in `chosen`. Prefers validators, unless a relay in `before`
+    /// was just dropped.
     fn relay_beside(&self, before: &[Giver], chosen: &[Giver]) -> Option<PeerId> {
         let is_among = |givers: &[Giver], peer: &PeerId| givers.iter().any(|giver| giver.peer == *peer);
         let free = || self.peers.gossiping().filter(|peer| !is_among(before, peer) && !is_among(chosen, peer));

@@ -1,4 +1,4 @@
-//! Requests on the way: ours to peers, and those of peers that wait for an answer.
+//! Outgoing and incoming requests in flight.
 
 use super::room::{Load, Room};
 use super::{InboundId, OutboundId, RequestFailure, RequestKind};
@@ -7,7 +7,7 @@ use libp2p::PeerId;
 use libp2p::request_response::{OutboundFailure, OutboundRequestId, ResponseChannel};
 use std::collections::HashMap;
 
-/// Requests of ours that no answer has come to yet.
+/// Outgoing requests awaiting a response.
 #[derive(Debug, Default)]
 pub(super) struct Outbound {
     waiting: HashMap<OutboundRequestId, (OutboundId, PeerId)>,
@@ -15,8 +15,8 @@ pub(super) struct Outbound {
 }
 
 impl Outbound {
-    /// Whether one more request may go to this peer. Its side drops what is too much without a
-    /// word, so this side must count.
+    /// Returns whether another request may be sent to this peer, which silently drops any beyond
+    /// the limit.
     pub(super) fn has_room(&self, peer: &PeerId) -> bool {
         self.per_peer.get(peer).copied().unwrap_or(0) < REQUESTS_PER_PEER_MAX
     }
@@ -28,7 +28,7 @@ impl Outbound {
         *count = count.saturating_add(1);
     }
 
-    /// The request that is over.
+    /// Removes a finished request and returns its id and peer.
     pub(super) fn done(&mut self, request: OutboundRequestId) -> Option<(OutboundId, PeerId)> {
         let (id, peer) = self.waiting.remove(&request)?;
         if let Some(count) = self.per_peer.get_mut(&peer) {
@@ -41,7 +41,7 @@ impl Outbound {
     }
 }
 
-/// What libp2p's failure means for the asker.
+/// Converts a libp2p failure.
 pub(super) fn failure(error: &OutboundFailure) -> RequestFailure {
     match error {
         OutboundFailure::DialFailure => RequestFailure::Unreachable,
@@ -57,7 +57,7 @@ pub(super) fn failure(error: &OutboundFailure) -> RequestFailure {
 pub(super) struct Answer {
     /// The body of the response.
     pub(super) body: Vec<u8>,
-    /// Room that it takes up until it is sent, or given up.
+    /// Reservations held until the response is sent or dropped.
     pub(super) rooms: Vec<Room>,
 }
 
@@ -68,26 +68,26 @@ pub(super) struct Asked {
     pub(super) peer: PeerId,
     /// The kind of the request.
     pub(super) kind: RequestKind,
-    /// Takes the answer. Dropping it refuses the request.
+    /// Channel for the response. Dropping it refuses the request.
     pub(super) channel: ResponseChannel<Answer>,
-    /// The room of a request of which the peer has one at a time (N-16).
+    /// Reservation for a kind of request limited to one at a time (N-16).
     pub(super) only: Option<Room>,
 }
 
-/// Requests of peers that wait for an answer, and answers that they have not read yet.
+/// Pending incoming requests and unread responses.
 #[derive(Debug, Default)]
 pub(super) struct Inbound {
     next: u64,
-    /// Requests of nodes of validators.
+    /// Requests from validators.
     validators: HashMap<InboundId, Asked>,
-    /// Requests of all other peers.
+    /// Requests from all other peers.
     strangers: HashMap<InboundId, Asked>,
     /// Bytes of all answers that are not sent yet.
     unread: Load,
 }
 
 impl Inbound {
-    /// Numbers a request; none if too many wait.
+    /// Registers a request and returns its id, or `None` if too many are pending.
     pub(super) fn wait_for(&mut self, asked: Asked, is_validator: bool) -> Option<InboundId> {
         if !self.has_room(&asked.peer, is_validator) {
             self.forget_closed();
@@ -106,17 +106,17 @@ impl Inbound {
         if is_validator {
             return self.validators.len() < INBOUND_REQUESTS_MAX;
         }
-        // Nobody has more places than are left for others.
+        // A peer may not hold more slots than remain free.
         let of_peer = self.strangers.values().filter(|asked| asked.peer == *peer).count();
         of_peer < STRANGERS_REQUESTS_MAX.saturating_sub(self.strangers.len())
     }
 
-    /// Returns the request to be answered; none if it was answered already or the answer comes too late.
+    /// Removes a request to answer it. Returns `None` if it was already answered or has expired.
     pub(super) fn take(&mut self, id: InboundId) -> Option<Asked> {
         self.strangers.remove(&id).or_else(|| self.validators.remove(&id))
     }
 
-    /// Returns room among all answers. Peers that are no validators' nodes have half of it.
+    /// Reserves space in the global response budget. Non-validators may use half of it.
     pub(super) fn room_for_answer(&self, bytes: usize, is_validator: bool) -> Option<Room> {
         self.unread.room(bytes, if is_validator { ANSWERS_BYTES_MAX } else { ANSWERS_BYTES_MAX / 2 })
     }

@@ -1,13 +1,13 @@
-//! Room that peers take up: votes that wait to be checked (`SPEC.md` N-13), answers that nobody has read yet (N-16).
+//! Reservations that limit a peer's unverified votes (`SPEC.md` N-13) and unread responses (N-16).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// How much is taken up: bytes, or a number of things.
+/// The total reserved amount, in bytes or items.
 #[derive(Debug, Default)]
 pub struct Load(Arc<AtomicUsize>);
 
-/// A part of a [`Load`]. It is free again when this is dropped.
+/// A reservation in a [`Load`], released on drop.
 #[derive(Debug)]
 pub struct Room {
     load: Arc<AtomicUsize>,
@@ -15,7 +15,8 @@ pub struct Room {
 }
 
 impl Load {
-    /// Returns room for `amount`, unless more than `max` would be taken up. Anything fits where nothing is.
+    /// Reserves `amount`, unless the total would exceed `max`. Always succeeds if nothing is
+    /// reserved.
     #[must_use]
     pub fn room(&self, amount: usize, max: usize) -> Option<Room> {
         let before = self.amount();
@@ -26,7 +27,7 @@ impl Load {
         Some(Room { load: Arc::clone(&self.0), amount })
     }
 
-    /// Returns how much is taken up.
+    /// Returns the total reserved amount.
     #[must_use]
     pub fn amount(&self) -> usize {
         self.0.load(Ordering::Relaxed)

@@ -1,4 +1,4 @@
-//! The swarm task: its state, its loop, and how commands are carried out.
+//! The swarm task: its state, main loop and command handling.
 
 use super::behaviour::{Behaviour, BehaviourEvent};
 use super::config::{NetworkConfig, NetworkError};
@@ -28,23 +28,23 @@ use tokio::task::JoinHandle;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-/// How often what depends on time is done, besides dials.
+/// Interval of periodic maintenance other than dialling.
 const UPKEEP_TICK: Duration = Duration::from_secs(1);
 
-/// How long closing connections may take when the node stops.
+/// Time allowed for closing connections at shutdown.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A node that listens, and takes part in the network when it [runs](Self::run).
 pub struct Network {
-    /// To tell the swarm what to do.
+    /// Commands for the swarm.
     pub commands: mpsc::Sender<Command>,
-    /// This node.
+    /// This node's peer id.
     pub peer_id: PeerId,
-    /// Where it listens, with the real ports.
+    /// The bound listening addresses.
     pub listening: Vec<Multiaddr>,
-    /// Connected peers, renewed each second.
+    /// Connected peers, refreshed every second.
     pub peers: Arc<ArcSwap<Vec<PeerInfo>>>,
-    /// What was dropped or refused so far.
+    /// Counters of dropped and refused messages.
     pub counters: Counters,
     task: Task,
     receiver: mpsc::Receiver<Command>,
@@ -52,7 +52,7 @@ pub struct Network {
     early: Vec<SwarmEvent<BehaviourEvent>>,
 }
 
-/// Listens on all addresses. Registers the bytes that connections carry in `registry`.
+/// Listens on all addresses. Registers bandwidth metrics in `registry`.
 ///
 /// # Errors
 /// An address cannot be listened on, or a setting is refused by libp2p.
@@ -101,8 +101,8 @@ impl Network {
         self.task.duplicate_id = flag;
     }
 
-    /// Starts the swarm's task, which calls `events` for all that happens; it must not block. The task ends soon after `stop` is cancelled,
-    /// or all senders of commands are gone.
+    /// Spawns the swarm task, which reports to `events`. The callback must not block. The task ends
+    /// soon after `stop` is cancelled or all command senders are dropped.
     pub fn run(self, events: impl FnMut(Event) + Send + 'static, stop: CancellationToken) -> JoinHandle<()> {
         let Self { mut task, listening, receiver, active, early, .. } = self;
         task.events = Box::new(events);
@@ -115,10 +115,10 @@ impl Network {
 /// Everything the swarm task owns.
 pub(super) struct Task {
     pub(super) swarm: Swarm<Behaviour>,
-    /// Takes what happens, without blocking.
+    /// Non-blocking event callback.
     events: Box<dyn FnMut(Event) + Send>,
     pub(super) counters: Counters,
-    /// What identify must show (N-10).
+    /// The protocol version that peers must report in identify (N-10).
     pub(super) version: String,
     pub(super) topics: [(TopicHash, Topic); Topic::ALL.len()],
     pub(super) verdicts: Verdicts,
@@ -130,8 +130,8 @@ pub(super) struct Task {
 }
 
 impl Task {
-    /// Runs until told to stop. Commands and swarm events take turns in bursts, so that neither
-    /// starves the other, and what a command sends leaves with the next poll of the swarm.
+    /// Runs until stopped. Commands and swarm events alternate in bursts, so that neither starves
+    /// the other and outgoing data is sent on the next poll.
     async fn run(
         mut self,
         mut commands: mpsc::Receiver<Command>,
@@ -189,7 +189,7 @@ impl Task {
                 self.swarm.select_next_some().await;
             }
         };
-        // Whoever does not take part in closing is left behind.
+        // Do not wait long for unresponsive peers.
         let _ = tokio::time::timeout(LEAVE_TIMEOUT, closed).await;
     }
 
@@ -244,7 +244,7 @@ impl Task {
         }
     }
 
-    /// Tells gossipsub what is to be done with a message (N-13).
+    /// Passes a verdict to gossipsub (N-13).
     pub(super) fn judge(&mut self, (message, peer): &Waiting, verdict: Verdict) {
         let acceptance = match verdict {
             Verdict::Accept => MessageAcceptance::Accept,
@@ -266,12 +266,11 @@ impl Task {
         }
     }
 
-    /// Reports that no answer will come.
     pub(super) fn request_failed(&mut self, id: OutboundId, failure: RequestFailure) {
         self.notify(Event::RequestFailed { id, failure });
     }
 
-    /// Reports something.
+    /// Reports an event.
     pub(super) fn notify(&mut self, event: Event) {
         (self.events)(event);
     }
@@ -292,12 +291,12 @@ impl Task {
             return self.part_with_greediest();
         };
         rooms.push(shared);
-        // An error means that the asker is gone or has waited too long.
+        // An error means that the requester is gone or has waited too long.
         let _ = self.swarm.behaviour_mut().requests.send_response(channel, Answer { body, rooms });
     }
 }
 
-/// Waits for a moment; for ever if there is none.
+/// Sleeps until `at`, or forever if it is `None`.
 async fn until(at: Option<Instant>) {
     match at {
         Some(at) => tokio::time::sleep_until(at.into()).await,

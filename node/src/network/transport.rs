@@ -1,4 +1,4 @@
-//! TCP and QUIC with DNS in front, and listening on them.
+//! The TCP and QUIC transports, with DNS resolution and listeners.
 
 use super::behaviour::{Behaviour, BehaviourEvent};
 use super::config::{NetworkConfig, NetworkError};
@@ -16,20 +16,20 @@ use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 use std::time::Duration;
 
-/// How long listening may take to begin.
+/// Timeout for the listeners to start.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// A QUIC connection without a sign of life is given up after so long, in milliseconds.
+/// Idle timeout of a QUIC connection, in milliseconds.
 const QUIC_IDLE_TIMEOUT_MS: u32 = 5_000;
-/// A sign of life is sent so often.
+/// Interval between QUIC keep-alive packets.
 const QUIC_KEEP_ALIVE: Duration = Duration::from_millis(1_500);
-/// Bytes that a peer may send ahead of what was read from one stream of a QUIC connection; 10 MB/s over 100 ms.
+/// QUIC receive window per stream, in bytes. Allows 10 MB/s at a 100 ms round trip.
 const QUIC_STREAM_BYTES_MAX: u32 = 1024 * 1024;
-/// Bytes that a peer may send ahead of what was read from all streams of a QUIC connection together.
+/// QUIC receive window per connection, in bytes.
 const QUIC_CONNECTION_BYTES_MAX: u32 = 2 * QUIC_STREAM_BYTES_MAX;
-/// A connection that no protocol uses is closed after so long.
+/// Time after which a connection that no protocol uses is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-// Each step of libp2p's builder has a type of its own that cannot be written down.
+// This is a macro because the types of libp2p's builder steps cannot be named.
 macro_rules! transports {
     ($keypair:expr) => {
         SwarmBuilder::with_existing_identity($keypair)
@@ -52,8 +52,9 @@ macro_rules! finished {
     };
 }
 
-/// Returns the settings of QUIC. A peer that was killed says no goodbye: until its connection is given up, gossip and requests are lost although
-/// it may have restarted and connected again. Bytes that arrive in the wrong order take up memory until the missing ones come, which may be never.
+/// Returns the QUIC settings. The idle timeout is short because a killed peer's stale connection
+/// swallows gossip and requests, even after the peer reconnects. The windows are small because
+/// out-of-order data is buffered until the gap fills, which may never happen.
 fn quic_config(mut config: quic::Config) -> quic::Config {
     config.max_idle_timeout = QUIC_IDLE_TIMEOUT_MS;
     config.keep_alive_interval = QUIC_KEEP_ALIVE;
@@ -62,8 +63,8 @@ fn quic_config(mut config: quic::Config) -> quic::Config {
     config
 }
 
-/// A swarm that neither listens nor dials yet. Where the system has no usable DNS configuration,
-/// a default one is taken: names may not resolve then, but addresses in numbers still work.
+/// Builds a swarm that is not yet listening or dialling. Without a usable system DNS configuration
+/// it uses a default one, so that at least IP addresses work.
 pub(super) fn swarm(
     keypair: Keypair,
     behaviour: Behaviour,
@@ -79,15 +80,15 @@ pub(super) fn swarm(
     }
 }
 
-/// What came of listening.
+/// The result of starting the listeners.
 pub(super) struct Listening {
-    /// The real addresses.
+    /// The bound addresses.
     pub(super) addresses: Vec<Multiaddr>,
-    /// What else happened meanwhile, for the swarm task to handle.
+    /// Other events that arrived meanwhile, for the swarm task to handle.
     pub(super) early: Vec<SwarmEvent<BehaviourEvent>>,
 }
 
-/// Listens on all addresses; returns the real ones once each listener has at least one.
+/// Listens on all addresses; returns the bound ones once each listener has at least one.
 ///
 /// # Errors
 /// [`NetworkError::Listen`] names the address that cannot be listened on.
@@ -142,9 +143,9 @@ fn cause(error: TransportError<io::Error>) -> io::Error {
     }
 }
 
-/// Whether the address can be bound. libp2p shares TCP ports, so that two nodes could listen on one
-/// port and each get half of the connections: a listener that does not share finds out first. For
-/// QUIC, libp2p hides the system's error deep inside its own.
+/// Checks that an address can be bound. libp2p reuses TCP ports, so two nodes could otherwise share
+/// one port and each get half of the connections. For QUIC, this exposes the OS error that libp2p
+/// hides.
 fn check_free(address: &Multiaddr) -> io::Result<()> {
     let mut parts = address.iter();
     let ip = match parts.next() {

@@ -1,4 +1,4 @@
-//! Who is connected and who should be: dials, blocks, and what is done as time passes.
+//! Peer management: dials, bans and periodic maintenance.
 
 use super::addresses::usable;
 use super::config::NetworkConfig;
@@ -26,9 +26,9 @@ pub(super) struct PeerManager {
     pub(super) penalties: Penalties,
     /// Peers to dial.
     pub(super) discovery: Discovery,
-    /// Dials on the way.
+    /// Dials in progress.
     pub(super) dials: HashMap<ConnectionId, Target>,
-    /// Whether peers are searched in the distributed hash table.
+    /// Whether to discover peers through the DHT.
     pub(super) search: bool,
     /// The connected peers, for readers.
     pub(super) snapshot: Arc<ArcSwap<Vec<PeerInfo>>>,
@@ -36,18 +36,18 @@ pub(super) struct PeerManager {
     pub(super) bootstrap: Arc<ArcSwap<Vec<BootstrapInfo>>>,
     /// Whether this node takes part in the network.
     pub(super) active: bool,
-    /// How many peers may be connected besides nodes of validators (N-19).
+    /// Maximum number of connected non-validator peers (N-19).
     peers_max: usize,
     /// Nodes of validators.
     pub(super) validators: Arc<ArcSwap<HashSet<PeerId>>>,
-    /// Whether votes have to be passed on.
+    /// Demand for relayed votes.
     pub(super) relay_needs: Arc<RelayNeeds>,
     /// Peers that may follow later rules.
     pub(super) rules: Arc<PeerRules>,
 }
 
 impl PeerManager {
-    /// Nobody is connected, and the bootstrap peers are to be dialled.
+    /// Creates a manager with no connections and all bootstrap peers due.
     pub(super) fn new(config: &NetworkConfig, own: PeerId, now: Instant) -> Self {
         Self {
             peers: Peers::default(),
@@ -65,23 +65,23 @@ impl PeerManager {
         }
     }
 
-    /// Returns when a dial is due.
+    /// Returns the time of the next dial.
     pub(super) fn next_dial(&self) -> Option<Instant> {
         self.discovery.next().filter(|_| self.active)
     }
 
-    /// Returns whether a peer is the node of a validator, as far as is known.
+    /// Returns whether a peer is known to be a validator.
     pub(super) fn is_validator(&self, peer: &PeerId) -> bool {
         self.validators.load().contains(peer)
     }
 
-    /// Returns whether a peer that has gone is dialled at once (N-18). Others may come back by themselves: nobody makes a node dial many peers by
-    /// coming and going.
+    /// Returns whether to redial a disconnected peer at once (N-18). Most inbound peers must
+    /// reconnect themselves, so that an attacker cannot trigger many dials by coming and going.
     pub(super) fn is_missed(&self, peer: &PeerId, gone: &Peer) -> bool {
         !gone.inbound || self.peers.len() < PEERS_WANTED || self.is_important(&Target::Peer(*peer))
     }
 
-    /// Returns whether a dial is made however many are on the way.
+    /// Returns whether a target is exempt from the limit on concurrent dials.
     fn is_important(&self, target: &Target) -> bool {
         match target {
             Target::Peer(peer) => self.discovery.is_bootstrap(peer) || self.is_validator(peer),
@@ -89,7 +89,7 @@ impl PeerManager {
         }
     }
 
-    /// Whom to part with, if there are too many besides nodes of validators (N-19).
+    /// Returns the peer to disconnect if there are too many non-validators (N-19).
     fn surplus(&self, now: Instant) -> Option<PeerId> {
         let validators = self.validators.load();
         if self.peers.count(|peer| !validators.contains(peer)) <= self.peers_max {
@@ -107,14 +107,14 @@ impl Task {
             return;
         }
         let PeerManager { peers, penalties, discovery, .. } = &mut self.manager;
-        // N-18
+        // Dial the peers whose backoff has ended (N-18).
         for Dial { target, addresses } in discovery.due(now, |peer| peers.contains(peer) || penalties.is_banned(peer)) {
             if self.manager.dials.len() >= DIALS_MAX && !self.manager.is_important(&target) {
-                continue; // Its turn comes again while few peers are connected.
+                continue; // rescheduled if few peers are connected
             }
             let options = match &target {
-                // Not from the listening port: two nodes that dial each other at the same moment
-                // would open one connection from both ends, which neither side can use.
+                // Dial from a new port. If two nodes dial each other from their listening ports at
+                // once, the TCP simultaneous open yields an unusable connection.
                 Target::Peer(peer) => DialOpts::peer_id(*peer)
                     .addresses(addresses)
                     .extend_addresses_through_behaviour()
@@ -132,7 +132,7 @@ impl Task {
         }
     }
 
-    /// Parts with all peers and lets nobody in any more, or takes part again.
+    /// Enables or disables networking. Disabling it disconnects and refuses all peers.
     pub(super) fn set_active(&mut self, active: bool, now: Instant) {
         if std::mem::replace(&mut self.manager.active, active) == active {
             return;
@@ -149,7 +149,7 @@ impl Task {
         }
     }
 
-    /// Everything else that depends on time.
+    /// Runs periodic maintenance.
     pub(super) fn on_upkeep_tick(&mut self, now: Instant) {
         for peer in self.manager.penalties.expire(now) {
             self.swarm.behaviour_mut().blocked.unblock_peer(peer);
@@ -162,7 +162,7 @@ impl Task {
         }
         self.inbound.forget_closed();
         self.renew_relays(now);
-        // Whoever is a validator no more takes the place of another peer.
+        // Former validators now count towards the peer limit.
         self.prune(now);
         let PeerManager { peers, discovery, .. } = &mut self.manager;
         discovery.reschedule(peers.len(), now, |peer| peers.contains(peer));
@@ -189,11 +189,11 @@ impl Task {
 
     /// Closes all connections with a peer.
     pub(super) fn disconnect(&mut self, peer: PeerId) {
-        // An error means that there is none.
+        // An error means that the peer is not connected.
         let _ = self.swarm.disconnect_peer_id(peer);
     }
 
-    /// Parts with the peer that keeps most answers unread, so that there is room for others (N-16).
+    /// Disconnects the peer with the most unread responses, to make room for others (N-16).
     pub(super) fn part_with_greediest(&mut self) {
         let PeerManager { peers, discovery, validators, .. } = &self.manager;
         let validators = validators.load();
@@ -203,7 +203,7 @@ impl Task {
         }
     }
 
-    /// Parts with a peer when too many are connected (N-19).
+    /// Disconnects a peer when too many are connected (N-19).
     pub(super) fn prune(&mut self, now: Instant) {
         if let Some(peer) = self.manager.surplus(now) {
             self.manager.discovery.forget(&peer);
@@ -211,7 +211,7 @@ impl Task {
         }
     }
 
-    /// Keeps where a peer of this network says it can be reached.
+    /// Stores the addresses that an identified peer advertises.
     pub(super) fn learn_addresses(&mut self, peer: PeerId, claimed: Vec<Multiaddr>) {
         let remote = self.manager.peers.peer(&peer).map(|peer| &peer.address);
         let addresses = usable(peer, claimed, remote);
@@ -222,7 +222,7 @@ impl Task {
         self.manager.discovery.connected(peer, addresses);
     }
 
-    /// Dials a peer unless it is connected, blocked, or this node.
+    /// Dials a peer unless it is connected, banned, or this node.
     pub(super) fn dial(&mut self, peer: PeerId, addresses: Vec<Multiaddr>, now: Instant) {
         let own = peer == *self.swarm.local_peer_id();
         if own || self.manager.peers.contains(&peer) || self.manager.penalties.is_banned(&peer) {
@@ -262,13 +262,13 @@ impl Task {
         }
     }
 
-    /// Blocks a peer until it is unbanned.
+    /// Bans a peer until it is explicitly unbanned.
     pub(super) fn ban(&mut self, peer: PeerId) {
         self.manager.penalties.ban(peer);
         self.swarm.behaviour_mut().blocked.block_peer(peer);
     }
 
-    /// Lifts a block and forgets all penalties.
+    /// Lifts a ban and clears all penalties.
     pub(super) fn unban(&mut self, peer: &PeerId) {
         self.manager.penalties.forgive(peer);
         self.swarm.behaviour_mut().blocked.unblock_peer(*peer);

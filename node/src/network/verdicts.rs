@@ -1,4 +1,4 @@
-//! Gossiped messages that wait for a verdict (N-13). Votes do not: they are never forwarded.
+//! Gossip messages awaiting a verdict (N-13). Votes need none, since they are never forwarded.
 
 use super::{GossipId, Room};
 use crate::bounds::{VERDICT_MS_MAX, VERDICTS_PENDING_MAX};
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 /// A message, and the peer that it came from.
 pub(super) type Waiting = (MessageId, PeerId);
 
-/// The messages that wait, by the number given to them.
+/// Messages awaiting a verdict, by id.
 #[derive(Debug, Default)]
 pub(super) struct Verdicts {
     next: u64,
@@ -21,12 +21,12 @@ pub(super) struct Verdicts {
 struct Pending {
     message: Waiting,
     since: Instant,
-    /// The part of its peer's room that it takes up.
+    /// The message's reservation in its peer's budget.
     _room: Option<Room>,
 }
 
 impl Verdicts {
-    /// Numbers a message, which takes up `room` until its verdict.
+    /// Registers a message and returns its id. `room` is held until the verdict.
     pub(super) fn wait_for(&mut self, message: Waiting, room: Option<Room>, now: Instant) -> GossipId {
         let id = self.next;
         self.next = self.next.wrapping_add(1);
@@ -34,13 +34,13 @@ impl Verdicts {
         GossipId(id)
     }
 
-    /// Returns the message of a verdict; none if it came twice or too late.
+    /// Removes the message that a verdict is for. Returns `None` for a duplicate or late verdict.
     pub(super) fn take(&mut self, id: GossipId) -> Option<Waiting> {
         self.waiting.remove(&id.0).map(|pending| pending.message)
     }
 
-    /// Returns the oldest message when it has waited too long, for a verdict may get lost, or when more wait than there is room for:
-    /// it is to be ignored.
+    /// Removes the oldest message if its verdict is overdue, and so perhaps lost, or if too many
+    /// are waiting. The caller should ignore that message.
     pub(super) fn take_overdue(&mut self, now: Instant) -> Option<Waiting> {
         let is_full = self.waiting.len() > VERDICTS_PENDING_MAX;
         let longest = Duration::from_millis(VERDICT_MS_MAX);
@@ -60,14 +60,14 @@ mod tests {
 
     #[test]
     fn a_verdict_is_taken_once() {
-        // N-13
+        // A message gets one verdict (N-13).
         let mut verdicts = Verdicts::default();
         let id = verdicts.wait_for(message(1), None, Instant::now());
         assert!(verdicts.take(id).is_some());
         assert!(verdicts.take(id).is_none());
     }
 
-    /// Verdicts are dropped when too many commands wait.
+    /// Verdicts are lost when the command queue is full.
     #[test]
     fn a_message_whose_verdict_is_lost_is_ignored_after_seven_seconds_n_13() {
         let (mut verdicts, begin) = (Verdicts::default(), Instant::now());
@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn the_oldest_message_is_overdue_when_too_many_wait() {
-        // N-13
+        // The oldest message is ignored on overflow (N-13).
         let (mut verdicts, now) = (Verdicts::default(), Instant::now());
         let first = message(0);
         verdicts.wait_for(first.clone(), None, now);

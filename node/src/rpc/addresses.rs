@@ -15,7 +15,7 @@ use timecoin_protocol::amount::Amount;
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::{Lock, Utxo};
 
-/// The methods of this subject.
+/// The methods in this module.
 pub const METHODS: &[Method] = &[
     Method {
         name: "validateaddress",
@@ -81,24 +81,24 @@ fn validate_address(context: &Context, args: &Args) -> Answer {
     })
 }
 
-/// Sums of units; they never exceed the supply, which fits.
+/// Balances in units. They cannot overflow, since they never exceed the supply.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Balance {
-    /// Can be spent now.
+    /// Amount spendable now.
     pub spendable: u64,
-    /// There once all final transactions are in blocks.
+    /// Balance once all final transactions are in blocks.
     #[serde(rename = "final")]
     pub finally: u64,
     committed: u64,
-    /// On its way by transactions that are not final.
+    /// Incoming amount in transactions that are not final.
     pub pending: u64,
-    /// In bonds of validators.
+    /// Amount in validator bonds.
     pub bonded: u64,
-    /// In bonds that were withdrawn.
+    /// Amount in withdrawn bonds.
     pub unbonding: u64,
-    /// Height of the first block that can spend all that is unbonding.
+    /// First height at which all unbonding outputs can be spent.
     pub unbonding_until: Option<u64>,
-    /// Earned by validators and not paid yet.
+    /// Unpaid validator rewards.
     pub rewards: u64,
     /// Height of the first block that can pay the rewards.
     rewards_from: Option<u64>,
@@ -157,7 +157,8 @@ fn balance(context: &Context, args: &Args) -> Answer {
     super::context::answer(balance_of(context, &owner, usize::MAX)?.0)
 }
 
-/// Returns the money and the rewards of an owner, and whether all outputs are counted: the largest are, and at least `outputs_max`.
+/// Returns an owner's balance and rewards, and whether all outputs were counted. Counts at least
+/// the `outputs_max` largest.
 ///
 /// # Errors
 /// Storage failed.
@@ -170,7 +171,7 @@ pub fn balance_of(context: &Context, owner: &Owner, outputs_max: usize) -> Resul
     })
 }
 
-/// Returns the money of an owner after the last block of `state`, without what burns when it is spent (L-12).
+/// Returns an owner's balance at `state`, excluding amounts that spending would burn (L-12).
 pub fn sum_up(context: &Context, owner: &Owner, state: &ChainState) -> Result<Balance, RpcError> {
     Ok(sum_largest(context, owner, state, usize::MAX)?.0)
 }
@@ -195,8 +196,8 @@ fn sum_largest(
             if !can_spend && matches!(utxo.output.lock, Lock::Unbonding { .. }) {
                 sums.unbonding_until = sums.unbonding_until.max(utxo.height.checked_add(unbonding_blocks));
             }
-            // A block may have come since the pool was read, or its transactions may not have left
-            // the pool yet: no output counts twice.
+            // The pool snapshot may still hold committed transactions. Do not count their outputs
+            // twice.
             pool.forget(outpoint);
         }
         after = page.last().map(|(outpoint, utxo)| Rank::of(*outpoint, utxo));

@@ -15,14 +15,14 @@ pub struct Args {
 
 /// A type that a parameter can have.
 pub trait FromParam: Sized {
-    /// What is expected, for error messages: "64 hexadecimal digits".
+    /// Description of the type for error messages, such as "64 hexadecimal digits".
     const EXPECTED: &'static str;
-    /// The value, or `None` if it is something else.
+    /// Converts a JSON value, or returns `None` if it has the wrong type.
     fn from_param(value: &Value) -> Option<Self>;
 }
 
 impl Args {
-    /// Reads the `params` of a request to `method`; absent ones are as good as an empty list.
+    /// Parses the `params` of a request to `method`. Absent parameters count as an empty list.
     ///
     /// # Errors
     /// Not a list or an object, too many parameters, or a name that the method does not have.
@@ -64,20 +64,20 @@ impl Args {
         RpcError::new(code::INVALID_PARAMS, message, "bad-parameter", "see `help METHOD` (`time-cli rpc help METHOD`)")
     }
 
-    /// The method that is called.
+    /// Returns the method that is called.
     #[must_use]
     pub const fn method(&self) -> &'static Method {
         self.method
     }
 
-    /// The value of a parameter as it came.
+    /// Returns the raw value of a parameter.
     #[must_use]
     pub fn value(&self, name: &str) -> Option<&Value> {
         let at = self.method.params.iter().position(|param| param.name == name)?;
         self.values.get(at)?.as_ref()
     }
 
-    /// A parameter that may be left out.
+    /// Returns an optional parameter.
     ///
     /// # Errors
     /// It has the wrong type.
@@ -89,7 +89,7 @@ impl Args {
         }
     }
 
-    /// A parameter that must be there.
+    /// Returns a required parameter.
     ///
     /// # Errors
     /// It is missing or has the wrong type.
@@ -98,7 +98,7 @@ impl Args {
     }
 }
 
-/// What a value is, short enough for an error message.
+/// Describes a value briefly, for an error message.
 #[must_use]
 pub fn describe(value: &Value) -> String {
     match value {
@@ -196,7 +196,7 @@ impl FromParam for BlockId {
     }
 }
 
-/// How much to show: 0, 1, 2; `false` and `true` stand for 0 and 1.
+/// Level of detail: 0, 1 or 2. `false` and `true` mean 0 and 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Verbosity(pub u64);
 

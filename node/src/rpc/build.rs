@@ -1,4 +1,4 @@
-//! Reads what `createrawtransaction` is told into a transaction body.
+//! Builds a transaction body from the parameters of `createrawtransaction`.
 
 use super::args::{Args, describe};
 use super::context::Context;
@@ -12,7 +12,7 @@ use timecoin_protocol::transaction::{Input, Lock, OutPoint, Output, TransactionB
 /// Returns the body that the parameters `inputs`, `outputs`, `signers` and `memo` describe.
 ///
 /// # Errors
-/// One of them is not understood, or there are more than a transaction may have (L-2).
+/// A parameter is malformed or exceeds a transaction limit (L-2).
 pub fn body(args: &Args, context: &Context) -> Result<TransactionBody, RpcError> {
     let inputs: Vec<Value> = args.required("inputs")?;
     if inputs.len() > INPUTS_MAX {
@@ -26,7 +26,7 @@ pub fn body(args: &Args, context: &Context) -> Result<TransactionBody, RpcError>
     Ok(TransactionBody { inputs, outputs, memo: memo(args.value("memo"))?, signers: signers(args)? })
 }
 
-/// Returns the keys that will sign, in the order of L-6.
+/// Returns the signers' keys, sorted (L-6).
 fn signers(args: &Args) -> Result<Vec<PublicKey>, RpcError> {
     let wrong =
         |value: &Value| RpcError::bad_parameter("signers", "public keys of 64 hexadecimal digits", &describe(value));
@@ -38,7 +38,8 @@ fn signers(args: &Args) -> Result<Vec<PublicKey>, RpcError> {
     Ok(signers)
 }
 
-/// An input as `{"txid": hash, "vout": integer, "amount": units}`. Without an amount, the node looks it up.
+/// Parses an input: `{"txid": hash, "vout": integer, "amount": units}`. Without an amount, the node
+/// looks it up.
 fn input(value: &Value, context: &Context) -> Result<Input, RpcError> {
     let expected = "objects {\"txid\": hash, \"vout\": integer, \"amount\": units}";
     let wrong = || RpcError::bad_parameter("inputs", expected, &value.to_string());
@@ -58,7 +59,7 @@ fn unknown(outpoint: &OutPoint) -> RpcError {
     .with("outpoint", outpoint.to_string())
 }
 
-/// An outpoint as `{"txid": hash, "vout": integer}` or as the text `txid:vout`.
+/// Parses an outpoint given as `{"txid": hash, "vout": integer}` or as the text `txid:vout`.
 #[must_use]
 pub fn outpoint(value: &Value) -> Option<OutPoint> {
     if let Some((txid, index)) = value.as_str().and_then(|text| text.split_once(':')) {
@@ -97,7 +98,7 @@ fn units(value: &Value) -> Result<Amount, RpcError> {
     value.as_u64().map(Amount).ok_or_else(|| RpcError::bad_parameter("outputs", expected, &describe(value)))
 }
 
-/// `{address: units, …}`
+/// Parses outputs given as `{address: units, …}`.
 fn short_outputs(fields: &Map<String, Value>, context: &Context) -> Result<Vec<Output>, RpcError> {
     let one = |(address, amount): (&String, &Value)| {
         Ok(Output { amount: units(amount)?, lock: Lock::Address(context.owner(address)?) })
@@ -105,7 +106,8 @@ fn short_outputs(fields: &Map<String, Value>, context: &Context) -> Result<Vec<O
     fields.iter().map(one).collect()
 }
 
-/// `{"amount": units, "address": address}`, or `"bond"` or `"unbonding"` with `{"validator": key, "owner": address}`
+/// Parses an output: `{"amount": units, "address": address}`, or `"bond"` or `"unbonding"` with
+/// `{"validator": key, "owner": address}`.
 fn long_output(fields: &Map<String, Value>, context: &Context) -> Result<Output, RpcError> {
     let amount = units(fields.get("amount").unwrap_or(&Value::Null))?;
     let wrong = || not_output(&Value::Object(fields.clone()));

@@ -1,4 +1,5 @@
-//! Counts and times calls. The labels are names of methods in the table and four outcomes, so callers cannot make more of them.
+//! Counts and times RPC calls. Labels are limited to known methods and four outcomes, so callers
+//! cannot create time series.
 
 use super::error::{RpcError, code};
 use super::table::{Answer, Method};
@@ -8,7 +9,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 use std::time::Duration;
 
-/// Upper bounds of the buckets of durations, in seconds.
+/// Upper bounds of the duration buckets, in seconds.
 const DURATION_SECONDS: [f64; 5] = [0.001, 0.01, 0.1, 1.0, 10.0];
 
 /// Name and value of a label.
@@ -29,7 +30,7 @@ impl Default for Calls {
 }
 
 impl Calls {
-    /// Returns counters that `registry` shows under `timecoin_rpc_`.
+    /// Creates the counters and registers them under `timecoin_rpc_`.
     #[must_use]
     pub fn registered(registry: &mut Registry) -> Self {
         let calls = Self::default();
@@ -50,7 +51,7 @@ impl Calls {
     }
 }
 
-/// Returns who is at fault for an error.
+/// Returns the outcome label of an error, which names the side at fault.
 fn outcome(error: &RpcError) -> &'static str {
     match error.code {
         code::INTERNAL => "failed",

@@ -17,7 +17,7 @@ use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::trust::Checkpoint;
 use timecoin_protocol::validator::Height;
 
-/// The methods of this subject.
+/// The methods in this module.
 pub const METHODS: &[Method] = &[
     Method {
         name: "getblockchaininfo",
@@ -178,7 +178,7 @@ fn txout_set_info(context: &Context, _: &Args) -> Answer {
     }))
 }
 
-/// A block that was asked for: genesis has a description in the place of a block.
+/// A requested block, or the genesis description at height 0.
 enum Found {
     Genesis,
     Block(Arc<CommittedBlock>),
@@ -243,14 +243,14 @@ fn block_header(context: &Context, args: &Args) -> Answer {
     }
 }
 
-/// Adds what depends on the rest of the chain.
+/// Adds the fields that depend on later blocks.
 fn placed(context: &Context, height: Height, mut shape: Value) -> Answer {
     let next = if height < context.view.state.load().height { hash_at(context, height.next())? } else { None };
     shape::extend(&mut shape, json!({"confirmations": context.confirmations(height.0), "nextblockhash": next}));
     Ok(shape)
 }
 
-/// Genesis is no block: it has outputs, but no header, proposer or commit.
+/// Describes genesis, which has outputs but no header, proposer or commit.
 fn genesis(context: &Context, verbosity: Verbosity) -> Answer {
     let genesis = &context.view.genesis;
     if verbosity == Verbosity(0) {

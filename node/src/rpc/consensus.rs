@@ -20,7 +20,7 @@ use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::{Lock, Output};
 use timecoin_protocol::validator::{Round, Validator, ValidatorSet};
 
-/// The methods of this subject.
+/// The methods in this module.
 pub const METHODS: &[Method] = &[
     Method {
         name: "masternodelist",
@@ -128,7 +128,8 @@ fn masternode_list(context: &Context, _: &Args) -> Answer {
     Ok(list.collect())
 }
 
-/// What a validator did twice, and the block that takes it the vote: none yet while there is only evidence.
+/// Describes a validator's offence and the block that removed its vote, if there is one
+/// yet.
 fn offender(context: &Context, state: &ChainState, key: &PublicKey) -> Value {
     if let Some(offender) = state.offenders.get(key) {
         return json!({ "kind": offender.kind, "height": offender.height });
@@ -137,7 +138,7 @@ fn offender(context: &Context, state: &ChainState, key: &PublicKey) -> Value {
     kind.map_or(Value::Null, |kind| json!({ "kind": kind, "height": null }))
 }
 
-/// Returns the blocks that a validator signed, out of those that this node saw since it started (S-15).
+/// Returns how many of the blocks observed since startup a validator signed (S-15).
 fn participation(seen: &Participation) -> Value {
     json!({
         "blocks": seen.blocks,
@@ -208,7 +209,7 @@ fn bond_changes(context: &Context, state: &ChainState, key: &PublicKey) -> bool 
     })
 }
 
-/// Returns the height from which the withdrawn bond of a validator that is leaving can be spent.
+/// Returns the first height at which a leaving validator's withdrawn bond can be spent.
 fn bond_free(context: &Context, state: &ChainState, key: &PublicKey) -> Result<Option<u64>, RpcError> {
     let is_leaving = Standing::of(key, state, &bonded(state)).is_some_and(|standing| standing.place == Place::Leaving);
     let sets = [Arc::clone(&state.validators), state.set_of_next_epoch()];
@@ -219,7 +220,7 @@ fn bond_free(context: &Context, state: &ChainState, key: &PublicKey) -> Result<O
     }
 }
 
-/// Whether `key` precommitted the last block; unknown if it had no vote then.
+/// Returns whether `key` precommitted the last block; unknown if it had no vote then.
 fn signed(last: &CommittedBlock, state: &ChainState, key: &PublicKey) -> Option<bool> {
     let index = state.signers.validators.index_of(key)?;
     Some(last.commit.signatures.iter().any(|signature| signature.validator == index))
@@ -229,7 +230,7 @@ fn consensus_info(context: &Context, _: &Args) -> Answer {
     let (state, gauges) = (context.view.state.load(), context.view.gauges.load());
     let params = &context.view.genesis.params;
     let height = state.height.next();
-    // The round is of the last turn; after a block that is not counted yet it starts anew.
+    // The gauges may lag by a block, in which case the round is 0.
     let round = Round(if gauges.height == state.height.0 { gauges.round } else { 0 });
     Ok(json!({
         "height": height,

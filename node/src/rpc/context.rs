@@ -1,4 +1,4 @@
-//! What every method has at hand.
+//! State shared by all RPC methods.
 
 use super::bounds::{READ_ATTEMPTS_MAX, STORAGE_READS_MAX};
 use super::calls::Calls;
@@ -17,10 +17,10 @@ use timecoin_protocol::transaction::{OutPoint, Output};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-/// What every method has at hand.
+/// State shared by all RPC methods.
 #[derive(Debug)]
 pub struct Context {
-    /// The node.
+    /// The node's view.
     pub view: Arc<View>,
     /// Counts of finished calls.
     pub calls: Calls,
@@ -34,7 +34,7 @@ pub struct Context {
 }
 
 impl Context {
-    /// A context over a view.
+    /// Creates a context for a view.
     #[must_use]
     pub fn new(view: Arc<View>, calls: Calls, stop: CancellationToken, unsafe_methods: bool) -> Self {
         Self {
@@ -47,13 +47,13 @@ impl Context {
         }
     }
 
-    /// The same with another bound on reads of the database at once.
+    /// Sets the maximum number of concurrent database reads.
     #[must_use]
     pub fn with_reads(self, reads_max: usize) -> Self {
         Self { reads: Arc::new(Semaphore::new(reads_max)), ..self }
     }
 
-    /// Runs something that may read the database, on a thread that may block.
+    /// Runs a database read on a blocking thread.
     ///
     /// # Errors
     /// Those of `read`; internal if it panicked or the node is stopping.
@@ -71,8 +71,8 @@ impl Context {
         .map_err(|_| RpcError::internal("the read did not end"))?
     }
 
-    /// Repeats a read of pool and chain until no block came in between, so that it sees both at
-    /// one height; after [`READ_ATTEMPTS_MAX`] attempts the last one counts.
+    /// Retries `read` until no block arrives during it, so that it sees the pool and the chain at
+    /// one height. Returns the last result after [`READ_ATTEMPTS_MAX`] attempts.
     ///
     /// # Errors
     /// Those of `read`.
@@ -88,13 +88,13 @@ impl Context {
         }
     }
 
-    /// Kind of network.
+    /// Returns the kind of network.
     #[must_use]
     pub fn network(&self) -> NetworkKind {
         self.view.network()
     }
 
-    /// Whether the node is level with its peers.
+    /// Returns whether the node is in sync with its peers.
     #[must_use]
     pub fn synced(&self) -> bool {
         self.view.synced.load(Ordering::Relaxed)
@@ -110,16 +110,16 @@ impl Context {
         }
     }
 
-    /// The text of an address on this network.
+    /// Returns the text of an address on this network.
     #[must_use]
     pub fn address(&self, owner: &Owner) -> String {
         address_text(owner, self.network())
     }
 
-    /// Reads an address of this network.
+    /// Parses an address of this network.
     ///
     /// # Errors
-    /// It is not one; the message says why.
+    /// The address is invalid; the message says why.
     pub fn owner(&self, address: &str) -> Result<Owner, RpcError> {
         parse_address(address, self.network()).map_err(|error| {
             let hint = format!("addresses of this network begin with {}1", self.network().prefix());
@@ -132,20 +132,20 @@ impl Context {
         })
     }
 
-    /// Blocks from `height` up to the last one, both counted; 0 if there is no such block yet.
+    /// Returns the number of blocks from `height` to the tip, inclusive, or 0 above the tip.
     #[must_use]
     pub fn confirmations(&self, height: u64) -> u64 {
         (self.view.state.load().height.0 + 1).saturating_sub(height)
     }
 
-    /// Where a transaction stands, from memory only: the pool and recent outcomes.
+    /// Returns a transaction's status from the pool or recent outcomes, without reading storage.
     #[must_use]
     pub fn recent_outcome(&self, txid: &Txid) -> Option<Outcome> {
         let pooled = self.view.pool.get(txid).map(|entry| entry.outcome());
         pooled.or_else(|| self.view.outcomes.get(txid).map(|outcome| outcome.clone()))
     }
 
-    /// The output at `outpoint`, spent or not: of the pool, of a block, or of genesis.
+    /// Looks up an output, spent or not, in the pool, the blocks or genesis.
     ///
     /// # Errors
     /// Storage failed.
@@ -165,7 +165,7 @@ impl Context {
     }
 }
 
-/// The answer of a method whose result serializes.
+/// Serializes a method's result.
 ///
 /// # Errors
 /// Internal: the value has no JSON form.

@@ -6,7 +6,7 @@ use super::error::{RpcError, code};
 use super::table::{self, Access, Answer, Handler, Method, optional};
 use serde_json::json;
 
-/// The methods of this subject.
+/// The methods in this module.
 pub const METHODS: &[Method] = &[
     Method {
         name: "help",
@@ -50,7 +50,7 @@ pub const METHODS: &[Method] = &[
     },
 ];
 
-/// What a code means, in a few words.
+/// Returns a short description of an error code.
 #[must_use]
 pub const fn code_meaning(code: i32) -> &'static str {
     match code {

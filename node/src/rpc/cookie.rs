@@ -1,4 +1,5 @@
-//! The cookie: a password made anew at each start, in a file that only the node's user can read.
+//! Cookie authentication: a new password on each start, in a file that only the node's user can
+//! read.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use rand::TryRng;
@@ -6,7 +7,7 @@ use std::fs::{OpenOptions, symlink_metadata};
 use std::io::{Error, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
-/// User name that goes with the cookie's password, as Bitcoin has it.
+/// User name for cookie authentication, as in Bitcoin.
 pub const COOKIE_USER: &str = "__cookie__";
 
 /// A cookie file of this run.
@@ -17,8 +18,8 @@ pub struct Cookie {
 }
 
 impl Cookie {
-    /// Makes a password and writes `__cookie__:<password>` to `path`, mode 0600, in the place of a
-    /// file that an earlier run left there.
+    /// Generates a password and writes `__cookie__:<password>` to `path` with mode 0600, replacing
+    /// any stale cookie.
     ///
     /// # Errors
     /// The path is a symbolic link or a directory, cannot be written, or the system has no
@@ -29,7 +30,7 @@ impl Cookie {
         rand::rngs::SysRng.try_fill_bytes(&mut password).map_err(Error::other)?;
         let content = format!("{COOKIE_USER}:{}", hex::encode(password));
         let mut options = OpenOptions::new();
-        // `create_new` neither follows a link nor opens what somebody else put there meanwhile.
+        // `create_new` neither follows a link nor opens a file created in the meantime.
         options.write(true).create_new(true);
         #[cfg(unix)]
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
@@ -41,13 +42,13 @@ impl Cookie {
         Ok(Self { path: path.to_owned(), content })
     }
 
-    /// What a request's `Authorization` header must be.
+    /// Returns the expected `Authorization` header.
     #[must_use]
     pub fn authorization(&self) -> String {
         format!("Basic {}", BASE64_STANDARD.encode(&self.content))
     }
 
-    /// Removes the file, if it is still the one of this run.
+    /// Removes the file if it still holds this run's cookie.
     pub fn remove(&self) {
         match std::fs::read_to_string(&self.path) {
             Ok(content) if content == self.content => {

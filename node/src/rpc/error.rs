@@ -1,5 +1,4 @@
-//! What a client is told when a call fails: Bitcoin's codes, and in `data` a reason for programs
-//! and a hint for people.
+//! RPC errors. They use Bitcoin's codes, with a machine-readable reason and a hint in `data`.
 
 use crate::store::StoreError;
 use crate::view::SubmitError;
@@ -14,13 +13,13 @@ use timecoin_protocol::ledger::TransactionError;
 pub mod code {
     /// Anything that has no code of its own.
     pub const MISC: i32 = -1;
-    /// An address or a thing that was named does not exist.
+    /// An address is invalid, or the requested item does not exist.
     pub const NOT_FOUND: i32 = -5;
     /// A parameter of the right type is out of range or makes no sense.
     pub const INVALID_PARAMETER: i32 = -8;
     /// Bytes cannot be decoded.
     pub const DESERIALIZATION: i32 = -22;
-    /// A transaction spends what this node does not know.
+    /// A transaction spends an unknown output.
     pub const VERIFY: i32 = -25;
     /// A transaction is refused by the rules or by the pool.
     pub const VERIFY_REJECTED: i32 = -26;
@@ -36,20 +35,20 @@ pub mod code {
     pub const METHOD_NOT_FOUND: i32 = -32601;
 }
 
-/// Why a call failed.
+/// An error returned to an RPC client.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[error("{message}")]
 pub struct RpcError {
     /// One of [`code`].
     pub code: i32,
-    /// What was wrong, for people.
+    /// Human-readable message.
     pub message: String,
-    /// `reason` (a slug for programs), `hint` (what to do), and what belongs to the reason.
+    /// `reason` (a machine-readable slug), `hint` (advice), and reason-specific fields.
     pub data: Map<String, Value>,
 }
 
 impl RpcError {
-    /// An error with a reason slug and a hint.
+    /// Creates an error with a reason slug and a hint.
     #[must_use]
     pub fn new(code: i32, message: impl Into<String>, reason: impl Into<String>, hint: &str) -> Self {
         let mut data = Map::new();
@@ -58,21 +57,21 @@ impl RpcError {
         Self { code, message: message.into(), data }
     }
 
-    /// Adds something machine-readable to the data.
+    /// Adds a field to `data`.
     #[must_use]
     pub fn with(mut self, name: &str, value: impl Into<Value>) -> Self {
         self.data.insert(name.to_owned(), value.into());
         self
     }
 
-    /// Something named by the caller does not exist here.
+    /// Creates the error for an item that does not exist.
     #[must_use]
     pub fn not_found(what: &str, hint: &str) -> Self {
         let reason = format!("unknown-{what}");
         Self::new(code::NOT_FOUND, format!("no such {what} is known to this node"), reason, hint)
     }
 
-    /// A parameter of the right type has an impossible value.
+    /// Creates the error for a well-typed parameter that is out of range.
     #[must_use]
     pub fn out_of_range(name: &str, expected: &str) -> Self {
         let message = format!("parameter `{name}` is out of range: expected {expected}");
@@ -80,7 +79,7 @@ impl RpcError {
             .with("parameter", name)
     }
 
-    /// A parameter is missing or has the wrong type.
+    /// Creates the error for a missing or mistyped parameter.
     #[must_use]
     pub fn bad_parameter(name: &str, expected: &str, found: &str) -> Self {
         let message = format!("parameter `{name}`: expected {expected}, found {found}");
@@ -88,19 +87,19 @@ impl RpcError {
             .with("parameter", name)
     }
 
-    /// The node ends before the call could be answered.
+    /// Creates the error for a call interrupted by shutdown.
     #[must_use]
     pub fn stopping() -> Self {
         Self::new(code::IN_WARMUP, "the node is stopping", "stopping", "ask again once it has started")
     }
 
-    /// The node itself failed; the log has more.
+    /// Creates the error for an internal failure, whose details are in the log.
     #[must_use]
     pub fn internal(message: impl Into<String>) -> Self {
         Self::new(code::INTERNAL, message, "internal", "the node's log says more")
     }
 
-    /// Why a transaction was not taken. `synced`: whether the node is level with the network.
+    /// Creates the error for a refused transaction. `synced` is whether the node is in sync.
     #[must_use]
     pub fn refused(error: &SubmitError, synced: bool) -> Self {
         let message = error.to_string();
@@ -173,7 +172,7 @@ pub fn submit_reason(error: &SubmitError) -> String {
     slug.to_owned()
 }
 
-/// Returns the reason slug of a rejection; of a broken rule, the name of the rule.
+/// Returns the reason slug of a rejection. For a broken rule, this is the rule's name.
 #[must_use]
 pub fn reject_reason(reason: &RejectReason) -> String {
     match reason {
@@ -182,7 +181,7 @@ pub fn reject_reason(reason: &RejectReason) -> String {
     }
 }
 
-/// Returns the kind of a rejection: one of few words, for metrics.
+/// Returns the kind of a rejection as a metric label.
 #[must_use]
 pub const fn reject_kind(reason: &RejectReason) -> &'static str {
     match reason {
@@ -194,7 +193,7 @@ pub const fn reject_kind(reason: &RejectReason) -> &'static str {
     }
 }
 
-/// Returns the reason slug of a text that is no address of this network.
+/// Returns the reason slug of an address error.
 #[must_use]
 pub const fn address_reason(error: &AddressError) -> &'static str {
     match error {
@@ -205,7 +204,7 @@ pub const fn address_reason(error: &AddressError) -> &'static str {
     }
 }
 
-/// What a wallet may do about a rejection.
+/// Returns advice for a wallet about a rejection.
 #[must_use]
 pub const fn reject_hint(reason: &RejectReason) -> &'static str {
     match reason {
@@ -219,7 +218,7 @@ pub const fn reject_hint(reason: &RejectReason) -> &'static str {
     }
 }
 
-/// The name of a broken ledger rule, as a slug.
+/// Returns the name of a broken ledger rule, as a slug.
 fn rule_slug(error: &TransactionError) -> String {
     error.code().replace('_', "-")
 }

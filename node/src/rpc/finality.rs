@@ -1,4 +1,4 @@
-//! Where a payment stands, and waiting until it is final.
+//! Methods that report a payment's status and wait for its finality.
 
 use super::args::Args;
 use super::bounds::{WAIT_MS_DEFAULT, WAIT_MS_MAX};
@@ -18,14 +18,14 @@ use std::time::Duration;
 use timecoin_protocol::engine::{Fallback, Path, RejectReason, Status};
 use timecoin_protocol::hash::Txid;
 
-/// The parameter by which a client gets the proof at once.
+/// The parameter that includes the receipt in the response.
 const RECEIPT: Param = optional(
     "receipt",
     "boolean",
     "true: with the receipt of the payment, which proves that it is final (default false)",
 );
 
-/// The methods of this subject.
+/// The methods in this module.
 pub const METHODS: &[Method] = &[
     Method {
         name: "gettransactionfinality",
@@ -71,7 +71,7 @@ pub const METHODS: &[Method] = &[
     },
 ];
 
-/// The word for a status.
+/// Returns the API name of a status.
 #[must_use]
 pub const fn status_name(status: &Status) -> &'static str {
     match status {
@@ -84,7 +84,7 @@ pub const fn status_name(status: &Status) -> &'static str {
     }
 }
 
-/// The fields that say what a status is.
+/// Returns the JSON fields of a status.
 #[must_use]
 pub fn status(status: &Status) -> Value {
     let mut fields = json!({
@@ -122,7 +122,7 @@ pub fn reject_text(reason: &RejectReason) -> String {
     }
 }
 
-/// A transaction's status with its times.
+/// Returns a transaction's status with its times.
 #[must_use]
 pub fn outcome(txid: &Txid, outcome: &Outcome) -> Value {
     let mut fields = status(&outcome.status);
@@ -141,7 +141,7 @@ pub fn outcome(txid: &Txid, outcome: &Outcome) -> Value {
     fields
 }
 
-/// The word for the way in which a transaction became final.
+/// Returns the API name of a finality path.
 #[must_use]
 pub const fn path_name(path: Path) -> &'static str {
     match path {
@@ -150,7 +150,7 @@ pub const fn path_name(path: Path) -> &'static str {
     }
 }
 
-/// Returns the word for the reason why a block made a transaction final.
+/// Returns the API name of a fallback reason.
 #[must_use]
 pub const fn fallback_name(fallback: Fallback) -> &'static str {
     match fallback {
@@ -161,7 +161,7 @@ pub const fn fallback_name(fallback: Fallback) -> &'static str {
     }
 }
 
-/// Why it came to a block, if it did.
+/// Returns the fallback reason, if a block finalized the transaction.
 const fn path_reason(path: Path) -> Option<Fallback> {
     match path {
         Path::Votes => None,
@@ -169,13 +169,13 @@ const fn path_reason(path: Path) -> Option<Fallback> {
     }
 }
 
-/// Returns the error for a transaction of which this node knows nothing.
+/// Returns the error for an unknown transaction.
 pub fn unknown() -> RpcError {
     let hint = "it may never have been sent, was rejected and forgotten, or is in a block that this node does not have";
     RpcError::not_found("transaction", hint)
 }
 
-/// Returns where a transaction stands, from memory if it is there.
+/// Returns a transaction's status, from memory if possible.
 pub async fn look_up(context: &Arc<Context>, txid: Txid) -> Result<Option<Outcome>, RpcError> {
     match context.recent_outcome(&txid) {
         Some(outcome) => Ok(Some(outcome)),
@@ -200,7 +200,7 @@ async fn with_receipt(context: &Arc<Context>, args: &Args, mut fields: Value) ->
     Ok(fields)
 }
 
-/// Adds the receipt of a payment to the fields that say where it stands.
+/// Adds a payment's receipt to its status fields.
 ///
 /// # Errors
 /// Storage failed.
@@ -228,7 +228,7 @@ fn wait_transaction_finality(context: Arc<Context>, args: Args) -> BoxFuture<'st
 }
 
 async fn wait(context: &Arc<Context>, txid: Txid, timeout: Duration) -> Answer {
-    // The place in the queue comes before the look: what happens in between is in the news.
+    // Register before the lookup, so that no event is missed in between.
     let mut place = context.waiters.join(txid).ok_or_else(too_many)?;
     if let Some(found) = look_up(context, txid).await?.filter(|found| is_terminal(&found.status)) {
         return Ok(outcome(&txid, &found));

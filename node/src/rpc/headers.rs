@@ -1,4 +1,5 @@
-//! Headers, validators and canonical bytes for clients that check everything themselves (`SPEC.md` T-5).
+//! Headers, validators and canonical bytes for clients that check everything themselves
+//! (`SPEC.md` T-5).
 
 use super::args::Args;
 use super::bounds::{HEADERS_BYTES_TARGET, HEADERS_DEFAULT, HEADERS_MAX};
@@ -9,7 +10,7 @@ use serde_json::{Value, json};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::validator::Height;
 
-/// The methods of this subject.
+/// The methods in this module.
 pub const METHODS: &[Method] = &[
     Method {
         name: "getvalidators",
@@ -43,7 +44,7 @@ pub const METHODS: &[Method] = &[
     },
 ];
 
-/// Returns the error for blocks that are older than those that a node has.
+/// Returns the error for blocks older than the node's first stored block.
 pub fn not_here() -> RpcError {
     RpcError::not_found(
         "block",

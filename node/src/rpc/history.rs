@@ -1,4 +1,4 @@
-//! The history of an address: what paid it, and what spent its money.
+//! The history of an address: incoming and outgoing transactions.
 
 use super::args::{Args, FromParam};
 use super::bounds::{HISTORY_LIMIT_DEFAULT, HISTORY_LIMIT_MAX};
@@ -17,7 +17,7 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::Height;
 
-/// A place in the history of an address: entries below it are older.
+/// A history cursor. The next page holds older entries.
 #[derive(Clone, Copy, Debug)]
 struct Before(Height, u32);
 
@@ -29,47 +29,48 @@ impl FromParam for Before {
     }
 }
 
-/// Bounds of a part of the history.
+/// Size limits of a history page.
 #[derive(Clone, Copy, Debug)]
 pub struct Extent {
-    /// Transactions of blocks.
+    /// Maximum number of transactions from blocks.
     pub blocks: usize,
-    /// Transactions of the pool.
+    /// Maximum number of transactions from the pool.
     pub pool: usize,
-    /// Outputs that are looked up for their owners, where several owners signed one transaction.
+    /// Maximum number of output lookups for transactions with several signers.
     pub outputs: usize,
 }
 
-/// A transaction as an address sees it.
+/// A transaction's effect on an address.
 #[derive(Clone, Debug)]
 pub struct Entry {
     /// The transaction.
     pub txid: Txid,
-    /// Where it stands.
+    /// Its status.
     pub status: Status,
     /// Position in its block, if it is in one.
     pub position: Option<u32>,
     /// Time of its block, or when it entered the pool, in milliseconds since 1970 UTC.
     pub time_ms: u64,
-    /// Sum that it paid to the address.
+    /// Amount paid to the address.
     pub received: Amount,
-    /// Sum that it took from the address; unknown if an output is in a block that is not here, or more would have to be looked up than may be.
+    /// Amount spent from the address. `None` if an input's block is missing or the lookup limit was
+    /// reached.
     pub spent: Option<Amount>,
 }
 
-/// A part of the history, newest first.
+/// A page of history, newest first.
 #[derive(Clone, Debug)]
 pub struct History {
-    /// Transactions that are in no block yet; only in the first part.
+    /// Transactions not yet in a block. Only on the first page.
     pub pool: Vec<Entry>,
     /// Transactions in blocks.
     pub blocks: Vec<Entry>,
-    /// Place from which the next part goes on; `None` at the end.
+    /// Cursor of the next page, or `None` at the end.
     pub next: Option<(Height, u32)>,
 }
 
 impl Entry {
-    /// Returns the entry of a transaction, and takes the outputs that were looked up off `outputs`.
+    /// Builds a transaction's entry, subtracting its lookups from `outputs`.
     fn new(
         context: &Context,
         owner: &Owner,
@@ -114,8 +115,8 @@ impl Entry {
     }
 }
 
-/// Returns what a transaction that `owner` signed took from it. Each owner of an input has signed (L-6), so all inputs of a
-/// transaction with one signature are the owner's, and nothing has to be looked up.
+/// Returns the amount that a transaction signed by `owner` spent from it. With a single signer, all
+/// inputs are the owner's (L-6), so no lookup is needed.
 fn spent(
     context: &Context,
     owner: &Owner,

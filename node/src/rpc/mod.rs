@@ -1,8 +1,8 @@
 //! JSON-RPC over HTTP and WebSocket, on one port.
 //!
-//! A request passes [`http`] (who may ask, old dialects), finds its method in [`table`], and is
-//! answered from [`View`] by one of the subjects' files. Calls that may read the database run on
-//! threads that may block, a bounded number at once.
+//! A request passes through [`http`] (access control, old dialects), is looked up in [`table`], and
+//! is answered from the [`View`]. Methods are grouped into files by topic. Database reads run on a
+//! bounded number of blocking threads.
 
 mod addresses;
 mod args;
@@ -39,7 +39,7 @@ pub use error::{RpcError, code, reject_kind};
 pub use finality::{fallback_name, path_name};
 pub use http::Pages;
 
-// For the block explorer, which answers from the same readings.
+// Shared with the block explorer.
 pub(crate) use addresses::balance_of;
 pub(crate) use context::{Context, now};
 pub(crate) use finality::status_name;
@@ -75,26 +75,26 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use unknown_method::Explain;
 
-/// How RPC is served.
+/// Options of the RPC server.
 #[derive(Clone, Debug)]
 pub struct RpcOptions {
     /// Address; port 0 lets the system choose.
     pub listen: SocketAddr,
-    /// Where the cookie file is written (user `__cookie__`, a random password, mode 0600); none
-    /// serves without authentication, which is refused on addresses other than loopback.
+    /// Path of the cookie file (user `__cookie__`, a random password, mode 0600). `None` disables
+    /// authentication, which is allowed only on loopback.
     pub cookie: Option<PathBuf>,
     /// Whether `stop` and the like are allowed.
     pub unsafe_methods: bool,
     /// Host names accepted in the `Host` header besides loopback names and the listening address.
     pub allowed_hosts: Vec<String>,
-    /// Web pages that may ask.
+    /// Allowed cross-origin pages.
     pub pages: Pages,
 }
 
 /// A running RPC server.
 #[derive(Debug)]
 pub struct RpcServer {
-    /// Where it listens.
+    /// The bound address.
     pub address: SocketAddr,
     task: JoinHandle<()>,
 }
@@ -108,8 +108,8 @@ impl RpcServer {
     }
 }
 
-/// Starts serving and counts what it answers in `calls`. The method `stop` cancels the token `stop`, and cancelling it ends
-/// the server.
+/// Starts the server, counting calls in `calls`. It runs until the `stop` token is cancelled, which
+/// the `stop` method does.
 ///
 /// # Errors
 /// The address cannot be listened on, the cookie file cannot be written, or it would be open to
@@ -140,7 +140,8 @@ pub(crate) async fn serve_on_any_address(
 ) -> Result<RpcServer, Error> {
     let listener = listen(options.listen)?;
     let address = listener.local_addr()?;
-    // After the port is ours: a second node that fails to start leaves the first one's cookie alone.
+    // Bind first, so that a second node that fails to start does not replace the first one's
+    // cookie.
     let cookie = options.cookie.as_deref().map(Cookie::create).transpose()?;
     let gate = Gate::new(address, &options.allowed_hosts, options.pages, cookie.as_ref().map(Cookie::authorization));
 
@@ -165,10 +166,11 @@ pub(crate) async fn serve_on_any_address(
     Ok(RpcServer { address, task })
 }
 
-/// Listens for clients. Otherwise the system takes megabytes for a client that does not read, and the node notices after a minute.
+/// Binds a listener with a small send buffer. By default the OS buffers megabytes for a stalled
+/// client, and the node takes a minute to notice.
 fn listen(address: SocketAddr) -> Result<TcpListener, Error> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    #[cfg(unix)] // as every other listener has it
+    #[cfg(unix)] // as standard listeners do
     socket.set_reuseaddr(true)?;
     // Each connection inherits it.
     socket.set_send_buffer_size(UNREAD_BYTES_MAX)?;

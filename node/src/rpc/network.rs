@@ -7,7 +7,7 @@ use super::table::{Access, Answer, Handler, Method, required};
 use super::{pool, shape};
 use serde_json::{Value, json};
 
-/// The methods of this subject.
+/// The methods in this module.
 pub const METHODS: &[Method] = &[
     Method {
         name: "getnetworkinfo",

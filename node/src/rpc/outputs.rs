@@ -1,4 +1,4 @@
-//! Unspent outputs, as a wallet may spend them now: after the last block and after the pool.
+//! Unspent outputs, taking both the last block and the pool into account.
 
 use super::args::{Args, FromParam};
 use super::bounds::{UNSPENT_LIMIT_DEFAULT, UNSPENT_LIMIT_MAX};
@@ -18,7 +18,7 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::{Lock, OutPoint, Output, Utxo};
 
-/// The methods of this subject.
+/// The methods in this module.
 pub const METHODS: &[Method] = &[
     Method {
         name: "gettxout",
@@ -63,7 +63,7 @@ pub const METHODS: &[Method] = &[
     },
 ];
 
-/// An output that nobody has spent.
+/// An unspent output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unspent {
     /// In the set after the last block.
@@ -81,7 +81,7 @@ impl Unspent {
     }
 }
 
-/// Whether a plain transfer may spend the output in the next block (L-8, L-9).
+/// Returns whether a plain transfer may spend the output in the next block (L-8, L-9).
 #[must_use]
 pub fn is_spendable(unspent: &Unspent, tip: u64, unbonding_blocks: u64) -> bool {
     match (unspent.output().lock, unspent) {
@@ -145,7 +145,7 @@ fn one_output(context: &Context, outpoint: &OutPoint, with_pool: bool, state: &C
     Ok(fields)
 }
 
-/// Where and how far a list goes.
+/// Cursor and size of a page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Page {
     limit: usize,
@@ -181,7 +181,7 @@ fn list_unspent(context: &Context, args: &Args) -> Answer {
     })
 }
 
-/// The first `page.limit` outputs after `page.after` that nobody spent, the largest first.
+/// Returns the first `page.limit` unspent outputs after `page.after`, largest first.
 fn unspent(context: &Context, owner: &Owner, page: Page) -> Result<Vec<(OutPoint, Unspent)>, RpcError> {
     // The pool is read first: a transaction that is committed in between is then still in this
     // snapshot, and its output is replaced by the committed one below.
@@ -205,6 +205,6 @@ fn unspent(context: &Context, owner: &Owner, page: Page) -> Result<Vec<(OutPoint
             break;
         }
     }
-    // What is beyond the limit comes again in the next page.
+    // Entries beyond the limit go on the next page.
     Ok(found.into_values().take(page.limit).collect())
 }

@@ -1,4 +1,4 @@
-//! The pool: transactions that are in no block yet.
+//! Methods about the pool of transactions that are not yet in a block.
 
 use super::args::{Args, Verbosity};
 use super::context::Context;
@@ -14,7 +14,7 @@ use timecoin_protocol::bounds::{
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::{fee_at, fee_rate_milli, priced_bytes};
 
-/// The methods of this subject.
+/// The methods in this module.
 pub const METHODS: &[Method] = &[
     Method {
         name: "getmempoolinfo",
@@ -62,7 +62,7 @@ pub const METHODS: &[Method] = &[
     },
 ];
 
-/// A payment of one input and two outputs is about so long, in bytes.
+/// Approximate size of a payment with one input and two outputs, in bytes.
 const USUAL_TRANSACTION_BYTES: u64 = 250;
 
 fn mempool_info(context: &Context, _: &Args) -> Answer {
@@ -78,7 +78,7 @@ fn mempool_info(context: &Context, _: &Args) -> Answer {
     Ok(fields)
 }
 
-/// Returns the least fees of a payment that is sent now (L-5, L-11).
+/// Returns the minimum fees for a payment sent now (L-5, L-11).
 pub fn fee_minimums(context: &Context) -> Value {
     let rate = fee_rate(context);
     json!({
@@ -88,8 +88,8 @@ pub fn fee_minimums(context: &Context) -> Value {
     })
 }
 
-/// Returns the least fee rate of a payment that is sent now. While voted payments fill the pool, it is twice what a vote asks for (P-6): it rises until
-/// the payment is there.
+/// Returns the minimum fee rate for a payment sent now. While voted payments fill the pool, this is
+/// twice the rate needed for a vote (P-6), which may rise before the payment arrives.
 fn fee_rate(context: &Context) -> u64 {
     let least = context.view.state.load().fee_rate_now(&context.view.genesis.params);
     let vote_rate = context.view.gauges.load().vote_rate.filter(|rate| *rate > least);
@@ -104,7 +104,7 @@ fn raw_mempool(context: &Context, args: &Args) -> Answer {
         return super::context::answer(txids);
     }
     let in_pool = |txid: &Txid| context.view.pool.contains_key(txid);
-    // One entry at a time: `in_pool` must not look while a shard of the map is held.
+    // Copy the entries first: `in_pool` must not run while a shard of the map is locked.
     let entries: Vec<PoolEntry> = context.view.pool.iter().map(|entry| entry.value().clone()).collect();
     let shapes: Map<String, Value> =
         entries.iter().map(|entry| (entry.admitted.txid.to_string(), entry_shape(entry, in_pool))).collect();
@@ -150,13 +150,14 @@ fn estimate_fee(context: &Context, args: &Args) -> Answer {
     let least = fee_rate(context);
     let rate_milli = rate_to_beat_milli(waiting, size).max(least.saturating_mul(1_000));
     let minimum = fee_at(least, size, 1); // a payment with change from one coin
-    // Rounded up: the rate must be beaten, not missed by a fraction of a unit.
+    // Round up, so that the fee never falls just short of the rate.
     let fee = rate_milli.saturating_mul(priced_bytes(size, 1)).div_ceil(1_000);
     Ok(json!({"fee": fee, "fee_per_byte_milli": rate_milli, "minimum": minimum, "bytes": bytes}))
 }
 
-/// Returns the fee rate that gets `size` bytes into the next block, in thousandths of a unit for each byte: any while there is
-/// room, else just above the best of those who find none. `waiting` has the fee rate and the size of each transaction.
+/// Returns the fee rate that gets `size` bytes into the next block, in thousandths of a unit per
+/// byte. If the block is full, this is just above the best rate that does not fit. `waiting` holds
+/// each transaction's fee rate and size.
 fn rate_to_beat_milli(mut waiting: Vec<(u64, usize)>, size: usize) -> u64 {
     waiting.sort_unstable_by_key(|(rate_milli, _)| std::cmp::Reverse(*rate_milli));
     let mut used = size;

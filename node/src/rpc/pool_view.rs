@@ -1,4 +1,4 @@
-//! The pool as a wallet sees it: what it spends, and what it adds for an owner.
+//! A wallet's view of the pool: the outputs it spends, and those it creates for one owner.
 
 use crate::view::{PoolEntry, View};
 use std::collections::HashMap;
@@ -7,17 +7,17 @@ use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::transaction::{Lock, OutPoint, Output, Transaction};
 
-/// One reading of the pool. Costs a pass over the pool, which is bounded.
+/// A snapshot of the pool. Building one takes a pass over the pool, which is bounded.
 #[derive(Clone, Debug, Default)]
 pub struct PoolView {
-    /// Outputs that pool transactions spend, and whether one of these is final.
+    /// Outputs spent by pool transactions, and whether a spender is final.
     spent: HashMap<OutPoint, bool>,
-    /// Outputs made for the owner, and whether by a final transaction.
+    /// Outputs created for the owner, and whether their transaction is final.
     made: HashMap<OutPoint, (Output, bool)>,
 }
 
 impl PoolView {
-    /// Reads the pool; of the outputs made, those of `owner` are kept.
+    /// Reads the pool, keeping only the created outputs that belong to `owner`.
     #[must_use]
     pub fn read(view: &View, owner: &Owner) -> Self {
         let mut pool = Self::default();
@@ -33,7 +33,7 @@ impl PoolView {
             *self.spent.entry(*input).or_default() |= is_final;
         }
         if matches!(entry.status, Status::Contested(_)) {
-            return; // At most one of those that spend the same money will pay anything.
+            return; // at most one of the conflicting payments will pay
         }
         let txid = entry.admitted.txid;
         for (index, output) in (0_u32..).zip(&entry.transaction.body.outputs) {
@@ -43,19 +43,19 @@ impl PoolView {
         }
     }
 
-    /// Whether a pool transaction spends this output.
+    /// Returns whether a pool transaction spends this output.
     #[must_use]
     pub fn spends(&self, outpoint: &OutPoint) -> bool {
         self.spent.contains_key(outpoint)
     }
 
-    /// Whether a final pool transaction spends this output.
+    /// Returns whether a final pool transaction spends this output.
     #[must_use]
     pub fn spends_finally(&self, outpoint: &OutPoint) -> bool {
         self.spent.get(outpoint).is_some_and(|is_final| *is_final)
     }
 
-    /// The owner's outputs of final transactions that no pool transaction spends.
+    /// Returns the owner's outputs of final transactions that no pool transaction spends.
     pub fn final_outputs(&self) -> impl Iterator<Item = (OutPoint, Output)> + '_ {
         self.made
             .iter()
@@ -63,18 +63,20 @@ impl PoolView {
             .map(|(outpoint, (output, _))| (*outpoint, *output))
     }
 
-    /// Leaves out an output that was found in a block: its transaction is about to leave the pool.
+    /// Drops an output that is already in a block, since its transaction is about to leave the
+    /// pool.
     pub fn forget(&mut self, outpoint: &OutPoint) {
         self.made.remove(outpoint);
     }
 
-    /// Returns the owner's outputs that transactions without a conflict make, and whether these are final.
+    /// Returns the owner's outputs from uncontested transactions, and whether each is final.
     pub fn made(&self) -> impl Iterator<Item = (&OutPoint, &Output, bool)> {
         self.made.iter().map(|(outpoint, (output, is_final))| (outpoint, output, *is_final))
     }
 }
 
-/// Whether a pool transaction spends this one output; for many, [`PoolView::read`] is cheaper.
+/// Returns whether a pool transaction spends this one output; for many, [`PoolView::read`] is
+/// cheaper.
 #[must_use]
 pub fn is_spent_by_pool(view: &View, outpoint: &OutPoint) -> bool {
     view.pool.iter().any(|entry| entry.transaction.body.outpoints().any(|spent| spent == outpoint))
@@ -86,15 +88,16 @@ pub fn is_spender(transaction: &Transaction, owner: &Owner) -> bool {
     transaction.body.signers.iter().any(|signer| Owner::from(signer) == *owner)
 }
 
-/// The sum that a transaction pays to `owner`.
+/// Returns the sum that a transaction pays to `owner`.
 #[must_use]
 pub fn paid_to(outputs: &[Output], owner: &Owner) -> Amount {
     let mine = outputs.iter().filter(|output| output.lock.owner() == owner).map(|output| output.amount);
-    // Valid transactions never overflow; for others any answer will do.
+    // Valid transactions never overflow, and the result is irrelevant for others.
     Amount::checked_sum(mine).unwrap_or_default()
 }
 
-/// Returns what a transaction pays an address, without bonds, and whether it spends its money, or `None` if it does not concern the address.
+/// Returns the amount a transaction pays to an address, excluding bonds, and whether it spends from
+/// it. Returns `None` if the address is not involved.
 #[must_use]
 pub fn effect(transaction: &Transaction, owner: &Owner) -> Option<(Amount, bool)> {
     let outputs = &transaction.body.outputs;
@@ -159,7 +162,7 @@ mod tests {
         assert_eq!((pool.made().count(), pool.final_outputs().count()), (0, 0));
     }
 
-    /// A payer signs many payments that spend the same coin; one of them arrives at most.
+    /// A payer signs many spends of one coin, of which at most one can succeed.
     #[test]
     fn payments_that_exclude_each_other_are_not_added_up() {
         let mut pool = PoolView::default();
@@ -170,7 +173,8 @@ mod tests {
         assert!(pool.spends(&coin(1)));
     }
 
-    /// Money in a bond once passed for a payment, though the payer votes with it, and may burn a part.
+    /// Regression test: a bond counted as a payment, although the payer votes with it and can get
+    /// part of it burned.
     #[test]
     fn a_bond_is_no_payment() {
         let lock = Lock::Bond { validator: PublicKey([2; 32]), owner: ME };

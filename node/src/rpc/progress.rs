@@ -1,5 +1,5 @@
-//! The way of a payment to finality, and what keeps it from getting there. One explanation for `explaintransaction` and for the
-//! payment's web page.
+//! A payment's progress towards finality, and the causes of any delay. Shared by
+//! `explaintransaction` and the payment's web page.
 
 use super::args::Args;
 use super::context::Context;
@@ -20,45 +20,47 @@ use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::validator::ValidatorSet;
 
-/// Time after which a payment is late, in microseconds: votes take some milliseconds, a second across the world.
+/// Time after which a payment counts as late, in microseconds. Voting takes milliseconds locally,
+/// and a second across the world.
 const LATE_MICROS: u64 = 2_000_000;
 
-/// The way of a payment so far.
+/// The progress of a payment.
 #[derive(Clone, Debug)]
 pub struct Progress {
-    /// Where it stands.
+    /// Its status and timestamps.
     pub outcome: Outcome,
-    /// Its stages, in order, also those that it has not reached.
+    /// All stages in order, including those not yet reached.
     pub steps: [Step; 5],
-    /// Why it is not final; nothing if it is.
+    /// Reasons the payment is not final. Empty if it is.
     pub causes: Vec<Cause>,
 }
 
-/// One stage on the way of a payment.
+/// One stage of a payment.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Step {
     /// `received`, `voted`, `certified`, `final` or `committed`.
     pub step: &'static str,
     /// Whether the payment has reached it.
     pub done: bool,
-    /// When, in milliseconds since 1970 UTC; unknown if this node did not see it.
+    /// Time at which the stage was reached, in milliseconds since 1970 UTC, if this node observed
+    /// it.
     pub time_ms: Option<u64>,
     /// Milliseconds since this node received the payment.
     pub after_ms: Option<u64>,
-    /// Its meaning, for people.
+    /// Human-readable description.
     pub text: String,
 }
 
 /// A reason why a payment is not final.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Cause {
-    /// A word for programs.
+    /// Machine-readable reason.
     pub reason: String,
-    /// The reason.
+    /// Human-readable reason.
     pub text: String,
     /// A remedy.
     pub hint: String,
-    /// The other payment that it is about.
+    /// A related payment.
     pub txid: Option<Txid>,
     /// Validators that are missing.
     pub validators: Vec<PublicKey>,
@@ -97,7 +99,7 @@ impl Cause {
 struct Facts<'a> {
     status: &'a Status,
     support: Option<&'a Support>,
-    /// Payments that are not final and whose outputs it spends.
+    /// Parents that are not final.
     parents: Vec<Txid>,
     heard: Heard,
     validators: &'a ValidatorSet,
@@ -146,7 +148,7 @@ impl Facts<'_> {
         causes
     }
 
-    /// Nothing is wrong here: the votes are on their way.
+    /// Returns the default cause: the votes are still arriving.
     fn votes(&self) -> Cause {
         let (text, hint) = if self.is_late {
             let hint = "the missing ones may be busy with payments that pay higher fees, or may not sign at present: `masternodestatus` says so there; blocks settle it after a while";
@@ -163,7 +165,7 @@ impl Facts<'_> {
     }
 }
 
-/// Returns a part of a whole as people read it: `66.7 %`.
+/// Formats a fraction as a percentage: `66.7 %`.
 #[must_use]
 pub fn percent(part: u64, whole: u64) -> String {
     let permille = u128::from(part) * 1_000 / u128::from(whole.max(1));
@@ -173,7 +175,7 @@ pub fn percent(part: u64, whole: u64) -> String {
     }
 }
 
-/// Returns a time between two moments as people read it: `8.4 ms`, `14 ms`, `1.2 s`.
+/// Formats a duration: `8.4 ms`, `14 ms`, `1.2 s`.
 #[must_use]
 pub fn duration(micros: u64) -> String {
     match micros {
@@ -185,7 +187,8 @@ pub fn duration(micros: u64) -> String {
     }
 }
 
-/// Returns the stages of a payment. `prepared` is the share of the weight that voted for it, if that is known.
+/// Returns the stages of a payment. `prepared` is the share of the weight that voted for it, if
+/// that is known.
 fn steps(outcome: &Outcome, prepared: Option<String>) -> [Step; 5] {
     let stage = match &outcome.status {
         Status::Committed(_) => 5,
@@ -217,7 +220,7 @@ fn steps(outcome: &Outcome, prepared: Option<String>) -> [Step; 5] {
 }
 
 impl Progress {
-    /// Returns the way of a payment so far; `None` if this node knows nothing of it.
+    /// Returns a payment's progress, or `None` if it is unknown to this node.
     ///
     /// # Errors
     /// Storage failed.
@@ -237,14 +240,14 @@ impl Progress {
         Ok(Some(Self { steps: steps(&outcome, prepared), causes, outcome }))
     }
 
-    /// Time from its arrival at this node to its finality, in microseconds.
+    /// Returns the time from its arrival at this node to its finality, in microseconds.
     #[must_use]
     pub fn finality_micros(&self) -> Option<u64> {
         let Outcome { admitted_at, final_at, .. } = &self.outcome;
         Some((*final_at)?.micros_since((*admitted_at)?))
     }
 
-    /// Returns where the payment stands, in few words.
+    /// Returns the payment's status in a few words.
     #[must_use]
     pub fn verdict(&self) -> String {
         match (&self.outcome.status, self.finality_micros()) {
@@ -255,7 +258,7 @@ impl Progress {
         }
     }
 
-    /// Returns where the payment stands and why, in a sentence.
+    /// Returns the payment's status and its reason in one sentence.
     #[must_use]
     pub fn summary(&self) -> String {
         let why = self.causes.first().map_or("nobody can undo it", |cause| cause.text.as_str());
@@ -263,7 +266,7 @@ impl Progress {
     }
 }
 
-/// Returns the share of the voting weight that these validators have; `None` if they are none.
+/// Returns these validators' share of the voting weight, or `None` if there are none.
 fn share(keys: &[PublicKey], validators: &ValidatorSet) -> Option<String> {
     let weight = keys.iter().map(|key| validators.weight_of(key).0).sum();
     (weight > 0).then(|| percent(weight, validators.total().0))

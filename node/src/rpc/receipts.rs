@@ -20,7 +20,7 @@ use timecoin_protocol::transaction::TransactionBody;
 use timecoin_protocol::trust::{Checkpoint, TrustedSet};
 use timecoin_protocol::validator::Height;
 
-/// The methods of this subject.
+/// The methods in this module.
 pub const METHODS: &[Method] = &[Method {
     name: "getreceipt",
     about: "A payment with the proof that it is final, as one text that anybody can check without a node (`time-cli verify`). Once the payment \
@@ -72,19 +72,19 @@ fn get_receipt(context: Arc<Context>, args: Args) -> BoxFuture<'static, Answer> 
     .boxed()
 }
 
-/// A receipt, and what belongs to it.
+/// A receipt with its metadata.
 #[derive(Debug)]
 pub struct Issued {
     /// The receipt.
     pub receipt: Receipt,
-    /// Height of the payment's block; none if votes prove the payment.
+    /// Height of the payment's block; `None` for a proof by votes.
     pub height: Option<Height>,
-    /// Block that the reader has to know; none if the proof begins at genesis.
+    /// Checkpoint that the reader must know; `None` if the proof starts at genesis.
     pub checkpoint: Option<Checkpoint>,
 }
 
-/// Returns the receipt of a payment, or `None` if the payment is not final. Readers trust the validators of genesis, or
-/// those after a checkpoint, and have the genesis description unless it is to be part of the receipt.
+/// Returns a payment's receipt, or `None` if it is not final. The proof starts at genesis or at a
+/// checkpoint. The reader needs the genesis description unless the receipt includes it.
 ///
 /// # Errors
 /// Storage failed, or there is no such checkpoint.
@@ -94,7 +94,7 @@ pub async fn receipt(
     with_description: bool,
     checkpoint: Option<Height>,
 ) -> Result<Option<Issued>, RpcError> {
-    // Before the chain is read: whatever leaves the pool in between is in a block.
+    // Read the pool before the chain, so that a payment committed in between is still found.
     let pooled = context.view.pool.get(&txid).map(|entry| entry.transaction.body.clone());
     let certified = match pooled {
         Some(body) => context.view.certificate(txid).await.map(|certificate| (body, certificate)),
@@ -140,7 +140,7 @@ fn build(
     }
     let first = TrustedSet::of_genesis(&view.genesis);
     let path = view.chain.path_to(last, &first, checkpoint);
-    // The blocks may have been removed just now.
+    // The blocks may have just been pruned.
     let is_removed = |height: Height| height > Height(0) && height < view.chain.first_block();
     if is_removed(last) || checkpoint.is_some_and(is_removed) {
         return Err(not_here());

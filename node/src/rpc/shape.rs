@@ -1,4 +1,4 @@
-//! How transactions, outputs and blocks look in JSON. Pure functions over data.
+//! Pure functions that convert transactions, outputs and blocks to JSON.
 
 use serde_json::{Map, Value, json};
 use timecoin_protocol::address::{NetworkKind, address_text};
@@ -13,7 +13,8 @@ pub fn extend(to: &mut Value, more: Value) {
     }
 }
 
-/// The lock of an output: `type` is "address", "bond" or "unbonding"; `address` is who owns it, `validator` the key of a bond.
+/// Converts a lock. `type` is "address", "bond" or "unbonding", `address` is the owner, and
+/// `validator` is a bond's key.
 #[must_use]
 pub fn lock(lock: &Lock, network: NetworkKind) -> Value {
     let address = address_text(lock.owner(), network);
@@ -24,7 +25,7 @@ pub fn lock(lock: &Lock, network: NetworkKind) -> Value {
     }
 }
 
-/// An output: amount in units, owner's address, lock.
+/// Converts an output: amount in units, owner's address and lock.
 #[must_use]
 pub fn output(output: &Output, network: NetworkKind) -> Map<String, Value> {
     let mut fields = Map::new();
@@ -34,7 +35,7 @@ pub fn output(output: &Output, network: NetworkKind) -> Map<String, Value> {
     fields
 }
 
-/// A transaction. A coinbase has one input that shows its memo instead of an outpoint.
+/// Converts a transaction. A coinbase's only input shows its memo instead of an outpoint.
 #[must_use]
 pub fn transaction(transaction: &Transaction, network: NetworkKind, coinbase: bool) -> Value {
     let body = &transaction.body;
@@ -67,13 +68,13 @@ pub fn transaction(transaction: &Transaction, network: NetworkKind, coinbase: bo
     })
 }
 
-/// A memo as text, if it is printable text.
+/// Returns a memo as text, if it is printable.
 #[must_use]
 pub fn memo_text(memo: &[u8]) -> Option<&str> {
     std::str::from_utf8(memo).ok().filter(|text| !text.is_empty() && !text.chars().any(char::is_control))
 }
 
-/// A header, without its place in the chain.
+/// Converts a header, without fields that depend on the rest of the chain.
 #[must_use]
 pub fn header(header: &Header) -> Value {
     json!({
@@ -93,7 +94,7 @@ pub fn header(header: &Header) -> Value {
     })
 }
 
-/// A block's header fields with counts and the commit's round; transactions as txids, or whole.
+/// Converts a block: header fields, counts, commit round, and either txids or whole transactions.
 #[must_use]
 pub fn block(committed: &CommittedBlock, network: NetworkKind, whole_transactions: bool) -> Value {
     let block = &committed.block;

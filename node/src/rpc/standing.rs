@@ -1,4 +1,4 @@
-//! Place of a validator among those that vote: for the list of validators, and as a sentence for the operator of this node.
+//! A validator's membership status, for the validator list and for this node's operator.
 
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::bounds::{BOND_UNITS_MIN, VALIDATOR_SHARE_DIVISOR, VALIDATORS_MAX};
@@ -9,7 +9,7 @@ use timecoin_protocol::ledger::{ChainState, validators_from_bonds};
 use timecoin_protocol::transaction::Lock;
 use timecoin_protocol::validator::ValidatorSet;
 
-/// Place of a validator among those that vote.
+/// A validator's membership in the voting set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Place {
@@ -17,24 +17,24 @@ pub enum Place {
     Active,
     /// Its bond will give it a vote.
     Joining,
-    /// Its bond was withdrawn, and it loses its vote.
+    /// Its bond was withdrawn, so it will lose its vote.
     Leaving,
-    /// It contradicted itself and loses its vote for good.
+    /// It equivocated and loses its vote permanently.
     Removed,
 }
 
-/// Place of a validator, and the epoch in which its vote begins or ends; of an active one, the present epoch.
+/// A validator's membership, with the epoch in which it changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
-    /// The place.
+    /// The membership status.
     pub place: Place,
-    /// The epoch.
+    /// Epoch in which the vote begins or ends; the current epoch for an active validator.
     pub epoch: u64,
 }
 
 impl Standing {
-    /// Returns the standing of `key`; `None` if it has no bond that gives it a vote. `bonded` are the validators
-    /// that the bonds of now make.
+    /// Returns the standing of `key`, or `None` if no bond gives it a vote. `bonded` is the set
+    /// derived from the current bonds.
     pub fn of(key: &PublicKey, state: &ChainState, bonded: &ValidatorSet) -> Option<Self> {
         let next = state.set_of_next_epoch();
         let [now, soon, later] = [&*state.validators, &*next, bonded].map(|set| set.index_of(key).is_some());
@@ -52,7 +52,7 @@ impl Standing {
     }
 }
 
-/// Returns the validators that the bonds of now make.
+/// Returns the validator set derived from the current bonds.
 pub fn bonded(state: &ChainState) -> ValidatorSet {
     validators_from_bonds(state.bonds.iter().map(|(outpoint, utxo)| (*outpoint, *utxo)))
 }
@@ -66,13 +66,13 @@ pub struct Facts<'a> {
     pub state: &'a ChainState,
     /// The network's fixed rules.
     pub params: &'a Params,
-    /// `true` if the node is level with the network.
+    /// Whether the node is in sync with the network.
     pub synced: bool,
     /// Signing state of the key.
     pub signing: Signing,
     /// Height from which a withdrawn bond can be spent, if it is known.
     pub bond_free: Option<u64>,
-    /// `true` if a transaction that is in no block yet changes the bond of the key.
+    /// Whether a transaction in the pool changes the key's bond.
     pub bond_changes: bool,
 }
 
@@ -126,7 +126,7 @@ impl Facts<'_> {
         }
     }
 
-    /// Returns a sentence about the rewards that the validator `key` has earned; nothing if there are none.
+    /// Returns a sentence about the unpaid rewards of `key`, or an empty string if there are none.
     fn rewards(&self, key: &PublicKey) -> String {
         let set = &self.state.validators;
         let payout = set.index_of(key).and_then(|index| set.at(index)).map(|validator| validator.payout);
@@ -138,7 +138,7 @@ impl Facts<'_> {
         format!(" It has earned {due} TIME, which are paid when the epoch ends, in about {end}.")
     }
 
-    /// Explains why a key without standing has none.
+    /// Explains why a key has no vote.
     fn without_bond(&self, key: &PublicKey) -> String {
         let bonds = self.state.bonds.values().map(|utxo| utxo.output);
         let own = bonds.filter(|output| matches!(output.lock, Lock::Bond { validator, .. } if validator == *key));
@@ -170,7 +170,7 @@ impl Facts<'_> {
         )
     }
 
-    /// Returns the time to the first block of an epoch, if blocks and epochs come as early as they may.
+    /// Returns the minimum time until an epoch starts.
     fn minutes_to(&self, epoch: u64) -> String {
         let ChainState { height, epoch: present, epoch_start, .. } = self.state;
         let length = self.params.epoch_blocks;
@@ -212,7 +212,7 @@ mod tests {
         Output { amount: Amount(BOND_UNITS_MIN), lock: Lock::Bond { validator: key(byte), owner: Owner([byte; 20]) } }
     }
 
-    /// A network of four equal validators, in which key 9 has no bond.
+    /// Returns a network of four equal validators, in which key 9 has no bond.
     fn state() -> ChainState {
         genesis_state(&Genesis { time_ms: 0, params: PARAMS, ..devnet("test", 600, (1..=4).map(bond)) }).unwrap()
     }
@@ -267,7 +267,8 @@ mod tests {
         assert!(behind.sentence().contains("it is behind the network, at block 0, and is catching up"));
     }
 
-    /// "No money is bonded" right after a bond was final led people to bond twice.
+    /// Regression test: showing "No money is bonded" right after a bond became final led people to
+    /// bond twice.
     #[test]
     fn whoever_has_just_bonded_is_not_told_to_bond_again() {
         let state = state();
@@ -334,7 +335,7 @@ mod tests {
         let bonds = (0..=most).map(|number| {
             let mut validator = [0; 32];
             validator[..2].copy_from_slice(&number.to_be_bytes());
-            // Of equal weight those of the lowest keys are taken: the last one is left out.
+            // Ties go to the lowest keys, so the last one is left out.
             let lock = Lock::Bond { validator: PublicKey(validator), owner: Owner([1; 20]) };
             let output = Output { amount: Amount(BOND_UNITS_MIN), lock };
             let outpoint = OutPoint { txid: Txid([7; 32]), index: number.into() };

@@ -1,5 +1,4 @@
-//! The one table of methods: it is what is registered, what `help` prints, and what
-//! `rpc.discover` describes.
+//! The table of RPC methods, used for registration, `help` and `rpc.discover`.
 
 use super::args::Args;
 use super::context::Context;
@@ -13,7 +12,7 @@ use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-/// What a call answers.
+/// The result of a call.
 pub type Answer = Result<Value, RpcError>;
 
 /// One parameter.
@@ -25,37 +24,37 @@ pub struct Param {
     pub kind: &'static str,
     /// Whether it must be given.
     pub required: bool,
-    /// What it means.
+    /// Its description.
     pub about: &'static str,
 }
 
-/// A parameter that must be given.
+/// Creates a required parameter.
 #[must_use]
 pub const fn required(name: &'static str, kind: &'static str, about: &'static str) -> Param {
     Param { name, kind, required: true, about }
 }
 
-/// A parameter that may be left out.
+/// Creates an optional parameter.
 #[must_use]
 pub const fn optional(name: &'static str, kind: &'static str, about: &'static str) -> Param {
     Param { name, kind, required: false, about }
 }
 
-/// How a method is answered.
+/// The implementation of a method.
 pub enum Handler {
-    /// From memory, at once.
+    /// Answers immediately from memory.
     Memory(fn(&Context, &Args) -> Answer),
-    /// It may read the database: on a thread that may block.
+    /// May read the database, so it runs on a blocking thread.
     Storage(fn(&Context, &Args) -> Answer),
-    /// It waits for somebody.
+    /// Answers asynchronously.
     Waiting(fn(Arc<Context>, Args) -> BoxFuture<'static, Answer>),
-    /// It opens a subscription (WebSocket only).
+    /// Opens a subscription (WebSocket only).
     Subscription {
         /// Method name of its notifications.
         notification: &'static str,
         /// Method that ends it.
         unsubscribe: &'static str,
-        /// What it is about.
+        /// Its topic.
         topic: subscriptions::Topic,
     },
 }
@@ -74,13 +73,13 @@ impl std::fmt::Debug for Handler {
 /// Callers that a method is open to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// Everybody who is let in, web pages among them if their origin is allowed.
+    /// All admitted callers, including allowed web pages.
     Read,
-    /// The same, but web pages only if the operator lets them send payments.
+    /// All admitted callers, but web pages only if they may send payments.
     Send,
-    /// Nobody but clients with the password, since it changes something at the node.
+    /// Only authenticated clients, since it changes the node's state.
     Operator,
-    /// These, and only if the node allows unsafe methods.
+    /// Only authenticated clients, and only if unsafe methods are enabled.
     Unsafe,
 }
 
@@ -89,24 +88,24 @@ pub enum Access {
 pub struct Method {
     /// Its name.
     pub name: &'static str,
-    /// What it does, in a sentence.
+    /// One-sentence description.
     pub about: &'static str,
     /// Its parameters, in order.
     pub params: &'static [Param],
-    /// What it answers.
+    /// Description of the result.
     pub result: &'static str,
-    /// Error codes it may answer besides -32602 and -32603.
+    /// Possible error codes besides -32602 and -32603.
     pub errors: &'static [i32],
     /// Example parameters, as JSON.
     pub example: &'static str,
     /// Callers that the method is open to.
     pub access: Access,
-    /// How it is answered.
+    /// Its implementation.
     pub handler: Handler,
 }
 
 impl Method {
-    /// The call as it is written: `gettxout(txid, n, include_mempool?)`.
+    /// Returns the signature, such as `gettxout(txid, n, include_mempool?)`.
     #[must_use]
     pub fn signature(&self) -> String {
         let names: Vec<String> = self
@@ -117,7 +116,7 @@ impl Method {
         format!("{}({})", self.name, names.join(", "))
     }
 
-    /// All there is to say, for people.
+    /// Returns the full help text.
     #[must_use]
     pub fn help(&self) -> String {
         let mut text = format!("{}\n\n{}\n", self.signature(), self.about);
@@ -190,18 +189,18 @@ pub const SUBJECTS: &[(&str, &[Method])] = &[
     ("Control", control::METHODS),
 ];
 
-/// All methods.
+/// Returns all methods.
 pub fn methods() -> impl Iterator<Item = &'static Method> {
     SUBJECTS.iter().flat_map(|(_, methods)| methods.iter())
 }
 
-/// The method of this name.
+/// Returns the method of this name.
 #[must_use]
 pub fn method(name: &str) -> Option<&'static Method> {
     methods().find(|method| method.name == name)
 }
 
-/// One line for each method, by subject.
+/// Returns one line for each method, by subject.
 #[must_use]
 pub fn overview() -> String {
     let mut text = String::new();
@@ -215,7 +214,7 @@ pub fn overview() -> String {
     text.trim_end().to_owned()
 }
 
-/// The OpenRPC description of all methods.
+/// Returns the OpenRPC description of all methods.
 #[must_use]
 pub fn discover() -> Value {
     let methods: Vec<Value> = SUBJECTS

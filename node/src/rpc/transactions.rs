@@ -22,7 +22,7 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::Signature;
 use timecoin_protocol::transaction::Transaction;
 
-/// The methods of this subject.
+/// The methods in this module.
 pub const METHODS: &[Method] = &[
     Method {
         name: "getrawtransaction",
@@ -134,7 +134,7 @@ fn decoded(bytes: &HexBytes) -> Result<Transaction, RpcError> {
     Ok(decode(&bytes.0, TRANSACTION_BYTES_MAX)?)
 }
 
-/// A transaction of the pool or of a block, in JSON with its place.
+/// Looks up a transaction in the pool or a block, and returns it with its JSON form and location.
 fn found(context: &Context, txid: &Txid) -> Result<(Transaction, Value), RpcError> {
     if let Some(entry) = context.view.pool.get(txid) {
         let transaction = entry.transaction.as_ref().clone();
@@ -208,7 +208,7 @@ async fn send(context: &Context, transaction: Transaction) -> Answer {
     let txid = transaction.txid();
     context.check_not_holding()?;
     match context.view.submit(transaction, false).await {
-        // Sending twice is how a client makes sure: not an error (Bitcoin does the same).
+        // Clients resend to be safe, so this is not an error (as in Bitcoin).
         Ok(_) | Err(SubmitError::Refused(Refusal::Known)) => Ok(json!(txid)),
         Err(_) if context.stop.is_cancelled() => Err(RpcError::stopping()),
         Err(error) => Err(RpcError::refused(&error, context.synced()).with("txid", txid.to_string())),

@@ -1,4 +1,4 @@
-//! Explains calls that reach no method: a name that does not exist, or a subscription over HTTP.
+//! Helpful errors for calls that reach no method: unknown names, and subscriptions over HTTP.
 
 use super::error::{RpcError, code};
 use super::http::FromPage;
@@ -15,11 +15,11 @@ use jsonrpsee::types::{ErrorObjectOwned, Request};
 #[derive(Clone, Copy, Debug)]
 pub struct OverHttp;
 
-/// The service in front of the methods.
+/// Middleware that intercepts calls that cannot be dispatched.
 #[derive(Clone, Debug)]
 pub struct Explain<S>(pub S);
 
-/// Why a call reaches no method.
+/// Returns the error for a call that cannot be dispatched.
 fn objection(request: &Request<'_>) -> Option<RpcError> {
     let name = request.method.as_ref();
     let over_http = request.extensions.get::<OverHttp>().is_some();
@@ -35,7 +35,7 @@ fn objection(request: &Request<'_>) -> Option<RpcError> {
     Some(unknown(name))
 }
 
-/// Returns why a web page may not call a method, if one asks and may not.
+/// Returns an error if the caller is a web page and the method is closed to it.
 fn closed_to_pages(method: &Method, extensions: &Extensions) -> Option<RpcError> {
     let FromPage { may_send } = *extensions.get()?;
     let (is_open, hint) = match method.access {

@@ -1,5 +1,5 @@
-//! Clients that wait for the finality of a transaction: one task listens to the news for all of
-//! them, and each one costs a map entry.
+//! Clients waiting for a transaction's finality. One task reads the events for all of them, so each
+//! costs only a map entry.
 
 use super::bounds::WAITERS_MAX;
 use crate::view::{News, Outcome, View};
@@ -13,7 +13,7 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-/// Who waits for which transaction.
+/// Waiting clients, by transaction.
 #[derive(Debug, Default)]
 pub struct Waiters {
     by_txid: DashMap<Txid, Vec<(u64, oneshot::Sender<Outcome>)>>,
@@ -21,7 +21,7 @@ pub struct Waiters {
     count: AtomicUsize,
 }
 
-/// One client's place; dropping it gives the place up.
+/// One client's registration, cancelled on drop.
 #[derive(Debug)]
 pub struct Waiting {
     waiters: Arc<Waiters>,
@@ -41,15 +41,15 @@ impl Drop for Waiting {
     }
 }
 
-/// Whether a wallet need not wait any longer.
+/// Returns whether a status ends the wait.
 #[must_use]
 pub const fn is_terminal(status: &Status) -> bool {
     matches!(status, Status::Final(_) | Status::Committed(_) | Status::Rejected(_))
 }
 
 impl Waiters {
-    /// Takes a place in the queue for `txid`; `None` if [`WAITERS_MAX`] are taken. Look at the
-    /// transaction's state only after this, else its news may pass in between.
+    /// Registers a waiter for `txid`, or returns `None` at [`WAITERS_MAX`]. Check the transaction's
+    /// status only afterwards, to avoid missing its event.
     #[must_use]
     pub fn join(self: &Arc<Self>, txid: Txid) -> Option<Waiting> {
         if self.count.fetch_add(1, Ordering::Relaxed) >= WAITERS_MAX {
@@ -62,13 +62,13 @@ impl Waiters {
         Some(Waiting { waiters: Arc::clone(self), txid, number, outcome })
     }
 
-    /// Number of clients that wait.
+    /// Returns the number of waiting clients.
     #[must_use]
     pub fn len(&self) -> usize {
         self.count.load(Ordering::Relaxed)
     }
 
-    /// Whether nobody waits.
+    /// Returns whether no client is waiting.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -82,7 +82,7 @@ impl Waiters {
     }
 }
 
-/// Hands the news to those who wait, until `stop`.
+/// Delivers events to the waiters until `stop`.
 pub async fn dispatch(view: Arc<View>, waiters: Arc<Waiters>, mut news: Receiver<News>, stop: CancellationToken) {
     loop {
         let item = tokio::select! {
@@ -98,7 +98,7 @@ pub async fn dispatch(view: Arc<View>, waiters: Arc<Waiters>, mut news: Receiver
     }
 }
 
-/// News were lost: looks at every transaction that somebody waits for.
+/// Looks up every awaited transaction after events were lost.
 async fn catch_up(view: &Arc<View>, waiters: &Arc<Waiters>) {
     let (view, waiters) = (Arc::clone(view), Arc::clone(waiters));
     let look = move || {

@@ -1,4 +1,4 @@
-//! Committed blocks: one row each, the latest kept decoded.
+//! Stores committed blocks, one per row, and caches the latest ones.
 
 use super::database::DatabaseFile;
 use super::tables::{self, BLOCKS, META, META_BATCH};
@@ -12,23 +12,23 @@ use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::validator::Height;
 
-/// The table of blocks, with the last decoded ones.
+/// The block table, with a cache of decoded blocks.
 ///
-/// It has a file of its own because each commit saves the state of the file's allocator, which
-/// grows with the file: half a gigabyte of blocks makes every commit 0.16 ms slower.
+/// Blocks have their own file because each commit saves the allocator state, which grows with the
+/// file. Half a gigabyte of blocks slows every commit by 0.16 ms.
 #[derive(Debug)]
 pub struct BlockFile {
     database: DatabaseFile,
-    /// Height of the first block that is kept. Blocks below it are about to be removed: they are not there for anybody.
+    /// Height of the first visible block. Earlier ones are hidden and about to be pruned.
     first: AtomicU64,
-    /// The last height that the journal vouches for. Blocks above it are left over from a turn
-    /// that was never completed: they are not there for anybody.
+    /// The last height confirmed by the journal. Later blocks are hidden leftovers of an incomplete
+    /// turn.
     tip: AtomicU64,
     recent: Mutex<VecDeque<Arc<CommittedBlock>>>,
 }
 
 impl BlockFile {
-    /// Returns the blocks from `first` on, which is the ledger's, up to `tip`, which is the journal's.
+    /// Opens the blocks from `first` (from the ledger) to `tip` (from the journal).
     pub fn new(database: DatabaseFile, first: Height, tip: Height) -> Self {
         Self { database, first: AtomicU64::new(first.0), tip: AtomicU64::new(tip.0), recent: Mutex::default() }
     }
@@ -66,7 +66,7 @@ impl BlockFile {
         Ok(block)
     }
 
-    /// Writes blocks to the disk; they count once the journal vouches for them.
+    /// Writes blocks to disk. They become visible once the journal confirms them.
     pub fn write<'a>(&self, blocks: impl Iterator<Item = &'a Arc<CommittedBlock>>) -> Result<(), StoreError> {
         StoreFile::Blocks.tried(|| -> Result<(), redb::Error> {
             let transaction = durable_write(&self.database)?;
@@ -85,18 +85,18 @@ impl BlockFile {
         })
     }
 
-    /// The journal vouches for `block`, the one after the last.
+    /// Makes the next block visible, once the journal has confirmed it.
     pub fn accept(&self, block: &Arc<CommittedBlock>) {
         self.remember(block);
         self.tip.store(block.block.header.height.0, Ordering::Release);
     }
 
-    /// Hides the blocks below `first` from everybody.
+    /// Hides the blocks below `first`.
     pub fn begin_at(&self, first: Height) {
         self.first.store(first.0, Ordering::Release);
     }
 
-    /// Returns the lowest blocks that are hidden but still in the file, as many as are removed at once.
+    /// Returns the next batch of hidden blocks to prune, lowest first.
     pub fn hidden(&self) -> Result<Vec<CommittedBlock>, StoreError> {
         StoreFile::Blocks.tried(|| -> Result<_, redb::Error> {
             let table = self.database.begin_read()?.open_table(BLOCKS)?;
@@ -124,7 +124,7 @@ impl BlockFile {
         })
     }
 
-    /// Keeps a durable block decoded; the one kept longest makes room.
+    /// Caches a durable block, evicting the oldest entries.
     fn remember(&self, block: &Arc<CommittedBlock>) {
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
         recent.push_back(Arc::clone(block));
@@ -135,20 +135,21 @@ impl BlockFile {
     }
 }
 
-/// Returns the block at `height` of a file, whatever a journal vouches for.
+/// Reads the block at `height`, whether or not the journal confirms it.
 pub fn read(database: &Database, height: Height) -> Result<Option<CommittedBlock>, redb::Error> {
     let blocks = database.begin_read()?.open_table(BLOCKS)?;
     blocks.get(height.0)?.map(|bytes| tables::decode(bytes.value())).transpose()
 }
 
-/// Returns the heights of the first and the last block; none if there is no block.
+/// Returns the heights of the first and the last block; `None` if there is no block.
 pub fn range(database: &Database) -> Result<Option<(Height, Height)>, redb::Error> {
     let blocks = database.begin_read()?.open_table(BLOCKS)?;
     let height = |row: Option<(redb::AccessGuard<'_, u64>, _)>| row.map(|(height, _)| Height(height.value()));
     Ok(height(blocks.first()?).zip(height(blocks.last()?)))
 }
 
-/// Returns whether the first block is there, or none at all: a ledger can be made from the blocks then.
+/// Returns whether the file is empty or starts at block 1, so that the ledger can be rebuilt from
+/// it.
 pub fn has_beginning(database: &Database) -> Result<bool, redb::Error> {
     Ok(range(database)?.is_none_or(|(first, _)| first == Height(1)))
 }
@@ -162,7 +163,7 @@ pub fn remove_all(database: &Database) -> Result<(), redb::Error> {
     Ok(())
 }
 
-/// What a file of blocks says of itself, whatever a journal vouches for.
+/// The heights stored in a block file, independent of the journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Written {
     /// Height of the last block, 0 if there is none.
@@ -171,7 +172,7 @@ pub struct Written {
     pub batch: Option<Height>,
 }
 
-/// Returns what a file of blocks says of itself.
+/// Reads the heights stored in a block file.
 pub fn written(database: &Database) -> Result<Written, redb::Error> {
     let read = database.begin_read()?;
     let last = read.open_table(BLOCKS)?.last()?.map_or(0, |(height, _)| height.value());

@@ -1,6 +1,6 @@
-//! Writes the effect of consecutive blocks into the ledger's tables: one transaction, each row once,
-//! in the order of the tree, and nothing of what was made and spent within these blocks
-//! (`SPEC.md` D-9).
+//! Writes the net effect of consecutive blocks to the ledger tables in one transaction
+//! (`SPEC.md` D-9). Rows are written once, in key order. Outputs both created and spent in these
+//! blocks are skipped.
 
 use super::layer::{Layer, transactions};
 use super::tables::{
@@ -15,7 +15,7 @@ use timecoin_protocol::codec::encode;
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::{OutPoint, Utxo};
 
-/// The sum of all changes to one output.
+/// The net change to one output.
 #[derive(Clone, Copy, Debug)]
 pub enum Net {
     /// The output is new.
@@ -39,7 +39,7 @@ pub fn write(transaction: &WriteTransaction, layers: &[Arc<Layer>]) -> Result<()
     write_state(transaction, &last.changes().delta().state)
 }
 
-/// Writes outputs that nobody made, as genesis does.
+/// Writes the genesis outputs.
 pub fn write_genesis(
     transaction: &WriteTransaction,
     utxos: impl Iterator<Item = (OutPoint, Utxo)>,
@@ -49,14 +49,14 @@ pub fn write_genesis(
     write_first(transaction, state)
 }
 
-/// Writes outputs that are not there yet.
+/// Inserts new outputs.
 pub fn write_new(transaction: &WriteTransaction, outputs: &[(OutPoint, Utxo)]) -> Result<(), redb::Error> {
     let mut made: Vec<_> = outputs.iter().map(|(outpoint, utxo)| (*outpoint, Net::Made(*utxo))).collect();
     made.sort_unstable_by_key(|(outpoint, _)| *outpoint);
     write_outputs(transaction, &made)
 }
 
-/// Writes the state of a chain that begins here: nothing is known of earlier blocks.
+/// Writes the initial state of a ledger that has no earlier blocks.
 pub fn write_first(transaction: &WriteTransaction, state: &ChainState) -> Result<(), redb::Error> {
     transaction.open_table(TRANSACTIONS)?;
     transaction.open_table(HISTORY)?;
@@ -65,7 +65,7 @@ pub fn write_first(transaction: &WriteTransaction, state: &ChainState) -> Result
     write_state(transaction, state)
 }
 
-/// Returns what is left of the changes of consecutive blocks to the set of outputs, in order of outpoint.
+/// Returns the net changes of consecutive blocks to the UTXO set, sorted by outpoint.
 pub fn net_changes(layers: &[Arc<Layer>]) -> Vec<(OutPoint, Net)> {
     let mut changes: HashMap<OutPoint, Net> = HashMap::new();
     for delta in layers.iter().map(|layer| layer.changes().delta()) {
@@ -86,7 +86,7 @@ pub fn net_changes(layers: &[Arc<Layer>]) -> Vec<(OutPoint, Net)> {
     changes
 }
 
-/// `changes` are in the order of outpoints.
+/// Applies `changes`, which must be sorted by outpoint.
 fn write_outputs(transaction: &WriteTransaction, changes: &[(OutPoint, Net)]) -> Result<(), redb::Error> {
     let mut utxos = transaction.open_table(UTXOS)?;
     let mut owned = Vec::with_capacity(changes.len());
@@ -156,7 +156,7 @@ fn write_blocks(transaction: &WriteTransaction, layers: &[Arc<Layer>]) -> Result
     Ok(())
 }
 
-/// Writes the epoch that the chain is in.
+/// Writes the current epoch.
 fn write_epoch(transaction: &WriteTransaction, state: &ChainState) -> Result<(), redb::Error> {
     let hash = state.validators.hash().0;
     transaction.open_table(EPOCHS)?.insert(state.epoch.0, (state.epoch_start.0, &hash))?;

@@ -1,4 +1,4 @@
-//! An open database. redb panics where a damaged page makes no sense, and nothing here lets such a panic out.
+//! A database wrapper that catches redb's panics on damaged pages.
 
 use super::history_files::sync_directory;
 use super::{StoreError, StoreFile};
@@ -7,11 +7,11 @@ use redb::{Builder, Database, StorageBackend};
 use std::ops::{Deref, DerefMut};
 use std::path::Path;
 
-/// A database that can be dropped although a page of it is damaged.
+/// A database that can be dropped safely even if it is damaged.
 #[derive(Debug)]
 pub struct DatabaseFile {
     file: StoreFile,
-    /// There until this is dropped.
+    /// Always `Some` until dropped.
     database: Option<Database>,
 }
 
@@ -24,8 +24,8 @@ impl DatabaseFile {
         Self::of(file, |builder| builder.open(path))
     }
 
-    /// Opens a database, or makes a new one. That gets its name when it is whole: if the disk is full meanwhile, the next start does not
-    /// find a torn file and take it for a damaged one.
+    /// Opens or creates a database. A new file is renamed into place when complete, so a full disk
+    /// cannot leave a partial file that looks damaged.
     ///
     /// # Errors
     /// The file is damaged, or the disk failed.
@@ -43,7 +43,7 @@ impl DatabaseFile {
         Self::of(file, |builder| builder.create(path))
     }
 
-    /// Opens or makes a database on a disk of any kind.
+    /// Opens or creates a database on any storage backend.
     ///
     /// # Errors
     /// The database is damaged, or the disk failed.
@@ -84,7 +84,7 @@ impl DerefMut for DatabaseFile {
 impl Drop for DatabaseFile {
     fn drop(&mut self) {
         let database = self.database.take();
-        // Committed data are on the disk, and the next start finds the damage.
+        // Ignore errors: committed data is on disk, and the next start detects the damage.
         let _ = self.file.tried(|| {
             drop(database);
             Ok::<_, redb::Error>(())

@@ -15,7 +15,7 @@ use timecoin_protocol::validator::Height;
 
 const DOCUMENT: &str = include_str!("../../STORE.md");
 
-/// Returns the names in the first column of the part about a file.
+/// Returns the names in the first column of a file's section.
 fn described(file: StoreFile) -> Vec<&'static str> {
     let part = DOCUMENT.split("\n## ").find(|part| part.starts_with(file.name())).unwrap();
     let mut names: Vec<_> =

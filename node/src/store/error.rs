@@ -1,4 +1,4 @@
-//! Why storage failed, and what the operator can do about it.
+//! Storage errors, with advice for the operator.
 
 use crate::bounds::DISK_FREE_BYTES_MIN;
 use crate::exit::Exit;
@@ -17,14 +17,14 @@ thread_local! {
     static PANICS_CAUGHT: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Returns whether a panic on this thread is one of the database about a damaged page. It becomes a [`StoreError`], and nobody needs
-/// to read of it.
+/// Returns whether a panic on this thread will be caught and turned into a [`StoreError`], so that
+/// it need not be printed.
 #[must_use]
 pub fn is_panic_caught() -> bool {
     PANICS_CAUGHT.get()
 }
 
-/// Why storage failed.
+/// A storage error.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// Another process holds the directory.
@@ -36,7 +36,7 @@ pub enum StoreError {
         /// The directory.
         dir: PathBuf,
     },
-    /// The directory has files in it, and none of them is from TimeCoin.
+    /// The directory is neither empty nor a TimeCoin data directory.
     #[error(
         "the directory {} is no TimeCoin data directory: it has no {} file, but holds {found:?}; choose an empty or \
          new directory",
@@ -49,13 +49,13 @@ pub enum StoreError {
         /// One of the files in it.
         found: String,
     },
-    /// There are no files to look at.
+    /// The directory holds no data.
     #[error("the directory {} has no files of a node; choose the right configuration with --config", dir.display())]
     NoData {
         /// The directory.
         dir: PathBuf,
     },
-    /// The data are those of another network.
+    /// The data belongs to another network.
     #[error(
         "{file} belongs to the network with genesis {found}, this node is for {expected}; choose the right genesis \
          file, or another data directory"
@@ -63,12 +63,12 @@ pub enum StoreError {
     OtherGenesis {
         /// The file.
         file: StoreFile,
-        /// Whose data these are.
+        /// The network of the data.
         found: GenesisHash,
         /// The network of this node.
         expected: GenesisHash,
     },
-    /// The data have another table layout than this program knows.
+    /// The data has an unsupported layout version.
     #[error(
         "{file} has layout version {found}, this program knows version {supported}; {}",
         file.version_advice(found > supported)
@@ -91,7 +91,7 @@ pub enum StoreError {
         /// The file.
         path: PathBuf,
     },
-    /// The history of another key.
+    /// The vote history belongs to another key.
     #[error(
         "the vote history {} is that of validator {found}, this node's key is {expected}; copy the validator key \
          that belongs to it, or set validator.history_file to another file (one that does not exist is made)",
@@ -100,9 +100,9 @@ pub enum StoreError {
     OtherKey {
         /// The file.
         path: PathBuf,
-        /// Whose history it is.
+        /// The history's key.
         found: PublicKey,
-        /// Whose it should be.
+        /// This node's key.
         expected: PublicKey,
     },
     /// The history was exported.
@@ -128,7 +128,7 @@ pub enum StoreError {
         /// The file.
         path: PathBuf,
     },
-    /// The history here is further than the one to be imported.
+    /// The existing history is newer than the one being imported.
     #[error(
         "the vote history {} is further than the one to be imported, which is older; a validator must not go back: \
          keep the one that is here",
@@ -138,7 +138,7 @@ pub enum StoreError {
         /// The file.
         path: PathBuf,
     },
-    /// An export never overwrites.
+    /// The export file already exists.
     #[error("{} exists and is left as it is; export to a new file", path.display())]
     ExportExists {
         /// The file.
@@ -154,27 +154,27 @@ pub enum StoreError {
         /// The file.
         path: PathBuf,
     },
-    /// The journal of a node without a validator key is a vote history.
+    /// The journal is a vote history, but the node has no validator key.
     #[error(
         "journal.log is the vote history of validator {0}; set validator.key_file and validator.history_file if this node is that \
          validator, else move the file away"
     )]
     IsHistory(PublicKey),
-    /// A file is damaged, or does not belong to the other one.
+    /// A file is damaged, or does not match the others.
     #[error("{file} is damaged ({reason}); {}", file.advice())]
     Corrupt {
         /// The file.
         file: StoreFile,
-        /// What is wrong with it.
+        /// Description of the damage.
         reason: String,
     },
-    /// A database could write over pages that it needs.
+    /// A database's free list is wrong, so it could overwrite live pages.
     #[error("{file} has a wrong list of its free pages; `timed db repair` makes it anew")]
     FreePages {
         /// The file.
         file: StoreFile,
     },
-    /// The node stopped while it could still write, or did not start.
+    /// The disk is nearly full, so the node stopped or did not start.
     #[error(
         "only {} MB are left on the disk with {}; a node needs {} MB. Nothing is lost: make room and start it again",
         free_bytes / 1_000_000, path.display(), DISK_FREE_BYTES_MIN.div_ceil(1_000_000)
@@ -182,48 +182,48 @@ pub enum StoreError {
     DiskFull {
         /// A file or directory on the disk.
         path: PathBuf,
-        /// Room that is left, in bytes.
+        /// Free space, in bytes.
         free_bytes: u64,
     },
-    /// The system refused something outside of the databases.
+    /// An I/O error outside the databases.
     #[error("cannot {what} {}: {source}", path.display())]
     Io {
-        /// What was tried: "create the directory".
+        /// The failed operation, such as "create the directory".
         what: &'static str,
-        /// With what.
+        /// The file or directory.
         path: PathBuf,
-        /// The system's reason.
+        /// The OS error.
         source: std::io::Error,
     },
-    /// A file failed, usually because the disk did or is full.
+    /// A database error, usually from a failing or full disk.
     #[error("{file} failed: {source}")]
     Database {
         /// The file.
         file: StoreFile,
-        /// The database's reason.
+        /// The database's error.
         source: Box<redb::Error>,
     },
-    /// A block that is not the one after the last was to be stored; this program is at fault.
+    /// An attempt to store a block out of order. This is a bug.
     #[error("block {found} was to be stored where block {expected} belongs")]
     BlockOrder {
-        /// The height that is next.
+        /// The next height.
         expected: Height,
         /// The height of the block.
         found: Height,
     },
-    /// A block was to be shown before it was durable (D-1); this program is at fault.
+    /// An attempt to publish a block before it was durable (D-1). This is a bug.
     #[error("block {0} is not in the journal and cannot be shown yet")]
     NotDurable(Height),
-    /// The ledger failed before, when it was read or in the background; nothing more is taken.
+    /// The ledger failed earlier, in a read or a checkpoint, and accepts no more changes.
     #[error("{0}")]
     Ledger(Arc<StoreError>),
-    /// A new directory cannot be filled: the genesis description is unusable.
+    /// A new directory cannot be initialized, because the genesis description is invalid.
     #[error("the genesis description is unusable: {0}")]
     Genesis(#[from] GenesisError),
 }
 
 impl StoreError {
-    /// Returns the exit code of a process that ends with this.
+    /// Returns the process exit code for this error.
     #[must_use]
     pub fn exit(&self) -> Exit {
         match self {
@@ -246,7 +246,7 @@ impl StoreError {
         }
     }
 
-    /// Returns the file that is of no use as it is, if that is the reason.
+    /// Returns the damaged file, if this error is about one.
     pub(super) fn damaged(&self) -> Option<StoreFile> {
         match self {
             Self::Corrupt { file, .. } => Some(*file),
@@ -258,10 +258,10 @@ impl StoreError {
     }
 }
 
-/// One of the files that hold what is durable.
+/// One of the node's storage files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoreFile {
-    /// Records: what must be durable before messages leave.
+    /// Records that must be durable before messages are sent.
     Journal,
     /// Committed blocks.
     Blocks,
@@ -272,7 +272,8 @@ pub enum StoreFile {
 }
 
 impl StoreFile {
-    /// The name of the file in the data directory; what the history is called, which has a name of its own.
+    /// Returns the file name in the data directory, or a description for the vote history, whose
+    /// path is configurable.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -317,7 +318,7 @@ impl StoreFile {
         }
     }
 
-    /// Returns what `work` does with the database in this file. redb panics where a damaged page makes no sense.
+    /// Runs `work`, converting errors and redb's panics on damaged pages to errors about this file.
     pub(super) fn tried<T, E: Into<redb::Error>>(self, work: impl FnOnce() -> Result<T, E>) -> Result<T, StoreError> {
         let before = PANICS_CAUGHT.replace(true);
         let outcome = catch_unwind(AssertUnwindSafe(work));
@@ -328,14 +329,15 @@ impl StoreFile {
         }
     }
 
-    /// Returns the error of this file behind `error`.
+    /// Converts a database error to an error about this file.
     pub(super) fn failed(self, error: impl Into<redb::Error>) -> StoreError {
         match error.into() {
             redb::Error::Corrupted(reason) => self.corrupt(reason),
             redb::Error::Io(error) if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof) => {
                 self.corrupt(error.to_string())
             }
-            // Tables are there with the file, and of types that never change within a version.
+            // Tables are created with the file and keep their types within a version, so this is
+            // damage.
             error @ (redb::Error::TableDoesNotExist(_)
             | redb::Error::TableTypeMismatch { .. }
             | redb::Error::TypeDefinitionChanged { .. }

@@ -1,4 +1,4 @@
-//! Headers with the proof that their blocks were decided, and the shortest way to one of them (`SPEC.md` T-5).
+//! Signed headers, and short header paths for light clients (`SPEC.md` T-5).
 
 use super::overlay::Overlay;
 use super::{StoreError, StoreFile};
@@ -16,8 +16,8 @@ pub fn signed_header(ledger: &Overlay, block: &CommittedBlock) -> Result<SignedH
     Ok(SignedHeader { header, commit: block.commit.clone(), next_validators })
 }
 
-/// Returns headers that lead from the validators in `first`, which are those of genesis, to the block at `height`, this one included. With the
-/// height of a checkpoint, its header is the first one, and needs no proof.
+/// Returns the header path from the genesis validators in `first` up to and including `height`.
+/// Given a checkpoint height, the path starts with that header instead, which needs no proof.
 pub fn path_to(
     height: Height,
     first: &TrustedSet,
@@ -35,7 +35,7 @@ pub fn path_to(
         let path = known.names().path(height.0.saturating_sub(checkpoint.0), next)?;
         return Ok([known].into_iter().chain(path).collect());
     }
-    // Headers take the place of blocks that were removed, or never here.
+    // Stored headers stand in for blocks that were pruned or never fetched.
     let before = StoreFile::Ledger.tried(|| ledger.base().path())?;
     let begin = before.last().map_or(Height(0), |last| last.header.height);
     if height < begin {

@@ -1,4 +1,5 @@
-//! The head of a vote history (`SPEC.md` D-14, D-16), which is a validator's journal in a file of its own, bound to the key.
+//! The head of a vote history (`SPEC.md` D-14, D-16), which is a validator's journal in a file of
+//! its own, bound to the key.
 
 use std::path::PathBuf;
 use timecoin_protocol::codec::{Decode, Encode};
@@ -8,7 +9,7 @@ use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::validator::{Epoch, Height};
 
-/// How far a key voted, as far as its history knows.
+/// A key's latest votes, according to its history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Voted {
     /// The last epoch in which it signed anything.
@@ -18,7 +19,7 @@ pub struct Voted {
 }
 
 impl Voted {
-    /// Returns how far the validator `key` voted after `record`.
+    /// Updates the latest votes of `key` with `record`.
     fn after(self, record: &Record, key: &PublicKey) -> Self {
         let (epoch, height) = match record {
             Record::BlockVote(vote, _) => (vote.epoch, vote.height),
@@ -32,7 +33,7 @@ impl Voted {
         Self { epoch: self.epoch.max(epoch), height: self.height.max(height) }
     }
 
-    /// Returns how far the key voted after `records`; none if it still has not.
+    /// Returns the key's latest votes after `records`, or `None` if it has never voted.
     pub fn after_all(before: Option<Self>, records: &[Record], key: &PublicKey) -> Option<Self> {
         let start = before.unwrap_or_default();
         let voted = records.iter().fold(start, |voted, record| voted.after(record, key));
@@ -55,7 +56,7 @@ fn is_own_vote(record: &Record, key: &PublicKey) -> bool {
     }
 }
 
-/// Whose history a node opens, and where.
+/// The path and key of a vote history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HistoryAt {
     /// The file.
@@ -64,18 +65,18 @@ pub struct HistoryAt {
     pub key: PublicKey,
 }
 
-/// The part of a vote history that is not records.
+/// The metadata of a vote history.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct HistoryHead {
     /// The validator.
     pub key: PublicKey,
-    /// The network; none before the first start.
+    /// The network; `None` before the first start.
     pub genesis: Option<GenesisHash>,
-    /// How far the key voted.
+    /// The key's latest votes.
     pub voted: Option<Voted>,
-    /// Reason why the history may be incomplete, if no record says so yet.
+    /// The reason the history may be incomplete, until a suspension is recorded.
     pub doubt: Option<Cause>,
-    /// Whether it was exported and goes on elsewhere.
+    /// Whether the history was retired by an export.
     pub is_retired: bool,
 }
 

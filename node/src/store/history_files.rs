@@ -1,5 +1,4 @@
-//! Files of vote histories (`SPEC.md` D-14, D-16, D-19): made with their keys, opened by their validators, and shown, exported and
-//! imported by operators.
+//! Creates, opens, shows, exports and imports vote history files (`SPEC.md` D-14, D-16, D-19).
 
 use super::history::{HistoryAt, HistoryHead};
 use super::journal::{Exported, JournalHead, Owner, StoredJournal};
@@ -13,24 +12,24 @@ use timecoin_protocol::engine::{Cause, Suspension};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::PublicKey;
 
-/// A history as others see it.
+/// A summary of a vote history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HistorySummary {
     /// Its head.
     pub head: HistoryHead,
-    /// The suspension that its records end with, if any.
+    /// The suspension in effect after its last record, if any.
     pub suspension: Option<Suspension>,
 }
 
-/// Makes the whole history of a key that has just been made: nothing was ever signed with it (D-16).
+/// Creates a complete history for a newly generated key, which has signed nothing (D-16).
 ///
 /// # Errors
-/// There is a file already, or the system refused.
+/// The file exists, or an I/O error occurred.
 pub fn create_history(at: &HistoryAt) -> Result<(), StoreError> {
     create_file(&at.path, at.key, None)
 }
 
-/// Makes the whole history of a key on an empty disk.
+/// Creates a complete history for a key on an empty storage backend.
 ///
 /// # Errors
 /// Storage failed.
@@ -38,11 +37,11 @@ pub fn create_history_on(disk: impl StorageBackend, key: PublicKey) -> Result<()
     begin(StoredJournal::read(StoreFile::History, disk)?, key, None)
 }
 
-/// Makes a whole history for a key that exists: its owner vouches that it never signed, or that nothing it signed is
-/// still in play. One that is there is left alone if the key voted by it.
+/// Creates a complete history for an existing key, whose owner confirms that none of its signatures
+/// still counts. Never replaces a history that has votes.
 ///
 /// # Errors
-/// The file is that of another key, in use, retired, or says that the key voted; or the system refused.
+/// The file belongs to another key, is in use, is retired or has votes; or an I/O error occurred.
 pub fn vouch(at: &HistoryAt) -> Result<(), StoreError> {
     if !at.path.exists() {
         return create_history(at);
@@ -54,10 +53,10 @@ pub fn vouch(at: &HistoryAt) -> Result<(), StoreError> {
     begin(history, at.key, None)
 }
 
-/// Returns what is in a history; none if there is none.
+/// Returns a summary of a history, or `None` if there is no history.
 ///
 /// # Errors
-/// It is that of another key, in use or damaged.
+/// It belongs to another key, is in use, or is damaged.
 pub fn show_history(at: &HistoryAt) -> Result<Option<HistorySummary>, StoreError> {
     if !at.path.exists() {
         return Ok(None);
@@ -67,12 +66,14 @@ pub fn show_history(at: &HistoryAt) -> Result<Option<HistorySummary>, StoreError
     Ok(head.map(|head| HistorySummary { head, suspension: history.suspension() }))
 }
 
-/// Writes a history into a new file that another machine can import, and retires this one for good, in this order: the
-/// file is on the disk beside its place, with `.part` after its name, and can be read again; this history ends; the file
-/// gets its name. So no two go on from it, and if the last step fails, doing it again finishes it.
+/// Exports a history to a new file and retires the original permanently.
+///
+/// The export is first synced under a `.part` name and read back. Then the original is retired, and
+/// finally the export is renamed. So two usable copies never exist, and repeating the call
+/// completes a failed rename.
 ///
 /// # Errors
-/// There is no history, it is retired or in use, `to` exists, or the system refused.
+/// The history is missing, retired or in use, `to` exists, or an I/O error occurred.
 pub fn export_history(at: &HistoryAt, to: &Path) -> Result<HistoryHead, StoreError> {
     if to.exists() {
         return Err(StoreError::ExportExists { path: to.to_owned() });
@@ -83,7 +84,7 @@ pub fn export_history(at: &HistoryAt, to: &Path) -> Result<HistoryHead, StoreErr
     let mut history = open_file(&at.path)?;
     let Some(head) = head_of(&history, at)? else { return Err(StoreError::NoHistory { path: at.path.clone() }) };
     if head.is_retired {
-        // An export that was interrupted after this history had ended.
+        // Finish an export that was interrupted after the history was retired.
         return match read_exported(&part) {
             Ok((exported, found)) if (found.key, exported.number) == (head.key, history.last_number()) => {
                 name_export(&part, to, head)
@@ -95,7 +96,7 @@ pub fn export_history(at: &HistoryAt, to: &Path) -> Result<HistoryHead, StoreErr
     let written = tempfile::NamedTempFile::new_in(directory_of(to)).and_then(|mut file| {
         file.write_all(&exported)?;
         file.as_file().sync_all()?;
-        // One of an earlier attempt that did not get as far as to end this history is of no use.
+        // Replace any file left by an attempt that failed before retiring the history.
         file.persist(&part).map_err(|error| error.error)
     });
     written.map_err(|source| failed("write", &part, source))?;
@@ -111,11 +112,11 @@ fn name_export(part: &Path, to: &Path, head: HistoryHead) -> Result<HistoryHead,
     Ok(head)
 }
 
-/// Takes up an exported history, and removes the file that it came in.
+/// Imports an exported history and deletes the export file.
 ///
 /// # Errors
-/// It is that of another key or network, or damaged; a history of the key is here that is further; or the system
-/// refused.
+/// It is damaged or belongs to another key or network, the existing history is newer, or an I/O
+/// error occurred.
 pub fn import_history(at: &HistoryAt, genesis: GenesisHash, from: &Path) -> Result<HistoryHead, StoreError> {
     let (exported, head) = read_exported(from)?;
     check_key(&head, &HistoryAt { path: from.to_owned(), key: at.key })?;
@@ -148,7 +149,7 @@ fn read_exported(from: &Path) -> Result<(Exported, HistoryHead), StoreError> {
     found.map(|(head, exported)| (exported, head)).ok_or_else(|| StoreError::NotExported { path: from.to_owned() })
 }
 
-/// Returns the head of a history that must be of this key.
+/// Returns a history's head, after checking its key.
 fn head_of(history: &StoredJournal, at: &HistoryAt) -> Result<Option<HistoryHead>, StoreError> {
     let head = history.head.as_ref().and_then(JournalHead::history).cloned();
     head.as_ref().map_or(Ok(()), |head| check_key(head, at))?;
@@ -162,7 +163,7 @@ fn check_key(found: &HistoryHead, at: &HistoryAt) -> Result<(), StoreError> {
     Err(StoreError::OtherKey { path: at.path.clone(), found: found.key, expected: at.key })
 }
 
-/// Makes the file, readable by its owner only: it is there whole or not at all, whatever happens meanwhile.
+/// Creates the file atomically, readable only by its owner.
 pub(super) fn create_file(path: &Path, key: PublicKey, doubt: Option<Cause>) -> Result<(), StoreError> {
     let directory = directory_of(path);
     std::fs::create_dir_all(directory).map_err(|source| failed("create the directory", directory, source))?;
@@ -178,12 +179,12 @@ pub(super) fn create_file(path: &Path, key: PublicKey, doubt: Option<Cause>) -> 
     sync_directory(path)
 }
 
-/// Replaces what is in a history, if anything, by that of a key without records.
+/// Resets a history to an empty one for `key`.
 fn begin(mut history: StoredJournal, key: PublicKey, doubt: Option<Cause>) -> Result<(), StoreError> {
     history.begin(Owner::Validator(HistoryHead::new(key, doubt)))
 }
 
-/// Opens and reads the file; nobody else opens it as long as the result is there.
+/// Opens and reads the file, which stays locked until the result is dropped.
 pub(super) fn open_file(path: &Path) -> Result<StoredJournal, StoreError> {
     let opening = |source| failed("open the vote history", path, source);
     let file = OpenOptions::new().read(true).write(true).open(path).map_err(|source| match source.kind() {
@@ -201,14 +202,15 @@ fn directory_of(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Makes the name of a new file survive a power failure: that is in its directory.
+/// Syncs a new file's directory, so that its name survives a power failure.
 pub(super) fn sync_directory(path: &Path) -> Result<(), StoreError> {
     let directory = directory_of(path);
     let synced = File::open(directory).and_then(|directory| directory.sync_all());
     synced.map_err(|source| failed("sync the directory", directory, source))
 }
 
-/// Binds the history to `network`. A new one is in doubt: its key may have signed elsewhere (D-16).
+/// Binds the history to `network`. A new history counts as incomplete, since the key may have
+/// signed elsewhere (D-16).
 pub(super) fn prepare(history: &mut StoredJournal, at: &HistoryAt, network: GenesisHash) -> Result<(), StoreError> {
     let mut head = head_of(history, at)?.unwrap_or_else(|| HistoryHead::new(at.key, Some(Cause::Missing)));
     if head.is_retired {

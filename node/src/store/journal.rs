@@ -1,4 +1,4 @@
-//! The journal: what must survive a crash before a message leaves (`SPEC.md` D-1…D-4).
+//! The journal: records that must be durable before messages are sent (`SPEC.md` D-1…D-4).
 
 use super::block_file::BlockFile;
 use super::directory::DirectoryLock;
@@ -21,7 +21,7 @@ use timecoin_protocol::validator::Height;
 pub(super) enum LogItem {
     /// The record itself.
     Record(Box<Record>),
-    /// The place of a block among the records; the block is in the file of blocks.
+    /// A block's position among the records. The block itself is in the block file.
     Block(Height),
 }
 
@@ -50,7 +50,7 @@ pub(super) enum Owner {
     Validator(HistoryHead),
 }
 
-/// State of the journal, first in each entry.
+/// The journal's state, stored at the start of each entry.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(super) struct JournalHead {
     /// The owner.
@@ -60,7 +60,7 @@ pub(super) struct JournalHead {
 }
 
 impl JournalHead {
-    /// Returns the vote history that the journal is, if it is one.
+    /// Returns the vote history's head, if this journal is a vote history.
     pub(super) const fn history(&self) -> Option<&HistoryHead> {
         match &self.owner {
             Owner::Validator(head) => Some(head),
@@ -77,19 +77,19 @@ impl JournalHead {
     }
 }
 
-/// A journal as it was found: its file, and what is in it.
+/// A journal file and the content read from it.
 #[derive(Debug)]
 pub(super) struct StoredJournal {
     name: StoreFile,
     file: LogFile,
-    /// The state after the last entry; none of a new file.
+    /// The state after the last entry; `None` for a new file.
     pub(super) head: Option<JournalHead>,
     /// All records of the log, in order.
     pub(super) items: Vec<LogItem>,
 }
 
 impl StoredJournal {
-    /// Opens and reads a journal; `name` says what to call it in errors.
+    /// Opens and reads a journal. `name` identifies it in errors.
     pub(super) fn read(name: StoreFile, disk: impl StorageBackend) -> Result<Self, StoreError> {
         let (file, contents) = LogFile::open(name, Box::new(disk))?;
         let mut stored = Self { name, file, head: None, items: Vec::new() };
@@ -97,7 +97,7 @@ impl StoredJournal {
         Ok(stored)
     }
 
-    /// Opens and reads a journal in a file of the system.
+    /// Opens and reads a journal from a regular file.
     pub(super) fn read_file(name: StoreFile, file: File) -> Result<Self, StoreError> {
         Self::read(name, FileBackend::new(file).map_err(|error| name.failed(error))?)
     }
@@ -109,22 +109,22 @@ impl StoredJournal {
         Ok(())
     }
 
-    /// Returns the state of a journal that was filled.
+    /// Returns the journal's state, or an error if it was never initialized.
     pub(super) fn filled_head(&self) -> Result<&JournalHead, StoreError> {
         self.head.as_ref().ok_or_else(|| self.name.corrupt("it was never filled"))
     }
 
-    /// Returns the number of the last entry: of two copies of a history the greater one is further (D-19).
+    /// Returns the number of the last entry, which is higher in the newer copy of a history (D-19).
     pub(super) const fn last_number(&self) -> u64 {
         self.file.last_number()
     }
 
-    /// Returns how many bytes the log takes.
+    /// Returns the size of the log, in bytes.
     pub(super) fn bytes(&self) -> u64 {
         self.file.bytes()
     }
 
-    /// Returns the suspension of signing that the log ends with.
+    /// Returns the signing suspension in effect at the end of the log.
     pub(super) fn suspension(&self) -> Option<Suspension> {
         self.items.iter().rev().find_map(|item| match item {
             LogItem::Record(record) => match record.as_ref() {
@@ -135,7 +135,7 @@ impl StoredJournal {
         })?
     }
 
-    /// Renews the head of a vote history; its records stay.
+    /// Updates the head of a vote history, keeping its records.
     pub(super) fn update(&mut self, history: HistoryHead) -> Result<(), StoreError> {
         let tip = self.head.as_ref().map_or(Height(0), |head| head.tip);
         let head = JournalHead { owner: Owner::Validator(history), tip };
@@ -144,12 +144,12 @@ impl StoredJournal {
         Ok(())
     }
 
-    /// Begins without blocks and records.
+    /// Initializes an empty journal at genesis.
     pub(super) fn begin(&mut self, owner: Owner) -> Result<(), StoreError> {
         self.begin_at(JournalHead { owner, tip: Height(0) }, None)
     }
 
-    /// Begins anew on blocks up to the tip of `head`; of the records only a suspension of signing goes on.
+    /// Resets the journal to the tip of `head`, keeping only a signing suspension.
     pub(super) fn begin_at(&mut self, head: JournalHead, suspension: Option<Suspension>) -> Result<(), StoreError> {
         let record = suspension.map(|suspension| Record::Suspension(Some(suspension)));
         self.items = record.into_iter().map(|record| LogItem::Record(Box::new(record))).collect();
@@ -158,13 +158,13 @@ impl StoredJournal {
         Ok(())
     }
 
-    /// Returns the bytes of a file that another machine can import. Its number is that of the entry that will retire this journal, so
-    /// both count as equally far (D-19).
+    /// Returns the content of an export file. It takes the number of the entry that will retire
+    /// this journal, so that neither counts as newer (D-19).
     pub(super) fn export(&self) -> Result<Vec<u8>, StoreError> {
         Ok(entry(self.filled_head()?, &self.items).export(self.last_number().saturating_add(1)))
     }
 
-    /// Takes up an exported journal in place of what is here.
+    /// Replaces the content with an exported journal.
     pub(super) fn import(&mut self, Exported { head, items, number }: Exported) -> Result<(), StoreError> {
         self.file.replace_numbered(entry(&head, &items), number)?;
         (self.head, self.items) = (Some(head), items);
@@ -182,7 +182,7 @@ impl StoredJournal {
     }
 }
 
-/// A journal in a file that [`StoredJournal::export`] made.
+/// A journal read from the output of [`StoredJournal::export`].
 #[derive(Debug)]
 pub(super) struct Exported {
     /// Its state.
@@ -193,7 +193,7 @@ pub(super) struct Exported {
 }
 
 impl Exported {
-    /// Returns what the bytes of such a file hold; none if a single bit of them was changed.
+    /// Parses an export file. Returns `None` if even one bit was changed.
     pub(super) fn read(bytes: Vec<u8>) -> Option<Self> {
         let (number, content) = Content::import(bytes)?;
         let (head, items) = decoded(&content).ok()?;
@@ -201,7 +201,7 @@ impl Exported {
     }
 }
 
-/// The open journal. There is one, and the driver has it.
+/// The open journal, owned by the driver.
 #[derive(Debug)]
 pub struct JournalFile {
     file: LogFile,
@@ -212,21 +212,22 @@ pub struct JournalFile {
 }
 
 impl JournalFile {
-    /// Replaces the whole log by `live`, in one step (D-4). Blocks stay.
+    /// Atomically replaces the log with `live` (D-4). Blocks are unaffected.
     ///
     /// # Errors
-    /// Storage failed, and the node must stop. When the file is opened again it has the log from before, or the new one.
+    /// Storage failed, and the node must stop. On reopening, the file has either the old log or the
+    /// new one.
     pub fn compact(&mut self, live: &[Record]) -> Result<(), StoreError> {
         self.write(live, LogFile::replace)
     }
 
-    /// Returns how many bytes the log takes.
+    /// Returns the size of the log, in bytes.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.file.bytes()
     }
 
-    /// Returns how long writing takes, for metrics.
+    /// Returns the sync time statistics.
     #[must_use]
     pub fn syncs(&self) -> Arc<SyncTimes> {
         Arc::clone(&self.syncs)
@@ -240,17 +241,19 @@ impl JournalFile {
         let started = Instant::now();
         let tip = self.tip_after(records)?;
         if tip > self.blocks.tip() {
-            self.blocks.write(blocks_of(records))?; // D-3: first, so that the log names no block that is not there
+            // Write blocks first, so that the log never names a missing one (D-3).
+            self.blocks.write(blocks_of(records))?;
         }
         let head = self.head.after(records, tip);
-        write(&mut self.file, entry(&head, records.iter().map(NewItem::of)))?; // D-1: the only way to `Ok` is through the disk
+        // Succeed only after the sync (D-1).
+        write(&mut self.file, entry(&head, records.iter().map(NewItem::of)))?;
         self.head = head;
         blocks_of(records).for_each(|block| self.blocks.accept(block));
         self.syncs.note(started.elapsed());
         Ok(())
     }
 
-    /// Returns the last height after these records. A decided block is never replaced, and none is left out (D-3).
+    /// Returns the tip after these records. Fails if a block would be replaced or skipped (D-3).
     fn tip_after(&self, records: &[Record]) -> Result<Height, StoreError> {
         blocks_of(records).try_fold(self.blocks.tip(), |tip, block| {
             let (expected, found) = (tip.next(), block.block.header.height);
@@ -267,10 +270,10 @@ impl Journal for JournalFile {
     }
 }
 
-/// Records of an entry that has none.
+/// An empty list of records.
 const NOTHING: [LogItem; 0] = [];
 
-/// Returns the state after an entry of the log, and its records.
+/// Decodes a log entry into its state and records.
 fn decoded(content: &Content) -> Result<(Option<JournalHead>, Vec<LogItem>), redb::Error> {
     let (mut values, mut items) = (content.values(), Vec::new());
     let head = values.decode()?;
@@ -280,7 +283,7 @@ fn decoded(content: &Content) -> Result<(Option<JournalHead>, Vec<LogItem>), red
     Ok((head, items))
 }
 
-/// Returns an entry of the log: the state after it, then records.
+/// Encodes a log entry: the resulting state, then the records.
 fn entry(head: &JournalHead, items: impl IntoIterator<Item = impl Encode>) -> Entry {
     let mut entry = Entry::new();
     entry.add(head);

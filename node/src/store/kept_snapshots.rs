@@ -1,4 +1,4 @@
-//! The snapshots that a node keeps for nodes that join (`SPEC.md` D-21), and those that its operator asks for.
+//! Snapshots kept for joining nodes (`SPEC.md` D-21), and snapshots exported by the operator.
 
 use super::database::DatabaseFile;
 use super::directory::DirectoryLock;
@@ -20,38 +20,39 @@ use timecoin_protocol::trust::TrustedSet;
 use timecoin_protocol::validator::{Epoch, Height};
 use timecoin_protocol::wire::SnapshotRequest;
 
-/// Folder of the data directory with the snapshots for others.
+/// Subdirectory of the data directory for snapshots served to peers.
 pub(super) const FOLDER: &str = "snapshots";
-/// How the names of snapshots end.
+/// File extension of snapshots.
 const SUFFIX: &str = "snapshot";
-/// How their names end while they are written.
+/// File extension of snapshots being written.
 pub(super) const SUFFIX_UNFINISHED: &str = "part";
 
-/// The latest snapshots that every node makes of the same blocks, so that one that joins can take each part from another peer.
+/// The latest snapshots. All nodes snapshot the same blocks, so a joining node can fetch each part
+/// from a different peer.
 #[derive(Debug)]
 pub struct KeptSnapshots {
     chain: Arc<ChainReader>,
     genesis: Arc<Genesis>,
-    /// The latest one first.
+    /// Snapshot files, newest first.
     files: ArcSwap<Vec<Arc<SnapshotFile>>>,
     writing: Mutex<()>,
     stopped: AtomicBool,
 }
 
 impl KeptSnapshots {
-    /// Returns those of a chain; none are there before [`find`](Self::find).
+    /// Creates an empty collection. Call [`find`](Self::find) to load existing snapshots.
     #[must_use]
     pub fn new(chain: Arc<ChainReader>, genesis: Arc<Genesis>) -> Self {
         Self { chain, genesis, files: ArcSwap::default(), writing: Mutex::default(), stopped: AtomicBool::new(false) }
     }
 
-    /// Finds those that were written before the node started.
+    /// Loads the snapshots written before the node started.
     pub fn find(&self) {
         let entries = self.chain.dir().and_then(|dir| std::fs::read_dir(dir.join(FOLDER)).ok());
         let paths = entries.into_iter().flatten().flatten().map(|entry| entry.path());
         let files = paths.filter_map(|path| match SnapshotFile::open(&path) {
             Ok(file) if file.height() <= self.chain.tip() => Some(Arc::new(file)),
-            // Writing it was interrupted, or the chain is another one now.
+            // The file is incomplete or belongs to another chain.
             _ => {
                 let _ = std::fs::remove_file(path);
                 None
@@ -62,8 +63,8 @@ impl KeptSnapshots {
         self.files.store(Arc::new(files));
     }
 
-    /// Returns whether nodes make a snapshot of a block: of the first one of each epoch whose number is a multiple of `SNAPSHOT_EPOCHS`,
-    /// 0 excepted.
+    /// Returns whether a block gets a snapshot: it must be the first of an epoch whose number is a
+    /// nonzero multiple of `SNAPSHOT_EPOCHS`.
     #[must_use]
     pub const fn is_due(header: &Header, epoch_start: Height) -> bool {
         header.height.0 == epoch_start.0 && header.epoch.0 > 0 && header.epoch.0.is_multiple_of(SNAPSHOT_EPOCHS)
@@ -81,7 +82,8 @@ impl KeptSnapshots {
         self.files.load().iter().find_map(|file| file.answer(request))
     }
 
-    /// Writes the ledger after a recent block, and forgets the oldest snapshot. The node goes on meanwhile.
+    /// Writes a snapshot of a recent block and deletes the oldest snapshot, while the node keeps
+    /// running.
     ///
     /// # Errors
     /// [`SnapshotError`]
@@ -97,21 +99,22 @@ impl KeptSnapshots {
         Ok(())
     }
 
-    /// Removes the blocks from before the last `epochs` epochs. The node goes on meanwhile.
+    /// Prunes blocks older than `epochs` epochs, while the node keeps running.
     ///
     /// # Errors
     /// Storage failed.
     pub fn prune(&self, epochs: u64) -> Result<(), StoreError> {
-        // Snapshots are written from blocks.
+        // Do not prune while a snapshot is being written, since that reads blocks.
         let _alone = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let epoch = Epoch(self.chain.last_epoch().0.saturating_sub(epochs));
         match self.chain.epoch(epoch)? {
             Some(StoredEpoch { first, .. }) => self.chain.prune(first, &self.genesis, &self.stopped),
-            None => Ok(()), // The chain here began later.
+            None => Ok(()), // our chain starts after that epoch
         }
     }
 
-    /// Writes the ledger after the last block into a file in the data directory, and returns its path. The node goes on meanwhile.
+    /// Writes a snapshot of the tip into the data directory, while the node keeps running. Returns
+    /// its path.
     ///
     /// # Errors
     /// [`SnapshotError`]
@@ -119,7 +122,7 @@ impl KeptSnapshots {
         self.write(self.chain.tip(), self.chain.dir().unwrap_or(Path::new("")))
     }
 
-    /// Ends what is being written, since the node stops.
+    /// Cancels any write in progress, at shutdown.
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Relaxed);
     }
@@ -129,13 +132,13 @@ impl KeptSnapshots {
     }
 
     fn write(&self, height: Height, dir: &Path) -> Result<(PathBuf, Summary), SnapshotError> {
-        // Two at once for one height would write the same file.
+        // Concurrent snapshots of one height would write the same file.
         let _one = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let ledger = self.chain.ledger_at(height).ok_or(SnapshotError::NoBlock)?;
         std::fs::create_dir_all(dir).map_err(SnapshotError::of_file("create", dir))?;
         let file = dir.join(format!("chain-{height}.{SUFFIX}"));
         let part = file.with_extension(SUFFIX_UNFINISHED);
-        let _ = std::fs::remove_file(&part); // The process was killed while it wrote this.
+        let _ = std::fs::remove_file(&part); // left over from a killed process
         let written = write(&ledger, |height| self.chain.block(height), &self.genesis, &part, &self.stopped);
         if written.is_err() {
             let _ = std::fs::remove_file(&part);
@@ -146,7 +149,7 @@ impl KeptSnapshots {
     }
 }
 
-/// Writes the ledger of the node in `dir`, which must not run, into a file.
+/// Exports the ledger of the stopped node in `dir` to a file.
 ///
 /// # Errors
 /// [`SnapshotError`]
@@ -170,6 +173,6 @@ fn write(
     let last = block(ledger.tip())?.ok_or(SnapshotError::NoBlock)?;
     let first = TrustedSet::of_genesis(genesis);
     let mut path = headers::path_to(ledger.tip(), &first, None, ledger, block)?;
-    path.pop(); // That of the block itself
+    path.pop(); // the block's own header
     write_snapshot(ledger, Handover::new(last, ledger.state(), path)?, file, stopped)
 }

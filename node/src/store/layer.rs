@@ -1,4 +1,4 @@
-//! One block's effect in memory, made for lookups.
+//! One block's effect, indexed in memory for lookups.
 
 use super::tables::Rank;
 use hashbrown::HashMap;
@@ -10,11 +10,12 @@ use timecoin_protocol::ledger::BlockDelta;
 use timecoin_protocol::transaction::{OutPoint, Utxo};
 use timecoin_protocol::validator::Height;
 
-/// What consensus looks up: made as soon as the block is decided.
+/// The lookup tables that consensus needs, built as soon as the block is decided.
 #[derive(Debug)]
 pub struct Changes {
     delta: Arc<BlockDelta>,
-    /// Made (some) or spent (none) by this block. What it both made and spent counts as spent.
+    /// Outputs created (`Some`) or spent (`None`) by this block. Those both created and spent count
+    /// as spent.
     outputs: HashMap<OutPoint, Option<Utxo>>,
     /// Position of each transaction in the block.
     positions: HashMap<Txid, u32>,
@@ -39,23 +40,23 @@ impl Changes {
         &self.delta
     }
 
-    /// Some if this block made or spent the output: the output, or none if it is gone.
+    /// Returns `None` if this block did not touch the output, and `Some(None)` if it spent it.
     pub fn output(&self, outpoint: &OutPoint) -> Option<Option<Utxo>> {
         self.outputs.get(outpoint).copied()
     }
 
-    /// Position of a transaction in this block.
+    /// Returns the position of a transaction in this block.
     pub fn position(&self, txid: &Txid) -> Option<u32> {
         self.positions.get(txid).copied()
     }
 
-    /// How much work a checkpoint has with this block, in rows.
+    /// Returns the number of rows that this block adds to a checkpoint.
     pub fn rows(&self) -> usize {
         self.outputs.len() + self.positions.len()
     }
 }
 
-/// What a block did to one owner.
+/// A block's changes for one owner.
 #[derive(Debug, Default)]
 pub struct OwnerChanges {
     /// Outputs made and not spent by this block, in order of rank.
@@ -64,7 +65,7 @@ pub struct OwnerChanges {
     pub history: Vec<(u32, Txid)>,
 }
 
-/// A durable block's effect with what readers look up besides.
+/// A durable block's effect, with the extra indexes that readers need.
 #[derive(Debug)]
 pub struct Layer {
     changes: Changes,
@@ -72,7 +73,7 @@ pub struct Layer {
 }
 
 impl Layer {
-    /// `block` is the block that `changes` come from.
+    /// Builds the layer from a block and its `changes`.
     pub fn new(changes: Changes, block: &CommittedBlock) -> Self {
         let mut owners: HashMap<Owner, OwnerChanges> = HashMap::new();
         for (outpoint, utxo) in &changes.delta.created {
@@ -103,12 +104,13 @@ impl Layer {
     }
 }
 
-/// All transactions of a block with their positions: the coinbase at 0, transfers from 1.
+/// Returns all transactions of a block with their positions: the coinbase at 0, transfers from 1.
 pub fn transactions(delta: &BlockDelta) -> impl Iterator<Item = (u32, Txid)> + '_ {
     (0_u32..).zip(std::iter::once(delta.coinbase).chain(delta.txids.iter().copied()))
 }
 
-/// Which transaction, by rising position, touched which owner; some more than once.
+/// Returns each transaction with the owners it touches, by ascending position. May contain
+/// duplicates.
 fn touched<'a>(delta: &'a BlockDelta, block: &'a CommittedBlock) -> impl Iterator<Item = (u32, Txid, Owner)> + 'a {
     let spent: HashMap<OutPoint, Owner> = delta
         .spent

@@ -1,5 +1,5 @@
-//! The ledger as consensus sees it: what readers see, and blocks above that are decided but not
-//! yet durable.
+//! The ledger as seen by consensus: the published state plus decided blocks that are not yet
+//! durable.
 
 use super::block_file::BlockFile;
 use super::directory::DirectoryLock;
@@ -14,10 +14,10 @@ use timecoin_protocol::ledger::{BlockDelta, Unavailable, UtxoSet};
 use timecoin_protocol::transaction::{OutPoint, Utxo};
 use timecoin_protocol::validator::Height;
 
-/// The UTXO set and the place of transactions. There is one, and the driver has it.
+/// The UTXO set and transaction index, owned by the driver.
 #[derive(Debug)]
 pub struct LedgerStore {
-    /// Decided in this turn: seen here at once, by readers after [`publish`](Self::publish).
+    /// Blocks decided in this turn. Readers see them only after [`publish`](Self::publish).
     pending: Vec<Changes>,
     published: Arc<Published>,
     blocks: Arc<BlockFile>,
@@ -35,11 +35,11 @@ impl LedgerStore {
         Self { pending: Vec::new(), published, blocks, checkpoints, _lock: lock }
     }
 
-    /// Shows readers the blocks pushed so far; call it after each commit of the journal, and once
+    /// Makes the pushed blocks visible to readers. Call it after each journal commit, and once
     /// after a restore. Without new blocks it costs nothing.
     ///
-    /// Waits for the checkpoint in the background if that is too far behind (D-10): here rather
-    /// than in `push`, because what is waited for may be the blocks of this very turn.
+    /// Blocks if the background checkpoint is too far behind (D-10). `push` cannot do that, because
+    /// the checkpoint may need this turn's blocks.
     ///
     /// # Errors
     /// A block is not in the journal (D-1), or storage failed, now or in the background; the node
@@ -56,15 +56,16 @@ impl LedgerStore {
         self.checkpoints.run(&self.published)
     }
 
-    /// Layers above the checkpoint and the rows in them (D-10), those of this turn not among them.
+    /// Returns the number of layers above the checkpoint and their rows, excluding this
+    /// turn's (D-10).
     #[must_use]
     pub fn above_checkpoint(&self) -> (usize, usize) {
         let overlay = self.published.overlay();
         (overlay.layers().len(), overlay.rows())
     }
 
-    /// Moves everything published into the ledger's file, so that the next start replays nothing;
-    /// for a clean stop. It may take a second.
+    /// Writes all published blocks to the ledger file, so that the next start replays nothing. Used
+    /// at shutdown; may take a second.
     ///
     /// # Errors
     /// Storage failed. Nothing is lost: the next start replays the blocks.
@@ -72,7 +73,7 @@ impl LedgerStore {
         self.published.checkpoint()
     }
 
-    /// Returns why the ledger failed, if it did: whoever reads it hears only [`Unavailable`] (D-11).
+    /// Returns the cause of a ledger failure, which lookups report only as [`Unavailable`] (D-11).
     #[must_use]
     pub fn failure(&self) -> Option<StoreError> {
         self.published.failure()

@@ -1,7 +1,9 @@
-//! An append-only log in one file (`SPEC.md` D-6): each entry is written over space that the file already has, with one sync.
+//! An append-only log in one file (`SPEC.md` D-6). Each entry overwrites preallocated space and
+//! takes one sync.
 //!
-//! An entry begins on a page of its own, so no write touches what an earlier sync made durable. The log is replaced as a whole by
-//! writing its successor beside it, and then the head that names it. This module knows nothing of what the entries say.
+//! Entries are page-aligned, so no write touches data that is already durable. To replace the log,
+//! its successor is written beside it, then a new head that points to it. Entry content is opaque
+//! to this module.
 
 use super::tables::JOURNAL_VERSION;
 use super::{StoreError, StoreFile};
@@ -10,35 +12,35 @@ use std::io;
 use timecoin_protocol::codec::{self, Decode, Encode};
 
 const PAGE_BYTES: u64 = 4_096;
-/// Where entries begin: after two pages for heads.
+/// Offset of the entry area, after the two head pages.
 const ENTRIES_START: u64 = 2 * PAGE_BYTES;
-/// Key of the checksums of heads.
+/// Checksum key for heads.
 const HEAD_KEY: [u8; 32] = *b"timecoin journal: head of a log ";
-/// Key of the checksum of an entry that is a file of its own.
+/// Checksum key for exported entries.
 const EXPORT_KEY: [u8; 32] = *b"timecoin journal: exported entry";
 /// First bytes of the files that earlier versions wrote.
 const OLD_MAGIC: [u8; 4] = *b"redb";
 const OLD_VERSION: u32 = 6;
-/// Number, length and checksum of an entry.
+/// Size of an entry's header: number, length and checksum.
 const ENTRY_HEADER_BYTES: usize = 8 + 8 + 32;
-/// Space that a file gains, filled with zeros, when an entry does not fit. A sync after an overwrite took 0.12 ms on a busy disk, and
-/// 4.1 ms after an append, which also changes file system metadata.
+/// Number of zero bytes added to the file when an entry does not fit. On a busy disk, a sync took
+/// 0.12 ms after an overwrite, but 4.1 ms after an append, which also changes file system metadata.
 const GROWTH_BYTES: u64 = 256 * 1024;
 
-/// Which log of the file is the present one.
+/// Locates the current log in the file.
 #[derive(Clone, Copy, Debug, Encode, Decode)]
 struct Head {
     /// Number of logs that were replaced before this one.
     generation: u64,
-    /// Where the first entry is.
+    /// Offset of the first entry.
     start: u64,
-    /// Key of the checksums, random for each log, so that neither entries of earlier logs nor bytes that peers put into them pass for
-    /// entries of this one.
+    /// Checksum key, random for each log, so that neither old entries nor peer-supplied bytes in
+    /// them can pass as current entries.
     key: [u8; 32],
 }
 
 impl Head {
-    /// Returns the page that holds the head: an entry with the version of the layout and the head.
+    /// Encodes the head page: an entry holding the layout version and the head.
     fn page(&self) -> Vec<u8> {
         let mut entry = Entry::new();
         entry.add(&JOURNAL_VERSION);
@@ -52,12 +54,11 @@ impl Head {
 pub(super) struct Entry(Vec<u8>);
 
 impl Entry {
-    /// Returns an entry without values.
+    /// Creates an empty entry.
     pub(super) fn new() -> Self {
         Self(vec![0; ENTRY_HEADER_BYTES])
     }
 
-    /// Adds a value.
     pub(super) fn add(&mut self, value: &impl Encode) {
         let length_at = self.0.len();
         self.0.extend([0; 4]);
@@ -68,7 +69,7 @@ impl Entry {
         }
     }
 
-    /// Returns the bytes of an entry with this number, behind its number, length and checksum.
+    /// Fills in the entry's number, length and checksum, and returns its bytes.
     fn seal(mut self, number: u64, key: &[u8; 32]) -> Vec<u8> {
         let (header, content) = self.0.split_at_mut(ENTRY_HEADER_BYTES);
         let length = content.len() as u64;
@@ -78,7 +79,7 @@ impl Entry {
         self.0
     }
 
-    /// Returns the bytes of a file that holds this entry alone. Any change of them is noticed.
+    /// Encodes this entry as a standalone file, fully covered by a checksum.
     pub(super) fn export(self, number: u64) -> Vec<u8> {
         self.seal(number, &EXPORT_KEY)
     }
@@ -89,7 +90,7 @@ impl Entry {
 pub(super) struct Content(Vec<u8>);
 
 impl Content {
-    /// Returns the content and number of an entry, if its bytes are whole.
+    /// Returns the content and number of an entry, if its bytes are intact.
     fn unseal(mut bytes: Vec<u8>, key: &[u8; 32]) -> Option<(u64, Self)> {
         let content = (bytes.len() >= ENTRY_HEADER_BYTES).then(|| bytes.split_off(ENTRY_HEADER_BYTES))?;
         let (number, rest) = bytes.split_first_chunk::<8>()?;
@@ -115,7 +116,7 @@ impl Content {
 pub(super) struct Values<'a>(&'a [u8]);
 
 impl Values<'_> {
-    /// Decodes the next value; none after the last one.
+    /// Decodes the next value; `None` after the last one.
     pub(super) fn decode<T: Decode<()>>(&mut self) -> Result<Option<T>, redb::Error> {
         if self.0.is_empty() {
             return Ok(None);
@@ -135,15 +136,15 @@ impl Values<'_> {
 pub(super) struct LogFile {
     name: StoreFile,
     disk: Box<dyn StorageBackend>,
-    /// The present log; none before the first entry.
+    /// The current log; `None` before the first entry.
     head: Option<Head>,
-    /// Where the next entry goes.
+    /// Offset of the next entry.
     end: u64,
-    /// Its number.
+    /// Number of the next entry.
     next_number: u64,
     /// Length of the file.
     len: u64,
-    /// Whether a write has failed. What the disk holds is unknown then until the file is opened again.
+    /// Whether a write has failed, leaving the disk's content unknown until the file is reopened.
     has_failed: bool,
 }
 
@@ -158,20 +159,20 @@ impl LogFile {
         Ok((file, contents))
     }
 
-    /// Returns the number of the last entry; entries are numbered through all logs of the file.
+    /// Returns the number of the last entry. Numbering continues when the log is replaced.
     pub(super) const fn last_number(&self) -> u64 {
         self.next_number.saturating_sub(1)
     }
 
-    /// Returns how many bytes the present log takes.
+    /// Returns the size of the current log, in bytes.
     pub(super) fn bytes(&self) -> u64 {
         self.head.map_or(0, |head| self.end.saturating_sub(head.start))
     }
 
-    /// Appends an entry. When this returns it survives a power failure.
+    /// Appends an entry, which is durable when this returns.
     ///
     /// # Errors
-    /// The disk failed, now or earlier. The entry is there whole or not at all when the file is opened again.
+    /// The disk failed, now or earlier. On reopening, the entry is either complete or absent.
     pub(super) fn append(&mut self, entry: Entry) -> Result<(), StoreError> {
         let Some(head) = self.head else { return self.replace(entry) };
         self.attempt(|file| {
@@ -182,14 +183,15 @@ impl LogFile {
         })
     }
 
-    /// Replaces all entries by one, in one step.
+    /// Atomically replaces all entries with one.
     ///
     /// # Errors
-    /// The disk failed, now or earlier. When the file is opened again it has the entries from before, or the new one.
+    /// The disk failed, now or earlier. On reopening, the file has either the old entries or the
+    /// new one.
     pub(super) fn replace(&mut self, entry: Entry) -> Result<(), StoreError> {
         self.attempt(|file| {
             let needed = pages(entry.0.len() as u64);
-            // The entries from before count until the new head is durable.
+            // The old entries must stay intact until the new head is durable.
             let is_room_below = file.head.is_none_or(|head| ENTRIES_START + needed <= head.start);
             let start = if is_room_below { ENTRIES_START } else { file.end };
             let generation = file.head.map_or(0, |head| head.generation.wrapping_add(1));
@@ -203,7 +205,7 @@ impl LogFile {
         })
     }
 
-    /// Replaces all entries by one that has another file's number.
+    /// Replaces all entries with one that keeps its number from another file.
     ///
     /// # Errors
     /// As [`replace`](Self::replace).
@@ -212,7 +214,7 @@ impl LogFile {
         self.replace(entry)
     }
 
-    /// Writes both copies of the head, one after the other, so that one of them is whole at any moment.
+    /// Writes the two copies of the head in turn, so that one is always intact.
     fn write_head(&self, head: &Head) -> io::Result<()> {
         [0, PAGE_BYTES].into_iter().try_for_each(|at| {
             self.disk.write(at, &head.page())?;
@@ -220,8 +222,8 @@ impl LogFile {
         })
     }
 
-    /// Writes the last entry and the head again. If a sync failed before the process ended, they can be in the cache of the system
-    /// and not on the disk, and no later sync would write them.
+    /// Rewrites the last entry and the head. After a failed sync in an earlier run, they may exist
+    /// only in the page cache, and no later sync would write them.
     fn write_again(&self, head: &Head, last: u64) -> Result<(), StoreError> {
         let bytes = self.read_at(last, self.end.min(self.len) - last)?.unwrap_or_default();
         let written = self.disk.write(last, &bytes).and_then(|()| self.disk.sync_data());
@@ -240,14 +242,14 @@ impl LogFile {
         written.map_err(|error| self.failed(error))
     }
 
-    /// Writes an entry, not yet durable; returns where it ends.
+    /// Writes an entry without syncing, and returns its end offset.
     fn put(&mut self, entry: Entry, key: &[u8; 32], at: u64) -> io::Result<u64> {
         let bytes = whole_pages(entry.seal(self.next_number, key));
         let end = at + bytes.len() as u64;
         if end > self.len {
             let len = end + GROWTH_BYTES;
             self.disk.set_len(len)?;
-            // Written and not only counted: else the file system finds room for each page when it is needed.
+            // Write real zeros, or the file system would allocate each page lazily.
             self.disk.write(end, &vec![0; usize::try_from(GROWTH_BYTES).unwrap_or_default()])?;
             self.len = len;
         }
@@ -283,7 +285,7 @@ impl LogFile {
         Ok(contents)
     }
 
-    /// Returns the newest head; none of a file in which the first log was never finished.
+    /// Returns the newest head, or `None` if the first log was never completed.
     fn read_head(&self) -> Result<Option<Head>, StoreError> {
         let (first, second) = (self.head_at(0)?, self.head_at(PAGE_BYTES)?);
         if let Some(newest) = [first, second].into_iter().flatten().max_by_key(|head| head.generation) {
@@ -292,7 +294,8 @@ impl LogFile {
         if self.read_at(0, OLD_MAGIC.len() as u64)?.is_some_and(|bytes| bytes == OLD_MAGIC) {
             return Err(self.version(OLD_VERSION));
         }
-        // Nothing counts before the first copy of the first head is whole. Until then its number, 0, and the second copy are zeros.
+        // The file counts as new until its first head is complete. Until then, that head's number
+        // (0) and the second copy are all zeros.
         let heads = self.read_at(0, self.len.min(ENTRIES_START))?.unwrap_or_default();
         let is_unfinished = heads.iter().take(8).chain(heads.iter().skip(PAGE_BYTES as usize)).all(|byte| *byte == 0);
         if is_unfinished { Ok(None) } else { Err(self.name.corrupt("it is no journal, or its heads are unreadable")) }
@@ -311,7 +314,7 @@ impl LogFile {
         StoreError::OtherVersion { file: self.name, found, supported: JOURNAL_VERSION }
     }
 
-    /// Returns the entry at `at` with its number, if there is a whole one of this log.
+    /// Returns the entry at `at` and its number, if it is intact and belongs to this log.
     fn read_entry(&self, key: &[u8; 32], at: u64) -> Result<Option<(u64, Content)>, StoreError> {
         let Some(length) = self.read_at(at + 8, 8)? else { return Ok(None) };
         let length = length.first_chunk::<8>().map_or(u64::MAX, |length| u64::from_le_bytes(*length));
@@ -319,8 +322,8 @@ impl LogFile {
         Ok(Content::unseal(bytes, key))
     }
 
-    /// Checks that no entry follows the last readable one. Each was durable before the next one was written, so one in the middle is
-    /// unreadable only if the disk lost it; votes that follow must not be forgotten.
+    /// Checks that no valid entry follows an unreadable one. Each entry was durable before the next
+    /// was written, so a gap means disk damage, and later votes must not be dropped silently.
     fn check_rest(&self, head: &Head) -> Result<(), StoreError> {
         let most = self.next_number.saturating_add((self.len - self.end.min(self.len)) / PAGE_BYTES);
         let mut at = self.end;
@@ -334,7 +337,7 @@ impl LogFile {
         Ok(())
     }
 
-    /// Returns `length` bytes, if the file has so many.
+    /// Reads `length` bytes, or returns `None` if the file is too short.
     fn read_at(&self, at: u64, length: u64) -> Result<Option<Vec<u8>>, StoreError> {
         if at.checked_add(length).is_none_or(|end| end > self.len) {
             return Ok(None);

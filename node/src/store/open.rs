@@ -27,23 +27,23 @@ use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::{ChainState, genesis_state};
 use timecoin_protocol::validator::Height;
 
-/// Storage that was opened.
+/// The opened storage, and the state to resume from.
 #[derive(Debug)]
 pub struct Opened {
-    /// For turns.
+    /// The journal, for committing turns.
     pub journal: JournalFile,
-    /// For the engine; stands at `state` until the blocks among `records` are pushed.
+    /// The engine's ledger. It is at `state` until the blocks in `records` are pushed.
     pub ledger: LedgerStore,
-    /// For everybody else.
+    /// Read access for all other components.
     pub reader: Arc<ChainReader>,
-    /// The chain at the checkpoint.
+    /// The chain state at the checkpoint.
     pub state: ChainState,
-    /// The commit of the checkpoint's block; none at genesis.
+    /// The commit of the checkpoint's block; `None` at genesis.
     pub last_commit: Option<Commit>,
-    /// What the engine restores from, in order: the log, and among it the blocks above the
-    /// checkpoint. Records about heights up to the checkpoint may be among them.
+    /// The records to replay, in order, including the blocks above the checkpoint. May include
+    /// records of heights up to the checkpoint.
     pub records: Vec<Record>,
-    /// What is known of the vote history (D-14…D-19); nothing of a node without a validator key.
+    /// State of the vote history (D-14…D-19). Empty for a node without a validator key.
     pub past: Past,
 }
 
@@ -55,7 +55,7 @@ impl Store {
     /// Opens the data directory `dir`; a new one is filled with the genesis UTXO set.
     ///
     /// # Errors
-    /// [`StoreError`]: in use, of somebody or something else, damaged, or the disk failed.
+    /// [`StoreError`]: the directory is in use, foreign or damaged, or the disk failed.
     pub fn open(dir: &Path, genesis: &Genesis) -> Result<Opened, StoreError> {
         Self::open_with(dir, genesis, None)
     }
@@ -63,7 +63,8 @@ impl Store {
     /// Opens the data directory `dir` of a validator, whose journal is its vote history.
     ///
     /// # Errors
-    /// [`StoreError`] as from [`open`](Self::open), and if the history is in use, of another key or network, or retired.
+    /// [`StoreError`] as from [`open`](Self::open), and if the history is in use, of another key or
+    /// network, or retired.
     pub fn open_with(dir: &Path, genesis: &Genesis, history: Option<&HistoryAt>) -> Result<Opened, StoreError> {
         let lock = Arc::new(DirectoryLock::acquire(dir)?);
         take_over::finish(dir)?;
@@ -71,7 +72,8 @@ impl Store {
         let journal = match history {
             Some(at) => {
                 if !at.path.exists() {
-                    history_files::create_file(&at.path, at.key, Some(Cause::Missing))?; // D-16
+                    // A missing history disables signing (D-16).
+                    history_files::create_file(&at.path, at.key, Some(Cause::Missing))?;
                 }
                 history_files::open_file(&at.path)?
             }
@@ -91,19 +93,19 @@ impl Store {
         })
     }
 
-    /// Opens storage that is not in a directory, such as a simulated disk. Checkpoints are made by
-    /// the caller of `publish` itself, so that equal runs stay equal.
+    /// Opens storage on custom backends, such as simulated disks. Checkpoints run inside `publish`,
+    /// to keep runs deterministic.
     ///
     /// # Errors
-    /// [`StoreError`] as from [`open`](Self::open), but for those about directories.
+    /// [`StoreError`] as from [`open`](Self::open), except for directory errors.
     pub fn open_on<B: StorageBackend>(disks: Disks<B>, genesis: &Genesis) -> Result<Opened, StoreError> {
         Self::open_on_with(disks, genesis, None)
     }
 
-    /// Likewise; the journal is the vote history of a validator, `owner`.
+    /// Opens storage on custom backends, with the vote history of `owner` as the journal.
     ///
     /// # Errors
-    /// As from [`open_with`](Self::open_with), but for those about files.
+    /// As from [`open_with`](Self::open_with), except for file errors.
     pub fn open_on_with<B: StorageBackend>(
         disks: Disks<B>,
         genesis: &Genesis,
@@ -120,18 +122,18 @@ impl Store {
     }
 }
 
-/// Where the databases are, if not in a directory.
+/// Storage backends that replace the files of a data directory.
 #[derive(Clone, Debug)]
 pub struct Disks<B> {
-    /// In the place of `journal.log`.
+    /// Replaces `journal.log`.
     pub journal: B,
-    /// In the place of `blocks.redb`.
+    /// Replaces `blocks.redb`.
     pub blocks: B,
-    /// In the place of `ledger.redb`.
+    /// Replaces `ledger.redb`.
     pub ledger: B,
 }
 
-/// Opens the journal of a node without a validator key. The lock of the directory is its lock.
+/// Opens the journal of a node without a validator key. The directory lock protects it.
 fn open_journal(dir: &Path) -> Result<StoredJournal, StoreError> {
     let path = dir.join(StoreFile::Journal.name());
     let opened = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path);
@@ -139,10 +141,10 @@ fn open_journal(dir: &Path) -> Result<StoredJournal, StoreError> {
     StoredJournal::read_file(StoreFile::Journal, file)
 }
 
-/// All files, not yet compared with one another.
+/// The opened files, not yet checked for consistency.
 struct Files {
     journal: StoredJournal,
-    /// The validator whose vote history the journal is.
+    /// The validator, if the journal is a vote history.
     owner: Option<HistoryAt>,
     blocks: DatabaseFile,
     ledger: DatabaseFile,
@@ -182,12 +184,12 @@ impl Files {
         })
     }
 
-    /// Returns the last height that the journal vouches for, and what is known of the vote history. A journal that is not of the
-    /// moment of the blocks begins anew with them (D-16): none of its records is of use then, and a validator does not sign. `begin` is the
-    /// height of the snapshot that the ledger began with, or 0.
+    /// Returns the last height confirmed by the journal, and the state of the vote history. A
+    /// journal that is older or newer than the blocks is reset, which disables signing (D-16).
+    /// `begin` is the height of the ledger's initial snapshot, or 0.
     fn fit_journal(&mut self, state: &ChainState, begin: Height) -> Result<(Height, Past), StoreError> {
         let written = StoreFile::Blocks.tried(|| block_file::written(&self.blocks))?;
-        // No block has come since: blocks and ledger are from a snapshot, and here for the first time (D-21).
+        // Detect the first start after importing a snapshot (D-21).
         let is_taken_over = begin.0 > 0 && begin == state.height && begin == written.last;
         let mut head = self.journal.filled_head()?.clone();
         if let Some(doubt) = mismatch(head.tip, written, state.height) {
@@ -202,7 +204,8 @@ impl Files {
         Ok((head.tip, past_of(head.history())))
     }
 
-    /// Fills what is new, and refuses what is not for this network (D-8). Returns whether the ledger was new.
+    /// Initializes new files and refuses those of other networks (D-8). Returns whether the ledger
+    /// was new.
     fn fill(&mut self, genesis: &Genesis) -> Result<bool, StoreError> {
         let network = genesis.hash();
         let found = schema::update(StoreFile::Ledger, &self.ledger, network)?;
@@ -234,7 +237,7 @@ impl Files {
             Layout::Earlier(version) if has_beginning => {
                 tracing::info!(version, "the ledger has the layout of an earlier version and is made anew");
             }
-            // It holds what the blocks here do not tell.
+            // The ledger cannot be rebuilt from the stored blocks.
             Layout::Earlier(version) => return Err(StoreFile::Ledger.other_version(version)),
             _ if has_beginning => {}
             _ => {
@@ -249,8 +252,8 @@ impl Files {
     }
 }
 
-/// Returns which of journal and blocks is older, if they are not of one moment (D-16). A turn writes its blocks first
-/// (D-3): those of the last turn may be there without their entry in the journal.
+/// Returns whether the journal is older or newer than the blocks, if they differ (D-16). Blocks are
+/// written first (D-3), so those of the last turn may lack a journal entry.
 fn mismatch(tip: Height, written: Written, checkpoint: Height) -> Option<Cause> {
     if written.last < tip {
         return Some(Cause::NewerThanBlocks);
@@ -259,7 +262,7 @@ fn mismatch(tip: Height, written: Written, checkpoint: Height) -> Option<Cause> 
     (is_behind || checkpoint > tip).then_some(Cause::OlderThanBlocks)
 }
 
-/// Returns the height of the last block that counts, if the journal says `tip`.
+/// Returns the height of the last usable block, given the journal's `tip`.
 pub(super) fn last_durable(tip: Height, written: Written, checkpoint: Height) -> Height {
     if mismatch(tip, written, checkpoint).is_some() { written.last } else { tip }
 }
@@ -268,20 +271,20 @@ fn past_of(head: Option<&HistoryHead>) -> Past {
     let past = |head: &HistoryHead| Past {
         doubt: head.doubt,
         voted: head.voted.map(|voted| voted.epoch),
-        asks_quorum: true, // D-18
+        asks_quorum: true, // recover our signatures after every start (D-18)
     };
     head.map(past).unwrap_or_default()
 }
 
-/// Returns whether more blocks are above the checkpoint than a running node lets come together: a rebuild was
-/// interrupted. They are not handed to the engine, which would have them all in memory.
+/// Returns whether more blocks are above the checkpoint than a running node allows, as after an
+/// interrupted rebuild. Replaying them in the engine would load them all into memory.
 pub(super) fn is_far_behind(state: &ChainState, tip: Height) -> bool {
     let layers_max = u64::try_from(LAYERS_MAX).unwrap_or(u64::MAX);
     tip.0.saturating_sub(state.height.0) > layers_max
 }
 
-/// Returns the commit of the checkpoint's block. That very block must be there: a checkpoint is made of durable blocks only, so a
-/// ledger that is ahead is from another moment (D-8).
+/// Returns the commit of the checkpoint's block. Checkpoints cover only durable blocks, so a
+/// missing block means that the files do not belong together (D-8).
 fn commit_of(blocks: &BlockFile, state: &ChainState) -> Result<Option<Commit>, StoreError> {
     if state.height.0 == 0 {
         return Ok(None);
@@ -292,7 +295,7 @@ fn commit_of(blocks: &BlockFile, state: &ChainState) -> Result<Option<Commit>, S
     }
 }
 
-/// Returns the error about a checkpoint whose block is not there.
+/// Returns the error for a checkpoint whose block is missing.
 pub(super) fn block_gone(state: &ChainState) -> StoreError {
     StoreFile::Blocks.corrupt(format!(
         "it does not have block {} ({}), which ledger.redb was built from: the files are not of one moment",

@@ -1,7 +1,7 @@
 //! The ledger as readers see it: layers of blocks above a snapshot of the last checkpoint.
 //!
-//! An overlay never changes. A new block or a finished checkpoint makes another one that takes
-//! its place in one step, so that no reader sees an output twice, or not at all (`SPEC.md` D-9).
+//! An overlay is immutable. A new block or checkpoint replaces it atomically, so no reader misses
+//! an output or sees it twice (`SPEC.md` D-9).
 
 use super::checkpoint::{Net, net_changes};
 use super::layer::{Layer, OwnerChanges};
@@ -19,7 +19,7 @@ use timecoin_protocol::validator::{Epoch, Height};
 /// Layers above a snapshot.
 #[derive(Debug)]
 pub struct Overlay {
-    /// Consecutive blocks, the oldest first; the first one is the block after the snapshot.
+    /// Consecutive blocks, starting right after the snapshot.
     layers: Vec<Arc<Layer>>,
     base: Arc<Snapshot>,
 }
@@ -29,13 +29,13 @@ impl Overlay {
         Self { layers: Vec::new(), base: Arc::new(base) }
     }
 
-    /// This overlay with one block more.
+    /// Returns this overlay with one more block.
     pub fn with(&self, layer: &Arc<Layer>) -> Self {
         let layers = self.layers.iter().chain([layer]).cloned().collect();
         Self { layers, base: Arc::clone(&self.base) }
     }
 
-    /// This overlay on a later snapshot, which holds the oldest layers.
+    /// Returns this overlay on a later snapshot, dropping the layers that the snapshot covers.
     pub fn rebased(&self, base: &Arc<Snapshot>) -> Self {
         let layers = self.layers.iter().filter(|layer| layer.changes().height() > base.height()).cloned().collect();
         Self { layers, base: Arc::clone(base) }
@@ -48,7 +48,7 @@ impl Overlay {
         (ledger.tip() == height).then_some(ledger)
     }
 
-    /// Returns the chain after the last block.
+    /// Returns the chain state after the last block.
     pub fn state(&self) -> &ChainState {
         self.layers.last().map_or_else(|| self.base.state(), |layer| &layer.changes().delta().state)
     }
@@ -73,7 +73,7 @@ impl Overlay {
         }))
     }
 
-    /// The last checkpoint.
+    /// Returns the last checkpoint.
     pub fn base(&self) -> &Arc<Snapshot> {
         &self.base
     }
@@ -82,12 +82,12 @@ impl Overlay {
         &self.layers
     }
 
-    /// How much work a checkpoint has with all layers, in rows.
+    /// Returns the total number of rows in all layers.
     pub fn rows(&self) -> usize {
         self.layers.iter().map(|layer| layer.changes().rows()).sum()
     }
 
-    /// Height of the last block.
+    /// Returns the height of the last block.
     pub fn tip(&self) -> Height {
         self.layers.last().map_or(self.base.height(), |layer| layer.changes().height())
     }
@@ -122,7 +122,7 @@ impl Overlay {
         }
     }
 
-    /// Up to `limit` outputs of an owner after `after`, in order of rank.
+    /// Returns up to `limit` outputs of an owner after `after`, in order of rank.
     pub fn utxos_of(
         &self,
         owner: &Owner,
@@ -156,7 +156,7 @@ impl Overlay {
         Ok(found.into_values().take(limit).collect())
     }
 
-    /// Up to `limit` transactions of an owner below `before`, newest first.
+    /// Returns up to `limit` transactions of an owner below `before`, newest first.
     pub fn history_of(
         &self,
         owner: &Owner,

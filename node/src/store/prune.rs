@@ -1,4 +1,4 @@
-//! Removes old blocks, and the rows that the indexes have of them (`SPEC.md` D-24).
+//! Prunes old blocks and their index rows (`SPEC.md` D-24).
 
 use super::block_file::BlockFile;
 use super::published::Published;
@@ -15,8 +15,8 @@ use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::trust::{SignedHeader, TrustedSet};
 use timecoin_protocol::validator::Height;
 
-/// Removes the blocks below `first` in small steps, so that neither consensus nor readers wait for long. It may be interrupted at any moment: the
-/// blocks that are left over are hidden, and removed the next time.
+/// Prunes the blocks below `first` in small batches, to avoid stalling consensus or readers. Safe
+/// to interrupt: leftover blocks stay hidden and are removed next time.
 pub fn prune(
     published: &Published,
     blocks: &BlockFile,
@@ -40,8 +40,8 @@ pub fn prune(
     Ok(())
 }
 
-/// Returns the first block that stays, with headers that lead to it, if it is later than the first one that is here. The ledger that they are read
-/// from is free again afterwards: the database cannot use the room of removed rows while anybody reads them.
+/// Returns the first block to keep and the header path to it, if there is anything to prune.
+/// Releases the ledger snapshot on return, since open readers prevent the reuse of freed pages.
 fn begin(
     published: &Published,
     blocks: &BlockFile,
@@ -49,7 +49,7 @@ fn begin(
     genesis: &Genesis,
 ) -> Result<Option<(Height, Vec<SignedHeader>)>, StoreError> {
     let ledger = published.overlay();
-    // A start replays the blocks above the checkpoint.
+    // Keep the blocks above the checkpoint, which a restart replays.
     let first = first.min(ledger.base().height());
     if first <= blocks.first() {
         return Ok(None);
@@ -59,8 +59,8 @@ fn begin(
     Ok(Some((first, path)))
 }
 
-/// Removes the rows of blocks from the indexes. The last entry in the history of each owner stays, and shows that something was removed: nobody is told that
-/// there was no payment when there was one.
+/// Removes the index rows of blocks. Each owner's last history entry stays as a marker, so that a
+/// pruned history is never reported as complete.
 fn remove_rows(transaction: &WriteTransaction, blocks: &[CommittedBlock]) -> Result<(), redb::Error> {
     let mut hashes = transaction.open_table(BLOCK_HASHES)?;
     let mut transactions = transaction.open_table(TRANSACTIONS)?;

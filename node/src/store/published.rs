@@ -1,4 +1,4 @@
-//! What readers see, and its checkpoints in the background (`SPEC.md` D-9…D-11).
+//! The published ledger and its background checkpoints (`SPEC.md` D-9…D-11).
 
 use super::checkpoint;
 use super::database::DatabaseFile;
@@ -12,7 +12,7 @@ use redb::WriteTransaction;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 
-/// What the checkpoint thread is told.
+/// A command for the checkpoint thread.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Order {
     #[default]
@@ -29,7 +29,7 @@ pub struct Published {
     order: Mutex<Order>,
     changed: Condvar,
     failure: OnceLock<Arc<StoreError>>,
-    /// One checkpoint at a time.
+    /// Serializes checkpoints.
     checkpoint: Mutex<()>,
 }
 
@@ -45,40 +45,40 @@ impl Published {
         }
     }
 
-    /// The ledger now; what is done with the result sees one moment.
+    /// Returns a consistent snapshot of the current ledger.
     pub fn overlay(&self) -> arc_swap::Guard<Arc<Overlay>> {
         self.overlay.load()
     }
 
-    /// Shows one more block.
+    /// Publishes one more block.
     pub fn add(&self, layer: &Arc<Layer>) {
         self.overlay.rcu(|overlay| overlay.with(layer));
     }
 
-    /// Why the ledger failed, if it did (D-11).
+    /// Returns the ledger's failure, if any (D-11).
     pub fn failure(&self) -> Option<StoreError> {
         self.failure.get().map(|failure| StoreError::Ledger(Arc::clone(failure)))
     }
 
-    /// Notes why the ledger failed; the first reason stays.
+    /// Records a ledger failure. Only the first is kept.
     pub fn fail(&self, error: StoreError) {
         tracing::error!(%error, "the ledger failed");
         let _ = self.failure.set(Arc::new(error));
     }
 
-    /// Whether a checkpoint is due.
+    /// Returns whether a checkpoint is due.
     pub fn is_due(&self) -> bool {
         let overlay = self.overlay();
         overlay.layers().len() >= CHECKPOINT_LAYERS || overlay.rows() >= CHECKPOINT_ROWS
     }
 
-    /// Whether the driver must wait for the checkpoint (D-10).
+    /// Returns whether the driver must wait for the checkpoint (D-10).
     fn is_full(&self) -> bool {
         let overlay = self.overlay();
         overlay.layers().len() >= LAYERS_MAX || overlay.rows() >= ROWS_MAX
     }
 
-    /// Moves all layers that are published now into the database, and readers onto it.
+    /// Writes all published layers to the database, and switches readers to the result.
     pub fn checkpoint(&self) -> Result<(), StoreError> {
         let alone = self.checkpoint.lock().unwrap_or_else(PoisonError::into_inner);
         let overlay = self.overlay.load_full();
@@ -88,7 +88,7 @@ impl Published {
         self.write(alone, |transaction| checkpoint::write(transaction, overlay.layers()))
     }
 
-    /// Changes the tables below the layers in one transaction, and moves readers onto them.
+    /// Modifies the tables in one transaction, and switches readers to the result.
     pub fn change(&self, change: impl FnOnce(&WriteTransaction) -> Result<(), redb::Error>) -> Result<(), StoreError> {
         self.write(self.checkpoint.lock().unwrap_or_else(PoisonError::into_inner), change)
     }
@@ -109,7 +109,7 @@ impl Published {
         Ok(())
     }
 
-    /// Asks the thread for a checkpoint, and waits while more is unwritten than may be (D-10).
+    /// Requests a checkpoint, and blocks while the backlog exceeds its limit (D-10).
     fn request(&self) -> Result<(), StoreError> {
         let mut order = self.lock_order();
         *order = Order::Checkpoint;
@@ -135,7 +135,7 @@ impl Published {
             *order = Order::Idle;
             drop(order);
             let outcome = self.checkpoint();
-            // Taken, so that nobody checks for what follows just before it and sleeps just after.
+            // Hold the lock to avoid a lost wakeup.
             let _order = self.lock_order();
             if let Err(error) = outcome {
                 self.fail(error);
@@ -152,8 +152,7 @@ impl Published {
     }
 }
 
-/// Tells the driver if the thread ends by a panic, so that it never waits for a checkpoint that
-/// nobody makes.
+/// Notifies the driver if the thread panics, so that it does not wait forever.
 struct Ended<'a>(&'a Published);
 
 impl Drop for Ended<'_> {
@@ -166,17 +165,17 @@ impl Drop for Ended<'_> {
     }
 }
 
-/// Who makes checkpoints.
+/// The thread on which checkpoints run.
 #[derive(Debug)]
 pub enum Checkpoints {
-    /// A thread, while the driver goes on.
+    /// A background thread.
     Background(CheckpointThread),
-    /// The driver itself, so that a simulation's runs are alike.
+    /// The driver's thread, which keeps simulations deterministic.
     Inline,
 }
 
 impl Checkpoints {
-    /// Sees to a checkpoint if one is due.
+    /// Runs or requests a checkpoint if one is due.
     pub fn run(&self, published: &Published) -> Result<(), StoreError> {
         if let Some(failure) = published.failure() {
             return Err(failure);
@@ -189,7 +188,7 @@ impl Checkpoints {
     }
 }
 
-/// The checkpoint thread; ends with the value, after the checkpoint in progress.
+/// The checkpoint thread. Dropping this stops it after the current checkpoint.
 #[derive(Debug)]
 pub struct CheckpointThread {
     published: Arc<Published>,

@@ -31,7 +31,8 @@ pub struct StoredTransaction {
 }
 
 impl StoredTransaction {
-    /// Returns the Merkle path from the transaction to `transactions_root` of its block; none if the block has no such position.
+    /// Returns the Merkle path from the transaction to `transactions_root` of its block; `None` if
+    /// the block has no such position.
     #[must_use]
     pub fn path(&self) -> Option<MerklePath> {
         let Block { coinbase, transactions, .. } = &self.block.block;
@@ -41,8 +42,8 @@ impl StoredTransaction {
     }
 }
 
-/// Reads committed state; cheap to call from many threads, blocks on disk at most (call it from
-/// a blocking thread). Each call sees one moment; a block is seen once it is published.
+/// Reads committed state from any number of threads. Calls may block on the disk, so use a blocking
+/// thread. Each call sees a consistent snapshot of the published blocks.
 #[derive(Debug)]
 pub struct ChainReader {
     published: Arc<Published>,
@@ -55,7 +56,7 @@ impl ChainReader {
         Self { published, blocks, lock }
     }
 
-    /// Height of the last block; 0 is genesis.
+    /// Returns the height of the last block; 0 is genesis.
     #[must_use]
     pub fn tip(&self) -> Height {
         self.published.overlay().tip()
@@ -66,7 +67,7 @@ impl ChainReader {
         self.published.overlay().state().epoch
     }
 
-    /// The block at a height above 0.
+    /// Returns the block at a height above 0.
     ///
     /// # Errors
     /// Storage failed.
@@ -74,13 +75,13 @@ impl ChainReader {
         if height > self.tip() { Ok(None) } else { self.blocks.block(height) }
     }
 
-    /// Returns the height of the first block that is here. A node removes older ones, or began with a snapshot.
+    /// Returns the height of the first stored block, which is above 1 after pruning or a snapshot.
     #[must_use]
     pub fn first_block(&self) -> Height {
         self.blocks.first()
     }
 
-    /// Returns the height of the snapshot's block if the chain here began with one, else 0.
+    /// Returns the height of the snapshot that this node started from, or 0.
     ///
     /// # Errors
     /// Storage failed.
@@ -93,7 +94,7 @@ impl ChainReader {
         self.published.overlay().at(height)
     }
 
-    /// Returns an epoch of the chain, unless it is to come, or before the snapshot that the chain began with.
+    /// Returns an epoch, or `None` if it is in the future or before this node's initial snapshot.
     ///
     /// # Errors
     /// Storage failed.
@@ -101,11 +102,11 @@ impl ChainReader {
         StoreFile::Ledger.tried(|| self.published.overlay().epoch(epoch))
     }
 
-    /// Returns headers that lead from `first`, the validators of genesis, to the block at `height` (T-5); or from a checkpoint, whose
-    /// header is the first one then.
+    /// Returns the header path to `height` (T-5), starting from the genesis validators in `first`
+    /// or from a checkpoint's header.
     ///
     /// # Errors
-    /// Storage failed, or the blocks from the checkpoint on are not here.
+    /// Storage failed, or blocks from the checkpoint on are missing.
     pub fn path_to(
         &self,
         height: Height,
@@ -116,7 +117,7 @@ impl ChainReader {
             let begin = self.first_block();
             let ledger = self.published.overlay().clone();
             let path = headers::path_to(height, first, checkpoint, &ledger, |height| self.blocks.block(height));
-            // Otherwise the blocks on the way were removed just now, and the ledger has headers in their place.
+            // Retry if blocks were pruned meanwhile; the ledger now has headers in their place.
             if path.is_ok() || self.first_block() == begin {
                 return path;
             }
@@ -137,10 +138,10 @@ impl ChainReader {
         self.lock.as_ref().map(|lock| lock.dir())
     }
 
-    /// Makes databases from a snapshot that take the place of these when the node starts the next time (D-21).
+    /// Builds databases from a snapshot, to replace the current ones at the next start (D-21).
     ///
     /// # Errors
-    /// [`SnapshotError`]; nothing is left of them then.
+    /// [`SnapshotError`]; the partial databases are removed.
     pub fn prepare(
         &self,
         genesis: &Genesis,
@@ -159,13 +160,13 @@ impl ChainReader {
         Err(file.corrupt("its unspent outputs do not match the last block"))
     }
 
-    /// Decoded blocks in memory.
+    /// Returns the number of cached blocks.
     #[must_use]
     pub fn blocks_cached(&self) -> usize {
         self.blocks.cached()
     }
 
-    /// Height of the block with this hash (not for genesis).
+    /// Returns the height of the block with this hash (not for genesis).
     ///
     /// # Errors
     /// Storage failed.
@@ -173,7 +174,7 @@ impl ChainReader {
         StoreFile::Ledger.tried(|| self.published.overlay().height_of(hash))
     }
 
-    /// A transaction in a block.
+    /// Returns a transaction in a block.
     ///
     /// # Errors
     /// Storage failed.
@@ -188,7 +189,7 @@ impl ChainReader {
         Ok(Some(StoredTransaction { height, position, transaction, block }))
     }
 
-    /// An unspent output.
+    /// Returns an unspent output.
     ///
     /// # Errors
     /// Storage failed.
@@ -196,7 +197,8 @@ impl ChainReader {
         StoreFile::Ledger.tried(|| self.published.overlay().utxo(outpoint))
     }
 
-    /// Up to `limit` unspent outputs of an owner (bonds and unbonding ones too), the largest first, after `after`.
+    /// Returns up to `limit` unspent outputs of an owner (bonds and unbonding ones too), the
+    /// largest first, after `after`.
     ///
     /// # Errors
     /// Storage failed.
@@ -209,7 +211,7 @@ impl ChainReader {
         StoreFile::Ledger.tried(|| self.published.overlay().utxos_of(owner, after, limit))
     }
 
-    /// Returns the height of the first block from `from` on that paid an owner or spent its outputs.
+    /// Returns the first height at or above `from` with a transaction that involves `owner`.
     ///
     /// # Errors
     /// Storage failed.
@@ -217,8 +219,8 @@ impl ChainReader {
         StoreFile::Ledger.tried(|| self.published.overlay().next_block_of(owner, from))
     }
 
-    /// Up to `limit` transactions that paid or spent outputs of an owner, newest first, below
-    /// `before` (height, position).
+    /// Returns up to `limit` transactions that paid or spent outputs of an owner, newest first,
+    /// below `before` (height, position).
     ///
     /// # Errors
     /// Storage failed.
@@ -235,7 +237,7 @@ impl ChainReader {
     }
 }
 
-/// Outputs that are hashed at once.
+/// Number of outputs hashed per batch.
 const OUTPUTS_AT_ONCE: usize = 16_384;
 
 /// Reads a table of outputs, in any order.

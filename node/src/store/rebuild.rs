@@ -1,4 +1,4 @@
-//! Brings a ledger that is far behind its blocks up to date before anybody sees it (`SPEC.md` D-8).
+//! Rebuilds a ledger that is far behind its blocks, before the node starts (`SPEC.md` D-8).
 
 use super::block_file::BlockFile;
 use super::ledger_store::LedgerStore;
@@ -8,8 +8,8 @@ use timecoin_protocol::engine::Ledger;
 use timecoin_protocol::genesis::Params;
 use timecoin_protocol::ledger::{ChainState, apply_block};
 
-/// Applies all blocks above `state`, with no more in memory than usual; gives the state after the
-/// last. Signatures are not checked again: the blocks are decided, and this node's own.
+/// Applies all blocks above `state` with bounded memory, and returns the final state. Skips
+/// signature checks, since this node stored the blocks itself.
 pub fn rebuild(
     ledger: &mut LedgerStore,
     blocks: &BlockFile,

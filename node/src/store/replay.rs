@@ -1,4 +1,4 @@
-//! What a restart has to replay, in the order in which it was written (`SPEC.md` D-5).
+//! Collects the records to replay after a restart, in write order (`SPEC.md` D-5).
 
 use super::block_file::BlockFile;
 use super::journal::LogItem;
@@ -6,8 +6,8 @@ use super::{StoreError, StoreFile};
 use timecoin_protocol::engine::Record;
 use timecoin_protocol::validator::Height;
 
-/// Returns the records of the log, and among them the blocks above `checkpoint`, each at its place. Blocks
-/// whose place was compacted away come first: the log begins after them.
+/// Returns the log's records, interleaved with the blocks above `checkpoint`. Blocks from before
+/// the last compaction come first.
 pub fn records(blocks: &BlockFile, log: Vec<LogItem>, checkpoint: Height) -> Result<Vec<Record>, StoreError> {
     let tip = blocks.tip();
     let first_marked = log.iter().find_map(|item| match item {

@@ -1,7 +1,8 @@
-//! Versions of the databases' layouts, and how files of earlier versions are brought up to date (`SPEC.md` D-6, D-8).
+//! Database layout versions and migrations (`SPEC.md` D-6, D-8).
 //!
-//! To change a layout, raise its version in `tables.rs`. Blocks need a step here. A ledger without one is made anew from the
-//! blocks, unless the first of them are not there: then it holds what the others do not tell, and needs a step, too.
+//! To change a layout, raise its version in `tables.rs`. The block database needs a migration step
+//! here. A ledger without a step is rebuilt from the blocks, but that is impossible on nodes that
+//! lack early blocks, so they need a step too.
 
 use super::tables::{BLOCKS, BLOCKS_VERSION, JOURNAL_VERSION, LEDGER_VERSION, META, META_GENESIS, META_SCHEMA};
 use super::{StoreError, StoreFile, checkpoint, durable_write};
@@ -11,23 +12,23 @@ use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::ledger::ChainState;
 
-/// Changes the tables of a database from one layout to the next.
+/// Migrates a database from one layout to the next.
 type Step = fn(&WriteTransaction) -> Result<(), redb::Error>;
 
-/// A step with the file that it is for and the version that it starts from.
+/// Migration steps, each with its file and source version.
 type Steps = [(StoreFile, u32, Step)];
 
-/// All steps that lead to the layouts of today.
+/// All migration steps to the current layouts.
 const STEPS: &Steps = &[];
 
-/// Layout in which a database was found, after all steps that lead on from there.
+/// The layout of a database after all possible migrations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
     /// The database is new.
     None,
     /// The layout that this program writes.
     Current,
-    /// An earlier version, from which no step leads on.
+    /// An earlier version without a migration.
     Earlier(u32),
 }
 
@@ -47,7 +48,7 @@ impl StoreFile {
     }
 }
 
-/// Brings a database up to date. It must be of this network, and not of a later version.
+/// Migrates a database, which must belong to this network and not have a later version.
 pub fn update(file: StoreFile, database: &Database, network: GenesisHash) -> Result<Layout, StoreError> {
     update_by(STEPS, file, database, network)
 }
@@ -68,12 +69,13 @@ fn update_by(steps: &Steps, file: StoreFile, database: &Database, network: Genes
     Ok(layout)
 }
 
-/// Returns whether steps lead from an earlier version to that of today.
+/// Returns whether an earlier version can be migrated to the current one.
 pub fn can_update(file: StoreFile, version: u32) -> bool {
     (version..file.version()).all(|version| STEPS.iter().any(|(of, from, _)| (*of, *from) == (file, version)))
 }
 
-/// Returns the layout of a database, which must be of this network, and not of a later version.
+/// Returns the layout of a database, which must belong to this network and not have a later
+/// version.
 pub fn layout_of(file: StoreFile, database: &Database, network: GenesisHash) -> Result<Layout, StoreError> {
     let Some((version, found)) = network_of(file, database)? else { return Ok(Layout::None) };
     match version.cmp(&file.version()) {
@@ -85,7 +87,7 @@ pub fn layout_of(file: StoreFile, database: &Database, network: GenesisHash) -> 
     }
 }
 
-/// Returns the version of a database and its network; none if it is new.
+/// Returns the version of a database and its network; `None` if it is new.
 pub fn network_of(file: StoreFile, database: &Database) -> Result<Option<(u32, GenesisHash)>, StoreError> {
     let Some([schema, genesis]) = file.tried(|| read_network(database))? else { return Ok(None) };
     let schema = <[u8; 4]>::try_from(schema.as_slice());
@@ -106,7 +108,7 @@ fn read_network(database: &Database) -> Result<Option<[Vec<u8>; 2]>, redb::Error
     Ok(Some([value(META_SCHEMA)?, value(META_GENESIS)?]))
 }
 
-/// Says in a database which network it is of, in which layout.
+/// Writes a database's network and layout version.
 pub fn write_network(transaction: &WriteTransaction, file: StoreFile, network: GenesisHash) -> Result<(), redb::Error> {
     write_version(transaction, file.version())?;
     transaction.open_table(META)?.insert(META_GENESIS, network.0.as_slice())?;
@@ -118,7 +120,7 @@ fn write_version(transaction: &WriteTransaction, version: u32) -> Result<(), red
     Ok(())
 }
 
-/// Makes a ledger at genesis, in the place of all that is in the file.
+/// Resets the ledger to genesis.
 pub fn fill_ledger(database: &Database, genesis: &Genesis, state: &ChainState) -> Result<(), redb::Error> {
     let transaction = durable_write(database)?;
     let earlier: Vec<_> = transaction.list_tables()?.collect();
@@ -148,7 +150,7 @@ mod tests {
 
     const NETWORK: GenesisHash = GenesisHash([7; 32]);
 
-    /// A file of blocks of this version, with one row.
+    /// Returns a block database of this version with one row.
     fn blocks(version: u32) -> Database {
         let database = Database::builder().create_with_backend(InMemoryBackend::new()).unwrap();
         fill_blocks(&database, NETWORK).unwrap();

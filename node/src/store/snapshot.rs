@@ -19,7 +19,7 @@ use timecoin_protocol::validator::{Epoch, Height, ValidatorSet};
 /// The first height of an epoch, and its validators.
 #[derive(Clone, Debug)]
 pub struct StoredEpoch {
-    /// Height of its first block, which may be still to come.
+    /// Height of its first block, which may not exist yet.
     pub first: Height,
     /// The validators that vote in it.
     pub validators: Arc<ValidatorSet>,
@@ -31,7 +31,7 @@ impl From<&ChainState> for StoredEpoch {
     }
 }
 
-/// Tables that never change, whatever is written meanwhile.
+/// An immutable view of the tables, unaffected by later writes.
 pub struct Snapshot {
     state: ChainState,
     meta: ReadOnlyTable<&'static str, &'static [u8]>,
@@ -45,7 +45,7 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// The last checkpoint.
+    /// Opens the last checkpoint.
     pub fn open(database: &Database) -> Result<Self, redb::Error> {
         let transaction = database.begin_read()?;
         let meta = transaction.open_table(META)?;
@@ -64,34 +64,36 @@ impl Snapshot {
         })
     }
 
-    /// The chain at the checkpoint.
+    /// Returns the chain state at the checkpoint.
     pub fn state(&self) -> &ChainState {
         &self.state
     }
 
-    /// Returns headers that lead from the first validators to the first block that is here; none if that is the first of the chain.
+    /// Returns the header path from the genesis validators to the first stored block. Empty if all
+    /// blocks are stored.
     pub fn path(&self) -> Result<Vec<SignedHeader>, redb::Error> {
         self.meta.get(META_PATH)?.map_or(Ok(Vec::new()), |path| tables::decode(path.value()))
     }
 
-    /// Returns the height of the first block that is here.
+    /// Returns the height of the first stored block.
     pub fn first_block(&self) -> Result<Height, redb::Error> {
         Ok(self.path()?.last().map_or(Height(1), |last| last.header.height))
     }
 
-    /// Returns the height of the snapshot's block if this ledger began with one, else 0: the indexes have the blocks after it, unless they were removed.
+    /// Returns the height of the snapshot that this ledger started from, or 0. The indexes cover
+    /// later blocks, unless pruned.
     pub fn begin(&self) -> Result<Height, redb::Error> {
         let begin = self.meta.get(META_BEGIN)?;
         let bytes = begin.as_ref().and_then(|height| height.value().first_chunk());
         Ok(Height(bytes.map_or(0, |bytes| u64::from_le_bytes(*bytes))))
     }
 
-    /// Height of the checkpoint.
+    /// Returns the height of the checkpoint.
     pub fn height(&self) -> Height {
         self.state.height
     }
 
-    /// All outputs, in order of outpoint.
+    /// Returns all outputs, in order of outpoint.
     pub fn outputs(&self) -> Result<impl Iterator<Item = Result<(OutPoint, Utxo), redb::Error>>, redb::Error> {
         let rows = self.utxos.range::<&[u8; 36]>(..)?;
         Ok(rows.map(|row| {
@@ -121,7 +123,7 @@ impl Snapshot {
         Ok(Some(StoredEpoch { first: Height(first), validators: Arc::new(tables::decode(set.value())?) }))
     }
 
-    /// Outputs of an owner after `after`, in order of rank.
+    /// Returns the outputs of an owner after `after`, in order of rank.
     pub fn utxos_of(
         &self,
         owner: &Owner,
@@ -138,14 +140,14 @@ impl Snapshot {
         }))
     }
 
-    /// Returns the height of the first block from `from` on that has a transaction of an owner.
+    /// Returns the first height at or above `from` with a transaction that involves `owner`.
     pub fn next_block_of(&self, owner: &Owner, from: Height) -> Result<Option<Height>, redb::Error> {
         let (first, last) = (history_key(owner, from, 0), history_key(owner, Height(u64::MAX), u32::MAX));
         let row = self.history.range::<&[u8; 32]>(&first..=&last)?.next().transpose()?;
         Ok(row.map(|(key, _)| history_position(key.value()).0))
     }
 
-    /// Transactions of an owner below `before`, newest first.
+    /// Returns the transactions of an owner below `before`, newest first.
     pub fn history_of(
         &self,
         owner: &Owner,

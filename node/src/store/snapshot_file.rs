@@ -1,4 +1,5 @@
-//! The ledger after one block as a file (`SPEC.md` D-20). Its values are the answers to requests for a snapshot (D-21).
+//! The snapshot file format (`SPEC.md` D-20). Its values are stored as ready-made responses to
+//! snapshot requests (D-21).
 
 use super::overlay::Overlay;
 use super::{StoreError, StoreFile};
@@ -17,35 +18,35 @@ use timecoin_protocol::trust::{Checkpoint, TrustError};
 use timecoin_protocol::validator::Height;
 use timecoin_protocol::wire::{SnapshotPiece, SnapshotRequest};
 
-/// How a snapshot begins.
+/// Magic bytes at the start of a snapshot.
 const MAGIC: &[u8] = b"timecoin snapshot 2\n";
 
-/// The reason why a snapshot was not written, or not taken.
+/// An error from writing, fetching or importing a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    /// The data directory.
+    /// Storage failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The file.
+    /// An I/O error on the snapshot file.
     #[error("cannot {what} {}: {source}", path.display())]
     File {
         /// The operation that failed, such as "read".
         what: &'static str,
         /// The file.
         path: PathBuf,
-        /// The system's reason.
+        /// The OS error.
         source: io::Error,
     },
-    /// The file is something else, or damaged.
+    /// The file is damaged or is not a snapshot.
     #[error("{} is not a complete snapshot of this version; fetch it again, or install a newer program if one wrote it", .0.display())]
     Malformed(PathBuf),
-    /// There is no block, or its ledger has been replaced by that of a later one.
+    /// There is no such block, or its ledger state is no longer available.
     #[error("there is no block to make a snapshot of")]
     NoBlock,
-    /// There is a chain already.
+    /// The data directory already holds a chain.
     #[error("the data directory {} has a chain already; choose a new one, or delete it (never the vote history)", .0.display())]
     NotNew(PathBuf),
-    /// Nobody vouches for the block.
+    /// Nothing proves that the block is on the chain.
     #[error(
         "the snapshot is of block {0}, and nothing says that it is on the chain. Ask a node that you trust (`time-cli getblockhash {height}`); \
          if it is the same, pass --block {hash}, or add {0} to network.checkpoints",
@@ -55,7 +56,7 @@ pub enum SnapshotError {
     /// Another block is known to be on the chain.
     #[error("the snapshot is of another chain: the block at height {} is {}, according to a checkpoint", .0.height, .0.hash)]
     OtherHistory(Checkpoint),
-    /// Something in it does not belong to the block.
+    /// The content does not match the block.
     #[error("the snapshot is forged or damaged: {0}")]
     Forged(#[from] HandoverError),
     /// The headers do not lead to its block.
@@ -67,19 +68,19 @@ pub enum SnapshotError {
     /// The block is on the chain, after a change of the rules (N-25).
     #[error("the snapshot of block {0} follows rules that this program does not know; install a newer program")]
     LaterRules(Height),
-    /// The node stopped before all was written.
+    /// The node stopped before the snapshot was complete.
     #[error("the node stops")]
     Stopped,
-    /// Nobody has the rest.
+    /// No peer has the remaining parts.
     #[error("the peers do not have all parts of the snapshot")]
     Incomplete,
-    /// The node has got blocks meanwhile.
+    /// The node has received blocks in the meantime.
     #[error("the node goes on with blocks")]
     Unneeded,
 }
 
 impl SnapshotError {
-    /// Returns what turns an error of the system into one that names the file.
+    /// Returns a function that adds the operation and path to an I/O error.
     pub(super) fn of_file<'a>(what: &'static str, path: &'a Path) -> impl Fn(io::Error) -> Self + 'a {
         move |source| Self::File { what, path: path.to_owned(), source }
     }
@@ -94,7 +95,7 @@ pub struct Summary {
     pub outputs: u64,
 }
 
-/// Writes a ledger into a file, which must not exist, unless `stopped` becomes true meanwhile.
+/// Writes a ledger to a new file. Aborts if `stopped` becomes true.
 pub(super) fn write_snapshot(
     ledger: &Overlay,
     handover: Handover,
@@ -128,7 +129,7 @@ pub(super) fn write_snapshot(
 
 type Output = (OutPoint, Utxo);
 
-/// Returns the next outputs whose txids begin with `part`, as many as a piece has.
+/// Returns the next piece of outputs whose txids begin with `part`.
 fn next_piece(
     outputs: &mut Peekable<impl Iterator<Item = Result<Output, DatabaseError>>>,
     part: u8,
@@ -145,14 +146,14 @@ fn write_value(file: &mut impl Write, piece: &SnapshotPiece) -> io::Result<()> {
     file.write_all(&bytes)
 }
 
-/// Where a value is in the file.
+/// The location of a value in the file.
 #[derive(Clone, Copy, Debug)]
 struct Place {
     at: u64,
     length: usize,
 }
 
-/// A snapshot that can be read in any order.
+/// A snapshot file with random access.
 #[derive(Debug)]
 pub struct SnapshotFile {
     path: PathBuf,
@@ -164,7 +165,7 @@ pub struct SnapshotFile {
 }
 
 impl SnapshotFile {
-    /// Opens a snapshot; the lengths of its values must fit that of the file.
+    /// Opens a snapshot and checks its framing.
     ///
     /// # Errors
     /// [`SnapshotError::File`], [`SnapshotError::Malformed`]
@@ -185,13 +186,13 @@ impl SnapshotFile {
         self.height
     }
 
-    /// Returns the file.
+    /// Returns the file's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Returns all but the outputs.
+    /// Returns everything except the outputs.
     ///
     /// # Errors
     /// [`SnapshotError::Malformed`]
@@ -236,7 +237,7 @@ impl SnapshotFile {
 
     fn bytes(&self, place: Place) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; place.length];
-        // Every read begins with a seek, so it does not matter where another one was interrupted.
+        // Poisoning is harmless, since every read starts with a seek.
         let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
         file.seek(SeekFrom::Start(place.at))?;
         file.read_exact(&mut bytes)?;
@@ -244,11 +245,11 @@ impl SnapshotFile {
     }
 }
 
-/// Returns where the values are that follow; none if these are not those of a whole snapshot.
+/// Indexes the remaining values. Returns `None` unless they form a complete snapshot.
 fn index(file: &mut File) -> io::Result<Option<(Place, Vec<Vec<Place>>)>> {
     let end = file.metadata()?.len();
     let mut at = file.stream_position()?;
-    // The next value; none where a part ends.
+    // Locates the next value, or returns `None` at the end of a part.
     let mut next = || -> io::Result<Option<Place>> {
         file.seek(SeekFrom::Start(at))?;
         let mut length = [0; 4];

@@ -1,4 +1,4 @@
-//! How long the disk takes to make a turn durable.
+//! Measures the time taken to make a turn durable.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -6,10 +6,10 @@ use std::time::Duration;
 /// Upper bounds of the buckets, in microseconds.
 const BOUNDS_US: [u64; 9] = [500, 1_000, 2_500, 5_000, 10_000, 25_000, 100_000, 500_000, 2_000_000];
 
-/// Counts of durations, in buckets. There is no lock that a reader could hold while the driver waits.
+/// A histogram of durations. It is lock-free, so readers cannot block the driver.
 #[derive(Debug, Default)]
 pub struct SyncTimes {
-    /// One for each bound, and one for what is longer.
+    /// One bucket per bound, plus one for overflow.
     buckets: [AtomicU64; BOUNDS_US.len() + 1],
     total_us: AtomicU64,
 }
@@ -25,7 +25,7 @@ impl SyncTimes {
         self.total_us.fetch_add(micros, Ordering::Relaxed);
     }
 
-    /// Returns how many durations each bucket has, with its upper bound in seconds, and the sum of all durations.
+    /// Returns each bucket's upper bound in seconds and its count, and the sum of all durations.
     #[must_use]
     pub fn snapshot(&self) -> (Vec<(f64, u64)>, Duration) {
         let bounds = BOUNDS_US.iter().map(|bound| Duration::from_micros(*bound).as_secs_f64()).chain([f64::INFINITY]);

@@ -1,7 +1,7 @@
-//! Tables of the databases and the bytes of their rows (`SPEC.md` D-6, D-7).
+//! Database tables and row formats (`SPEC.md` D-6, D-7).
 //!
-//! Keys are fixed-width and big-endian where they are ordered, so that the order of the tree is
-//! the order of the values. Values are canonical encodings.
+//! Ordered keys are fixed-width and big-endian, so byte order matches logical order. Values use the
+//! canonical encoding.
 
 use redb::TableDefinition;
 use std::cmp::Reverse;
@@ -13,21 +13,22 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::{OutPoint, Utxo};
 use timecoin_protocol::validator::Height;
 
-/// Version of the layout of `blocks.redb`. A new one needs a step in `schema.rs`, since blocks are kept.
+/// Layout version of `blocks.redb`. Raising it requires a migration step in `schema.rs`.
 pub const BLOCKS_VERSION: u32 = 9;
-/// Version of the layout of `ledger.redb`. A ledger of an earlier one is rebuilt from the blocks; it needs a step in `schema.rs`
-/// where the first blocks are not there.
+/// Layout version of `ledger.redb`. An older ledger is rebuilt from the blocks; nodes that lack
+/// early blocks need a migration step in `schema.rs`.
 pub const LEDGER_VERSION: u32 = 10;
-/// Version of the layout of journals and vote histories. Files of any other one are refused.
+/// Layout version of journals and vote histories. All other versions are refused.
 pub const JOURNAL_VERSION: u32 = 9;
 
-/// Both databases: schema version, genesis hash; in the ledger the checkpointed chain state as well.
+/// Both databases: schema version, genesis hash; in the ledger the checkpointed chain state as
+/// well.
 pub const META: TableDefinition<'static, &str, &[u8]> = TableDefinition::new("meta");
 /// Blocks: height → canonical `CommittedBlock`.
 pub const BLOCKS: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("blocks");
 /// Ledger: outpoint → canonical `Utxo`.
 pub const UTXOS: TableDefinition<'static, &[u8; 36], &[u8]> = TableDefinition::new("utxos");
-/// Ledger: owner ‖ rank → canonical `Utxo`, so that a list of them is one range of the table.
+/// Ledger: owner ‖ rank → canonical `Utxo`. An owner's outputs form one key range.
 pub const OWNER_UTXOS: TableDefinition<'static, &[u8; 64], &[u8]> = TableDefinition::new("owner_utxos");
 /// Ledger: txid → height and position in the block.
 pub const TRANSACTIONS: TableDefinition<'static, &[u8; 32], (u64, u32)> = TableDefinition::new("transactions");
@@ -38,20 +39,22 @@ pub const BLOCK_HASHES: TableDefinition<'static, &[u8; 32], u64> = TableDefiniti
 
 /// Ledger: epoch → height of its first block, and hash of its validator set (V-1).
 pub const EPOCHS: TableDefinition<'static, u64, (u64, &[u8; 32])> = TableDefinition::new("epochs");
-/// Ledger: hash of a validator set → canonical `ValidatorSet`, once for all epochs that have it.
+/// Ledger: hash of a validator set → canonical `ValidatorSet`, shared between epochs.
 pub const VALIDATOR_SETS: TableDefinition<'static, &[u8; 32], &[u8]> = TableDefinition::new("validator_sets");
 
 /// Key in [`META`]: version of the layout, 4 bytes little-endian.
 pub const META_SCHEMA: &str = "schema";
 /// Key in [`META`]: the genesis hash.
 pub const META_GENESIS: &str = "genesis";
-/// Key in the blocks' [`META`]: height of the first block that was written last, 8 bytes little-endian.
+/// Key in the blocks' [`META`]: height of the first block of the last write, 8 bytes little-endian.
 pub const META_BATCH: &str = "batch";
 /// Key in the ledger's [`META`]: canonical `ChainState` of the checkpoint.
 pub const META_STATE: &str = "state";
-/// Key in the ledger's [`META`], if it began with a snapshot: height of the snapshot's block, u64 little-endian. The indexes have the blocks after it.
+/// Key in the ledger's [`META`], if it started from a snapshot: the snapshot's height, u64
+/// little-endian. The indexes cover later blocks.
 pub const META_BEGIN: &str = "begin";
-/// Key in the ledger's [`META`], if the first blocks are not there: headers that lead from the first validators to the first one that is.
+/// Key in the ledger's [`META`], if early blocks are missing: the header path from the genesis
+/// validators to the first stored block.
 pub const META_PATH: &str = "path";
 
 /// Largest row that is ever read back, in bytes.
@@ -62,24 +65,24 @@ const _: () = assert!(
     "any block with its commits fits a row"
 );
 
-/// Decodes the value of a row; what does not decode was not written by this program.
+/// Decodes a row's value. A failure means that the row is corrupt.
 pub fn decode<T: Encode + Decode<()>>(bytes: &[u8]) -> Result<T, redb::Error> {
     codec::decode(bytes, ROW_BYTES_MAX).map_err(|error| redb::Error::Corrupted(format!("a row is unreadable: {error}")))
 }
 
-/// Key of [`UTXOS`]; ordered like outpoints.
+/// Encodes a [`UTXOS`] key, which sorts like its outpoint.
 pub fn outpoint_key(outpoint: &OutPoint) -> [u8; 36] {
     joined([&outpoint.txid.0, &outpoint.index.to_be_bytes(), &[]])
 }
 
-/// The outpoint of a key of [`UTXOS`].
+/// Returns the outpoint of a key of [`UTXOS`].
 pub fn outpoint(key: &[u8; 36]) -> OutPoint {
     let (txid, index) = key.split_at(32);
     OutPoint { txid: Txid(joined([txid, &[], &[]])), index: u32::from_be_bytes(joined([index, &[], &[]])) }
 }
 
-/// The place of an output among those of its owner: the largest first, equally large ones in order of outpoint. Whoever looks for money
-/// finds it at once, however many small outputs strangers have sent there.
+/// The sort key of an owner's outputs: largest first, then by outpoint. Wallets find their money
+/// quickly even if the address is flooded with dust.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Rank {
     amount: Reverse<Amount>,
@@ -87,37 +90,37 @@ pub struct Rank {
 }
 
 impl Rank {
-    /// Returns the place of an output with this amount.
+    /// Returns the rank of an output with this amount.
     #[must_use]
     pub const fn new(amount: Amount, outpoint: OutPoint) -> Self {
         Self { amount: Reverse(amount), outpoint }
     }
 
-    /// Returns the place of an output.
+    /// Returns the rank of an output.
     #[must_use]
     pub const fn of(outpoint: OutPoint, utxo: &Utxo) -> Self {
         Self::new(utxo.output.amount, outpoint)
     }
 }
 
-/// Key of [`OWNER_UTXOS`]; ordered by owner, then rank.
+/// Encodes an [`OWNER_UTXOS`] key, which sorts by owner, then rank.
 pub fn owner_key(owner: &Owner, rank: &Rank) -> [u8; 64] {
-    // Turned over, greater amounts are smaller numbers.
+    // Invert the bits, so that larger amounts sort first.
     joined([&owner.0, &(!rank.amount.0.0).to_be_bytes(), &outpoint_key(&rank.outpoint)])
 }
 
-/// The outpoint of a key of [`OWNER_UTXOS`].
+/// Returns the outpoint of a key of [`OWNER_UTXOS`].
 pub fn outpoint_of(key: &[u8; 64]) -> OutPoint {
     let (_, key) = key.split_at(28);
     outpoint(&joined([key, &[], &[]]))
 }
 
-/// Key of [`HISTORY`]; ordered by owner, then height and position.
+/// Encodes a [`HISTORY`] key, which sorts by owner, then height and position.
 pub fn history_key(owner: &Owner, height: Height, position: u32) -> [u8; 32] {
     joined([&owner.0, &height.0.to_be_bytes(), &position.to_be_bytes()])
 }
 
-/// Height and position of a key of [`HISTORY`].
+/// Returns the height and position of a key of [`HISTORY`].
 pub fn history_position(key: &[u8; 32]) -> (Height, u32) {
     let (_, place) = key.split_at(20);
     let (height, position) = place.split_at(8);
@@ -138,7 +141,7 @@ mod tests {
     use proptest::prelude::*;
 
     proptest! {
-        /// D-7.
+        /// Key order matches logical order (D-7).
         #[test]
         fn keys_are_ordered_like_outpoints(a in any::<([u8; 32], u32)>(), b in any::<([u8; 32], u32)>()) {
             let [a, b] = [a, b].map(|(txid, index)| OutPoint { txid: Txid(txid), index });
@@ -147,7 +150,7 @@ mod tests {
             prop_assert_eq!(outpoint_key(&a).cmp(&outpoint_key(&same)), a.cmp(&same));
         }
 
-        /// D-7.
+        /// Key order matches logical order (D-7).
         #[test]
         fn keys_of_an_owner_are_ordered_like_ranks(a in any::<([u8; 32], u64)>(), b in any::<([u8; 32], u64)>()) {
             let [a, b] = [a, b].map(|(txid, units)| Rank::new(Amount(units), OutPoint { txid: Txid(txid), index: 0 }));
@@ -157,7 +160,7 @@ mod tests {
             prop_assert_eq!(key(same).cmp(&key(b)), same.cmp(&b));
         }
 
-        /// D-7.
+        /// Fixed-width keys round-trip (D-7).
         #[test]
         fn keys_lead_back_to_their_values(owner in any::<[u8; 20]>(), txid in any::<[u8; 32]>(), index: u32, height: u64) {
             let outpoint = OutPoint { txid: Txid(txid), index };

@@ -1,4 +1,4 @@
-//! Makes databases from a snapshot (`SPEC.md` D-20, D-21).
+//! Builds databases from a snapshot (`SPEC.md` D-20, D-21).
 
 use super::database::DatabaseFile;
 use super::directory::DirectoryLock;
@@ -20,26 +20,26 @@ use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::snapshot::{CheckedPart, Handover, PartialUtxoSet};
 use timecoin_protocol::trust::{Checkpoint, TrustedSet};
 
-/// Where databases are made while those of the data directory are in use.
+/// Directory in which new databases are built while the current ones are in use.
 const UNFINISHED: &str = "next.part";
-/// Where complete databases wait for the next start, which puts them in the place of the old ones.
+/// Directory of finished databases, which replace the current ones at the next start.
 const FINISHED: &str = "next";
 
-/// Reasons to believe that a block is on the chain.
+/// Grounds for trusting that a block is on the chain.
 #[derive(Clone, Copy, Debug)]
 pub struct Trust<'a> {
-    /// Its hash, as a node says that is trusted.
+    /// The block's hash, obtained from a trusted node.
     pub block: Option<BlockHash>,
     /// Blocks that are known to be on the chain (T-2).
     pub checkpoints: &'a [Checkpoint],
-    /// Validators after the last block of a chain that is known, if any.
+    /// Validators after the last block of a known chain, if any.
     pub known: Option<&'a TrustedSet>,
-    /// The time now, in milliseconds since 1970 UTC: as long as validators are trusted, they vouch for it (T-5).
+    /// The current time, in milliseconds since 1970 UTC, for checking trust periods (T-5).
     pub now_ms: u64,
 }
 
 impl Trust<'_> {
-    /// Checks all of a snapshot but its outputs, and that its block is on the chain.
+    /// Verifies a snapshot, except for its outputs, and checks that its block is on the chain.
     ///
     /// # Errors
     /// [`SnapshotError`]
@@ -56,7 +56,7 @@ impl Trust<'_> {
         if !self.is_vouched_for(handover, genesis) && self.block != Some(block.hash) && known(header).is_none() {
             return Err(SnapshotError::Unknown(block));
         }
-        // Nodes that join through this one, and readers of its receipts, follow the path.
+        // The path must be valid too, since joining nodes and receipt readers will follow it.
         handover.follow_path(&TrustedSet::of_genesis(genesis), genesis, None).map_err(SnapshotError::Path)?;
         if handover.has_later_rules() && handover.block.block.matches_header() {
             return Err(SnapshotError::LaterRules(block.height));
@@ -67,8 +67,8 @@ impl Trust<'_> {
         if verify_batch(&signatures, &mut rand::rng()) { Ok(block) } else { Err(SnapshotError::Signature) }
     }
 
-    /// Returns whether the first validators or those that are known lead to the block. Age counts as when a node starts (T-3): where the money is real, and no
-    /// later checkpoint will show whether this was the chain.
+    /// Returns whether the header path leads to the block from the genesis or known validators. As
+    /// at startup (T-3), trust expires only on a mainnet without a later checkpoint.
     fn is_vouched_for(&self, handover: &Handover, genesis: &Genesis) -> bool {
         let height = handover.block.block.header.height;
         let age_counts = genesis.network == NetworkKind::Mainnet
@@ -79,10 +79,10 @@ impl Trust<'_> {
     }
 }
 
-/// Makes the data directory `dir` from a snapshot, so that a node goes on after its block.
+/// Initializes the data directory `dir` from a snapshot.
 ///
 /// # Errors
-/// [`SnapshotError`]; the directory holds no chain then.
+/// [`SnapshotError`]; no chain is created.
 pub fn import_snapshot(dir: &Path, genesis: &Genesis, file: &Path, trust: Trust<'_>) -> Result<Summary, SnapshotError> {
     let snapshot = SnapshotFile::open(file)?;
     let handover = snapshot.handover()?;
@@ -97,7 +97,7 @@ pub fn import_snapshot(dir: &Path, genesis: &Genesis, file: &Path, trust: Trust<
     Ok(summary)
 }
 
-/// Makes databases from a snapshot that takes the place of the chain in `dir` when that is opened the next time.
+/// Builds databases from a snapshot, to replace those in `dir` when it is next opened.
 pub(super) fn prepare(
     dir: &Path,
     genesis: &Genesis,
@@ -115,7 +115,7 @@ pub(super) fn prepare(
     result
 }
 
-/// Removes snapshots that were being fetched or written when the node in `dir` was killed. They can be what fills the disk.
+/// Removes partial snapshots left in `dir` by a killed node, since they may be filling the disk.
 ///
 /// # Errors
 /// The directory is in use, or the disk failed.
@@ -138,7 +138,7 @@ pub fn remove_unfinished(dir: &Path) -> Result<(), StoreError> {
     removed().map_err(|source| StoreError::Io { what: "remove unfinished snapshots in", path: dir.to_owned(), source })
 }
 
-/// Puts databases that were [prepared](prepare) in the place of those in `dir`. It may be interrupted at any moment and is repeated then.
+/// Replaces the databases in `dir` with [prepared](prepare) ones. Safe to interrupt and repeat.
 pub(super) fn finish(dir: &Path) -> Result<(), StoreError> {
     let next = dir.join(FINISHED);
     let last_block = |dir: &Path| match dir.join(StoreFile::Blocks.name()) {
@@ -148,7 +148,7 @@ pub(super) fn finish(dir: &Path) -> Result<(), StoreError> {
         }
         _ => Ok(None),
     };
-    // Without blocks they are in place already, and only the ledger is left.
+    // If the block file is gone, it has already been moved and only the ledger remains.
     let is_behind = last_block(&next)?.is_some_and(|height| last_block(dir).is_ok_and(|own| own >= Some(height)));
     let finished = || -> io::Result<()> {
         remove(&dir.join(UNFINISHED))?;
@@ -169,7 +169,7 @@ fn remove(dir: &Path) -> io::Result<()> {
     if dir.exists() { std::fs::remove_dir_all(dir) } else { Ok(()) }
 }
 
-/// Makes both databases. That of the ledger is committed last, and only if all of it is right.
+/// Builds both databases. The ledger is committed last, and only after full verification.
 fn make(
     dir: &Path,
     genesis: &Genesis,

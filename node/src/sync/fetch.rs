@@ -1,4 +1,5 @@
-//! Fetches the ledger after a recent block from several peers at once, so that a new node need not execute the whole chain.
+//! Fetches a snapshot of the ledger from several peers at once, so that a new node need not execute
+//! the whole chain.
 
 use super::SnapshotRequests;
 use super::parts::Missing;
@@ -32,43 +33,46 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-/// How often a node looks whether it is far behind, and for peers that it does not fetch from yet.
+/// Interval between checks whether this node is far behind, and for new peers to fetch from.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
-/// Pause after the first attempt that failed, which grows with each, and before a peer that refused counts as one that can be asked again.
+/// Retry delay, multiplied by the number of failed attempts. Also the delay before retrying a peer
+/// that refused.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// Time without a new block after which a node that is far behind takes a snapshot: longer than any request for blocks.
+/// Time without a new block after which a node that is far behind fetches a snapshot. Longer than
+/// any block request.
 pub const BLOCKLESS_MAX: Duration = Duration::from_secs(60);
 /// Maximum time that a new node waits for a proven snapshot before it also asks for blocks.
 const OFFER_TIME: Duration = Duration::from_secs(3);
-/// Time between two lines about the progress.
+/// Interval between progress messages.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
-/// Checked parts that wait to be written.
+/// Maximum number of verified parts waiting to be written.
 const PARTS_WAITING_MAX: usize = 2;
 
 /// Fetches a snapshot if this node is far behind.
 #[derive(Debug)]
 pub struct Fetcher {
-    /// Connected peers, and what readers see.
+    /// Connected peers and the view.
     pub directory: Arc<Directory>,
-    /// To ask peers.
+    /// Sends requests to peers.
     pub requests: Arc<SnapshotRequests>,
-    /// To the swarm.
+    /// Commands for the swarm.
     pub commands: mpsc::Sender<Command>,
     /// Blocks that are known to be on the chain (T-2).
     pub checkpoints: Vec<Checkpoint>,
     /// The clock of the node.
     pub clock: Clock,
-    /// Time without a new block after which a node that is far behind takes a snapshot, whatever blocks it has: its peers do not have the next one any more.
+    /// Time without a new block after which any node that is far behind fetches a snapshot,
+    /// assuming that its peers have pruned the next block.
     pub blockless_max: Duration,
-    /// Cancelled once a snapshot is here that the node goes on from when it starts the next time.
+    /// Cancelled once a snapshot is ready for the node's next start.
     pub fetched: CancellationToken,
 }
 
-/// A snapshot that is on the way.
+/// A snapshot download in progress.
 #[derive(Debug)]
 struct Download {
     fetcher: Arc<Fetcher>,
-    /// Height at which this node gets no blocks, unless it is new.
+    /// Height at which this node is stuck, or `None` for a new node.
     stuck_at: Option<Height>,
     peers_max: usize,
     handover: Arc<Handover>,
@@ -78,7 +82,8 @@ struct Download {
 }
 
 impl Fetcher {
-    /// Fetches a snapshot when this node is far behind, if it is new or no peer gives it blocks. Ends after that, or when told to.
+    /// Fetches a snapshot when this node is far behind and is either new or stuck. Returns when
+    /// done or stopped.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let view = self.view();
         view.prefers_snapshot.store(self.has_few_blocks(), Ordering::Relaxed);
@@ -135,7 +140,7 @@ impl Fetcher {
                 Err(error) => {
                     tracing::warn!(%error, "snapshot download abandoned");
                     view.prefers_snapshot.store(false, Ordering::Relaxed);
-                    // The line may be too slow for so many answers at once.
+                    // The link may be too slow for this many concurrent responses.
                     peers_max = (peers_max / 2).max(1);
                 }
             }
@@ -158,16 +163,18 @@ impl Fetcher {
         self.directory.view()
     }
 
-    /// Returns the connected peers, in random order: nobody can choose an id to be asked first.
+    /// Returns the connected peers in random order, so that no choice of peer id gets priority.
     fn peers(&self) -> Vec<PeerId> {
         let mut peers = self.directory.peers();
         peers.shuffle(&mut rand::rng());
         peers
     }
 
-    /// Fetches the latest snapshot that peers offer; none if there is none that helps. Honest peers keep the latest ones, so only somebody else
-    /// would have the parts of an old one, and could take as long as he likes. A node that is stuck at a height needs
-    /// it only as long as it gets no block. At most `peers_max` peers are asked for parts at once.
+    /// Fetches the latest snapshot on offer from at most `peers_max` peers at once. Returns `None`
+    /// if no offer is useful.
+    ///
+    /// Honest peers keep only recent snapshots, so choosing an old one would let a dishonest peer
+    /// stall the download. A stuck node abandons the download if a block arrives.
     async fn fetch(
         self: Arc<Self>,
         stuck_at: Option<Height>,
@@ -195,7 +202,8 @@ impl Fetcher {
         completed.and(made).map(Some)
     }
 
-    /// Returns what a peer offers, if that is ahead of this node, on the chain, and what other peers have as well.
+    /// Returns a peer's snapshot if it is ahead of this node, on the chain, and at a height that
+    /// other peers serve too.
     async fn offer(&self, peer: PeerId) -> Option<Handover> {
         let body = self.requests.ask(peer, SnapshotRequest::Latest).await?;
         let (view, checkpoints, now_ms) = (Arc::clone(self.view()), self.checkpoints.clone(), date().millis());
@@ -275,13 +283,14 @@ impl Download {
             }
             tokio::select! {
                 Some(ended) = workers.join_next() => refused.extend(ended.ok().flatten()),
-                () = self.checked.closed() => return Ok(()), // The databases cannot be written; the writer says why.
+                () = self.checked.closed() => return Ok(()), // the writer failed and reports why
                 () = sleep(LOOK_INTERVAL) => {}
             }
         }
     }
 
-    /// Fetches parts from a peer until all are here. Returns the peer if it did not give one, and may later.
+    /// Fetches parts from a peer until none is missing. Returns the peer if a request failed but is
+    /// worth retrying.
     async fn fetch_from(self: Arc<Self>, peer: PeerId) -> Option<PeerId> {
         while let Some(part) = self.missing.begin() {
             let Some(outputs) = self.outputs(peer, part).await else {
@@ -292,7 +301,8 @@ impl Download {
             let handover = Arc::clone(&self.handover);
             match spawn_blocking(move || handover.check_part(part, outputs)).await {
                 Ok(Ok(checked)) => {
-                    // A part that still waited to be sent when the last one arrives would be lost.
+                    // Reserve first: a part still waiting to be sent when the last one arrives
+                    // would be lost.
                     let place = self.checked.reserve().await.ok()?;
                     if self.missing.arrived(part) {
                         place.send(checked);
@@ -310,7 +320,7 @@ impl Download {
         None
     }
 
-    /// Returns the outputs that a peer gives for a part, unchecked.
+    /// Fetches the unverified outputs of a part from a peer.
     async fn outputs(&self, peer: PeerId, part: u8) -> Option<Vec<(OutPoint, Utxo)>> {
         let height = self.handover.block.block.header.height;
         let mut outputs = Vec::new();
@@ -340,7 +350,8 @@ impl Download {
     }
 }
 
-/// Returns the most pieces that a part can have. All outputs of genesis have one txid, so they are in the same part.
+/// Returns the maximum number of pieces per part. All genesis outputs share a txid, so they are in
+/// one part.
 fn pieces_max(genesis: &Genesis) -> u32 {
     let of_genesis = genesis.outputs.len() / SNAPSHOT_PIECE_OUTPUTS;
     SNAPSHOT_PIECES_MAX.saturating_add(u32::try_from(of_genesis).unwrap_or(u32::MAX))
@@ -363,13 +374,14 @@ fn report(progress: &Fetching, elapsed: Duration) {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: D-21.
+    //! Tests of fetching snapshots (D-21).
 
     use super::*;
     use timecoin_protocol::keys::PublicKey;
     use timecoin_testkit::{bond, devnet};
 
-    /// A new node once fetched the part with the outputs of genesis again and again, since it was longer than any part may be.
+    /// Regression test: the part with the genesis outputs exceeded the size limit, so a new node
+    /// fetched it forever.
     #[test]
     fn all_outputs_of_genesis_fit_into_one_part_d_21() {
         let pieces = usize::try_from(3 * SNAPSHOT_PIECES_MAX).unwrap();

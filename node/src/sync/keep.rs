@@ -10,14 +10,16 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-/// Writes a snapshot whenever one is due, and removes the blocks from before the last `keep_epochs` epochs then, until told to stop.
+/// Writes each snapshot when it is due, then prunes blocks older than `keep_epochs` epochs. Runs
+/// until stopped.
 pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationToken) {
     let mut news = view.subscribe();
     let finder = Arc::clone(&view);
     let _ = tokio::task::spawn_blocking(move || finder.snapshots.find()).await;
     while let Some(item) = stop.run_until_cancelled(news.recv()).await {
         match item {
-            // Nobody fetches from a node that catches up, and the snapshots that it has need the blocks after them.
+            // Skip this while catching up: no peer fetches from us, and our existing snapshots need
+            // the blocks after them.
             Ok(News::Block(block, delta))
                 if KeptSnapshots::is_due(&block.block.header, delta.state.epoch_start)
                     && view.synced.load(Ordering::Relaxed) =>
@@ -30,7 +32,7 @@ pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationT
     }
 }
 
-/// Writes a snapshot and removes old blocks, on a thread of its own that lets all others go first.
+/// Writes a snapshot and prunes old blocks on a low-priority thread.
 async fn work(view: &Arc<View>, height: Height, keep_epochs: Option<u64>) {
     let (done, ended) = oneshot::channel();
     let view = Arc::clone(view);
@@ -44,7 +46,7 @@ async fn work(view: &Arc<View>, height: Height, keep_epochs: Option<u64>) {
         if let Some(Err(error)) = keep_epochs.map(|epochs| view.snapshots.prune(epochs)) {
             tracing::warn!(%error, "old blocks were not removed");
         }
-        drop(view); // A node that stops waits until nobody holds its files.
+        drop(view); // shutdown waits until all files are released
         let _ = done.send(());
     };
     match std::thread::Builder::new().name("snapshot".to_owned()).spawn(work) {

@@ -1,4 +1,4 @@
-//! Whether this node is level with its peers.
+//! Tracks whether this node is in sync with its peers.
 
 use crate::view::View;
 use std::collections::BTreeMap;
@@ -6,7 +6,8 @@ use std::sync::atomic::Ordering;
 use timecoin_protocol::engine::PeerTag;
 use timecoin_protocol::validator::Height;
 
-/// Heights that connected peers claimed last. The claims are unsigned: they decide no more than a status flag, and what this node asks for.
+/// The latest height claimed by each connected peer. Claims are unsigned, so they affect only a
+/// status flag and this node's requests.
 #[derive(Debug, Default)]
 pub struct Level {
     tips: BTreeMap<PeerTag, Height>,
@@ -22,13 +23,14 @@ impl Level {
         view.synced.store(is_level && view.hold.load().is_none(), Ordering::Relaxed);
     }
 
-    /// Notes the height that a peer claims, and forgets the claims of peers that are no longer connected.
+    /// Notes the height that a peer claims, and forgets the claims of peers that are no longer
+    /// connected.
     pub fn note(&mut self, peer: PeerTag, tip: Height, is_connected: impl Fn(PeerTag) -> bool) {
         self.tips.insert(peer, tip);
         self.tips.retain(|peer, _| is_connected(*peer));
     }
 
-    /// Returns the median of the heights that peers claim, so that fewer than half of them can deceive.
+    /// Returns the median claimed height, which a lying minority cannot control.
     #[must_use]
     pub fn height(&self) -> Option<Height> {
         let mut tips: Vec<Height> = self.tips.values().copied().collect();
@@ -36,8 +38,8 @@ impl Level {
         tips.get(tips.len() / 2).copied()
     }
 
-    /// Whether `own` is no more than one block behind the peers' height; without any claim, only a node that is the
-    /// whole network by itself (`alone`) is level.
+    /// Returns whether `own` is at most one block behind the peers. Without any claims, only a
+    /// single-node network (`alone`) is in sync.
     #[must_use]
     pub fn is_level(&self, own: Height, alone: bool) -> bool {
         self.height().map_or(alone, |peers| own.next() >= peers)
@@ -64,7 +66,8 @@ mod tests {
         assert!(!level.is_level(Height(9), false));
     }
 
-    /// A node that had been cut off for long took itself for level: most claims were those of peers that had gone long ago.
+    /// Regression test: after a long partition, stale claims from departed peers made a node think
+    /// it was in sync.
     #[test]
     fn the_claims_of_peers_that_have_gone_count_no_more() {
         let mut level = Level::default();

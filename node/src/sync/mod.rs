@@ -71,7 +71,8 @@ impl fmt::Display for SyncState {
     }
 }
 
-/// Returns whether the engine's requests of a kind are skipped, because catching up brings the data.
+/// Returns whether the engine's requests of a kind are skipped, because catching up brings the
+/// data.
 pub(crate) fn supersedes(view: &View, kind: RequestKind) -> bool {
     match kind {
         RequestKind::Blocks => view.prefers_snapshot.load(Ordering::Relaxed) && view.is_far_behind(),

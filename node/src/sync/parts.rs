@@ -1,10 +1,10 @@
-//! Which parts of a snapshot are still to be fetched, and by how many.
+//! Tracks the missing parts of a snapshot download.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// The parts that are not here yet, each with the number of peers that it is fetched from. A part is fetched from a second peer only when no
-/// other one is left: so a slow peer costs its own share of time.
+/// The missing parts, each with the number of peers fetching it. A part goes to a second peer only
+/// when no unassigned part is left, so a slow peer delays only its own share.
 #[derive(Debug)]
 pub(super) struct Missing(Mutex<BTreeMap<u8, usize>>);
 
@@ -13,12 +13,12 @@ impl Missing {
         Self(Mutex::new(parts.map(|part| (part, 0)).collect()))
     }
 
-    /// Returns the number of parts that are not here yet.
+    /// Returns the number of missing parts.
     pub(super) fn count(&self) -> usize {
         self.lock().len()
     }
 
-    /// Returns the part to be fetched next, unless all are here.
+    /// Returns the next part to fetch, or `None` if none is missing.
     pub(super) fn begin(&self) -> Option<u8> {
         let mut missing = self.lock();
         let (part, fetched_by) = missing.iter_mut().min_by_key(|(_, fetched_by)| **fetched_by)?;
@@ -26,14 +26,14 @@ impl Missing {
         Some(*part)
     }
 
-    /// Notes that a peer did not give a part.
+    /// Records that a peer failed to deliver a part.
     pub(super) fn give_up(&self, part: u8) {
         if let Some(fetched_by) = self.lock().get_mut(&part) {
             *fetched_by = fetched_by.saturating_sub(1);
         }
     }
 
-    /// Notes that a part is here. Returns whether it was missing until now.
+    /// Records that a part has arrived. Returns whether it was still missing.
     pub(super) fn arrived(&self, part: u8) -> bool {
         self.lock().remove(&part).is_some()
     }
@@ -46,7 +46,7 @@ impl Missing {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: D-21.
+    //! Tests of assigning snapshot parts to peers (D-21).
 
     use super::*;
 

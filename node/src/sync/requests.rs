@@ -1,4 +1,4 @@
-//! Requests for snapshots, which no engine makes.
+//! Snapshot requests, which bypass the engine.
 
 use crate::network::{Command, RequestKind, outbound};
 use libp2p::PeerId;
@@ -19,13 +19,13 @@ pub struct SnapshotRequests {
 }
 
 impl SnapshotRequests {
-    /// Returns a list without requests. New ones are sent to the swarm through `commands`.
+    /// Creates an empty request table that sends to the swarm through `commands`.
     #[must_use]
     pub fn new(commands: mpsc::Sender<Command>) -> Self {
         Self { commands, waiting: Mutex::default(), next: AtomicU64::new(0) }
     }
 
-    /// Asks a peer. Returns the body of its answer; none if it refuses, or does not answer in time.
+    /// Sends a request and returns the response body, or `None` on refusal or timeout.
     pub async fn ask(&self, peer: PeerId, request: SnapshotRequest) -> Option<Vec<u8>> {
         let (kind, id) = (RequestKind::Snapshot, RequestId(self.next.fetch_add(1, Ordering::Relaxed)));
         let (reply, answer) = oneshot::channel();
@@ -37,14 +37,14 @@ impl SnapshotRequests {
         answer.await.ok()
     }
 
-    /// Takes an answer.
+    /// Completes a request with its response.
     pub fn answered(&self, id: RequestId, body: Vec<u8>) {
         if let Some(reply) = self.waiting().remove(&id) {
             let _ = reply.send(body);
         }
     }
 
-    /// Notes that no answer will come.
+    /// Fails a request.
     pub fn failed(&self, id: RequestId) {
         self.waiting().remove(&id);
     }

@@ -1,13 +1,13 @@
-//! Signatures found valid, so that none is ever checked twice: gossip, answers to requests and
-//! block sync share one cache.
+//! A cache of valid signatures, shared by gossip, responses and block sync so that each is verified
+//! only once.
 
 use crate::bounds::SIGNATURES_CACHED_MAX;
 use dashmap::DashSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use timecoin_protocol::keys::{SignatureCache, SignatureCheck};
 
-/// Two generations of whole checks (key, digest, signature): a hit is equality, not a hash that
-/// might collide. When the younger generation is full the older one is forgotten.
+/// Two generations of verified (key, digest, signature) triples, stored in full to rule out
+/// collisions. The older generation is dropped when the younger one is full.
 #[derive(Debug)]
 pub struct CheckedSignatures {
     generations: [DashSet<SignatureCheck>; 2],
@@ -48,8 +48,8 @@ impl SignatureCache for CheckedSignatures {
         if !self.generation(young).insert(*check) {
             return;
         }
-        // Only the insertion that fills the generation turns over; threads that are still filling
-        // the old one add at most one entry each.
+        // Only the insertion that fills the generation rotates it. Concurrent threads overfill it
+        // by at most one entry each.
         if self.in_young.fetch_add(1, Ordering::AcqRel) + 1 == self.generation_max {
             let old = young.wrapping_add(1);
             self.generation(old).clear();

@@ -1,4 +1,4 @@
-//! From bytes to values within their bounds, still unverified (`SPEC.md` W-2, N-2).
+//! Decodes messages and checks their limits, but not their signatures (`SPEC.md` W-2, N-2).
 
 use crate::bounds::ANNOUNCEMENT_BYTES_MAX;
 use timecoin_protocol::block::Proposal;
@@ -16,7 +16,7 @@ const VOTE_BYTES_MAX: usize = SEAL_TXIDS_MAX * 32 + 256;
 const _: () = assert!(VOTES_PER_BATCH_MAX <= SEAL_TXIDS_MAX && EVIDENCE_BYTES_MAX < VOTE_BYTES_MAX);
 const _: () = assert!(VOTES_BUNDLE_BYTES_TARGET + VOTE_BYTES_MAX + 16 <= GOSSIP_BYTES_MAX, "a bundle fits a message");
 
-/// The bytes are not what their topic or request calls for; whoever sent them is to blame.
+/// A message that does not decode as expected. The sender is at fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
 
@@ -54,7 +54,7 @@ pub fn votes(bytes: &[u8]) -> Result<Vec<Vote>, Malformed> {
     Ok(votes)
 }
 
-/// Decodes a message of any other topic (W-2) and checks the bounds of the topic (N-2).
+/// Decodes a gossip message other than votes (W-2) and checks its limits (N-2).
 pub fn gossip(topic: Topic, bytes: &[u8]) -> Result<Gossiped, Malformed> {
     match topic {
         Topic::Transactions => {
@@ -63,7 +63,7 @@ pub fn gossip(topic: Topic, bytes: &[u8]) -> Result<Gossiped, Malformed> {
             ensure(transactions_fit(&transactions))?;
             Ok(Gossiped::Transactions(transactions))
         }
-        Topic::Votes => Err(Malformed), // They come by way of their own.
+        Topic::Votes => Err(Malformed), // votes are decoded separately
         Topic::Blocks => {
             let proposal: Proposal = decode(bytes, GOSSIP_BYTES_MAX).map_err(|_| Malformed)?;
             ensure(proposal.is_well_formed())?;
@@ -104,7 +104,7 @@ mod tests {
         assert_eq!(votes(&encode(&VoteBundle { votes: Vec::new() })).unwrap_err(), Malformed);
     }
 
-    /// Else one message of a megabyte holds ten thousand signatures, and each costs a check.
+    /// Otherwise a 1 MB message could force ten thousand signature checks.
     #[test]
     fn a_bundle_that_is_full_before_its_last_vote_is_malformed_n_36() {
         let key = SecretKey::from_seed(&[1; 32]);

@@ -1,5 +1,5 @@
-//! What becomes of a take of jobs: signatures in one batch for each kind, then verdicts,
-//! penalties, and inputs for the driver.
+//! Processes a batch of jobs: verifies signatures together by kind, then emits verdicts, penalties
+//! and driver inputs.
 
 use super::cache::CheckedSignatures;
 use super::decode::{Gossiped, Malformed, gossip, votes};
@@ -21,24 +21,24 @@ use timecoin_protocol::validator::{Epoch, Round};
 use timecoin_protocol::wire::{Announcement, Response, Vote};
 use tokio::sync::mpsc;
 
-/// Where verifiers put their results.
+/// Shared state and output channels of the verifiers.
 #[derive(Debug)]
 pub struct VerifierOutputs {
-    /// Who is a validator now, and counters of what was dropped.
+    /// The view, for the current validators and the drop counters.
     pub view: Arc<View>,
     /// Signatures checked before.
     pub signatures: CheckedSignatures,
-    /// Votes and proposals that this node has had.
+    /// Votes and proposals already seen.
     pub votes: Arc<SeenVotes>,
-    /// How much of each validator's votes was passed on.
+    /// Relay quota of each validator.
     pub passed_on: VoterQuotas,
-    /// To the directory. When full the announcement is ignored; it comes again.
+    /// Announcements for the directory. Dropped if the queue is full, since they are repeated.
     pub announcements: mpsc::Sender<(GossipId, Verified<Announcement>)>,
-    /// To the swarm. When full the command is dropped and counted.
+    /// Commands for the swarm. If the queue is full, they are dropped and counted.
     pub commands: mpsc::Sender<Command>,
 }
 
-/// Whose message it was, and what hangs on its outcome.
+/// The source of a message, which must be told the result.
 #[derive(Debug)]
 enum Origin {
     Gossip(GossipId, SourcePeer),
@@ -50,7 +50,7 @@ enum Origin {
 /// Values of one kind, grouped by the message that they came in.
 type Groups<T> = Vec<(Origin, Vec<T>)>;
 
-/// A take, sorted by kind.
+/// A batch of jobs, sorted by kind.
 #[derive(Default)]
 struct Sorted {
     transactions: Groups<Transaction>,
@@ -60,11 +60,11 @@ struct Sorted {
     responses: Groups<Response>,
 }
 
-/// Takes what was checked on to the driver: its class, and its size in bytes.
+/// Passes a verified item to the driver, with its lane and its size in bytes.
 type HandOver<'a> = &'a dyn Fn(Lane, DriverInput, usize);
 
 impl VerifierOutputs {
-    /// Decodes and checks jobs; what is good goes to `hand_over`.
+    /// Decodes and verifies jobs, passing valid ones to `hand_over`.
     pub fn check(&self, jobs: Vec<Job>, hand_over: HandOver<'_>) {
         let (judge, mut sorted) = (Judge { outputs: self, hand_over }, Sorted::default());
         for job in jobs {
@@ -78,7 +78,7 @@ impl VerifierOutputs {
     }
 }
 
-/// One check of some jobs.
+/// The context for verifying one batch.
 struct Judge<'a> {
     outputs: &'a VerifierOutputs,
     hand_over: HandOver<'a>,
@@ -129,16 +129,16 @@ impl Sorted {
     }
 }
 
-/// Who signed, as far as this node can tell.
+/// The role of a message's signer, as far as this node knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SignerRole {
-    /// A validator of the message's epoch (the present one, the next one, or that of the last block): it is
-    /// forwarded.
+    /// A validator of the message's epoch (the current one, the next, or the last block's). The
+    /// message is forwarded.
     Member,
-    /// This node's own key, in an epoch whose validators it does not know yet: what the key signed elsewhere silences it
-    /// (D-17). It is not forwarded.
+    /// Our own key, in an epoch whose validators are not yet known. The message may disable
+    /// signing (D-17), and is not forwarded.
     Own,
-    /// A vote that does not count, or is on an old block, or evidence that is not needed: not even worth a signature check.
+    /// An irrelevant or outdated vote, or unneeded evidence. Dropped without a signature check.
     Stranger,
 }
 
@@ -149,7 +149,7 @@ impl Judge<'_> {
             Vote::Block(vote) if vote.height < self.outputs.view.state.load().height => SignerRole::Stranger,
             Vote::Block(vote) => self.role(&vote.voter, vote.epoch),
             Vote::Seal(seal) => self.role(&seal.voter, seal.epoch),
-            // the first against each that has a vote to lose, whatever the epoch.
+            // Accept the first evidence against each punishable key, whatever its epoch.
             Vote::Evidence(evidence) => {
                 let offender = evidence.offender();
                 let is_new = !self.outputs.view.accused.contains_key(&offender);
@@ -168,8 +168,8 @@ impl Judge<'_> {
         }
     }
 
-    /// Checks all signatures of all groups in one batch (K-3); hands groups without a bad one to
-    /// `deliver`, and refuses the others.
+    /// Verifies all groups in one batch (K-3). Passes fully valid groups to `deliver` and refuses
+    /// the others.
     fn judge<T: Signed>(&self, groups: Groups<T>, deliver: fn(&Self, Origin, Vec<Verified<T>>)) {
         if groups.is_empty() {
             return;
@@ -189,10 +189,10 @@ impl Judge<'_> {
             Origin::Gossip(id, from) => {
                 let bytes = transactions.iter().map(|transaction| transaction.encoded_len()).sum();
                 let source = Source::Gossip(from.tag, GossipTag(id.0));
-                // The engine gives the verdict: only it knows whether the ledger's rules hold.
+                // The engine decides the verdict, since only it can check the ledger rules.
                 (self.hand_over)(Lane::Bulk, DriverInput::Input(Input::Transactions(source, transactions)), bytes);
             }
-            Origin::Votes(..) | Origin::Answer(..) => {} // neither holds transactions of its own
+            Origin::Votes(..) | Origin::Answer(..) => {} // not used for transactions
             Origin::Local { test_only, admission } => {
                 if let Some(transaction) = transactions.into_iter().next() {
                     let bytes = transaction.encoded_len();
@@ -204,7 +204,7 @@ impl Judge<'_> {
 
     fn votes(&self, origin: Origin, votes: Vec<Verified<Vote>>) {
         let Origin::Votes(from, _room) = origin else { return };
-        let passes_on = self.outputs.view.relay_needs.has_takers(); // N-36
+        let passes_on = self.outputs.view.relay_needs.has_takers(); // relay only on demand (N-36)
         let (now, mut passed_on, mut bytes) = (Instant::now(), Vec::new(), 0);
         let mut fresh = votes;
         fresh.retain(|vote| {
@@ -226,12 +226,12 @@ impl Judge<'_> {
                 }
             }
             if let Vote::Evidence(evidence) = &**vote {
-                // At once, so that no second piece is passed on before the driver's next turn.
+                // Record it now, so that no second piece is relayed before the driver's next turn.
                 self.outputs.view.accused.entry(evidence.offender()).or_insert(evidence.kind());
             }
             true
         });
-        // Passed on before the engine sees it: the next hop need not wait for this node's turn.
+        // Relay first, so that the next hop need not wait for this node's turn.
         if !passed_on.is_empty() {
             self.command(Command::Relay(passed_on));
         }
@@ -240,7 +240,8 @@ impl Judge<'_> {
         }
     }
 
-    /// Returns whether all payments that were voted for are in blocks: whoever says such votes again must not make others pass them on.
+    /// Returns whether all payments in a vote are already in blocks. Such replayed votes are not
+    /// relayed.
     fn is_settled(&self, vote: &Vote) -> bool {
         let Vote::Finality(batch) = vote else { return false };
         let outcomes = &self.outputs.view.outcomes;
@@ -262,8 +263,9 @@ impl Judge<'_> {
         }
     }
 
-    /// Whether a proposal is to be forwarded (N-13): in turn, with a whole proof, and the first of its proposer and round. Otherwise
-    /// anybody could make the whole network carry a megabyte as often as it likes.
+    /// Returns whether to forward a proposal (N-13): it must be in turn, have a valid proof, and be
+    /// the first of its proposer and round. Otherwise any peer could flood the network with
+    /// megabyte messages.
     fn passes_on(&self, proposal: &Proposal) -> bool {
         let (state, round) = (self.outputs.view.state.load(), Round(self.outputs.view.gauges.load().round));
         let header = &proposal.block.header;
@@ -303,15 +305,17 @@ impl Judge<'_> {
         }
     }
 
-    /// Refuses a message that does not decode, or ignores it if the peer may follow later rules (N-25).
+    /// Refuses a message that does not decode, or ignores it if the peer may follow later
+    /// rules (N-25).
     fn unreadable(&self, from: SourcePeer, origin: Origin) {
         if self.outputs.view.peer_rules.may_be_newer(&from.peer) { self.ignore(&origin) } else { self.refuse(origin) }
     }
 
-    /// Malformed, or a bad signature.
+    /// Refuses a message that is malformed or has a bad signature.
     fn refuse(&self, origin: Origin) {
         match origin {
-            // The verdict scores the sender down as well: honest peers check before they forward.
+            // The verdict also lowers the sender's score, since honest peers verify before
+            // forwarding.
             Origin::Gossip(id, _) => self.verdict(id, Verdict::Reject),
             Origin::Votes(from, _) => self.command(Command::Penalize(from.peer, Offence::InvalidVote)),
             Origin::Answer(request, from) => {
@@ -335,7 +339,7 @@ impl Judge<'_> {
     }
 }
 
-/// Returns the validator that signed a vote; evidence is no sign of life of anybody.
+/// Returns the signer of a vote, or `None` for evidence, which shows no validator to be alive.
 fn voter(vote: &Vote) -> Option<PublicKey> {
     match vote {
         Vote::Finality(batch) => Some(batch.voter),

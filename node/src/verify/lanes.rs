@@ -7,31 +7,31 @@ use std::time::Instant;
 /// The class of an item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lane {
-    /// Consensus: votes, proposals, queries, answers to own requests.
+    /// Consensus messages: votes, proposals, queries and responses.
     Urgent,
-    /// What anybody can send any amount of: transactions, announcements.
+    /// Messages that any peer can flood: transactions and announcements.
     Bulk,
 }
 
-/// What a lane holds at most.
+/// The capacity of a lane.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Items.
+    /// Maximum number of items.
     pub items: usize,
-    /// Sum of their sizes, in bytes; an empty lane takes an item of any size.
+    /// Maximum total size, in bytes. An empty lane accepts an item of any size.
     pub bytes: usize,
 }
 
-/// What one take may hold at most. Zero takes nothing of that lane.
+/// Limits of one batch taken from the queue. Zero skips a lane.
 #[derive(Clone, Copy, Debug)]
 pub struct Portion {
-    /// Urgent items.
+    /// Maximum number of urgent items.
     pub urgent: usize,
-    /// Bytes of them; the first fits at any size.
+    /// Maximum size of the urgent items, in bytes. The first always fits.
     pub urgent_bytes: usize,
-    /// Bytes of bulk items; the first fits at any size.
+    /// Maximum size of the bulk items, in bytes. The first always fits.
     pub bulk_bytes: usize,
-    /// How many takers share what waits: an urgent take leaves the others their part.
+    /// Number of consumers that share the urgent items. Each takes only its share.
     pub takers: usize,
 }
 
@@ -40,9 +40,9 @@ pub struct Portion {
 pub enum Taken<T> {
     /// At least one item; urgent ones first, each lane in order.
     Items(Vec<T>),
-    /// Nothing came in time.
+    /// The wait timed out.
     Nothing,
-    /// The queue is closed; what was in it is gone.
+    /// The queue is closed and its items were dropped.
     Closed,
 }
 
@@ -79,7 +79,7 @@ impl<T> Queue<T> {
 struct State<T> {
     urgent: Queue<T>,
     bulk: Queue<T>,
-    /// Takers that wait for an item.
+    /// Number of consumers waiting for an item.
     idle: usize,
     closed: bool,
 }
@@ -123,7 +123,7 @@ pub struct Lanes<T> {
 }
 
 impl<T> Lanes<T> {
-    /// An empty queue.
+    /// Creates an empty queue.
     #[must_use]
     pub const fn new(urgent: Limits, bulk: Limits) -> Self {
         let state = State { urgent: Queue::new(urgent), bulk: Queue::new(bulk), idle: 0, closed: false };
@@ -138,12 +138,12 @@ impl<T> Lanes<T> {
     fn announce(&self, lane: Lane) {
         match lane {
             Lane::Urgent => self.arrived.notify_one(),
-            // Takers of urgent items only may be the ones that wake up.
+            // Wake all consumers, since some take only urgent items.
             Lane::Bulk => self.arrived.notify_all(),
         }
     }
 
-    /// Puts an item in without waiting.
+    /// Pushes an item without blocking.
     ///
     /// # Errors
     /// The item itself, if its lane is full or the queue is closed.
@@ -158,7 +158,7 @@ impl<T> Lanes<T> {
         Ok(())
     }
 
-    /// Puts an item in if somebody waits for one and nothing else is there.
+    /// Pushes an item only if the queue is empty and a consumer is idle.
     ///
     /// # Errors
     /// The item itself, if it would have to wait.
@@ -173,7 +173,7 @@ impl<T> Lanes<T> {
         Ok(())
     }
 
-    /// Puts an item in, waiting for room. Blocks the thread.
+    /// Pushes an item, blocking until there is room.
     ///
     /// # Errors
     /// The item itself, if the queue is closed.
@@ -191,8 +191,8 @@ impl<T> Lanes<T> {
         Ok(())
     }
 
-    /// Takes by the first of `choices` that finds anything, waiting until `until` (or for as long
-    /// as it takes). Blocks the thread.
+    /// Takes a batch using the first of `choices` that yields items. Blocks until `until`, or
+    /// indefinitely if it is `None`.
     pub fn take(&self, choices: &[Portion], until: Option<Instant>) -> Taken<T> {
         let mut state = self.state();
         loop {
@@ -218,7 +218,7 @@ impl<T> Lanes<T> {
         }
     }
 
-    /// Closes the queue: everything in it is dropped, nobody waits any more.
+    /// Closes the queue, dropping its items and waking all waiters.
     pub fn close(&self) {
         let mut state = self.state();
         state.closed = true;
@@ -321,7 +321,7 @@ mod tests {
             let lanes = Arc::clone(&lanes);
             move || (lanes.push(Lane::Bulk, 2, 100), lanes.push(Lane::Bulk, 3, 100))
         });
-        // A queue that loses a push fails here, and does not wait for ever.
+        // Fail instead of hanging if the queue loses a push.
         let deadline = Instant::now() + std::time::Duration::from_secs(120);
         for item in 1..=3 {
             assert_eq!(lanes.take(&[ALL], Some(deadline)), Taken::Items(vec![item]));

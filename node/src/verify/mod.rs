@@ -1,5 +1,5 @@
-//! Verifiers: a few threads that decode what peers sent and check every signature, before the
-//! driver sees it and off the async threads.
+//! Verifier threads, which decode peer messages and check their signatures before the driver sees
+//! them.
 //!
 //! ```text
 //! Job ──► Lanes<Job> ──► worker: decode ─► verify_all, one batch for each kind ──► Lanes<Checked>
@@ -7,9 +7,9 @@
 //!                                └─► verdicts and penalties for what is malformed or forged
 //! ```
 //!
-//! A worker takes what waits, up to a bound, and never waits for a batch to fill: a message that
-//! is alone is checked at once. Consensus messages have a lane of their own ([`lanes`]) and a
-//! worker of their own, so a flood of transactions delays only transactions.
+//! A worker takes a bounded batch and never waits for it to fill, so a single message is verified
+//! at once. Consensus messages have their own lane ([`lanes`]) and worker, so a flood of
+//! transactions delays only transactions.
 
 pub mod cache;
 pub mod lanes;
@@ -41,28 +41,28 @@ use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::wire::Topic;
 use tokio::sync::oneshot;
 
-/// A peer, by both of its names.
+/// A peer's network id and engine tag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SourcePeer {
-    /// For commands to the network.
+    /// Id for network commands.
     pub peer: PeerId,
-    /// For inputs to the engine.
+    /// Tag for engine inputs.
     pub tag: PeerTag,
 }
 
-/// Where the answer to a local transaction goes.
+/// The reply channel for a local transaction.
 pub type Admission = oneshot::Sender<Result<Admitted, SubmitError>>;
 
-/// Something to decode and check.
+/// A message to decode and verify.
 #[derive(Debug)]
 pub enum Job {
     /// A gossiped message; gets exactly one verdict.
     Gossip {
-        /// For the verdict.
+        /// Id to pass with the verdict.
         id: GossipId,
         /// The sender.
         from: SourcePeer,
-        /// Decides what it decodes to.
+        /// The topic, which determines the message type.
         topic: Topic,
         /// Content.
         bytes: Vec<u8>,
@@ -73,16 +73,16 @@ pub enum Job {
         from: SourcePeer,
         /// Content.
         bytes: Vec<u8>,
-        /// Given back to the sender when the votes are checked.
+        /// The sender's reservation, released once the votes are verified.
         room: Room,
     },
-    /// The answer to a request of the engine; ends in `Input::Answered` or `Input::Failed`.
+    /// The response to an engine request. Results in `Input::Answered` or `Input::Failed`.
     Answer {
         /// The request.
         request: RequestId,
-        /// Who answered.
+        /// The responding peer.
         from: SourcePeer,
-        /// Decides what it decodes to.
+        /// The request kind, which determines the response type.
         kind: RequestKind,
         /// Content.
         bytes: Vec<u8>,
@@ -91,15 +91,15 @@ pub enum Job {
     Local {
         /// The transaction.
         transaction: Box<Transaction>,
-        /// Whether it is only to be tested.
+        /// Whether this is a dry run.
         test_only: bool,
-        /// Where the answer goes.
+        /// The reply channel.
         admission: Admission,
     },
 }
 
 impl Job {
-    /// The class of this job. Answers were asked for, so strangers cannot make a flood of them.
+    /// Returns the job's lane. Responses are urgent, since peers cannot send them unasked.
     #[must_use]
     pub const fn lane(&self) -> Lane {
         match self {
@@ -118,23 +118,24 @@ impl Job {
     }
 }
 
-/// An item of the driver's queue: decoded, within bounds, every signature checked, except for a [`Job`](Self::Job).
+/// An item of the driver's queue: decoded, within bounds, every signature checked, except for a
+/// [`Job`](Self::Job).
 #[derive(Debug)]
 pub enum DriverInput {
-    /// For the engine as it is.
+    /// An input that is ready for the engine.
     Input(Input),
     /// A transaction of a local caller, to be admitted or only tested.
     Local {
         /// The transaction.
         transaction: Verified<Transaction>,
-        /// Whether it is only to be tested.
+        /// Whether this is a dry run.
         test_only: bool,
-        /// Where the answer goes.
+        /// The reply channel.
         admission: Admission,
     },
-    /// A lone message that the driver checks itself: it has nothing else to do, and waking a verifier would take longer.
+    /// A lone message that the idle driver verifies itself, which is faster than waking a verifier.
     Job(Box<Job>),
-    /// A question of a local caller about a transaction.
+    /// A local caller's question about a transaction.
     Question(Question),
 }
 
@@ -145,7 +146,7 @@ pub struct Verifiers {
     threads: Vec<JoinHandle<()>>,
 }
 
-/// The queue of verifiers, with its bounds.
+/// Creates the verifiers' bounded queue.
 #[must_use]
 pub fn queue() -> Arc<Lanes<Job>> {
     Arc::new(Lanes::new(
@@ -155,11 +156,11 @@ pub fn queue() -> Arc<Lanes<Job>> {
 }
 
 impl Verifiers {
-    /// Starts one worker for each core that takes everything, and one for consensus messages alone.
-    /// A worker that panics is reported to `failure`.
+    /// Starts one general worker per core, and one for consensus messages only. Panics are reported
+    /// to `failure`.
     ///
     /// # Errors
-    /// The system starts no more threads.
+    /// A thread could not be spawned.
     pub fn start(
         jobs: Arc<Lanes<Job>>,
         outputs: &Arc<VerifierOutputs>,
@@ -185,8 +186,8 @@ impl Verifiers {
         Ok(verifiers)
     }
 
-    /// Drops what waits and ends the workers, after the batches in progress. Blocks the thread; the
-    /// driver's queue must be closed or be emptied meanwhile.
+    /// Drops queued jobs and blocks until the workers finish their current batches. The driver's
+    /// queue must be closed or drained meanwhile.
     pub fn stop(self) {
         self.jobs.close();
         for thread in self.threads {
@@ -199,7 +200,7 @@ impl Verifiers {
 /// One thread of the pool.
 struct Worker {
     jobs: Arc<Lanes<Job>>,
-    /// Waits when a lane is full.
+    /// The driver's queue. Pushing blocks while a lane is full.
     driver: Arc<Lanes<DriverInput>>,
     outputs: Arc<VerifierOutputs>,
     takers: usize,
@@ -215,9 +216,9 @@ impl Worker {
             takers: self.takers,
         };
         let bulk = Portion { urgent: 0, urgent_bytes: 0, bulk_bytes: VERIFY_TAKE_BYTES_MAX, takers: 1 };
-        // Mixed workers alternate what they prefer, so that neither lane starves.
+        // General workers alternate their preferred lane, so that neither starves.
         let mut choices = if self.takes_bulk { vec![urgent, bulk] } else { vec![urgent] };
-        // Fails only when the node stops; then nobody waits for the outcome.
+        // This fails only at shutdown, when the result no longer matters.
         let hand_over = |lane, checked, bytes| drop(self.driver.push(lane, checked, bytes));
         while let Taken::Items(jobs) = self.jobs.take(&choices, None) {
             self.outputs.check(jobs, &hand_over);

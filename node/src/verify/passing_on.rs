@@ -1,5 +1,5 @@
-//! How much of each validator's votes is passed on (`SPEC.md` N-36): a validator that signs without end costs those who read it, and nobody
-//! else.
+//! Per-validator quotas for relayed votes (`SPEC.md` N-36), so that a validator that floods votes
+//! burdens only its direct peers.
 
 use crate::bounds::RELAYED_BYTES_PER_SECOND_MAX;
 use crate::network::Bucket;
@@ -10,19 +10,19 @@ use timecoin_protocol::bounds::VALIDATORS_MAX;
 use timecoin_protocol::keys::PublicKey;
 
 const RATE: f64 = RELAYED_BYTES_PER_SECOND_MAX as f64;
-/// Validators of two epochs.
+/// Maximum number of quotas: enough for the validators of two epochs.
 const VOTERS_MAX: usize = 2 * VALIDATORS_MAX;
 
-/// The quotas of the validators whose votes were passed on.
+/// The relay quota of each validator.
 #[derive(Debug, Default)]
 pub struct VoterQuotas(Mutex<HashMap<PublicKey, Bucket>>);
 
 impl VoterQuotas {
-    /// Returns whether so many bytes of a validator's votes are to be passed on; they are counted then.
+    /// Charges `bytes` to a validator's quota, and returns whether they may be relayed.
     pub fn allow(&self, voter: PublicKey, bytes: usize, now: Instant) -> bool {
         let mut buckets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if buckets.len() >= VOTERS_MAX && !buckets.contains_key(&voter) {
-            buckets.clear(); // Other epochs have other validators.
+            buckets.clear(); // the validator set has changed
         }
         let bytes = f64::from(u32::try_from(bytes).unwrap_or(u32::MAX));
         buckets.entry(voter).or_insert_with(|| Bucket::full(RATE * 2.0, now)).take_many(bytes, now, RATE, RATE * 2.0)

@@ -5,11 +5,11 @@ use timecoin_protocol::bounds::{AHEAD_ROUNDS, ROUNDS_AHEAD_MAX};
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::validator::Round;
 
-/// Heights above the last block of which proposals are forwarded: the one in progress and the one after it.
+/// Number of heights above the tip for which proposals are forwarded: the current one and the next.
 const HEIGHTS_AHEAD: u64 = 2;
 
-/// Returns whether it is the proposer's turn, in a round and at a height that peers may work on. `state` is that after the
-/// last block of this node, `round` its current round.
+/// Returns whether a proposal is in turn, at a height and round that peers may be working on.
+/// `state` and `round` are this node's current ones.
 pub fn is_due(state: &ChainState, round: Round, proposal: &Proposal) -> bool {
     let header = &proposal.block.header;
     let Some(ahead) = header.height.0.checked_sub(state.height.0).filter(|ahead| *ahead <= HEIGHTS_AHEAD) else {
@@ -20,13 +20,14 @@ pub fn is_due(state: &ChainState, round: Round, proposal: &Proposal) -> bool {
         let is_near = proposal.round.0 <= round.0.saturating_add(ROUNDS_AHEAD_MAX);
         return is_near && proposer.is_some_and(|member| member.key == proposal.proposer);
     }
-    // Turns of the next epoch depend on validators that lose their vote with the closing block.
+    // Turns of the next epoch depend on validators that lose their vote with the closing
+    // block.
     header.epoch == state.epoch.next() && ahead == HEIGHTS_AHEAD && proposal.round.0 < AHEAD_ROUNDS
 }
 
 #[cfg(test)]
 mod tests {
-    //! Rules: N-13, V-3.
+    //! Tests of forwarding (N-13) only proposals that are in turn (V-3).
 
     use super::*;
     use timecoin_protocol::block::{Closing, CompactBlock, Header};

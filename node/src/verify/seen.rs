@@ -1,5 +1,5 @@
-//! Votes and proposals that this node has had (`SPEC.md` N-13, N-36). Copies come from several peers; only the first is handed to the engine
-//! and passed on.
+//! Deduplicates votes and proposals (`SPEC.md` N-13, N-36). Only the first copy goes to the engine
+//! and is forwarded.
 
 use crate::bounds::{VOTES_SEEN_MAX, VOTES_SEEN_MS};
 use std::collections::HashSet;
@@ -7,15 +7,15 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use timecoin_protocol::hash::{Domain, DomainHasher};
 
-/// Bytes of a name; as of the id of a message (N-12).
+/// Length of a vote id in bytes, the same as a message id (N-12).
 const NAME_BYTES: usize = 20;
 
-/// Names a vote: a hash of its bytes, signature included, so that nobody can make another vote look like it.
+/// Identifies a vote by a hash that includes its signature, so a forgery cannot shadow it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct VoteName([u8; NAME_BYTES]);
 
 impl VoteName {
-    /// The name of an encoded vote.
+    /// Returns the id of an encoded vote.
     #[must_use]
     pub fn of(vote: &[u8]) -> Self {
         let mut name = [0; NAME_BYTES];
@@ -24,8 +24,8 @@ impl VoteName {
     }
 }
 
-/// Votes seen for at least [`VOTES_SEEN_MS`], unless there are too many. A vote that is forgotten while copies of it are still on
-/// their way would be passed on again, so the time is much longer than any way.
+/// Remembers votes for at least [`VOTES_SEEN_MS`], capacity permitting. That far exceeds any
+/// network delay, so late copies are not relayed again.
 #[derive(Debug)]
 pub struct SeenVotes(Mutex<Generations>);
 
@@ -37,20 +37,20 @@ struct Generations {
 }
 
 impl SeenVotes {
-    /// Nothing was seen.
+    /// Creates an empty set.
     #[must_use]
     pub fn new(now: Instant) -> Self {
         Self(Mutex::new(Generations { young: HashSet::new(), old: HashSet::new(), since: now }))
     }
 
-    /// Whether a vote was seen.
+    /// Returns whether a vote was seen.
     #[must_use]
     pub fn contains(&self, vote: &VoteName) -> bool {
         let seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         seen.young.contains(vote) || seen.old.contains(vote)
     }
 
-    /// Notes a vote; says whether it is new.
+    /// Records a vote and returns whether it is new.
     pub fn insert(&self, vote: VoteName, now: Instant) -> bool {
         let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let is_old = now.saturating_duration_since(seen.since) >= Duration::from_millis(VOTES_SEEN_MS);
@@ -73,7 +73,7 @@ mod tests {
         let after = |ms| begin + Duration::from_millis(ms);
         assert!(!seen.contains(&vote) && seen.insert(vote, begin) && seen.contains(&vote));
         assert!(!seen.insert(vote, begin));
-        // It is in the younger half until this turns old, and then in the older one.
+        // The vote moves from the younger generation to the older one.
         for later in [VOTES_SEEN_MS - 1, VOTES_SEEN_MS, 2 * VOTES_SEEN_MS - 1] {
             assert!(!seen.insert(vote, after(later)), "{later}");
         }

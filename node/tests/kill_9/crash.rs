@@ -1,4 +1,5 @@
-//! A node that is killed with SIGKILL at random moments, again and again (`SPEC.md` D-1, D-5).
+//! Repeatedly kills a process with SIGKILL at random moments, and checks its storage
+//! (`SPEC.md` D-1, D-5).
 
 use crate::process_support::Process;
 use crate::support::{Chain, Choices};
@@ -11,7 +12,7 @@ use timecoin_protocol::validator::{Height, Round};
 
 const DIR: &str = "STORE_CRASH_DIR";
 const SEED: u64 = 11;
-/// Stands for all turns up to a number, after the log was compacted.
+/// Marks a record that replaces all earlier turns after compaction.
 const ALL: Round = Round(u32::MAX);
 
 /// Turn `number`: some records, and in every second turn a block.
@@ -23,7 +24,7 @@ fn blocks_after(turns: u64) -> usize {
     usize::try_from(turns / 2).unwrap()
 }
 
-/// Checks what a restart found and brings the ledger up to date; gives the number of whole turns.
+/// Checks the state after a restart and updates the ledger. Returns the number of complete turns.
 fn recover(opened: &mut Opened, chain: &mut Chain) -> u64 {
     let mut turns = 0;
     let mut rounds = Vec::new();
@@ -58,7 +59,7 @@ fn recover(opened: &mut Opened, chain: &mut Chain) -> u64 {
     turns
 }
 
-/// The child: appends turns and says so, until it is killed.
+/// The child process, which appends and acknowledges turns until it is killed.
 #[test]
 #[ignore = "runs inside `what_was_acknowledged_survives_kill_9`"]
 fn child_that_appends_until_killed() {
@@ -93,7 +94,8 @@ fn start_child(dir: &Path) -> Process {
     Process::start(child.env(DIR, dir).stderr(Stdio::null()))
 }
 
-/// Lets a child append about `turns` turns, kills it, and gives the last turn that it acknowledged.
+/// Lets a child append about `turns` turns, kills it, and returns the last turn that it
+/// acknowledged.
 fn run_and_kill(dir: &Path, turns: usize) -> Option<u64> {
     let mut child = start_child(dir);
     let acknowledged = |line: String| line.rsplit_once("appended ")?.1.parse().ok();
@@ -105,7 +107,7 @@ fn run_and_kill(dir: &Path, turns: usize) -> Option<u64> {
             (last, lines) = (Some(number), lines + 1);
         }
     }
-    child.kill(); // SIGKILL, at whatever the child does now
+    child.kill(); // SIGKILL at an arbitrary point
     while let Some(line) = child.line() {
         last = acknowledged(line).or(last);
     }

@@ -1,5 +1,5 @@
-//! Storage of a process that is killed. A program of its own: a child has, for a moment after its birth, all open files of the
-//! program that started it, locks among them, and a test beside it that lets go of a lock and takes it again finds it held.
+//! Storage tests that kill a child process. They are a separate binary because a new child briefly
+//! inherits all open files, including locks that concurrent tests expect to be free.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod crash;

@@ -1,4 +1,4 @@
-//! Nodes on loopback with ports chosen by the system, and waiting for what they report.
+//! Test nodes on OS-assigned loopback ports, with helpers that wait for their events.
 
 use arc_swap::ArcSwap;
 use libp2p::identity::Keypair;
@@ -18,20 +18,20 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// Nothing in these tests takes nearly as long on an idle machine.
+/// A generous timeout for every wait.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 pub const TCP: &str = "/ip4/127.0.0.1/tcp/0";
 pub const QUIC: &str = "/ip4/127.0.0.1/udp/0/quic-v1";
 
-/// Settings of a node of the test network that listens on `listen`.
+/// Returns the settings of a node of the test network that listens on `listen`.
 pub fn config(listen: &str) -> NetworkConfig {
     let mut config = NetworkConfig::new(GenesisHash([7; 32]), Keypair::generate_ed25519());
     config.listen = vec![listen.parse().unwrap()];
     config
 }
 
-/// The ends of a running network.
+/// The handles of a running network task.
 pub struct Running {
     pub commands: mpsc::Sender<Command>,
     pub events: mpsc::UnboundedReceiver<Event>,
@@ -42,7 +42,7 @@ pub struct Running {
     pub task: JoinHandle<()>,
 }
 
-/// A running node and those of its events that nobody has asked for yet.
+/// A running node and its unconsumed events.
 pub struct Node {
     pub network: Running,
     pub relay_needs: Arc<RelayNeeds>,
@@ -69,8 +69,8 @@ impl Node {
         Self::try_start(config).await.unwrap()
     }
 
-    /// Starts a node on addresses that another node of this process has just left: a QUIC socket
-    /// outlives its node by a moment.
+    /// Starts a node on the addresses of one that just stopped, whose QUIC socket may linger
+    /// briefly.
     pub async fn start_again(config: NetworkConfig) -> Self {
         let attempts = async {
             let mut tick = tokio::time::interval(Duration::from_millis(10));
@@ -90,7 +90,7 @@ impl Node {
         tokio::time::timeout(PATIENCE, self.network.task).await.expect("the swarm ends").unwrap();
     }
 
-    /// Where the node can be dialled.
+    /// Returns the node's dialable address.
     pub fn address(&self) -> Multiaddr {
         self.network.listening[0].clone().with(Part::P2p(self.network.peer_id))
     }
@@ -104,7 +104,7 @@ impl Node {
         self.tell(Command::Publish(topic, text.as_bytes().to_vec())).await;
     }
 
-    /// Takes the first event that `pick` recognizes, waiting for it if need be; others stay.
+    /// Waits for and removes the first event that `pick` matches. Other events stay queued.
     pub async fn expect<T>(&mut self, what: &str, pick: impl Fn(&Event) -> Option<T>) -> T {
         if let Some((index, found)) = self.unasked.iter().enumerate().find_map(|(at, event)| Some((at, pick(event)?))) {
             self.unasked.remove(index);
@@ -123,14 +123,14 @@ impl Node {
         found.unwrap_or_else(|_| panic!("no {what} within {PATIENCE:?}; instead: {:?}", self.unasked))
     }
 
-    /// Takes what has come so far; nobody waits.
+    /// Collects the events received so far, without waiting.
     pub fn take_all(&mut self) {
         while let Ok(event) = self.network.events.try_recv() {
             self.unasked.push_back(event);
         }
     }
 
-    /// Whether an event that `pick` recognizes has been seen and not been taken.
+    /// Returns whether `pick` matches an unconsumed event.
     pub fn has_seen(&self, pick: impl Fn(&Event) -> bool) -> bool {
         self.unasked.iter().any(pick)
     }
@@ -166,7 +166,7 @@ pub async fn join(listen: &str, others: &[&Node]) -> Node {
     Node::start(settings).await
 }
 
-/// Like [`join`], but the node connects to nobody else than `others`.
+/// Like [`join`], but connects only to `others`.
 pub async fn join_only(listen: &str, others: &[&Node]) -> Node {
     let mut settings = config(listen);
     settings.bootstrap = others.iter().map(|node| node.address()).collect();
@@ -174,7 +174,7 @@ pub async fn join_only(listen: &str, others: &[&Node]) -> Node {
     Node::start(settings).await
 }
 
-/// Two nodes that know each other.
+/// Returns two nodes that know each other.
 pub async fn pair(listen: &str) -> (Node, Node) {
     let mut one = Node::start(config(listen)).await;
     let mut two = join(listen, &[&one]).await;
@@ -183,7 +183,7 @@ pub async fn pair(listen: &str) -> (Node, Node) {
     (one, two)
 }
 
-/// Waits until a condition holds that nothing reports.
+/// Polls until a condition holds.
 pub async fn until(what: &str, condition: impl Fn() -> bool) {
     let mut tick = tokio::time::interval(Duration::from_millis(10));
     let poll = async {

@@ -9,7 +9,7 @@ use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::Verdict;
 use timecoin_protocol::wire::Topic;
 
-/// Publishes texts at `from` until one of them has come to `to`.
+/// Publishes messages at `from` until one reaches `to`.
 async fn until_gossip_flows(from: &Node, to: &mut Node, topic: Topic) {
     let mut tick = tokio::time::interval(Duration::from_millis(50));
     let publish = async {
@@ -30,7 +30,7 @@ async fn until_gossip_flows(from: &Node, to: &mut Node, topic: Topic) {
 
 #[tokio::test]
 async fn two_nodes_gossip_on_every_topic() {
-    // N-1, N-11
+    // Covers topic names (N-1) and gossip limits (N-11).
     let (one, mut two) = pair(TCP).await;
     for topic in Topic::ALL {
         until_gossip_flows(&one, &mut two, topic).await;
@@ -48,7 +48,7 @@ async fn two_nodes_gossip_on_every_topic() {
 
 #[tokio::test]
 async fn four_nodes_that_know_one_address_find_one_another_and_get_each_message_once() {
-    // N-13, N-18
+    // Covers forwarding only after a verdict (N-13) and dialling and discovery (N-18).
     let mut nodes = vec![Node::start(config(TCP)).await];
     for _ in 0..3 {
         let node = join(TCP, &[&nodes[0]]).await;
@@ -79,7 +79,7 @@ async fn four_nodes_that_know_one_address_find_one_another_and_get_each_message_
 
 #[tokio::test]
 async fn only_accepted_messages_are_forwarded() {
-    // N-13
+    // Covers forwarding only after a verdict (N-13).
     let mut middle = Node::start(config(TCP)).await;
     let left = join_only(TCP, &[&middle]).await;
     let mut right = join_only(TCP, &[&middle]).await;
@@ -98,7 +98,7 @@ async fn only_accepted_messages_are_forwarded() {
     }
 }
 
-/// Whether votes arrived.
+/// Returns a matcher for a vote event.
 fn votes(wanted: &[u8]) -> impl Fn(&Event) -> Option<()> {
     move |event| matches!(event, Event::Votes { bytes, .. } if bytes == wanted).then_some(())
 }
@@ -115,7 +115,8 @@ async fn votes_go_one_hop_and_further_only_to_a_peer_that_wants_them_n_36() {
     let needs = middle.relay_needs.clone();
     assert!(!needs.has_takers());
 
-    // The same bytes may come and leave: with an id that was made of them gossipsub took the message for one that everybody has.
+    // Regression test: with content-based ids, gossipsub dropped a relayed bundle that was
+    // identical to the received one.
     right.relay_needs.set_own(true);
     until("wanted by a peer", || needs.has_takers()).await;
     for _ in 0..2 {
@@ -130,8 +131,8 @@ async fn votes_go_one_hop_and_further_only_to_a_peer_that_wants_them_n_36() {
 
 #[tokio::test]
 async fn the_largest_messages_pass_one_after_the_other_and_larger_ones_are_not_sent() {
-    // N-11: gossipsub compares its limit with the whole read buffer, so messages close to the
-    // limit, one right behind the other, used to break the stream.
+    // Regression test (N-11): gossipsub applies its limit to the whole read buffer, so consecutive
+    // large messages broke the stream.
     let (one, mut two) = pair(TCP).await;
     until_gossip_flows(&one, &mut two, Topic::Blocks).await;
     one.tell(Command::Publish(Topic::Blocks, vec![0; GOSSIP_BYTES_MAX + 1])).await;
@@ -150,13 +151,12 @@ async fn the_largest_messages_pass_one_after_the_other_and_larger_ones_are_not_s
     assert!(!two.has_seen(|event| matches!(event, Event::Gossip { bytes, .. } if bytes.len() > GOSSIP_BYTES_MAX)));
 }
 
-/// gossipsub offers messages to peers outside of its mesh in one IHAVE of up to 5,000 ids. A
-/// receiver refuses such a message above 16 KiB by default (some 700 ids) and closes the stream,
-/// which the sender never opens again: the peer looks connected and hears nothing any more. The
-/// hub here has more peers than its mesh takes, and more messages in the window than that.
+/// gossipsub advertises up to 5,000 ids in one IHAVE. By default, a receiver closes the stream
+/// above 16 KiB (about 700 ids), and then looks connected but hears nothing. The hub here has more
+/// peers than fit its mesh, and more than 700 messages.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn peers_outside_of_the_mesh_get_every_one_of_many_messages() {
-    // N-12
+    // Covers message ids (N-12).
     const LEAVES: usize = 14;
     const MESSAGES: usize = 1_000;
     let mut hub = Node::start(config(TCP)).await;
@@ -183,7 +183,7 @@ async fn peers_outside_of_the_mesh_get_every_one_of_many_messages() {
     }
 }
 
-/// Accepts whatever comes until `count` different numbered messages have arrived.
+/// Accepts all messages until `count` distinct ones have arrived.
 async fn receive_all(mut node: Node, count: usize) -> Node {
     let mut arrived = HashSet::new();
     while arrived.len() < count {

@@ -1,4 +1,4 @@
-//! The swarm: nodes on loopback that hear one another, or do not.
+//! Tests of the swarm, with nodes on loopback.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod cluster;

@@ -1,4 +1,4 @@
-//! Who is connected with whom: discovery, restarts, blocks, other networks.
+//! Peer connections: discovery, restarts, bans and foreign networks.
 
 use crate::cluster::{Node, QUIC, TCP, config, join, join_only, pair, until};
 use libp2p::identity::Keypair;
@@ -14,7 +14,7 @@ use timecoin_protocol::hash::GenesisHash;
 
 #[tokio::test]
 async fn a_node_of_another_network_is_disconnected_and_never_ready() {
-    // N-10
+    // Covers peer identification (N-10).
     let mut other = config(TCP);
     other.genesis_hash = GenesisHash([8; 32]);
     let stranger = Node::start(other).await;
@@ -33,7 +33,7 @@ async fn a_node_of_another_network_is_disconnected_and_never_ready() {
 
 #[tokio::test]
 async fn offences_lead_to_a_block_that_ends_by_itself() {
-    // N-17
+    // Covers penalties (N-17).
     let mut settings = config(TCP);
     settings.ban = Duration::from_millis(1_500);
     let mut judge = Node::start(settings).await;
@@ -58,7 +58,7 @@ async fn offences_lead_to_a_block_that_ends_by_itself() {
 
 #[tokio::test]
 async fn an_operators_ban_lasts_until_it_is_lifted() {
-    // N-17
+    // Covers penalties (N-17).
     let (mut one, mut two) = pair(TCP).await;
     let peer = two.network.peer_id;
     one.tell(Command::Ban(peer)).await;
@@ -77,7 +77,7 @@ async fn an_operators_ban_lasts_until_it_is_lifted() {
 
 #[tokio::test]
 async fn a_node_that_restarts_on_another_port_is_found_again() {
-    // N-18
+    // Covers dialling and discovery (N-18).
     let mut first = Node::start(config(TCP)).await;
     let mut settings = config(TCP);
     settings.bootstrap = vec![first.address()];
@@ -85,7 +85,7 @@ async fn a_node_that_restarts_on_another_port_is_found_again() {
     first.expect_ready(&second.network).await;
     let old = second.address();
     second.stop().await;
-    // The system may choose the same port again, unless somebody has it.
+    // Hold the old port, or the OS may assign it again.
     let port = old.iter().find_map(|part| if let Part::Tcp(port) = part { Some(port) } else { None }).unwrap();
     let _taken = TcpListener::bind(("127.0.0.1", port)).unwrap();
     let second = Node::start(settings).await;
@@ -96,7 +96,7 @@ async fn a_node_that_restarts_on_another_port_is_found_again() {
 
 #[tokio::test]
 async fn a_bootstrap_node_that_restarts_is_dialled_again_within_seconds() {
-    // N-18
+    // Covers dialling and discovery (N-18).
     for listen in [TCP, QUIC] {
         let mut settings = config(listen);
         let bootstrap = Node::start(settings.clone()).await;
@@ -114,7 +114,7 @@ async fn a_bootstrap_node_that_restarts_is_dialled_again_within_seconds() {
 
 #[tokio::test]
 async fn bootstrap_addresses_that_lead_nowhere_isolate_nobody() {
-    // N-18
+    // Covers dialling and discovery (N-18).
     let mut friend = Node::start(config(TCP)).await;
     let nobody = Keypair::generate_ed25519().public().to_peer_id();
     let mut settings = config(TCP);
@@ -129,10 +129,11 @@ async fn bootstrap_addresses_that_lead_nowhere_isolate_nobody() {
     friend.expect_ready(&node.network).await;
 }
 
-/// A dead address, a wrong peer id and a wrong genesis all looked like "No known peers" once.
+/// Regression test: a dead address, a wrong peer id and a wrong genesis all showed as "No known
+/// peers".
 #[tokio::test]
 async fn each_bootstrap_address_that_leads_nowhere_has_its_reason() {
-    // N-10, N-18
+    // Covers peer identification (N-10) and dialling and discovery (N-18).
     let [nobody, somebody] = [(), ()].map(|()| Keypair::generate_ed25519().public().to_peer_id());
     let mut other = config(TCP);
     other.genesis_hash = GenesisHash([8; 32]);
@@ -221,7 +222,7 @@ async fn a_node_that_takes_no_part_has_no_peer_and_finds_all_of_them_when_it_doe
     active.send_replace(false);
     node.expect_gone(&hub.network).await;
     hub.expect_gone(&node.network).await;
-    // The hub dials the node that it has lost, and somebody new dials it too.
+    // The hub redials the lost node, and a new peer dials it too.
     let mut stranger = join_only(TCP, &[&node]).await;
     let peers = node.network.peers.clone();
     until("alone", || peers.load().is_empty()).await;
@@ -241,9 +242,8 @@ async fn a_node_that_takes_no_part_has_no_peer_and_finds_all_of_them_when_it_doe
     stranger.expect_ready(&node.network).await;
 }
 
-/// N-19. Once the nodes of validators counted like all others, and one of more than 256 could not be connected with all who
-/// vote: it asked only some of those it drew for a poll, and in a set of 400 it waited for ever for a quorum to tell what it had
-/// signed (D-18).
+/// Regression test: validators counted towards the limit of 256 peers (N-19). In larger sets, polls
+/// missed some validators, and with 400, signature recovery (D-18) never reached a quorum.
 #[tokio::test]
 async fn nodes_of_validators_take_nobodys_place_and_lose_theirs_to_nobody_n_19() {
     let mut settings = config(TCP);
@@ -264,7 +264,7 @@ async fn nodes_of_validators_take_nobodys_place_and_lose_theirs_to_nobody_n_19()
     hub.expect_ready(&second.network).await;
     let other = join_only(TCP, &[&hub]).await;
     hub.expect_ready(&other.network).await;
-    // There is room for one that is no validator, and for any number of those that are.
+    // There is room for one non-validator and any number of validators.
     let too_many = join_only(TCP, &[&hub]).await;
     let third = Node::start(member(&keys[2])).await;
     hub.expect_ready(&third.network).await;
@@ -272,7 +272,7 @@ async fn nodes_of_validators_take_nobodys_place_and_lose_theirs_to_nobody_n_19()
     assert!(!hub.has_seen(|event| matches!(event, Event::PeerReady(who) if *who == refused)));
     let is_gone = |event: &Event| matches!(event, Event::PeerGone(who) if *who != refused);
     assert!(!hub.has_seen(is_gone), "nobody had to go");
-    // Who is a validator no more counts like others.
+    // Former validators count towards the limit.
     validators.store(Arc::default());
     for _ in 0..3 {
         hub.expect("PeerGone", |event| is_gone(event).then_some(())).await;

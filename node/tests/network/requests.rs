@@ -18,7 +18,7 @@ async fn asked(node: &mut Node) -> (InboundId, RequestKind, Vec<u8>) {
     .await
 }
 
-/// The end of a request: its answer, or why there is none.
+/// Waits for a request's response or failure.
 async fn outcome(node: &mut Node, wanted: u64) -> Result<Vec<u8>, RequestFailure> {
     node.expect("outcome", |event| match event {
         Event::Response { id, body, .. } if id.0 == wanted => Some(Ok(body.clone())),
@@ -28,7 +28,7 @@ async fn outcome(node: &mut Node, wanted: u64) -> Result<Vec<u8>, RequestFailure
     .await
 }
 
-/// One request, answered with its own content: proof that the connection works.
+/// Checks the connection by echoing one request.
 async fn echo(one: &mut Node, two: &mut Node, kind: RequestKind, body: Vec<u8>) {
     ask(one, 99, two, kind, body.clone()).await;
     let (id, by, received) = asked(two).await;
@@ -39,7 +39,7 @@ async fn echo(one: &mut Node, two: &mut Node, kind: RequestKind, body: Vec<u8>) 
 
 #[tokio::test]
 async fn every_protocol_carries_requests_and_answers_over_tcp_and_quic() {
-    // N-14
+    // Covers request framing and limits (N-14).
     for listen in [TCP, QUIC] {
         let (mut one, mut two) = pair(listen).await;
         for node in [&one, &two] {
@@ -54,7 +54,7 @@ async fn every_protocol_carries_requests_and_answers_over_tcp_and_quic() {
 
 #[tokio::test]
 async fn the_largest_bodies_pass_and_larger_ones_are_refused_on_a_connection_that_stays() {
-    // N-14
+    // Covers request framing and limits (N-14).
     let (mut one, mut two) = pair(TCP).await;
     ask(&one, 1, &two, RequestKind::Blocks, vec![1; REQUEST_BYTES_MAX + 1]).await;
     assert_eq!(outcome(&mut one, 1).await, Err(RequestFailure::Refused));
@@ -82,7 +82,7 @@ async fn a_refused_request_fails_at_once_and_the_next_one_works() {
     echo(&mut one, &mut two, RequestKind::Status, vec![2]).await;
 }
 
-/// S-12. Queries of 256 strangers about thousands of payments took all of the driver's time.
+/// Regression test: large queries from 256 non-validators took all of the driver's time (S-12).
 #[tokio::test]
 async fn only_nodes_of_validators_are_answered_queries() {
     let (mut one, mut two) = pair(TCP).await;
@@ -96,7 +96,8 @@ async fn only_nodes_of_validators_are_answered_queries() {
 async fn a_request_without_an_answer_times_out() {
     let (mut one, two) = pair(TCP).await;
     ask(&one, 1, &two, RequestKind::Transactions, vec![1]).await;
-    // The one asked gives up after the same time, and closes the stream: on a busy machine that is heard first.
+    // The responder times out at the same moment and closes the stream, which a busy machine may
+    // see first.
     let outcome = outcome(&mut one, 1).await;
     assert!(matches!(outcome, Err(RequestFailure::Timeout | RequestFailure::Refused)), "{outcome:?}");
 }
@@ -139,7 +140,7 @@ async fn a_node_does_not_ask_itself_nor_somebody_unknown() {
 
 #[tokio::test]
 async fn a_peer_that_asks_too_often_is_refused_but_not_disconnected() {
-    // N-16
+    // Covers request quotas (N-16).
     let (mut one, mut two) = pair(TCP).await;
     let mut refused = 0;
     for id in 0..u64::from(STATUS_REQUESTS_PER_SECOND_MAX) * 10 {

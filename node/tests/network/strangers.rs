@@ -1,4 +1,4 @@
-//! What a peer does that follows no rule of this protocol.
+//! Tests with a peer that violates the protocol.
 
 use crate::cluster::{Node, PATIENCE, TCP, config, join};
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, StreamExt};
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use timecoin_node::network::{Command, Event, RequestKind, network_name};
 use timecoin_protocol::bounds::REQUEST_BYTES_MAX;
 
-/// Writes requests as they are, without the kind and length that belong before them.
+/// A codec that writes raw requests, without adding the kind and length.
 #[derive(Clone, Default)]
 struct Raw {
     /// Whether responses are left unread.
@@ -63,7 +63,7 @@ struct Stranger {
     status: request_response::Behaviour<Raw>,
 }
 
-/// A peer that knows the names of the network and has no gossip.
+/// Returns a peer that uses the network's protocol names but has no gossip.
 fn stranger(network: &str) -> Swarm<Stranger> {
     stranger_with(network, Raw::default())
 }
@@ -86,7 +86,7 @@ fn stranger_with(network: &str, codec: Raw) -> Swarm<Stranger> {
         .build()
 }
 
-/// Sends one request and waits for its end: the response, or none.
+/// Sends one request and returns its response, if any.
 async fn exchange(swarm: &mut Swarm<Stranger>, node: libp2p::PeerId, request: Vec<u8>) -> Option<Vec<u8>> {
     let end = tokio::time::timeout(PATIENCE, end_of_request(swarm, node, request)).await;
     end.unwrap_or_else(|_| panic!("a request has not ended within {PATIENCE:?}"))
@@ -123,7 +123,7 @@ async fn answer(node: &mut Node) {
 
 #[tokio::test]
 async fn malformed_and_oversized_requests_cost_their_stream_and_nothing_else() {
-    // N-14
+    // Covers request framing and limits (N-14).
     let settings = config(TCP);
     let network = network_name(&settings.genesis_hash);
     let mut node = Node::start(settings).await;
@@ -142,7 +142,8 @@ async fn malformed_and_oversized_requests_cost_their_stream_and_nothing_else() {
     assert_eq!(response, Some(b"\x02\0\0\0hi".to_vec()));
 }
 
-/// Three peers that asked for blocks, and read none of the answers, once took 2 GB of memory in 18 seconds.
+/// Regression test: three peers that requested blocks and never read them took 2 GB of memory in 18
+/// seconds.
 #[tokio::test]
 async fn a_peer_that_does_not_read_its_answers_gets_no_more_of_them_n_16() {
     const ANSWER_BYTES: usize = 3 * 1024 * 1024;
@@ -152,7 +153,7 @@ async fn a_peer_that_does_not_read_its_answers_gets_no_more_of_them_n_16() {
     let peer = node.network.peer_id;
     let mut swarm = stranger_with(&network, Raw { is_deaf: true });
     swarm.dial(node.address()).unwrap();
-    // Of each kind as many as a peer may have on the way.
+    // Send the maximum number of concurrent requests of each kind.
     for kind in [RequestKind::Blocks, RequestKind::Certificates] {
         for _ in 0..50 {
             swarm.behaviour_mut().status.send_request(&peer, vec![kind as u8, 0, 0, 0, 0]);
@@ -183,8 +184,9 @@ struct Nameless {
     requests: request_response::Behaviour<Raw>,
 }
 
-/// Peers that asked before they named their network were once remembered for ever. After some thousands a node answered no new peer about the
-/// signatures of validators, and these could not go on after a restart.
+/// Regression test: peers that sent requests before identifying were never forgotten. After a few
+/// thousand, the node refused signature recovery to new peers, so restarted validators could not
+/// sign.
 #[tokio::test]
 async fn a_peer_that_asked_and_never_named_its_network_is_forgotten_when_it_goes_n_16() {
     let settings = config(TCP);
@@ -217,7 +219,7 @@ async fn a_peer_that_asked_and_never_named_its_network_is_forgotten_when_it_goes
     assert!(!node.has_seen(|event| matches!(event, Event::PeerReady(_))));
 }
 
-/// Silent connections from one address once kept everybody else out.
+/// Regression test: idle connections from one address locked out all other peers.
 #[tokio::test]
 async fn connections_that_never_speak_keep_nobody_out_n_19() {
     let node = Node::start(config(TCP)).await;
@@ -238,7 +240,7 @@ async fn connections_that_never_speak_keep_nobody_out_n_19() {
 
 #[tokio::test]
 async fn a_peer_without_gossip_becomes_ready_for_requests() {
-    // N-10
+    // Covers peer identification (N-10).
     let settings = config(TCP);
     let network = network_name(&settings.genesis_hash);
     let mut node = Node::start(settings).await;

@@ -18,12 +18,12 @@ use timecoin_protocol::trust::Checkpoint;
 use timecoin_protocol::validator::Height;
 use timecoin_testkit::{bond, coin, devnet, spend};
 
-/// Longest that anything here is waited for; a busy machine is slow, not broken.
+/// Timeout for every wait, generous enough for a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
-/// What each coin of the user is worth, in units.
+/// Value of each of the user's coins, in units.
 pub const COIN: u64 = 1_000_000;
 
-/// What the user has besides, in one output: enough for a bond heavier than four validators.
+/// The user's one large output, enough for a bond that outweighs four validators.
 pub const FORTUNE: u64 = 5 * BOND_UNITS_MIN;
 /// Coins that the user has from genesis.
 const COINS: usize = 64;
@@ -33,12 +33,12 @@ pub struct Cluster {
     pub genesis: Arc<Genesis>,
     pub user: SecretKey,
     validators: usize,
-    /// Nodes after these that have a validator key, but no bond from genesis.
+    /// Number of additional nodes with a validator key but no genesis bond.
     newcomers: usize,
-    /// A node that has the validator key of another one.
+    /// A node that shares another node's validator key.
     twin: Option<(usize, usize)>,
     dirs: Vec<TempDir>,
-    /// Where the vote histories are.
+    /// Directories of the vote histories.
     keys: Vec<TempDir>,
     nodes: Vec<Option<Node>>,
 }
@@ -65,7 +65,7 @@ impl Cluster {
         Self::start_with_epochs(validators, 60).await
     }
 
-    /// The same with epochs of so many blocks.
+    /// Starts a cluster with the given epoch length.
     pub async fn start_with_epochs(validators: usize, epoch_blocks: u64) -> Self {
         let user = SecretKey::from_seed(&[200; 32]);
         let mut cluster = Self {
@@ -84,14 +84,14 @@ impl Cluster {
         cluster
     }
 
-    /// Starts one more node that only follows; gives its number.
+    /// Starts a follower and returns its index.
     pub async fn add_follower(&mut self) -> usize {
         let index = self.nodes.len();
         self.add(index).await;
         index
     }
 
-    /// Starts one more node that only follows, in a directory that `prepare` makes; gives its number.
+    /// Starts a follower in a directory set up by `prepare`, and returns its index.
     pub async fn add_follower_in(&mut self, prepare: impl FnOnce(&Path)) -> usize {
         let dir = TempDir::new().unwrap();
         prepare(dir.path());
@@ -103,19 +103,21 @@ impl Cluster {
         index
     }
 
-    /// Starts one more node, with a validator key that has no bond yet; gives its number. Only before any follower.
+    /// Starts a node with an unbonded validator key, and returns its index. Call it before adding
+    /// followers.
     pub async fn add_newcomer(&mut self) -> usize {
         self.newcomers += 1;
         self.add_follower().await
     }
 
-    /// Starts one more node with the validator key of node `of`, as an operator does who wants to be twice as safe.
+    /// Starts a second node with the validator key of node `of`, like an operator who wants a
+    /// standby.
     pub async fn add_twin(&mut self, of: usize) -> usize {
         self.twin = Some((self.nodes.len(), of));
         self.add_follower().await
     }
 
-    /// Where the user's fortune is.
+    /// Returns the outpoint of the user's large output.
     pub fn fortune(&self) -> OutPoint {
         self.genesis.utxos().nth(self.validators + COINS).unwrap().0
     }
@@ -130,7 +132,7 @@ impl Cluster {
         self.restart(index).await;
     }
 
-    /// Where a node that runs can be reached.
+    /// Returns the addresses of a running node.
     fn entrance(&self) -> Vec<Multiaddr> {
         self.nodes.iter().flatten().next().map(|node| node.addresses.clone()).unwrap_or_default()
     }
@@ -155,7 +157,7 @@ impl Cluster {
         self.keys[index].path().join("validator.key.history")
     }
 
-    /// Vouches for a whole history of a validator key.
+    /// Creates a complete vote history for a validator key.
     fn create_history(&self, index: usize, key: &SecretKey) {
         let at = HistoryAt { path: self.history_file(index), key: key.public() };
         create_history(&at).unwrap();
@@ -169,17 +171,17 @@ impl Cluster {
         self.nodes[index].as_ref().unwrap()
     }
 
-    /// Numbers of the nodes that run.
+    /// Returns the indices of the running nodes.
     pub fn running(&self) -> Vec<usize> {
         (0..self.nodes.len()).filter(|index| self.nodes[*index].is_some()).collect()
     }
 
-    /// Starts a node again in its directory, waiting until whoever was there before has let go of it.
+    /// Restarts a node, waiting until its directory is unlocked.
     pub async fn restart(&mut self, index: usize) {
         self.restart_through(index, self.entrance()).await;
     }
 
-    /// The same with nobody to join through but those in its file of known peers.
+    /// Restarts a node without bootstrap peers, so that it must use its known peers file.
     pub async fn restart_on_its_own(&mut self, index: usize) {
         self.restart_through(index, Vec::new()).await;
     }
@@ -200,7 +202,7 @@ impl Cluster {
         Box::pin(Node::start(NodeOptions { checkpoints, ..self.options(index, Vec::new()) })).await
     }
 
-    /// Hands a payment to a node, which must take it.
+    /// Submits a payment to a node, which must accept it.
     pub async fn submit(&self, index: usize, payment: Transaction) {
         let admitted = tokio::time::timeout(PATIENCE, self.node(index).view.submit(payment, false)).await;
         admitted.unwrap_or_else(|_| panic!("no answer from node {index} within {PATIENCE:?}")).unwrap();
@@ -211,7 +213,7 @@ impl Cluster {
         assert!(node.stop(PATIENCE).await, "node {index} did not end in time");
     }
 
-    /// Lets a node fall without a word.
+    /// Drops a node without a clean stop.
     pub fn drop_node(&mut self, index: usize) {
         drop(self.nodes[index].take().unwrap());
     }
@@ -222,19 +224,19 @@ impl Cluster {
         }
     }
 
-    /// A payment of the user's coin `coin` to somebody, told from others by `note`.
+    /// Returns a payment from the user's coin `coin`. `note` makes it unique.
     pub fn payment(&self, coin: usize, note: &str) -> Transaction {
         let (input, _) = self.genesis.utxos().nth(self.validators + coin).unwrap();
         self.pay(input, COIN, note)
     }
 
-    /// A payment of an output worth `units`, all but the fee, back to the user.
+    /// Returns a payment of `units`, minus the fee, back to the user.
     pub fn pay(&self, input: OutPoint, units: u64, note: &str) -> Transaction {
         let output = coin(&self.user.public(), units - 2_000);
         spend([(input, units)], [output], note, &[&self.user], &self.genesis.hash())
     }
 
-    /// Waits until every running node says of `txid` what `holds` asks for.
+    /// Waits until the status of `txid` satisfies `holds` on every running node.
     pub async fn everywhere(&self, txid: Txid, what: &str, holds: impl Fn(&Status) -> bool) {
         for index in self.running() {
             let node = self.node(index);
@@ -245,7 +247,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until all running nodes have `txid` in a block, the same one; gives its height.
+    /// Waits until all running nodes have `txid` in the same block, and returns its height.
     pub async fn committed(&self, txid: Txid) -> Height {
         self.everywhere(txid, "committed", |status| matches!(status, Status::Committed(_))).await;
         let mut places = Vec::new();
@@ -269,7 +271,7 @@ impl Cluster {
         .await;
     }
 
-    /// Waits until each validator that runs knows where all others that run are, and has a mesh to gossip in.
+    /// Waits until all running validators know each other's addresses and have a gossip mesh.
     pub async fn connected(&self) {
         let running = self.running();
         for index in &running {
@@ -282,13 +284,13 @@ impl Cluster {
     }
 }
 
-/// Where a transaction stands on a node; storage is read on a thread that may block.
+/// Returns a transaction's status on a node, reading storage on a blocking thread.
 pub async fn outcome(node: &Node, txid: Txid) -> Option<Outcome> {
     let view = Arc::clone(&node.view);
     tokio::task::spawn_blocking(move || view.outcome(&txid)).await.unwrap()
 }
 
-/// Asks `holds` again and again until it has something.
+/// Polls `holds` until it returns a value.
 pub async fn within<T>(what: &str, mut holds: impl AsyncFnMut() -> Option<T>) -> T {
     let wait = async {
         let mut again = tokio::time::interval(Duration::from_millis(5));

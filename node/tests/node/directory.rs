@@ -1,4 +1,4 @@
-//! The directory: which announcements count, and whom a message for a validator goes to
+//! Tests of the directory: accepting announcements, and routing to validators
 //! (`SPEC.md` N-30…N-33).
 
 use crate::cluster::PATIENCE;
@@ -54,7 +54,8 @@ fn n_30_an_announcement_without_a_proper_peer_id_or_address_is_rejected() {
     assert!(fixture.view.masternodes.is_empty());
 }
 
-/// Hundreds of strangers once got nearly all questions about missing payments and blocks.
+/// Regression test: hundreds of non-validators received nearly all requests for missing payments
+/// and blocks.
 #[test]
 fn every_second_question_goes_to_the_node_of_a_validator_however_many_strangers_are_connected() {
     let (directory, fixture) = directory();
@@ -68,7 +69,7 @@ fn every_second_question_goes_to_the_node_of_a_validator_however_many_strangers_
     assert!(asked.iter().collect::<std::collections::HashSet<_>>().len() >= 10, "the others are asked, too");
 }
 
-/// Strangers that pass nothing on once kept a node from the network for as long as they liked, if they were all that it was connected with.
+/// Regression test: peers that forwarded nothing could eclipse a follower indefinitely.
 #[tokio::test]
 async fn n_35_a_node_that_follows_and_hears_from_no_quorum_dials_the_nodes_of_validators() {
     let (directory, fixture) = directory();

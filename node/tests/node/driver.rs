@@ -1,5 +1,5 @@
-//! The driver with a real engine and real storage on a disk that can fail: nothing leaves before it
-//! is durable, and readers hear of things in order.
+//! Tests the driver with a real engine and storage on a failing disk. Nothing is sent before it is
+//! durable, and readers see events in order.
 
 use crate::disk::Disk;
 use libp2p::PeerId;
@@ -31,7 +31,7 @@ use timecoin_protocol::wire::Topic;
 use timecoin_testkit::{bond, coin, devnet, genesis_output, spend};
 use tokio::sync::{broadcast, mpsc, oneshot};
 
-/// Longest that anything here is waited for; a busy machine is slow, not broken.
+/// Timeout for every wait, generous enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(120);
 const COIN: u64 = 1_000_000;
 
@@ -114,7 +114,7 @@ impl Solo {
         spend([(genesis_output(&hash, 1), COIN)], [output], "", &[&self.key], &hash)
     }
 
-    /// Submits the payment and asks for its certificate in the same breath.
+    /// Submits the payment and immediately asks for its certificate.
     fn submit(&self) -> (Txid, Answers) {
         let transaction = self.payment();
         let txid = transaction.txid();
@@ -127,7 +127,7 @@ impl Solo {
     }
 }
 
-/// Waits for the end of the driver.
+/// Waits for the driver to exit.
 fn ended(running: Running) -> Result<(), DriverError> {
     let deadline = Instant::now() + PATIENCE;
     while !running.is_finished() {
@@ -137,7 +137,7 @@ fn ended(running: Running) -> Result<(), DriverError> {
     running.join().unwrap()
 }
 
-/// Waits for an answer; none if nobody can give it any more.
+/// Waits for an answer. Returns `None` if the sender was dropped.
 fn answer<T>(answer: oneshot::Receiver<T>) -> Option<T> {
     soon("answer", answer).ok()
 }
@@ -148,7 +148,7 @@ fn soon<T>(what: &str, wait: impl Future<Output = T>) -> T {
     waited.unwrap_or_else(|_| panic!("no {what} within {PATIENCE:?}"))
 }
 
-/// All that was gossiped; waits until the driver has ended.
+/// Waits for the driver to exit, and returns the topics it published to.
 fn published(mut commands: mpsc::Receiver<Command>) -> Vec<Topic> {
     let mut topics = Vec::new();
     while let Some(command) = soon("command", commands.recv()) {

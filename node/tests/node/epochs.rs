@@ -27,7 +27,7 @@ fn signed(cluster: &Cluster, outpoint: OutPoint, output: Output, keys: &[&Secret
     spend([(outpoint, output.amount.units() + FEE)], [output], "", keys, &cluster.genesis.hash())
 }
 
-/// Submits to node 0; gives the epoch of the block that took it.
+/// Submits to node 0, and returns the epoch of the block that includes the transaction.
 async fn settle(cluster: &Cluster, transaction: Transaction) -> Epoch {
     let txid = transaction.txid();
     cluster.node(0).view.submit(transaction, false).await.unwrap();
@@ -35,7 +35,8 @@ async fn settle(cluster: &Cluster, transaction: Transaction) -> Epoch {
     cluster.node(0).view.chain.block(height).unwrap().unwrap().block.header.epoch
 }
 
-/// Waits for an epoch on node 0; in all epochs until then `key` must be a validator, or not. Gives its first height.
+/// Waits for an epoch on node 0 and returns its first height. Until then, asserts that the
+/// membership of `key` equals `member`.
 async fn reaches_epoch(cluster: &Cluster, epoch: u64, key: &PublicKey, member: bool) -> Height {
     within(&format!("epoch {epoch}"), async || {
         let state = cluster.node(0).view.state.load_full();
@@ -56,7 +57,7 @@ async fn a_node_that_bonds_votes_from_the_epoch_after_the_next_and_leaves_again(
     let (user, key) = (cluster.user.clone(), validator_key(newcomer));
     let public = key.public();
 
-    // Heavier than the four others together: with it in the set nothing is decided without its vote.
+    // The bond outweighs the other four, so nothing is decided without its vote.
     let owner = Owner::from(&user.public());
     let lock = Lock::Bond { validator: public, owner };
     let bond = Output { amount: Amount(FORTUNE - FEE), lock };
@@ -76,15 +77,15 @@ async fn a_node_that_bonds_votes_from_the_epoch_after_the_next_and_leaves_again(
     reaches_epoch(&cluster, epoch + 2, &public, true).await;
     let state = cluster.node(0).view.state.load_full();
     assert_eq!(state.validators.index_of(&public), None);
-    // They go on without it.
+    // The others continue without it.
     cluster.stop(newcomer).await;
     let payment = cluster.payment(1, "without the newcomer");
     settle(&cluster, payment).await;
     cluster.stop_all().await;
 }
 
-/// An operator who wants to be twice as safe: the second node hears what the first one signed, and signs nothing itself (D-17,
-/// D-18). Before vote histories both proposed in their turn, contradicted each other, and the key lost its vote.
+/// The second node sees the first one's signatures and disables signing (D-17, D-18). Without vote
+/// histories, both proposed, contradicted each other and cost the key its vote.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_validator_key_that_runs_on_two_nodes_signs_on_one_and_nobody_is_accused() {
     let mut cluster = Cluster::start_with_epochs(4, 4).await;
@@ -104,14 +105,14 @@ async fn a_validator_key_that_runs_on_two_nodes_signs_on_one_and_nobody_is_accus
     cluster.stop_all().await;
 }
 
-/// Two prevotes of a round, signed with the key of validator 3.
+/// Returns two prevotes of a round, signed with the key of validator 3.
 fn contradiction(genesis: &GenesisHash) -> Evidence {
     let (phase, key) = (BlockPhase::Prevote, validator_key(3));
     let vote = |block| BlockVote::sign(Epoch(0), Height(1), Round(90), phase, block, &key, genesis);
     Evidence::BlockVotes(TwoBlockVotes::of(&vote(None), &vote(Some(BlockHash([1; 32])))).unwrap())
 }
 
-/// A peer of node 0 that is no part of the network otherwise, and gossips `vote`.
+/// Gossips `vote` to node 0 from an outside peer.
 async fn tell(cluster: &Cluster, vote: &Vote) {
     let mut config = NetworkConfig::new(cluster.genesis.hash(), Keypair::generate_ed25519());
     config.bootstrap = cluster.node(0).addresses.clone();
@@ -152,7 +153,7 @@ async fn a_validator_that_contradicted_itself_loses_its_vote_with_the_epoch() {
     let height = state.offenders[&offender].height;
     let block = cluster.node(1).view.chain.block(height).unwrap().unwrap();
     assert_eq!(block.block.closing.evidence, [evidence]);
-    // They go on without it, and so does one that was not there: it gets the evidence with the block.
+    // The others continue without it. A node that was absent gets the evidence with the block.
     cluster.stop(3).await;
     let follower = cluster.add_follower().await;
     let payment = cluster.payment(0, "without the offender");

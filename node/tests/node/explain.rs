@@ -1,4 +1,4 @@
-//! `explaintransaction` names the cause while validators are gone or silent, as they are after the faults of the simulation.
+//! `explaintransaction` names the cause of a delay while validators are offline or not signing.
 
 use crate::cluster::{Cluster, validator_key, within};
 use crate::http;
@@ -13,7 +13,8 @@ use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::transaction::OutPoint;
 use tokio_util::sync::CancellationToken;
 
-/// Waits until the node names these reasons for a payment that is not final, and returns the causes by their reasons.
+/// Waits until the node names these reasons for a payment that is not final, and returns the causes
+/// by their reasons.
 async fn causes(node: SocketAddr, txid: Txid, reasons: &[&str]) -> BTreeMap<String, Value> {
     let body = json!({"jsonrpc": "2.0", "id": 1, "method": "explaintransaction", "params": [txid]}).to_string();
     within(&format!("{txid} to wait because of {reasons:?}"), async || {
@@ -45,7 +46,7 @@ async fn a_payment_names_validators_that_are_gone_then_those_that_are_silent_and
     let server = serve(options, Arc::clone(&cluster.node(0).view), Calls::default(), stop.clone()).await.unwrap();
     let half = BTreeSet::from([2, 3].map(|index| validator_key(index).public()));
 
-    // Without power, cut off, out of disk space: all the same to the others.
+    // To the others, a power failure, a partition and a full disk all look like this.
     for index in [2, 3] {
         cluster.stop(index).await;
     }
@@ -62,7 +63,7 @@ async fn a_payment_names_validators_that_are_gone_then_those_that_are_silent_and
     let contested = causes(server.address, txids[2], &["conflict", "validators"]).await;
     assert_eq!(contested["conflict"]["txid"], json!(txids[0]));
 
-    // Without their vote histories they are there, but sign nothing.
+    // Without their vote histories, they are online but sign nothing.
     let aside = tempfile::tempdir().unwrap();
     let kept = |index: usize| aside.path().join(index.to_string());
     for index in [2, 3] {

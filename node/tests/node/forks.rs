@@ -1,4 +1,4 @@
-//! Nodes that find another history than their own (T-2, T-4).
+//! Tests of checkpoints (T-2) and fork detection (T-4) in whole nodes.
 
 use crate::cluster::{Cluster, PATIENCE};
 use timecoin_node::exit::Exit;
@@ -7,7 +7,7 @@ use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::trust::Checkpoint;
 use timecoin_protocol::validator::Height;
 
-/// The only validator of a network was started twice, on machines that did not hear of each other.
+/// A network's only validator runs twice, on machines that cannot reach each other.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_meets_another_history_stops_and_says_what_to_do_t_4() {
     let mut cluster = Cluster::start(1).await;

@@ -1,11 +1,12 @@
-//! Validators whose data or vote history are lost sign nothing until they cannot contradict themselves (`SPEC.md` D-15, D-16).
+//! Validators that lose their data or vote history stop signing until it is safe again
+//! (`SPEC.md` D-15, D-16).
 
 use crate::cluster::{Cluster, within};
 use std::collections::BTreeSet;
 use timecoin_protocol::engine::{Cause, Signing, Suspension};
 use timecoin_protocol::validator::{Epoch, Height};
 
-/// Blocks of an epoch: a few seconds.
+/// Blocks per epoch, which takes a few seconds.
 const EPOCH_BLOCKS: u64 = 6;
 
 fn signing(cluster: &Cluster, index: usize) -> Signing {
@@ -27,7 +28,7 @@ async fn speaks(cluster: &Cluster, index: usize) -> Epoch {
     .await
 }
 
-/// Heights, up to its last block, whose commit has the precommit of validator `index`.
+/// Returns the heights from `from` on whose commit has the precommit of validator `index`.
 fn signed(cluster: &Cluster, index: usize, from: Height) -> BTreeSet<Height> {
     let view = &cluster.node(0).view;
     let key = crate::cluster::validator_key(index).public();
@@ -40,9 +41,8 @@ fn signed(cluster: &Cluster, index: usize, from: Height) -> BTreeSet<Height> {
     (from.0..=last.0).map(Height).filter(has_signed).collect()
 }
 
-/// Waits for a commit from height `from` on that has the precommit of validator `index`. A commit holds the first
-/// precommits that are a quorum: of four validators the slowest is missing from one after another, as one is that has
-/// just come back.
+/// Waits for a commit from height `from` on with the precommit of validator `index`. Commits stop
+/// at the first quorum, so the slowest validator may be missing from many in a row.
 async fn signs(cluster: &Cluster, index: usize, from: Height) -> BTreeSet<Height> {
     within("a commit with the validator's precommit", async || {
         Some(signed(cluster, index, from)).filter(|signed| !signed.is_empty())
@@ -50,7 +50,7 @@ async fn signs(cluster: &Cluster, index: usize, from: Height) -> BTreeSet<Height
     .await
 }
 
-/// A block of `epoch` or of a later one; none below it.
+/// Returns whether the block at `height` is in `epoch` or a later one.
 fn is_of(cluster: &Cluster, height: Height, epoch: Epoch) -> bool {
     cluster.node(0).view.chain.block(height).unwrap().unwrap().block.header.epoch >= epoch
 }
@@ -85,7 +85,7 @@ async fn a_validator_whose_history_is_lost_waits_for_an_epoch_that_began_afterwa
     cluster.restart(3).await;
     let suspension = suspension(&cluster, 3).await;
     assert_eq!(suspension.cause, Cause::Missing);
-    // A restart makes it neither shorter nor longer.
+    // A restart neither shortens nor extends the suspension.
     cluster.stop(3).await;
     cluster.restart(3).await;
     assert_eq!(self::suspension(&cluster, 3).await, suspension);

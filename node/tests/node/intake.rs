@@ -1,4 +1,4 @@
-//! The intake: what goes where, and what happens when there is no room.
+//! Tests of the intake: routing, and behaviour when queues are full.
 
 use crate::support::{Fixture, fixture};
 use libp2p::PeerId;
@@ -38,7 +38,7 @@ struct Desk {
     fixture: Fixture,
 }
 
-/// An intake with room for `items` in each lane behind it.
+/// Returns an intake whose downstream lanes hold `items` each.
 fn desk(items: usize) -> Desk {
     let fixture = fixture();
     let limits = Limits { items, bytes: 1 << 20 };
@@ -105,7 +105,8 @@ async fn a_query_goes_straight_to_the_driver() {
     }
 }
 
-/// Every stranger could have a hundred answers of four megabytes in a second, made by the thread that runs consensus.
+/// Regression test: any peer could make the consensus thread build a hundred 4 MB responses per
+/// second.
 #[tokio::test]
 async fn what_is_held_of_a_validators_signatures_is_told_less_often_than_the_status_n_16() {
     let mut desk = desk(1_000);

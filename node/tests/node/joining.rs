@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// A network with short epochs whose nodes have made a snapshot.
+/// Returns a network with short epochs whose nodes have made a snapshot.
 async fn cluster() -> Cluster {
     let cluster = Cluster::start_with_epochs(4, 2).await;
     for coin in 0..20 {
@@ -52,14 +52,14 @@ async fn a_new_node_goes_on_from_a_snapshot_of_its_peers_d_21() {
     let txid = payment.txid();
     cluster.submit(follower, payment).await;
     cluster.committed(txid).await;
-    // It makes snapshots like all others, and can be joined through.
+    // The new node makes snapshots too, and others can join through it.
     let snapshots = &cluster.node(follower).view.snapshots;
     within("a snapshot of its own", async || snapshots.answer(SnapshotRequest::Latest)).await;
     cluster.stop_all().await;
 }
 
-/// Blocks that are newer than the vote history once made every validator silent that took a snapshot. Had a third of the weight been off together,
-/// no epoch could have ended any more.
+/// Regression test: a snapshot made the blocks newer than the vote history, which disabled signing.
+/// With a third of the weight affected, no epoch could have ended.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_validator_that_was_off_goes_on_from_a_snapshot_and_votes_d_21() {
     let mut cluster = Cluster::start_with_epochs(4, 2).await;
@@ -69,7 +69,7 @@ async fn a_validator_that_was_off_goes_on_from_a_snapshot_and_votes_d_21() {
     cluster.committed(txid).await;
     let height = cluster.node(3).view.state.load().height;
     cluster.stop(3).await;
-    // One more, since it may have had another block before it stopped.
+    // Add one block, since the node may have received another before it stopped.
     cluster.reaches(0, Height(height.0 + KeptSnapshots::distance(&cluster.genesis) + 1)).await;
 
     cluster.restart(3).await;
@@ -87,7 +87,7 @@ async fn a_validator_that_was_off_goes_on_from_a_snapshot_and_votes_d_21() {
     cluster.stop_all().await;
 }
 
-/// A node that had blocks asked for the next one for ever when all others had removed it.
+/// Regression test: a node kept requesting a block that all its peers had pruned.
 #[tokio::test]
 async fn a_node_that_gets_no_blocks_asks_for_a_snapshot_whatever_blocks_it_has_d_21() {
     let Fixture { view, _dir, .. } = fixture();
@@ -134,11 +134,11 @@ async fn an_unproven_height_does_not_keep_a_new_node_from_asking_for_blocks_d_21
     within("requests for blocks", async || (!view.prefers_snapshot.load(Ordering::Relaxed)).then_some(())).await;
 }
 
-/// How a peer answers.
+/// The behaviour of a serving peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Conduct {
     Honest,
-    /// Every output is worth a little more.
+    /// Inflates every output slightly.
     Lying,
     Silent,
 }
@@ -173,7 +173,7 @@ async fn peers_that_lie_or_are_silent_cost_only_their_own_share_d_21() {
                 let asked: SnapshotRequest = decode(&body, REQUEST_BYTES_MAX).unwrap();
                 let mut answer = cluster.node(0).view.snapshots.answer(asked).unwrap();
                 match (decode(&answer, answer.len()).unwrap(), conduct) {
-                    // Nobody waits for an offer for ever: the network says that it takes too long.
+                    // The network layer times out an unanswered request.
                     (SnapshotPiece::Handover(_), Conduct::Silent) => requests.failed(request(id).0),
                     (_, Conduct::Silent) => {}
                     (SnapshotPiece::Outputs(mut outputs), Conduct::Lying) if !outputs.is_empty() => {
@@ -193,7 +193,7 @@ async fn peers_that_lie_or_are_silent_cost_only_their_own_share_d_21() {
     assert_eq!((penalized, lies), (vec![conducts[1].0], 1), "it is not asked again after its first lie");
 
     let Fixture { view, _dir: dir, .. } = newcomer;
-    drop(view); // It holds the directory.
+    drop(view); // it holds the directory lock
     let genesis = Arc::clone(&cluster.genesis);
     let opened = Store::open(dir.path(), &genesis).unwrap();
     let block = cluster.node(0).view.chain.block(opened.state.height).unwrap().unwrap();

@@ -1,4 +1,4 @@
-//! Parts of a node put together, and networks of whole nodes.
+//! Integration tests of node components and of whole networks.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod cluster;

@@ -1,4 +1,4 @@
-//! Four validators in one process: payments become final and committed, alike everywhere.
+//! Four validators in one process finalize and commit the same payments.
 
 use crate::cluster::{Cluster, outcome, within};
 use timecoin_protocol::engine::{RejectReason, Status};

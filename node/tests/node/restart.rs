@@ -1,4 +1,4 @@
-//! Nodes that stop, fall and come back go on where they were, and find one another again (N-34, N-35).
+//! Nodes resume after a stop or crash, and find one another again (N-34, N-35).
 
 use crate::cluster::{Cluster, PATIENCE, within};
 use std::sync::atomic::Ordering;
@@ -18,7 +18,7 @@ async fn a_node_that_was_stopped_catches_up_and_votes_on() {
     cluster.restart(3).await;
     cluster.reaches(3, height).await;
     assert_eq!(cluster.committed(txid).await, height);
-    // Three of four are a quorum, so with another one away its vote is needed.
+    // Three of four are a quorum, so stopping another node makes this one's vote necessary.
     cluster.stop(1).await;
     let payment = cluster.payment(1, "welcome back");
     let txid = payment.txid();

@@ -7,7 +7,7 @@ use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::snapshot::HandoverError;
 use timecoin_protocol::validator::Height;
 
-/// Takes a snapshot of node 3, after some payments. The node goes on.
+/// Takes a snapshot of node 3 after some payments, and leaves the node running.
 async fn snapshot(cluster: &mut Cluster, file: &Path) -> SnapshotSummary {
     for coin in 0..3 {
         let payment = cluster.payment(coin, "before the snapshot");
@@ -21,7 +21,7 @@ async fn snapshot(cluster: &mut Cluster, file: &Path) -> SnapshotSummary {
         cluster.restart(3).await;
         match summary {
             Ok(summary) => return summary,
-            // The next block does not close an epoch.
+            // Try again, since the next block does not close an epoch.
             Err(SnapshotError::Forged(HandoverError::Closing)) => {
                 let next = cluster.node(3).view.state.load().height.next();
                 cluster.reaches(3, next).await;
@@ -46,7 +46,7 @@ async fn a_node_goes_on_from_a_snapshot_and_agrees_with_the_others_d_20() {
     for trust in
         [Trust { block: Some(summary.block.hash), ..nobody }, Trust { checkpoints: &[summary.block], ..nobody }]
     {
-        // Known or not, it is not of that network.
+        // A snapshot of another network is refused, even if its block is trusted.
         let error = import_snapshot(&home.path().join("a"), &other, &file, trust).unwrap_err();
         assert!(matches!(error, SnapshotError::Path(_)), "{error}");
     }
@@ -69,14 +69,14 @@ async fn a_node_goes_on_from_a_snapshot_and_agrees_with_the_others_d_20() {
         cluster.restart(follower).await;
         cluster.reaches(follower, height).await;
     }
-    // Nothing but the network can give back a ledger whose first blocks are not here.
+    // Without the early blocks, a lost ledger can be restored only from the network.
     cluster.stop(follower).await;
     std::fs::remove_file(cluster.dir(follower).join("ledger.redb")).unwrap();
     cluster.restart(follower).await;
     cluster.reaches(follower, summary.block.height).await;
     assert!(cluster.node(follower).view.chain.block(Height(1)).unwrap().is_some(), "it has fetched all blocks");
 
-    // A node that runs writes one as well, and goes on.
+    // A running node can export a snapshot too.
     let view = std::sync::Arc::clone(&cluster.node(0).view);
     let written = tokio::task::spawn_blocking(move || view.snapshots.export()).await.unwrap();
     if let Ok((file, _)) = &written {
@@ -88,7 +88,7 @@ async fn a_node_goes_on_from_a_snapshot_and_agrees_with_the_others_d_20() {
     cluster.stop_all().await;
 }
 
-/// A snapshot may come from anybody, and may have been changed on the way.
+/// Snapshots come from untrusted sources and may be modified in transit.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_changed_bit_of_a_snapshot_is_taken_d_20() {
     let mut cluster = Cluster::start(4).await;

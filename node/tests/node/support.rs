@@ -13,14 +13,14 @@ use timecoin_protocol::transaction::{OutPoint, Transaction};
 use timecoin_testkit::{bond, coin, devnet, spend};
 use tokio::sync::mpsc;
 
-/// A view, and what it lives on.
+/// A view and its backing storage.
 pub struct Fixture {
     pub view: Arc<View>,
     pub _calls: mpsc::Receiver<Call>,
     pub _dir: TempDir,
 }
 
-/// The key of validator `number`, from 0 to 3.
+/// Returns the key of validator `number`, from 0 to 3.
 pub fn validator(number: u8) -> SecretKey {
     SecretKey::from_seed(&[number + 1; 32])
 }
@@ -30,18 +30,18 @@ pub fn own() -> SecretKey {
     SecretKey::from_seed(&[98; 32])
 }
 
-/// A key that is nobody's.
+/// Returns a key that belongs to no validator.
 pub fn stranger() -> SecretKey {
     SecretKey::from_seed(&[99; 32])
 }
 
-/// A view of a network of four validators at height 0.
+/// Returns a view of a network of four validators at height 0.
 pub fn fixture() -> Fixture {
     let bonds = (0..4).map(|number| bond(validator(number).public(), BOND_UNITS_MIN));
     fixture_of(Arc::new(devnet("parts", 60, bonds)))
 }
 
-/// The same of another network.
+/// Returns a view of the given network at height 0.
 pub fn fixture_of(genesis: Arc<Genesis>) -> Fixture {
     let dir = TempDir::new().unwrap();
     let opened = Store::open(dir.path(), &genesis).unwrap();
@@ -51,14 +51,14 @@ pub fn fixture_of(genesis: Arc<Genesis>) -> Fixture {
     Fixture { view: Arc::new(view), _calls: calls, _dir: dir }
 }
 
-/// A transaction with one valid signature; told from others by `note`.
+/// Returns a transaction with one valid signature. `note` makes it unique.
 pub fn transaction(view: &View, note: &str) -> Transaction {
     let key = stranger();
     let input = (OutPoint { txid: Txid([7; 32]), index: 0 }, 12_000);
     spend([input], [coin(&key.public(), 10_000)], note, &[&key], &view.genesis_hash)
 }
 
-/// The same with a signature that is another transaction's.
+/// Returns a transaction that carries another transaction's signature.
 pub fn forged(view: &View, note: &str) -> Transaction {
     Transaction::new(transaction(view, note).body.clone(), transaction(view, "another").signatures.clone())
 }

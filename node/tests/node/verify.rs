@@ -1,4 +1,5 @@
-//! Verifiers: what they let through, whom they blame, and that no flood of transactions delays a vote.
+//! Tests of the verifiers: what they accept, whom they penalize, and that transactions never delay
+//! votes.
 
 use crate::support::{Fixture, fixture, forged, own, stranger, transaction, validator};
 use libp2p::PeerId;
@@ -24,10 +25,10 @@ use timecoin_protocol::wire::{Announcement, Response, Topic, TransactionBatch, V
 use tokio::sync::{mpsc, oneshot};
 
 const PATIENCE: Duration = Duration::from_secs(120);
-/// Room for transactions on the way to the driver.
+/// Capacity of the driver's transaction lane.
 const BULK_MAX: usize = 2;
 
-/// Running verifiers, with both ends of everything.
+/// Running verifiers, with their input and output queues.
 struct Pool {
     fixture: Fixture,
     jobs: Arc<Lanes<Job>>,
@@ -95,7 +96,7 @@ impl Pool {
         self.gossip_votes(vec![self.vote(epoch, key)]);
     }
 
-    /// Two prevotes of `key` in round `round` of height 1.
+    /// Returns two prevotes of `key` in round `round` of height 1.
     fn evidence(&self, round: u32, key: &SecretKey) -> Evidence {
         let genesis = &self.fixture.view.genesis_hash;
         let vote = |block| BlockVote::sign(Epoch(0), Height(1), Round(round), BlockPhase::Prevote, block, key, genesis);
@@ -111,7 +112,7 @@ impl Pool {
         Vote::Finality(Arc::new(VoteBatch::sign(Epoch(epoch), Phase::Prepare.votes(&[Txid([1; 32])]), key, genesis)))
     }
 
-    /// The next input of the driver; only from the urgent lane, if so wanted.
+    /// Returns the driver's next input, optionally from the urgent lane only.
     fn next(&self, urgent_only: bool) -> DriverInput {
         let portion = Portion { urgent: 1, urgent_bytes: 1, bulk_bytes: usize::from(!urgent_only), takers: 1 };
         match self.driver.take(&[portion], Some(Instant::now() + PATIENCE)) {
@@ -131,7 +132,7 @@ impl Pool {
         }
     }
 
-    /// Waits until all votes are checked; then `count` of them are passed on.
+    /// Waits until all votes are verified, and asserts that `count` were relayed.
     async fn passes_on(&mut self, count: usize) {
         let checked = async {
             while self.waiting.amount() > 0 {
@@ -148,7 +149,7 @@ impl Pool {
         }
     }
 
-    /// The sender of a bundle is penalized, and nothing of the bundle is used.
+    /// Asserts that a bundle was discarded and its sender penalized.
     async fn blames_sender(&mut self) {
         match self.command().await {
             Command::Penalize(peer, Offence::InvalidVote) => assert_eq!(peer, self.from.peer),
@@ -157,7 +158,7 @@ impl Pool {
     }
 }
 
-/// it is passed on once for each offender; nobody is made to pass on what proves nothing, or accuses nobody.
+/// Evidence is relayed once per offender, and never if it is invalid or accuses no validator.
 #[tokio::test]
 async fn evidence_is_passed_on_once_for_each_validator_that_it_is_against() {
     let mut pool = Pool::start();
@@ -211,7 +212,7 @@ async fn a_validators_vote_is_passed_on_at_once_and_a_strangers_goes_nowhere() {
     }
 }
 
-/// N-36: each vote comes from several peers, with others around it.
+/// Each vote arrives from several peers, in different bundles (N-36).
 #[tokio::test]
 async fn of_a_bundle_only_what_is_new_is_handed_in_and_passed_on() {
     let mut pool = Pool::start();
@@ -228,7 +229,7 @@ async fn of_a_bundle_only_what_is_new_is_handed_in_and_passed_on() {
         if new.is_empty() {
             continue;
         }
-        // Before the next bundle, which another thread may hand in first.
+        // Take this before sending the next bundle, which another thread could deliver first.
         match pool.next(true) {
             DriverInput::Input(Input::Votes(PeerTag(1), votes)) => {
                 assert!(votes.iter().map(|vote| &**vote).eq(&new), "{votes:?}");
@@ -239,7 +240,8 @@ async fn of_a_bundle_only_what_is_new_is_handed_in_and_passed_on() {
     assert!(pool.commands.try_recv().is_err());
 }
 
-/// N-7, N-36: whoever passes a bundle on has checked what is in it. What was good in it is not lost: it comes from others.
+/// A relay must have verified its whole bundle (N-7, N-36). The valid votes still arrive from other
+/// peers.
 #[tokio::test]
 async fn a_bundle_with_a_forged_vote_is_rejected_whole_and_its_good_votes_are_new_when_they_come_again() {
     let mut pool = Pool::start();
@@ -256,7 +258,7 @@ async fn a_bundle_with_a_forged_vote_is_rejected_whole_and_its_good_votes_are_ne
 #[tokio::test]
 async fn a_vote_of_a_later_epoch_is_taken_if_it_is_the_own_keys_and_never_passed_on_d_17() {
     let mut pool = Pool::start();
-    // Anybody can sign any number of votes of an epoch whose validators nobody knows: not even a check is spent on them.
+    // Anyone can sign votes for an epoch with unknown validators, so they are not even verified.
     pool.gossip_vote(5, &stranger());
     pool.passes_on(0).await;
     pool.gossip_vote(5, &own());
@@ -333,7 +335,7 @@ async fn a_signature_found_valid_is_remembered_and_not_checked_again() {
     pool.next(false);
     assert!(pool.outputs.signatures.contains(&checks[0]));
 
-    // Were it checked again, it would be found out.
+    // This forgery would be caught if it were verified again.
     let bad = forged(view, "b");
     checks.clear();
     bad.signature_checks(&view.genesis_hash, &mut checks);
@@ -346,7 +348,7 @@ async fn a_signature_found_valid_is_remembered_and_not_checked_again() {
 async fn a_flood_of_transactions_that_the_driver_does_not_take_delays_no_vote() {
     let mut pool = Pool::start();
     let view = Arc::clone(&pool.fixture.view);
-    // More than the driver has room for, so that every verifier that takes transactions is stuck.
+    // Overfill the driver's queue, so that every verifier that takes transactions blocks.
     for id in 0..200 {
         pool.gossip_transactions(id, vec![transaction(&view, &id.to_string())]);
     }

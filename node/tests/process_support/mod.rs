@@ -1,5 +1,5 @@
-//! Child processes of tests: each wait has a limit, and no child outlives the test that started it.
-//! A test that waits for ever says nothing; one that fails says what it waited for.
+//! Child processes for tests. No child outlives its test, and every wait has a timeout that reports
+//! what it was waiting for.
 #![allow(dead_code, reason = "each test binary uses its own part")]
 
 use std::io::{BufRead, BufReader, Read};
@@ -7,9 +7,9 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
-/// Longest that anything here is waited for; a busy machine is slow, not broken.
+/// Timeout for every wait, generous enough for a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(120);
-/// How often it is looked whether a process has ended.
+/// Interval between checks whether a process has exited.
 const PERIOD: Duration = Duration::from_millis(2);
 
 /// A running child, killed when this is dropped.
@@ -41,7 +41,7 @@ impl Process {
         self.child.id()
     }
 
-    /// The next line of its standard output; none when it has closed it.
+    /// Returns the next line of standard output, or `None` once it is closed.
     pub fn line(&mut self) -> Option<String> {
         match self.lines.recv_timeout(PATIENCE) {
             Ok(line) => Some(line),
@@ -55,13 +55,13 @@ impl Process {
         assert!(Command::new("kill").args([signal, &self.id().to_string()]).status().unwrap().success());
     }
 
-    /// Waits until it has ended.
+    /// Waits for the process to exit.
     pub fn wait(&mut self) -> ExitStatus {
         let what = &self.what;
         wait(&mut self.child).unwrap_or_else(|| panic!("not ended within {PATIENCE:?}: {what}"))
     }
 
-    /// Kills it and waits until it is gone.
+    /// Kills the process and reaps it.
     pub fn kill(&mut self) {
         self.child.kill().unwrap();
         self.wait();
@@ -70,13 +70,13 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended by itself, which is as good.
+        // It may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Waits for a child within the limit; one that does not end is killed.
+/// Waits for a child, killing it on timeout.
 fn wait(child: &mut Child) -> Option<ExitStatus> {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -92,7 +92,7 @@ fn wait(child: &mut Child) -> Option<ExitStatus> {
     }
 }
 
-/// Runs a command to its end, and gives what it said.
+/// Runs a command to completion and returns its output.
 pub fn output(command: &mut Command) -> Output {
     let what = format!("{command:?}");
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -104,12 +104,12 @@ pub fn output(command: &mut Command) -> Output {
     Output { status, stdout, stderr }
 }
 
-/// Reads a pipe to its end on a thread of its own, so that neither pipe holds up the other.
+/// Drains a pipe on its own thread, so that neither pipe blocks the other.
 fn read(mut pipe: impl Read + Send + 'static) -> Receiver<Vec<u8>> {
     let (sender, receiver) = channel();
     std::thread::spawn(move || {
         let mut bytes = Vec::new();
-        // What was read until an error is what there is.
+        // On error, keep what was read so far.
         let _ = pipe.read_to_end(&mut bytes);
         let _ = sender.send(bytes);
     });

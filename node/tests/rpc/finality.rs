@@ -35,7 +35,7 @@ async fn subscribe(client: &WsClient, subject: &str, params: ArrayParams) -> Sub
     client.subscribe(&format!("subscribe{subject}"), params, &format!("unsubscribe{subject}")).await.unwrap()
 }
 
-/// Waits for something that must come.
+/// Awaits a future, panicking on timeout.
 async fn soon<T>(what: &str, wait: impl Future<Output = T>) -> T {
     tokio::time::timeout(PATIENCE, wait).await.unwrap_or_else(|_| panic!("no {what} within {PATIENCE:?}"))
 }
@@ -50,7 +50,7 @@ async fn who_waits_is_told_when_the_payment_is_final() {
     let server = node.serve().await;
     let txid = node.admit(&payment(&node, 0), Status::Pending);
     let client = connect(&server).await;
-    // Both requests are on one connection, in order: when the second is answered, the first waits.
+    // Both requests share a connection, so once the second is answered, the first is waiting.
     let waiting = client.request::<Value, _>("waittransactionfinality", rpc_params![txid, 10_000]);
     let status = async {
         let before: Value = client.request("gettransactionfinality", rpc_params![txid]).await.unwrap();
@@ -162,7 +162,8 @@ async fn a_receipt_proves_a_payment_by_votes_and_later_by_its_block() {
     assert_eq!(proved(begun), in_block, "the checkpoint's header is as good as any other to who does not need it");
 }
 
-/// Receipts began at genesis, whose validators a mainnet trusts for a day or so: after that they proved nothing.
+/// Regression test: receipts started at genesis, whose validators a mainnet trusts for only about a
+/// day.
 #[tokio::test]
 async fn on_a_mainnet_a_receipt_begins_with_the_block_of_the_payment_t_1() {
     let mut genesis = Genesis { network: NetworkKind::Mainnet, ..genesis() };
@@ -203,7 +204,7 @@ async fn next_payment(receiver: &mut Subscription<Value>) -> Value {
     }
 }
 
-/// A client that was killed gives the height of the last block that it knows.
+/// A restarted client passes the height of the last block it knows.
 #[tokio::test]
 async fn a_subscriber_that_was_away_hears_of_all_that_happened_meanwhile() {
     let mut node = Node::new();
@@ -225,7 +226,7 @@ async fn a_subscriber_that_was_away_hears_of_all_that_happened_meanwhile() {
             assert_eq!((&told["txid"], &told["height"]), (&json!(payment.txid()), &json!(height)));
         }
     }
-    // So a client whose address is quiet does not ask for blocks that the node has removed by then.
+    // This keeps a client with a quiet address from later requesting pruned blocks.
     node.commit(&[]);
     while next(&mut receiver).await != json!({"next": 6}) {}
     let refused = client.subscribe::<Value, _>("subscribeblocks", rpc_params![8], "unsubscribeblocks").await;
@@ -233,7 +234,7 @@ async fn a_subscriber_that_was_away_hears_of_all_that_happened_meanwhile() {
     assert!(error.message().contains("up to 7"), "{error}");
 }
 
-/// Without a height it would be closed, since news are lost.
+/// Without a start height, lost events would close the subscription.
 #[tokio::test]
 async fn a_subscriber_that_falls_behind_goes_on_from_the_blocks_if_it_began_with_one() {
     let mut node = Node::new();
@@ -313,7 +314,7 @@ async fn a_subscriber_that_falls_behind_is_closed_and_told_why() {
         panic!("not a text")
     };
     assert!(accepted.contains("\"result\""), "{accepted}");
-    // One thread runs everything here: the subscription sees none of this until the test waits.
+    // The test is single-threaded, so the subscription sees none of this until the next await.
     for number in 0..=timecoin_node::bounds::NEWS_MAX as u64 + 1_000 {
         let mut txid = [0; 32];
         txid[..8].copy_from_slice(&number.to_le_bytes());

@@ -1,5 +1,4 @@
-//! What stands between a socket and the methods: dialects of JSON-RPC, the gate, and the end of
-//! the server.
+//! Tests of the HTTP layer: JSON-RPC dialects, access control and shutdown.
 
 use crate::support::Node;
 use crate::support::http::{PATIENCE, Response, exchange, get, post, post_with, request, send};
@@ -178,7 +177,7 @@ async fn a_web_page_cannot_reach_the_node_by_rebinding_its_name_or_by_blind_requ
     assert_eq!(response.header("access-control-allow-origin"), None);
 }
 
-/// A wallet in a browser has no password, so it may not do everything.
+/// A browser wallet has no password, so its access is restricted.
 #[tokio::test]
 async fn allowed_web_pages_may_read_and_send_only_if_the_operator_wants_it() {
     let mut node = Node::new();

@@ -1,4 +1,4 @@
-//! A wallet whose node lies about its money loses none (`SPEC.md` L-10).
+//! A wallet loses no money if its node lies about amounts (`SPEC.md` L-10).
 
 use crate::node::{options, start};
 use crate::process_support;
@@ -10,10 +10,10 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Longest that the node may take to stop.
+/// Time allowed for the node to stop.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Serves JSON-RPC in front of `node`: every answer is the node's, but `listunspent` says that each output holds `units`.
+/// Starts a proxy for `node` whose `listunspent` claims that each output holds `units`.
 async fn liar(node: SocketAddr, units: u64) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -60,8 +60,8 @@ async fn send(rpc: SocketAddr) -> Output {
     tokio::task::spawn_blocking(run).await.unwrap()
 }
 
-/// Coins hold 0.01 TIME. A node that said 0.0015 TIME once made the wallet leave 0.0085 TIME of each to the fee, since
-/// signatures covered outpoints and not amounts.
+/// Regression test: signatures did not cover amounts. A node that reported 0.01 TIME coins as
+/// 0.0015 TIME made the wallet pay the other 0.0085 TIME as a fee.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_lies_about_amounts_cannot_make_a_wallet_burn_its_money_l_10() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! What clients are answered.
+//! Tests of the RPC and metrics servers.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod finality;

@@ -1,4 +1,4 @@
-//! What the methods say about a chain of real blocks in real storage, and about the pool.
+//! Tests of the RPC methods against real storage and a pool.
 
 use crate::support::http::PATIENCE;
 use crate::support::{COIN_UNITS, COINS, FEE_UNITS, Node, address, call, key};
@@ -18,7 +18,7 @@ use timecoin_protocol::validator::Height;
 const PAID: u64 = 400_000;
 const CHANGE: u64 = COIN_UNITS - PAID - FEE_UNITS;
 
-/// A payment of 400,000 units from key 2 to key 3, out of the first coin.
+/// Returns a payment of 400,000 units from key 2 to key 3, out of the first coin.
 fn payment(node: &Node) -> Transaction {
     node.payment(2, &[node.coin(0)], &[(3, PAID), (2, CHANGE)])
 }
@@ -129,7 +129,7 @@ async fn what_is_built_is_what_was_asked_for_and_can_be_signed_in_place() {
     assert_eq!(shown["fee"], COIN_UNITS - 12_000, "who signs without a node sees the fee");
 }
 
-/// An input whose output the node does not know can be spent all the same, if the caller says what it holds.
+/// An output that the node does not know can still be spent if the caller states its amount.
 #[tokio::test]
 async fn the_amount_of_an_unknown_output_must_be_stated() {
     let node = Node::new();
@@ -259,7 +259,7 @@ async fn a_test_says_what_would_happen_to_each_transaction() {
     tokio::time::timeout(PATIENCE, driver).await.expect("all calls came").unwrap();
 }
 
-/// Status and amount of what `listunspent` lists.
+/// Returns the status and amount of each `listunspent` entry.
 async fn unspent(server: &timecoin_node::rpc::RpcServer, number: u8) -> Vec<(String, u64)> {
     let list = call(server, "listunspent", json!([address(number)])).await.unwrap();
     let mut found: Vec<_> = list
@@ -398,7 +398,7 @@ async fn validators_are_listed_with_weight_tier_and_share() {
     assert_eq!((&list[0]["key"], &list[0]["tier"]), (&json!(key(1).public()), &json!("bronze")));
     assert_eq!((&list[0]["share_ppm"], &list[0]["payout"]), (&json!(1_000_000), &json!(address(1))));
     assert_eq!((&list[0]["status"], &list[0]["offender"]), (&json!("active"), &Value::Null));
-    // it is shown while its evidence is in no block yet; X-7: and with the block when it is.
+    // An offender is shown while its evidence is pending, and then with its block.
     node.view.accused.insert(key(1).public(), EvidenceKind::DoublePrepare);
     let list = call(&server, "masternodelist", json!([])).await.unwrap();
     assert_eq!(list[0]["offender"], json!({"kind": "double_prepare", "height": null}));

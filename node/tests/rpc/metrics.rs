@@ -91,7 +91,7 @@ async fn clients_get_the_format_that_they_ask_for() {
 /// One row of the table of metrics: name, kind and meaning.
 type Row = (String, String, String);
 
-/// The rows of the reference; labels are in braces behind the name.
+/// Returns the rows of the reference; labels are in braces behind the name.
 fn documented() -> BTreeSet<Row> {
     let reference = include_str!("../../RPC.md");
     let rows = reference.lines().filter_map(|line| line.strip_prefix("| `")?.strip_suffix(" |"));
@@ -101,7 +101,7 @@ fn documented() -> BTreeSet<Row> {
     metrics.map(|cells| (cells[0].trim_end_matches('`').to_owned(), cells[1].clone(), cells[2].clone())).collect()
 }
 
-/// The rows that an answer of `/metrics` would have.
+/// Returns the table rows for a `/metrics` response.
 fn shown(metrics: &str) -> BTreeSet<Row> {
     let mut rows = BTreeSet::new();
     let mut about = "";
@@ -146,7 +146,7 @@ async fn the_reference_describes_every_metric_as_it_is() {
     let missing: Vec<String> =
         shown.difference(&documented).map(|(name, kind, about)| format!("| `{name}` | {kind} | {about} |\n")).collect();
     assert!(missing.is_empty(), "missing in RPC.md:\n{}", missing.concat());
-    // libp2p shows its only metric from the first connection on.
+    // libp2p's only metric appears after the first connection.
     let superfluous: Vec<&Row> = documented.difference(&shown).filter(|row| !row.0.starts_with("libp2p_")).collect();
     assert!(superfluous.is_empty(), "RPC.md describes what does not exist: {superfluous:#?}");
 }
@@ -190,7 +190,7 @@ async fn the_verbose_report_has_a_line_for_each_check() {
     let address = serve(&node).await;
     let report = get(address, "/healthz?verbose").await;
     let marks: Vec<&str> = report.body.lines().map(|line| line.split(':').next().unwrap()).collect();
-    // Genesis is of 1970: the tip is too old. The only validator needs no peers.
+    // Genesis is dated 1970, so the tip is too old. A sole validator needs no peers.
     let expected =
         ["[+] database", "[+] disk", "[+] sync", "[!] tip", "[+] peers", "[+] quorum", "[+] clock", "[+] signing"];
     assert_eq!(marks, expected);

@@ -1,4 +1,4 @@
-//! A whole node, asked over RPC only: pay, wait, look, stop.
+//! Drives a whole node over RPC: pay, wait, query and stop.
 
 use crate::support::{COIN_UNITS, FEE_UNITS, address, call, genesis, http, key};
 use serde_json::{Value, json};
@@ -49,7 +49,7 @@ fn payment(genesis: &Genesis) -> Transaction {
     spend([(genesis_output(&hash, 1), COIN_UNITS)], [output], "rent", &[&key(2)], &hash)
 }
 
-/// Asks again until the answer is as wanted.
+/// Repeats a call until its result satisfies `wanted`.
 async fn until(address: SocketAddr, method: &str, params: Value, wanted: impl Fn(&Value) -> bool) {
     let asked = async {
         while !call(&address, method, params.clone()).await.is_ok_and(|answer| wanted(&answer)) {

@@ -1,4 +1,4 @@
-//! Databases in which a single bit is wrong (`SPEC.md` D-8, D-22).
+//! Tests of databases with a single flipped bit (`SPEC.md` D-8, D-22).
 
 use crate::support::disk::Disk;
 use crate::support::solo::Solo;
@@ -9,7 +9,7 @@ use timecoin_node::store::{Disks, StoreError};
 
 const HEIGHT: u64 = 30;
 
-/// The disks of a validator that has stopped cleanly.
+/// Returns the disks of a validator that has stopped cleanly.
 fn stopped(solo: &Solo) -> Disks<Disk> {
     let disks = solo.disks();
     let mut running = solo.start_on(&disks).unwrap();
@@ -19,14 +19,14 @@ fn stopped(solo: &Solo) -> Disks<Disk> {
     }
     running.consensus.close().unwrap();
     drop(running.reader);
-    // Without old pages, in which nothing can be wrong.
+    // Remove unused pages, in which damage has no effect.
     for disk in [&disks.blocks, &disks.ledger] {
         redb::Builder::new().create_with_backend(disk.clone()).unwrap().compact().unwrap();
     }
     disks
 }
 
-/// Starts, pays, goes on for an epoch, and stops.
+/// Starts, pays, runs for an epoch, and stops.
 fn live(solo: &Solo, disks: &Disks<Disk>) -> Result<(), TurnError> {
     let mut running = solo.start_on(disks)?;
     running.pay_some(solo::PAYMENTS_MAX - 8, 8)?;
@@ -34,7 +34,8 @@ fn live(solo: &Solo, disks: &Disks<Disk>) -> Result<(), TurnError> {
     Ok(running.consensus.close()?)
 }
 
-/// The database panicked once more while it was closed, and the process ended with neither the file nor a remedy in its last words.
+/// Regression test: the database panicked again while closing, so the process exited without naming
+/// the file or a remedy.
 #[test]
 fn a_wrong_bit_never_ends_the_process_by_a_panic() {
     let solo = Solo::new(5);
@@ -45,7 +46,7 @@ fn a_wrong_bit_never_ends_the_process_by_a_panic() {
         let used: Vec<usize> = (0..bytes.len()).filter(|at| bytes[*at] != 0).collect();
         for number in 0..200 {
             let mut bytes = bytes.clone();
-            // Half of the damage hits the first pages, which lead to all others.
+            // Half of the damage hits the first pages, which point to all others.
             let place = used[choices.below(used.len() / if number % 2 == 0 { 20 } else { 1 })];
             bytes[place] ^= 1 << choices.below(8);
             let [journal, blocks, ledger] =

@@ -1,4 +1,4 @@
-//! Whose data directory it is (`SPEC.md` D-8).
+//! Tests of data directory ownership and locking (`SPEC.md` D-8).
 
 use crate::support::{Chain, genesis, owner};
 use timecoin_node::exit::Exit;
@@ -6,7 +6,7 @@ use timecoin_node::store::{Store, StoreError, StoreFile};
 use timecoin_protocol::engine::{Journal, Ledger, Record};
 use timecoin_protocol::validator::Height;
 
-/// D-8.
+/// Covers the checks on opening a directory (D-8).
 #[test]
 fn two_nodes_cannot_share_a_directory() {
     let dir = tempfile::tempdir().unwrap();
@@ -15,7 +15,7 @@ fn two_nodes_cannot_share_a_directory() {
     assert!(matches!(&error, StoreError::InUse { dir: found } if found == dir.path()));
     assert!(error.to_string().contains(dir.path().to_str().unwrap()), "{error}");
 
-    // Held until the last part is gone: a reader may outlive the driver.
+    // The lock is held until the last handle is dropped, since a reader may outlive the driver.
     let reader = std::sync::Arc::clone(&opened.reader);
     drop(opened);
     assert!(matches!(Store::open(dir.path(), &genesis()), Err(StoreError::InUse { .. })));
@@ -23,7 +23,7 @@ fn two_nodes_cannot_share_a_directory() {
     Store::open(dir.path(), &genesis()).unwrap();
 }
 
-/// D-8.
+/// Covers the checks on opening a directory (D-8).
 #[test]
 fn a_directory_of_something_else_is_left_alone() {
     let dir = tempfile::tempdir().unwrap();
@@ -35,7 +35,8 @@ fn a_directory_of_something_else_is_left_alone() {
     assert_eq!(left.len(), 1);
 }
 
-/// D-8. A damaged page once ended the node with "entered unreachable code", and neither the file nor a remedy was named.
+/// Regression test (D-8): a damaged page stopped the node with "entered unreachable code", naming
+/// neither the file nor a remedy.
 #[test]
 fn a_damaged_page_is_an_error_that_names_its_file_and_what_to_do() {
     let (dir, mut chain) = (tempfile::tempdir().unwrap(), Chain::new());
@@ -105,7 +106,7 @@ fn a_directory_of_another_network_is_refused() {
     Store::open(dir.path(), &genesis()).unwrap();
 }
 
-/// D-6, D-8.
+/// Covers the file layout (D-6) and the checks on opening a directory (D-8).
 #[test]
 fn a_directory_of_another_layout_is_refused() {
     let dir = tempfile::tempdir().unwrap();
@@ -148,7 +149,7 @@ fn a_damaged_file_is_named_with_advice() {
     }
 }
 
-/// D-8, D-16: of a node without a key nothing in the journal is of use then; it goes on with the blocks that it has.
+/// A follower discards an outdated journal and continues from its blocks (D-8, D-16).
 #[test]
 fn an_old_journal_of_a_follower_begins_anew_with_the_blocks() {
     let dir = tempfile::tempdir().unwrap();
@@ -170,7 +171,7 @@ fn an_old_journal_of_a_follower_begins_anew_with_the_blocks() {
     assert_eq!((opened.reader.tip(), opened.state.height), (Height(1), Height(1)));
 }
 
-/// D-8: a ledger that was built from blocks that are not there is of another moment.
+/// A ledger built from missing blocks does not belong with the other files (D-8).
 #[test]
 fn a_ledger_ahead_of_the_blocks_is_refused() {
     let dir = tempfile::tempdir().unwrap();

@@ -20,12 +20,12 @@ fn key(number: u8) -> SecretKey {
     SecretKey::from_seed(&[number; 32])
 }
 
-/// The history of key 1 in `dir`.
+/// Returns the history of key 1 in `dir`.
 fn at(dir: &Path) -> HistoryAt {
     HistoryAt { path: dir.join("validator.key.history"), key: key(1).public() }
 }
 
-/// A validator with a whole history: where its key is, and its data directory.
+/// Returns the key and data directories of a validator with a complete history.
 fn validator() -> (TempDir, TempDir) {
     let (keys, data) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     create_history(&at(keys.path())).unwrap();
@@ -36,7 +36,7 @@ fn open(keys: &TempDir, data: &TempDir) -> Opened {
     Store::open_with(data.path(), &genesis(), Some(&at(keys.path()))).unwrap()
 }
 
-/// A vote of the validator.
+/// Returns a vote of the validator.
 fn vote(epoch: u64, height: u64) -> Record {
     let (round, hash) = (Round(0), genesis().hash());
     let vote = BlockVote::sign(Epoch(epoch), Height(height), round, BlockPhase::Prevote, None, &key(1), &hash);
@@ -47,7 +47,7 @@ fn suspension(after_ms: u64) -> Suspension {
     Suspension { cause: Cause::Missing, after_epoch: Epoch(2), after_ms }
 }
 
-/// One turn with a block, made durable and shown.
+/// Commits and publishes one turn with a block.
 fn grow(opened: &mut Opened, chain: &mut Chain, more: Vec<Record>) {
     let grown = chain.grow(1, 1);
     opened.ledger.push(&grown.delta);
@@ -56,7 +56,7 @@ fn grow(opened: &mut Opened, chain: &mut Chain, more: Vec<Record>) {
     opened.ledger.publish().unwrap();
 }
 
-/// D-14.
+/// Covers the vote history file (D-14).
 #[test]
 fn the_journal_of_a_validator_is_beside_its_key_and_not_in_the_data_directory_d_14() {
     let (keys, data) = validator();
@@ -110,7 +110,8 @@ fn the_history_of_another_key_or_network_is_refused_d_14() {
     assert!(error.to_string().contains("the vote history belongs to the network"), "{error}");
 }
 
-/// A key whose history is gone may have voted: what is made in its place is in doubt until the suspension is durable.
+/// A key without a history may have voted, so its new history stays in doubt until the suspension
+/// is durable.
 #[test]
 fn a_key_without_history_is_in_doubt_until_its_log_says_that_it_is_silent_d_16() {
     let (keys, data) = validator();
@@ -124,7 +125,7 @@ fn a_key_without_history_is_in_doubt_until_its_log_says_that_it_is_silent_d_16()
     assert_eq!((opened.past.doubt, opened.records), (None, vec![record]));
 }
 
-/// An empty file is what a crash leaves of a history that was being made.
+/// A crash while creating a history leaves an empty file.
 #[test]
 fn an_empty_file_is_no_whole_history_d_16() {
     let (keys, data) = validator();
@@ -141,8 +142,8 @@ fn a_damaged_history_is_refused_with_advice() {
     assert!(error.contains("the vote history is damaged") && error.contains("validator.history_file"), "{error}");
 }
 
-/// Node directories are copied to volumes and to other machines. Each history was once bound to its inode: every validator of
-/// a copied network took its own history for a copy, nobody signed, and no block was ever made.
+/// Regression test: histories were bound to their inode. After a network's directories were copied
+/// to volumes or other machines, no validator signed and no block was made.
 #[test]
 fn a_copied_history_is_used_and_a_quorum_is_asked_first_d_18() {
     let (keys, data) = validator();
@@ -158,7 +159,7 @@ fn a_copied_history_is_used_and_a_quorum_is_asked_first_d_18() {
     assert_eq!(opened.records, [vote(0, 1)]);
 }
 
-/// The data directory is lost: the node starts, and its history says how far it voted.
+/// After losing the data directory, the node starts and its history still knows the last votes.
 #[test]
 fn without_the_blocks_that_it_is_about_a_history_begins_anew_and_keeps_how_far_it_voted_d_16() {
     let (keys, data) = validator();
@@ -185,7 +186,7 @@ fn without_the_blocks_that_it_is_about_a_history_begins_anew_and_keeps_how_far_i
     assert_eq!(opened.records.len(), 3, "the block, and both suspensions");
 }
 
-/// An old copy of the history, put back in place by whatever leaves the file itself as it was.
+/// An old copy of the history is restored in place.
 #[test]
 fn a_history_older_than_the_blocks_is_in_doubt_and_the_blocks_stay_d_16() {
     let (keys, data) = validator();
@@ -216,7 +217,7 @@ fn heights(records: &[Record]) -> Vec<u64> {
     records.iter().filter_map(height).collect()
 }
 
-/// A node that followed gets a key: its history is older than the blocks, and nothing is refused.
+/// A follower gets a key. Its history is older than its blocks, but the node still starts.
 #[test]
 fn a_follower_that_becomes_a_validator_keeps_its_blocks_d_16() {
     let data = tempfile::tempdir().unwrap();
@@ -256,9 +257,9 @@ fn an_exported_history_ends_here_and_goes_on_where_it_is_imported_d_19() {
     assert!(opened.records.contains(&vote(2, 9)));
 }
 
-/// An export that stops before the history ends leaves its file under the name with `.part`. The validator goes on, and the history is
-/// exported to another place later. The first file seemed to be that of the last export then, if the validator had voted for nothing but payments
-/// meanwhile: it got its name, and whoever imported it lacked these votes.
+/// Regression test: an interrupted export leaves a `.part` file while the validator keeps voting.
+/// If it cast only payment votes before a later export, the stale file was mistaken for that export
+/// and completed, losing those votes.
 #[test]
 fn an_export_from_before_the_last_votes_is_never_finished_d_19() {
     let (keys, data) = validator();
@@ -288,13 +289,12 @@ fn an_import_never_goes_back_d_19() {
     let error = import_history(&at(new.path()), genesis().hash(), &kept).unwrap_err();
     assert!(matches!(error, StoreError::HistoryFurther { .. }), "{error}");
     assert_eq!(open(&new, &data).records.len(), 2, "what was there is there");
-    // Whoever exported it may take it back as long as nothing went on from it.
+    // The exporter may re-import the file, provided that it was not used elsewhere.
     import_history(&at(keys.path()), genesis().hash(), &kept).unwrap();
 }
 
-/// A log that was compacted to nothing counted its rows from 0 after the next start. An older export of it seemed to be further
-/// then, if nothing but votes for payments came after it: these change neither the epoch nor the height voted in. The import
-/// forgot them.
+/// Regression test: a log compacted to nothing restarted its numbering at 0. Payment votes change
+/// neither epoch nor height, so an older export looked newer, and importing it lost them.
 #[test]
 fn an_import_never_goes_back_behind_a_log_that_was_compacted_to_nothing_d_4_d_19() {
     let (keys, data) = validator();

@@ -1,4 +1,4 @@
-//! The order in which a restart hands records and blocks out (`SPEC.md` D-2…D-5).
+//! Tests of the order in which records and blocks are replayed (`SPEC.md` D-2…D-5).
 
 use crate::support::Chain;
 use std::path::Path;
@@ -23,7 +23,7 @@ fn block(chain: &mut Chain) -> Record {
     Record::Block(chain.grow(2, 1).block)
 }
 
-/// D-2, D-5.
+/// Covers atomic turns (D-2) and replay (D-5).
 #[test]
 fn records_and_blocks_come_back_in_the_order_of_their_turns() {
     let dir = tempfile::tempdir().unwrap();
@@ -39,7 +39,7 @@ fn records_and_blocks_come_back_in_the_order_of_their_turns() {
     assert_eq!(open(dir.path()).records, turns.concat());
 }
 
-/// D-5: blocks below the checkpoint are in the tables, their records stay.
+/// Blocks up to the checkpoint are not replayed, but their records are (D-5).
 #[test]
 fn only_blocks_above_the_checkpoint_come_back() {
     let dir = tempfile::tempdir().unwrap();
@@ -59,7 +59,7 @@ fn only_blocks_above_the_checkpoint_come_back() {
     assert_eq!(opened.state, first.delta.state);
 }
 
-/// D-4, D-5: the place of a block that was compacted away is before the log.
+/// Blocks from before a compaction are replayed before the log (D-4, D-5).
 #[test]
 fn compaction_keeps_live_records_after_all_earlier_blocks() {
     let dir = tempfile::tempdir().unwrap();
@@ -82,7 +82,7 @@ fn compaction_keeps_live_records_after_all_earlier_blocks() {
     assert_eq!(open(dir.path()).records, [first, second]);
 }
 
-/// D-2.
+/// Covers atomic turns (D-2).
 #[test]
 fn a_turn_of_many_megabytes_comes_back_whole() {
     let records: Vec<Record> = (0..=255).map(votes).collect();
@@ -92,17 +92,17 @@ fn a_turn_of_many_megabytes_comes_back_whole() {
     assert!(open(dir.path()).records == records);
 }
 
-/// The largest batch of votes that there is.
+/// Returns a vote batch of the maximum size.
 fn votes(number: u8) -> Record {
     let votes = vec![(Phase::Prepare, Txid([number; 32])); 4_096];
     let (voter, signature) = (PublicKey([number; 32]), Signature([number; 64]));
     Record::Votes(VoteBatch { epoch: Epoch(1), voter, votes, signature }.into())
 }
 
-/// Bytes of the pages that entries begin on.
+/// Page size, to which entries are aligned.
 const PAGE: usize = 4_096;
 
-/// Writes three turns, and returns their journal with another byte in the entry of one of them.
+/// Writes three turns, and corrupts one byte in the entry of `turn`.
 fn damaged(turn: usize) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     let mut opened = open(dir.path());
@@ -110,19 +110,19 @@ fn damaged(turn: usize) -> tempfile::TempDir {
     drop(opened);
     let path = dir.path().join("journal.log");
     let mut bytes = std::fs::read(&path).unwrap();
-    // Two pages of heads, and the entry that the journal began with.
+    // Skip the two head pages and the journal's initial entry.
     bytes[(3 + turn) * PAGE + 60] ^= 1;
     std::fs::write(path, bytes).unwrap();
     dir
 }
 
-/// D-6: whatever a power failure tore was never promised to anybody.
+/// An entry torn by a power failure was never acknowledged (D-6).
 #[test]
 fn a_last_entry_that_is_not_whole_does_not_count() {
     assert_eq!(open(damaged(2).path()).records, [round(0), round(1)]);
 }
 
-/// D-6: a validator that took the first votes for all of them could contradict the others.
+/// A validator that read only the earlier votes could contradict the later ones (D-6).
 #[test]
 fn an_unreadable_entry_before_others_is_damage_and_not_the_end() {
     for turn in [0, 1] {
@@ -132,7 +132,7 @@ fn an_unreadable_entry_before_others_is_damage_and_not_the_end() {
     }
 }
 
-/// D-6: each head is there twice.
+/// The head is stored twice (D-6).
 #[test]
 fn one_damaged_head_changes_nothing_and_two_are_refused() {
     let dir = tempfile::tempdir().unwrap();
@@ -151,8 +151,8 @@ fn one_damaged_head_changes_nothing_and_two_are_refused() {
     assert!(error.contains("journal.log is damaged (it is no journal, or its heads are unreadable)"), "{error}");
 }
 
-/// Any file that was shorter than two pages once passed for a journal that a crash had left unfinished. So a node whose
-/// `validator.history_file` named the key by mistake wrote over the key.
+/// Regression test: any file shorter than two pages counted as an unfinished journal. Pointing
+/// `validator.history_file` at the key by mistake overwrote the key.
 #[test]
 fn a_file_that_is_no_journal_is_left_as_it_is() {
     let dir = tempfile::tempdir().unwrap();
@@ -164,8 +164,8 @@ fn a_file_that_is_no_journal_is_left_as_it_is() {
     assert_eq!(std::fs::read_to_string(&path).unwrap(), "a log of something else\n");
 }
 
-/// All locks are one record when the log is compacted. One of 34 MB was written and could not be read back: the decoder limited it like a
-/// message from a peer, and the journal was called damaged.
+/// Regression test: compaction writes all locks as one record. A 34 MB record exceeded the
+/// decoder's limit for peer messages, so the journal was reported as damaged.
 #[test]
 fn a_record_of_any_size_comes_back() {
     let outpoint = |index| OutPoint { txid: Txid([1; 32]), index };
@@ -176,7 +176,7 @@ fn a_record_of_any_size_comes_back() {
     assert!(open(dir.path()).records == live);
 }
 
-/// D-4, D-6: the space of logs that were replaced is used again, and nothing of them comes back.
+/// The space of replaced logs is reused, and their entries never reappear (D-4, D-6).
 #[test]
 fn a_journal_that_is_compacted_again_and_again_does_not_grow() {
     let dir = tempfile::tempdir().unwrap();
@@ -191,7 +191,7 @@ fn a_journal_that_is_compacted_again_and_again_does_not_grow() {
     assert_eq!(open(dir.path()).records, [round(199)]);
 }
 
-/// D-3.
+/// Covers write-once blocks (D-3).
 #[test]
 fn a_decided_block_is_never_replaced_and_none_left_out() {
     let dir = tempfile::tempdir().unwrap();
@@ -208,7 +208,7 @@ fn a_decided_block_is_never_replaced_and_none_left_out() {
     assert_eq!(open(dir.path()).records, [first, second, third]);
 }
 
-/// D-5: the commit that the next header refers to is at hand although its block is not replayed.
+/// The next header needs this commit, even though its block is not replayed (D-5).
 #[test]
 fn the_commit_of_the_checkpoint_comes_back() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Storage: what is durable, on disks that fail.
+//! Tests of storage durability on failing disks.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod damage;

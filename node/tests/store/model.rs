@@ -25,7 +25,7 @@ fn operation() -> impl Strategy<Value = Operation> {
     ]
 }
 
-/// Brings opened storage to where the chain was: what the engine does in its restore.
+/// Replays the chain into opened storage, as the engine does on restore.
 fn restore(opened: &mut Opened, chain: &Chain) {
     for record in &opened.records {
         let Record::Block(block) = record else { continue };
@@ -50,7 +50,7 @@ fn decide(opened: &mut Opened, chain: &mut Chain, blocks: usize, seed: u64) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
 
-    /// D-9.
+    /// Covers checkpoints and layers (D-9).
     #[test]
     fn storage_says_what_the_model_says(operations in prop::collection::vec(operation(), 1..24), seed: u64) {
         let dir = tempfile::tempdir().unwrap();
@@ -78,7 +78,7 @@ proptest! {
         chain.assert_same(&opened.reader, &opened.ledger);
     }
 
-    /// D-9: pages of any size, cut anywhere, some rows in layers and some in tables.
+    /// Pagination works for any page size, across layers and tables (D-9).
     #[test]
     fn pages_join_to_the_whole(blocks in 1_usize..12, checkpoint_at in 0_usize..12, limit in 1_usize..5, seed: u64) {
         let mut chain = Chain::new();
@@ -116,7 +116,7 @@ proptest! {
     }
 }
 
-/// D-1: consensus builds on a block that it decided at once, readers only once it is durable.
+/// Consensus sees a decided block at once, but readers only when it is durable (D-1).
 #[test]
 fn a_block_is_seen_by_consensus_at_once_and_by_readers_when_published() {
     let dir = tempfile::tempdir().unwrap();
@@ -139,7 +139,7 @@ fn a_block_is_seen_by_consensus_at_once_and_by_readers_when_published() {
     chain.assert_same(&opened.reader, &opened.ledger);
 }
 
-/// D-10: the driver is held back before more lies in memory than may.
+/// The driver is throttled before the layers exceed their limit (D-10).
 #[test]
 fn a_checkpoint_happens_by_itself_before_there_are_too_many_layers() {
     let dir = tempfile::tempdir().unwrap();
@@ -155,7 +155,7 @@ fn a_checkpoint_happens_by_itself_before_there_are_too_many_layers() {
     chain.assert_same(&opened.reader, &opened.ledger);
 }
 
-/// D-10: more blocks in one turn than there may be layers; nobody waits for ever.
+/// A turn with more blocks than the layer limit does not deadlock (D-10).
 #[test]
 fn a_turn_of_very_many_blocks_is_published() {
     let dir = tempfile::tempdir().unwrap();
@@ -165,8 +165,8 @@ fn a_turn_of_very_many_blocks_is_published() {
     chain.assert_same(&opened.reader, &opened.ledger);
 }
 
-/// D-9: checkpoints in the background, while another thread reads: at each moment an output is
-/// either there or spent, and what every block keeps is always there.
+/// During background checkpoints, a concurrent reader always sees each output as present or spent,
+/// and never misses an unspent one (D-9).
 #[test]
 fn readers_never_miss_an_output_while_checkpoints_run() {
     let dir = tempfile::tempdir().unwrap();

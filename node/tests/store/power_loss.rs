@@ -7,13 +7,13 @@ use timecoin_node::store::{Disks, Opened, Store, StoreError};
 use timecoin_protocol::engine::{Journal, Ledger, Record};
 use timecoin_protocol::validator::{Height, Round};
 
-/// Records that tell which turn they belong to, so that a torn turn shows.
+/// Returns records tagged with their turn, to reveal a torn turn.
 fn turn(number: u64) -> Vec<Record> {
     (0..=number % 4).map(|part| Record::Round(Height(number), Round(u32::try_from(part).unwrap()))).collect()
 }
 
-/// Runs turns until the disk fails; every third one decides a block, and after every fifth the log is compacted. Returns how many
-/// succeeded.
+/// Runs turns until the disk fails; every third one decides a block, and after every fifth the log
+/// is compacted. Returns how many succeeded.
 fn run(opened: &mut Opened, chain: &mut Chain, turns: u64, seed: u64) -> Result<(), (u64, StoreError)> {
     for number in 0..turns {
         let mut records = turn(number);
@@ -23,7 +23,7 @@ fn run(opened: &mut Opened, chain: &mut Chain, turns: u64, seed: u64) -> Result<
             records.push(Record::Block(grown.block));
         }
         opened.journal.append(&records).map_err(|error| (number, error))?;
-        // The turn counts from here on: its messages leave.
+        // The turn is acknowledged from here on.
         let after = number + 1;
         opened.ledger.publish().map_err(|error| (after, error))?;
         if number % 5 == 4 {
@@ -46,8 +46,8 @@ fn disks() -> Disks<Disk> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
 
-    /// D-1, D-5: whatever of the unsynced writes survives, every turn that returned is there, in
-    /// order, and at most the one in progress besides; each is there whole.
+    /// Whichever unsynced writes survive, all acknowledged turns are present, complete and in
+    /// order. At most the turn in progress is added (D-1, D-5).
     #[test]
     fn a_turn_that_returned_survives_and_none_is_torn(
         journal_operations in 0_u64..90,
@@ -95,8 +95,8 @@ proptest! {
     }
 }
 
-/// D-1: the append fails, so `Turn::commit` gives no message out; and the block of the turn stays
-/// invisible, and later turns fail as well.
+/// After a failed append, `Turn::commit` releases nothing, the turn's block stays invisible, and
+/// later turns fail too (D-1).
 #[test]
 fn a_failed_append_shows_and_releases_nothing() {
     let mut chain = Chain::new();
@@ -114,15 +114,15 @@ fn a_failed_append_shows_and_releases_nothing() {
     assert_eq!(opened.reader.tip(), before.state.height);
     assert_eq!(opened.reader.utxo(&grown.delta.created[0].0).unwrap(), None);
 
-    disks.journal.fail_after(u64::MAX); // The disk is back, but what it holds is unknown.
+    disks.journal.fail_after(u64::MAX); // the disk works again, but its content is unknown
     opened.journal.append(&turn(0)).unwrap_err();
 }
 
-/// D-1: the system reports a failed sync once. Votes that the next start read from its cache were gone after a power failure, with all that
-/// followed if the head of a new log had been among them.
+/// Regression test (D-1): the OS reports a failed sync only once. Votes that a restart read from
+/// the page cache were lost in a later power failure, as was everything after an unsynced log head.
 #[test]
 fn votes_that_a_restart_finds_survive_although_their_sync_failed() {
-    // Of an append; of a compaction the entry, and both copies of the head.
+    // Fail the sync of an append, then a compaction's entry and each copy of its head.
     for (compacts, sync) in [(false, 0), (true, 0), (true, 1), (true, 2)] {
         let genesis = Chain::new().genesis;
         let disks = disks();
@@ -142,7 +142,7 @@ fn votes_that_a_restart_finds_survive_although_their_sync_failed() {
     }
 }
 
-/// D-3: the block got to the disk, the turn did not; afterwards another block takes the height.
+/// The block was written but its turn was not, so another block takes the height (D-3).
 #[test]
 fn a_block_whose_turn_was_never_completed_does_not_count() {
     let mut chain = Chain::new();

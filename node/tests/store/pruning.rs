@@ -1,4 +1,4 @@
-//! Old blocks are removed, and the node goes on (`SPEC.md` D-24).
+//! Tests of pruning old blocks (`SPEC.md` D-24).
 
 use crate::support::Choices;
 use crate::support::disk::Disk;
@@ -13,7 +13,7 @@ use timecoin_protocol::validator::{Epoch, Height};
 
 /// Epochs that the nodes keep.
 const KEPT: u64 = 12;
-/// Blocks that the nodes have; more than what they keep.
+/// Length of the chain, which exceeds the number of blocks kept.
 const BLOCKS: u64 = 90;
 
 const TRANSACTIONS: TableDefinition<'static, &[u8; 32], (u64, u32)> = TableDefinition::new("transactions");
@@ -25,7 +25,7 @@ fn kept_from(chain: &ChainReader, epoch: Epoch) -> Height {
     chain.epoch(Epoch(epoch.0 - KEPT)).unwrap().unwrap().first
 }
 
-/// Checks that the blocks begin at `first`, and that the first validators still lead to each of them.
+/// Checks that the blocks start at `first`, and that each still has a header path from genesis.
 fn begins_at(chain: &ChainReader, genesis: &Genesis, first: Height) {
     assert_eq!(chain.first_block(), first);
     assert!(chain.block(Height(first.0 - 1)).unwrap().is_none());
@@ -54,7 +54,7 @@ fn old_blocks_and_their_payments_are_removed_and_the_node_goes_on_d_24() {
     let owner = Owner::from(&node.solo.key.public());
     let history = chain.history_of(&owner, None, usize::MAX).unwrap();
     assert!(!history.is_empty() && history.iter().all(|(height, ..)| *height >= first), "{history:?}");
-    // Payments that are not here any more count when somebody asks for all from an earlier block on.
+    // A query from an earlier height still reveals that pruned payments existed.
     assert!(chain.next_block_of(&owner, Height(1)).unwrap().unwrap() < first);
 
     let mut running = node.solo.start(opened).unwrap();
@@ -71,7 +71,7 @@ fn old_blocks_and_their_payments_are_removed_and_the_node_goes_on_d_24() {
     let report = Upkeep::of(&node.data, Some(node.history.path.clone())).unwrap().verify(genesis, true, &|_| {});
     assert!(report.faults.is_empty(), "{:?}", report.faults);
 
-    // No row is left of what was removed.
+    // No rows of pruned blocks remain.
     let tables = Database::open(node.ledger()).unwrap().begin_read().unwrap();
     let transactions = tables.open_table(TRANSACTIONS).unwrap();
     assert!(transactions.iter().unwrap().all(|row| row.unwrap().1.value().0 >= first.0));
@@ -83,7 +83,8 @@ fn old_blocks_and_their_payments_are_removed_and_the_node_goes_on_d_24() {
     assert_eq!(removed, 1, "the last entry of the only owner");
 }
 
-/// Whatever of the unsynced writes survives, the node has all blocks from some height on, and removes the rest the next time.
+/// Whichever unsynced writes survive, the node has all blocks from some height on, and prunes the
+/// rest next time.
 #[test]
 fn a_power_failure_while_blocks_are_removed_costs_nothing_d_24() {
     let solo = Solo::new(5);
@@ -100,7 +101,7 @@ fn a_power_failure_while_blocks_are_removed_costs_nothing_d_24() {
 
     let mut luck = Choices(1);
     let (mut begun, mut operations, mut completed) = (0, 0, 0);
-    // Every second time the blocks' disk fails, and the ledger's else.
+    // Alternate between failing the block disk and the ledger disk.
     while completed < 2 {
         let disks = Disks {
             journal: Disk::of(journal.clone()),

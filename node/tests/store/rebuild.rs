@@ -1,4 +1,4 @@
-//! A ledger that was deleted, as the advice for a damaged one says (`SPEC.md` D-8).
+//! Tests of rebuilding a ledger that was deleted after damage (`SPEC.md` D-8).
 
 use crate::support::{genesis, owner};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use timecoin_protocol::ledger::{BlockParts, ChainState, build_block};
 use timecoin_protocol::transaction::{OutPoint, Utxo};
 use timecoin_protocol::validator::{Height, Round, ValidatorIndex};
 
-/// Puts a block without transfers on top; it closes the epoch if it may.
+/// Appends an empty block, which closes the epoch if it can.
 fn decide(opened: &mut Opened, genesis: &Genesis, state: &ChainState, parent: Option<Commit>) -> (ChainState, Commit) {
     let proposer = PublicKey([7; 32]);
     let voter = state.validators.members()[0].key;
@@ -39,7 +39,7 @@ fn append(opened: &mut Opened, block: Block, commit: &Commit) {
     opened.journal.append(&[Record::Block(Arc::new(block))]).unwrap();
 }
 
-/// What readers are told about the owner of the bond, who gets all rewards.
+/// The reader's view of the bond's owner, who gets all rewards.
 #[derive(Debug, PartialEq)]
 struct Account {
     outputs: Vec<(OutPoint, Utxo)>,
@@ -51,7 +51,7 @@ fn account(opened: &Opened) -> Account {
     Account { outputs, history: opened.reader.history_of(&owner(0), None, usize::MAX).unwrap() }
 }
 
-/// D-8: more blocks than may lie in memory at once.
+/// The rebuild covers more blocks than may be held in memory (D-8).
 #[test]
 fn a_deleted_ledger_is_rebuilt_from_the_blocks() {
     let dir = tempfile::tempdir().unwrap();
@@ -75,13 +75,14 @@ fn a_deleted_ledger_is_rebuilt_from_the_blocks() {
     assert_eq!(account(&opened), before);
 }
 
-/// D-8.
+/// Covers the checks on opening a directory (D-8).
 #[test]
 fn a_block_that_does_not_fit_is_not_built_upon() {
     let dir = tempfile::tempdir().unwrap();
     let mut chain = crate::support::Chain::new();
     let mut opened = Store::open(dir.path(), &chain.genesis).unwrap();
-    opened.journal.append(&[Record::Block(chain.grow(2, 1).block)]).unwrap(); // No validator would decide it.
+    // No validator would decide this block.
+    opened.journal.append(&[Record::Block(chain.grow(2, 1).block)]).unwrap();
     drop(opened);
     std::fs::remove_file(dir.path().join("ledger.redb")).unwrap();
     let error = Store::open(dir.path(), &chain.genesis).unwrap_err();

@@ -60,7 +60,7 @@ fn a_sound_node_is_found_sound_and_no_file_changes() {
     assert_eq!(repair(&node), []);
 }
 
-/// The checksums of these files are right: they say nothing about who wrote the rows.
+/// Valid checksums do not prove that the rows belong to the chain.
 #[test]
 fn rows_that_belong_to_no_chain_are_found_although_their_checksums_are_right() {
     let blocks = |change_blocks: fn(&WriteTransaction)| {
@@ -104,11 +104,12 @@ fn rows_that_belong_to_no_chain_are_found_although_their_checksums_are_right() {
     assert!(found.contains("its indexes lack a payment"), "{found}");
 }
 
-/// A node with a wrong bit in its ledger went on until a payment spent the output, and then disagreed with all others.
+/// Regression test: a node with a flipped ledger bit ran until that output was spent, then
+/// disagreed with all others.
 #[test]
 fn a_wrong_bit_is_found_and_repaired_wherever_it_is() {
     let node = Stopped::new();
-    // Without old pages, in which nothing can be wrong.
+    // Remove unused pages, in which damage has no effect.
     for file in [StoreFile::Blocks, StoreFile::Ledger] {
         upkeep(&node).compact(file).unwrap().unwrap();
     }
@@ -127,7 +128,7 @@ fn a_wrong_bit_is_found_and_repaired_wherever_it_is() {
             found += usize::from(!repair(&node).is_empty());
             assert_eq!(faults(&node), "", "byte {place} of {file}");
             assert!(std::fs::read(&node.history.path).unwrap() == whole[2].1, "the vote history stays as it is");
-            // With or without a repair, the node starts; if nothing was found, with all that it had.
+            // The node must start either way, and lose nothing if no fault was found.
             node.open().unwrap_or_else(|error| panic!("byte {place} of {file}: {error}"));
         }
         assert!(found > 3, "{file}: {found} of 40");

@@ -9,7 +9,7 @@ use timecoin_protocol::engine::Ledger;
 const META: TableDefinition<'static, &str, &[u8]> = TableDefinition::new("meta");
 const BLOCKS: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("blocks");
 
-/// A table that the version before had, and this one has not.
+/// A table that only the previous version had.
 const GONE: TableDefinition<'static, u64, u64> = TableDefinition::new("gone");
 
 fn change(file: &Path, change: impl FnOnce(&WriteTransaction)) {
@@ -19,7 +19,7 @@ fn change(file: &Path, change: impl FnOnce(&WriteTransaction)) {
     transaction.commit().unwrap();
 }
 
-/// Gives a ledger the version before its own: with a table that is gone since, and without one that is new.
+/// Downgrades a ledger to the previous version, adding an obsolete table and removing a new one.
 fn make_older(ledger: &Path) {
     change(ledger, |transaction| {
         let mut meta = transaction.open_table(META).unwrap();
@@ -30,7 +30,8 @@ fn make_older(ledger: &Path) {
     });
 }
 
-/// D-8. A new table of the ledger once cost the whole chain, which was fetched again, and a validator its vote until the next epoch.
+/// Regression test (D-8): adding a ledger table forced a refetch of the whole chain, and stopped a
+/// validator from voting until the next epoch.
 #[test]
 fn a_ledger_of_an_earlier_version_is_made_anew_from_the_blocks() {
     let node = Stopped::new();
@@ -47,8 +48,8 @@ fn a_ledger_of_an_earlier_version_is_made_anew_from_the_blocks() {
     assert!(tables.contains(&"history".to_owned()) && !tables.contains(&"gone".to_owned()), "{tables:?}");
 }
 
-/// D-20: after a snapshot, the ledger holds what no block here tells. If all nodes of a network dropped theirs with an upgrade, the money
-/// would be gone.
+/// A ledger that started from a snapshot cannot be rebuilt from the blocks (D-20). If an upgrade
+/// dropped it on all nodes, the money would be gone.
 #[test]
 fn a_ledger_that_began_with_a_snapshot_is_not_dropped_for_its_version() {
     let node = Stopped::new();
@@ -61,7 +62,7 @@ fn a_ledger_that_began_with_a_snapshot_is_not_dropped_for_its_version() {
     change(&node.ledger(), |transaction| assert!(transaction.delete_table(GONE).unwrap(), "it is as it was"));
 }
 
-/// Blocks are derived from nothing.
+/// Blocks cannot be rebuilt from other files.
 #[test]
 fn blocks_of_a_version_from_which_no_step_leads_on_are_refused() {
     let node = Stopped::new();

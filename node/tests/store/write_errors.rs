@@ -1,4 +1,5 @@
-//! Each write and each sync fails once, and nothing that was told is forgotten (`SPEC.md` D-1, D-11, D-13).
+//! Fails each write and sync once, and checks that nothing acknowledged is lost
+//! (`SPEC.md` D-1, D-11, D-13).
 
 use crate::support::disk::Disk;
 use crate::support::solo::{Running, Solo, Told};
@@ -8,7 +9,7 @@ use timecoin_node::store::Disks;
 use timecoin_protocol::engine::Signing;
 use timecoin_protocol::wire::Vote;
 
-/// Blocks of the run in which a write fails: an epoch ends, and payments are in several blocks.
+/// Length of the run in blocks, enough to end an epoch and spread payments over several blocks.
 const HEIGHT: u64 = 7;
 
 /// Pays, decides blocks, compacts the log and makes checkpoints, until something fails.
@@ -25,7 +26,7 @@ fn run(running: &mut Running) -> Result<(), TurnError> {
     Ok(())
 }
 
-/// Of one round and phase, and of one output, only one vote was ever cast.
+/// Asserts that there is only one vote per round and phase, and per output.
 fn assert_no_contradiction(votes: &[Vote]) {
     let mut cast = BTreeMap::new();
     for vote in votes {
@@ -37,7 +38,7 @@ fn assert_no_contradiction(votes: &[Vote]) {
     assert!(!cast.is_empty());
 }
 
-/// The node starts again from `disks`, remembers all that it told, and goes on.
+/// Asserts that the node restarts from `disks`, remembers everything it sent, and continues.
 fn assert_remembers(solo: &Solo, disks: &Disks<Disk>, told: &Told, context: &str) {
     let mut again = solo.start_on(disks).unwrap_or_else(|error| panic!("{context}: {error}"));
     for (height, block) in &told.blocks {
@@ -58,7 +59,7 @@ fn a_write_that_fails_loses_nothing_that_was_told() {
         let mut failures = 0;
         for number in 0.. {
             let disks = solo.disks();
-            // On a real disk a new file gets its name when it is whole.
+            // Create the files first, since a real node renames them into place atomically.
             for disk in [&disks.blocks, &disks.ledger] {
                 drop(redb::Builder::new().create_with_backend(disk.clone()).unwrap());
             }
@@ -80,7 +81,7 @@ fn a_write_that_fails_loses_nothing_that_was_told() {
                 break;
             }
             failures += 1;
-            // The process ended and the machine did not; or the power failed as well.
+            // Test both a process crash and a power failure.
             let without_power = Disks {
                 journal: disks.journal.after_power_loss(|| false),
                 blocks: disks.blocks.after_power_loss(|| false),

@@ -1,6 +1,6 @@
-//! Every decoder (`SPEC.md` W-1…W-3). The first byte says which; the rest is what a stranger sent or
-//! a disk gave back. What decodes must encode to the same bytes, and everything that is done with a
-//! message before its signatures are known must end well.
+//! Fuzzes every decoder (`SPEC.md` W-1…W-3). The first byte selects the decoder, and the rest is
+//! its input. Decoded values must re-encode to the same bytes, and processing an unverified message
+//! must not panic.
 
 use crate::network::network;
 use rand_chacha::ChaCha12Rng;
@@ -26,13 +26,13 @@ use timecoin_protocol::wire::{
     StatusResponse, TransactionBatch, Vote, VoteBundle,
 };
 
-/// Signatures of one message that are checked; more of them only take time.
+/// Maximum number of signatures checked per message, to save time.
 const SIGNATURES_MAX: usize = 6;
 
-/// A type under its name, and what is tried with bytes: whether they are a value of it.
+/// A type's name, and a function that tests bytes and returns whether they decode.
 pub type Decoder = (&'static str, fn(&[u8]) -> bool);
 
-/// All decoders. The corpus names them by position: new ones go to the end.
+/// All decoders. The corpus refers to them by index, so append new ones.
 pub const DECODERS: [Decoder; 45] = [
     ("OutPoint", is::<OutPoint>),
     ("Output", is::<Output>),
@@ -83,12 +83,12 @@ pub const DECODERS: [Decoder; 45] = [
     ("Receipt", |bytes| use_of(bytes, receipt)),
 ];
 
-/// Hands bytes to the decoder that the first of them names.
+/// Runs the decoder that the first byte selects.
 pub fn run(bytes: &[u8]) {
     let _ = judge(bytes);
 }
 
-/// Whether the rest of the bytes is a value of the type that the first names.
+/// Returns whether the remaining bytes decode as the type that the first byte selects.
 #[must_use]
 pub fn judge(bytes: &[u8]) -> bool {
     let Some((which, rest)) = bytes.split_first() else { return false };
@@ -96,7 +96,7 @@ pub fn judge(bytes: &[u8]) -> bool {
     decoder(rest)
 }
 
-/// W-2: bytes are a value in its one form, or refused.
+/// Checks that bytes decode only in canonical form (W-2).
 fn canonical<T: Encode + Decode<()>>(bytes: &[u8]) -> Option<T> {
     if let Some(max) = bytes.len().checked_sub(1) {
         let short = decode::<T>(bytes, max).map(drop);
@@ -116,7 +116,7 @@ fn use_of<T: Encode + Decode<()>>(bytes: &[u8], and_then: impl FnOnce(T)) -> boo
     canonical(bytes).map(and_then).is_some()
 }
 
-/// K-3: a batch says of all signatures what is said of each alone.
+/// Checks that batch and single verification agree (K-3).
 fn signatures(message: &impl Signed) {
     let mut checks = Vec::new();
     message.signature_checks(&network().hash, &mut checks);
@@ -134,7 +134,7 @@ fn transaction(transaction: Transaction) {
     }
 }
 
-/// F-5: each vote of a batch can be cut out as a proof.
+/// Checks that each vote of a batch can be extracted as a proof (F-5).
 fn vote_batch(batch: VoteBatch) {
     signatures(&batch);
     if let Some((phase, txid)) = batch.votes.last() {
@@ -146,7 +146,7 @@ fn vote_batch(batch: VoteBatch) {
     }
 }
 
-/// H-3: no path with siblings to spare leads anywhere.
+/// Checks that a path with extra siblings is invalid (H-3).
 fn merkle_path(path: MerklePath) {
     let leads = path.root(&Txid([1; 32])).is_some();
     assert!(!leads || (path.index < path.leaves && path.siblings.len() <= 32));
@@ -157,14 +157,14 @@ fn certificate(certificate: Certificate) {
     assert!(!holds, "nobody has signed a certificate for this network");
 }
 
-/// T-7, T-8: a receipt has one text, and nobody has signed for a payment of this network.
+/// Checks that a receipt has one text (T-7) and cannot be forged (T-8).
 fn receipt(mut receipt: Receipt) {
     assert_eq!(Receipt::parse(&receipt.text()).as_ref(), Ok(&receipt));
     receipt.network = ReceiptNetwork::Hash(network().hash);
     assert!(receipt.check(&network().genesis, &[], 0).is_err());
 }
 
-/// D-20: nobody has signed a block of this network that a node could go on from.
+/// Checks that a snapshot cannot be forged (D-20).
 fn snapshot_piece(piece: SnapshotPiece) {
     if let SnapshotPiece::Handover(handover) = &piece {
         let network = network();
@@ -175,7 +175,8 @@ fn snapshot_piece(piece: SnapshotPiece) {
     signatures(&Response::Snapshot(piece));
 }
 
-/// nobody has signed contradictions in this network, and what has the form of evidence is within its bound.
+/// Checks that evidence cannot be forged, and that well-formed evidence is within its size
+/// limit.
 fn evidence(evidence: Evidence) {
     signatures(&evidence);
     assert!(evidence.check().is_err() || evidence.bytes() <= EVIDENCE_BYTES_MAX);
@@ -188,7 +189,7 @@ fn commit(commit: Commit) {
     assert!(!holds, "nobody has signed a commit for this network");
 }
 
-/// V-1, V-2: whatever was sent, a set is one.
+/// Checks that any decoded set is well formed (V-1, V-2).
 fn validators(set: ValidatorSet) {
     let members = set.members();
     assert!(members.is_sorted_by(|left, right| left.key < right.key) && members.len() <= VALIDATORS_MAX);
@@ -203,7 +204,8 @@ fn validators(set: ValidatorSet) {
     );
 }
 
-/// On top of genesis no block of a stranger is valid: its coinbase and hashes would have to fit.
+/// Checks that no fuzzed block is valid after genesis, which would take a correct coinbase and
+/// hashes.
 fn block(block: Block) {
     let network = network();
     let judged = apply_block(&network.state, &network.genesis.params, &network.utxos, &block);
@@ -212,7 +214,7 @@ fn block(block: Block) {
     }
 }
 
-/// B-2: only what the header commits to matches it.
+/// Checks that only the committed content matches a header (B-2).
 fn compact_block(mut block: CompactBlock) {
     let matches = block.matches_header();
     block.coinbase.memo.push(0);

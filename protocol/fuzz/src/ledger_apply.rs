@@ -1,6 +1,6 @@
-//! Blocks on a small chain (`SPEC.md` L-*, B-4…B-7, B-9, H-4): what is built is valid, what is valid does
-//! what is said, nothing makes money but the reward, and a block that was changed is refused. One validator has
-//! contradicted itself, so a part of its bond burns.
+//! Fuzzes blocks on a small chain (`SPEC.md` L-*, B-4…B-7, B-9, H-4). Built blocks must be valid
+//! and have the expected effect, only rewards may create money, and modified blocks must be
+//! refused. One validator is an offender, to cover burning.
 
 use crate::network::{coins_of, genesis_coins, network};
 use crate::payments::{Coin, transaction};
@@ -17,9 +17,9 @@ use timecoin_protocol::ledger::{
 use timecoin_protocol::transaction::{OutPoint, Output, Transaction, Utxo};
 use timecoin_protocol::validator::{Height, Round};
 
-/// Most blocks of one run.
+/// Maximum number of blocks per run.
 const BLOCKS_MAX: usize = 12;
-/// Most candidates for one block.
+/// Maximum number of candidate transactions per block.
 const CANDIDATES_MAX: usize = 10;
 
 type Utxos = BTreeMap<OutPoint, Utxo>;
@@ -27,11 +27,11 @@ type Utxos = BTreeMap<OutPoint, Utxo>;
 struct Chain {
     state: ChainState,
     utxos: Utxos,
-    /// Everything that was ever there to be spent.
+    /// All outputs that ever existed.
     coins: Vec<Coin>,
 }
 
-/// Grows a chain as the bytes say.
+/// Builds a chain from a script.
 pub fn run(bytes: &[u8]) {
     let script = &mut Script::new(bytes);
     let offender = Offender { kind: EvidenceKind::DoublePrevote, height: Height(0) };
@@ -70,7 +70,8 @@ impl Chain {
         Arc::new(transaction)
     }
 
-    /// Of the last block, by any list of indices: signatures are not the ledger's.
+    /// Returns a commit of the last block with arbitrary signers. The ledger does not check
+    /// signatures.
     fn parent_commit(&self, script: &mut Script<'_>) -> Option<Commit> {
         let indices = (0..script.below(6)).map(|_| u16::from(script.byte() % 6));
         let signature = |validator| CommitSignature { validator, signature: Signature([0; 64]) };
@@ -87,7 +88,8 @@ impl Chain {
         apply_block(&self.state, &network().genesis.params, &self.utxos, block).expect("memory does not fail").ok()
     }
 
-    /// The UTXO set after the transfers of a block, by judging each candidate alone (B-7, B-9), and the units that burn (L-12).
+    /// Computes the expected UTXO set and burned units (L-12) by validating each candidate
+    /// separately (B-7, B-9).
     fn expected(&self, candidates: &[Arc<Transaction>], block: &Block) -> (Utxos, u64) {
         let (mut utxos, mut burned) = (self.utxos.clone(), 0);
         let later = ChainState { height: Height(self.state.height.0 + 1_000), ..self.state.clone() };
@@ -100,7 +102,7 @@ impl Chain {
                 judged.expect("memory does not fail")
             };
             let Ok(transfer) = valid_after(&self.state) else {
-                // Or the same transaction again, which spends what the first one spent.
+                // This may also be a duplicate, whose inputs are already spent.
                 continue;
             };
             assert_eq!(included.next(), Some(candidate.as_ref()), "a valid candidate was left out");
@@ -119,12 +121,12 @@ impl Chain {
         (utxos, burned)
     }
 
-    /// The header commits to everything; what differs from it is no block (B-5…B-7).
+    /// Checks that a block that differs from its header is refused (B-5…B-7).
     fn refuses_changed(&self, mut block: Block, script: &mut Script<'_>) {
         let original = block.clone();
         change(&mut block, script);
         if block.header.time_ms >= self.state.next_due_ms(&network().genesis.params) {
-            // Any later time would do.
+            // Undo this change, since any later time is valid.
             block.header.time_ms = original.header.time_ms;
         }
         if block != original {

@@ -1,13 +1,12 @@
-//! What coverage-guided fuzzing runs: bytes in, a panic if something does not hold.
+//! Coverage-guided fuzz targets. Each takes bytes and panics if an invariant fails.
 //!
-//! A target is a plain function of bytes, so three things can drive it: libFuzzer (`protocol/fuzz/run`, with
-//! the feature `libfuzzer`), the corpus in `protocol/fuzz/corpus` that `cargo test` replays, and a debugger.
-//! [`decode`] and [`text`] read what strangers send and people type; [`ledger_apply`] puts blocks on
-//! a small chain; [`engine_step`] plays everybody around one engine. Only the protocol is needed: no
-//! socket, file or clock.
+//! Targets are plain functions, so they run under libFuzzer (`protocol/fuzz/run`, feature
+//! `libfuzzer`), under `cargo test` with the corpus in `protocol/fuzz/corpus`, or in a debugger.
+//! [`decode`] and [`text`] parse untrusted input, [`ledger_apply`] builds a small chain, and
+//! [`engine_step`] drives one engine. None uses sockets, files or clocks.
 //!
-//! Modules, each depending only on those above it: [`script`], [`network`], [`payments`], [`decode`],
-//! [`text`], [`ledger_apply`], [`engine_step`].
+//! Modules, each depending only on those above it: [`script`], [`network`], [`payments`],
+//! [`decode`], [`text`], [`ledger_apply`], [`engine_step`].
 #![allow(
     clippy::panic,
     clippy::expect_used,
@@ -24,7 +23,7 @@ pub mod payments;
 pub mod script;
 pub mod text;
 
-/// A target: its name, which is that of its folder in `protocol/fuzz/corpus`, and what it does with bytes.
+/// A target's name, which is also its directory in `protocol/fuzz/corpus`, and its function.
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets.

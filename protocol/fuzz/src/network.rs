@@ -10,24 +10,24 @@ use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::transaction::{OutPoint, Output, Utxo};
 use timecoin_testkit::{Network, bond, coin, devnet};
 
-/// How many validators there are.
+/// Number of validators.
 pub const VALIDATORS: usize = 4;
-/// How many coins there are; coin `n` is of wallet `n`.
+/// Number of coins. Coin `n` belongs to wallet `n`.
 pub const COINS: usize = 8;
 /// Units of each coin: enough for a bond.
 pub const COIN_UNITS: u64 = 5_000 * UNITS_PER_TIME;
 
-/// The network, and who owns what in it.
+/// The network and its keys.
 #[derive(Debug)]
 pub struct World {
     network: Network,
     /// The UTXO set of genesis.
     pub utxos: BTreeMap<OutPoint, Utxo>,
-    /// A key that is nobody's.
+    /// A key without coins or a bond.
     pub stranger: SecretKey,
     /// Public keys of the wallets.
     pub wallets: Vec<PublicKey>,
-    /// Who owns what: wallets and validators.
+    /// The key of each wallet and validator, by owner.
     pub keys: BTreeMap<Owner, PublicKey>,
 }
 
@@ -62,19 +62,19 @@ fn make() -> World {
     }
 }
 
-/// The network.
+/// Returns the network.
 pub fn network() -> &'static World {
     static NETWORK: LazyLock<World> = LazyLock::new(make);
     &NETWORK
 }
 
-/// Outpoints and outputs of genesis.
+/// Returns the outpoints and outputs of genesis.
 #[must_use]
 pub fn genesis_coins() -> Vec<(OutPoint, Output)> {
     network().utxos.iter().map(|(outpoint, utxo)| (*outpoint, utxo.output)).collect()
 }
 
-/// The outputs of a transaction, as they can be spent.
+/// Returns a transaction's outputs with their outpoints.
 pub fn coins_of(txid: Txid, outputs: &[Output]) -> impl Iterator<Item = (OutPoint, Output)> + '_ {
     (0..).zip(outputs).map(move |(index, output)| (OutPoint { txid, index }, *output))
 }

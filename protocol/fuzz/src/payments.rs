@@ -1,5 +1,5 @@
-//! Transactions as a script wants them: most of them valid, some with one flaw. Their signatures
-//! are zeros: signatures are checked before the ledger and the engine see a transaction.
+//! Builds scripted transactions: mostly valid, some with one flaw. Their signatures are zeros,
+//! since neither the ledger nor the engine verifies them.
 
 use crate::network::network;
 use crate::script::Script;
@@ -11,13 +11,13 @@ use timecoin_protocol::keys::{PublicKey, Signature};
 use timecoin_protocol::ledger::COINBASE_INPUT;
 use timecoin_protocol::transaction::{Input, Lock, OutPoint, Output, Transaction, TransactionBody};
 
-/// An output that can be spent, or could be once.
+/// An output, spent or not.
 pub type Coin = (OutPoint, Output);
 
-/// Fee that is enough for any transaction of these.
+/// A fee high enough for any scripted transaction.
 const FEE_UNITS: u64 = 22_000;
 
-/// A lock for an output; of a withdrawal, `leaving` is the validator.
+/// Picks an output lock. For a withdrawal, `leaving` is the validator.
 fn lock(script: &mut Script<'_>, leaving: Option<PublicKey>) -> Lock {
     let network = network();
     let choice = script.byte();
@@ -31,7 +31,7 @@ fn lock(script: &mut Script<'_>, leaving: Option<PublicKey>) -> Lock {
     }
 }
 
-/// The keys that L-6 and L-7 ask for, in order.
+/// Returns the sorted signers: input owners (L-6) and validators of new bonds (L-7).
 fn signers(inputs: &[Coin], outputs: &[Output]) -> Vec<PublicKey> {
     let owners = inputs.iter().filter_map(|(_, output)| network().keys.get(output.lock.owner()).copied());
     let validators = outputs.iter().filter_map(|output| match output.lock {
@@ -42,7 +42,7 @@ fn signers(inputs: &[Coin], outputs: &[Output]) -> Vec<PublicKey> {
     keys.into_iter().collect()
 }
 
-/// One transaction that spends some of `coins`.
+/// Returns one transaction that spends some of `coins`.
 pub fn transaction(script: &mut Script<'_>, coins: &[Coin]) -> Transaction {
     let inputs: Vec<Coin> = (0..=script.below(3)).filter_map(|_| script.pick(coins)).collect();
     let leaving = inputs.iter().find_map(|(_, output)| match output.lock {
@@ -55,7 +55,7 @@ pub fn transaction(script: &mut Script<'_>, coins: &[Coin]) -> Transaction {
     let part = Amount(sum.saturating_sub(fee) / parts as u64);
     let outputs: Vec<Output> = (0..parts).map(|_| Output { amount: part, lock: lock(script, leaving) }).collect();
     let signers = signers(&inputs, &outputs);
-    // Another memo makes another transaction.
+    // A different memo yields a different txid.
     let memo = vec![script.byte() % 4];
     let inputs = inputs.into_iter().map(|(outpoint, output)| Input { outpoint, amount: output.amount }).collect();
     let mut body = TransactionBody { inputs, outputs, memo, signers };
@@ -66,7 +66,7 @@ pub fn transaction(script: &mut Script<'_>, coins: &[Coin]) -> Transaction {
     Transaction::new(body, signatures)
 }
 
-/// An input that no chain knows.
+/// Returns an input that does not exist.
 const fn unknown(txid: [u8; 32], index: u32) -> Input {
     Input { outpoint: OutPoint { txid: Txid(txid), index }, amount: Amount(FEE_UNITS) }
 }

@@ -1,7 +1,7 @@
-//! Bytes as a list of decisions. Every decision takes one byte, or few, from the front, so that a
-//! byte that libFuzzer changes, inserts or removes changes one decision and leaves the others.
+//! Interprets fuzzer bytes as a list of decisions. Each consumes one or a few bytes, so a small
+//! mutation changes only one decision.
 
-/// Numbers at which something usually changes.
+/// Boundary values.
 const EDGES: [u64; 12] = [
     u64::MAX,
     u64::MAX - 1,
@@ -22,50 +22,50 @@ const EDGES: [u64; 12] = [
 pub struct Script<'a>(&'a [u8]);
 
 impl<'a> Script<'a> {
-    /// Everything is still to be decided.
+    /// Creates a script from fuzzer input.
     #[must_use]
     pub const fn new(bytes: &'a [u8]) -> Self {
         Self(bytes)
     }
 
-    /// Whether nothing is left; then every decision is 0.
+    /// Returns whether the input is exhausted, after which every decision is 0.
     #[must_use]
     pub const fn is_over(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The next byte.
+    /// Returns the next byte.
     pub fn byte(&mut self) -> u8 {
         let Some((first, rest)) = self.0.split_first() else { return 0 };
         self.0 = rest;
         *first
     }
 
-    /// A number below `end`, which is above 0 and at most 256.
+    /// Returns a number below `end`, which is above 0 and at most 256.
     pub fn below(&mut self, end: usize) -> usize {
         usize::from(self.byte()) % end.max(1)
     }
 
-    /// Yes once in `odds` times.
+    /// Returns true one time in `odds`.
     pub fn rarely(&mut self, odds: u8) -> bool {
         self.byte() % odds == odds - 1
     }
 
-    /// One of `items`, if there is any. Of more than 256 one of the last.
+    /// Picks one of the last 256 `items`, if there are any.
     pub fn pick<T: Clone>(&mut self, items: &[T]) -> Option<T> {
         let recent = &items[items.len().saturating_sub(256)..];
         let at = self.below(recent.len());
         recent.get(at).cloned()
     }
 
-    /// Of the last eight of `items`, those that a byte has bits for.
+    /// Picks a subset of the last eight `items`, using one byte as a mask.
     pub fn some<T: Clone>(&mut self, items: &[T]) -> Vec<T> {
         let bits = self.byte();
         let recent = &items[items.len().saturating_sub(8)..];
         (0..8).zip(recent).filter(|(bit, _)| bits >> bit & 1 == 1).map(|(_, item)| item.clone()).collect()
     }
 
-    /// Any number, small ones and edges more often.
+    /// Picks any number, favouring small and boundary values.
     pub fn number(&mut self) -> u64 {
         match self.byte() {
             small @ 0..240 => small.into(),

@@ -1,5 +1,5 @@
-//! Texts that people type, paste and put into files: addresses, keys and hashes, genesis files,
-//! certificates (`SPEC.md` A-2, G-3, F-5). The first byte says which.
+//! Fuzzes text parsers: addresses, keys, hashes, genesis files and certificates
+//! (`SPEC.md` A-2, G-3, F-5). The first byte selects the parser.
 
 use crate::network::network;
 use core::fmt::{Debug, Display};
@@ -11,7 +11,7 @@ use timecoin_protocol::hash::{BlockHash, Txid};
 use timecoin_protocol::keys::{PublicKey, Signature};
 use timecoin_protocol::ledger::genesis_state;
 
-/// Reads a text and checks that what is read has one form.
+/// Parses a text and checks that the result has one canonical form.
 pub fn run(bytes: &[u8]) {
     let Some((kind, rest)) = bytes.split_first() else { return };
     let Ok(text) = core::str::from_utf8(rest) else { return };
@@ -48,7 +48,7 @@ fn hex<T: FromStr + Display + PartialEq + Debug>(text: &str) {
     assert_eq!(written.parse().ok(), Some(value));
 }
 
-/// G-3: what passes the check is a network that can start.
+/// Checks that any accepted genesis can start a network (G-3).
 fn genesis(text: &str) {
     let Ok(genesis) = serde_json::from_str::<Genesis>(text) else { return };
     let again = serde_json::to_string(&genesis).expect("a genesis can be written");
@@ -64,7 +64,7 @@ fn genesis(text: &str) {
     }
 }
 
-/// F-5: only a quorum's certificate holds, and nobody here has signed one.
+/// Checks that a certificate cannot be forged (F-5).
 fn certificate(text: &str) {
     let Ok(certificate) = serde_json::from_str::<Certificate>(text) else { return };
     let again = serde_json::to_string(&certificate).expect("a certificate can be written");

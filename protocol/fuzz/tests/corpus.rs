@@ -1,4 +1,4 @@
-//! The corpus, replayed without libFuzzer: whatever a target found once stays found, on every machine.
+//! Replays the corpus without libFuzzer, as a regression test on any machine.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
 use std::collections::BTreeSet;
@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 use timecoin_fuzz::decode::{DECODERS, judge};
 use timecoin_fuzz::{TARGETS, Target};
 
-/// Longest that one input may take, in seconds, on a slow machine; one takes milliseconds.
+/// Time limit per input on a slow machine, in seconds. Inputs normally take milliseconds.
 const INPUT_SECONDS_MAX: u64 = 20;
-/// Most files of one target in the repository.
+/// Maximum number of corpus files per target.
 const FILES_MAX: usize = 400;
-/// Most bytes of one target in the repository.
+/// Maximum corpus size per target, in bytes.
 const CORPUS_BYTES_MAX: usize = 512 * 1024;
 
 fn corpus(target: &str) -> Vec<(PathBuf, Vec<u8>)> {
@@ -57,8 +57,8 @@ fn nothing_in_the_corpus_of_engine_step_breaks_the_engine() {
     replay(TARGETS[3]);
 }
 
-/// A script that ends epochs by the usual way of heights and seals is in the corpus, so that libFuzzer finds what
-/// comes after one: with `TIMECOIN_WRITE_SEEDS=1` it is written.
+/// The corpus has a script that completes epochs, so that libFuzzer can explore beyond them.
+/// `TIMECOIN_WRITE_SEEDS=1` writes it.
 #[test]
 fn the_usual_heights_and_seals_end_epochs() {
     let payment = [6, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];

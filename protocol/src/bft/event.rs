@@ -5,7 +5,7 @@ use crate::hash::BlockHash;
 use crate::validator::{Round, ValidatorIndex};
 use alloc::vec::Vec;
 
-/// Where a validator is within a round.
+/// A validator's step within a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Step {
     /// Waiting for the proposal.
@@ -17,7 +17,7 @@ pub enum Step {
 }
 
 impl Step {
-    /// The step that a vote of `phase` leads to.
+    /// Returns the step that a vote of `phase` leads to.
     pub(super) const fn after(phase: BlockPhase) -> Self {
         match phase {
             BlockPhase::Prevote => Self::Prevote,
@@ -26,53 +26,52 @@ impl Step {
     }
 }
 
-/// An input of the agreement. All signatures and the proposers of proposals were checked before.
+/// An input to the agreement. The caller has already checked signatures and proposers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Event {
-    /// The height begins, or goes on after [`resume`](super::Agreement::resume). What is
-    /// handed in earlier is kept, but no rule fires before this. A second one changes nothing.
+    /// Starts the height, or continues it after [`resume`](super::Agreement::resume).
+    /// Earlier events are stored, but no rule fires before this one. Repeating it has no effect.
     Start,
-    /// The proposal of a round's proposer arrived and its content was judged; not before all of
-    /// the content is there. The same proposal may be handed in again with a better judgement
-    ///
+    /// A round's proposal has arrived in full and has been validated. It may be passed in again
+    /// once it becomes acceptable.
     Proposal {
         /// Its round.
         round: Round,
         /// The proposed block.
         block: BlockHash,
-        /// The earlier round it claims a quorum of prevotes in.
+        /// The earlier round in which a quorum is said to have prevoted the block.
         valid_round: Option<Round>,
-        /// Whether the block's content is valid at this height: the same answer on every node.
+        /// Whether the block is valid at this height. All nodes agree on this.
         valid: bool,
-        /// Whether this validator may prevote the block before a quorum has (B-11, B-12). A re-proposal that a quorum
-        /// prevoted does not ask for it.
+        /// Whether this validator may prevote the block before a quorum has (B-11, B-12). Ignored
+        /// for a re-proposal that a quorum prevoted.
         acceptable: bool,
     },
     /// A vote arrived (own votes included).
     Vote {
         /// Its round.
         round: Round,
-        /// Which vote.
+        /// Prevote or precommit.
         phase: BlockPhase,
-        /// For what.
+        /// The block voted for, or `None` for nil.
         block: Option<BlockHash>,
-        /// By whom.
+        /// The voter.
         voter: ValidatorIndex,
     },
-    /// Prevotes of `voters` for `block` arrived together, as proof of a re-proposal.
+    /// A proof of lock arrived: prevotes of `voters` for `block`.
     PrevoteProof {
         /// Their round.
         round: Round,
-        /// The block that all of them are for.
+        /// The prevoted block.
         block: BlockHash,
-        /// The validators that prevoted; repeated and unknown ones count nothing.
+        /// The validators that prevoted. Duplicates and unknown indices are ignored.
         voters: Vec<ValidatorIndex>,
     },
-    /// A timeout scheduled earlier ran out.
+    /// A scheduled timeout expired.
     Timeout {
-        /// Of which round.
+        /// Round of the timeout.
         round: Round,
-        /// Of which step.
+        /// Step of the timeout.
         step: Step,
     },
 }
@@ -80,53 +79,53 @@ pub enum Event {
 /// An output of the agreement, to be carried out by the engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// It is this validator's turn: propose `valid` again, together with the prevotes that prove
-    /// it ([`prevoters`](super::Agreement::prevoters), R-16), or a new block if there is none.
-    /// The proposal comes back as an [`Event::Proposal`].
+    /// Re-propose `valid` with its proof of lock
+    /// ([`prevoters`](super::Agreement::prevoters), R-16), or propose a new block if it is `None`.
+    /// Pass the proposal back as an [`Event::Proposal`].
     Propose {
         /// The round to propose in.
         round: Round,
         /// The round in which a quorum prevoted, and the block to propose again.
         valid: Option<(Round, BlockHash)>,
     },
-    /// Sign and send this vote, durably first together with
-    /// [`locks`](super::Agreement::locks) and, if their valid block changed, the prevotes of its
-    /// [`prevoters`](super::Agreement::prevoters). The machine has counted it already.
+    /// Sign, persist and send this vote, which is already counted. Persist the
+    /// [`locks`](super::Agreement::locks) with it and, if the valid block changed, the prevotes of
+    /// its [`prevoters`](super::Agreement::prevoters).
     Vote {
         /// The round.
         round: Round,
-        /// Which vote.
+        /// Prevote or precommit.
         phase: BlockPhase,
-        /// For what.
+        /// The block voted for, or `None` for nil.
         block: Option<BlockHash>,
     },
-    /// Come back with [`Event::Timeout`] after a time that grows with the round.
+    /// Deliver [`Event::Timeout`] after a delay that grows with the round.
     Schedule {
-        /// Of which round.
+        /// Round of the timeout.
         round: Round,
-        /// Of which step.
+        /// Step of the timeout.
         step: Step,
     },
-    /// A quorum precommitted `block` in `round`: decided. Comes once; no rule fires after it.
-    /// The block itself may have to be fetched.
+    /// A quorum precommitted `block` in `round`, which decides it. Emitted once; no rule fires
+    /// afterwards. The block itself may still have to be fetched.
     Decide {
         /// The round.
         round: Round,
         /// The block.
         block: BlockHash,
     },
-    /// The vote just handed in contradicts the one counted before. Comes once for each
-    /// voter, round and phase.
+    /// The latest vote contradicts one counted earlier. Emitted once per voter, round and
+    /// phase.
     Equivocation {
         /// The round.
         round: Round,
-        /// Which vote.
+        /// Prevote or precommit.
         phase: BlockPhase,
         /// The validator that signed both.
         voter: ValidatorIndex,
     },
-    /// The proposal just handed in contradicts the one kept of the same round. Comes once
-    /// for each round.
+    /// The latest proposal contradicts an earlier one of the same round. Emitted once per
+    /// round.
     ProposalEquivocation {
         /// The round; its proposer signed both.
         round: Round,

@@ -1,12 +1,12 @@
-//! Block agreement: Tendermint rounds as a table of rules (`SPEC.md` R-*; Buchman, Kwon,
-//! Milosevic, "The latest gossip on BFT consensus", arXiv 1807.04938, algorithm 1).
+//! Block agreement: Tendermint rounds as a table of rules (`SPEC.md` R-*; Buchman, Kwon, Milosevic,
+//! "The latest gossip on BFT consensus", arXiv 1807.04938, algorithm 1).
 //!
-//! A pure state machine for one height: it knows block hashes only. Whether a block is valid, how
-//! it travels, what is signed and made durable is the engine's business.
+//! This is a pure state machine for one height, and it sees only block hashes. The engine handles
+//! validation, transport, signing and persistence.
 //!
-//! An [`Event`] is first kept (`votes.rs`); then the rules (`rules.rs`) are tried until none
-//! fires, and each move they ask for changes the state and becomes [`Action`]s here. `SPEC.md`
-//! argues why all honest validators decide the same block, and that they do decide.
+//! Each [`Event`] is stored (`votes.rs`), then the rules (`rules.rs`) run until none fires. This
+//! file turns their moves into state changes and [`Action`]s. `SPEC.md` has the arguments for
+//! safety and liveness.
 
 mod event;
 mod rules;
@@ -24,8 +24,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use votes::{Kept, Proposed, RoundLog};
 
-/// Returns the length of a timeout of `round`, in milliseconds: `first_ms` in round 0, half of it more with each round,
-/// up to a limit.
+/// Returns the timeout for `round`, in milliseconds: `first_ms`, plus half of it per round, up to a
+/// limit.
 #[must_use]
 pub fn timeout_ms(first_ms: u64, round: Round) -> u64 {
     let grown = first_ms.saturating_add((first_ms / 2).saturating_mul(u64::from(round.0)));
@@ -45,7 +45,7 @@ enum Move {
     Decide(Round, BlockHash),
 }
 
-/// Which timeouts the current round has scheduled ("for the first time" in the paper).
+/// Timeouts already scheduled in the current round ("for the first time" in the paper).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Scheduled {
     prevote: bool,
@@ -64,24 +64,26 @@ pub struct Agreement {
     locks: Locks,
     scheduled: Scheduled,
     rounds: BTreeMap<Round, RoundLog>,
-    /// The highest round in which each validator was heard.
+    /// The highest round seen from each validator.
     latest: BTreeMap<ValidatorIndex, Round>,
     decided: Option<(Round, BlockHash)>,
 }
 
 impl Agreement {
-    /// Agreement at the height of `turns` among `validators`; `own` is this node's position, none for one that
-    /// only follows: it decides, but never votes or proposes.
+    /// Creates the agreement for the height of `turns`. `own` is this node's validator index, or
+    /// `None` for a follower, which decides but never votes or proposes.
     #[must_use]
     pub fn new(turns: Turns, validators: Arc<ValidatorSet>, own: Option<ValidatorIndex>) -> Self {
         Self::resume(turns, validators, own, Round(0), Locks::default())
     }
 
-    /// Continues after a restart in `round` with the locks of before. The caller then hands
-    /// in, in any order, its own earlier votes as [`Event::Vote`]s, its own earlier proposal of
-    /// this round as an [`Event::Proposal`], and the prevotes for the valid block of `locks` as an
-    /// [`Event::PrevoteProof`]; and last [`Event::Start`], which schedules the timeouts anew. What was voted in is never voted in again, what was proposed is not proposed
-    /// again; an own vote in a round above `round` moves the machine there.
+    /// Resumes in `round` after a restart, with the saved locks.
+    ///
+    /// The caller then replays, in any order, its own votes as [`Event::Vote`]s, its own proposal
+    /// of this round as an [`Event::Proposal`], and the prevotes for the valid block as an
+    /// [`Event::PrevoteProof`]. [`Event::Start`] comes last and reschedules the timeouts. Replayed
+    /// votes and proposals are never made again. A replayed vote from a later round advances the
+    /// agreement to that round.
     #[must_use]
     pub fn resume(
         turns: Turns,
@@ -106,14 +108,14 @@ impl Agreement {
         }
     }
 
-    /// Takes one event; every rule that fires is applied until none does.
+    /// Processes one event, applying rules until none fires.
     #[must_use]
     pub fn step(&mut self, event: Event) -> Vec<Action> {
         let mut actions = Vec::new();
         match event {
             Event::Start => self.start(&mut actions),
             Event::Proposal { round, block, valid_round, valid, acceptable } => {
-                // line 28 asks for a valid round below the proposal's: all nodes refuse another
+                // Line 28 requires the valid round to be below the proposal's round.
                 let valid = valid && valid_round.is_none_or(|valid_round| valid_round < round);
                 self.take_proposal(round, Proposed { block, valid_round, valid, acceptable }, &mut actions);
             }
@@ -130,30 +132,30 @@ impl Agreement {
         actions
     }
 
-    /// From here on it only follows: it decides, but never votes or proposes (D-15).
+    /// Switches to following: the agreement still decides, but never votes or proposes (D-15).
     pub const fn follow(&mut self) {
         self.own = None;
     }
 
-    /// Forgets who voted, and keeps what followed from it: for models, in which any quorum is as good as another.
+    /// Forgets the voters but keeps the results. Used by models, which treat all quorums alike.
     pub(crate) fn forget_voters(&mut self) {
         self.latest.clear();
         self.rounds.values_mut().for_each(RoundLog::forget_voters);
     }
 
-    /// Current round.
+    /// Returns the current round.
     #[must_use]
     pub const fn round(&self) -> Round {
         self.round
     }
 
-    /// Current step.
+    /// Returns the current step.
     #[must_use]
     pub const fn current_step(&self) -> Step {
         self.step
     }
 
-    /// Locked and valid blocks.
+    /// Returns the locked and valid blocks.
     #[must_use]
     pub const fn locks(&self) -> Locks {
         self.locks
@@ -171,14 +173,14 @@ impl Agreement {
         self.rounds.get(&round).is_some_and(|log| log.has_prevote_quorum(block, &self.validators))
     }
 
-    /// Returns those known to have prevoted `block` in `round`: whose prevotes go with a re-proposal
-    ///
+    /// Returns the validators known to have prevoted `block` in `round`. Their prevotes form the
+    /// proof of lock.
     #[must_use]
     pub fn prevoters(&self, round: Round, block: &BlockHash) -> BTreeSet<ValidatorIndex> {
         self.rounds.get(&round).map(|log| log.prevoters(block)).unwrap_or_default()
     }
 
-    /// Rounds in which a quorum is known to have prevoted the valid proposal, with its block; the latest first.
+    /// Returns each round and block whose valid proposal has a known prevote quorum, latest first.
     pub fn proven(&self) -> impl Iterator<Item = (Round, BlockHash)> {
         self.rounds.iter().rev().filter_map(|(round, log)| {
             let block = log.proposal().filter(|proposal| proposal.valid)?.block;
@@ -202,8 +204,8 @@ impl Agreement {
         self.validators.index_of(&self.validators.proposer(self.turns, round)?.key)
     }
 
-    /// Tries the table until no rule fires. It ends: each move leaves a step, enters a higher
-    /// round, or sets what its own guard asks to be unset.
+    /// Applies rules until none fires. This terminates because each move leaves a step, enters a
+    /// higher round or disables its own guard.
     fn settle(&mut self, actions: &mut Vec<Action>) {
         while self.is_running() {
             let Some(fired) = rules::RULES.iter().find_map(|rule| rule(self)) else {
@@ -250,7 +252,7 @@ impl Agreement {
         }
     }
 
-    /// R-2, line 11: begins the current round, or goes on in it where own votes leave off.
+    /// R-2, line 11: starts the current round, or resumes it after our last vote.
     fn enter(&mut self, actions: &mut Vec<Action>) {
         self.renew_valid();
         self.finish_round_below(actions);
@@ -268,8 +270,8 @@ impl Agreement {
         actions.push(Action::Schedule { round, step: Step::Propose });
     }
 
-    /// the valid block becomes that of the latest round below of which a quorum is known, whenever its prevotes came. A lock moves
-    /// only with a precommit.
+    /// takes the valid block from the latest earlier round with a known prevote quorum,
+    /// however late the prevotes arrived. Only a precommit moves the lock.
     fn renew_valid(&mut self) {
         let Some(latest) = self.proven().find(|(round, _)| *round < self.round) else { return };
         if self.locks.valid.is_none_or(|valid| valid.0 < latest.0) {
@@ -280,8 +282,9 @@ impl Agreement {
         }
     }
 
-    /// nil in each phase of the round below in which this validator has not voted. Others may be there still, and need
-    /// its vote to get on; whoever was faulty may not say again what once made a quorum of them.
+    /// votes nil in each phase of the previous round that this validator skipped. Others may
+    /// need the vote to leave that round, since a faulty validator may not repeat the votes that
+    /// completed our quorum.
     fn finish_round_below(&mut self, actions: &mut Vec<Action>) {
         let below = self.round.0.checked_sub(1).map(Round);
         let (Some(own), Some(round)) = (self.own, below) else {
@@ -297,7 +300,7 @@ impl Agreement {
         }
     }
 
-    /// Leaves the step by voting; a follower leaves it in silence.
+    /// Votes and advances to the next step. A follower advances without voting.
     fn vote(&mut self, phase: BlockPhase, block: Option<BlockHash>, actions: &mut Vec<Action>) {
         self.step = Step::after(phase);
         let Some(own) = self.own else {
@@ -343,7 +346,7 @@ impl Agreement {
             actions.push(Action::Equivocation { round, phase, voter });
         }
         if is_own && round == self.round {
-            // whoever cast it, this phase is voted in
+            // Our key has voted in this phase, so it must not vote in it again.
             self.step = self.step.max(Step::after(phase));
         }
     }
@@ -363,8 +366,8 @@ impl Agreement {
         *latest = round.max(*latest);
     }
 
-    /// Returns whether a message of `round` is kept. Before one is dropped, it may carry the
-    /// machine to a higher round.
+    /// Returns whether `round` is near enough to keep its messages. May first skip to a
+    /// higher round.
     fn reaches(&mut self, round: Round, actions: &mut Vec<Action>) -> bool {
         let is_near = |own: Round| round.0 <= own.0.saturating_add(ROUNDS_AHEAD_MAX);
         if !is_near(self.round) {

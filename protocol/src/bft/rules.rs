@@ -1,5 +1,5 @@
-//! The rules that fire by themselves, as a table of pure functions from the state to a move.
-//! Line numbers are those of algorithm 1 of arXiv 1807.04938.
+//! The agreement's rules, as a table of pure functions from the state to a move. Line numbers are
+//! those of algorithm 1 of arXiv 1807.04938.
 
 use super::event::Step;
 use super::votes::Proposed;
@@ -11,13 +11,13 @@ use alloc::vec::Vec;
 /// A guard: the move to make if the rule may fire.
 pub(super) type Rule = fn(&Agreement) -> Option<Move>;
 
-/// In the order in which they are tried. Locking comes before the timeouts of the same step, so
-/// that a validator with everything it needs schedules nothing.
+/// The rules, in the order they are tried. Locking precedes the timeouts of the same step, to avoid
+/// scheduling needless timeouts.
 pub(super) const RULES: [Rule; 8] =
     [decide, skip_rounds, prevote_new, prevote_again, lock, precommit_nil, await_prevotes, await_precommits];
 
-/// R-3, line 22: a new block. Unlike the paper, a valid block that this validator may not accept
-/// yet is waited for until the propose timeout.
+/// R-3, line 22: prevotes on a new block. Unlike the paper, waits until the propose timeout for a
+/// valid block to become acceptable.
 fn prevote_new(agreement: &Agreement) -> Option<Move> {
     let proposal = awaited_proposal(agreement).filter(|proposal| proposal.valid_round.is_none())?;
     match agreement.locks.locked {
@@ -48,7 +48,7 @@ fn awaited_proposal(agreement: &Agreement) -> Option<&Proposed> {
     (agreement.step == Step::Propose).then(|| agreement.log()?.proposal()).flatten()
 }
 
-/// R-5, line 34: a quorum prevoted, but not for one thing.
+/// R-5, line 34: a quorum prevoted, but the votes are split.
 fn await_prevotes(agreement: &Agreement) -> Option<Move> {
     let due = agreement.step == Step::Prevote && !agreement.scheduled.prevote;
     (due && agreement.log()?.has_prevotes(&agreement.validators)).then_some(Move::AwaitPrevotes)
@@ -67,7 +67,7 @@ fn precommit_nil(agreement: &Agreement) -> Option<Move> {
     (agreement.step == Step::Prevote && agreement.validators.is_quorum(nil)).then_some(Move::Precommit(None))
 }
 
-/// R-8, line 47: a quorum precommitted, but not one block.
+/// R-8, line 47: a quorum precommitted, but not for a single block.
 fn await_precommits(agreement: &Agreement) -> Option<Move> {
     let total = agreement.log()?.precommits().total();
     (!agreement.scheduled.precommit && agreement.validators.is_quorum(total)).then_some(Move::AwaitPrecommits)
@@ -82,7 +82,7 @@ fn decide(agreement: &Agreement) -> Option<Move> {
     })
 }
 
-/// R-11, line 55: the highest round that somebody honest has reached.
+/// R-11, line 55: skips to the highest round that an honest validator must have reached.
 fn skip_rounds(agreement: &Agreement) -> Option<Move> {
     let ahead = agreement.latest.iter().filter(|(_, round)| **round > agreement.round);
     let mut ahead: Vec<_> = ahead.map(|(voter, round)| (*round, agreement.weight_at(*voter))).collect();
@@ -97,8 +97,8 @@ fn skip_rounds(agreement: &Agreement) -> Option<Move> {
     None
 }
 
-/// R-12 (line 57), R-13 (line 61 and line 65): what a timeout does, if it is still of this round
-/// and step.
+/// R-12 (line 57), R-13 (line 61 and line 65): handles a timeout, unless its round or step has
+/// passed.
 pub(super) fn timeout(agreement: &Agreement, round: Round, step: Step) -> Option<Move> {
     match step {
         _ if round != agreement.round => None,

@@ -7,12 +7,12 @@ use crate::mutation::{Mutation, is_broken};
 use crate::validator::{Round, ValidatorIndex, ValidatorSet, Weight};
 use alloc::collections::{BTreeMap, BTreeSet};
 
-/// How a message compares with what was kept of its sender.
+/// Result of comparing a message with its sender's earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kept {
-    /// It is the first, or the same again, or a contradiction already reported.
+    /// The first message, a duplicate, or a contradiction that was already reported.
     Nothing,
-    /// It contradicts the first one, which stays.
+    /// The message contradicts the first one, which still counts.
     Contradiction,
 }
 
@@ -51,12 +51,12 @@ impl Tally {
         Kept::Contradiction
     }
 
-    /// Weight of the votes for `block`.
+    /// Returns the weight of the votes for `block`.
     pub(super) fn weight_of(&self, block: Option<BlockHash>) -> Weight {
         self.weights.get(&block).copied().unwrap_or_default()
     }
 
-    /// Weight of all votes.
+    /// Returns the weight of all votes.
     pub(super) const fn total(&self) -> Weight {
         self.total
     }
@@ -82,7 +82,7 @@ impl Tally {
     }
 }
 
-/// The proposal of a round, judged.
+/// A round's proposal and its validation result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Proposed {
     pub(super) block: BlockHash,
@@ -91,14 +91,14 @@ pub(super) struct Proposed {
     pub(super) acceptable: bool,
 }
 
-/// Prevotes that were handed in as one proof.
+/// A proof of lock: prevotes that arrived together.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Proof {
     block: BlockHash,
     voters: BTreeSet<ValidatorIndex>,
 }
 
-/// Everything kept of one round.
+/// All stored messages of one round.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct RoundLog {
     proposal: Option<Proposed>,
@@ -114,7 +114,7 @@ impl RoundLog {
         (self.prevotes, self.precommits, self.proof) = Default::default();
     }
 
-    /// Keeps the first proposal; the same one again can only improve its judgement.
+    /// Stores the first proposal. A duplicate can only improve its validation result.
     pub(super) fn propose(&mut self, new: Proposed) -> Kept {
         let first = self.proposal.get_or_insert(new);
         if (first.block, first.valid_round) == (new.block, new.valid_round) {
@@ -171,7 +171,7 @@ impl RoundLog {
         }
     }
 
-    /// Returns the step in which a validator is that has said this much.
+    /// Returns the step that `voter` has reached, judging by its votes.
     pub(super) fn step_of(&self, voter: ValidatorIndex) -> Step {
         if self.precommits.has(voter) {
             Step::Precommit
@@ -188,12 +188,12 @@ impl RoundLog {
             || self.proof.as_ref().is_some_and(|proof| proof.block == *block)
     }
 
-    /// Returns whether a quorum prevoted, whatever for.
+    /// Returns whether a quorum prevoted, for any blocks or nil.
     pub(super) fn has_prevotes(&self, validators: &ValidatorSet) -> bool {
         validators.is_quorum(self.prevotes.total()) || self.proof.is_some()
     }
 
-    /// Returns those known to have prevoted `block`, in order.
+    /// Returns the validators known to have prevoted `block`, in order.
     pub(super) fn prevoters(&self, block: &BlockHash) -> BTreeSet<ValidatorIndex> {
         let proven = self.proof.iter().filter(|proof| proof.block == *block).flat_map(|proof| &proof.voters);
         self.prevotes.voters_for(Some(*block)).chain(proven.copied()).collect()

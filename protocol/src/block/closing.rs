@@ -1,4 +1,4 @@
-//! What closes an epoch, as a header commits to it (`SPEC.md` E-5, X-6).
+//! The seals and evidence in a block that closes an epoch (`SPEC.md` E-5, X-6).
 
 use super::commit::{members_at, require_quorum};
 use super::{CommitError, Evidence};
@@ -10,7 +10,7 @@ use crate::mutation::{Mutation, is_broken};
 use crate::validator::{Epoch, Validator, ValidatorIndex, ValidatorSet};
 use alloc::vec::Vec;
 
-/// One seal of a closing block: the hash of its list stands for its transactions.
+/// A seal in a closing block, with its transaction list replaced by a hash.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct SealSignature {
     /// Position in the validator set of the block's epoch.
@@ -21,18 +21,18 @@ pub struct SealSignature {
     pub signature: Signature,
 }
 
-/// The part of a block that is not about money. Empty in an ordinary block; with seals the block closes its
-/// epoch.
+/// The seals and evidence of a block that closes its epoch. Empty in an ordinary block.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Closing {
-    /// Seals of a quorum, sorted by validator, none twice; or none.
+    /// Seals of a quorum, in strictly ascending order of validator. Empty in an ordinary block.
     pub seals: Vec<SealSignature>,
-    /// Evidence against validators that lose their vote with this block, sorted by offender, none twice.
+    /// Evidence against validators that lose their vote with this block, in strictly ascending
+    /// order of offender.
     pub evidence: Vec<Evidence>,
 }
 
 impl Closing {
-    /// Returns whether there is nothing in it.
+    /// Returns whether there are no seals and no evidence.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.seals.is_empty() && self.evidence.is_empty()
@@ -50,10 +50,11 @@ impl Closing {
         if self.is_empty() { Hash([0; 32]) } else { Hash(hash_of(Domain::Closing, self)) }
     }
 
-    /// Returns whether the seals are of distinct members, in order, and of a quorum. Costs no signature check.
+    /// Checks that the seals come from a quorum of distinct validators, in order, and returns those
+    /// validators. Does not verify signatures.
     ///
     /// # Errors
-    /// [`CommitError`] names the first defect.
+    /// [`CommitError`] describes the first problem.
     pub fn check_members<'a>(&self, validators: &'a ValidatorSet) -> Result<Vec<&'a Validator>, CommitError> {
         let positions = self.seals.iter().map(|seal| seal.validator);
         let members = members_at(validators, positions.clone())?;
@@ -63,10 +64,11 @@ impl Closing {
         Ok(members)
     }
 
-    /// Checks everything but the lists and the evidence, except the signatures that `known` vouches for. An ordinary block has nothing to check.
+    /// Verifies the seals, skipping signatures that `known` accepts. Does not check their lists or
+    /// the evidence. An ordinary block always passes.
     ///
     /// # Errors
-    /// [`CommitError`] names the first defect.
+    /// [`CommitError`] describes the first problem.
     pub fn verify_except(
         &self,
         epoch: Epoch,

@@ -26,11 +26,11 @@ pub struct Commit {
     pub round: Round,
     /// The block.
     pub block: BlockHash,
-    /// Precommits, sorted by validator, none twice.
+    /// Precommits, in strictly ascending order of validator.
     pub signatures: Vec<CommitSignature>,
 }
 
-/// Why a commit proves nothing.
+/// An error from verifying a commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommitError {
     /// Validators are not sorted and unique.
@@ -47,7 +47,7 @@ pub enum CommitError {
     NoQuorum {
         /// Weight of the precommits.
         found: Weight,
-        /// Least weight of a quorum.
+        /// Minimum weight of a quorum.
         needed: Weight,
     },
 }
@@ -59,11 +59,11 @@ impl Commit {
         Hash(hash_of(Domain::Commit, self))
     }
 
-    /// Checks everything (B-3) against the validators of the block's epoch. Which block it is
-    /// for, the caller compares with [`block`](Self::block) and [`height`](Self::height).
+    /// Verifies the commit against the validators of the block's epoch (B-3). The caller must check
+    /// [`block`](Self::block) and [`height`](Self::height).
     ///
     /// # Errors
-    /// [`CommitError`] names the first defect.
+    /// [`CommitError`] describes the first problem.
     pub fn verify(&self, epoch: Epoch, validators: &ValidatorSet, genesis: &GenesisHash) -> Result<(), CommitError> {
         self.verify_except(epoch, validators, genesis, |_| false)
     }
@@ -71,7 +71,7 @@ impl Commit {
     /// Like [`verify`](Self::verify), but skips the signature checks that `known` vouches for.
     ///
     /// # Errors
-    /// [`CommitError`] names the first defect.
+    /// [`CommitError`] describes the first problem.
     pub fn verify_except(
         &self,
         epoch: Epoch,
@@ -97,8 +97,8 @@ impl Commit {
         Ok(())
     }
 
-    /// Returns the validators that precommitted, in order. Everything that costs little is checked here, before any signature, so
-    /// that a worthless commit is refused at once.
+    /// Returns the validators that precommitted, in order. Runs all cheap checks, so that a bad
+    /// commit fails before signature verification.
     fn members<'a>(&self, validators: &'a ValidatorSet) -> Result<Vec<&'a Validator>, CommitError> {
         let positions = self.signatures.iter().map(|entry| entry.validator);
         let members = members_at(validators, positions.clone())?;
@@ -129,7 +129,7 @@ pub(super) fn require_quorum(
 
 #[cfg(test)]
 mod tests {
-    //! Rules: B-3.
+    //! Tests of commit verification (B-3).
 
     use super::super::BlockVote;
     use super::*;
@@ -139,7 +139,7 @@ mod tests {
     const EPOCH: Epoch = Epoch(2);
     const BLOCK: BlockHash = BlockHash([9; 32]);
 
-    /// A commit of the validators at `positions`, cut out of their precommits.
+    /// Builds a commit from the precommits of the validators at `positions`.
     fn commit(positions: &[u16]) -> Commit {
         let precommit = |position: &u16| {
             let key = &keys()[usize::from(*position) % 4];

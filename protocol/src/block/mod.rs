@@ -1,4 +1,4 @@
-//! Blocks, proposals and block votes (`SPEC.md` B-1…B-3), and evidence against those who sign contradictions.
+//! Blocks, proposals and block votes (`SPEC.md` B-1…B-3), and evidence of equivocation.
 
 mod closing;
 mod commit;
@@ -23,13 +23,13 @@ use alloc::vec::Vec;
 /// The header of a block (B-1); its hash is the block's hash.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub struct Header {
-    /// Hash of the block below; the genesis hash at height 1.
+    /// Hash of the parent block; the genesis hash at height 1.
     pub parent: BlockHash,
     /// Height of this block.
     pub height: Height,
     /// Epoch that this block belongs to.
     pub epoch: Epoch,
-    /// When it was proposed, in milliseconds since 1970 UTC.
+    /// Time of the proposal, in milliseconds since 1970 UTC.
     pub time_ms: u64,
     /// The proposer.
     pub proposer: PublicKey,
@@ -39,11 +39,11 @@ pub struct Header {
     pub utxo_set: Hash,
     /// Commitment to the validator set of the next height.
     pub next_validators: Hash,
-    /// Commitment to the other state that later blocks are judged by (B-8).
+    /// Commitment to the remaining state needed to validate later blocks (B-8).
     pub state: Hash,
-    /// Commitment to the commit of the block below; zeros at height 1.
+    /// Hash of the parent block's commit; zeros at height 1.
     pub parent_commit: Hash,
-    /// Commitment to what closes the epoch; zeros in an ordinary block (E-5).
+    /// Hash of the epoch's closing; zeros in an ordinary block (E-5).
     pub closing: Hash,
 }
 
@@ -72,16 +72,16 @@ impl Header {
 pub struct Block {
     /// The header, which commits to everything else.
     pub header: Header,
-    /// The commit of the block below; none at height 1.
+    /// The parent block's commit; `None` at height 1.
     pub parent_commit: Option<Commit>,
     /// The reward transaction; every node computes the same one.
     pub coinbase: TransactionBody,
     /// Transfers; each may spend outputs of those before it.
     pub transactions: Vec<Transaction>,
-    /// The closing of the epoch; nothing in an ordinary block.
+    /// The closing of the epoch; empty in an ordinary block.
     pub closing: Closing,
-    /// For each seal, in order, what it lists: numbers count the transfers of this block, then those of the
-    /// blocks before it since sealing began (E-5).
+    /// The transactions listed by each seal, in seal order. Bits index this block's transfers, then
+    /// those of earlier blocks since sealing began (E-5).
     pub listed: Vec<Bitmap>,
 }
 
@@ -95,7 +95,8 @@ impl Block {
         merkle_root(&leaves)
     }
 
-    /// Returns whether all but the signatures of transfers and `listed` is what the header commits to (B-1).
+    /// Returns whether the content matches the header (B-1). The header does not cover transfer
+    /// signatures or `listed`.
     #[must_use]
     pub fn matches_header(&self) -> bool {
         let txids: Vec<Txid> = self.transactions.iter().map(Transaction::txid).collect();
@@ -115,26 +116,26 @@ fn is_committed_to(
         && Block::transactions_root(coinbase, txids) == header.transactions_root
 }
 
-/// A block with txids in the place of transfers, as it is proposed (B-2).
+/// A block with txids instead of transfers, as it is proposed (B-2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct CompactBlock {
     /// The header, which commits to everything else.
     pub header: Header,
-    /// The commit of the block below; none at height 1.
+    /// The parent block's commit; `None` at height 1.
     pub parent_commit: Option<Commit>,
     /// The reward transaction.
     pub coinbase: TransactionBody,
     /// The transfers.
     pub txids: Vec<Txid>,
-    /// The closing of the epoch. The lists of its seals are known from the seals themselves.
+    /// The closing of the epoch. The transaction lists are omitted, since the seals carry them.
     pub closing: Closing,
 }
 
 impl CompactBlock {
-    /// Returns whether coinbase, txids, seals and parent commit are those that the header commits to (B-2).
+    /// Returns whether the coinbase, txids, seals and parent commit match the header (B-2).
     ///
-    /// A proposer signs the header alone. Where the rest does not match, whoever sent the message
-    /// is to blame, not the proposer, and the message must not take the place of the proposal.
+    /// A proposer signs only the header. A mismatch is therefore the sender's fault, and the
+    /// message must not displace the real proposal.
     #[must_use]
     pub fn matches_header(&self) -> bool {
         is_committed_to(&self.header, self.parent_commit.as_ref(), &self.closing, &self.coinbase, &self.txids)
@@ -150,8 +151,8 @@ pub struct CommittedBlock {
     pub commit: Commit,
 }
 
-/// Covers the signatures of all transfers and the evidence; the commit is checked against the validator set by
-/// [`Commit::verify`].
+/// Covers the signatures of all transfers and the evidence; the commit is checked against the
+/// validator set by [`Commit::verify`].
 impl Signed for CommittedBlock {
     fn signature_checks(&self, genesis: &GenesisHash, checks: &mut Vec<SignatureCheck>) {
         for transaction in &self.block.transactions {
@@ -165,7 +166,7 @@ impl Signed for CommittedBlock {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: B-1, B-2.
+    //! Tests of headers (B-1) and blocks (B-2).
 
     use super::*;
     use crate::keys::Signature;

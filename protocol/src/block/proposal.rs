@@ -21,24 +21,23 @@ struct SignedProposal {
 /// A signed proposal of a block for one round.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Proposal {
-    /// Round it is for; the height is the block's.
+    /// Round of the proposal. The height is in the block's header.
     pub round: Round,
     /// The earlier round in which a quorum prevoted this block, if it is a re-proposal.
     pub valid_round: Option<Round>,
-    /// Prevotes of a quorum for this block in `valid_round`, sorted by validator; empty without
-    /// one. The proposer's signature does not cover them: each stands for itself.
+    /// Proof of lock: a quorum's prevotes for this block in `valid_round`, sorted by
+    /// validator. Empty for a new block. Not covered by the proposer's signature.
     pub proof: Vec<CommitSignature>,
     /// The block.
     pub block: CompactBlock,
     /// The proposer of this round; differs from the header's proposer in a re-proposal.
     pub proposer: PublicKey,
-    /// Signature of that proposer.
+    /// The proposer's signature.
     pub signature: Signature,
 }
 
 impl Proposal {
-    /// Signs a proposal of a block: a new one, or one that a quorum prevoted in an earlier round,
-    /// with the prevotes that prove it.
+    /// Signs a proposal of a new block, or a re-proposal with its proof of lock.
     #[must_use]
     pub fn sign(
         round: Round,
@@ -54,16 +53,16 @@ impl Proposal {
         proposal
     }
 
-    /// Returns whether the block is the one that was signed, and the proof no longer than it can be (B-2). Nodes pass no other proposal
-    /// on: whoever sent it is to blame.
+    /// Returns whether the block matches its signed header and the proof is within its size
+    /// limit (B-2). Honest nodes forward only well-formed proposals.
     #[must_use]
     pub fn is_well_formed(&self) -> bool {
         let proof_max = if self.valid_round.is_some() { VALIDATORS_MAX } else { 0 };
         self.proof.len() <= proof_max && self.block.matches_header()
     }
 
-    /// Returns the signatures of the proof, to be checked; none if it can be no proof: prevotes of a quorum of `validators` for this block in
-    /// `valid_round`, sorted by validator. A new block needs no proof.
+    /// Returns the signature checks for the proof of lock, or `None` if it is not a sorted quorum
+    /// of `validators`. A new block needs no proof.
     #[must_use]
     pub fn proof_checks(&self, validators: &ValidatorSet, genesis: &GenesisHash) -> Option<Vec<SignatureCheck>> {
         let mut checks = Vec::new();

@@ -37,7 +37,7 @@ pub struct BlockVote {
     pub height: Height,
     /// Round voted in.
     pub round: Round,
-    /// Which vote.
+    /// Prevote or precommit.
     pub phase: BlockPhase,
     /// The block, or none ("nil").
     pub block: Option<BlockHash>,

@@ -1,8 +1,8 @@
 //! Inputs and outputs of the engine.
 //!
-//! A step may change memory at once, but nothing it decided leaves the node before it is durable:
-//! effects come out sealed in a [`Turn`](super::Turn), and only [`Turn::commit`](super::Turn::commit) opens it, after the journal
-//! has the records they depend on (`SPEC.md` D-1).
+//! A step changes memory at once, but its effects stay sealed in a [`Turn`](super::Turn).
+//! [`Turn::commit`](super::Turn::commit) releases them only after the journal has persisted the
+//! records they depend on (`SPEC.md` D-1).
 
 use crate::amount::Amount;
 use crate::block::{CommittedBlock, Evidence, Proposal};
@@ -17,44 +17,44 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// A moment: microseconds since 1970 UTC by the node's clock, never going back within a run.
+/// Microseconds since 1970 UTC by the node's clock. Monotonic within a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Time(pub u64);
 
 impl Time {
-    /// This moment, `millis` milliseconds later.
+    /// Returns this time plus `millis` milliseconds.
     #[must_use]
     pub const fn plus_ms(self, millis: u64) -> Self {
         Self(self.0.saturating_add(millis.saturating_mul(1_000)))
     }
 
-    /// Milliseconds since 1970 UTC.
+    /// Returns the milliseconds since 1970 UTC.
     #[must_use]
     pub const fn millis(self) -> u64 {
         self.0 / 1_000
     }
 
-    /// Microseconds since `earlier`; zero if that is later.
+    /// Returns the microseconds since `earlier`; zero if that is later.
     #[must_use]
     pub const fn micros_since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
     }
 }
 
-/// A connected peer, as the shell numbers them.
+/// Identifies a connected peer. Assigned by the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerTag(pub u64);
 /// A request that the engine made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
-/// Someone who waits for a reply: a peer's request, or a local caller.
+/// Identifies a peer request or a local caller waiting for a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplyTag(pub u64);
 /// A gossiped message that waits for a verdict before it is forwarded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GossipTag(pub u64);
 
-/// Where transactions came from.
+/// The origin of transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
     /// This node's own users: answered with [`Effect::Admission`], then gossiped.
@@ -63,35 +63,36 @@ pub enum Source {
     Gossip(PeerTag, GossipTag),
 }
 
-/// An input of the engine. Its signatures and sizes were checked before.
+/// An input to the engine, with signatures and sizes already checked.
 #[derive(Debug)]
 pub enum Input {
     /// New transactions. From [`Source::Local`]: exactly one.
     Transactions(Source, Vec<Verified<Transaction>>),
-    /// Would this transaction be admitted? Answered with [`Effect::Admission`]; nothing changes.
+    /// A dry run of admitting a transaction, answered with [`Effect::Admission`].
     Test(ReplyTag, Verified<Transaction>),
     /// Gossiped votes.
     Votes(PeerTag, Vec<Verified<Vote>>),
     /// A gossiped proposal.
     Proposal(PeerTag, Box<Verified<Proposal>>),
-    /// A peer's request. Those for blocks are answered from storage.
+    /// A peer's request. Block requests are answered from storage instead.
     Asked(PeerTag, ReplyTag, Request),
-    /// The answer to a [`Effect::Request`]. The signatures of transactions in blocks are checked, the commits of blocks not yet.
+    /// The response to an [`Effect::Request`]. In blocks, transaction signatures are already
+    /// verified, but commits are not.
     Answered(RequestId, PeerTag, Verified<Response>),
     /// A request that failed, timed out, or whose answer was malformed.
     Failed(RequestId),
-    /// Time has passed: the deadline of an earlier step, or nothing in particular.
+    /// Time has passed, whether or not a deadline was reached.
     Wake,
 }
 
-/// To whom a request goes.
+/// The recipient of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Destination {
     /// The node of this validator.
     Validator(PublicKey),
     /// This peer.
     Peer(PeerTag),
-    /// Any connected peer; another one each time.
+    /// Any connected peer, a different one each time.
     Any,
 }
 
@@ -102,9 +103,9 @@ pub enum Offence {
     InvalidTransaction,
     /// Sent a vote or proposal that no honest node sends.
     InvalidVote,
-    /// Sent blocks that are not what the network decided.
+    /// Sent blocks that the network did not decide.
     InvalidBlock,
-    /// Answered something else than was asked.
+    /// Sent a response that does not match the request.
     InvalidAnswer,
 }
 
@@ -113,13 +114,13 @@ pub enum Offence {
 pub enum Verdict {
     /// Forward it.
     Accept,
-    /// Do not forward it; nobody is to blame.
+    /// Drop it without penalty.
     Ignore,
-    /// Do not forward it, and score the sender down.
+    /// Drop it and lower the sender's score.
     Reject,
 }
 
-/// Why a transaction was not admitted.
+/// The reason a transaction was not admitted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// It breaks a ledger rule.
@@ -136,7 +137,7 @@ pub enum Refusal {
         /// The transaction that spends it.
         by: Txid,
     },
-    /// As many conflicting transactions as are kept exist already (P-3).
+    /// The pool already holds the maximum number of spends of this output (P-3).
     #[error("input {0} has two conflicting spends already")]
     TooManyConflicts(OutPoint),
     /// Too long a chain of unconfirmed ancestors.
@@ -150,7 +151,7 @@ pub enum Refusal {
         "the pool is full; it takes payments whose inputs are final, at a fee rate above {needed_milli} thousandths of a unit for each byte"
     )]
     PoolFull {
-        /// Fee rate to beat, in thousandths of a unit for each byte.
+        /// Fee rate to beat, in thousandths of a unit per byte.
         needed_milli: u64,
     },
     /// It is in the pool already.
@@ -174,23 +175,24 @@ pub struct Admitted {
     pub conflict: Option<Txid>,
 }
 
-/// How a transaction became final.
+/// The way a transaction became final.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Path {
     /// By a quorum of Commit votes.
     Votes,
-    /// By a block that carried it without one, and why it came to that.
+    /// By a block, without a finality certificate, for the given reason.
     Block(Fallback),
 }
 
-/// Why a transaction became final by a block and not by a finality certificate, as this node saw it.
+/// The reason a transaction became final by a block instead of a certificate, as seen by this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Fallback {
     /// It had a prepare certificate: the block was faster than the Commit votes.
     Certified,
-    /// A conflicting transaction was in the pool: the votes were split, or polls took longer than the block.
+    /// A conflicting transaction was in the pool: the votes were split, or polls took longer than
+    /// the block.
     Contested,
     /// No conflict was known, but too few votes had arrived.
     Silent,
@@ -198,7 +200,7 @@ pub enum Fallback {
     Unseen,
 }
 
-/// Why a transaction will never be final.
+/// The reason a transaction was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RejectReason {
     /// A conflicting transaction is final or in a block.
@@ -207,20 +209,21 @@ pub enum RejectReason {
     Ancestor(Txid),
     /// Pushed out of a full pool by transactions that pay more. It may be sent again.
     Evicted,
-    /// Waited too long for an input that nobody knows. It may be sent again.
+    /// Timed out waiting for an unknown input. It may be sent again.
     Expired,
-    /// It pays too little in the epoch that began.
+    /// Its fee is too low for the new epoch.
     Invalid(TransactionError),
 }
 
-/// Where a transaction stands.
+/// The status of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Status {
     /// In the pool, not yet voted for by this node.
     Pending,
     /// In the pool with a conflicting transaction.
     Contested(Txid),
-    /// A quorum prepared it: conflicting ones cannot become final in this epoch. It may be undecided again in the next.
+    /// A quorum prepared it: conflicting ones cannot become final in this epoch. It may be
+    /// undecided again in the next.
     Prepared,
     /// Final: no one can undo it.
     Final(Path),
@@ -230,18 +233,18 @@ pub enum Status {
     Rejected(RejectReason),
 }
 
-/// Votes for a transaction that is in no block yet, as far as this node has them.
+/// The votes this node has seen for a transaction that is not yet in a block.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Support {
     /// Validators that voted Prepare.
     pub prepared: Vec<PublicKey>,
     /// Validators that voted Commit.
     pub committed: Vec<PublicKey>,
-    /// Unknown transaction whose output this one spends; it enters the pool after that one (P-2).
+    /// An unknown parent that must enter the pool before this transaction can (P-2).
     pub missing_parent: Option<Txid>,
 }
 
-/// News for RPC, metrics and logs.
+/// An event for RPC, metrics and logs.
 #[derive(Clone, Debug)]
 pub enum Event {
     /// A transaction entered the pool.
@@ -250,16 +253,16 @@ pub enum Event {
         transaction: Arc<Transaction>,
         /// Its id, fee and size, and a conflict if there is one.
         admitted: Admitted,
-        /// When.
+        /// Time of the event.
         at: Time,
     },
     /// A transaction's status changed. `Committed` and `Rejected` take it out of the pool.
     Status {
-        /// Which.
+        /// The transaction's id.
         txid: Txid,
         /// Its new status.
         status: Status,
-        /// When.
+        /// Time of the event.
         at: Time,
     },
     /// A block was decided and applied.
@@ -271,29 +274,30 @@ pub enum Event {
     },
     /// An epoch began (E-7).
     Epoch {
-        /// Which.
+        /// The new epoch.
         epoch: Epoch,
         /// Height of its first block.
         start: Height,
     },
-    /// A final transaction is in no block although its epoch ended: more than a third of the weight is faulty (E-8).
+    /// A final transaction is in no block although its epoch ended: more than a third of the weight
+    /// is faulty (E-8).
     FinalityLost {
-        /// Which.
+        /// The transaction's id.
         txid: Txid,
         /// The epoch in which it was final.
         epoch: Epoch,
     },
-    /// There are two histories (T-4). The node must stop before any other effect of the turn leaves.
+    /// A fork was detected (T-4). The node must stop before releasing any other effect of the turn.
     Fork(super::Fork),
-    /// Block agreement moved on.
+    /// Block agreement entered a new round.
     Round {
         /// Height in progress.
         height: Height,
         /// Its round.
         round: Round,
     },
-    /// A validator signed two messages that contradict each other. Comes once for each such validator that has a vote
-    /// to lose, and again after a restart.
+    /// A validator signed two contradictory messages. Emitted once per validator that can
+    /// still be punished, and again after a restart.
     Evidence(Arc<Evidence>),
     /// The signing state changed (D-15, D-18).
     Signing(super::Signing),
@@ -308,7 +312,7 @@ pub struct Hold {
     pub reason: String,
 }
 
-/// An effect of a step outside of the engine.
+/// An action for the node to perform after a step.
 #[derive(Clone, Debug)]
 pub enum Effect {
     /// Gossip transactions.
@@ -325,8 +329,8 @@ pub enum Effect {
     Admission(ReplyTag, Result<Admitted, Refusal>),
     /// Forward a gossiped message, or not.
     Verdict(GossipTag, Verdict),
-    /// Score a peer down.
+    /// Penalize a peer.
     Penalty(PeerTag, Offence),
-    /// News.
+    /// Report an event.
     Event(Event),
 }

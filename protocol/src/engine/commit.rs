@@ -1,4 +1,4 @@
-//! Running the parts, and putting decided blocks on the chain (`SPEC.md` B-14, E-7).
+//! Runs the engine's components and applies decided blocks (`SPEC.md` B-14, E-7).
 
 use super::api::{Effect, Event, Time};
 use super::blocks::Decided;
@@ -7,7 +7,7 @@ use crate::validator::Round;
 use alloc::sync::Arc;
 
 impl<L: Ledger> Engine<L> {
-    /// Lets the blocks do what waits for its turn. A block that they decide is put on the chain; then they go on with the next height.
+    /// Runs queued block tasks, applying each decided block and continuing with the next height.
     pub(super) fn run(&mut self, now: Time, turn: &mut Turn) {
         self.tell_news(now);
         while self.chain.hold.is_none() {
@@ -17,14 +17,15 @@ impl<L: Ledger> Engine<L> {
         }
     }
 
-    /// Tells the blocks if a certificate or a body has arrived that they may wait for.
+    /// Notifies block agreement of newly arrived certificates or transactions.
     pub(super) fn tell_news(&mut self, now: Time) {
         if self.payments.take_news() {
             self.blocks.on_news(now);
         }
     }
 
-    /// Does what time made due at the height in progress: judges proposals again, begins the height, runs timeouts.
+    /// Runs the current height's timers: proposal re-evaluation, the start of the height, and
+    /// timeouts.
     pub(super) fn run_due(&mut self, now: Time, turn: &mut Turn) {
         if self.blocks.rejudge_if_due(now) {
             self.run(now, turn);

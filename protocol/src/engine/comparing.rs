@@ -1,10 +1,10 @@
-//! Comparing engines by `Hash`: for models, which visit each state once.
+//! Hashes engine state, so that model checkers visit each state once.
 
 use super::{Engine, Peers};
 use core::hash::{Hash, Hasher};
 use core::ops::{Deref, DerefMut};
 
-/// Settings are the same in engines that are compared, and the ledger follows from the chain.
+/// Omits the settings, which compared engines share, and the ledger, which follows from the chain.
 impl<L> Hash for Engine<L> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Self { tuning: _, chain, ledger: _, signer, detector, peers, payments, blocks, next_status } = self;
@@ -13,8 +13,9 @@ impl<L> Hash for Engine<L> {
 }
 
 impl<L> Engine<L> {
-    /// Forgets which validators voted and what peers were asked for. Engines that are equal afterwards go on alike where any
-    /// quorum is as good as another and requests get no answer. This engine itself cannot go on: its certificates are gone.
+    /// Forgets voter identities and outstanding requests, for comparing states. Engines that are
+    /// then equal behave alike if quorums are interchangeable and requests go unanswered. The
+    /// engine is unusable afterwards, because its certificates are gone.
     pub fn forget_voters(&mut self) {
         self.peers = Peers::default();
         self.payments.forget_voters();
@@ -22,7 +23,7 @@ impl<L> Engine<L> {
     }
 }
 
-/// A field that `Hash` passes over: it has no hash, or it follows from the fields beside it.
+/// A field skipped by `Hash`, because it cannot be hashed or is derived from other fields.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Unhashed<T>(pub T);
 

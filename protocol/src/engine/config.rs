@@ -1,4 +1,4 @@
-//! Configuration of the engine, and the numbers that it shows.
+//! The engine's configuration and gauges.
 
 use crate::genesis::Genesis;
 use crate::hash::BlockHash;
@@ -6,16 +6,16 @@ use crate::keys::SecretKey;
 use crate::snow::Sampling;
 use alloc::sync::Arc;
 
-/// Times and limits that are each node's own choice; none affects safety.
+/// Local timeouts and limits. None of them affects safety.
 #[derive(Clone, Debug)]
 pub struct Tuning {
-    /// Most transactions in the pool.
+    /// Maximum number of transactions in the pool.
     pub pool_transactions_max: usize,
-    /// Most bytes of encoded transactions in the pool.
+    /// Maximum total size of the transactions in the pool, in bytes.
     pub pool_bytes_max: usize,
-    /// Longest time that votes wait to leave in one batch, in milliseconds (F-6).
+    /// Maximum time that votes are held for batching, in milliseconds (F-6).
     pub vote_interval_ms: u64,
-    /// Polls about contested transactions in large sets of validators (S-7).
+    /// Sampling parameters for contested transactions in large validator sets (S-7).
     pub sampling: Sampling,
     /// First timeout of the propose step, in milliseconds.
     pub propose_timeout_ms: u64,
@@ -41,9 +41,9 @@ impl Default for Tuning {
 pub struct Config {
     /// The network.
     pub genesis: Arc<Genesis>,
-    /// The validator key; none for a node that only follows.
+    /// The validator key; `None` for a node that only follows.
     pub key: Option<SecretKey>,
-    /// Own choices.
+    /// Local timeouts and limits.
     pub tuning: Tuning,
     /// State of the key's vote history (D-14).
     pub past: super::Past,
@@ -57,25 +57,26 @@ pub struct Config {
 pub struct Gauges {
     /// Transactions in the pool.
     pub pool_transactions: usize,
-    /// Their bytes.
+    /// Total size of the transactions in the pool, in bytes.
     pub pool_bytes: usize,
-    /// Of these, final but not yet in a block.
+    /// Transactions that are final but not yet in a block.
     pub pool_final: usize,
-    /// Of these, with a conflict.
+    /// Transactions in the pool that have a conflict.
     pub pool_contested: usize,
-    /// Fee rate that a payment needs for a vote now (P-6); `None` if there is no room for any before the next block.
+    /// Fee rate that a payment needs for a vote now (P-6); `None` if there is no room for any
+    /// before the next block.
     pub vote_rate: Option<u64>,
-    /// Waiting for unknown inputs.
+    /// Transactions waiting for unknown inputs.
     pub orphans: usize,
-    /// Polls on the way.
+    /// Polls in flight.
     pub polls: usize,
     /// Last committed height.
     pub height: u64,
-    /// Hash of that block as shown in status lines.
+    /// Hash of the last committed block.
     pub tip: Option<BlockHash>,
-    /// Round of the height in progress.
+    /// Round of the current height.
     pub round: u32,
-    /// Epoch.
+    /// Current epoch.
     pub epoch: u64,
     /// Whether this node signs, and if not, why.
     pub signing: super::Signing,

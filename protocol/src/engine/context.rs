@@ -1,4 +1,4 @@
-//! The surroundings of a step: everything that the parts of the engine share.
+//! State shared by the engine's components during a step.
 
 use super::api::{Effect, Event, Status, Time};
 use super::detector::Detector;
@@ -15,7 +15,8 @@ use crate::transaction::{OutPoint, Transaction, Utxo};
 use crate::validator::{Epoch, Height, ValidatorSet};
 use alloc::sync::Arc;
 
-/// The network and the tip of its chain. Only the engine itself changes it, when a block is decided.
+/// The network and the tip of its chain. Only the engine itself changes it, when a block is
+/// decided.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Chain {
     pub genesis: GenesisHash,
@@ -46,7 +47,7 @@ impl Chain {
         }
     }
 
-    /// Puts a block on top.
+    /// Appends a block.
     pub fn push(&mut self, transactions: &[Transaction], delta: &BlockDelta) {
         self.state = delta.state.clone();
         self.known_blocks.note(&self.state);
@@ -96,8 +97,8 @@ impl Chain {
     }
 }
 
-/// When a step happens, the chain that it reads, and the services that it uses: signer, detector and peers. None of these
-/// calls back.
+/// The context of a step: the time, the chain, and the signer, detector and peer services. The
+/// services never call back.
 pub(super) struct StepContext<'a> {
     pub now: Time,
     pub chain: &'a Chain,
@@ -115,12 +116,13 @@ impl StepContext<'_> {
         self.now.millis().saturating_add_signed(self.chain.date_offset_ms)
     }
 
-    /// Adds a record that is durable before any effect of the turn leaves (D-1).
+    /// Adds a record to persist before any effect of the turn is released (D-1).
     pub fn record(&mut self, record: Record) {
         self.turn.record(record);
     }
 
-    /// Returns what was read from storage. If that failed the step fails as a whole, and `None` may mean anything.
+    /// Unwraps the result of a storage read. On error, returns `None` and makes the whole step
+    /// fail.
     pub fn read<T>(&mut self, read: Result<T, Unavailable>) -> Option<T> {
         self.turn.note(read)
     }

@@ -1,5 +1,5 @@
-//! The detector of validators that contradict themselves (`SPEC.md` X-3…X-6): the other parts show it pairs of signed
-//! messages; it keeps the proof until that is in a block.
+//! Detects equivocation (`SPEC.md` X-3…X-6). Other components pass in pairs of signed messages, and
+//! the detector holds any evidence until it is in a block.
 
 use super::api::{Effect, Event, Offence};
 use super::context::StepContext;
@@ -16,12 +16,12 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Evidence that is in no block yet.
+/// Evidence that is not yet in a block.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Detector {
     /// The first evidence against each validator that still has something to lose.
     held: BTreeMap<PublicKey, Arc<Evidence>>,
-    /// The number that stands for each of these validators in the bitmaps of X-5.
+    /// The offenders, by their index in status bitmaps.
     numbers: BTreeMap<usize, PublicKey>,
     bytes: usize,
 }
@@ -32,7 +32,7 @@ impl Detector {
         self.held.values()
     }
 
-    /// Returns the sizes where at most `accusable` validators have something to lose.
+    /// Returns usage and limits, given that at most `accusable` validators can be punished.
     pub fn kept(&self, accusable: usize) -> [Kept; 2] {
         [
             Kept::new("pieces of evidence", self.held.len(), accusable),
@@ -40,7 +40,8 @@ impl Detector {
         ]
     }
 
-    /// Keeps evidence if it is the first against a validator that has something to lose, and there is room.
+    /// Keeps evidence if it is the first against a validator that has something to lose, and there
+    /// is room.
     pub fn hold(&mut self, evidence: Arc<Evidence>, state: &ChainState) -> bool {
         let (offender, bytes) = (evidence.offender(), evidence.bytes());
         let fits = self.bytes.saturating_add(bytes) <= EVIDENCE_HELD_BYTES_MAX;
@@ -58,7 +59,8 @@ impl Detector {
         state.is_accusable(key) && !self.held.contains_key(key)
     }
 
-    /// Forgets evidence against validators that have nothing to lose any more: it is in a block, or they left with their money.
+    /// Drops evidence against validators that were punished in a block or have withdrawn their
+    /// money.
     pub fn note_block(&mut self, state: &ChainState) {
         self.held.retain(|offender, _| state.is_accusable(offender));
         self.bytes = self.held.values().map(|evidence| evidence.bytes()).sum();
@@ -73,16 +75,17 @@ impl Detector {
         }
     }
 
-    /// Returns the evidence for a proposal of this node, the shortest first, so that most offenders fit.
+    /// Returns the evidence to propose, shortest first to fit as many offenders as possible.
     pub fn for_block(&self) -> Vec<Arc<Evidence>> {
         let mut held: Vec<Arc<Evidence>> = self.held().cloned().collect();
         held.sort_by_key(|evidence| evidence.bytes());
         held
     }
 
-    /// Returns whether both signatures of each piece of evidence in a proposal hold; what is held was checked before.
+    /// Returns whether all evidence in a proposal has valid signatures. Skips evidence
+    /// verified earlier.
     pub fn is_valid(&self, closing: &Closing, genesis: &GenesisHash) -> bool {
-        let is_bounded = closing.evidence.len() <= CLOSING_EVIDENCE_MAX; // before anything that costs time
+        let is_bounded = closing.evidence.len() <= CLOSING_EVIDENCE_MAX; // cheap check first
         is_bounded
             && closing.evidence.iter().all(|piece| {
                 let is_held = self.held.get(&piece.offender()).is_some_and(|held| **held == *piece);
@@ -90,7 +93,8 @@ impl Detector {
             })
     }
 
-    /// Returns the bitmap of a status request: the validators against whom this node has evidence.
+    /// Returns the bitmap of a status request: the validators against whom this node has
+    /// evidence.
     pub fn offenders(&self) -> Bitmap {
         self.numbers.keys().copied().collect()
     }
@@ -109,9 +113,9 @@ impl StepContext<'_> {
         self.detector.would_accuse(key, &self.chain.state)
     }
 
-    /// Keeps evidence that this node found itself, durably, and gossips it.
+    /// Persists and gossips evidence found by this node.
     pub fn accuse(&mut self, evidence: Evidence) {
-        // A node says nothing that it cannot prove, whatever it was told.
+        // Never publish evidence that does not verify.
         if !self.would_accuse(&evidence.offender()) || evidence.verify(&self.chain.genesis).is_err() {
             return;
         }
@@ -130,7 +134,7 @@ impl StepContext<'_> {
         is_held
     }
 
-    /// Takes evidence from a peer whose signatures were checked. The shell forwards it (N-13).
+    /// Handles verified evidence from a peer. The node takes care of forwarding it (N-13).
     pub fn on_evidence(&mut self, peer: PeerTag, evidence: &Arc<Evidence>) {
         if evidence.check().is_ok() {
             self.hold_evidence(evidence);
@@ -139,14 +143,14 @@ impl StepContext<'_> {
         }
     }
 
-    /// Compares two block votes of one validator; nothing is wrong if they agree, or are about different things.
+    /// Accuses the voter if two block votes contradict each other.
     pub fn compare_block_votes(&mut self, one: &BlockVote, other: &BlockVote) {
         if let Some(evidence) = TwoBlockVotes::of(one, other) {
             self.accuse(Evidence::BlockVotes(evidence));
         }
     }
 
-    /// Compares two proposals of one round.
+    /// Accuses the proposer if two proposals contradict each other.
     pub fn compare_proposals(&mut self, one: &Proposal, other: &Proposal) {
         if let Some(evidence) = TwoProposals::of(one, other) {
             self.accuse(Evidence::Proposals(evidence));

@@ -1,4 +1,5 @@
-//! Blocks that others decided (`SPEC.md` N-22): judged by a commit (B-3) and by the ledger rules (B-5), and put on the chain.
+//! Applies blocks fetched from peers (`SPEC.md` N-22), after checking their commits (B-3) and the
+//! ledger rules (B-5).
 
 use super::api::{Hold, Time};
 use super::context::Chain;
@@ -17,8 +18,8 @@ impl<L: Ledger> Engine<L> {
         self.chain.hold.as_ref()
     }
 
-    /// Judges the block at which an earlier run held, and holds if it still breaks the rules (N-24).
-    /// Call it after [`restore`](Self::restore) and before [`start`](Self::start).
+    /// Judges the block at which an earlier run held, and holds if it still breaks the
+    /// rules (N-24). Call it after [`restore`](Self::restore) and before [`start`](Self::start).
     ///
     /// # Errors
     /// Storage failed.
@@ -34,7 +35,7 @@ impl<L: Ledger> Engine<L> {
         Ok(())
     }
 
-    /// Puts the next blocks on the chain that a peer gave: those of one answer, so that no turn takes long.
+    /// Applies the next fetched blocks, one response at a time to keep turns short.
     pub(super) fn take_given_blocks(&mut self, now: Time, turn: &mut Turn) {
         if self.chain.hold.is_some() {
             return;
@@ -46,7 +47,7 @@ impl<L: Ledger> Engine<L> {
         self.run(now, turn);
     }
 
-    /// Puts consecutive blocks on the chain. Returns whether they are what the network decided.
+    /// Applies consecutive blocks. Returns whether the network really decided them.
     fn follow(&mut self, mut blocks: Vec<Arc<CommittedBlock>>, now: Time, turn: &mut Turn) -> bool {
         while !blocks.is_empty() {
             let closing = blocks.iter().position(|block| block.block.header.closes_epoch());
@@ -60,7 +61,8 @@ impl<L: Ledger> Engine<L> {
         true
     }
 
-    /// Puts the next block on the chain, whose commit is valid. Returns whether it keeps the rules and follows the own last block.
+    /// Applies the next block, whose commit is verified. Returns whether it is valid and extends
+    /// our tip.
     fn follow_block(&mut self, block: Arc<CommittedBlock>, now: Time, turn: &mut Turn) -> bool {
         let (_, blocks, mut cx) = self.parts(now, turn);
         if cx.is_of_other_history(block.commit.block, block.block.header.parent) {
@@ -86,10 +88,12 @@ impl<L: Ledger> Engine<L> {
     }
 }
 
-/// Returns consecutive blocks of the epoch in progress with commits that are valid (B-3), or `None` if the network did not decide them.
+/// Returns consecutive blocks of the current epoch with valid commits (B-3), or `None` if the
+/// network did not decide them.
 ///
-/// Signatures are checked of the last commit alone. Its quorum found the block valid, and with it the commit of the block below (B-5), to which the
-/// header commits. So each block below is proven, and gets the commit that the next one has of it.
+/// Only the last commit's signatures are verified. Its quorum validated the block, including the
+/// parent commit (B-5). By induction this proves every earlier block, which takes its commit from
+/// its child.
 fn with_proven_commits(blocks: Vec<Arc<CommittedBlock>>, chain: &Chain) -> Option<Vec<Arc<CommittedBlock>>> {
     let mut proven: Vec<Arc<CommittedBlock>> = Vec::with_capacity(blocks.len());
     for block in blocks.into_iter().rev() {

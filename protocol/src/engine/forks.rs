@@ -1,5 +1,6 @@
-//! Fork detection (`SPEC.md` T-2, T-4): this node compares its blocks with those of peers and with checkpoints. An
-//! unproven claim only makes it ask for the block; a valid commit for another block stops the node.
+//! Fork detection (`SPEC.md` T-2, T-4): this node compares its blocks with those of peers and with
+//! checkpoints. An unproven claim only makes it ask for the block; a valid commit for another block
+//! stops the node.
 
 use super::api::{Effect, Event, PeerTag};
 use super::context::StepContext;
@@ -13,10 +14,10 @@ use crate::validator::{Epoch, Height, ValidatorSet};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-/// Proof that there are two histories, of which this node cannot tell the right one (T-4).
+/// Proof of two conflicting histories that this node cannot choose between (T-4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fork {
-    /// Height at which they differ, or a height above that.
+    /// A height at or above the point where the histories diverge.
     pub height: Height,
     /// The block of this node's chain or checkpoint.
     pub own: BlockHash,
@@ -24,11 +25,11 @@ pub struct Fork {
     pub other: BlockHash,
 }
 
-/// Blocks that those of peers are compared with.
+/// Block hashes to compare with those of peers.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct KnownBlocks {
     checkpoints: Vec<Checkpoint>,
-    /// Latest blocks of the own chain.
+    /// Latest blocks of our chain.
     recent: BTreeMap<Height, BlockHash>,
 }
 
@@ -58,13 +59,14 @@ impl KnownBlocks {
 }
 
 impl<L: Ledger> Engine<L> {
-    /// Sets the blocks that are known to be on the chain (T-2). Call it before [`start`](Self::start).
+    /// Sets the blocks that are known to be on the chain (T-2). Call it before
+    /// [`start`](Self::start).
     pub fn set_checkpoints(&mut self, checkpoints: Vec<Checkpoint>) {
         self.chain.known_blocks.checkpoints = checkpoints;
     }
 }
 
-/// Returns the validators that decided a recent block, with their epoch, as far as they are known still.
+/// Returns the epoch and validators that decided a recent block, if still known.
 fn deciders(state: &ChainState, height: Height) -> Option<(Epoch, &ValidatorSet)> {
     if height >= state.epoch_start {
         Some((state.epoch, &state.validators))
@@ -74,7 +76,7 @@ fn deciders(state: &ChainState, height: Height) -> Option<(Epoch, &ValidatorSet)
 }
 
 impl StepContext<'_> {
-    /// Asks a peer for its last block if that is another one than the own block at this height.
+    /// Requests a peer's tip block if it differs from our block at that height.
     pub fn compare_tip(&mut self, peer: PeerTag, tip: Height, hash: BlockHash) {
         let own = self.chain.known_blocks.recent.get(&tip);
         if own.is_some_and(|own| *own != hash) && deciders(&self.chain.state, tip).is_some() {
@@ -82,7 +84,8 @@ impl StepContext<'_> {
         }
     }
 
-    /// Compares a block at a height that this node has decided with its own. Returns whether an honest peer can have sent it.
+    /// Compares a peer's block with ours at the same height. Returns whether an honest peer could
+    /// have sent it.
     pub fn compare_block(&mut self, block: &CommittedBlock) -> bool {
         let (height, hash) = (block.block.header.height, block.block.header.hash());
         let chain = self.chain;
@@ -94,7 +97,7 @@ impl StepContext<'_> {
         is_proof && self.report_fork(Fork { height, own: *own, other: hash })
     }
 
-    /// Returns whether a decided block at the next height belongs to another history than this node's chain or a checkpoint.
+    /// Returns whether a decided block at the next height conflicts with our chain or a checkpoint.
     pub fn is_of_other_history(&mut self, hash: BlockHash, parent: BlockHash) -> bool {
         let (height, tip) = (self.chain.state.height, self.chain.state.hash);
         if parent != tip {

@@ -1,16 +1,16 @@
-//! How much an engine keeps of everything that others can make grow, each with its bound: for operators,
-//! and for simulations, which compare the two after every turn.
+//! Usage and limit of each engine collection that peers can grow. Operators see these, and
+//! simulations check them after every turn.
 
 use super::{Engine, Ledger};
 
-/// Something that is kept, and the most of it that there may be at the end of a turn.
+/// The size of a collection, and its limit at the end of a turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Kept {
     /// Description, with the unit.
     pub what: &'static str,
-    /// How much there is.
+    /// Current size.
     pub count: usize,
-    /// How much there may be.
+    /// Maximum size.
     pub most: usize,
 }
 
@@ -27,7 +27,8 @@ impl Kept {
 }
 
 impl<L: Ledger> Engine<L> {
-    /// Returns everything with a bound of its own: in `bounds`, in the tuning, or that the number of validators and rounds sets.
+    /// Returns the usage of every bounded collection. Limits come from `bounds`, the tuning, or the
+    /// number of validators and rounds.
     pub fn kept(&self) -> impl Iterator<Item = Kept> {
         let members = self.validators().len();
         let state = &self.chain.state;
@@ -37,7 +38,7 @@ impl<L: Ledger> Engine<L> {
         chain.chain(parts).chain(self.detector.kept(accusable))
     }
 
-    /// Returns the number of requests of this node that have neither been answered nor failed.
+    /// Returns the number of outgoing requests in flight.
     #[must_use]
     pub fn requests_on_the_way(&self) -> usize {
         self.peers.on_the_way()

@@ -1,4 +1,4 @@
-//! A ledger that is nowhere but in memory: for tests, models and fuzzing, which need no other.
+//! An in-memory ledger for tests, models and fuzzing.
 
 use super::Ledger;
 use crate::hash::Txid;
@@ -9,7 +9,8 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use core::fmt;
 
-/// All unspent outputs, and the height of every transaction that is in a block. It never fails, and it grows with the chain.
+/// All unspent outputs, and the height of every transaction that is in a block. It never fails, and
+/// it grows with the chain.
 #[derive(Clone, Default)]
 pub struct MemoryLedger {
     utxos: BTreeMap<OutPoint, Utxo>,
@@ -17,7 +18,7 @@ pub struct MemoryLedger {
 }
 
 impl MemoryLedger {
-    /// With these outputs unspent, and no block.
+    /// Creates a ledger with the given unspent outputs and no blocks.
     pub fn new(utxos: impl IntoIterator<Item = (OutPoint, Utxo)>) -> Self {
         Self { utxos: utxos.into_iter().collect(), heights: BTreeMap::new() }
     }
@@ -28,7 +29,7 @@ impl MemoryLedger {
     }
 }
 
-/// Counts alone: what is in it follows from the chain.
+/// Prints only counts, since the content follows from the chain.
 impl fmt::Debug for MemoryLedger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "MemoryLedger({} unspent, {} committed)", self.utxos.len(), self.heights.len())

@@ -1,4 +1,4 @@
-//! Messages of peers (`SPEC.md` N-5, N-6, N-20…N-23): each goes to the part that it is for, and requests are answered.
+//! Dispatches peer messages and answers requests (`SPEC.md` N-5, N-6, N-20…N-23).
 
 use super::api::{Destination, Effect, Offence, ReplyTag, Time};
 use super::context::StepContext;
@@ -14,16 +14,16 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Bytes of a list that fit a response, with its framing.
+/// Maximum size of a list in a response, in bytes, leaving room for framing.
 const RESPONSE_LIST_BYTES_MAX: usize = RESPONSE_BYTES_MAX - 1024;
-/// Time between two questions for a peer's status, in milliseconds.
+/// Interval between status requests, in milliseconds.
 const STATUS_INTERVAL_MS: u64 = 500;
-/// The same while a height needs more than one round, since somebody may lack what the next proposer must know, and while this node
-/// fetches blocks, to find all that have them.
+/// Shorter status interval, in milliseconds. Used after round 0, to spread proofs of lock,
+/// and while fetching blocks, to find all peers that have them.
 const STATUS_INTERVAL_BUSY_MS: u64 = 200;
 
 impl<L: Ledger> Engine<L> {
-    /// Takes gossiped votes.
+    /// Handles gossiped votes.
     pub(super) fn on_votes(&mut self, peer: PeerTag, votes: Vec<Verified<Vote>>, now: Time, turn: &mut Turn) {
         let (payments, blocks, mut cx) = self.parts(now, turn);
         for vote in votes {
@@ -36,7 +36,7 @@ impl<L: Ledger> Engine<L> {
         }
     }
 
-    /// Takes the answer to a request of this node.
+    /// Handles the response to one of our requests.
     pub(super) fn on_answered(
         &mut self,
         id: RequestId,
@@ -65,7 +65,8 @@ impl<L: Ledger> Engine<L> {
                 }
             }
             (Purpose::OwnSignatures(validator), Response::Status(status)) => {
-                // Its messages take the usual way, which detects unknown own signatures (D-17).
+                // Process its messages as usual, which detects unknown signatures by our
+                // key (D-17).
                 let (epoch, tip) = (status.epoch, status.tip);
                 cx.behind(tip, peer);
                 cx.compare_tip(peer, tip, status.hash);
@@ -79,7 +80,7 @@ impl<L: Ledger> Engine<L> {
         }
     }
 
-    /// Notes that a request of this node failed.
+    /// Handles the failure of one of our requests.
     pub(super) fn on_failed(&mut self, id: RequestId, now: Time, turn: &mut Turn) {
         let (payments, _, mut cx) = self.parts(now, turn);
         if let Some(purpose) = cx.peers.take(id) {
@@ -87,7 +88,7 @@ impl<L: Ledger> Engine<L> {
         }
     }
 
-    /// Answers a request of a peer.
+    /// Answers a peer's request.
     pub(super) fn on_asked(&mut self, peer: PeerTag, tag: ReplyTag, request: Request, now: Time, turn: &mut Turn) {
         let (payments, blocks, mut cx) = self.parts(now, turn);
         let response = match request {
@@ -104,17 +105,18 @@ impl<L: Ledger> Engine<L> {
                 Response::Certificates(fitting(found.into_iter(), RESPONSE_LIST_BYTES_MAX).collect())
             }
             Request::Status(request) => Response::Status(match &request.voter {
-                Some(voter) => status_about(voter, payments, blocks, &cx), // D-18
+                // Signature recovery (D-18).
+                Some(voter) => status_about(voter, payments, blocks, &cx),
                 None => status_for(&request, blocks, &cx),
             }),
-            // The shell answers these from storage.
+            // The node answers these from storage.
             Request::Blocks(_) => Response::Blocks(Vec::new()),
             Request::Snapshot(_) => Response::Snapshot(SnapshotPiece::Outputs(Vec::new())),
         };
         cx.effect(Effect::Respond(tag, response));
     }
 
-    /// Asks some peer for its status, now and then (N-22).
+    /// Periodically asks a peer for its status (N-22).
     pub(super) fn request_status(&mut self, now: Time, turn: &mut Turn) {
         if now < self.next_status {
             return;
@@ -127,7 +129,7 @@ impl<L: Ledger> Engine<L> {
     }
 }
 
-/// Takes the messages in the status of a peer.
+/// Handles the messages in a peer's status.
 fn on_status(
     peer: PeerTag,
     status: StatusResponse,
@@ -153,7 +155,7 @@ fn on_status(
     }
 }
 
-/// Takes transactions that this node asked for. Refused or not, a proposal may need them.
+/// Handles requested transactions. A proposal may need them even if the pool refuses them.
 fn on_bodies(
     peer: PeerTag,
     asked: &BTreeSet<Txid>,
@@ -173,7 +175,8 @@ fn on_bodies(
     }
 }
 
-/// Goes on without an answer. Bodies, the status and decided blocks are asked for again when their time comes.
+/// Handles an unanswered request. Requests for transactions, status and blocks are retried when
+/// due.
 fn on_unanswered(id: RequestId, purpose: &Purpose, payments: &mut Payments, cx: &mut StepContext<'_>) {
     match purpose {
         Purpose::Poll => payments.on_poll_failure(id, cx),
@@ -183,7 +186,7 @@ fn on_unanswered(id: RequestId, purpose: &Purpose, payments: &mut Payments, cx: 
     }
 }
 
-/// Returns where this node is, and what it knows of the height in progress that the peer may lack (N-6).
+/// Returns this node's tip, and the messages of the current height that the peer may lack (N-6).
 fn status_for(request: &StatusRequest, blocks: &Blocks, cx: &StepContext<'_>) -> StatusResponse {
     let state = &cx.chain.state;
     let mut status = empty_status(cx);

@@ -1,14 +1,16 @@
-//! The engine: one node's consensus state behind one door, [`Engine::step`].
+//! The engine: one node's consensus state, driven by [`Engine::step`].
 //!
-//! It knows nothing of sockets, files or clocks. Inputs come in turns; what a turn decided comes out sealed in a [`Turn`]
-//! (`SPEC.md` D-1). Two parts hold what is undecided: [`payments`] in no block yet, and [`blocks`], the agreement on the next height.
-//! Both read the chain and use three services, all in one [`context`]: [`signer`], which alone has the key, [`detector`] of validators
-//! that contradict themselves, and [`peers`], the requests of this node. Services call no part, and payments know nothing of blocks.
+//! The engine uses no sockets, files or clocks. It processes inputs in turns, and returns each
+//! turn's results sealed in a [`Turn`] (`SPEC.md` D-1).
 //!
-//! The engine itself routes: [`messages`] from peers, blocks that others decided ([`following`]), decided blocks ([`commit`]), and records after
-//! a restart ([`restore`]).
-//! [`forks`] compares the chain with those of peers.
-//! [`kept`] counts everything that others can make grow. [`comparing`] is for models.
+//! Two components hold undecided state: [`payments`], for transactions not yet in a block, and
+//! [`blocks`], for agreement on the next height. Their shared [`context`] provides the chain and
+//! three services: the [`signer`] holds the key, the [`detector`] finds equivocation, and [`peers`]
+//! tracks requests. Services never call components, and payments know nothing of blocks.
+//!
+//! The engine itself routes peer [`messages`], fetched blocks ([`following`]), decided blocks
+//! ([`commit`]) and journal records ([`restore`]). [`forks`] compares the chain with those of
+//! peers, [`kept`] reports memory use, and [`comparing`] supports model checking.
 
 mod api;
 mod blocks;
@@ -53,7 +55,7 @@ use payments::{Payments, Stage};
 use peers::Peers;
 use signer::Signer;
 
-/// Everything that one node has to decide with. See the module's documentation.
+/// The consensus state of one node. See the module documentation.
 #[derive(Clone, Debug)]
 pub struct Engine<L> {
     tuning: Tuning,
@@ -65,13 +67,13 @@ pub struct Engine<L> {
     peers: Peers,
     payments: Payments,
     blocks: Blocks,
-    /// When to ask a peer for its status.
+    /// Time of the next status request.
     next_status: Time,
 }
 
 impl<L: Ledger> Engine<L> {
-    /// An engine at `state`, whose last block was decided by `last_commit` (none at genesis).
-    /// `ledger` holds the UTXO set of `state`. Hand in what the journal has with
+    /// Creates an engine at `state`, whose last block was decided by `last_commit` (`None` at
+    /// genesis). `ledger` holds the UTXO set of `state`. Replay the journal with
     /// [`restore`](Self::restore), then call [`start`](Self::start) once.
     #[must_use]
     pub fn new(config: Config, state: ChainState, last_commit: Option<Commit>, ledger: L) -> Self {
@@ -88,13 +90,13 @@ impl<L: Ledger> Engine<L> {
         }
     }
 
-    /// Returns the parts, and the surroundings for a step of theirs.
+    /// Borrows both components and the context for a step.
     fn parts<'a>(&'a mut self, now: Time, turn: &'a mut Turn) -> (&'a mut Payments, &'a mut Blocks, StepContext<'a>) {
         let Self { tuning, chain, ledger, signer, detector, peers, payments, blocks, .. } = self;
         (payments, blocks, StepContext { now, chain, ledger, tuning, signer, detector, peers, turn })
     }
 
-    /// Takes one input. Results are added to `turn`, so that one commit can cover many inputs.
+    /// Processes one input. Results are added to `turn`, so that one commit can cover many inputs.
     ///
     /// # Errors
     /// Storage failed; the node must stop without committing the turn.
@@ -122,8 +124,8 @@ impl<L: Ledger> Engine<L> {
         turn.check()
     }
 
-    /// Ends a turn: does what time or the inputs before made due (timeouts, polls, votes, gossip).
-    /// Call it once after the last input of every turn.
+    /// Ends a turn by running all work that is due: timeouts, polls, votes and gossip. Call it once
+    /// after the last input of every turn.
     ///
     /// # Errors
     /// Storage failed; the node must stop without committing the turn.
@@ -177,7 +179,7 @@ impl<L: Ledger> Engine<L> {
         self.blocks.schedule_start(&self.chain, now);
     }
 
-    /// Returns when the engine wants [`Input::Wake`] (or any other input) at the latest.
+    /// Returns the time by which the engine needs [`Input::Wake`] or any other input.
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
         let is_sealing = self.signer.is_sealing(&self.chain);
@@ -220,7 +222,7 @@ impl<L: Ledger> Engine<L> {
         self.signer.signing(self.validators())
     }
 
-    /// Returns the chain after the last block.
+    /// Returns the chain state after the last block.
     #[must_use]
     pub const fn chain_state(&self) -> &ChainState {
         &self.chain.state
@@ -232,19 +234,20 @@ impl<L: Ledger> Engine<L> {
         self.chain.validators()
     }
 
-    /// Returns the participation of each validator of the epoch in blocks, in order of the set (S-15).
+    /// Returns the participation of each validator of the epoch in blocks, in order of the
+    /// set (S-15).
     #[must_use]
     pub fn participation(&self) -> Vec<Participation> {
         self.blocks.participation(self.validators())
     }
 
-    /// Returns the UTXO set, to read.
+    /// Returns the UTXO set.
     #[must_use]
     pub const fn ledger(&self) -> &L {
         &self.ledger
     }
 
-    /// Returns the UTXO set, for the shell's own housekeeping.
+    /// Returns the UTXO set mutably, for storage maintenance.
     pub const fn ledger_mut(&mut self) -> &mut L {
         &mut self.ledger
     }
@@ -255,7 +258,7 @@ impl<L: Ledger> Engine<L> {
         self.payments.certificate(txid)
     }
 
-    /// Returns the votes for a transaction that this node has counted in this epoch; none of a transaction that is in a block.
+    /// Returns the votes counted for a transaction in this epoch. Empty once it is in a block.
     #[must_use]
     pub fn support(&self, txid: &Txid) -> Support {
         self.payments.support(txid)
@@ -267,14 +270,15 @@ fn earlier(left: Option<Time>, right: Option<Time>) -> Option<Time> {
     left.into_iter().chain(right).min()
 }
 
-/// Returns the items of an answer so that it begins with another one each time. If they do not fit, a peer that asks again gets them all.
+/// Rotates `items` by the time, so that repeated requests eventually return all items of a
+/// truncated response.
 fn rotated<T>(mut items: Vec<T>, now: Time) -> Vec<T> {
     let first = usize::try_from(now.millis()).unwrap_or_default().checked_rem(items.len());
     items.rotate_left(first.unwrap_or_default());
     items
 }
 
-/// Returns the first of `items`, as many as fit `room` bytes.
+/// Returns the longest prefix of `items` that fits in `room` bytes.
 fn fitting<T: Encode>(items: impl Iterator<Item = T>, mut room: usize) -> impl Iterator<Item = T> {
     items.map_while(move |item| {
         room = room.checked_sub(encoded_len(&item))?;

@@ -1,4 +1,4 @@
-//! A bounded memory of the latest values.
+//! A bounded map of the most recent values.
 
 use alloc::collections::{BTreeMap, VecDeque};
 

@@ -1,4 +1,5 @@
-//! Going on after a restart (`SPEC.md` D-4, D-5, D-12, D-13): the journal's records, in order, go to the parts that made them.
+//! Restores the engine after a restart (`SPEC.md` D-4, D-5, D-12, D-13) by replaying each journal
+//! record to the component that wrote it.
 
 use super::api::{Effect, Event};
 use super::{Engine, Ledger, Record, Time, Turn};
@@ -8,13 +9,13 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 impl<L: Ledger> Engine<L> {
-    /// Takes one record of the journal. Records must come in the order in which they were appended,
-    /// before [`start`](Self::start); blocks at or below the state's height are passed over.
+    /// Replays one journal record. Call it in journal order, before [`start`](Self::start). Blocks
+    /// at or below the current height are skipped.
     ///
     /// # Errors
     /// Storage failed, or the journal holds a block that does not fit.
     pub fn restore(&mut self, record: Record) -> Result<(), Unavailable> {
-        let mut turn = Turn::default(); // what restoring "sends" was sent long ago
+        let mut turn = Turn::default(); // discarded: these effects were already released
         if let Record::Block(block) = record {
             self.restore_block(block, &mut turn);
             return turn.check();
@@ -30,7 +31,7 @@ impl<L: Ledger> Engine<L> {
             }
             Record::Evidence(evidence) => _ = cx.detector.hold(evidence, &cx.chain.state),
             Record::Suspension(suspension) => cx.signer.restore_suspension(suspension),
-            // Records of an epoch that ended say nothing any more (E-7).
+            // Records of past epochs have no effect (E-7).
             Record::Votes(batch) if batch.epoch == present => payments.restore_votes(&batch, &mut cx),
             Record::Sealed(seal) if seal.epoch == present => blocks.restore_seal(seal, &mut cx),
             Record::Locked { epoch, locks } if epoch == present => payments.restore_locks(locks),
@@ -38,7 +39,7 @@ impl<L: Ledger> Engine<L> {
                 payments.restore_commits(voted, &mut cx);
             }
             Record::Forgone { epoch, txids } if epoch == present => payments.restore_forgone(txids),
-            // Nor do those of a height that is decided.
+            // Records of decided heights have no effect either.
             Record::Promised(height, spends) if height == next_height => payments.restore_promises(spends),
             Record::Proposal(proposal) if proposal.block.header.height == next_height => {
                 blocks.restore_proposal(proposal, payments);
@@ -58,14 +59,14 @@ impl<L: Ledger> Engine<L> {
             return;
         }
         let judged = apply_block(&self.chain.state, &self.chain.params, &self.ledger, &block.block);
-        // A block that does not fit is a failure of storage as well.
+        // A stored block that does not apply is a storage failure too.
         let judged = judged.and_then(|judged| judged.map_err(|_| Unavailable));
         if let Some(delta) = turn.note(judged) {
             self.commit((block, Arc::new(delta)), Time(0), turn);
         }
     }
 
-    /// Begins to work after everything was restored.
+    /// Starts the engine once all records are restored.
     ///
     /// # Errors
     /// Storage failed.
@@ -81,7 +82,8 @@ impl<L: Ledger> Engine<L> {
         turn.check().map(|()| turn)
     }
 
-    /// Returns every record that a restart would still need; the journal may forget all others (D-4).
+    /// Returns every record that a restart would still need; the journal may forget all
+    /// others (D-4).
     #[must_use]
     pub fn live_records(&self) -> Vec<Record> {
         let (state, height) = (&self.chain.state, self.chain.next_height());
@@ -89,7 +91,8 @@ impl<L: Ledger> Engine<L> {
         let index = own.as_ref().and_then(|own| state.validators.index_of(own));
         let mut records = self.payments.live_records(index, height);
         records.extend(self.blocks.live_seals());
-        records.extend(self.detector.held().cloned().map(Record::Evidence));
+        // Pending evidence must survive a restart.
+        records.extend(self.detector.held().cloned().map(Record::Evidence));
         records.extend(self.signer.live_record());
         records.extend(own.map(|own| self.blocks.live_records(height, &own, &self.payments)).unwrap_or_default());
         records

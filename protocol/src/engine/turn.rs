@@ -1,5 +1,5 @@
-//! The result of a step: records to make durable, and effects sealed until they are (`SPEC.md`
-//! D-1, D-12).
+//! The result of a step: records to persist, and effects that stay sealed until then
+//! (`SPEC.md` D-1, D-12).
 
 use super::api::Effect;
 use super::signer::Suspension;
@@ -13,13 +13,13 @@ use crate::validator::{Epoch, Height, Round};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// A record that must be durable before the effects of the same turn leave (D-1). The journal keeps records in
-/// order; [`Engine::restore`](super::Engine::restore) takes them in the same order after a restart.
+/// A record that must be durable before the effects of its turn are released (D-1). After a
+/// restart, [`Engine::restore`](super::Engine::restore) replays the records in order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Record {
     /// The body of a transaction that this node votes for.
     Transaction(Arc<Transaction>),
-    /// Own votes, or votes of others that certificates rest on.
+    /// Our own votes, or other validators' votes that certificates depend on.
     Votes(Arc<VoteBatch>),
     /// Outpoints locked to transactions by a Prepare vote (F-1).
     Locked {
@@ -28,34 +28,35 @@ pub enum Record {
         /// Each outpoint with the transaction that it is locked to.
         locks: Vec<(OutPoint, Txid)>,
     },
-    /// Own Commit votes, each with the outputs that the transaction spends (E-4, F-7).
+    /// Our Commit votes, each with the outputs that the transaction spends (E-4, F-7).
     Committing {
         /// Epoch of the votes.
         epoch: Epoch,
         /// Each transaction with its inputs.
         payments: Vec<(Txid, Vec<OutPoint>)>,
     },
-    /// Outputs spent by transactions without a certificate in a block that this node prevotes: until the height is decided
-    /// it votes Commit for no other transaction that spends them (B-11).
+    /// Outputs spent by uncertified transactions in a block that we prevote. Until the height is
+    /// decided, we vote Commit for no other spend of them (B-11).
     Promised(Height, Vec<(OutPoint, Txid)>),
-    /// A proposal signed by this node, or the one of a block it prevoted.
+    /// A proposal that this node signed or prevoted.
     Proposal(Arc<Proposal>),
-    /// A block vote signed by this node, with its locks after it.
+    /// A block vote signed by this node, and the resulting locks.
     BlockVote(BlockVote, crate::bft::Locks),
-    /// Prevotes of a quorum for a block of the height in progress that this node locked.
+    /// The proof of lock for a block at the current height.
     Prevotes(Height, Round, BlockHash, Vec<crate::block::CommitSignature>),
     /// The round that this node had reached at a height.
     Round(Height, Round),
     /// A decided block.
     Block(Arc<CommittedBlock>),
-    /// A seal of an epoch: the own one, after which no Prepare and no Commit vote in it follows (E-4), or one that a block
-    /// which was voted for names.
+    /// Our own seal, which ends our Prepare and Commit votes in the epoch (E-4), or a seal named by
+    /// a block that we voted for.
     Sealed(Arc<Seal>),
-    /// Proof that a validator contradicted itself, until it is in a block.
+    /// Evidence of equivocation that is not yet in a block.
     Evidence(Arc<Evidence>),
     /// Signing is disabled from here on; `None` ends the suspension (D-15).
     Suspension(Option<Suspension>),
-    /// Transactions that this validator voted for in an epoch and that left the pool without a block (D-17).
+    /// Transactions that this validator voted for in an epoch and that left the pool without a
+    /// block (D-17).
     Forgone {
         /// Epoch of the votes.
         epoch: Epoch,
@@ -66,10 +67,9 @@ pub enum Record {
 
 /// Durable storage for [`Record`]s.
 pub trait Journal {
-    /// Why storage failed.
+    /// The storage error.
     type Error;
-    /// Appends records; when this returns they survive a crash, all of them or (if it crashed
-    /// on the way) none.
+    /// Appends records atomically. They are durable when this returns.
     ///
     /// # Errors
     /// Storage failed; nothing may be released, and the node must stop.
@@ -91,7 +91,8 @@ impl Turn {
         self.records.push(record);
     }
 
-    /// Adds records before those that the turn has since its last block, which may have begun their epoch.
+    /// Inserts records at the start of the turn, or right after its last block, which may have
+    /// started their epoch.
     pub(crate) fn record_first(&mut self, records: impl Iterator<Item = Record>) {
         let last_block = self.records.iter().rposition(|record| matches!(record, Record::Block(_)));
         let at = last_block.map_or(0, |at| at + 1);
@@ -102,7 +103,7 @@ impl Turn {
         self.effects.push(effect);
     }
 
-    /// Returns what was read from storage, and remembers whether that failed.
+    /// Unwraps the result of a storage read, remembering any failure.
     pub(crate) fn note<T>(&mut self, read: Result<T, Unavailable>) -> Option<T> {
         self.has_failed |= read.is_err();
         read.ok()
@@ -119,7 +120,7 @@ impl Turn {
         self.records.is_empty()
     }
 
-    /// Makes the records durable, then gives the effects free (D-1). This is the only way to them.
+    /// Persists the records, then releases the effects (D-1). This is the only way to obtain them.
     ///
     /// # Errors
     /// Storage failed; the effects are gone, and the node must stop.
@@ -135,11 +136,11 @@ impl Turn {
     }
 }
 
-/// A [`UtxoSet`] that takes the effect of decided blocks at once, in memory.
+/// A [`UtxoSet`] that applies decided blocks immediately, in memory.
 pub trait Ledger: UtxoSet {
-    /// Puts the effect of the next block on top.
+    /// Applies the next block.
     fn push(&mut self, delta: &Arc<BlockDelta>);
-    /// Height of the block that holds a transaction, if one does.
+    /// Returns the height of the block that contains a transaction, if any.
     ///
     /// # Errors
     /// [`Unavailable`] if storage failed.

@@ -12,25 +12,26 @@ use alloc::vec::Vec;
 pub struct CertificateVote {
     /// The voter.
     pub voter: PublicKey,
-    /// From the vote to the root that was signed.
+    /// Merkle path from the vote to the signed root.
     pub path: MerklePath,
-    /// The signature over that root.
+    /// Signature over the Merkle root.
     pub signature: Signature,
 }
 
-/// Proof that one transaction is final: Commit votes of a quorum (F-5). Anyone who knows the epoch's validator set can check
-/// it. Prepare votes prove nothing to others, so there is no certificate of them.
+/// Proof that one transaction is final: Commit votes of a quorum (F-5). Anyone who knows the
+/// epoch's validator set can check it. Prepare votes prove nothing to others, so there is no
+/// certificate of them.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub struct Certificate {
     /// Epoch of the votes.
     pub epoch: Epoch,
     /// The transaction.
     pub txid: Txid,
-    /// The votes, sorted by voter, none twice.
+    /// The votes, in strictly ascending order of voter.
     pub votes: Vec<CertificateVote>,
 }
 
-/// Why a certificate proves nothing.
+/// An error from verifying a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateError {
     /// Voters are not sorted and unique.
@@ -39,7 +40,7 @@ pub enum CertificateError {
     /// A voter is not in the validator set.
     #[error("{0} is not a validator of this epoch")]
     NotValidator(PublicKey),
-    /// A Merkle path does not fit.
+    /// A Merkle path is malformed.
     #[error("the vote of {0} does not cover the transaction")]
     Path(PublicKey),
     /// A signature is invalid.
@@ -50,16 +51,16 @@ pub enum CertificateError {
     NoQuorum {
         /// Weight of the votes.
         found: Weight,
-        /// Least weight of a quorum.
+        /// Minimum weight of a quorum.
         needed: Weight,
     },
 }
 
 impl Certificate {
-    /// Checks everything (F-5) against the validator set of `self.epoch`.
+    /// Verifies the certificate (F-5) against the validator set of `self.epoch`.
     ///
     /// # Errors
-    /// [`CertificateError`] names the first defect.
+    /// [`CertificateError`] describes the first problem.
     pub fn verify(&self, validators: &ValidatorSet, genesis: &GenesisHash) -> Result<(), CertificateError> {
         self.check_weight(validators)?;
         for vote in &self.votes {
@@ -72,7 +73,8 @@ impl Certificate {
         Ok(())
     }
 
-    /// Returns whether the voters would be a quorum. It costs little, so it comes before any signature.
+    /// Checks that the voters form a quorum. This is cheap, so it runs before signature
+    /// verification.
     fn check_weight(&self, validators: &ValidatorSet) -> Result<(), CertificateError> {
         if !self.votes.is_sorted_by(|a, b| a.voter < b.voter) {
             return Err(CertificateError::Order);
@@ -94,7 +96,7 @@ impl Certificate {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: F-2, F-5.
+    //! Tests of vote batches (F-2) and certificates (F-5).
 
     use super::super::{Certified, Tally, VoteBatch};
     use super::*;
@@ -107,13 +109,13 @@ mod tests {
     const EPOCH: Epoch = Epoch(2);
     const TXID: Txid = Txid([9; 32]);
 
-    /// A batch in which the vote for the transaction comes after `before` others.
+    /// Returns a batch in which the vote for the transaction comes after `before` others.
     fn batch(key: &SecretKey, phase: Phase, before: u8) -> VoteBatch {
         let txids: Vec<_> = (0..before).map(|byte| Txid([byte; 32])).chain([TXID]).collect();
         VoteBatch::sign(EPOCH, phase.votes(&txids), key, &GENESIS)
     }
 
-    /// A certificate of the voters at `positions`, each from a batch of another size.
+    /// A certificate of the voters at `positions`, each from a batch of a different size.
     fn certificate(positions: &[u8]) -> Certificate {
         certificate_of(Phase::Commit, positions)
     }
@@ -139,7 +141,8 @@ mod tests {
         assert_eq!(judge(&certificate(&[1, 2])), Err(error));
     }
 
-    /// Certificates once named their phase, and a quorum of Prepare votes passed for a proof.
+    /// Regression test: certificates used to carry a phase, so a quorum of Prepare votes was
+    /// accepted as proof.
     #[test]
     fn prepare_votes_of_everybody_prove_nothing_f_5() {
         let prepared = certificate_of(Phase::Prepare, &[0, 1, 2, 3]);

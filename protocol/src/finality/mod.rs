@@ -1,5 +1,5 @@
-//! Finality votes and certificates (`SPEC.md` F-1…F-6): two signed phases that turn a preference
-//! into something nobody can undo; and seals, by which a validator ends its votes in an epoch (E-4).
+//! Finality votes and certificates (`SPEC.md` F-1…F-6): two phases of signed votes make a payment
+//! irreversible. A seal ends a validator's votes in an epoch (E-4).
 
 mod certificate;
 mod seal;
@@ -40,7 +40,8 @@ impl Phase {
     }
 }
 
-/// The fields that the signature of a [`VoteBatch`] covers (F-2); no vote counts in another epoch (E-2).
+/// The fields that the signature of a [`VoteBatch`] covers (F-2); no vote counts in another
+/// epoch (E-2).
 #[derive(Clone, Copy, Debug, Encode)]
 struct SignedVotes {
     epoch: Epoch,
@@ -52,8 +53,8 @@ fn vote_digest(genesis: &GenesisHash, epoch: Epoch, root: MerkleRoot) -> [u8; 32
     signing_digest(Domain::FinalityVote, genesis, &SignedVotes { epoch, root })
 }
 
-/// Returns the digest that was signed if a vote of `phase` for `txid` is in a batch, where `path` says; `None` if the path is
-/// impossible.
+/// Returns the signed digest of a batch, computed from one vote and its Merkle path. Returns `None`
+/// if the path is malformed.
 #[must_use]
 pub fn digest_from_vote(
     genesis: &GenesisHash,
@@ -64,7 +65,8 @@ pub fn digest_from_vote(
     Some(vote_digest(genesis, epoch, path.root_from(leaf(&vote))?))
 }
 
-/// Returns the leaf of a vote in the Merkle tree of its batch. It names the phase, so that no vote passes for one of the other.
+/// Returns a vote's Merkle leaf. It covers the phase, so a Prepare vote cannot pass for a Commit
+/// vote.
 fn leaf(vote: &(Phase, Txid)) -> [u8; 32] {
     hash_of(Domain::VoteLeaf, vote)
 }
@@ -90,7 +92,7 @@ impl VoteBatch {
         Self { epoch, voter: key.public(), votes, signature: key.sign(&digest) }
     }
 
-    /// Returns whether the votes are as many as F-2 allows, and none is there twice.
+    /// Returns whether the batch has an allowed number of votes and no duplicates (F-2).
     #[must_use]
     pub fn has_valid_form(&self) -> bool {
         let mut seen = BTreeSet::new();
@@ -102,7 +104,8 @@ impl VoteBatch {
         self.votes.iter().filter(move |vote| vote.0 == phase).map(|(_, txid)| txid)
     }
 
-    /// Returns the vote of `phase` for `txid` alone, with the Merkle path that ties it to the signature (F-5).
+    /// Returns the vote of `phase` for `txid` alone, with the Merkle path that ties it to the
+    /// signature (F-5).
     #[must_use]
     pub fn cut_out(&self, phase: Phase, txid: &Txid) -> Option<CertificateVote> {
         let index = self.votes.iter().position(|vote| *vote == (phase, *txid))?;

@@ -1,4 +1,5 @@
-//! Seals (`SPEC.md` E-4): a validator ends its votes in an epoch and says what it voted Commit for.
+//! Seals (`SPEC.md` E-4): a validator stops voting in an epoch and lists its outstanding Commit
+//! votes.
 
 use crate::bounds::SEAL_TXIDS_MAX;
 use crate::codec::{Decode, Encode};
@@ -14,8 +15,8 @@ struct SignedSeal {
     list: Hash,
 }
 
-/// A validator's promise to cast no Prepare and no Commit vote in an epoch any more, with every transaction that it voted
-/// Commit for in this epoch and that is in no block it knows.
+/// A validator's promise to cast no more Prepare or Commit votes in an epoch. It lists the
+/// transactions that the validator voted Commit for and has not yet seen in a block.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Seal {
     /// The epoch that ends.
@@ -40,7 +41,7 @@ impl Seal {
         seal
     }
 
-    /// Returns the hash that stands for the transactions in the signature and in a closing block.
+    /// Returns the hash of the transaction list, as used in the signature and in a closing block.
     #[must_use]
     pub fn list(&self) -> Hash {
         Self::list_of(&self.txids)
@@ -52,14 +53,14 @@ impl Seal {
         Hash(hash_of(Domain::SealList, txids))
     }
 
-    /// Returns whether number and order of the transactions are those of E-4.
+    /// Returns whether the txids are strictly ascending and within the limit (E-4).
     #[must_use]
     pub fn has_valid_form(&self) -> bool {
         self.txids.len() <= SEAL_TXIDS_MAX && self.txids.is_sorted_by(|left, right| left < right)
     }
 }
 
-/// Returns the one signature of a seal, of which only the hash of the list is known.
+/// Returns the signature check for a seal, given the hash of its list.
 #[must_use]
 pub(crate) fn seal_check(
     epoch: Epoch,
@@ -79,7 +80,7 @@ impl Signed for Seal {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: E-4.
+    //! Tests of seals (E-4).
 
     use super::*;
     use crate::keys::verify;

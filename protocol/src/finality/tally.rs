@@ -9,7 +9,7 @@ use alloc::collections::btree_map::Entry;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// The votes of one phase for one transaction, each as the batch that it came in.
+/// The votes of one phase for one transaction, stored as their batches.
 #[derive(Clone, Debug, Default, Hash)]
 struct PhaseTally {
     weight: Weight,
@@ -26,11 +26,11 @@ pub struct Tally {
 /// The effect of a vote on a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Certified {
-    /// This vote made the quorum of its phase.
+    /// This vote completed the quorum of its phase.
     Now,
-    /// The vote counted; a quorum was there before or is not there yet.
+    /// The vote counted, but did not complete a quorum.
     No,
-    /// The voter had voted already, or is no validator.
+    /// The voter has already voted, or is not a validator.
     Ignored,
 }
 
@@ -42,8 +42,8 @@ impl Tally {
         }
     }
 
-    /// Counts the vote of `batch.voter`, which has the position `voter` in the set; the batch must have a vote of `phase` for the
-    /// transaction (F-3).
+    /// Counts the vote of `batch.voter`, which has the position `voter` in the set; the batch must
+    /// have a vote of `phase` for the transaction (F-3).
     pub fn count(
         &mut self,
         phase: Phase,
@@ -68,7 +68,7 @@ impl Tally {
         if !before && validators.is_quorum(tally.weight) { Certified::Now } else { Certified::No }
     }
 
-    /// Weight that voted in `phase`.
+    /// Returns the weight that voted in `phase`.
     #[must_use]
     pub const fn weight(&self, phase: Phase) -> Weight {
         self.phase(phase).weight
@@ -80,7 +80,7 @@ impl Tally {
         self.phase(phase).votes.contains_key(&voter)
     }
 
-    /// Returns the votes of `phase`, by voter, each as the batch that it came in.
+    /// Returns the batch holding each voter's vote in `phase`.
     #[must_use]
     pub const fn votes(&self, phase: Phase) -> &BTreeMap<ValidatorIndex, Arc<VoteBatch>> {
         &self.phase(phase).votes
@@ -91,12 +91,14 @@ impl Tally {
         self.phase(phase).votes.values()
     }
 
-    /// Returns the batches that hold votes of either phase; those that hold both are returned twice.
+    /// Returns the batches that hold votes of either phase; those that hold both are returned
+    /// twice.
     pub fn all_batches(&self) -> impl Iterator<Item = &Arc<VoteBatch>> {
         self.batches(Phase::Prepare).chain(self.batches(Phase::Commit))
     }
 
-    /// Returns the certificate (F-5): Commit votes in order of keys, as many as make a quorum; `None` if there is no quorum.
+    /// Returns a certificate with just enough Commit votes, in key order, or `None` without a
+    /// quorum (F-5).
     #[must_use]
     pub fn certificate(&self, txid: &Txid, epoch: Epoch, validators: &ValidatorSet) -> Option<Certificate> {
         let mut weight = 0_u64;

@@ -1,10 +1,10 @@
-//! The uses of hashes, kept apart by their names (`SPEC.md` H-1).
+//! Hash domains (`SPEC.md` H-1).
 
 use super::hex::const_hex;
 use core::fmt;
 
-/// The use of a hash. Each one has its own BLAKE3 key-derivation context, so that bytes hashed
-/// for one use never collide with another's (H-1).
+/// The purpose of a hash. Each domain has its own BLAKE3 key-derivation context, so hashes from
+/// different domains never collide (H-1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Domain {
     /// Transaction body → txid.
@@ -23,7 +23,7 @@ pub enum Domain {
     MerkleNode,
     /// A batch of Prepare and Commit votes.
     FinalityVote,
-    /// One of these votes, as a leaf of the Merkle tree that the batch signs.
+    /// A finality vote, as a leaf in the Merkle tree of its batch.
     VoteLeaf,
     /// A block proposal.
     Proposal,
@@ -51,7 +51,7 @@ pub enum Domain {
     State,
     /// A commit → its commitment in the next header.
     Commit,
-    /// Height → seed of the proposer rotation.
+    /// Seed, height and round → proposer draw.
     Proposer,
     /// Message content → gossip message id.
     MessageId,
@@ -60,7 +60,7 @@ pub enum Domain {
 }
 
 impl Domain {
-    /// Returns the BLAKE3 context string of this use.
+    /// Returns the BLAKE3 context string of this domain.
     #[must_use]
     pub const fn context(self) -> &'static str {
         match self {
@@ -92,8 +92,8 @@ impl Domain {
         }
     }
 
-    /// Returns the BLAKE3 key that the context string stands for, worked out once: it saves each hash of
-    /// something short half of its time.
+    /// Returns the BLAKE3 key derived from the context string. Caching it halves the time to hash
+    /// short inputs.
     pub(super) const fn context_key(self) -> &'static [u8; 32] {
         match self {
             Self::Txid => const { &const_hex("cec751a9bc10dae864781984e12c933d0d2e0eb1a51374a025508820f6f28b8d") },

@@ -1,14 +1,14 @@
-//! Bytes that people see as hexadecimal text.
+//! Byte arrays displayed as hexadecimal text.
 
-/// A string of hexadecimal digits was not what it should be.
+/// An error from parsing a hexadecimal string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected {expected} hexadecimal digits")]
 pub struct HexError {
-    /// How many digits there must be.
+    /// Expected number of digits.
     pub expected: usize,
 }
 
-/// Exactly `2 * N` hexadecimal digits of either case.
+/// Parses exactly `2 * N` hexadecimal digits of either case.
 pub(crate) fn parse_hex<const N: usize>(text: &str) -> Result<[u8; N], HexError> {
     let error = HexError { expected: N * 2 };
     let mut out = [0; N];
@@ -24,7 +24,7 @@ pub(crate) fn parse_hex<const N: usize>(text: &str) -> Result<[u8; N], HexError>
     Ok(out)
 }
 
-/// Returns the 32 bytes of 64 digits that are written in the source. Anything else does not compile.
+/// Parses 64 hexadecimal digits at compile time. Invalid input fails the build.
 #[allow(clippy::indexing_slicing, clippy::panic, reason = "runs while compiling")]
 pub(super) const fn const_hex(text: &str) -> [u8; 32] {
     let mut out = [0; 32];
@@ -49,7 +49,7 @@ const fn digit(byte: u8) -> Option<u8> {
     }
 }
 
-/// Two digits for each byte, as many as there is room for.
+/// Writes two digits per byte until `digits` is full.
 pub(crate) fn write_hex(bytes: &[u8], digits: &mut [u8]) {
     let digit = |nibble: u8| if nibble < 10 { b'0' + nibble } else { b'a' - 10 + nibble };
     for (byte, pair) in bytes.iter().zip(digits.chunks_exact_mut(2)) {
@@ -64,7 +64,8 @@ macro_rules! hex_newtype {
         #[derive(Clone, Copy, PartialEq, Eq, Hash, $crate::codec::Encode, $crate::codec::Decode)]
         pub struct $name(pub [u8; $n]);
 
-        /// The order of the bytes. Maps compare hashes all the time, and the first 8 bytes nearly always tell them apart.
+        /// Lexicographic order. Maps compare hashes constantly, so the first 8 bytes, which nearly
+        /// always differ, are compared first.
         impl Ord for $name {
             fn cmp(&self, other: &Self) -> core::cmp::Ordering {
                 let first = |bytes: &[u8]| bytes.first_chunk().map(|first| u64::from_be_bytes(*first));

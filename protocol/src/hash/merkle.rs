@@ -18,13 +18,13 @@ fn level_up(level: &[[u8; 32]]) -> Vec<[u8; 32]> {
         .map(|pair| match pair {
             [left, right] => node(left, right),
             [last] => *last,
-            _ => [0; 32], // `chunks` gives no such thing
+            _ => [0; 32], // `chunks` never yields this
         })
         .collect()
 }
 
-/// Root of the Merkle tree over `txids` (H-3): leaves and nodes hashed in domains of their own;
-/// an odd node moves up unchanged; the root of no leaves is 32 zero bytes.
+/// Returns the Merkle root of `txids` (H-3). Leaves and nodes use separate domains, an odd node
+/// moves up unchanged, and the root of an empty list is 32 zero bytes.
 #[must_use]
 pub fn merkle_root(txids: &[Txid]) -> MerkleRoot {
     root_of_leaves(txids.iter().map(leaf).collect())
@@ -74,13 +74,13 @@ pub(crate) fn path_among_leaves(mut level: Vec<[u8; 32]>, index: usize) -> Optio
 }
 
 impl MerklePath {
-    /// Returns the root that this path leads to from `txid`, or `None` if its shape is impossible.
+    /// Computes the root from `txid`, or returns `None` if the path is malformed.
     #[must_use]
     pub fn root(&self, txid: &Txid) -> Option<MerkleRoot> {
         self.root_from(leaf(txid))
     }
 
-    /// Returns the root that this path leads to from the leaf with this hash, or `None` if its shape is impossible.
+    /// Computes the root from a leaf hash, or returns `None` if the path is malformed.
     pub(crate) fn root_from(&self, mut hash: [u8; 32]) -> Option<MerkleRoot> {
         if self.index >= self.leaves {
             return None;
@@ -102,7 +102,7 @@ impl MerklePath {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: H-3.
+    //! Tests of Merkle trees (H-3).
 
     use super::*;
     use alloc::vec;

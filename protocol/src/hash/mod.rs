@@ -13,12 +13,12 @@ pub(crate) use merkle::{path_among_leaves, root_of_leaves};
 use crate::codec::{Encode, encode};
 use blake3::hazmat::HasherExt as _;
 
-/// A hasher for one domain; [`finish`](DomainHasher::finish) gives 32 bytes.
+/// A hasher for one domain; [`finish`](DomainHasher::finish) returns 32 bytes.
 #[derive(Debug)]
 pub struct DomainHasher(blake3::Hasher);
 
 impl DomainHasher {
-    /// An empty hash in `domain`.
+    /// Creates a hasher for `domain`.
     #[must_use]
     pub fn new(domain: Domain) -> Self {
         Self(blake3::Hasher::new_from_context_key(domain.context_key()))
@@ -42,20 +42,20 @@ impl DomainHasher {
     }
 }
 
-/// Hash of `bytes` in `domain`.
+/// Returns the hash of `bytes` in `domain`.
 #[must_use]
 pub fn hash_bytes(domain: Domain, bytes: &[u8]) -> [u8; 32] {
     DomainHasher::new(domain).update(bytes).finish()
 }
 
-/// Hash of the canonical encoding of `value` in `domain`.
+/// Returns the hash of the canonical encoding of `value` in `domain`.
 #[must_use]
 pub fn hash_of<T: Encode>(domain: Domain, value: &T) -> [u8; 32] {
     hash_bytes(domain, &encode(value))
 }
 
-/// Returns the digest that is signed for `payload`: a hash over domain, genesis hash and payload (H-2), so that no
-/// signature can be replayed for another purpose or on another network.
+/// Returns the digest that is signed for `payload`: a hash over domain, genesis hash and
+/// payload (H-2), so that no signature can be replayed for another purpose or on another network.
 #[must_use]
 pub fn signing_digest<T: Encode>(domain: Domain, genesis: &GenesisHash, payload: &T) -> [u8; 32] {
     DomainHasher::new(domain).update(&genesis.0).update(&encode(payload)).finish()
@@ -70,7 +70,7 @@ hex_newtype!(
     BlockHash, 32
 );
 hex_newtype!(
-    /// Hash of the genesis description: the name of a network.
+    /// Hash of the genesis description, which identifies a network.
     GenesisHash, 32
 );
 hex_newtype!(
@@ -92,7 +92,7 @@ impl GenesisHash {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: H-1, H-2.
+    //! Tests of hash domains (H-1) and signing digests (H-2).
 
     use super::*;
     use alloc::vec::Vec;

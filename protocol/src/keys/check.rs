@@ -1,4 +1,4 @@
-//! The one rule by which every signature is judged, alone and in a batch (`SPEC.md` K-2…K-4).
+//! Signature verification, with identical results for single and batch checks (`SPEC.md` K-2…K-4).
 
 use super::{PublicKey, Signature};
 use alloc::vec;
@@ -23,15 +23,15 @@ pub fn verify(check: &SignatureCheck) -> bool {
     ed25519_zebra::VerificationKey::try_from(check.key.0).is_ok_and(|key| key.verify(&signature, &check.digest).is_ok())
 }
 
-/// Returns whether all of many signatures are valid: the same as [`verify`] says of each (K-3). `rng` must be unpredictable to whoever made
-/// the signatures.
+/// Returns whether all signatures are valid, with the same result as calling [`verify`] on
+/// each (K-3). `rng` must be unpredictable to the signers.
 #[must_use]
 pub fn verify_batch(checks: &[SignatureCheck], rng: &mut impl CryptoRng) -> bool {
     if checks.len() < BATCH_MIN { checks.iter().all(verify) } else { batch_holds(checks, rng) }
 }
 
-/// Judges groups of signatures, each as a whole: one entry for each, whether all of it are valid. All are checked as one batch; if that
-/// fails each group is one of its own, and nobody looks for the culprit in it (K-4).
+/// Returns, for each group, whether all its signatures are valid. Checks all groups as one batch,
+/// and each group separately if that fails. Never searches a group for the bad signature (K-4).
 #[must_use]
 pub fn verify_groups(groups: &[&[SignatureCheck]], rng: &mut impl CryptoRng) -> Vec<bool> {
     let all = verify_batch(&groups.concat(), rng);
@@ -57,7 +57,7 @@ fn batch_holds(checks: &[SignatureCheck], rng: &mut impl CryptoRng) -> bool {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: K-2, K-3, K-4.
+    //! Tests of single (K-2), batch (K-3) and group (K-4) verification.
 
     use super::super::SecretKey;
     use super::*;
@@ -73,7 +73,7 @@ mod tests {
         ChaCha20Rng::seed_from_u64(1)
     }
 
-    /// Checks by seven keys in turn, those at `bad` with a bit of their signature turned.
+    /// Returns checks signed by seven keys in turn. Those at `bad` have a flipped signature bit.
     fn checks(count: usize, bad: &[usize]) -> Vec<SignatureCheck> {
         let check = |at: usize| {
             let digest = [at as u8; 32];
@@ -109,7 +109,7 @@ mod tests {
     fn a_group_with_a_bad_signature_fails_as_a_whole_and_spoils_no_other_k_4() {
         for bad in [&[][..], &[0], &[19], &[5, 12, 13]] {
             let checks = checks(20, bad);
-            // Of one to eight signatures, and an empty one.
+            // Groups of one to eight signatures, and an empty group.
             let bounds = [0, 1, 3, 3, 12, 20];
             let groups: Vec<_> = bounds.windows(2).map(|ends| &checks[ends[0]..ends[1]]).collect();
             let holds = |ends: &[usize]| !bad.iter().any(|at| (ends[0]..ends[1]).contains(at));

@@ -1,9 +1,9 @@
-//! Keys, signing, and the one rule by which every signature is judged (`SPEC.md` K-1…K-4).
+//! Keys, signing and signature verification (`SPEC.md` K-1…K-4).
 //!
-//! Signing is RFC 8032 (ed25519-dalek). Checking is the ZIP-215 equation (ed25519-zebra), single
-//! and batch: the only pair of checks known to agree on every input, honest or not. The batch
-//! and single checks of ed25519-dalek disagree on small-order and mixed-order points, which
-//! would let one crafted signature split the network; they are not used.
+//! Signing follows RFC 8032 (ed25519-dalek). Verification follows ZIP-215 (ed25519-zebra), the only
+//! rules under which single and batch checks are known to agree on every input. The checks of
+//! ed25519-dalek are not used: they disagree on small-order and mixed-order points, so one crafted
+//! signature could split the network.
 
 mod check;
 mod verified;
@@ -15,12 +15,11 @@ use crate::hash::hex_newtype;
 use ed25519_dalek::Signer;
 
 hex_newtype!(
-    /// An ed25519 public key, as its 32 bytes. It may not be a point of the curve; then no
-    /// signature of it is valid.
+    /// A 32-byte ed25519 public key. If it is not a curve point, no signature is valid for it.
     PublicKey, 32
 );
 hex_newtype!(
-    /// An ed25519 signature, as its 64 bytes.
+    /// A 64-byte ed25519 signature.
     Signature, 64
 );
 
@@ -35,13 +34,13 @@ impl core::fmt::Debug for SecretKey {
 }
 
 impl SecretKey {
-    /// The key of a 32-byte RFC 8032 seed.
+    /// Creates a key from a 32-byte RFC 8032 seed.
     #[must_use]
     pub fn from_seed(seed: &[u8; 32]) -> Self {
         Self(ed25519_dalek::SigningKey::from_bytes(seed))
     }
 
-    /// Returns the 32-byte seed. Handle with care: whoever has it has the key.
+    /// Returns the 32-byte seed, which is as secret as the key itself.
     #[must_use]
     pub fn seed(&self) -> [u8; 32] {
         self.0.to_bytes()
@@ -62,11 +61,11 @@ impl SecretKey {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: K-1.
+    //! Tests of signing (K-1).
 
     use super::*;
 
-    /// RFC 8032, section 7.1, test 3, but for the message: here always 32 bytes.
+    /// Based on RFC 8032, section 7.1, test 3, except that messages here are always 32 bytes.
     #[test]
     fn keys_are_those_of_rfc_8032_k_1() {
         let seed = "c5aa8df43f9f837bedb7442f31dcb7b166d38535076f094b85ce3a2e0b4458f7";

@@ -1,4 +1,4 @@
-//! Values whose signatures were all checked, by their type (`SPEC.md` K-2).
+//! A wrapper type for values whose signatures are verified (`SPEC.md` K-2).
 
 use super::{SignatureCheck, verify_groups};
 use crate::hash::GenesisHash;
@@ -6,9 +6,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use rand_core::CryptoRng;
 
-/// Something that carries signatures which can be checked without any state.
+/// A value with signatures that can be verified without chain state.
 pub trait Signed {
-    /// Appends every signature that must hold.
+    /// Appends every signature that must be valid.
     fn signature_checks(&self, genesis: &GenesisHash, checks: &mut Vec<SignatureCheck>);
 }
 
@@ -20,7 +20,7 @@ impl<T: Signed> Signed for Arc<T> {
 
 /// Signatures already found valid, so that none is ever checked twice.
 pub trait SignatureCache {
-    /// Returns whether this very check has passed before.
+    /// Returns whether this exact check has passed before.
     fn contains(&self, check: &SignatureCheck) -> bool;
     /// Remembers a check that passed.
     fn insert(&self, check: &SignatureCheck);
@@ -37,13 +37,14 @@ impl SignatureCache for NoCache {
     fn insert(&self, _: &SignatureCheck) {}
 }
 
-/// A value whose signatures were all checked. Can be made only by [`verify_all`] (or by signing
-/// it oneself, [`Verified::by_own_hand`]).
+/// A value whose signatures are all verified. Created only by [`verify_all`], or by
+/// [`Verified::by_own_hand`] for trusted values.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Verified<T>(T);
 
 impl<T> Verified<T> {
-    /// Wraps a value that this node signed itself, read back from its own journal, or took out of a verified one.
+    /// Wraps a value that this node signed itself, read back from its own journal, or took out of a
+    /// verified one.
     #[must_use]
     pub const fn by_own_hand(value: T) -> Self {
         Self(value)
@@ -63,8 +64,9 @@ impl<T> core::ops::Deref for Verified<T> {
     }
 }
 
-/// Checks the signatures of all groups in one batch, except those that `cache` knows (K-3). The result has one entry for each group, in
-/// order: the group, or `None` if any signature in it is bad (K-4).
+/// Checks the signatures of all groups in one batch, except those that `cache` knows (K-3). The
+/// result has one entry for each group, in order: the group, or `None` if any signature in it is
+/// bad (K-4).
 pub fn verify_all<T: Signed>(
     groups: Vec<Vec<T>>,
     genesis: &GenesisHash,
@@ -105,7 +107,7 @@ mod tests {
         ChaCha20Rng::seed_from_u64(1)
     }
 
-    /// Signatures of one key, those at `bad` with a bit turned.
+    /// Returns signatures by one key. Those at `bad` have a flipped bit.
     fn checks(count: u8, bad: &[u8]) -> Vec<SignatureCheck> {
         let key = SecretKey::from_seed(&[1; 32]);
         let check = |at: u8| {

@@ -1,4 +1,4 @@
-//! Building and judging blocks, and their effect (`SPEC.md` B-4…B-7, B-9, E-5).
+//! Builds, validates and applies blocks (`SPEC.md` B-4…B-7, B-9, E-5).
 
 use super::closing::{check_closing, choose_evidence, close};
 use super::execution::{Effect, Execution, Stop};
@@ -13,36 +13,35 @@ use crate::transaction::{Transaction, TransactionBody};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// The effect of the contents of a block, whoever proposes it and when.
+/// The effect of a block's content, independent of its proposer and time.
 struct Settled {
     coinbase: TransactionBody,
     effect: Effect,
     transactions_root: MerkleRoot,
-    /// The state after the block, but for height, hash and time.
+    /// The state after the block, except for height, hash and time.
     next: ChainState,
 }
 
 /// The parts that a new block is built from.
 #[derive(Clone, Debug, Default)]
 pub struct BlockParts<'a> {
-    /// The commit of the last block; none at height 1.
+    /// The commit of the last block; `None` at height 1.
     pub parent_commit: Option<Commit>,
     /// Transfers, parents before children.
     pub transactions: &'a [Arc<Transaction>],
-    /// Seals of the epoch, those to be preferred first.
+    /// Seals of the epoch, in order of preference.
     pub seals: &'a [Arc<Seal>],
-    /// Evidence, the pieces to be preferred first.
+    /// Evidence, in order of preference.
     pub evidence: &'a [Arc<Evidence>],
 }
 
-/// Builds the block after `state` from its transactions in the given order; those that break a rule
-/// there, or for which there is no room (B-4), are left out (B-9).
+/// Builds the block after `state` from the given transactions, in order, skipping those that are
+/// invalid or do not fit (B-4, B-9).
 ///
-/// The block's time is `time_ms`, or the earliest that it may have if that is later (B-5).
-/// If some of the seals are covered by the block and are a quorum's, the block closes the epoch with them (E-5), and has as
-/// much of the evidence as fits.
-/// [`apply_block`] accepts the block, provided that `proposer` is a validator of the epoch and
-/// the parent commit is that of the last block.
+/// The block's time is `time_ms` or the earliest allowed time, whichever is later (B-5). If the
+/// block covers the seals of a quorum, it closes the epoch (E-5) and includes as much evidence as
+/// fits. [`apply_block`] accepts the result if `proposer` is a validator of the epoch and the
+/// parent commit is that of the last block.
 ///
 /// # Errors
 /// Storage failed.
@@ -89,9 +88,10 @@ pub fn build_block(
     Ok((block, delta))
 }
 
-/// Judges `block` against `state` and `utxos` by every rule except signatures (those of
-/// transactions and evidence: [`crate::keys::Verified`]; that of the parent commit: [`Commit::verify`]), the
-/// turn of the proposer and the local clock, and computes its effect.
+/// Validates `block` against `state` and `utxos`, and computes its effect.
+///
+/// Does not check the proposer's turn, the local clock or signatures. [`crate::keys::Verified`]
+/// covers those of transactions and evidence, and [`Commit::verify`] those of the parent commit.
 ///
 /// # Errors
 /// Outer: storage failed. Inner: the first rule broken.
@@ -113,7 +113,8 @@ fn apply(
     check_header(state, params, block)?;
     check_parent_commit(state, block)?;
     if block.transactions.len() > BLOCK_TRANSACTIONS_MAX {
-        return Err(BlockError::TooManyTransactions(block.transactions.len()).into()); // B-4
+        // Block size limit (B-4).
+        return Err(BlockError::TooManyTransactions(block.transactions.len()).into());
     }
     let mut execution = Execution::new(utxos, state, params, block.transactions.len());
     for transaction in &block.transactions {
@@ -126,7 +127,7 @@ fn apply(
     Ok(delta(&block.header, settled))
 }
 
-/// B-5
+/// Checks that the header extends the chain (B-5).
 fn check_header(state: &ChainState, params: &Params, block: &Block) -> Result<(), BlockError> {
     let header = &block.header;
     let height = state.height.next();
@@ -150,11 +151,12 @@ fn check_header(state: &ChainState, params: &Params, block: &Block) -> Result<()
     if header.closing == expected {
         Ok(())
     } else {
-        Err(BlockError::ClosingHash { found: header.closing, expected }) // E-5
+        // The header must commit to the closing (E-5).
+        Err(BlockError::ClosingHash { found: header.closing, expected })
     }
 }
 
-/// B-5
+/// Checks that the parent commit is for the last block and matches the header (B-5).
 fn check_parent_commit(state: &ChainState, block: &Block) -> Result<(), BlockError> {
     match &block.parent_commit {
         None if state.height.0 > 0 => return Err(BlockError::ParentCommitMissing),
@@ -168,12 +170,13 @@ fn check_parent_commit(state: &ChainState, block: &Block) -> Result<(), BlockErr
     if found == expected { Ok(()) } else { Err(BlockError::ParentCommitHash { found, expected }) }
 }
 
-/// Returns the header's commitment to the parent's commit: zeros if there is none. // B-5
+/// Returns the hash of the parent commit, or zeros if there is none (B-5).
 fn commitment(parent_commit: Option<&Commit>) -> Hash {
     parent_commit.map_or(Hash([0; 32]), Commit::hash)
 }
 
-/// Returns the coinbase, the root, and the whole effect of the transfers executed. // B-6, B-7
+/// Computes the coinbase, the Merkle root and the total effect of the executed
+/// transfers (B-6, B-7).
 fn settle<U: UtxoSet>(
     execution: Execution<'_, U>,
     state: &ChainState,
@@ -188,7 +191,7 @@ fn settle<U: UtxoSet>(
     Settled { coinbase: reward.coinbase, effect, transactions_root, next }
 }
 
-/// B-5 to B-8
+/// Checks the coinbase and the header's commitments against the computed ones (B-5 to B-8).
 fn check_settled(block: &Block, settled: &Settled) -> Result<(), BlockError> {
     let header = &block.header;
     if block.coinbase != settled.coinbase {

@@ -1,4 +1,4 @@
-//! The validator set that follows from bonds (`SPEC.md` V-5).
+//! Derives the validator set from bonds (`SPEC.md` V-5).
 
 use crate::bounds::{VALIDATOR_SHARE_DIVISOR, VALIDATORS_MAX};
 use crate::keys::PublicKey;
@@ -8,19 +8,19 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-/// The bonds of one validator, as far as they were counted.
+/// The running total of one validator's bonds.
 struct Backing {
     validator: Validator,
-    /// The largest bond and its outpoint: its owner is paid.
+    /// The largest bond and its outpoint. Its owner receives the rewards.
     largest: (u64, Reverse<OutPoint>),
 }
 
-/// Returns the validators that `utxos` make; those that are not bonds do not count. The order of `utxos` does not matter.
+/// Derives the validator set from the bonds in `utxos`, in any order. Other outputs are ignored.
 ///
-/// A validator's weight is the sum of the bonds that name its key; it is paid to the owner of the
-/// largest of them, the one of the lowest outpoint if several are largest. Only the
-/// [`VALIDATORS_MAX`] heaviest can vote; of equal weights those with the lower keys come first. Of these, validators with less than
-/// one part in [`VALIDATOR_SHARE_DIVISOR`] of their weight together have no vote.
+/// A validator's weight is the sum of the bonds that name its key. Rewards go to the owner of the
+/// largest bond, with ties broken by lowest outpoint. The [`VALIDATORS_MAX`] heaviest validators
+/// are selected, with ties broken by lowest key. Any with less than one part in
+/// [`VALIDATOR_SHARE_DIVISOR`] of the selected weight are then dropped.
 #[must_use]
 pub fn validators_from_bonds(utxos: impl IntoIterator<Item = (OutPoint, Utxo)>) -> ValidatorSet {
     let mut backings: BTreeMap<PublicKey, Backing> = BTreeMap::new();

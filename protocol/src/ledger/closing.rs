@@ -1,5 +1,5 @@
-//! Closing an epoch (`SPEC.md` E-5, X-6): which seals a block covers, which validators lose their vote, and the next
-//! validator set.
+//! Closing an epoch (`SPEC.md` E-5, X-6): which seals a block covers, which validators lose their
+//! vote, and the next validator set.
 
 use super::{ChainState, Offender, validators_from_bonds};
 use crate::bitmap::Bitmap;
@@ -17,19 +17,19 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use hashbrown::HashMap;
 
-/// Why a block cannot close its epoch.
+/// The reason a block cannot close its epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClosingError {
     /// The epoch is not long enough yet.
     #[error("the epoch can be closed from height {first} on")]
     Early {
-        /// First height of a closing block.
+        /// Lowest height at which the epoch can close.
         first: Height,
     },
-    /// Not the seals of a quorum.
+    /// The seals are not from a quorum.
     #[error(transparent)]
     Seals(#[from] CommitError),
-    /// Not one list for each seal.
+    /// The number of lists differs from the number of seals.
     #[error("{lists} lists for {seals} seals")]
     ListCount {
         /// Lists in the block.
@@ -40,7 +40,7 @@ pub enum ClosingError {
     /// The lists together are too long.
     #[error("the lists have {0} bytes, at most {CLOSING_LISTED_BYTES_MAX} are allowed")]
     ListBytes(usize),
-    /// A list names what is not there, or is not the one that was signed.
+    /// A list has an index out of range, or differs from the signed list.
     #[error("the list of validator {0} is not the one of its seal")]
     List(ValidatorIndex),
     /// Evidence in a block that does not close its epoch.
@@ -55,21 +55,21 @@ pub enum ClosingError {
     /// Offenders are not sorted and unique.
     #[error("the evidence is not sorted by offender, each offender once")]
     EvidenceOrder,
-    /// Evidence against somebody who has nothing to lose.
+    /// Evidence against a key that cannot be punished.
     #[error("{0} is no validator and has no bond, or has lost its vote already")]
     NotAccusable(PublicKey),
-    /// Something that proves nothing.
+    /// Invalid evidence.
     #[error("the evidence against {0} is none: {1}")]
     Evidence(PublicKey, EvidenceError),
 }
 
-/// Returns everything that a seal may list, by number: the transfers of the block, then those of the blocks before it since
-/// sealing began.
+/// Returns the txids that seal bitmaps index: the block's transfers, then those of earlier blocks
+/// since sealing began.
 fn listable<'a>(txids: &'a [Txid], sealed: &'a [Txid]) -> impl Iterator<Item = &'a Txid> {
     txids.iter().chain(sealed)
 }
 
-/// E-5, X-6: judges everything but the signatures of seals and evidence.
+/// Checks a block's seals (E-5) and evidence, except for their signatures.
 pub(super) fn check_closing(
     state: &ChainState,
     params: &Params,
@@ -93,7 +93,7 @@ pub(super) fn check_closing(
     }
     closing.check_members(&state.validators)?;
     let all: Vec<Txid> = listable(txids, &state.sealed_txids).copied().collect();
-    // Most seals list the same.
+    // Cache the hashes, since most seals have the same list.
     let mut hashes: BTreeMap<&Bitmap, Option<Hash>> = BTreeMap::new();
     for (seal, bitmap) in closing.seals.iter().zip(listed) {
         let hash = hashes.entry(bitmap).or_insert_with(|| {
@@ -108,7 +108,7 @@ pub(super) fn check_closing(
     Ok(())
 }
 
-/// judges the evidence of a block, but for its signatures.
+/// Checks a block's evidence, except for its signatures.
 fn check_evidence(state: &ChainState, closing: &Closing) -> Result<(), ClosingError> {
     let all = &closing.evidence;
     if all.is_empty() {
@@ -137,8 +137,8 @@ fn check_evidence(state: &ChainState, closing: &Closing) -> Result<(), ClosingEr
     Ok(())
 }
 
-/// Returns the part of `evidence` for a closing block: as much as fits, one piece for each offender that has
-/// something to lose, sorted by offender.
+/// Selects evidence for a closing block: one piece per punishable offender, as many as fit, sorted
+/// by offender.
 pub(super) fn choose_evidence<'a>(state: &ChainState, evidence: impl Iterator<Item = &'a Evidence>) -> Vec<Evidence> {
     let mut chosen: BTreeMap<PublicKey, Evidence> = BTreeMap::new();
     let mut room = CLOSING_EVIDENCE_BYTES_MAX;
@@ -156,7 +156,7 @@ pub(super) fn choose_evidence<'a>(state: &ChainState, evidence: impl Iterator<It
     chosen.into_values().collect()
 }
 
-/// Everybody who has lost its vote after the next block, which has this closing.
+/// Returns all offenders after a block with this closing.
 pub(super) fn offenders_after(state: &ChainState, closing: &Closing) -> Arc<BTreeMap<PublicKey, Offender>> {
     let mut offenders = Arc::clone(&state.offenders);
     if !closing.evidence.is_empty() {
@@ -167,7 +167,7 @@ pub(super) fn offenders_after(state: &ChainState, closing: &Closing) -> Arc<BTre
     offenders
 }
 
-/// Returns the seals, out of `seals`, that a block with `txids` covers: as many as make a quorum, or none.
+/// Selects a quorum of the `seals` that a block with `txids` covers, or none if there is no quorum.
 pub(super) fn close<'a>(
     state: &ChainState,
     params: &Params,
@@ -202,8 +202,9 @@ pub(super) fn close<'a>(
     (Closing::default(), Vec::new())
 }
 
-/// Returns the lists of the seals that a proposal names, given the seals themselves (E-5). `None` if one of them lists what is neither in the
-/// block nor in a block before it since sealing began: the block is invalid.
+/// Computes the bitmaps for the seals that a proposal names (E-5). Returns `None`, making the block
+/// invalid, if a listed transaction is in neither this block nor an earlier one since sealing
+/// began.
 #[must_use]
 pub fn lists_of<'a>(state: &ChainState, txids: &[Txid], seals: impl Iterator<Item = &'a Seal>) -> Option<Vec<Bitmap>> {
     let numbers: HashMap<&Txid, usize> =
@@ -211,7 +212,7 @@ pub fn lists_of<'a>(state: &ChainState, txids: &[Txid], seals: impl Iterator<Ite
     seals.map(|seal| seal.txids.iter().map(|txid| numbers.get(txid).copied()).collect()).collect()
 }
 
-/// Returns a set without the validators that lost their vote; the set itself if nobody would be left (E-6).
+/// Returns `set` without the offenders, or unchanged if that would leave it empty (E-6).
 pub(super) fn without(set: &Arc<ValidatorSet>, offenders: &BTreeMap<PublicKey, Offender>) -> Arc<ValidatorSet> {
     if set.members().iter().all(|member| !offenders.contains_key(&member.key)) {
         return Arc::clone(set);
@@ -221,7 +222,8 @@ pub(super) fn without(set: &Arc<ValidatorSet>, offenders: &BTreeMap<PublicKey, O
     if rest.is_empty() { Arc::clone(set) } else { Arc::new(rest) }
 }
 
-/// Returns the set that the bonds after a closing block make, those for offenders left out; the one before it if there are no others (E-6).
+/// Derives a validator set from the non-offenders' bonds after a closing block. Falls back to the
+/// previous set if there are none (E-6).
 pub(super) fn set_of_bonds(
     bonds: &BTreeMap<OutPoint, Utxo>,
     before: &Arc<ValidatorSet>,

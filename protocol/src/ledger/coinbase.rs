@@ -1,4 +1,4 @@
-//! The reward of a block, who earns it, and when it is paid (`SPEC.md` B-6).
+//! Block rewards: their distribution and payout (`SPEC.md` B-6).
 
 use super::ChainState;
 use crate::address::Owner;
@@ -14,27 +14,29 @@ use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
-/// Rewards that were earned and not paid yet, by the owner whom a validator pays out to.
+/// Unpaid rewards, by payout address.
 pub type Rewards = BTreeMap<Owner, Amount>;
 
 /// The only input of every coinbase: it names no output. No transfer may spend its outpoint.
 pub const COINBASE_INPUT: Input =
     Input { outpoint: OutPoint { txid: Txid([0; 32]), index: u32::MAX }, amount: Amount(0) };
 
-/// The reward transaction of a block, and the money after that block (B-6).
+/// A block's reward transaction, with the resulting unpaid rewards and supply (B-6).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlockReward {
     /// The reward transaction.
     pub coinbase: TransactionBody,
     /// Rewards that are due after the block.
     pub due: Arc<Rewards>,
-    /// All money after the block, unspent outputs and the rewards due, if the block burns nothing.
+    /// Supply after the block, including unpaid rewards, before subtracting anything burned.
     pub supply: Amount,
 }
 
-/// Returns the reward transaction of the block after `state`, whose transfers pay `fees` together (B-6).
+/// Returns the reward transaction of the block after `state`, whose transfers pay `fees`
+/// together (B-6).
 ///
-/// Rewards add up during an epoch; the block that closes it pays them. Any other block has a coinbase without outputs.
+/// Rewards add up during an epoch; the block that closes it pays them. Any other block has a
+/// coinbase without outputs.
 #[must_use]
 pub fn coinbase(
     state: &ChainState,
@@ -44,7 +46,7 @@ pub fn coinbase(
     closes: bool,
 ) -> BlockReward {
     let minted_max = params.block_reward_units.min(u64::MAX - state.supply.units());
-    // `fees` are part of the supply, so that the sums below are below 2^64.
+    // `fees` are part of the supply, so these sums cannot overflow.
     let pot = minted_max.saturating_add(fees.units());
     let mut supply = state.supply.units().saturating_sub(fees.units());
     let mut due = Arc::clone(&state.rewards);
@@ -60,7 +62,8 @@ pub fn coinbase(
     BlockReward { coinbase, due, supply: Amount(supply) }
 }
 
-/// Takes the rewards that are no dust (L-4) out of `due`, and returns the outputs that pay them.
+/// Removes the rewards that reach the dust limit (L-4) from `due`, and returns the outputs that pay
+/// them.
 fn pay(due: &mut Rewards) -> Vec<Output> {
     let mut outputs = Vec::with_capacity(due.len());
     due.retain(|owner, amount| {
@@ -73,8 +76,8 @@ fn pay(due: &mut Rewards) -> Vec<Output> {
     outputs
 }
 
-/// Returns what each sharer earns of `pot`: its part of the weight of all validators, rounded down. Nobody earns more because
-/// others are left out of the commit; the parts of these are not paid at all.
+/// Returns each sharer's part of `pot`, in proportion to the total validator weight and rounded
+/// down. Absent validators' parts are not paid, so omitting them from the commit gains nothing.
 fn parts(pot: u64, validators: &ValidatorSet, parent_commit: Option<&Commit>) -> Vec<(Owner, u64)> {
     let total = u128::from(validators.total().0);
     let part = |sharer: &Validator| {
@@ -85,8 +88,8 @@ fn parts(pot: u64, validators: &ValidatorSet, parent_commit: Option<&Commit>) ->
     sharers(validators, parent_commit).into_iter().map(part).filter(|(_, part)| *part > 0).collect()
 }
 
-/// Returns the validators whose precommits are in the parent's commit, in order of index; all of them if there is none,
-/// as at height 1.
+/// Returns the signers of the parent commit in index order, or all validators if there are none, as
+/// at height 1.
 fn sharers<'a>(validators: &'a ValidatorSet, parent_commit: Option<&Commit>) -> Vec<&'a Validator> {
     let signatures = parent_commit.map_or(&[][..], |commit| &commit.signatures);
     let mut present: Vec<ValidatorIndex> = signatures.iter().map(|entry| entry.validator).collect();

@@ -1,4 +1,4 @@
-//! Which rule a transaction or a block breaks.
+//! Validation errors for transactions and blocks.
 
 use crate::address::Owner;
 use crate::amount::Amount;
@@ -10,7 +10,7 @@ use crate::keys::PublicKey;
 use crate::transaction::OutPoint;
 use crate::validator::{Epoch, Height};
 
-/// Which rule a transaction breaks. Inputs and outputs are counted from 0.
+/// A rule that a transaction breaks. Input and output indices start at 0.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransactionError {
     /// L-2: no inputs, or too many.
@@ -28,7 +28,7 @@ pub enum TransactionError {
     /// L-2: an input that only a coinbase has.
     #[error("input {input} is the one of a coinbase")]
     CoinbaseInput {
-        /// Which input.
+        /// Index of the input.
         input: usize,
     },
     /// L-2: the same output is spent twice.
@@ -40,12 +40,12 @@ pub enum TransactionError {
     /// L-4: an output is too small.
     #[error("output {output} holds {found} units, at least {DUST_UNITS} are needed")]
     Dust {
-        /// Which output.
+        /// Index of the output.
         output: usize,
-        /// Its units.
+        /// Its amount, in units.
         found: u64,
     },
-    /// L-5: more goes out than comes in.
+    /// L-5: the outputs exceed the inputs.
     #[error("the outputs hold {outputs}, but the inputs only {inputs}")]
     OutputsAboveInputs {
         /// Sum of the inputs.
@@ -62,16 +62,16 @@ pub enum TransactionError {
     FeeTooLow {
         /// Inputs minus outputs.
         found: Amount,
-        /// The least fee.
+        /// The minimum fee.
         needed: Amount,
         /// Size of the transaction, in bytes.
         bytes: usize,
-        /// Number of outputs beyond that of inputs.
+        /// Number of outputs in excess of the inputs.
         new_outputs: usize,
-        /// The least fee rate of the epoch, in units for each byte (L-11).
+        /// Minimum fee rate of the epoch, in units per byte (L-11).
         rate: u64,
     },
-    /// L-12: too little is left for what burns and the fee.
+    /// L-12: the surplus does not cover the burned amount and the fee.
     #[error(
         "the outputs leave {left}, but {burned} burns, because the validator of a bond contradicted itself, and the fee is \
          at least {fee}"
@@ -79,12 +79,12 @@ pub enum TransactionError {
     Unburned {
         /// Inputs minus outputs.
         left: Amount,
-        /// Amount that burns.
+        /// Amount burned.
         burned: Amount,
-        /// The least fee.
+        /// The minimum fee.
         fee: Amount,
     },
-    /// L-6: the signers are not sorted, or one is there twice.
+    /// L-6: the signers are unsorted or contain a duplicate.
     #[error("the signers are not sorted, each key once: see {0}")]
     SignerOrder(PublicKey),
     /// L-6: an owner of a spent output did not sign.
@@ -95,62 +95,62 @@ pub enum TransactionError {
         /// Hash of the key that must sign.
         owner: Owner,
     },
-    /// L-6: a key signed that does not have to.
+    /// L-6: a signer is not needed.
     #[error("key {0} signed, but owns no input and is no validator of an output")]
     SignerSuperfluous(PublicKey),
     /// L-7: the validator of a bond did not sign.
     #[error("output {output} is a bond of validator {validator}, whose key did not sign")]
     ValidatorSignerMissing {
-        /// Which output.
+        /// Index of the output.
         output: usize,
         /// The validator's key.
         validator: PublicKey,
     },
-    /// L-8: a bond, or what is left of one, is too small.
+    /// L-8: a bond or unbonding output is too small.
     #[error("output {output} is a bond of {found} units, at least {least} are needed")]
     BondTooSmall {
-        /// Which output.
+        /// Index of the output.
         output: usize,
-        /// Its units.
+        /// Its amount, in units.
         found: u64,
-        /// The smallest allowed, in units.
+        /// Minimum amount, in units.
         least: u64,
     },
     /// L-9: bonds are spent together with something else.
     #[error("input {input} is not a bond of the same validator; nothing else can be spent along with bonds")]
     WithdrawalInput {
-        /// The first such input.
+        /// Index of the first offending input.
         input: usize,
     },
-    /// L-9: a bond is spent into something else than unbonding outputs.
+    /// L-9: a withdrawal has an output that is not unbonding.
     #[error("output {output} must be unbonding and name the validator, because its bond is spent")]
     WithdrawalOutput {
         /// The first output that is not unbonding.
         output: usize,
     },
-    /// L-9: an unbonding output is made from something else than bonds.
+    /// L-9: an unbonding output is created without spending a bond.
     #[error("output {output} is unbonding, but no bond is spent")]
     UnbondingWithoutBond {
-        /// Which output.
+        /// Index of the output.
         output: usize,
     },
     /// L-9: an unbonding output is spent before it is in a block.
     #[error("input {input} is unbonding and not in a block yet")]
     UnbondingUncommitted {
-        /// Which input.
+        /// Index of the input.
         input: usize,
     },
     /// L-9: an unbonding output is spent too early.
     #[error("input {input} is unbonding until height {until}; the next height is {next}")]
     Unbonding {
-        /// Which input.
+        /// Index of the input.
         input: usize,
-        /// Height at which it can be spent first.
+        /// First height at which it can be spent.
         until: Height,
         /// The next height.
         next: Height,
     },
-    /// L-10: an input states another amount than the output holds.
+    /// L-10: an input's amount differs from that of the output it spends.
     #[error("input {outpoint} is said to hold {stated}, but it holds {actual}")]
     WrongAmount {
         /// The output to be spent.
@@ -173,8 +173,8 @@ impl BlockError {
         matches!(self, Self::Closing(ListCount { .. } | ListBytes(_) | List(_)))
     }
 
-    /// Returns whether a block that a quorum decided can break this rule only because the UTXO set here is not that of the chain. Txids
-    /// cover the outputs that are spent, and their amounts (L-10).
+    /// Returns whether this error, in a block decided by a quorum, means that the local UTXO set is
+    /// damaged. Txids cover the spent outpoints and their amounts (L-10).
     #[must_use]
     pub const fn blames_utxo_set(&self) -> bool {
         let Self::Transaction { error, .. } = self else { return false };
@@ -183,7 +183,7 @@ impl BlockError {
 }
 
 impl TransactionError {
-    /// A stable name of the rule broken, for programs.
+    /// Returns a stable, machine-readable name for the error.
     #[must_use]
     pub const fn code(&self) -> &'static str {
         match self {
@@ -214,7 +214,7 @@ impl TransactionError {
     }
 }
 
-/// Why a block is invalid.
+/// The reason a block is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BlockError {
     /// B-4: too many transfers.
@@ -226,45 +226,45 @@ pub enum BlockError {
     /// B-5: not the next height.
     #[error("height {found} where {expected} is next")]
     Height {
-        /// In the header.
+        /// Height in the header.
         found: Height,
-        /// The next one.
+        /// The next height of the chain.
         expected: Height,
     },
-    /// B-5: not on top of the last block.
+    /// B-5: the parent is not the last block.
     #[error("parent {found} where the last block is {expected}")]
     Parent {
-        /// In the header.
+        /// Parent in the header.
         found: BlockHash,
         /// The last block.
         expected: BlockHash,
     },
-    /// B-5: another epoch.
+    /// B-5: wrong epoch.
     #[error("epoch {found} where {expected} is due")]
     Epoch {
-        /// In the header.
+        /// Epoch in the header.
         found: Epoch,
-        /// The chain's.
+        /// Current epoch of the chain.
         expected: Epoch,
     },
-    /// B-5: before the block is due.
+    /// B-5: the block is dated before it is due.
     #[error("time {found_ms} ms is too early, it must be {earliest_ms} ms or later")]
     Time {
-        /// In the header, in milliseconds since 1970 UTC.
+        /// Time in the header, in milliseconds since 1970 UTC.
         found_ms: u64,
-        /// Earliest that it may be, in milliseconds since 1970 UTC.
+        /// Earliest allowed time, in milliseconds since 1970 UTC.
         earliest_ms: u64,
     },
-    /// B-5: the proposer has no vote.
+    /// B-5: the proposer is not in the validator set.
     #[error("proposer {0} is not a validator of this epoch")]
     Proposer(PublicKey),
-    /// B-5: there is no commit of the last block.
+    /// B-5: the parent commit is missing.
     #[error("the commit of the last block is missing")]
     ParentCommitMissing,
-    /// B-5: the first block has a commit.
+    /// B-5: the first block has a parent commit.
     #[error("the first block has the commit of a block below it")]
     ParentCommitUnexpected,
-    /// B-5: the commit is of another block.
+    /// B-5: the parent commit is for a different block.
     #[error("the commit is for block {block} at height {height}, which is not the last block")]
     ParentCommitTarget {
         /// Height of the commit.
@@ -272,26 +272,26 @@ pub enum BlockError {
         /// Its block.
         block: BlockHash,
     },
-    /// B-5: the header commits to another commit.
+    /// B-5: the parent commit does not match the header.
     #[error("the header names parent commit {found}, which should be {expected}")]
     ParentCommitHash {
-        /// In the header.
+        /// Hash in the header.
         found: Hash,
         /// Hash of the commit that came with the block.
         expected: Hash,
     },
-    /// B-5: the header commits to another validator set.
+    /// B-5: the next validator set does not match the header.
     #[error("the header names next validators {found}, which should be {expected}")]
     NextValidators {
-        /// In the header.
+        /// Hash in the header.
         found: Hash,
         /// Hash of the validator set of the next height.
         expected: Hash,
     },
-    /// E-5: the header commits to another closing.
+    /// E-5: the closing does not match the header.
     #[error("the header names closing {found}, which should be {expected}")]
     ClosingHash {
-        /// In the header.
+        /// Hash in the header.
         found: Hash,
         /// Hash of the closing that came with the block.
         expected: Hash,
@@ -304,13 +304,13 @@ pub enum BlockError {
     Coinbase {
         /// Id of the block's coinbase.
         found: Txid,
-        /// Id of the computed one.
+        /// Id of the computed coinbase.
         expected: Txid,
     },
     /// B-7: a transaction breaks a rule.
     #[error("transaction {txid}: {error}")]
     Transaction {
-        /// Which.
+        /// The invalid transaction.
         txid: Txid,
         /// The rule.
         error: TransactionError,
@@ -318,35 +318,35 @@ pub enum BlockError {
     /// B-7: two transactions of the block spend the same output.
     #[error("transaction {txid} spends {outpoint}, which transaction {by} of the same block spends before it")]
     DoubleSpend {
-        /// The later one.
+        /// The later transaction.
         txid: Txid,
         /// The output that both spend.
         outpoint: OutPoint,
-        /// The earlier one.
+        /// The earlier transaction.
         by: Txid,
     },
-    /// B-7: the header commits to other transactions.
+    /// B-7: the transactions do not match the header.
     #[error("the header names transactions root {found}, which should be {expected}")]
     TransactionsRoot {
-        /// In the header.
+        /// Root in the header.
         found: MerkleRoot,
         /// Root of the block's transactions.
         expected: MerkleRoot,
     },
-    /// B-7: the header commits to another UTXO set.
+    /// B-7: the resulting UTXO set does not match the header.
     #[error("the header names UTXO set {found}, which should be {expected}")]
     UtxoSet {
-        /// In the header.
+        /// Hash in the header.
         found: Hash,
         /// Commitment to the UTXO set after this block.
         expected: Hash,
     },
-    /// B-8: the header commits to another state.
+    /// B-8: the resulting state does not match the header.
     #[error("the header names state {found}, which should be {expected}")]
     State {
-        /// In the header.
+        /// Hash in the header.
         found: Hash,
-        /// Commitment to the state that this block carries on.
+        /// Commitment to the state after this block.
         expected: Hash,
     },
 }

@@ -1,4 +1,4 @@
-//! The transfers of one block, one after the other (`SPEC.md` B-4, B-7).
+//! Executes the transfers of a block in order (`SPEC.md` B-4, B-7).
 
 use super::transfer::{form, spend};
 use super::{BlockError, ChainState, TransactionError, Transfer, Unavailable, UtxoSet};
@@ -11,7 +11,7 @@ use crate::validator::Height;
 use alloc::vec::Vec;
 use hashbrown::HashMap;
 
-/// Why a check ended early.
+/// The reason a check failed.
 #[derive(Debug)]
 pub(super) enum Stop<E> {
     /// A rule is broken.
@@ -21,7 +21,7 @@ pub(super) enum Stop<E> {
 }
 
 impl<E> Stop<E> {
-    /// Sorts the two kinds of failure into their places in a public result.
+    /// Converts to the public nested result, with storage errors outside and rule errors inside.
     pub(super) fn split<T>(result: Result<T, Self>) -> Result<Result<T, E>, Unavailable> {
         match result {
             Ok(value) => Ok(Ok(value)),
@@ -51,16 +51,16 @@ impl From<BlockError> for Stop<BlockError> {
 
 /// The effect that the block has had on an output so far.
 enum Touched {
-    /// Made it.
+    /// Created by the block.
     Made(Utxo),
-    /// Spent it, by this transaction.
+    /// Spent by the given transaction.
     Spent(Txid),
 }
 
 /// A UTXO set with the transfers of the next block on top of it.
 pub(super) struct Execution<'a, U> {
     utxos: &'a U,
-    /// The chain below the block.
+    /// The chain state before the block.
     state: &'a ChainState,
     height: Height,
     unbonding_blocks: u64,
@@ -76,14 +76,14 @@ pub(super) struct Effect {
     pub(super) ephemeral: Vec<(OutPoint, Utxo)>,
     pub(super) txids: Vec<Txid>,
     pub(super) fees: Amount,
-    /// Part of the money spent that nobody gets (L-12).
+    /// Amount burned (L-12).
     pub(super) burned: Amount,
-    /// Sum of the encoded transfers, in bytes (B-4).
+    /// Total size of the transfers, in bytes (B-4).
     pub(super) bytes: usize,
 }
 
 impl<'a, U: UtxoSet> Execution<'a, U> {
-    /// No transfers yet; about `expected` will come.
+    /// Starts an empty block with capacity for `expected` transfers.
     pub(super) fn new(utxos: &'a U, state: &'a ChainState, params: &Params, expected: usize) -> Self {
         Self {
             utxos,
@@ -105,7 +105,7 @@ impl<'a, U: UtxoSet> Execution<'a, U> {
         let form = form(transaction, self.state).map_err(|error| self.blame(transaction, error))?;
         let total = self.effect.bytes.saturating_add(form.bytes);
         if total > BLOCK_BYTES_MAX {
-            return Err(BlockError::TooManyBytes(total).into()); // B-4
+            return Err(BlockError::TooManyBytes(total).into()); // block size limit (B-4)
         }
         let checked = spend(transaction, form, self.height, self.unbonding_blocks, |outpoint| self.find(outpoint));
         let transfer = match checked {
@@ -113,7 +113,8 @@ impl<'a, U: UtxoSet> Execution<'a, U> {
             Err(Stop::Rule(error)) => return Err(self.blame(transaction, error).into()),
             Err(Stop::Storage(error)) => return Err(error.into()),
         };
-        let overflow = || self.blame(transaction, TransactionError::AmountOverflow); // L-3
+        // Sums must fit 64 bits (L-3).
+        let overflow = || self.blame(transaction, TransactionError::AmountOverflow);
         let fees = self.effect.fees.checked_add(transfer.fee).ok_or_else(overflow)?;
         let burned = self.effect.burned.checked_add(transfer.burned).ok_or_else(overflow)?;
         (self.effect.fees, self.effect.burned) = (fees, burned);
@@ -124,8 +125,8 @@ impl<'a, U: UtxoSet> Execution<'a, U> {
         Ok(())
     }
 
-    /// Returns the effect of all transfers, and then of the coinbase, whose outputs none of them could
-    /// spend. // B-7
+    /// Adds the coinbase last, so that no transfer can spend it, and returns the block's
+    /// effect (B-7).
     pub(super) fn finish(mut self, coinbase: Txid, rewards: &[Output]) -> Effect {
         if !self.effect.ephemeral.is_empty() {
             let touched = &self.touched;
@@ -161,7 +162,8 @@ impl<'a, U: UtxoSet> Execution<'a, U> {
         }
     }
 
-    /// Says what is wrong with a transfer, and with which one it collides if it does.
+    /// Converts a transfer's error to a block error, naming the conflicting transfer if there is
+    /// one.
     fn blame(&self, transaction: &Transaction, error: TransactionError) -> BlockError {
         let txid = transaction.txid();
         if let TransactionError::MissingInput(outpoint) = error

@@ -7,15 +7,16 @@ use crate::bounds::{
 };
 use crate::transaction::{Lock, OutPoint, TransactionBody};
 
-/// Returns the size that a transaction pays for, in bytes: that of its encoding, and more for each output beyond the
-/// number of inputs (L-5).
+/// Returns a transaction's priced size in bytes: its encoded size, plus a surcharge for each output
+/// in excess of the inputs (L-5).
 #[must_use]
 pub const fn priced_bytes(bytes: usize, new_outputs: usize) -> u64 {
     let own = if bytes as u64 > PRICED_BYTES_MIN { bytes as u64 } else { PRICED_BYTES_MIN };
     own.saturating_add((new_outputs as u64).saturating_mul(PRICED_BYTES_PER_NEW_OUTPUT))
 }
 
-/// Returns the fee of a transaction of `bytes` bytes that has `new_outputs` more outputs than inputs, at a fee rate (L-5).
+/// Returns the fee of a transaction of `bytes` bytes that has `new_outputs` more outputs than
+/// inputs, at a fee rate (L-5).
 #[must_use]
 pub fn fee_at(rate: u64, bytes: usize, new_outputs: usize) -> Amount {
     Amount(priced_bytes(bytes, new_outputs).saturating_mul(rate))
@@ -30,24 +31,24 @@ pub fn fee_ceiling(asked: Amount) -> Amount {
     Amount(asked.units().saturating_mul(10).max(UNITS_PER_TIME / 10))
 }
 
-/// Returns the fee rate of a transaction, in thousandths of a unit for each byte that it pays for.
+/// Returns a transaction's fee rate, in thousandths of a unit per priced byte.
 #[must_use]
 pub fn fee_rate_milli(fee: Amount, bytes: usize, new_outputs: usize) -> u64 {
     let milli = u128::from(fee.units()) * 1_000 / u128::from(priced_bytes(bytes, new_outputs));
     u64::try_from(milli).unwrap_or(u64::MAX)
 }
 
-/// The part of the inputs of a transfer that its outputs leave.
+/// A transfer's inputs minus its outputs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Surplus {
-    /// Goes to validators.
+    /// Paid to validators.
     pub(crate) fee: Amount,
-    /// Goes to nobody.
+    /// Removed from the supply.
     pub(crate) burned: Amount,
 }
 
-/// Judges what a transaction of `bytes` bytes pays in the block after `state` (L-3, L-5, L-12). The answer changes with the
-/// epoch only.
+/// Checks the fee of a transaction of `bytes` bytes in the block after `state` (L-3, L-5, L-12).
+/// The result is constant within an epoch.
 pub(crate) fn check_fee(body: &TransactionBody, bytes: usize, state: &ChainState) -> Result<Surplus, TransactionError> {
     let inputs = body.input_sum().ok_or(TransactionError::AmountOverflow)?;
     let outputs = body.output_sum().ok_or(TransactionError::AmountOverflow)?;
@@ -62,7 +63,7 @@ pub(crate) fn check_fee(body: &TransactionBody, bytes: usize, state: &ChainState
     }
 }
 
-/// Returns how much of the money that a transaction spends burns (L-12).
+/// Returns the amount that a transaction burns (L-12).
 fn burned_by(body: &TransactionBody, state: &ChainState) -> Amount {
     if state.offenders.is_empty() {
         return Amount(0);
@@ -72,8 +73,8 @@ fn burned_by(body: &TransactionBody, state: &ChainState) -> Amount {
 }
 
 impl ChainState {
-    /// Returns how much of an output burns when it is spent: a part of what is left of the bonds of a validator that
-    /// contradicted itself (L-12).
+    /// Returns the amount burned when an output is spent, which is nonzero only for an offender's
+    /// unbonding outputs (L-12).
     #[must_use]
     pub fn burned_of(&self, outpoint: &OutPoint) -> Amount {
         let Some(output) = self.bonds.get(outpoint).map(|utxo| utxo.output) else { return Amount(0) };
@@ -86,7 +87,8 @@ impl ChainState {
     }
 }
 
-/// Returns the least fee rate after an epoch in whose `blocks` blocks the transfers had `bytes` bytes together (L-11).
+/// Returns the minimum fee rate after an epoch with `bytes` bytes of transfers in `blocks`
+/// blocks (L-11).
 pub(super) fn next_fee_rate(rate: u64, bytes: u64, blocks: u64) -> u64 {
     if bytes > blocks.saturating_mul(BUSY_BLOCK_BYTES) {
         rate.saturating_mul(2)

@@ -1,8 +1,8 @@
-//! The rules of money (`SPEC.md` L-*, B-4…B-7, B-9, E-1, E-5, E-6): which transactions are valid, what a block
-//! does to the UTXO set, who is paid.
+//! Ledger rules (`SPEC.md` L-*, B-4…B-7, B-9, E-1, E-5, E-6): transaction validity, block execution
+//! and rewards.
 //!
-//! Nothing here stores anything: the UTXO set is read through [`UtxoSet`], and the effect of a
-//! block comes back as a [`BlockDelta`]. Signatures are checked elsewhere, before.
+//! This module stores nothing. It reads outputs through [`UtxoSet`] and returns a block's effect as
+//! a [`BlockDelta`]. Callers verify signatures beforehand.
 
 mod block;
 mod bonds;
@@ -29,12 +29,11 @@ pub use transfer::{Transfer, check_transfer};
 
 use crate::transaction::{OutPoint, Utxo};
 
-/// [`Utxo::height`] of an output that is final but not in a block yet, as callers of
-/// [`check_transfer`] pass it. Such an output can be spent, unless it is unbonding (L-9).
+/// The [`Utxo::height`] to pass to [`check_transfer`] for a final output that is not yet in a
+/// block. It can be spent unless it is unbonding (L-9).
 pub const HEIGHT_UNCOMMITTED: u64 = u64::MAX;
 
-/// The storage behind a [`UtxoSet`] failed; it has said why where that can be read. The node
-/// cannot go on.
+/// The storage behind a [`UtxoSet`] failed and has reported the cause itself. The node must stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the UTXO set cannot be read")]
 pub struct Unavailable;

@@ -1,8 +1,8 @@
 //! The incremental hash of the UTXO set (`SPEC.md` H-4): 256 multiset hashes, LtHash16 over BLAKE3.
 //!
-//! The construction and its parameters (1,024 lanes of 16 bits, more than 200 bits of security)
-//! are those of Lewi, Kim, Maykov and Weis, "Securing Update Propagation with Homomorphic
-//! Hashing" (2019), with BLAKE3's extended output in the place of BLAKE2's.
+//! The construction and its parameters (1,024 lanes of 16 bits, more than 200 bits of security) are
+//! those of Lewi, Kim, Maykov and Weis, "Securing Update Propagation with Homomorphic Hashing"
+//! (2019), with BLAKE3's extended output instead of BLAKE2's.
 
 use crate::codec::{Decode, Encode, encode};
 use crate::hash::{Domain, DomainHasher, Hash, hash_bytes, hash_of};
@@ -10,16 +10,17 @@ use crate::transaction::{OutPoint, Utxo};
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 
-/// 1,024 sums modulo 2^16, each little-endian. Adding and subtracting are inverse and commute, so
-/// the sums depend on which entries are in a set and not on how they came there.
+/// 1,024 little-endian sums modulo 2^16. They depend only on the entries in the set, not on the
+/// order of insertions and removals.
 type Sums = [u8; 2_048];
 
 /// The sums of a part without entries.
 const EMPTY: Sums = [0; _];
 
-/// The hash of a UTXO set in 256 parts, by the first byte of the outpoint; the default is that of the empty set.
+/// The hash of a UTXO set, in 256 parts by the first byte of the outpoint. Defaults to the empty
+/// set.
 ///
-/// Copies share their parts: 2 kB for each, half a megabyte for all.
+/// Clones share their parts, which take 2 kB each and half a megabyte in total.
 #[derive(Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct UtxoSetHash(Arc<BTreeMap<u8, Part>>);
 
@@ -32,8 +33,8 @@ struct Part {
 }
 
 impl UtxoSetHash {
-    /// Returns the hash of the set with the entries `created` added and `spent` removed. The caller sees to it that the
-    /// former are not in the set and the latter are: otherwise the hash is that of no set.
+    /// Returns the hash after adding `created` and removing `spent`. The result is meaningful only
+    /// if the set contains all of `spent` and none of `created`.
     #[must_use]
     pub fn after(&self, created: &[(OutPoint, Utxo)], spent: &[(OutPoint, Utxo)]) -> Self {
         let added = created.iter().map(|entry| (entry, 1));
@@ -56,7 +57,7 @@ impl UtxoSetHash {
         Self(Arc::new(parts))
     }
 
-    /// Returns the hash of each part. Whoever has these can check a part of the set without the others.
+    /// Returns the hash of each part, which allows parts to be verified independently.
     #[must_use]
     pub fn parts(&self) -> [Hash; 256] {
         let mut hashes = [Hash([0; 32]); 256];
@@ -68,7 +69,7 @@ impl UtxoSetHash {
         hashes
     }
 
-    /// Returns this hash with the parts of `other`, which has others.
+    /// Returns this hash combined with `other`, which must cover different parts.
     #[must_use]
     pub fn joined(&self, other: &Self) -> Self {
         let mut parts = BTreeMap::clone(&self.0);
@@ -76,7 +77,7 @@ impl UtxoSetHash {
         Self(Arc::new(parts))
     }
 
-    /// Returns the commitment to all parts that headers have (H-4).
+    /// Returns the commitment to all parts, as stored in headers (H-4).
     #[must_use]
     pub fn commitment(&self) -> Hash {
         Hash(hash_of(Domain::UtxoSet, &self.parts()))
@@ -88,21 +89,21 @@ impl UtxoSetHash {
     }
 }
 
-/// The sums are as much as half a megabyte, and the commitment says as much.
+/// Prints only the commitment, since the sums take up to half a megabyte.
 impl core::fmt::Debug for UtxoSetHash {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         f.debug_tuple("UtxoSetHash").field(&self.commitment()).finish()
     }
 }
 
-/// The hash of the sums says as much as they do.
+/// Uses the cached hash, which identifies the sums.
 impl core::hash::Hash for Part {
     fn hash<H: core::hash::Hasher>(&self, state: &mut H) {
         self.hash.hash(state);
     }
 }
 
-/// Adds the element that stands for an entry to the sums of its part, `factor` times. // H-4
+/// Adds an entry's element to the sums of its part, `factor` times (H-4).
 fn add(sums: &mut Sums, entry: &(OutPoint, Utxo), factor: u16) {
     let mut element = EMPTY;
     DomainHasher::new(Domain::Utxo).update(&encode(entry)).fill(&mut element);

@@ -1,4 +1,4 @@
-//! The chain between two blocks, and what a block changes.
+//! The chain state between blocks, and the changes that a block makes.
 
 use super::coinbase::{BlockReward, Rewards};
 use super::execution::Effect;
@@ -17,86 +17,88 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Everything that the next block is judged against, besides the UTXO set.
+/// The state needed to validate the next block, besides the UTXO set.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct ChainState {
     /// Height of the last block; 0 is genesis.
     pub height: Height,
-    /// Its hash; the genesis hash at height 0.
+    /// Hash of the last block; the genesis hash at height 0.
     pub hash: BlockHash,
-    /// Its time, in milliseconds since 1970 UTC.
+    /// Time of the last block, in milliseconds since 1970 UTC.
     pub time_ms: u64,
-    /// When it was due, in milliseconds since 1970 UTC; only a block that closed its epoch can be earlier (B-5).
+    /// Time at which the last block was due, in milliseconds since 1970 UTC. Only a closing block
+    /// may be dated earlier (B-5).
     pub due_ms: u64,
     /// Epoch of the next height.
     pub epoch: Epoch,
-    /// Height of the first block of that epoch.
+    /// Height of the first block of `epoch`.
     pub epoch_start: Height,
-    /// Hash of the block below the one that closed the epoch before, the genesis hash in epoch 0: draws who proposes (V-3).
+    /// Seed for drawing proposers (V-3): the parent hash of the last closing block, or the genesis
+    /// hash in epoch 0.
     pub seed: BlockHash,
     /// Validators of the next height.
     pub validators: Arc<ValidatorSet>,
-    /// Validators of the next epoch, but for those who lose their vote until then (E-6).
+    /// Validators of the next epoch, unless they lose their vote before then (E-6).
     pub next_validators: Arc<ValidatorSet>,
     /// The validators that sign the commit of the last block.
     pub signers: Signers,
-    /// All unspent bonds, and what withdrawals made of bonds and nobody has spent yet. Each holds at least 500 TIME (L-8), so
-    /// there are never many.
+    /// All unspent bonds and unbonding outputs. Each holds at least 500 TIME (L-8), so there are
+    /// never many.
     pub bonds: Arc<BTreeMap<OutPoint, Utxo>>,
     /// Validators that lost their vote: no later epoch has them in its set (E-6, X-7).
     pub offenders: Arc<BTreeMap<PublicKey, Offender>>,
-    /// Transfers in the blocks of this epoch since sealing began (E-5): not more than three times what one validator may have prepared (P-6),
-    /// since all of them have a certificate (B-11).
+    /// Transfers in this epoch's blocks since sealing began (E-5). All are certified (B-11), so
+    /// they number at most three times one validator's Prepare limit (P-6).
     pub sealed_txids: Arc<Vec<Txid>>,
     /// Hash of the UTXO set (H-4).
     pub utxo_set: UtxoSetHash,
     /// Number of unspent outputs.
     pub utxo_count: u64,
-    /// Rewards that the blocks of this epoch earned, and what was too little to be paid before (B-6).
+    /// Unpaid rewards: those of this epoch, and earlier ones that were too small to pay (B-6).
     pub rewards: Arc<Rewards>,
-    /// Least fee rate of the epoch of the next height, in units for each byte (L-11).
+    /// Minimum fee rate at the next height, in units per byte (L-11).
     pub fee_rate: u64,
-    /// Sum of the transfers in the blocks of that epoch, in bytes (L-11).
+    /// Total size of the transfers in the current epoch's blocks, in bytes (L-11).
     pub epoch_bytes: u64,
-    /// All money: the sum of the unspent outputs and of the rewards that are due.
+    /// Total supply: unspent outputs plus unpaid rewards.
     pub supply: Amount,
 }
 
-/// The part of [`ChainState`] after a block that later blocks are judged by and that neither the UTXO set nor the other fields of
-/// the header tell (B-8). A node that has it, the UTXO set and the header can go on from there.
+/// The part of [`ChainState`] that cannot be derived from the UTXO set or the header (B-8).
+/// Together, the three let a node continue from a block.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CarriedState {
-    /// When the block was due.
+    /// Time at which the block was due.
     pub due_ms: u64,
-    /// Height of the first block of the epoch that the next height is in.
+    /// First height of the epoch that contains the next height.
     pub epoch_start: Height,
     /// Seed by which proposers are drawn at the next height (V-3).
     pub seed: BlockHash,
     /// The validators that sign the commit of the block.
     pub signers: Signers,
-    /// Validators of the epoch after that of the next height.
+    /// Validators of the epoch after the one that contains the next height.
     pub next_validators: Arc<ValidatorSet>,
     /// Validators that lost their vote.
     pub offenders: Arc<BTreeMap<PublicKey, Offender>>,
     /// Transfers in the blocks of the epoch since sealing began.
     pub sealed_txids: Arc<Vec<Txid>>,
-    /// Rewards that are due.
+    /// Unpaid rewards.
     pub rewards: Arc<Rewards>,
-    /// Least fee rate at the next height, in units for each byte.
+    /// Minimum fee rate at the next height, in units per byte.
     pub fee_rate: u64,
-    /// Sum of the transfers in the blocks of the epoch that the next height is in, in bytes.
+    /// Total size of the transfers so far in the epoch of the next height, in bytes.
     pub epoch_bytes: u64,
 }
 
 impl CarriedState {
-    /// Returns the commitment that the header has.
+    /// Returns the commitment stored in the header.
     #[must_use]
     pub fn hash(&self) -> Hash {
         Hash(hash_of(Domain::State, self))
     }
 }
 
-/// Why and when a validator lost its vote.
+/// The offence that cost a validator its vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Offender {
     /// The kind of message that it signed twice.
@@ -115,7 +117,7 @@ pub struct Signers {
 }
 
 impl ChainState {
-    /// Returns the part of this state that headers commit to as `state`. // B-8
+    /// Returns the part of this state that headers commit to as `state` (B-8).
     #[must_use]
     pub fn carried(&self) -> CarriedState {
         CarriedState {
@@ -132,8 +134,8 @@ impl ChainState {
         }
     }
 
-    /// Returns when the next block is due: the earliest time of one that does not close its epoch (B-5). After a closing block,
-    /// which does not wait, the chain makes up for the time that it gained.
+    /// Returns the earliest time for the next block, unless it closes its epoch (B-5). A closing
+    /// block may come early, and the block after it then waits correspondingly longer.
     #[must_use]
     pub fn next_due_ms(&self, params: &Params) -> u64 {
         self.time_ms.max(self.due_ms).saturating_add(params.block_interval_ms)
@@ -151,38 +153,39 @@ impl ChainState {
         self.sealed_from(params).max(self.height).next()
     }
 
-    /// Returns the least fee rate for a payment that is sent now. While the epoch is sealed, blocks take no new payments (B-11), so
-    /// the payment waits for the next epoch and has to pay enough there (L-11).
+    /// Returns the minimum fee rate for a payment sent now. During sealing, blocks take no new
+    /// payments (B-11), so the payment must meet the next epoch's rate (L-11).
     #[must_use]
     pub fn fee_rate_now(&self, params: &Params) -> u64 {
         if self.is_sealing(params) { self.fee_rate.max(self.fee_rate_after(self.height)) } else { self.fee_rate }
     }
 
-    /// Returns the least fee rate of the next epoch if this one ends at height `last`, whose block is counted.
+    /// Returns the next epoch's minimum fee rate if this epoch ends with the block at `last`.
     fn fee_rate_after(&self, last: Height) -> u64 {
         next_fee_rate(self.fee_rate, self.epoch_bytes, last.next().0.saturating_sub(self.epoch_start.0))
     }
 
-    /// Returns the sum of the rewards that were earned and not paid yet.
+    /// Returns the sum of the unpaid rewards.
     #[must_use]
     pub fn rewards_due(&self) -> Amount {
         // Part of the supply, so the sum fits.
         Amount::checked_sum(self.rewards.values().copied()).unwrap_or_default()
     }
 
-    /// Height of the block after which validators seal this epoch (E-3).
+    /// Returns the height of the block after which validators seal this epoch (E-3).
     #[must_use]
     pub const fn sealed_from(&self, params: &Params) -> Height {
         Height(self.epoch_start.0.saturating_add(params.epoch_blocks).saturating_sub(2))
     }
 
-    /// Returns whether the next block may close the epoch: Prepare and Commit votes in it have ended (E-3).
+    /// Returns whether the next block may close the epoch: Prepare and Commit votes in it have
+    /// ended (E-3).
     #[must_use]
     pub const fn is_sealing(&self, params: &Params) -> bool {
         self.height.0 >= self.sealed_from(params).0
     }
 
-    /// Determines who proposes at `height`, if it is in this epoch (V-3).
+    /// Returns the proposer schedule for `height`, which must be in this epoch (V-3).
     #[must_use]
     pub const fn turns(&self, height: Height) -> Turns {
         Turns { seed: self.seed, height }
@@ -200,7 +203,8 @@ impl ChainState {
         closing::without(&self.next_validators, &self.offenders)
     }
 
-    /// Returns the validators of an epoch, if it is the present one, the next one, or that of the last block.
+    /// Returns the validators of an epoch, if it is the present one, the next one, or that of the
+    /// last block.
     #[must_use]
     pub fn set_of(&self, epoch: Epoch) -> Option<Arc<ValidatorSet>> {
         if epoch == self.epoch {
@@ -212,28 +216,28 @@ impl ChainState {
         }
     }
 
-    /// Returns whether a key is that of a validator of this epoch or the next one.
+    /// Returns whether a key belongs to a validator of this epoch or the next.
     #[must_use]
     pub fn is_validator(&self, key: &PublicKey) -> bool {
         self.validators.index_of(key).is_some() || self.next_validators.index_of(key).is_some()
     }
 
-    /// Returns whether evidence against a key would change anything: it has not lost its vote yet, and is that of a validator of
-    /// this epoch or the next one, or bonded money names it.
+    /// Returns whether a key can be punished. It must not be an offender already, and must
+    /// have bonded money or be a validator of this epoch or the next.
     #[must_use]
     pub fn is_accusable(&self, key: &PublicKey) -> bool {
         let has_stake = || self.is_validator(key) || self.bonded_keys().any(|bonded| bonded == key);
         !self.offenders.contains_key(key) && has_stake()
     }
 
-    /// Returns all keys against which evidence would change something, in ascending order.
+    /// Returns all keys that can be punished, in ascending order.
     #[must_use]
     pub fn accusable(&self) -> BTreeSet<PublicKey> {
         let sets = self.validators.members().iter().chain(self.next_validators.members()).map(|member| &member.key);
         sets.chain(self.bonded_keys()).filter(|key| !self.offenders.contains_key(key)).copied().collect()
     }
 
-    /// Returns the validator keys that unspent bonds name, and what is left of withdrawn ones.
+    /// Returns the validator keys of all unspent bonds and unbonding outputs.
     fn bonded_keys(&self) -> impl Iterator<Item = &PublicKey> {
         self.bonds.values().filter_map(|utxo| match &utxo.output.lock {
             Lock::Bond { validator, .. } | Lock::Unbonding { validator, .. } => Some(validator),
@@ -241,14 +245,16 @@ impl ChainState {
         })
     }
 
-    /// Returns the state after the next block, of which `effect`, `closing` and `reward` are known (B-6, B-7, E-1, E-6).
-    /// Height, hash and time are still those of this state.
+    /// Returns the state after a block with this `effect`, `closing` and
+    /// `reward` (B-6, B-7, E-1, E-6). Leaves height, hash and time unchanged.
     pub(super) fn advance(&self, params: &Params, effect: &Effect, closing: &Closing, reward: &BlockReward) -> Self {
         let due_ms = self.next_due_ms(params);
         let mut next = Self { due_ms, rewards: Arc::clone(&reward.due), ..self.clone() };
-        next.supply = Amount(reward.supply.units().saturating_sub(effect.burned.units())); // L-12
+        // Burned money leaves the supply (L-12).
+        next.supply = Amount(reward.supply.units().saturating_sub(effect.burned.units()));
         next.epoch_bytes = self.epoch_bytes.saturating_add(u64::try_from(effect.bytes).unwrap_or(u64::MAX));
-        next.utxo_set = self.utxo_set.after(&effect.created, &effect.spent); // H-4
+        // Update the multiset hash (H-4).
+        next.utxo_set = self.utxo_set.after(&effect.created, &effect.spent);
         let count = |entries: &[_]| u64::try_from(entries.len()).unwrap_or(u64::MAX);
         next.utxo_count = self.utxo_count.saturating_add(count(&effect.created)).saturating_sub(count(&effect.spent));
         next.signers = Signers { epoch: self.epoch, validators: Arc::clone(&self.validators) };
@@ -259,12 +265,12 @@ impl ChainState {
             bonds.extend(effect.created.iter().filter(is_bond).copied());
         }
         if closing.closes() {
-            next.fee_rate = next.fee_rate_after(self.height.next()); // L-11
+            next.fee_rate = next.fee_rate_after(self.height.next()); // adjust to the load (L-11)
             next.epoch_bytes = 0;
             next.offenders = closing::offenders_after(self, closing);
             next.epoch = self.epoch.next();
             next.epoch_start = self.height.next().next();
-            next.seed = self.hash; // V-3
+            next.seed = self.hash; // the closing block's parent seeds the proposer draw (V-3)
             next.validators = closing::without(&self.next_validators, &next.offenders);
             next.next_validators = closing::set_of_bonds(&next.bonds, &self.next_validators, &next.offenders);
             next.sealed_txids = Arc::default();
@@ -275,12 +281,12 @@ impl ChainState {
     }
 }
 
-/// The effect of one block. All lists are in the order in which the block did it.
+/// The effect of one block. All lists are in execution order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct BlockDelta {
-    /// Outputs made by this block that it does not spend itself; those of the coinbase are last.
+    /// Outputs created and not spent by this block, with the coinbase's last.
     pub created: Vec<(OutPoint, Utxo)>,
-    /// Outputs spent that were there before this block.
+    /// Spent outputs that existed before this block.
     pub spent: Vec<(OutPoint, Utxo)>,
     /// Outputs both made and spent by this block.
     pub ephemeral: Vec<(OutPoint, Utxo)>,
@@ -290,14 +296,14 @@ pub struct BlockDelta {
     pub coinbase: Txid,
     /// Sum of all fees.
     pub fees: Amount,
-    /// The chain after this block.
+    /// The chain state after this block.
     pub state: ChainState,
 }
 
-/// Returns the chain before its first block. Its UTXO set is [`Genesis::utxos`].
+/// Returns the chain state before the first block. Its UTXO set is [`Genesis::utxos`].
 ///
 /// # Errors
-/// [`GenesisError`] if the description breaks G-3.
+/// [`GenesisError`] if the description is invalid (G-3).
 pub fn genesis_state(genesis: &Genesis) -> Result<ChainState, GenesisError> {
     let supply = genesis.check()?;
     let utxos: Vec<_> = genesis.utxos().collect();
@@ -308,11 +314,11 @@ pub fn genesis_state(genesis: &Genesis) -> Result<ChainState, GenesisError> {
         hash: genesis.hash().as_block(),
         time_ms: genesis.time_ms,
         due_ms: genesis.time_ms,
-        epoch: Epoch(0), // E-1
+        epoch: Epoch(0), // epoch 0 starts at height 1 (E-1)
         epoch_start: Height(1),
         seed: genesis.hash().as_block(),
         validators: Arc::clone(&validators),
-        next_validators: Arc::clone(&validators), // E-6
+        next_validators: Arc::clone(&validators), // epochs 0 and 1 share a set (E-6)
         signers: Signers { epoch: Epoch(0), validators },
         bonds: Arc::new(bonds),
         offenders: Arc::default(),

@@ -1,9 +1,9 @@
 //! Rules for a single transaction (`SPEC.md` L-1…L-12).
 //!
-//! Within an epoch, whether a transaction is valid never changes from yes to no while its inputs are unspent: no
-//! rule looks at the clock or at other transactions, the only one that looks at the height (L-9) asks for a height of
-//! at least some value, and what has to be paid (L-11, L-12) changes with the epoch. The votes that make a
-//! transaction final rely on this: what was valid when they were cast is valid in a later block of the epoch.
+//! Within an epoch, a valid transaction stays valid while its inputs are unspent. No rule depends
+//! on the clock or on other transactions, the only height rule is a lower bound (L-9), and fees and
+//! burning change only between epochs (L-11, L-12). Finality relies on this: a transaction that was
+//! valid when voted for is valid in any later block of the epoch.
 
 use super::coinbase::COINBASE_INPUT;
 use super::execution::Stop;
@@ -26,9 +26,9 @@ use alloc::vec::Vec;
 pub struct Transfer {
     /// Its id.
     pub txid: Txid,
-    /// Inputs minus outputs and what burns.
+    /// Inputs minus outputs and the burned amount.
     pub fee: Amount,
-    /// The part of the inputs that nobody gets (L-12).
+    /// Amount burned (L-12).
     pub burned: Amount,
     /// Encoded size, in bytes.
     pub bytes: usize,
@@ -45,9 +45,11 @@ pub(super) struct Form {
     surplus: Surplus,
 }
 
-/// Checks all rules except the validity of signatures, which [`crate::keys::Verified`] vouches for, for the block after
-/// `state`. `utxo` finds the outputs that the transaction spends: in the UTXO set, or made by transactions before it,
-/// then with [`HEIGHT_UNCOMMITTED`](super::HEIGHT_UNCOMMITTED) as their height if these are in no block yet.
+/// Validates a transaction for the block after `state`, except for its signatures, which
+/// [`crate::keys::Verified`] covers.
+///
+/// `utxo` looks up spent outputs in the UTXO set or in preceding transactions. Outputs not yet in a
+/// block must have the height [`HEIGHT_UNCOMMITTED`](super::HEIGHT_UNCOMMITTED).
 ///
 /// # Errors
 /// Outer: storage failed. Inner: the first rule broken.
@@ -63,7 +65,8 @@ pub fn check_transfer(
     Stop::split(checked)
 }
 
-/// Checks the rules that need no UTXO set: L-2, L-3, L-4, L-5, L-7, L-8, L-12, and the order of signers (L-6).
+/// Checks the rules that need no UTXO set: form (L-2), sums (L-3), dust (L-4), fee (L-5), signer
+/// order (L-6), bonds (L-7, L-8) and burning (L-12).
 pub(super) fn form(transaction: &Transaction, state: &ChainState) -> Result<Form, TransactionError> {
     let body = &transaction.body;
     let bytes = check_size(transaction)?;
@@ -96,7 +99,7 @@ pub(super) fn spend(
     Ok(Transfer { txid: transaction.txid(), fee, burned, bytes, spent })
 }
 
-/// L-2
+/// Checks the size limits (L-2) and returns the encoded size.
 fn check_size(transaction: &Transaction) -> Result<usize, TransactionError> {
     let TransactionBody { inputs, outputs, memo, .. } = &transaction.body;
     if inputs.is_empty() || inputs.len() > INPUTS_MAX {
@@ -112,7 +115,7 @@ fn check_size(transaction: &Transaction) -> Result<usize, TransactionError> {
     if bytes > TRANSACTION_BYTES_MAX { Err(TransactionError::TooLong(bytes)) } else { Ok(bytes) }
 }
 
-/// L-2
+/// Rejects duplicate inputs and the coinbase input (L-2).
 fn check_inputs(body: &TransactionBody) -> Result<(), TransactionError> {
     if let Some(input) = body.outpoints().position(|outpoint| *outpoint == COINBASE_INPUT.outpoint) {
         return Err(TransactionError::CoinbaseInput { input });
@@ -126,7 +129,7 @@ fn check_inputs(body: &TransactionBody) -> Result<(), TransactionError> {
     repeated.map_or(Ok(()), |outpoint| Err(TransactionError::RepeatedInput(outpoint)))
 }
 
-/// L-6: sorted by key, none twice.
+/// Checks that the signers are strictly ascending (L-6).
 fn check_order(signers: &[PublicKey]) -> Result<(), TransactionError> {
     let misplaced = signers.windows(2).find_map(|pair| match pair {
         [first, second] if first >= second => Some(*second),
@@ -138,7 +141,7 @@ fn check_order(signers: &[PublicKey]) -> Result<(), TransactionError> {
 fn check_output(at: usize, output: &Output, signers: &[PublicKey]) -> Result<(), TransactionError> {
     let units = output.amount.units();
     if units < DUST_UNITS {
-        return Err(TransactionError::Dust { output: at, found: units }); // L-4
+        return Err(TransactionError::Dust { output: at, found: units }); // no dust (L-4)
     }
     let (validator, least) = match output.lock {
         Lock::Address(_) => return Ok(()),
@@ -146,22 +149,25 @@ fn check_output(at: usize, output: &Output, signers: &[PublicKey]) -> Result<(),
         Lock::Bond { validator, .. } => (Some(validator), BOND_UNITS_MIN),
     };
     if units < least {
-        return Err(TransactionError::BondTooSmall { output: at, found: units, least }); // L-8
+        // Minimum bond (L-8).
+        return Err(TransactionError::BondTooSmall { output: at, found: units, least });
     }
     let Some(validator) = validator else { return Ok(()) };
     if signers.binary_search(&validator).is_err() {
-        return Err(TransactionError::ValidatorSignerMissing { output: at, validator }); // L-7
+        // A bond needs its validator's consent (L-7).
+        return Err(TransactionError::ValidatorSignerMissing { output: at, validator });
     }
     Ok(())
 }
 
-/// L-10: nobody is misled about the money that a signature gives away.
+/// Checks an input's stated amount, so that a signer cannot be misled about the value spent (L-10).
 fn check_amount(input: &Input, entry: &Utxo) -> Result<(), TransactionError> {
     let (Input { outpoint, amount: stated }, actual) = (*input, entry.output.amount);
     if stated == actual { Ok(()) } else { Err(TransactionError::WrongAmount { outpoint, stated, actual }) }
 }
 
-/// L-9: bonds of one validator are spent among themselves and become unbonding outputs that name it, which nothing else makes.
+/// Checks that a withdrawal spends only one validator's bonds, into unbonding outputs of that
+/// validator. No other transaction may create unbonding outputs (L-9).
 fn check_withdrawal(body: &TransactionBody, spent: &[(OutPoint, Utxo)]) -> Result<(), TransactionError> {
     let Some(leaving) = spent.iter().find_map(|(_, entry)| bond_validator(&entry.output)) else {
         let is_unbonding = |output: &Output| matches!(output.lock, Lock::Unbonding { .. });
@@ -185,7 +191,7 @@ fn check_unbonding(input: usize, entry: &Utxo, next: Height, unbonding_blocks: u
     if !matches!(entry.output.lock, Lock::Unbonding { .. }) {
         return Ok(());
     }
-    // True of `HEIGHT_UNCOMMITTED`, and of what the very block that is being judged has made.
+    // This covers `HEIGHT_UNCOMMITTED` and outputs of the block being validated.
     if entry.height >= next.0 {
         return Err(TransactionError::UnbondingUncommitted { input });
     }
@@ -193,7 +199,7 @@ fn check_unbonding(input: usize, entry: &Utxo, next: Height, unbonding_blocks: u
     if next < until { Err(TransactionError::Unbonding { input, until, next }) } else { Ok(()) }
 }
 
-/// L-6: every owner of a spent output signs, and nobody else.
+/// Checks that every owner of a spent output signs, and that no signer is superfluous (L-6).
 fn check_signers(body: &TransactionBody, spent: &[(OutPoint, Utxo)]) -> Result<(), TransactionError> {
     let mut signers: Vec<(Owner, PublicKey)> = body.signers.iter().map(|key| (Owner::from(key), *key)).collect();
     signers.sort_unstable();
@@ -209,7 +215,7 @@ fn check_signers(body: &TransactionBody, spent: &[(OutPoint, Utxo)]) -> Result<(
     validators.sort_unstable();
     let mut previous = None;
     for (owner, key) in signers {
-        // Of two keys with the same hash the owner is one, so that the second one is superfluous.
+        // Two keys with the same hash are one owner, so the second is superfluous.
         let owns = previous != Some(owner) && owners.binary_search(&owner).is_ok();
         if !owns && validators.binary_search(&key).is_err() {
             return Err(TransactionError::SignerSuperfluous(key));

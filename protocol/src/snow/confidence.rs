@@ -1,18 +1,18 @@
-//! Counting successful polls in a row (`SPEC.md` S-3).
+//! Counts consecutive successful polls (`SPEC.md` S-3).
 
 use alloc::vec::Vec;
 
-/// One way to become confident: `beta` polls in a row with at least `alpha_confidence` votes.
+/// A termination condition: `beta` polls in a row with at least `alpha_confidence` votes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Termination {
-    /// Least votes for a poll to count.
+    /// Minimum number of votes for a poll to count.
     pub alpha_confidence: u64,
-    /// Polls in a row.
+    /// Required number of consecutive polls.
     pub beta: u32,
 }
 
-/// When a poll moves a preference, and when it is certain enough (S-3). Votes are slots of a
-/// sample, or stake where everybody is asked.
+/// Thresholds for changing a preference and for accepting it (S-3). Votes are sample slots, or
+/// stake in a full poll.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Thresholds {
     alpha_preference: u64,
@@ -20,37 +20,38 @@ pub struct Thresholds {
 }
 
 impl Thresholds {
-    /// Thresholds with `terminations` in any order. At least half of the possible votes should be
-    /// below `alpha_preference`, or one poll could favour two choices.
+    /// Creates thresholds from `terminations` in any order. `alpha_preference` should exceed half
+    /// of the possible votes, or one poll could favour two choices.
     #[must_use]
     pub fn new(alpha_preference: u64, mut terminations: Vec<Termination>) -> Self {
         terminations.sort_by_key(|termination| termination.alpha_confidence);
         Self { alpha_preference, terminations }
     }
 
-    /// Least votes that move the preference.
+    /// Returns the minimum number of votes that changes the preference.
     #[must_use]
     pub const fn alpha_preference(&self) -> u64 {
         self.alpha_preference
     }
 
-    /// Returns the termination conditions, in rising order of alpha.
+    /// Returns the termination conditions, in ascending order of alpha.
     #[must_use]
     pub fn terminations(&self) -> &[Termination] {
         &self.terminations
     }
 }
 
-/// How a poll asks a sample of the validators, and what it takes from the answers.
+/// Sample size and thresholds of a poll.
 #[derive(Clone, Debug)]
 pub struct Sampling {
-    /// Slots of a sample (S-2).
+    /// Number of slots per sample (S-2).
     pub size: u32,
-    /// Votes and successful polls that are needed.
+    /// Required numbers of votes and successful polls.
     pub thresholds: Thresholds,
 }
 
-/// The values of S-7: each pair of alpha and beta happens by chance at most as often as the first (S-6).
+/// The defaults of S-7. No pair of alpha and beta has a higher error probability than the
+/// first (S-6).
 impl Default for Sampling {
     fn default() -> Self {
         let terminations = [(15, 15), (16, 10), (17, 7), (18, 5), (19, 4), (20, 3)];
@@ -66,11 +67,11 @@ pub struct Confidence {
 }
 
 impl Confidence {
-    /// Counts a poll in which the choice got `votes`; says whether any termination condition is
-    /// met. `terminations` are in rising order of alpha and must be the same at each call.
+    /// Records a poll in which the choice got `votes`, and returns whether a termination condition
+    /// is met. `terminations` must ascend by alpha and be the same on every call.
     ///
-    /// Counters up to the highest alpha that was reached go up, those above start again (S-3).
-    /// The first that is met ends the count: those after it no longer matter.
+    /// Increments each counter whose alpha was reached and resets the others (S-3), stopping at the
+    /// first condition that is met.
     pub fn record(&mut self, votes: u64, terminations: &[Termination]) -> bool {
         debug_assert!(terminations.is_sorted_by_key(|termination| termination.alpha_confidence));
         self.counters.resize(terminations.len(), 0);
@@ -82,7 +83,7 @@ impl Confidence {
         })
     }
 
-    /// Forgets all successes (an unsuccessful poll, or another choice won it).
+    /// Resets all counters, after a poll that failed or that another choice won.
     pub fn reset(&mut self) {
         self.counters.clear();
     }
@@ -96,7 +97,7 @@ impl Confidence {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: S-3, S-6, S-7.
+    //! Tests of confidence counters (S-3), error probabilities (S-6) and defaults (S-7).
 
     use super::*;
     use alloc::vec;
@@ -162,8 +163,8 @@ mod tests {
         assert_eq!(thresholds.alpha_preference(), 3);
     }
 
-    /// Returns the probability that at least `alpha` of 20 slots are for a choice that 2/3 of the weight answer for, to the power of
-    /// `beta`.
+    /// Returns the probability that a choice backed by 2/3 of the weight gets at least `alpha` of
+    /// 20 slots, `beta` times in a row.
     fn run_probability(alpha: u64, beta: u32) -> f64 {
         let choose = |votes: u64| (1..=votes).fold(1, |ways: u64, step| ways * (20 - votes + step) / step);
         let ways: u64 = (alpha..=20).map(|votes| choose(votes) << votes).sum();
@@ -184,7 +185,8 @@ mod tests {
     }
 
     proptest! {
-        /// The definition: confident exactly if some termination had its beta successes in the last polls.
+        /// Checks the definition: a choice is accepted exactly when the last beta polls of some
+        /// termination all succeeded.
         #[test]
         fn confident_exactly_when_a_run_is_long_enough(polls in prop::collection::vec(0_u64..7, 1..40)) {
             let mut confidence = Confidence::default();

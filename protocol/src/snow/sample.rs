@@ -1,19 +1,20 @@
-//! Whom to ask: a sample of the validators, drawn by stake (`SPEC.md` S-2).
+//! Stake-weighted sampling of validators (`SPEC.md` S-2).
 
 use crate::validator::{ValidatorIndex, ValidatorSet};
 use alloc::vec;
 use alloc::vec::Vec;
 use rand_core::Rng;
 
-/// Draws `slots` slots by stake, with replacement. Returns each drawn validator once, with the number of its slots, in order
-/// of index; nobody if the set is empty.
+/// Draws `slots` slots by stake, with replacement. Returns each drawn validator with its number of
+/// slots, in index order. An empty set yields an empty sample.
 ///
-/// Each slot falls on each validator with a probability of exactly its share of the weight (S-2), as far as `rng` is uniform. The same `rng` state gives the same sample. Work
-/// grows with the size of the set once, and with the logarithm of it for each slot.
+/// Given a uniform `rng`, each slot picks a validator with probability exactly equal to its share
+/// of the weight (S-2). The result depends only on the state of `rng`. Takes O(n + slots × log n)
+/// time for n validators.
 #[must_use]
 pub fn sample(validators: &ValidatorSet, slots: u32, rng: &mut impl Rng) -> Vec<(ValidatorIndex, u32)> {
     let mut total = 0_u64;
-    // The candidates, each with the sum of weights up to and including its own.
+    // The candidates with their cumulative weights.
     let mut candidates = Vec::with_capacity(validators.len());
     for (index, validator) in (0..=ValidatorIndex::MAX).zip(validators.members()) {
         total = total.saturating_add(validator.weight.0);
@@ -38,10 +39,10 @@ pub fn sample(validators: &ValidatorSet, slots: u32, rng: &mut impl Rng) -> Vec<
         .collect()
 }
 
-/// A uniform number below `bound`, which is not 0.
+/// Returns a uniform number below `bound`, which must not be 0.
 ///
-/// Source: D. Lemire, "Fast Random Integer Generation in an Interval" (2019): the high half of a
-/// product, drawn again where the low half falls into the part that would favour some numbers.
+/// Source: D. Lemire, "Fast Random Integer Generation in an Interval" (2019). Takes the high half
+/// of a product, and redraws if the low half falls in the biased range.
 fn below(bound: u64, rng: &mut impl Rng) -> u64 {
     let biased = bound.wrapping_neg() % bound;
     loop {
@@ -55,7 +56,7 @@ fn below(bound: u64, rng: &mut impl Rng) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: S-2.
+    //! Tests of sampling by stake (S-2).
 
     use super::*;
     use crate::address::Owner;
@@ -111,8 +112,8 @@ mod tests {
         assert_eq!(sample(&set(&[u64::MAX]), 20, &mut rng(0)), [(0, 20)]);
     }
 
-    /// Chi-square of 60,000 slots over 8 weights: 7 degrees of freedom, of which 24.3 leaves one
-    /// in a thousand. The seed is fixed, so the test does not flicker.
+    /// Chi-square test of 60,000 slots over 8 weights. With 7 degrees of freedom, 24.3 corresponds
+    /// to p = 0.001. The seed is fixed, so the test is not flaky.
     #[test]
     fn slots_fall_by_stake() {
         let weights = [1, 2, 3, 5, 8, 13, 21, 47];
@@ -130,7 +131,8 @@ mod tests {
         assert!(chi_square < 24.3, "chi-square {chi_square}");
     }
 
-    /// Of a bound of 3/4 of the 64-bit range, a plain remainder hits the lower third twice as often.
+    /// With a bound of 3/4 of the 64-bit range, a plain remainder hits the lower third twice as
+    /// often.
     #[test]
     fn large_bounds_are_not_biased() {
         let bound = 3 << 62;

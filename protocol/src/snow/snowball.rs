@@ -1,11 +1,11 @@
-//! Snowball: the choice that won most polls so far is the preference (`SPEC.md` S-5).
+//! Snowball: prefers the choice that has won the most polls (`SPEC.md` S-5).
 
 use super::{Snowflake, Thresholds};
 use alloc::collections::BTreeMap;
 
-/// A [`Snowflake`] whose preference has a memory: it moves only when another choice has won more
-/// polls, so that one lucky poll does not swing it. It keeps one number for each choice that
-/// ever won a poll; whoever names the choices bounds them.
+/// A [`Snowflake`] whose preference changes only when another choice has won more polls, so one
+/// lucky poll cannot swing it. It keeps a counter per winning choice; the caller must bound the
+/// number of choices.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Snowball<C> {
     snowflake: Snowflake<C>,
@@ -20,33 +20,33 @@ impl<C: Copy + Ord> Snowball<C> {
         Self { snowflake: Snowflake::new(first), preference: first, strengths: BTreeMap::new() }
     }
 
-    /// Returns the preferred choice. The inner snowflake may, rarely, finalize a choice that has not won
-    /// most polls; then that one counts (S-5).
+    /// Returns the preferred choice. A choice finalized by the inner snowflake takes precedence,
+    /// even in the rare case that it has fewer wins (S-5).
     #[must_use]
     pub const fn preference(&self) -> C {
         if self.snowflake.is_finalized() { self.snowflake.preference() } else { self.preference }
     }
 
-    /// Returns whether the preference is certain. Once it is, it stays.
+    /// Returns whether the preference is finalized, after which it never changes.
     #[must_use]
     pub const fn is_finalized(&self) -> bool {
         self.snowflake.is_finalized()
     }
 
-    /// Number of polls that `choice` won.
+    /// Returns the number of polls that `choice` won.
     fn strength(&self, choice: C) -> u32 {
         self.strengths.get(&choice).copied().unwrap_or(0)
     }
 
-    /// Takes a poll in which `choice` got most votes, namely `votes`, be they enough or not (S-5). `thresholds` must be
-    /// the same at each call.
+    /// Records a poll that `choice` led with `votes` votes, whether or not they reach the
+    /// threshold (S-5). `thresholds` must be the same on every call.
     pub fn record(&mut self, choice: C, votes: u64, thresholds: &Thresholds) {
         if self.is_finalized() {
             return;
         }
         if votes >= thresholds.alpha_preference() {
             let strength = self.strength(choice).saturating_add(1);
-            // The preference is always a choice of greatest strength: beating it beats all.
+            // The preference is always the strongest choice, so one comparison is enough.
             if strength > self.strength(self.preference) {
                 self.preference = choice;
             }
@@ -58,7 +58,7 @@ impl<C: Copy + Ord> Snowball<C> {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: S-5.
+    //! Tests of Snowball (S-5).
 
     use super::super::Termination;
     use super::*;
@@ -68,7 +68,8 @@ mod tests {
         Thresholds::new(alpha_preference, vec![Termination { alpha_confidence, beta }])
     }
 
-    /// Choice and votes, or none if unsuccessful; preference after it; finalized after it.
+    /// A poll's choice and votes (`None` if unsuccessful), then the expected preference and
+    /// finalization.
     type Poll<C> = (Option<(C, u64)>, C, bool);
 
     fn play<C: Copy + Ord + core::fmt::Debug>(first: C, thresholds: &Thresholds, polls: &[Poll<C>]) -> Snowball<C> {
@@ -135,7 +136,7 @@ mod tests {
             (Some(('B', 2)), 'R', false),
             (Some(('B', 2)), 'B', true),
         ];
-        // The row leaves the first preference open: it makes no difference.
+        // The initial preference makes no difference here.
         play('R', &thresholds(1, 2, 2), &polls);
         play('B', &thresholds(1, 2, 2), &polls);
         play('G', &thresholds(1, 2, 2), &polls);

@@ -1,9 +1,9 @@
-//! Snowflake: the last poll that was clear enough decides the preference (`SPEC.md` S-4).
+//! Snowflake: prefers the winner of the last successful poll (`SPEC.md` S-4).
 
 use super::{Confidence, Thresholds};
 
-/// A preference among choices of type `C`, moved by polls until it is certain. Two choices or
-/// many make no difference: a poll names the one choice that got most votes.
+/// A preference among choices of type `C`, updated by polls until it is finalized. Supports any
+/// number of choices, since a poll reports only its leader.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Snowflake<C> {
     preference: C,
@@ -24,7 +24,7 @@ impl<C: Copy + Eq> Snowflake<C> {
         self.preference
     }
 
-    /// Returns whether the preference is certain. Once it is, it stays.
+    /// Returns whether the preference is finalized, after which it never changes.
     #[must_use]
     pub const fn is_finalized(&self) -> bool {
         self.finalized
@@ -35,8 +35,8 @@ impl<C: Copy + Eq> Snowflake<C> {
         &self.confidence
     }
 
-    /// Takes a poll in which `choice` got most votes, namely `votes` (S-4). `thresholds` must be
-    /// the same at each call.
+    /// Records a poll that `choice` led with `votes` votes (S-4). `thresholds` must be the same on
+    /// every call.
     pub fn record(&mut self, choice: C, votes: u64, thresholds: &Thresholds) {
         if self.finalized {
             return;
@@ -55,7 +55,7 @@ impl<C: Copy + Eq> Snowflake<C> {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: S-4.
+    //! Tests of Snowflake (S-4).
 
     use super::super::Termination;
     use super::*;
@@ -65,7 +65,7 @@ mod tests {
         Thresholds::new(alpha_preference, vec![Termination { alpha_confidence, beta }])
     }
 
-    /// Plays polls `(choice, votes, preference after it, finalized after it)`.
+    /// Runs polls given as `(choice, votes, expected preference, expected finalization)`.
     fn play<C: Copy + Eq + core::fmt::Debug>(first: C, thresholds: &Thresholds, polls: &[(C, u64, C, bool)]) {
         let mut snowflake = Snowflake::new(first);
         for (step, (choice, votes, preference, finalized)) in polls.iter().enumerate() {

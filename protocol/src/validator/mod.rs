@@ -23,7 +23,7 @@ macro_rules! counter {
         pub struct $name(pub $inner);
 
         impl $name {
-            /// The next one; the last stays the last.
+            /// Returns the next value, saturating at the maximum.
             #[must_use]
             pub const fn next(self) -> Self {
                 Self(self.0.saturating_add(1))
@@ -47,7 +47,7 @@ counter!(
     Round(u32)
 );
 counter!(
-    /// Epoch: the span of blocks during which validators and locks live.
+    /// An epoch: a span of blocks with one validator set. Locks expire with it.
     Epoch(u64)
 );
 counter!(

@@ -11,17 +11,17 @@ use alloc::vec::Vec;
 /// Position of a validator in its epoch's set.
 pub type ValidatorIndex = u16;
 
-/// Determines, together with a round, which validator proposes at one height (V-3).
+/// The proposer schedule for the rounds of one height (V-3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Turns {
-    /// Hash of the block below the one that closed the epoch before; the genesis hash in epoch 0.
+    /// Parent hash of the last closing block; the genesis hash in epoch 0.
     pub seed: BlockHash,
     /// The height.
     pub height: Height,
 }
 
 impl Turns {
-    /// Draws a number below `total` for `round`. 128 random bits leave no bias that matters.
+    /// Draws a number below `total` for `round`. With 128 random bits, the bias is negligible.
     fn draw(self, round: Round, total: Weight) -> u128 {
         let mut drawn = [0; 44];
         let bytes = self.seed.0.into_iter().chain(self.height.0.to_le_bytes()).chain(round.0.to_le_bytes());
@@ -32,8 +32,8 @@ impl Turns {
     }
 }
 
-/// The validators of one epoch, sorted by key (V-1). Its encoding is that of the list of its
-/// members; a list that is not in the form of V-1 does not decode.
+/// The validators of one epoch, sorted by key. Encoded as a list of members; decoding rejects lists
+/// that violate V-1.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 #[serde(from = "Members")]
 pub struct ValidatorSet {
@@ -43,7 +43,7 @@ pub struct ValidatorSet {
 
 encode_as_field!(ValidatorSet, validators: Vec<Validator>, ValidatorSet::in_form);
 
-/// The part of a set's text that is used: the total is computed anew.
+/// The deserialized fields of a set. The total is recomputed.
 #[derive(serde::Deserialize)]
 struct Members {
     validators: Vec<Validator>,
@@ -56,8 +56,8 @@ impl From<Members> for ValidatorSet {
 }
 
 impl ValidatorSet {
-    /// A set of the given validators: sorted, of repeated keys the first kept, those without weight left out.
-    /// Weights above the 64-bit range together saturate; real supply is far below.
+    /// Creates a sorted set, dropping validators without weight and all but the first of duplicate
+    /// keys. The total weight saturates at 64 bits, far above any real supply.
     #[must_use]
     pub fn new(mut validators: Vec<Validator>) -> Self {
         validators.retain(|validator| validator.weight.0 > 0);
@@ -67,7 +67,7 @@ impl ValidatorSet {
         Self { validators, total: Weight(total) }
     }
 
-    /// Returns the set of validators that are in the form of V-1 already.
+    /// Creates a set from a list that is already in canonical form (V-1), or returns `None`.
     fn in_form(validators: Vec<Validator>) -> Option<Self> {
         let known = validators.len();
         let sorted = validators.is_sorted_by(|a, b| a.key < b.key);
@@ -82,13 +82,13 @@ impl ValidatorSet {
         &self.validators
     }
 
-    /// Number of members.
+    /// Returns the number of members.
     #[must_use]
     pub const fn len(&self) -> usize {
         self.validators.len()
     }
 
-    /// Returns whether there are none.
+    /// Returns whether the set has no members.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.validators.is_empty()
@@ -100,34 +100,34 @@ impl ValidatorSet {
         self.validators.get(usize::from(index))
     }
 
-    /// Position of `key`.
+    /// Returns the position of `key`.
     #[must_use]
     pub fn index_of(&self, key: &PublicKey) -> Option<ValidatorIndex> {
         let at = self.validators.binary_search_by_key(key, |validator| validator.key).ok()?;
         ValidatorIndex::try_from(at).ok()
     }
 
-    /// Weight of `key`; nothing if it is no member.
+    /// Returns the weight of `key`, or zero if it is not a member.
     #[must_use]
     pub fn weight_of(&self, key: &PublicKey) -> Weight {
         self.index_of(key).and_then(|index| self.at(index)).map_or(Weight(0), |validator| validator.weight)
     }
 
-    /// Weight of the validators at these positions together. Each position counts as often as it is named; one that nobody
-    /// has weighs nothing.
+    /// Returns the total weight at the given positions. Duplicates count each time, and unknown
+    /// positions count as zero.
     #[must_use]
     pub fn weight_at(&self, positions: impl IntoIterator<Item = ValidatorIndex>) -> Weight {
         let weights = positions.into_iter().filter_map(|position| self.at(position)).map(|member| member.weight.0);
         Weight(weights.fold(0, u64::saturating_add))
     }
 
-    /// Weight of all.
+    /// Returns the total weight.
     #[must_use]
     pub const fn total(&self) -> Weight {
         self.total
     }
 
-    /// Returns the least weight that is a quorum: strictly more than two thirds of all (V-2).
+    /// Returns the minimum quorum weight: strictly more than two thirds of the total (V-2).
     #[must_use]
     pub const fn quorum(&self) -> Weight {
         // floor(2t / 3) + 1 without overflow
@@ -142,13 +142,14 @@ impl ValidatorSet {
         weight.0 >= self.quorum().0 - spared
     }
 
-    /// Returns whether `weight` must contain an honest validator: more than a third of all (V-2).
+    /// Returns whether `weight` must contain an honest validator: more than a third of the
+    /// total (V-2).
     #[must_use]
     pub const fn has_honest(&self, weight: Weight) -> bool {
         weight.0 > self.total.0 / 3
     }
 
-    /// Returns the proposer of a round (V-3), drawn by weight; none if the set is empty.
+    /// Returns the proposer of a round (V-3), drawn by weight; `None` if the set is empty.
     #[must_use]
     pub fn proposer(&self, turns: Turns, round: Round) -> Option<&Validator> {
         if self.total.0 == 0 {
@@ -171,7 +172,7 @@ impl ValidatorSet {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: V-1, V-2, V-3.
+    //! Tests of validator sets (V-1), quorums (V-2) and proposers (V-3).
 
     use super::*;
     use crate::address::Owner;
@@ -266,7 +267,7 @@ mod tests {
         Turns { seed: BlockHash([7; 32]), height: Height(height) }
     }
 
-    /// How often each validator proposes in `draws`.
+    /// Counts each validator's turns to propose in `draws`.
     fn counts(set: &ValidatorSet, draws: impl Iterator<Item = (Turns, Round)>) -> Vec<u32> {
         let mut counts = vec![0; set.len()];
         for (turns, round) in draws {
@@ -276,9 +277,11 @@ mod tests {
         counts
     }
 
-    /// Rounds above 0 once went from one validator to the next in order of keys, whatever their weight: a hundred of the least
-    /// bond on neighbouring keys, half a percent of the weight, kept the chain without blocks for an hour by being silent.
-    /// 20,000 draws over weights 1 : 2 : 3 : 4; the widest standard deviation is 69.
+    /// Regression test: rounds above 0 used to rotate by key, ignoring weight. A hundred silent
+    /// minimum bonds on adjacent keys, half a percent of the weight, could halt the chain for an
+    /// hour.
+    ///
+    /// Uses 20,000 draws over weights 1 : 2 : 3 : 4. The largest standard deviation is 69.
     #[test]
     fn proposers_of_heights_and_of_rounds_follow_the_weights_v_3() {
         let set = set(&[100, 200, 300, 400]);
@@ -300,7 +303,7 @@ mod tests {
         assert_eq!(drawn.len(), 5);
     }
 
-    /// The rule written out with plain numbers.
+    /// Compares against a naive implementation of the rule.
     #[test]
     fn the_proposer_holds_the_unit_that_is_drawn_v_3() {
         let set = set(&[3, 1, 4, 1, 5]);

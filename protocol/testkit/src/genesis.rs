@@ -9,7 +9,7 @@ use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::transaction::{Lock, Output};
 use timecoin_protocol::validator::{Epoch, Height};
 
-/// Returns a key that follows from two numbers.
+/// Derives a deterministic key from two numbers.
 #[must_use]
 pub fn key(domain: u8, number: usize) -> SecretKey {
     let mut seed = [domain; 32];

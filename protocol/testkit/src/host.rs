@@ -1,10 +1,10 @@
-//! An engine with what a node keeps for it: a journal and a clock.
+//! An engine with an in-memory journal and a clock.
 
 use std::convert::Infallible;
 use timecoin_protocol::engine::{Effect, Engine, Input, Journal, Ledger, Record, Time, Turn};
 use timecoin_protocol::ledger::Unavailable;
 
-/// One engine, its journal in memory, and its clock, which stands still until somebody sets it.
+/// One engine with an in-memory journal and a manually set clock.
 #[derive(Clone, Debug)]
 pub struct Host<L> {
     /// The engine.
@@ -31,7 +31,7 @@ impl<L: Ledger> Host<L> {
         Ok(self.commit(turn))
     }
 
-    /// Continues after a crash: `fresh`, an engine at genesis, gets the journal and starts.
+    /// Restarts after a crash by replaying the journal into `fresh`, an engine at genesis.
     ///
     /// # Errors
     /// The ledger failed.
@@ -41,7 +41,7 @@ impl<L: Ledger> Host<L> {
         self.start()
     }
 
-    /// Takes inputs in one turn and makes its records durable.
+    /// Processes inputs in one turn and makes its records durable.
     ///
     /// # Errors
     /// The ledger failed.
@@ -50,7 +50,7 @@ impl<L: Ledger> Host<L> {
         Ok(self.commit(turn))
     }
 
-    /// Takes inputs in one turn. If the turn is dropped, the node has died before anything of it was durable.
+    /// Processes inputs without committing. Dropping the turn simulates a crash before the commit.
     ///
     /// # Errors
     /// The ledger failed.

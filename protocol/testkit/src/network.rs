@@ -7,14 +7,14 @@ use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::ledger::{ChainState, genesis_state};
 
-/// A genesis, what follows from it, and the keys to sign for every validator.
+/// A genesis with its initial state and all validator keys.
 #[derive(Clone, Debug)]
 pub struct Network {
     /// The description.
     pub genesis: Arc<Genesis>,
     /// Its hash.
     pub hash: GenesisHash,
-    /// The chain before the first block.
+    /// The chain state before the first block.
     pub state: ChainState,
     /// Validators' keys, in the order of the set.
     pub validators: Vec<SecretKey>,
@@ -38,7 +38,7 @@ impl Network {
         self.validators.iter().position(|own| own.public() == *key)
     }
 
-    /// Returns when nodes start: before the first height begins.
+    /// Returns the nodes' start time, which is before the first height begins.
     #[must_use]
     pub fn start(&self) -> Time {
         Time(self.genesis.time_ms * 1_000).plus_ms(100)

@@ -1,4 +1,4 @@
-//! Signed transactions, and messages as peers bring them.
+//! Builds signed transactions and peer messages.
 
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::{Block, CompactBlock};
@@ -8,13 +8,14 @@ use timecoin_protocol::keys::{SecretKey, Verified};
 use timecoin_protocol::transaction::{self, OutPoint, Output, Transaction, TransactionBody};
 use timecoin_protocol::wire::Vote;
 
-/// Returns the place of an output of genesis.
+/// Returns the outpoint of a genesis output.
 #[must_use]
 pub fn genesis_output(genesis: &GenesisHash, index: usize) -> OutPoint {
     OutPoint { txid: Txid(genesis.0), index: u32::try_from(index).expect("genesis has fewer outputs") }
 }
 
-/// Returns a signed transaction. Each input is an output with its units; what the outputs leave is the fee.
+/// Returns a signed transaction. Inputs are outpoints with their amounts, and any surplus is the
+/// fee.
 #[must_use]
 pub fn spend(
     inputs: impl IntoIterator<Item = (OutPoint, u64)>,
@@ -41,7 +42,7 @@ pub fn compact(block: Block) -> CompactBlock {
     CompactBlock { header, parent_commit, coinbase, txids, closing }
 }
 
-/// Returns the input of an engine that hears a vote from a peer.
+/// Returns the engine input for a vote from a peer.
 #[must_use]
 pub fn heard(from: PeerTag, vote: Vote) -> Input {
     Input::Votes(from, vec![Verified::by_own_hand(vote)])

@@ -1,8 +1,9 @@
-//! What counts, what decides, what moves to another round, and what is kept.
+//! Tests of counting, deciding, round skipping and message retention (R-1, R-10, R-11, R-14
+//! to R-16).
 
 use super::*;
 
-//
+// Covers vote counting.
 
 #[test]
 fn a_voter_counts_once_in_each_round_and_phase() {
@@ -23,7 +24,7 @@ fn a_vote_of_no_validator_counts_nothing() {
     assert_eq!((agreement.decided(), agreement.round()), (None, R0));
 }
 
-// R-10, line 49
+// Deciding (R-10, line 49).
 
 #[test]
 fn a_quorum_of_precommits_of_any_round_decides_once() {
@@ -60,7 +61,7 @@ fn a_follower_decides_without_a_vote_or_a_proposal() {
     assert!(actions.iter().all(|action| matches!(action, Action::Schedule { .. })), "{actions:?}");
 }
 
-// R-11, line 55
+// Skipping rounds (R-11, line 55).
 
 #[test]
 fn the_highest_round_that_someone_honest_reached_is_joined() {
@@ -78,10 +79,11 @@ fn a_proposal_counts_as_being_heard_in_its_round() {
     assert_eq!(actions, left(R0, &[schedule(R1, Step::Propose), cast(R1, Prevote, Some(A))]));
 }
 
-//
+// Covers nil votes in the previous round.
 
-/// Four validators, one of them faulty, were stuck in two rounds for ever: one had gone on without a vote of its own (it listened,
-/// D-18) by a precommit of the faulty one, which nobody had any more when all had restarted. The simulation found it.
+/// Regression test from the simulation: four validators were stuck in two rounds. A recovering
+/// validator (D-18) had advanced without voting, on a faulty validator's precommit that was lost
+/// when all restarted.
 #[test]
 fn whoever_goes_on_votes_nil_where_it_has_not_voted_so_that_the_others_can_follow() {
     let mut ahead = resumed(R1, Locks::default());
@@ -117,7 +119,7 @@ fn where_it_has_voted_it_votes_no_more_and_a_follower_never() {
     assert_eq!(follower.step(Event::Start), [schedule(R1, Step::Propose)]);
 }
 
-//
+// Covers equivocation.
 
 #[test]
 fn a_contradicting_vote_is_reported_once_and_not_counted() {
@@ -147,7 +149,7 @@ fn the_same_block_with_another_valid_round_contradicts_too() {
     assert_eq!(agreement.step(again(R1, A, R0)), [Action::ProposalEquivocation { round: R1 }]);
 }
 
-//
+// Covers the limit on future rounds.
 
 #[test]
 fn votes_far_ahead_are_not_kept_but_show_where_others_are() {
@@ -164,7 +166,7 @@ fn votes_far_ahead_are_not_kept_but_show_where_others_are() {
     assert_eq!(agreement.prevoters(far, &A).len(), 1, "the vote that made the machine skip is kept");
 }
 
-//
+// Covers proofs of lock.
 
 #[test]
 fn a_proof_of_prevotes_counts_those_who_voted_otherwise_before() {

@@ -1,5 +1,5 @@
-//! Block agreement rule by rule (`SPEC.md` R-*): one validator among four, whose peers are played
-//! by the test. It proposes in round 3; a quorum is 3 votes, one honest validator is among 2.
+//! Tests block agreement rule by rule (`SPEC.md` R-*) on one of four validators; the test plays the
+//! others. It proposes in round 3. Three votes are a quorum, and any two include an honest one.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 #[path = "../bft_support/mod.rs"]
@@ -40,7 +40,7 @@ fn resumed(round: Round, locks: Locks) -> Agreement {
     Agreement::resume(TURNS, validators(4), Some(own()), round, locks)
 }
 
-/// Locked on `block` in round 0, and now at the start of round 1.
+/// Returns an agreement that locked `block` in round 0 and has entered round 1.
 fn locked_on(block: BlockHash) -> Agreement {
     let mut agreement = started();
     let _ = agreement.step(proposal(R0, block));
@@ -80,7 +80,7 @@ const fn schedule(round: Round, step: Step) -> Action {
     Action::Schedule { round, step }
 }
 
-/// What leaves first when a round begins and nothing was said in `below`, and `then`.
+/// Returns the nil votes for the skipped round `below`, followed by `then`.
 fn left(below: Round, then: &[Action]) -> Vec<Action> {
     [&[cast(below, Prevote, None), cast(below, Precommit, None)], then].concat()
 }

@@ -1,4 +1,4 @@
-//! A validator that restarts contradicts nothing that it said.
+//! A restarted validator never contradicts its earlier votes.
 
 use super::*;
 

@@ -2,7 +2,7 @@
 
 use super::*;
 
-// R-2, lines 11 to 21
+// Starting a round (R-2, lines 11 to 21).
 
 #[test]
 fn nothing_happens_before_the_start() {
@@ -29,7 +29,7 @@ fn the_proposer_of_a_round_proposes_its_valid_block_again() {
     assert_eq!(actions, left(R2, &[propose, schedule(R3, Step::Propose)]));
 }
 
-// R-3, line 22
+// Prevoting a new block (R-3, line 22).
 
 #[test]
 fn a_new_valid_acceptable_block_is_prevoted() {
@@ -81,7 +81,7 @@ fn a_proposal_for_a_later_round_waits_for_that_round() {
     assert_eq!(actions, left(R0, &[schedule(R1, Step::Propose), cast(R1, Prevote, Some(A))]));
 }
 
-// R-4, line 28
+// Prevoting a re-proposal (R-4, line 28).
 
 #[test]
 fn a_block_proposed_again_is_prevoted_once_its_quorum_is_known() {
@@ -124,7 +124,7 @@ fn a_valid_round_that_is_not_earlier_is_refused() {
     assert_eq!(agreement.step(again(R0, A, R0)), [cast(R0, Prevote, None)]);
 }
 
-// R-5, line 34
+// Scheduling the prevote timeout (R-5, line 34).
 
 #[test]
 fn a_split_quorum_of_prevotes_schedules_one_timeout() {
@@ -144,7 +144,7 @@ fn a_quorum_of_prevotes_schedules_nothing_before_the_own_prevote() {
     assert_eq!(actions, [cast(R0, Prevote, None), cast(R0, Precommit, None)]);
 }
 
-// R-6, line 36
+// Locking (R-6, line 36).
 
 #[test]
 fn a_quorum_of_prevotes_locks_and_precommits_the_proposal() {
@@ -185,14 +185,14 @@ fn a_quorum_seen_after_the_precommit_makes_the_block_valid_in_the_next_round_but
     assert_eq!(agreement.locks(), Locks { locked: None, valid: Some((R0, A)) });
 }
 
-/// One honest validator could be locked alone, by prevotes that a faulty one had shown to it only: the others refused to be
-/// convinced until it was its turn to propose, up to 49 minutes with a hundred validators.
+/// Regression test: a faulty validator could get one honest validator locked alone. The others
+/// learned why only on its turn to propose, up to 49 minutes later with a hundred validators.
 #[test]
 fn a_proof_of_an_earlier_round_makes_the_next_proposer_propose_its_block_again() {
     let mut agreement = resumed(R1, Locks::default());
     let _ = agreement.step(Event::Start);
     let _ = agreement.step(proposal(R0, A));
-    // The first vote of that voter was another one.
+    // This voter's first vote was a different one.
     let _ = hear(&mut agreement, R0, Prevote, None, 0..1);
     let voters = (0..3).map(peer).collect();
     assert_eq!(agreement.step(Event::PrevoteProof { round: R0, block: A, voters }), []);
@@ -213,7 +213,7 @@ fn a_proof_older_than_the_valid_block_changes_nothing() {
     assert_eq!((agreement.round(), agreement.locks()), (R3, locks));
 }
 
-// R-7, line 44
+// Precommitting nil (R-7, line 44).
 
 #[test]
 fn a_quorum_of_nil_prevotes_is_precommitted_nil() {
@@ -223,7 +223,7 @@ fn a_quorum_of_nil_prevotes_is_precommitted_nil() {
     assert_eq!(agreement.locks().locked, Some((R0, A)));
 }
 
-// R-8, line 47
+// Scheduling the precommit timeout (R-8, line 47).
 
 #[test]
 fn a_split_quorum_of_precommits_schedules_one_timeout() {
@@ -233,7 +233,7 @@ fn a_split_quorum_of_precommits_schedules_one_timeout() {
     assert_eq!(agreement.step(timeout(R0, Step::Propose)), [cast(R0, Prevote, None)]);
 }
 
-// R-12, line 57; R-13, lines 61 and 65; R-17: each timeout names its round
+// Timeouts (R-12, line 57; R-13, lines 61 and 65), each of which names its round.
 
 #[test]
 fn timeouts_prevote_nil_then_precommit_nil_then_begin_the_next_round() {

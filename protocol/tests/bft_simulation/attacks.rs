@@ -1,4 +1,4 @@
-//! Honest validators in virtual time, and faulty ones that know everything.
+//! Honest validators in virtual time, attacked by omniscient faulty ones.
 
 use crate::bft_support::validators;
 use rand_chacha::ChaCha8Rng;
@@ -12,31 +12,31 @@ use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::validator::{Height, Round, Turns, ValidatorIndex, ValidatorSet};
 
 const VALIDATORS: u8 = 100;
-/// The first ones by key, so that they are neighbours.
+/// Number of faulty validators. They have the lowest keys, so that they are adjacent.
 const FAULTY: u16 = 33;
 const PROPOSE_MS: u64 = 1_000;
 const VOTE_MS: u64 = 500;
-/// In round 0, and above.
+/// Status intervals in round 0 and in later rounds.
 const STATUS_INTERVALS_MS: [u64; 2] = [500, 200];
 const DELAY_MS: std::ops::Range<u64> = 20..250;
 
 /// Behaviour of the faulty validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Attack {
-    /// They say nothing.
+    /// They send nothing.
     Silence,
-    /// They propose so late that only some honest validators prevote it, and complete a quorum of prevotes for one of these alone: the
-    /// one whose next turn to propose is the furthest away. From then on it refuses what others propose, and each new proposal is
-    /// answered in the same way.
+    /// They propose so late that only some honest validators prevote. Then they complete the quorum
+    /// for just one, whose turn to propose is furthest away. It locks and refuses other proposals,
+    /// and the attack repeats.
     LoneLocks,
 }
 
-/// Something that happens to an honest validator.
+/// An event at an honest validator.
 enum Happening {
     Agreement(Event),
-    /// It asks somebody for a status.
+    /// It asks a peer for its status.
     Asks,
-    /// It answers another one.
+    /// It answers the given validator.
     Answers(usize),
 }
 
@@ -47,7 +47,7 @@ struct Honest {
     own: ValidatorIndex,
     agreement: Agreement,
     proposed: BTreeSet<Round>,
-    /// The latest one that came in a status.
+    /// The latest proof of lock received in a status.
     proof: Option<Proof>,
     /// Validators that missed their last turn, as far as it knows.
     silent: BTreeSet<ValidatorIndex>,
@@ -97,7 +97,8 @@ impl Network {
         }
     }
 
-    /// Runs one height until the first honest validator decides. Returns how long that took, in milliseconds, and its round.
+    /// Runs one height until the first honest validator decides. Returns how long that took, in
+    /// milliseconds, and its round.
     pub fn decide(&mut self, height: u64) -> (u64, u32) {
         self.turns.height = Height(height);
         self.queue.clear();
@@ -212,7 +213,8 @@ impl Network {
         }
     }
 
-    /// A faulty proposer's block reaches two thirds of the honest validators in time, and the others too late.
+    /// A faulty proposer's block reaches two thirds of the honest validators in time, and the
+    /// others too late.
     fn propose_late(&mut self, round: Round, wait_ms: u64) {
         if self.attack == Attack::Silence || !self.attacked.insert(round) {
             return;
@@ -225,8 +227,8 @@ impl Network {
         }
     }
 
-    /// When all honest validators have prevoted, and a block lacks no more prevotes than the faulty ones have, these go to one honest
-    /// validator alone. The others hear nil.
+    /// Once all honest validators have prevoted, completes a quorum for just one of them if the
+    /// faulty votes suffice. The others get nil votes.
     fn lock_one(&mut self, round: Round) {
         let prevotes = &self.prevotes[&round];
         if self.attack == Attack::Silence || prevotes.len() < self.honest.len() {
@@ -255,7 +257,7 @@ impl Network {
         }
     }
 
-    /// N-22: a status of anybody; the faulty ones give none.
+    /// Asks a random validator for its status (N-22). Faulty ones do not answer.
     fn ask(&mut self, from: usize) {
         let is_later = self.honest[from].agreement.round() > Round(0);
         self.schedule(STATUS_INTERVALS_MS[usize::from(is_later)], from, Happening::Asks);
@@ -266,7 +268,7 @@ impl Network {
         }
     }
 
-    /// Of a status only the proof matters here: nothing else is lost in this network.
+    /// Sends only the proof of lock, since this network loses no other messages.
     fn answer(&mut self, from: usize, asker: usize) {
         let node = &self.honest[from];
         let own = node.agreement.locks().valid.map(|(round, block)| {

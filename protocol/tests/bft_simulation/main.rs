@@ -1,6 +1,6 @@
-//! Block agreement among whole sets of machines in thousands of seeded chaotic networks: nobody
-//! decides two blocks, nobody votes twice, and somebody decides once the network
-//! heals. A failure names its seed.
+//! Tests block agreement in thousands of seeded chaotic networks: no two blocks are decided,
+//! no validator votes twice, and a block is decided after healing. A failure prints
+//! its seed.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, clippy::print_stderr)]
 
 mod attacks;
@@ -14,7 +14,7 @@ use network::{Network, Setting, Violation};
 const FOUR: Setting = Setting { count: 4, faulty: 1, locks_survive: true, votes_survive: true, proofs: true };
 const SEVEN: Setting = Setting { count: 7, faulty: 2, ..FOUR };
 
-/// Chaos and healing for each seed; how many of them decided before healing.
+/// Runs chaos and healing for each seed. Returns the number that decided before healing.
 fn agree(setting: Setting, seeds: u64, turns: usize) -> u64 {
     let mut early = 0;
     for seed in 0..seeds {
@@ -28,7 +28,7 @@ fn agree(setting: Setting, seeds: u64, turns: usize) -> u64 {
     early
 }
 
-/// The violations that chaos brings about.
+/// Returns the violations found under chaos.
 fn violations(setting: Setting, seeds: u64, turns: usize) -> Vec<Violation> {
     (0..seeds).filter_map(|seed| Network::new(setting, seed).chaos(turns).err()).collect()
 }
@@ -70,8 +70,8 @@ fn the_simulation_notices_when_a_third_is_faulty() {
     assert!(found.contains(&Violation::TwoDecisions), "{found:?}");
 }
 
-/// A faulty validator that prevotes a block towards one honest validator and nil towards the others
-/// makes that one lock alone: nobody else can then see why it proposes that block again.
+/// A faulty validator prevotes a block to one honest validator and nil to the rest. That validator
+/// locks alone, and without a proof the others reject its re-proposal.
 #[test]
 fn a_network_can_stall_when_proofs_are_not_sent() {
     let stalls = (0..2_000).filter(|seed| {

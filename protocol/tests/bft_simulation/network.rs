@@ -1,6 +1,6 @@
-//! A seeded network of agreement machines: it loses, delays and reorders messages, fires timeouts
-//! whenever it likes, restarts machines, and lets faulty validators say anything to anybody. Then
-//! it heals: everything that was said reaches everybody, and timeouts come only in silence.
+//! A seeded network of agreement machines, with message loss, delay and reordering, arbitrary
+//! timeouts, restarts and Byzantine validators. After healing, all messages are delivered and
+//! timeouts fire only when the network is idle.
 
 use crate::bft_support::{TURNS, proposer, validators};
 use rand_chacha::ChaCha8Rng;
@@ -11,20 +11,20 @@ use timecoin_protocol::block::BlockPhase::{self, Precommit, Prevote};
 use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::validator::{Round, ValidatorIndex, ValidatorSet};
 
-/// What is simulated.
+/// The parameters of a simulation.
 #[derive(Clone, Copy)]
 pub struct Setting {
     pub count: u8,
     pub faulty: u8,
-    /// Whether locks are there after a restart.
+    /// Whether locks survive a restart.
     pub locks_survive: bool,
-    /// Whether own votes are there after a restart.
+    /// Whether a validator's votes survive a restart.
     pub votes_survive: bool,
     /// Whether a re-proposal comes with its prevotes.
     pub proofs: bool,
 }
 
-/// Something that must never be.
+/// A safety violation.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Violation {
     TwoDecisions,
@@ -40,10 +40,10 @@ struct Honest {
     votes: Vec<(Round, BlockPhase, Option<BlockHash>)>,
     proposals: Vec<(Round, BlockHash, Option<Round>)>,
     locks: Locks,
-    /// Who prevoted the valid block of `locks`.
+    /// Validators that prevoted the valid block of `locks`.
     prevoters: Vec<ValidatorIndex>,
     timers: Vec<(Round, Step)>,
-    /// How much of what was said it has heard since the network healed.
+    /// Number of broadcasts delivered to it since healing.
     heard: usize,
 }
 
@@ -52,7 +52,7 @@ pub struct Network {
     rng: ChaCha8Rng,
     validators: Arc<ValidatorSet>,
     honest: Vec<Honest>,
-    /// Events on their way, by position of the receiver.
+    /// Events in flight, each with its receiver's index.
     flying: Vec<(usize, Event)>,
     /// Everything broadcast by honest validators.
     said: Vec<Event>,
@@ -66,7 +66,7 @@ type Checked = Result<(), Violation>;
 impl Network {
     pub fn new(setting: Setting, seed: u64) -> Self {
         let validators = validators(setting.count);
-        // who is faulty turns with the seed, so that proposers of all rounds are
+        // Rotate the faulty validators with the seed, to cover faulty proposers in every round.
         let first = u8::try_from(seed % u64::from(setting.count)).unwrap();
         let honest = (0..setting.count - setting.faulty).map(|n| u16::from((first + n) % setting.count));
         let honest = honest.map(|own| Honest {
@@ -92,7 +92,7 @@ impl Network {
         }
     }
 
-    /// Starts everybody and lets chaos rule for some turns.
+    /// Starts all validators and runs `turns` random steps.
     pub fn chaos(&mut self, turns: usize) -> Checked {
         for to in 0..self.honest.len() {
             self.hand(to, Event::Start)?;
@@ -109,8 +109,8 @@ impl Network {
         Ok(())
     }
 
-    /// Heals the network and goes on until somebody decides (the others fetch the block and its
-    /// commit from it), or as long as `waits` last. Faulty validators go on as before.
+    /// Heals the network and runs until one validator decides, from which the others could fetch
+    /// the block, or until `waits` run out. Faulty validators keep lying.
     pub fn heal(&mut self, waits: usize) -> Result<bool, Violation> {
         self.healed = true;
         for _ in 0..waits {
@@ -140,7 +140,7 @@ impl Network {
         usize::try_from(self.rng.next_u32()).unwrap() % bound
     }
 
-    /// Everything that was said reaches everybody.
+    /// Delivers every broadcast to every validator.
     fn spread(&mut self) -> Checked {
         self.flying.clear();
         while let Some(to) = self.honest.iter().position(|node| node.heard < self.said.len()) {
@@ -179,7 +179,7 @@ impl Network {
         self.hand(to, event)
     }
 
-    /// A crash at once after the last thing that was said, then a restart.
+    /// Crashes and restarts a random validator right after its last message.
     fn restart_any(&mut self) -> Checked {
         let to = self.below(self.honest.len());
         let node = &mut self.honest[to];
@@ -202,8 +202,8 @@ impl Network {
         self.hand(to, Event::Start)
     }
 
-    /// A faulty validator says something to one honest one: a proposal or a vote of its own
-    /// making about where that one is, or what somebody honest has just voted, or a proof.
+    /// Sends one honest validator a faulty message: an invented proposal or vote near its round, a
+    /// copy of a recent honest vote, or a proof.
     fn lie(&mut self) -> Checked {
         let faulty: Vec<_> = (0..u16::from(self.setting.count)).filter(|v| !self.is_honest(*v)).collect();
         if faulty.is_empty() {
@@ -230,7 +230,7 @@ impl Network {
         self.hand(to, event)
     }
 
-    /// One of the latest honest votes, cast by another.
+    /// Returns a recent honest vote, recast by `voter`.
     fn echo(&mut self, voter: ValidatorIndex) -> Option<Event> {
         let recent = self.said.len().saturating_sub(12);
         let at = recent + self.below((self.said.len() - recent).max(1));
@@ -244,14 +244,14 @@ impl Network {
         self.honest.iter().any(|node| node.own == voter)
     }
 
-    /// The faulty, and the honest who did prevote: signatures cannot be forged.
+    /// Keeps the voters that are faulty or really prevoted, since signatures cannot be forged.
     fn true_prevoters(&self, round: Round, block: BlockHash, mut voters: Vec<u16>) -> Vec<u16> {
         let vote = (round, Prevote, Some(block));
         voters.extend(self.honest.iter().filter(|node| node.votes.contains(&vote)).map(|node| node.own));
         voters
     }
 
-    /// Hands an event to an honest validator, judging proposals as it would.
+    /// Delivers an event to an honest validator, validating proposals as it would.
     fn hand(&mut self, to: usize, mut event: Event) -> Checked {
         let is_lucky = self.healed || self.below(3) > 0;
         if let Event::Proposal { block, valid, acceptable, .. } = &mut event {
@@ -321,7 +321,7 @@ impl Network {
     }
 }
 
-/// Only faulty validators propose the block of zeros.
+/// Returns whether a block is valid. Only faulty validators propose the invalid all-zero block.
 fn is_valid(block: BlockHash) -> bool {
     block != BlockHash([0; 32])
 }

@@ -1,14 +1,15 @@
-//! How long a hundred validators can be without a block while nearly a third of them does its worst. Virtual time, delays of a
-//! network all over the world, the agreement that ships; the wait for proposers and the spreading of proofs are as the engine has them
-//! (R-16, R-17, N-22).
+//! Measures the longest stall of a hundred validators when nearly a third attack. Uses the
+//! real agreement in virtual time with worldwide delays. Propose timeouts and the spread of proofs
+//! match the engine (R-16, R-17, N-22).
 //!
-//! `TIMECOIN_STALL_HEIGHTS=1000 cargo test -p timecoin-protocol --test bft_simulation stops_blocks -- --nocapture` measures many heights.
+//! `TIMECOIN_STALL_HEIGHTS=1000 cargo test -p timecoin-protocol --test bft_simulation
+//! stops_blocks -- --nocapture` measures many heights.
 
 use crate::attacks::{Attack, Network};
 
-/// Heights of an ordinary test run.
+/// Number of heights in a default run.
 const HEIGHTS: u64 = 12;
-/// Longest time without a block that is allowed, in milliseconds.
+/// Maximum allowed time without a block, in milliseconds.
 const STALL_MS_MAX: u64 = 60_000;
 
 fn measure(attack: Attack) {

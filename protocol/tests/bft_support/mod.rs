@@ -6,10 +6,11 @@ use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::validator::{Height, Round, Turns, Validator, ValidatorIndex, ValidatorSet, Weight};
 
-/// The height that all tests agree on. Each of four validators of equal weight proposes in one of its first four rounds.
+/// The proposer schedule of all tests. Each of four equal validators proposes in one of the first
+/// four rounds.
 pub const TURNS: Turns = Turns { seed: BlockHash([0; 32]), height: Height(9) };
 
-/// As many validators of equal weight.
+/// Returns `count` validators of equal weight.
 pub fn validators(count: u8) -> Arc<ValidatorSet> {
     let member = |n: u8| {
         let key = PublicKey([n; 32]);
@@ -18,7 +19,7 @@ pub fn validators(count: u8) -> Arc<ValidatorSet> {
     Arc::new(ValidatorSet::new((0..count).map(member).collect()))
 }
 
-/// Position of a round's proposer.
+/// Returns the position of a round's proposer.
 pub fn proposer(validators: &ValidatorSet, round: Round) -> ValidatorIndex {
     validators.index_of(&validators.proposer(TURNS, round).unwrap().key).unwrap()
 }

@@ -1,4 +1,4 @@
-//! Blocks as the engine makes, judges and commits them (`SPEC.md` B-10…B-14, D-13, N-22, N-23).
+//! Tests of proposing, validating and committing blocks (`SPEC.md` B-10…B-14, D-13, N-22, N-23).
 
 use crate::support::{
     COIN, FEE, Node, block_vote, block_votes_of, coin, commit, genesis, keys, node_that, payment, proposals_of,
@@ -14,8 +14,8 @@ use timecoin_protocol::validator::{Height, Round, ValidatorIndex};
 use timecoin_protocol::wire::{Request, Vote};
 use timecoin_testkit::select;
 
-/// At the beginning of the first height, a node whose turn it is neither in its first two rounds nor
-/// in the first one of the second height.
+/// Returns a node at the start of height 1 that proposes neither in its first two rounds nor in
+/// round 0 of height 2.
 fn voter() -> Node {
     let turns = [(1, 0), (1, 1), (2, 0)].map(|(height, round)| turn_in(height, round));
     let mut node = node_that(|me| !turns.contains(&me));
@@ -31,7 +31,7 @@ fn committed(effects: &[Effect]) -> Vec<timecoin_protocol::block::CommittedBlock
     select!(effects, Effect::Event(Event::Block { block, .. }) => block.as_ref().clone())
 }
 
-/// Takes the node over a height with an empty block.
+/// Decides an empty block.
 fn decide_empty(node: &mut Node, parent: Option<timecoin_protocol::block::Commit>) -> Vec<Effect> {
     let proposal = node.proposal(0, &[], parent);
     let hash = proposal.block.header.hash();
@@ -42,7 +42,7 @@ fn decide_empty(node: &mut Node, parent: Option<timecoin_protocol::block::Commit
     effects
 }
 
-/// B-10
+/// Covers the choice of transactions to propose (B-10).
 #[test]
 fn the_proposer_offers_what_is_certified_and_nothing_fresh() {
     let proposer = Node::new(0).proposer(0);
@@ -57,8 +57,8 @@ fn the_proposer_offers_what_is_certified_and_nothing_fresh() {
     assert_eq!(proposals_of(&effects)[0].block.txids, [certified.txid()]);
 }
 
-/// A node that prevoted, in round 0, a block with one side of a double spend, and what it said since the others certified
-/// the other side.
+/// Returns a node that prevoted one side of a double spend in round 0, and its effects after the
+/// other side was certified.
 fn promised() -> (Node, [Transaction; 2], Vec<Effect>) {
     let mut node = voter();
     let sides = [payment(1, "in the block"), payment(1, "certified")];
@@ -72,7 +72,7 @@ fn promised() -> (Node, [Transaction; 2], Vec<Effect>) {
     (node, sides, effects)
 }
 
-/// B-11, D-12
+/// Covers the conditions for a prevote (B-11) and required records (D-12).
 #[test]
 fn a_promise_is_recorded_before_a_block_with_an_uncertified_payment_is_prevoted() {
     let (node, [uncertified, _], _) = promised();
@@ -83,7 +83,7 @@ fn a_promise_is_recorded_before_a_block_with_an_uncertified_payment_is_prevoted(
     assert_eq!(node.journal[promise], Record::Promised(Height(1), vec![(coin(1), uncertified.txid())]));
 }
 
-/// B-11. The block may yet be decided: then a payment that conflicts with it must not have become final.
+/// The block may still be decided, so no conflicting payment may become final (B-11).
 #[test]
 fn no_commit_vote_goes_against_a_block_that_was_prevoted_until_its_height_is_decided() {
     for restarts in [false, true] {
@@ -94,13 +94,13 @@ fn no_commit_vote_goes_against_a_block_that_was_prevoted_until_its_height_is_dec
             effects.extend(node.pass_ms(100));
         }
         assert_eq!(voted(&effects, Phase::Commit), []);
-        // Another round decides a block without either.
+        // A later round decides a block with neither payment.
         let effects = decide_without(&mut node, 1);
         assert_eq!(voted(&effects, Phase::Commit), [certified.txid()]);
     }
 }
 
-/// B-11
+/// Covers the conditions for a prevote (B-11).
 #[test]
 fn a_block_that_conflicts_with_an_own_commit_vote_is_not_prevoted() {
     for compacted in [false, true] {
@@ -112,7 +112,7 @@ fn a_block_that_conflicts_with_an_own_commit_vote_is_not_prevoted() {
         assert_eq!(voted(&effects, Phase::Commit), [committed.txid()]);
         if compacted {
             node.compact();
-            // Only the own vote is left: no certificate keeps the node from prevoting.
+            // Keep only the node's own vote, so that no certificate prevents the prevote.
             let own = keys()[node.me].public();
             node.journal.retain(|record| !matches!(record, Record::Votes(batch) if batch.voter != own));
             node.restart();
@@ -124,7 +124,8 @@ fn a_block_that_conflicts_with_an_own_commit_vote_is_not_prevoted() {
     }
 }
 
-/// E-4, B-14. Its seal would list a payment that no block can have any more, and nobody could close the epoch with it.
+/// Otherwise its seal would list a payment that no block can include, and could not close the
+/// epoch (E-4, B-14).
 #[test]
 fn a_payment_that_lost_to_a_block_leaves_the_list_of_the_seal() {
     let mut node = voter();
@@ -151,7 +152,7 @@ fn a_payment_that_lost_to_a_block_leaves_the_list_of_the_seal() {
     assert_eq!(listed(&node), 0, "its votes are in the log still");
 }
 
-/// B-11
+/// Covers the conditions for a prevote (B-11).
 #[test]
 fn an_uncertified_payment_in_round_1_is_not_prevoted_until_its_certificate_comes() {
     let mut node = voter();
@@ -168,8 +169,8 @@ fn an_uncertified_payment_in_round_1_is_not_prevoted_until_its_certificate_comes
     assert_eq!(prevotes(&effects), [Some(proposal.block.header.hash())]);
 }
 
-/// B-11: a certificate of Commit votes proves that one of Prepare votes exists. A node that had
-/// lost the Prepare votes refused such blocks in rounds above 0.
+/// Regression test (B-11): a node that had missed the Prepare votes refused such blocks after round
+/// 0, although a finality certificate implies a prepare certificate.
 #[test]
 fn a_payment_with_a_finality_certificate_needs_no_prepare_certificate_in_a_block() {
     let mut node = voter();
@@ -188,7 +189,7 @@ fn a_payment_with_a_finality_certificate_needs_no_prepare_certificate_in_a_block
     assert_eq!(prevotes(&effects), [Some(hash)]);
 }
 
-/// B-12
+/// Covers the limit on block times (B-12).
 #[test]
 fn a_block_from_the_future_is_prevoted_when_its_time_has_come() {
     let mut node = voter();
@@ -202,7 +203,8 @@ fn a_block_from_the_future_is_prevoted_when_its_time_has_come() {
     assert_eq!(prevotes(&effects), [Some(proposal.block.header.hash())]);
 }
 
-/// B-13: a body that gossip brought while it was being asked for did not wake the proposal.
+/// Regression test (B-13): a requested transaction that arrived by gossip did not trigger
+/// re-evaluation.
 #[test]
 fn a_proposal_is_judged_when_the_missing_body_comes_by_gossip() {
     let mut node = voter();
@@ -216,7 +218,7 @@ fn a_proposal_is_judged_when_the_missing_body_comes_by_gossip() {
     assert_eq!(prevotes(&effects), [Some(proposal.block.header.hash())]);
 }
 
-/// B-14
+/// Covers applying a decided block (B-14).
 #[test]
 fn a_decided_block_takes_effect_at_once_and_rejects_what_conflicts() {
     let mut node = voter();
@@ -235,9 +237,9 @@ fn a_decided_block_takes_effect_at_once_and_rejects_what_conflicts() {
     assert_eq!(node.opinion(loser.txid()), timecoin_protocol::wire::Opinion::Other(winner.txid()));
 }
 
-/// B-3, R-15. A node that was six rounds behind counted the precommits of a round that decided, but kept
-/// only those within four rounds of its own. It put the block on its chain with a commit of one
-/// signature, which no other node accepts below the next block.
+/// Regression test (B-3, R-15): a node six rounds behind counted the deciding precommits, but
+/// stored only those within four rounds. It committed the block with one signature, which others
+/// refuse as a parent commit.
 #[test]
 fn a_block_decided_in_a_far_round_is_committed_with_a_quorum_of_precommits() {
     let mut node = voter();
@@ -251,9 +253,8 @@ fn a_block_decided_in_a_far_round_is_committed_with_a_quorum_of_precommits() {
     block.commit.verify(state.epoch, &state.validators, &genesis().hash()).unwrap();
 }
 
-/// B-3. The signatures of the parent's precommits that a node knows need no second check, but the
-/// check was passed over for any signer: a proposer could sign one validator's name with another's
-/// signature, and so pay who was away.
+/// Regression test (B-3): known precommit signatures were skipped regardless of signer. A proposer
+/// could attribute one to an absent validator and so reward it.
 #[test]
 fn a_known_signature_under_another_name_makes_no_commit() {
     let mut node = voter();
@@ -270,8 +271,8 @@ fn a_known_signature_under_another_name_makes_no_commit() {
     assert_eq!(prevotes(&effects), [None]);
 }
 
-/// D-13. A proposer that crashed before the bodies of its block were durable did not count its
-/// proposal as made, and signed another one for the same round.
+/// Regression test (D-13): a proposer that crashed before its block's transactions were durable
+/// signed a second proposal for the round.
 #[test]
 fn no_second_proposal_is_made_after_a_restart_without_the_bodies_of_the_first() {
     let proposer = Node::new(0).proposer(0);
@@ -289,7 +290,7 @@ fn no_second_proposal_is_made_after_a_restart_without_the_bodies_of_the_first() 
     assert!(proposals_of(&effects).is_empty());
 }
 
-/// D-13, R-9
+/// Covers restarts (D-13) and durable round state.
 #[test]
 fn no_round_and_phase_is_voted_in_twice_across_restarts() {
     let mut node = voter();
@@ -306,7 +307,8 @@ fn no_round_and_phase_is_voted_in_twice_across_restarts() {
     }
 }
 
-/// An own prevote that completed a quorum was missing among the prevotes that the journal kept with the block.
+/// Regression test: the journal's proof of lock omitted the node's own prevote if that
+/// completed the quorum.
 #[test]
 fn an_own_prevote_that_completes_a_quorum_is_durable_with_the_others() {
     let mut node = voter();
@@ -320,7 +322,7 @@ fn an_own_prevote_that_completes_a_quorum_is_durable_with_the_others() {
     assert_eq!(proofs, [(hash, 3)]);
 }
 
-/// D-5
+/// Covers replay (D-5).
 #[test]
 fn decided_blocks_are_applied_again_after_a_restart() {
     let mut node = voter();
@@ -330,7 +332,8 @@ fn decided_blocks_are_applied_again_after_a_restart() {
     assert_eq!(node.engine.chain_state().hash, state.hash);
 }
 
-/// One faulty validator could make others keep and judge a proposal for each of 2^32 rounds.
+/// Regression test: a faulty validator could make others store and validate proposals for
+/// 2^32 rounds.
 #[test]
 fn a_proposal_for_a_far_round_is_not_kept() {
     let mut node = voter();
@@ -344,7 +347,7 @@ fn a_proposal_for_a_far_round_is_not_kept() {
     assert_eq!(node.status(near).proposals.len(), 1);
 }
 
-/// V-3. Two proposals for the next height that anybody signed filled the room for the real one.
+/// Regression test (V-3): two next-height proposals signed by any key displaced the real one.
 #[test]
 fn strangers_take_no_room_of_proposals_for_the_next_height() {
     let mut other = voter();
@@ -366,7 +369,7 @@ fn strangers_take_no_room_of_proposals_for_the_next_height() {
     assert_eq!(proposals[0].proposer, rightful);
 }
 
-/// B-10
+/// Covers the choice of transactions to propose (B-10).
 #[test]
 fn of_two_conflicting_payments_the_proposer_offers_the_one_with_most_votes() {
     let mut node = Node::new(Node::new(0).proposer(0));
@@ -378,8 +381,8 @@ fn of_two_conflicting_payments_the_proposer_offers_the_one_with_most_votes() {
     assert_eq!(proposals_of(&node.pass_ms(901))[0].block.txids, [second.txid()], "with half of the weight, at once");
 }
 
-/// B-10. A payment that waits for another one is offered by nobody. With more votes than those that it conflicts with it kept them out
-/// of every block, and all of them were polled about for ever.
+/// Regression test (B-10): a payment waiting for its parent is never proposed. With the most votes,
+/// it also kept its conflicts out of every block, and all were polled forever.
 #[test]
 fn a_conflict_that_waits_for_its_parent_keeps_nobody_out_of_a_block() {
     let mut node = Node::new(Node::new(0).proposer(0));
@@ -393,7 +396,7 @@ fn a_conflict_that_waits_for_its_parent_keeps_nobody_out_of_a_block() {
     assert!(offered.contains(&rivals[1].txid()), "{offered:?}");
 }
 
-/// B-10
+/// Covers the choice of transactions to propose (B-10).
 #[test]
 fn a_payment_without_votes_is_offered_after_a_second_and_a_half() {
     for (age_ms, offered) in [(1_400, 0), (1_600, 1)] {
@@ -404,7 +407,7 @@ fn a_payment_without_votes_is_offered_after_a_second_and_a_half() {
     }
 }
 
-/// A payment that spends the output of `parent`, a payment of wallet 1, and coin `n`.
+/// Returns a payment that spends the output of `parent`, a payment of wallet 1, and coin `n`.
 fn spend_both(parent: &Transaction, n: usize) -> Transaction {
     let change = parent.body.outputs[0];
     let first = transaction::Input { outpoint: OutPoint { txid: parent.txid(), index: 0 }, amount: change.amount };
@@ -414,7 +417,7 @@ fn spend_both(parent: &Transaction, n: usize) -> Transaction {
     Transaction::sign(body, &[&wallet(1), &wallet(n)], &genesis().hash())
 }
 
-/// The others decide an empty block in `round`.
+/// Has the others decide an empty block in `round`.
 fn decide_without(node: &mut Node, round: u32) -> Vec<Effect> {
     let state = node.engine.chain_state().clone();
     let parent = (state.height > Height(0)).then(|| node.last_commit.clone()).flatten();
@@ -428,7 +431,7 @@ fn decide_without(node: &mut Node, round: u32) -> Vec<Effect> {
     effects
 }
 
-/// N-22, N-23
+/// Covers catching up (N-22) and height hints from votes (N-23).
 #[test]
 fn a_vote_above_the_next_height_makes_a_node_fetch_what_it_misses() {
     let mut node = voter();

@@ -1,4 +1,4 @@
-//! Catching up with a chain that several peers have, some of them slow or lying. Rules: N-21, N-22, B-3.
+//! Tests of catching up from several peers, some of them slow or lying (N-21, N-22, B-3).
 
 use crate::support::{EPOCH_BLOCKS, Node, genesis, keys};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +16,7 @@ use timecoin_testkit::select;
 
 type Blocks = Vec<Arc<CommittedBlock>>;
 
-/// Blocks of an epoch that no test reaches the end of.
+/// An epoch length that no test reaches.
 const LONG_EPOCH: u64 = 1_000_000;
 
 /// A peer that has the whole chain.
@@ -24,7 +24,7 @@ const LONG_EPOCH: u64 = 1_000_000;
 struct Peer {
     /// Time from a request for blocks to the answer.
     takes_ms: u64,
-    /// What becomes of the right answer; none if the peer never answers.
+    /// Transforms the correct response, or returns `None` to never answer.
     gives: fn(Blocks) -> Option<Blocks>,
 }
 
@@ -65,11 +65,11 @@ struct World {
     node: Node,
     chain: Blocks,
     peers: Vec<Peer>,
-    /// Questions for the status so far: each goes to another peer.
+    /// Number of status requests so far. They rotate through the peers.
     statuses: u64,
     /// Requests for blocks that went to any peer.
     turns: u64,
-    /// Answers on their way, in order.
+    /// Responses in flight, by arrival time.
     answers: BTreeMap<(Time, RequestId), Input>,
     /// Requests for blocks, with the peer's number.
     asked: Vec<(usize, BlocksRequest)>,
@@ -108,7 +108,7 @@ impl World {
         self.node.now.millis() - start.millis()
     }
 
-    /// To the next moment at which something happens.
+    /// Advances to the next event.
     fn turn(&mut self) {
         let answer = self.answers.keys().next().map(|(at, _)| *at);
         let next = answer.into_iter().chain(self.node.engine.deadline()).min().unwrap();
@@ -130,7 +130,7 @@ impl World {
     fn ask(&mut self, id: RequestId, to: Destination, request: &Request) {
         let (peer, takes_ms, response) = match (request, to) {
             (Request::Blocks(request), _) => {
-                // Of any peer the first one, which stands for the node of a validator, is asked every second time.
+                // Every second request to any peer goes to the first, which plays a validator.
                 let peer = match to {
                     Destination::Peer(PeerTag(peer)) => peer,
                     _ => self.anybody(),
@@ -179,7 +179,7 @@ impl World {
     }
 }
 
-/// Once a node asked one peer for one range after another, and was as slow as that peer's line.
+/// Regression test: a node fetched all ranges from one peer, at the speed of that peer's link.
 #[test]
 fn blocks_are_asked_of_several_peers_at_once_n_22() {
     let alone = World::new(1_500, vec![HONEST]).catch_up();
@@ -221,7 +221,8 @@ fn slow_and_lying_peers_cost_little_time_n_22() {
     }
 }
 
-/// Signatures are checked of the last commit of an answer alone, but whoever gets the blocks from this node checks others.
+/// Only the last commit of a response is verified, but nodes that fetch from this one may verify
+/// any of them.
 #[test]
 fn each_block_is_kept_with_a_valid_commit_whatever_the_peer_gave_b_3() {
     let careless = |mut blocks: Blocks| {
@@ -240,14 +241,14 @@ fn each_block_is_kept_with_a_valid_commit_whatever_the_peer_gave_b_3() {
     }
 }
 
-/// Strangers answered requests for later blocks at once, so that they were asked for the next one as well, which they held back. A single validator that had decided
-/// a block could not give it to the others, and the chain stood still.
+/// Regression test: attackers served later blocks quickly, were asked for the next block too, and
+/// withheld it. The only validator with that block could not spread it, and the chain halted.
 #[test]
 fn strangers_who_hold_the_next_block_back_do_not_keep_it_from_a_node_n_22() {
     let later = |blocks: Blocks| Some(blocks).filter(|blocks| blocks[0].block.header.height > Height(1));
     let stranger = Peer { takes_ms: 1, gives: later };
     let mut world = World::new(1_500, std::iter::once(HONEST).chain([stranger; 60]).collect());
-    world.statuses = 1; // The honest peer is heard last.
+    world.statuses = 1; // the honest peer reports its status last
     let took = world.catch_up();
     assert!(took < 10_000, "{took} ms");
 }
@@ -265,7 +266,7 @@ fn an_answer_to_another_question_is_an_offence_n_21() {
     }
 }
 
-/// The next block never comes, and others do, one at a time.
+/// The next block never arrives, while later ones arrive one at a time.
 #[test]
 fn blocks_that_wait_for_those_below_them_are_bounded_n_22() {
     let one = |blocks: Blocks| {
@@ -275,7 +276,7 @@ fn blocks_that_wait_for_those_below_them_are_bounded_n_22() {
     let end = world.node.now.plus_ms(1_900);
     let mut most = 0;
     while world.node.now < end {
-        world.turn(); // looks at the bound
+        world.turn(); // checks the limit
         let waiting = world.node.engine.kept().find(|kept| kept.what.contains("wait for those below")).unwrap();
         most = most.max(waiting.count);
     }

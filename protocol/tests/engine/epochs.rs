@@ -1,4 +1,4 @@
-//! The end of an epoch as one validator of four lives it. Rules: E-2…E-8, F-7.
+//! Tests of the end of an epoch, as seen by one of four validators (E-2…E-8, F-7).
 
 use crate::support::{
     COIN, EPOCH_BLOCKS, EPOCH_BYTES, Node, block_votes_of, child, coin, commit, genesis, keys, node_that, payment,
@@ -20,20 +20,20 @@ use timecoin_testkit::select;
 const SEALED: u64 = 5;
 const CLOSING: u64 = SEALED + 1;
 
-/// A validator whose turn it is at the closing height, or one whose turn it is neither there nor at
-/// the two heights below.
+/// Returns a validator that proposes at the closing height, or one that proposes at none of the
+/// last three heights.
 fn node(proposes: bool) -> Node {
     EPOCH_BLOCKS.set(CLOSING);
     node_that(|me| if proposes { turn(CLOSING) == me } else { (SEALED - 1..=CLOSING).all(|height| turn(height) != me) })
 }
 
-/// One of the others' seals with `txids`.
+/// Returns another validator's seal listing `txids`.
 fn seal(node: &Node, txids: &[Txid], who: usize) -> Arc<Seal> {
     let epoch = node.engine.chain_state().epoch;
     Arc::new(Seal::sign(epoch, txids.to_vec(), &keys()[who], &genesis().hash()))
 }
 
-/// The others seal with `transactions`, and the closing block has them.
+/// Has the others seal with `transactions`, and decides a closing block that includes them.
 fn close(node: &mut Node, transactions: &[Transaction]) -> Vec<Effect> {
     let (others, txids) = (node.others(), transactions.iter().map(Transaction::txid).collect::<Vec<_>>());
     let seals: Vec<_> = others.iter().map(|who| seal(node, &txids, *who)).collect();
@@ -75,8 +75,8 @@ fn a_seal_lists_what_was_voted_commit_for_and_is_in_no_block_e_4() {
     assert_eq!(seals[0].txids, [late.txid()]);
 }
 
-/// A batch of votes is kept as long as one of its transactions is in no block. A validator that started again took all
-/// of them for its own open ones, and its seal listed what an old block had: nobody could use it.
+/// Regression test: a vote batch is kept while any of its transactions is open. After a restart all
+/// of them counted as open, so the seal listed old transactions and was unusable.
 #[test]
 fn after_a_restart_a_seal_lists_nothing_that_is_in_a_block_e_4() {
     let mut node = node(false);
@@ -179,8 +179,9 @@ fn a_closing_block_is_not_prevoted_before_its_seals_are_here_e_5() {
     assert!(votes[0].block.is_some());
 }
 
-/// Two of four validators were locked on a closing block that named the seal of a faulty one. All restarted; it did not say its
-/// seal again, so nobody could judge the block any more, and the chain stood still. The simulation found it.
+/// Regression test from the simulation: two of four validators were locked on a closing block
+/// with a faulty validator's seal. After all restarted, the seal was lost, the block could not be
+/// validated, and the chain halted.
 #[test]
 fn a_block_that_was_voted_for_is_decided_after_a_restart_although_nobody_says_its_seals_again_r_9() {
     for compacted in [false, true] {
@@ -205,8 +206,9 @@ fn a_block_that_was_voted_for_is_decided_after_a_restart_although_nobody_says_it
     }
 }
 
-/// The seals were durable for the epoch, and a compaction kept only those that blocks of the height in progress name: whoever voted
-/// for a closing block at one height, compacted, and voted for one at the next height had lost them when it started again.
+/// Regression test: seals are persisted once per epoch, but compaction kept only those named at the
+/// current height. Voting for closing blocks at two heights, with a compaction in between, lost
+/// them on restart.
 #[test]
 fn seals_stay_durable_when_another_block_is_decided_and_the_log_is_compacted_r_9() {
     EPOCH_BLOCKS.set(CLOSING);
@@ -309,8 +311,9 @@ fn locks_end_with_the_epoch_and_a_conflict_is_polled_about_anew_e_7() {
     assert_eq!(prepared, [right.txid()]);
 }
 
-/// Returns the transactions that a validator proposes at the first height of the second epoch, after `last_epoch`. Turns follow
-/// from the blocks before (V-3), so several validators begin at several moments until it is the turn of one of them.
+/// Returns the transactions proposed at the first height of the second epoch, after `last_epoch`.
+/// The proposer depends on earlier blocks (V-3), so this tries validators and start times until one
+/// has the turn.
 fn first_proposal(last_epoch: impl Fn(&mut Node) -> Vec<Effect>) -> Vec<Txid> {
     let beginnings = (0..100).flat_map(|delay_ms| (0..4).map(move |me| (delay_ms, me)));
     let mut ends = beginnings.map(|(delay_ms, me)| {
@@ -327,9 +330,9 @@ fn first_proposal(last_epoch: impl Fn(&mut Node) -> Vec<Effect>) -> Vec<Txid> {
     own.block.txids.clone()
 }
 
-/// Once a double spend stayed undecided for as long as a network with epochs of two blocks ran. Only the first height of
-/// such an epoch may have payments without a certificate, and it began before the 1.5 s had passed after which blocks take
-/// over: that time began anew with each epoch.
+/// Regression test: with two-block epochs, a double spend was never settled. Only the first height
+/// may carry uncertified payments, and it came before the 1.5 s fallback delay, which restarted
+/// with each epoch.
 #[test]
 fn a_payment_that_waits_for_a_block_waits_on_when_an_epoch_ends_b_10() {
     EPOCH_BLOCKS.set(CLOSING);
@@ -358,7 +361,8 @@ fn votes_of_the_next_epoch_are_kept_until_it_begins_e_7() {
     effects.extend(node.pass_ms(50));
     assert!(statuses(&effects).contains(&(payment.txid(), Status::Prepared)));
     assert_eq!(voted(&effects, Phase::Commit), [payment.txid()]);
-    // They were recorded in the turn of the closing block, and before it: a restart took them for votes of the old epoch.
+    // These votes used to be recorded before the closing block, so a restart assigned them to the
+    // old epoch.
     assert!(statuses(&node.restart()).contains(&(payment.txid(), Status::Prepared)), "F-4");
 }
 
@@ -382,7 +386,7 @@ fn late_precommits_for_the_closing_block_count_and_its_commit_is_judged_by_the_o
         EPOCH_BLOCKS.set(CLOSING);
         let mut node = Node::new(me);
         node.grow_to(SEALED);
-        // The precommits come in one turn: the last of them after a quorum had decided.
+        // The precommits arrive in one turn, the last one after the decision.
         close(&mut node, &[]);
         if node.proposer(0) != me {
             node.decide(&[], &[]);
@@ -403,7 +407,7 @@ fn whoever_voted_commit_never_does_so_for_a_conflict_f_7() {
     let others = node.others();
     let effects = node.votes(Phase::Prepare, &[left.txid()], &others);
     assert_eq!(voted(&effects, Phase::Commit), [left.txid()]);
-    // Cannot be with less than a third of the weight faulty; and yet nothing is signed that would be evidence.
+    // This needs a third of the weight to be faulty. Even so, the node must not contradict itself.
     let mut effects = node.votes(Phase::Prepare, &[right.txid()], &others);
     effects.extend(node.pass_ms(100));
     assert!(voted(&effects, Phase::Commit).is_empty());
@@ -420,14 +424,14 @@ fn a_final_payment_that_no_block_took_is_reported_e_8() {
     let payment = payment(0, "");
     node.gossip(std::slice::from_ref(&payment));
     node.votes(Phase::Commit, &[payment.txid()], &node.others());
-    // All others lie in their seals: they do not list what they voted Commit for.
+    // The others lie by omitting their Commit votes from their seals.
     let effects = close(&mut node, &[]);
     let lost = |effect: &Effect| matches!(effect, Effect::Event(Event::FinalityLost { epoch: Epoch(0), .. }));
     assert!(effects.iter().any(lost));
 }
 
-/// The blocks of the epoch were full, so that the least fee rate doubles. Whoever is a block behind or ahead must not be blamed for
-/// a payment at the other rate.
+/// Full blocks double the minimum fee rate. A peer one block ahead or behind must not be penalized
+/// for using the other rate.
 #[test]
 fn what_pays_too_little_for_the_next_epoch_leaves_the_pool_with_the_reason_e_7() {
     EPOCH_BYTES.set(1 << 40);

@@ -1,4 +1,5 @@
-//! A validator that contradicts itself is noticed, and everybody hears of it; an honest one never is. Rules: X-2…X-7, B-14.
+//! Equivocation is detected and reported to all, and honest validators are never
+//! accused (X-2…X-7, B-14).
 
 use crate::support::{
     EPOCH_BLOCKS, Node, block_vote, block_votes_of, evidence_of, genesis, keys, node_that, payment, proposals_of,
@@ -19,13 +20,14 @@ use timecoin_protocol::wire::{Request, Response, StatusRequest, Vote};
 /// Height of the first block that can close the first epoch.
 const CLOSING: u64 = 6;
 
-/// A validator whose turn it is (or is not) at the closing height, and never at the first one.
+/// Returns a validator that proposes at the closing height only if `proposes`, and never at
+/// height 1.
 fn node(proposes: bool) -> Node {
     EPOCH_BLOCKS.set(CLOSING);
     node_that(|me| turn(1) != me && (turn(CLOSING) == me) == proposes)
 }
 
-/// What the node found out: published once, and durable before.
+/// Asserts that evidence was persisted and then published once. Returns its kind.
 fn found(node: &Node, effects: &[Effect], who: usize) -> EvidenceKind {
     let all = evidence_of(effects);
     assert_eq!(all.len(), 1, "said once: {all:?}");
@@ -36,7 +38,7 @@ fn found(node: &Node, effects: &[Effect], who: usize) -> EvidenceKind {
     all[0].kind()
 }
 
-/// Signed for the network of [`node`], also before the first one is made.
+/// Returns evidence signed for the network of [`node`], even before a node exists.
 fn double_prevote(who: usize) -> Evidence {
     EPOCH_BLOCKS.set(CLOSING);
     let vote = |block| block_vote(Height(1), 0, BlockPhase::Prevote, block, who);
@@ -57,7 +59,8 @@ fn seal(node: &Node, who: usize) -> Arc<Seal> {
     Arc::new(Seal::sign(node.engine.chain_state().epoch, vec![], &keys()[who], &genesis().hash()))
 }
 
-/// The epoch ends with a block of this node's making, or of another one that takes along what `node.evidence` says.
+/// Closes the epoch with this node's block, or with another proposer's that includes
+/// `node.evidence`.
 fn close(node: &mut Node) -> Vec<Effect> {
     let others = node.others();
     let seals: Vec<_> = others.iter().map(|who| seal(node, *who)).collect();
@@ -102,7 +105,7 @@ fn a_precommit_that_contradicts_the_commit_of_the_last_block_is_noticed_x_3() {
     assert_eq!(found(&node, &effects, liar), EvidenceKind::DoublePrecommit);
 }
 
-/// It told this node that it precommits nothing, and the others that it precommits the block.
+/// The offender sent this node a nil precommit, and the others a precommit for the block.
 #[test]
 fn a_precommit_that_a_fetched_block_contradicts_is_noticed_x_3() {
     let mut node = node(false);
@@ -138,7 +141,8 @@ fn votes_that_come_before_their_height_are_compared_too_x_3() {
     assert_eq!(found(&node, &effects, liar), EvidenceKind::DoublePrevote);
 }
 
-/// It told this node nothing, and the others that it prevotes the block: the proof of the re-proposal shows it.
+/// The offender sent this node a nil prevote, and the others a prevote for the block. The proof of
+/// lock reveals it.
 #[test]
 fn a_prevote_that_a_proof_contradicts_is_noticed_x_3() {
     let mut node = node(false);
@@ -174,7 +178,7 @@ fn whoever_proposes_twice_is_noticed_x_3() {
     assert_eq!(found(&node, &effects, liar), EvidenceKind::DoubleProposal);
 }
 
-/// The same block, with another claim about the round that a quorum prevoted it in.
+/// The same block is proposed with two different valid rounds.
 #[test]
 fn whoever_proposes_a_block_with_two_valid_rounds_is_noticed_r_14() {
     let mut node = node(false);
@@ -203,7 +207,7 @@ fn whoever_prepares_both_sides_of_a_double_spend_is_noticed_x_3() {
     }
 }
 
-/// Whoever prepared the loser commits the winner (F-4).
+/// A validator that prepared the loser still votes Commit for the winner (F-4).
 #[test]
 fn a_vote_for_each_side_in_different_phases_is_no_contradiction_x_2() {
     let mut node = node(false);
@@ -227,7 +231,7 @@ fn votes_that_were_there_before_the_payments_are_compared_x_3() {
     assert_eq!(found(&node, &effects, liar), EvidenceKind::DoublePrepare);
 }
 
-/// The loser left the pool, and with it the body that shows what it spends.
+/// The loser has left the pool, but its body is needed as evidence.
 #[test]
 fn a_vote_for_the_loser_is_noticed_when_all_is_over_x_3() {
     let mut node = node(false);
@@ -241,7 +245,7 @@ fn a_vote_for_the_loser_is_noticed_when_all_is_over_x_3() {
     assert_eq!(found(&node, &effects, others[0]), EvidenceKind::DoublePrepare);
 }
 
-/// Its votes were here already, and the pool had no room for a third spend of the output.
+/// The votes arrived first, and the pool refused a third spend of the output.
 #[test]
 fn a_payment_that_the_pool_refuses_shows_who_voted_for_it_x_3() {
     let mut node = node(false);
@@ -359,7 +363,7 @@ fn a_peer_gets_the_evidence_that_it_lacks_x_5() {
     assert!(evidence_of(&effects).is_empty(), "others ask for themselves");
 }
 
-/// From the votes to the set without the offender.
+/// Follows an offence from the votes to the offender's removal.
 #[test]
 fn a_validator_that_prepares_both_sides_loses_its_vote_from_the_next_epoch_x_7() {
     let mut node = node(true);
@@ -405,8 +409,8 @@ fn a_closing_block_with_evidence_is_prevoted_and_one_that_lies_is_not_x_6() {
     }
 }
 
-/// Whose turn it is after the closing block depends on who loses its vote with it. Whoever is a block behind must not
-/// blame a peer for the proposal of the right one.
+/// The next epoch's proposers depend on who is removed by the closing block. A node one block
+/// behind must not penalize a valid proposal.
 #[test]
 fn a_proposal_for_the_next_epoch_is_blamed_on_nobody_x_7() {
     let mut node = node(false);
@@ -422,7 +426,7 @@ fn a_proposal_for_the_next_epoch_is_blamed_on_nobody_x_7() {
     }
 }
 
-/// Whether two things that a validator said are evidence against it.
+/// Returns whether two of a validator's messages are evidence against it.
 fn contradict(one: &Effect, other: &Effect, sides: &[Transaction; 2]) -> bool {
     match (one, other) {
         (Effect::PublishVote(Vote::Block(one)), Effect::PublishVote(Vote::Block(other))) => {
@@ -441,7 +445,8 @@ fn contradict(one: &Effect, other: &Effect, sides: &[Transaction; 2]) -> bool {
     }
 }
 
-/// What this node signs itself, through restarts, a double spend, lost rounds, and the end of an epoch, is never evidence.
+/// The node never produces evidence against itself, across restarts, a double spend, failed rounds
+/// and an epoch change.
 #[test]
 fn nothing_that_an_honest_validator_signs_is_evidence_x_2() {
     let mut node = node(true);
@@ -450,7 +455,8 @@ fn nothing_that_an_honest_validator_signs_is_evidence_x_2() {
     said.extend(node.pass_ms(100));
     assert_eq!(voted(&said, Phase::Prepare), [sides[0].txid()]);
     said.extend(node.gossip(&sides[1..]));
-    // The others prepared the other side: it commits what it did not prepare.
+    // The others prepared the other side, so the node votes Commit for a payment it did not
+    // prepare.
     said.extend(node.votes(Phase::Prepare, &[sides[1].txid()], &node.others()));
     said.extend(node.pass_ms(100));
     assert_eq!(voted(&said, Phase::Commit), [sides[1].txid()]);

@@ -1,4 +1,4 @@
-//! Two histories: what proves them, what does not, and what a checkpoint decides. Rules: T-2, T-4, D-11.
+//! Tests of fork detection (T-4), checkpoints (T-2) and ledger damage (D-11).
 
 use crate::support::{Node, coin, commit, node_that, payment, requests, turn};
 use std::sync::Arc;
@@ -15,12 +15,12 @@ use timecoin_testkit::{Host, select};
 
 const PEER: PeerTag = PeerTag(7);
 
-/// Two nodes with the same key to which the other validators, all of them faulty, showed different blocks at height 1. None
-/// of the first heights is their turn.
+/// Returns two nodes with the same key that faulty validators led to different blocks at height 1.
+/// Neither proposes at the first heights.
 fn divided() -> (Node, Node) {
     let mut node = node_that(|me| (1..=4).all(|height| turn(height) != me));
     let mut other = Node::new(node.me);
-    other.pass_ms(1_500); // so its blocks are later ones
+    other.pass_ms(1_500); // gives its blocks later timestamps
     node.decide(&[], &[]);
     other.decide(&[], &[]);
     assert_ne!(tip(&node), tip(&other));
@@ -31,12 +31,12 @@ fn tip(node: &Node) -> BlockHash {
     node.engine.chain_state().hash
 }
 
-/// The last block that a node decided.
+/// Returns the last block that a node decided.
 fn last_block(node: &Node) -> CommittedBlock {
     select!(node.journal, Record::Block(block) => block.as_ref().clone()).pop().unwrap()
 }
 
-/// `PEER` answers the node's next question for the status.
+/// Answers the node's next status request as `PEER`.
 fn show_status(node: &mut Node, status: StatusResponse) -> Vec<Effect> {
     let asked = node.pass_ms(600);
     let is_status = |request: &Request| matches!(request, Request::Status(_));
@@ -63,7 +63,7 @@ fn is_penalized(effects: &[Effect]) -> bool {
     effects.iter().any(|effect| matches!(effect, Effect::Penalty(PEER, Offence::InvalidBlock)))
 }
 
-/// Shows the node the last block of the other one, as an answer to what it asks when it hears of it.
+/// Reports the other node's tip to `node`, and serves the block when it is requested.
 fn show_other(node: &mut Node, other: &mut Node) -> Vec<Effect> {
     let status = other.status(0);
     let (id, _) = asked_for_blocks(&show_status(node, status)).unwrap();
@@ -98,7 +98,8 @@ fn whoever_claims_another_block_without_a_commit_is_penalized_and_stops_nobody_t
     assert_eq!(forks(&node.turn(vec![Input::Failed(id)])), []);
 }
 
-/// A liar that claims another last block and answers no more would otherwise have the one request for blocks for ten seconds.
+/// Otherwise a liar that claims a different tip and goes silent would stall block requests for ten
+/// seconds.
 #[test]
 fn claims_of_another_last_block_keep_nobody_from_catching_up_t_4() {
     let (mut node, mut liar) = divided();
@@ -155,12 +156,12 @@ fn a_checkpoint_decides_which_history_is_right_t_4() {
 fn a_block_in_the_place_of_a_checkpoint_is_not_applied_t_2() {
     let (mut decided, mut other) = divided();
     let expected = Fork { height: Height(1), own: tip(&other), other: tip(&decided) };
-    // It comes from a peer.
+    // The block arrives from a peer.
     let mut node = Node::new(other.me);
     node.engine.set_checkpoints(vec![checkpoint(&other)]);
     assert_eq!(forks(&show_other(&mut node, &mut decided)), [expected]);
     assert_eq!(node.engine.chain_state().height, Height(0));
-    // The right one is applied.
+    // The correct block is applied.
     assert_eq!(forks(&show_other(&mut node, &mut other)), []);
     assert_eq!(tip(&node), tip(&other));
 }
@@ -181,7 +182,8 @@ fn an_own_decision_against_a_checkpoint_is_not_applied_t_2() {
     assert_eq!(node.engine.chain_state().height, Height(0));
 }
 
-/// A node with a damaged ledger once took every honest peer for a liar, banned them all, and said that it was catching up.
+/// Regression test: a node with a damaged ledger banned all honest peers and reported that it was
+/// catching up.
 #[test]
 fn a_decided_block_that_the_ledger_refuses_stops_the_node_and_blames_no_peer_d_11() {
     let mut other = node_that(|me| turn(1) != me);
@@ -201,7 +203,7 @@ fn a_decided_block_that_the_ledger_refuses_stops_the_node_and_blames_no_peer_d_1
     let mut damaged = Node::with_damaged_ledger(other.me, &coin(5));
     assert_eq!(show(&mut damaged, block.clone(), status.clone()).unwrap_err(), Unavailable);
 
-    // Somebody who sends other payments with the header of the block is to blame.
+    // A peer that sends other payments under the block's header is penalized.
     let mut forged = block;
     forged.block.transactions = vec![payment(5, "other")];
     let mut damaged = Node::with_damaged_ledger(other.me, &coin(5));

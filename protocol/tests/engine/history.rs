@@ -1,4 +1,4 @@
-//! A validator signs only what its history lets it (`SPEC.md` D-15…D-18).
+//! Tests of double-sign protection (`SPEC.md` D-15…D-18).
 
 use crate::support::{
     EPOCH_BLOCKS, Node, block_vote_in, block_votes_of, commit_in, evidence_of, genesis, keys, payment, proposals_of,
@@ -18,7 +18,7 @@ use timecoin_testkit::select;
 
 const ME: usize = 0;
 
-/// What was asked for of votes.
+/// Returns the txids whose votes were requested.
 fn certificates_asked(effects: &[Effect]) -> Vec<Txid> {
     let asked = requests(effects).into_iter().filter_map(|(_, request)| match request {
         Request::Certificates(txids) => Some(txids),
@@ -27,7 +27,8 @@ fn certificates_asked(effects: &[Effect]) -> Vec<Txid> {
     asked.flatten().collect()
 }
 
-/// Only who voted asked for votes that got lost; a node that follows saw finality with the block only.
+/// Regression test: only voters requested lost votes, so a follower saw finality only with the
+/// block.
 #[test]
 fn who_does_not_vote_asks_for_votes_that_got_lost_too_f_6() {
     for body_first in [true, false] {
@@ -49,7 +50,7 @@ fn who_does_not_vote_asks_for_votes_that_got_lost_too_f_6() {
     }
 }
 
-/// A peer that did not answer held up all votes that got lost for twelve seconds.
+/// Regression test: one silent peer delayed all requests for lost votes by twelve seconds.
 #[test]
 fn votes_that_got_lost_are_asked_for_again_although_a_peer_is_silent_f_6() {
     let mut node = Node::new(ME);
@@ -72,13 +73,13 @@ fn recovering() -> Past {
     Past { asks_quorum: true, ..Past::default() }
 }
 
-/// Whatever a validator signs.
+/// Counts the signed messages in `effects`.
 fn signed(effects: &[Effect]) -> usize {
     let votes = effects.iter().filter(|effect| matches!(effect, Effect::PublishVote(_))).count();
     votes + proposals_of(effects).len()
 }
 
-/// The height in progress is decided by the others alone, in the first round whose proposer is one of them.
+/// Has the others decide the current height, in the first round that one of them proposes.
 fn decide_by_others(node: &mut Node, seals: &[Arc<Seal>]) -> Vec<Effect> {
     let mut effects = node.pass_ms(1_100);
     let (epoch, height) = (node.engine.chain_state().epoch, node.engine.chain_state().height.next());
@@ -93,7 +94,7 @@ fn decide_by_others(node: &mut Node, seals: &[Arc<Seal>]) -> Vec<Effect> {
     effects
 }
 
-/// The rest of the epoch, decided by the others.
+/// Has the others decide the rest of the epoch.
 fn end_epoch_by_others(node: &mut Node) -> Vec<Effect> {
     let epoch = node.engine.chain_state().epoch;
     let others = node.others();
@@ -111,7 +112,7 @@ fn end_epoch_by_others(node: &mut Node) -> Vec<Effect> {
     effects
 }
 
-/// A payment arrives, and the vote for it leaves.
+/// Delivers a payment and waits for the node's vote.
 fn prepare(node: &mut Node, transaction: &timecoin_protocol::transaction::Transaction) -> Vec<Effect> {
     let mut effects = node.gossip(std::slice::from_ref(transaction));
     effects.extend(node.pass_ms(100));
@@ -125,7 +126,7 @@ fn suspension(node: &Node) -> Suspension {
     }
 }
 
-/// What this key signed in another life.
+/// Returns a vote that this key signed in an earlier run.
 fn own_batch(epoch: Epoch, txid: Txid) -> Arc<VoteBatch> {
     Arc::new(VoteBatch::sign(epoch, Phase::Prepare.votes(&[txid]), &keys()[ME], &genesis().hash()))
 }
@@ -201,7 +202,7 @@ fn a_history_newer_than_the_blocks_disables_signing_to_the_end_of_its_last_epoch
     let mut said =
         node.restart_with(Past { doubt: Some(Cause::NewerThanBlocks), voted: Some(Epoch(1)), asks_quorum: true });
     assert_eq!(suspension(&node), Suspension { cause: Cause::NewerThanBlocks, after_epoch: Epoch(1), after_ms: 0 });
-    // What it said before is no news: it is in the history that it has.
+    // Its earlier votes are expected, since the history covers them.
     said.extend(hear(&mut node, Vote::Finality(own_batch(Epoch(1), Txid([9; 32])))));
     assert_eq!(suspension(&node).cause, Cause::NewerThanBlocks);
     said.extend(end_epoch_by_others(&mut node));
@@ -209,7 +210,7 @@ fn a_history_newer_than_the_blocks_disables_signing_to_the_end_of_its_last_epoch
     said.extend(end_epoch_by_others(&mut node));
     said.extend(node.pass_ms(10));
     assert_eq!(signed(&said), 0);
-    // The history may be an old one all the same: others are heard first (D-18).
+    // The history could still be outdated, so recovery comes first (D-18).
     assert!(matches!(node.engine.signing(), Signing::Recovering { .. }));
     let state = node.engine.chain_state();
     let status = StatusResponse { tip: state.height, epoch: state.epoch, ..empty_status() };
@@ -219,8 +220,9 @@ fn a_history_newer_than_the_blocks_disables_signing_to_the_end_of_its_last_epoch
     assert_eq!(node.engine.signing(), Signing::Enabled);
 }
 
-/// An image of a machine made while signing was disabled, restored when the suspension was over and the key had signed again: the suspension in
-/// the image ends once more, with an epoch that began before the image was put back. It once signed there at once.
+/// Regression test: an image taken during a suspension was restored after the key had signed again.
+/// The suspension ended again in an epoch that had already begun, and the node signed there at
+/// once.
 #[test]
 fn recovery_follows_a_suspension_that_was_in_the_image_d_18() {
     short_epochs();
@@ -299,7 +301,7 @@ fn an_unknown_own_proposal_and_an_own_precommit_in_a_commit_disable_signing_d_17
     assert_eq!(suspension(&node).cause, Cause::OwnSignature);
 }
 
-/// A request for what is held of a validator's signatures.
+/// Returns a signature recovery request.
 fn asks_about(validator: usize, tip: Height) -> StatusRequest {
     StatusRequest {
         tip,
@@ -345,8 +347,8 @@ fn what_a_validator_said_itself_is_no_news_also_after_a_restart_and_when_it_has_
     }
 }
 
-/// The ledger had the block that spent the outputs of a payment already when the log brought back the votes for it: only a list
-/// that forgets the oldest knew of them, and signing would have been disabled once that was full.
+/// Regression test: the log replayed votes for a payment whose inputs the ledger had already spent.
+/// Only a bounded list remembered them, so its overflow would have disabled signing.
 #[test]
 fn own_votes_for_a_payment_that_lost_are_known_to_a_ledger_that_is_ahead_of_the_log_d_17() {
     let mut node = Node::new((0..4).find(|me| Node::new(*me).proposer(0) != *me).unwrap());
@@ -367,7 +369,7 @@ fn own_votes_for_a_payment_that_lost_are_known_to_a_ledger_that_is_ahead_of_the_
     assert_eq!(forgone, Some(vec![loser.txid()]));
 }
 
-/// Questions about own signatures among `effects`.
+/// Returns the signature recovery requests in `effects`.
 fn questions(effects: &[Effect]) -> Vec<RequestId> {
     let about = |request: &Request| matches!(request, Request::Status(status) if status.voter.is_some());
     requests(effects).into_iter().filter(|(_, request)| about(request)).map(|(id, _)| id).collect()
@@ -381,7 +383,7 @@ fn answer_as(node: &mut Node, peer: PeerTag, id: RequestId, status: StatusRespon
     node.turn(vec![Input::Answered(id, peer, Verified::by_own_hand(Response::Status(status)))])
 }
 
-/// Who is asked for blocks.
+/// Returns the block requests and their peers.
 fn asked_for_blocks(effects: &[Effect]) -> Vec<(RequestId, PeerTag)> {
     select!(effects, Effect::Request(id, Destination::Peer(peer), Request::Blocks(_)) => (*id, *peer))
 }
@@ -398,7 +400,7 @@ fn a_start_signs_nothing_until_a_quorum_was_heard_d_18() {
     said.extend(node.pass_ms(3_000));
     assert_eq!(signed(&said), 0, "two of four are no quorum");
     assert!(matches!(node.engine.signing(), Signing::Recovering { .. }));
-    // An answer of another epoch, or from beyond, is none.
+    // A response from another epoch or a greater height does not count.
     said = node.turn(vec![Input::Failed(asked[1])]);
     said.extend(node.pass_ms(800));
     let again = questions(&said);
@@ -414,9 +416,9 @@ fn a_start_signs_nothing_until_a_quorum_was_heard_d_18() {
     assert!(!block_votes_of(&said).is_empty(), "it takes part in the height in progress");
 }
 
-/// Whoever claimed a far tip and gave no blocks had the one request for blocks that may be on the way, ten seconds each time,
-/// and was asked again at once: a liar that answers fast could keep a recovering validator from catching up, and so from
-/// being heard, for as long as it liked.
+/// Regression test: a peer that claimed a high tip but served nothing held the only block request
+/// for ten seconds, and was asked again at once. It could keep a recovering validator from ever
+/// catching up.
 #[test]
 fn claims_without_blocks_keep_no_validator_from_catching_up_n_22_d_18() {
     short_epochs();
@@ -437,15 +439,15 @@ fn claims_without_blocks_keep_no_validator_from_catching_up_n_22_d_18() {
     assert!(asked_for_blocks(&said).is_empty(), "it had its chance");
     let said = answer_as(&mut node, honest, questions_of[1], claim(1));
     assert_eq!(asked_for_blocks(&said)[0].1, honest);
-    // It may have been the network: where nobody else claims anything, it is asked again.
+    // The network may have been at fault, so the peer is retried if no other claims blocks.
     let (request, _) = asked_for_blocks(&said)[0];
     node.turn(vec![Input::Answered(request, honest, Verified::by_own_hand(Response::Blocks(Vec::new())))]);
     assert!(asked_for_blocks(&node.pass_ms(1_900)).is_empty());
     assert_eq!(asked_for_blocks(&node.pass_ms(100))[0].1, liar);
 }
 
-/// A suspension is measured by the own clock. One that was behind ended it in an epoch that had begun before, in which the key
-/// may have signed, and nobody was asked about that.
+/// Regression test: a slow clock ended the suspension in an epoch in which the key may have signed,
+/// and no recovery followed.
 #[test]
 fn recovery_follows_a_suspension_since_the_clock_may_have_been_behind_d_15_d_18() {
     short_epochs();
@@ -503,7 +505,7 @@ fn an_answer_shows_all_kinds_of_signatures_of_the_asker_and_nobody_elses_n_6_d_1
     assert!(status.proposals.len() == 1 && status.proposals[0].proposer == key);
 }
 
-/// An old image of a whole machine: its newer self had voted, and others know.
+/// A machine is restored from an old image, and other validators hold its later votes.
 #[test]
 fn an_old_image_of_a_machine_is_found_out_by_what_others_hold_d_18() {
     short_epochs();
@@ -528,7 +530,7 @@ fn an_old_image_of_a_machine_is_found_out_by_what_others_hold_d_18() {
     }
 }
 
-/// What the journal gave back comes to life once others were heard: no second vote in a round and phase.
+/// The journal's state takes effect after recovery, so no round and phase gets a second vote.
 #[test]
 fn after_recovery_a_validator_goes_on_where_it_left_off_d_18_r_9() {
     short_epochs();
@@ -543,7 +545,7 @@ fn after_recovery_a_validator_goes_on_where_it_left_off_d_18_r_9() {
     let mut back = node.restart_with(recovering());
     let asked = questions(&back);
     for id in &asked[..2] {
-        // They hold what it said; it knows that.
+        // The others return votes that the node already knows.
         back.extend(answer_question(&mut node, *id, StatusResponse { votes: before.clone(), ..empty_status() }));
     }
     assert_eq!(node.engine.signing(), Signing::Enabled);
@@ -554,9 +556,9 @@ fn after_recovery_a_validator_goes_on_where_it_left_off_d_18_r_9() {
     assert_eq!(again.len(), 1);
 }
 
-/// A faulty proposer says two things in round 0. A validator votes for one and is locked on it, starts again, and hears the other
-/// one first. It once took that for the proposal of the round: locked on a block that it no longer had, it let no other pass and could not
-/// propose its own, and the chain stood still. The simulation found it (seeds 6197 and 8262 of its time).
+/// Regression test from the simulation (then seeds 6197 and 8262): a faulty proposer sends two
+/// proposals in round 0. A validator locks on one, restarts, and receives the other first. It used
+/// to lose its locked block, could neither propose it nor accept another, and halted the chain.
 #[test]
 fn what_was_voted_for_comes_before_another_proposal_of_the_round_that_is_heard_first_after_a_start_r_9() {
     let me = (0..4).find(|me| Node::new(*me).proposer(0) != *me).unwrap();
@@ -583,7 +585,7 @@ fn what_was_voted_for_comes_before_another_proposal_of_the_round_that_is_heard_f
         evidence_of(&after).iter().map(|evidence| evidence.offender()).collect::<Vec<_>>(),
         [keys()[liar].public()]
     );
-    // In the first round in which it is its turn it proposes what it is locked on.
+    // On its first turn, it proposes its locked block.
     let mut round = 0;
     let again = loop {
         node.block_votes(round, BlockPhase::Prevote, None, &node.others());
@@ -604,7 +606,7 @@ fn a_seal_is_made_once_others_were_heard_d_18_e_4() {
     let mut node = Node::new(ME);
     decide_by_others(&mut node, &[]);
     decide_by_others(&mut node, &[]);
-    // The image is of before the seal; nobody has seen one.
+    // The image predates the seal, and no peer has seen one.
     node.journal.retain(|record| !matches!(record, Record::Sealed(_)));
     let mut said = node.restart_with(recovering());
     let asked = questions(&said);
@@ -615,8 +617,9 @@ fn a_seal_is_made_once_others_were_heard_d_18_e_4() {
     assert_eq!(seals_of(&said).len(), 1);
 }
 
-/// While a validator recovers, its part in the height is only what the journal gave back. A log that was compacted then, as at
-/// each clean stop, once had nothing of it: after the next start it could have voted in the round again, for another block.
+/// Regression test: compaction during recovery, as on any clean stop, dropped the votes restored
+/// from the journal. After the next start, the validator could have voted for another block in the
+/// same round.
 #[test]
 fn a_log_that_is_compacted_during_recovery_keeps_the_part_in_the_height_d_13() {
     short_epochs();
@@ -649,8 +652,8 @@ fn a_log_that_is_compacted_during_recovery_keeps_the_part_in_the_height_d_13() {
     assert!(node.status(0).votes.iter().any(|vote| before.contains(vote)));
 }
 
-/// A payment that was voted for in an epoch that ended, and again in the next one, has two records. On replay the second one was
-/// taken for one of nothing new, and the compacted log had neither the body nor the votes.
+/// Regression test: a payment voted for in two epochs has two records. Replay took the second for a
+/// duplicate, so compaction dropped the body and the votes.
 #[test]
 fn votes_of_two_epochs_for_a_payment_outlive_compaction_d_13() {
     short_epochs();

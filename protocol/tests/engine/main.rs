@@ -1,4 +1,4 @@
-//! The engine: what goes in, what comes out.
+//! Tests of the engine through its inputs and effects.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod blocks;

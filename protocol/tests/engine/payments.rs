@@ -1,4 +1,4 @@
-//! The pool of the engine, and which payments of it are voted for (`SPEC.md` P-1…P-6, F-8).
+//! Tests of the pool, and of which payments get votes (`SPEC.md` P-1…P-6, F-8).
 
 use crate::support::{COIN, FEE, Node, child, coin, payment, requests, spend, voted};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use timecoin_protocol::transaction::OutPoint;
 use timecoin_protocol::validator::Epoch;
 use timecoin_protocol::wire::{Query, Request, Response};
 
-/// The smallest fee: about six units for each byte of a payment of these tests.
+/// The minimum fee: about six units per byte for the payments in these tests.
 const CHEAP: u64 = 1_000;
 
 fn refusal(effects: &[Effect]) -> Option<Refusal> {
@@ -20,7 +20,7 @@ fn refusal(effects: &[Effect]) -> Option<Refusal> {
     })
 }
 
-/// P-2
+/// Covers orphan transactions (P-2).
 #[test]
 fn what_others_can_make_grow_is_counted_and_stays_within_its_bound() {
     let mut node = Node::new(0);
@@ -35,7 +35,7 @@ fn what_others_can_make_grow_is_counted_and_stays_within_its_bound() {
     assert_eq!(orphans(&node).count, ORPHANS_MAX);
 }
 
-/// P-1
+/// Covers admission to the pool (P-1).
 #[test]
 fn outputs_of_the_pool_can_be_spent() {
     let mut node = Node::new(0);
@@ -45,7 +45,7 @@ fn outputs_of_the_pool_can_be_spent() {
     assert_eq!(refusal(&node.submit(&parent)), Some(Refusal::Known));
 }
 
-/// P-2
+/// Covers orphan transactions (P-2).
 #[test]
 fn a_child_that_comes_first_waits_for_its_parent_but_not_from_an_own_user() {
     let mut node = Node::new(0);
@@ -60,7 +60,8 @@ fn a_child_that_comes_first_waits_for_its_parent_but_not_from_an_own_user() {
     assert_eq!((node.engine.gauges().orphans, node.engine.gauges().pool_transactions), (0, 2));
 }
 
-/// N-17. A node that lacks an input cannot judge a payment, and passed it on if another one in the message was good. Others banned it for that.
+/// Regression test (N-17): a node forwarded a payment with an unknown input if another in the
+/// message was valid, and its peers banned it for that.
 #[test]
 fn a_message_counts_against_its_sender_only_if_nothing_in_it_is_good() {
     let judged = |effects: &[Effect]| {
@@ -80,7 +81,7 @@ fn a_message_counts_against_its_sender_only_if_nothing_in_it_is_good() {
     assert_eq!(judged(&node.gossip(&[theft])), (Verdict::Reject, true));
 }
 
-/// P-2
+/// Covers orphan transactions (P-2).
 #[test]
 fn orphans_are_forgotten_after_half_a_minute() {
     let mut node = Node::new(0);
@@ -89,7 +90,7 @@ fn orphans_are_forgotten_after_half_a_minute() {
     assert_eq!(node.engine.gauges().orphans, 0);
 }
 
-/// P-4
+/// Covers the ancestor limit (P-4).
 #[test]
 fn a_chain_of_65_is_refused() {
     let mut node = Node::new(0);
@@ -102,11 +103,13 @@ fn a_chain_of_65_is_refused() {
     assert!(matches!(refusal(&node.submit(&child(1, &last))), Some(Refusal::ChainTooLong { .. })));
 }
 
-/// P-5. Payments that waited for one that was bound to lose kept others out with fees that nobody would ever have paid.
+/// Regression test (P-5): children of a doomed payment displaced others with fees that would never
+/// be paid.
 #[test]
 fn a_full_pool_drops_what_waits_for_a_parent_before_the_cheapest_payment() {
     let mut node = Node::tuned(0, Tuning { pool_transactions_max: 12, ..Tuning::default() });
-    // Ten payments have a vote, so that they stay. The next one pays too little for one (P-6); its child waits for it.
+    // Ten payments get a vote and cannot be evicted. The next pays too little for a vote (P-6), and
+    // its child waits for it.
     for n in 0..10 {
         assert_eq!(refusal(&node.submit(&spend(n, coin(n), COIN, CHEAP, ""))), None);
     }
@@ -117,7 +120,7 @@ fn a_full_pool_drops_what_waits_for_a_parent_before_the_cheapest_payment() {
         let answer = node.ask(Request::Transactions(vec![txid])).0;
         matches!(answer, Some(Response::Transactions(found)) if !found.is_empty())
     };
-    // The child goes, whatever it promises; then its parent, for somebody who pays more.
+    // The child is evicted first, whatever its fee. Then its parent yields to a higher fee.
     let cheap = spend(11, coin(11), COIN, CHEAP, "");
     assert_eq!(refusal(&node.submit(&cheap)), None);
     assert_eq!((has(&mut node, parent.txid()), has(&mut node, child.txid())), (true, false));
@@ -130,7 +133,8 @@ fn a_full_pool_drops_what_waits_for_a_parent_before_the_cheapest_payment() {
     );
 }
 
-/// P-5. A long transaction took the place of one short one, so that the pool grew beyond its bound.
+/// Regression test (P-5): a large transaction evicted only one small one, so the pool exceeded its
+/// limit.
 #[test]
 fn a_long_transaction_takes_the_place_of_as_many_as_it_needs() {
     let parents: Vec<_> = (1..7).map(|n| payment(n, "")).collect();
@@ -147,7 +151,8 @@ fn a_long_transaction_takes_the_place_of_as_many_as_it_needs() {
     assert_eq!(node.engine.gauges().pool_transactions, 11, "it took the place of two");
 }
 
-/// P-5. A child with a certificate went with a cheap parent for which this node had seen no votes.
+/// Regression test (P-5): a certified child was evicted with its cheap parent, for which this node
+/// had seen no votes.
 #[test]
 fn what_has_a_certificate_is_not_dropped_with_a_cheap_parent() {
     let mut node = Node::tuned(0, Tuning { pool_transactions_max: 2, ..Tuning::default() });
@@ -160,7 +165,7 @@ fn what_has_a_certificate_is_not_dropped_with_a_cheap_parent() {
     assert_eq!(node.engine.gauges().pool_final, 1);
 }
 
-/// S-10
+/// Covers answers to queries (S-10).
 #[test]
 fn a_node_that_is_asked_about_an_unknown_transaction_asks_for_it() {
     let mut node = Node::new(0);
@@ -170,8 +175,8 @@ fn a_node_that_is_asked_about_an_unknown_transaction_asks_for_it() {
     assert!(requests(&effects).iter().any(|(_, r)| matches!(r, Request::Transactions(txids) if *txids == [txid])));
 }
 
-/// N-20. Anybody can ask about transactions that do not exist; a node that looked for all of them had no room for those that
-/// validators voted for.
+/// Regression test (N-20): any peer can query nonexistent transactions. Fetching them all left no
+/// room for those that validators voted for.
 #[test]
 fn what_strangers_ask_about_leaves_room_for_what_was_voted_for() {
     let mut node = Node::new(0);
@@ -190,7 +195,7 @@ fn what_strangers_ask_about_leaves_room_for_what_was_voted_for() {
     assert!(requests(&effects).iter().any(|(_, r)| matches!(r, Request::Transactions(txids) if txids.contains(&txid))));
 }
 
-/// N-22: nothing wakes a node that has nothing to do more often than it asks for the status.
+/// An idle node wakes only to send status requests (N-22).
 #[test]
 fn an_idle_node_sleeps() {
     let mut node = Node::new(0);
@@ -199,7 +204,7 @@ fn an_idle_node_sleeps() {
     assert!(at > node.now, "{at:?}");
 }
 
-/// P-6
+/// Covers the limit on voted transactions (P-6).
 #[test]
 fn a_validator_whose_room_is_full_votes_no_more_until_a_block_has_taken_some() {
     let mut node = Node::tuned(0, Tuning { pool_transactions_max: 2, ..Tuning::default() });
@@ -216,8 +221,8 @@ fn a_validator_whose_room_is_full_votes_no_more_until_a_block_has_taken_some() {
     assert_eq!(voted(&effects, Phase::Prepare), [payments[2].txid()]);
 }
 
-/// P-6. Votes at first sight put a vote on every payment in the pool, and a voted payment is never dropped: whoever filled
-/// the pool at the lowest fee would have kept everybody else out until the next block.
+/// Every uncontested payment gets a vote at once and is then never evicted. Without rising
+/// fees (P-6), minimum-fee payments could lock out all others until the next block.
 #[test]
 fn the_last_quarter_of_the_room_is_for_payments_that_pay_more_p_6() {
     let mut node = Node::tuned(0, Tuning { pool_transactions_max: 8, ..Tuning::default() });
@@ -231,7 +236,7 @@ fn the_last_quarter_of_the_room_is_for_payments_that_pay_more_p_6() {
     assert_eq!(voted(&effects, Phase::Prepare), [generous.txid()], "it took the place of the one without a vote");
 }
 
-/// F-8
+/// Covers waiting for final parents (F-8).
 #[test]
 fn a_payment_is_voted_for_when_its_parents_are_final_and_not_before_f_8() {
     let mut node = Node::new(0);

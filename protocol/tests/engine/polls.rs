@@ -13,7 +13,8 @@ fn polls(effects: &[Effect]) -> usize {
     requests(effects).iter().filter(|(_, request)| matches!(request, Request::Query(_))).count()
 }
 
-/// A node that learns of both sides of a double spend in one message, so that it has voted for neither.
+/// Returns a node that learns of both sides of a double spend in one message, so that it has voted
+/// for neither.
 fn contested(tuning: Tuning) -> (Node, [Transaction; 2], Vec<Effect>) {
     let mut node = Node::tuned(0, tuning);
     let sides = [payment(1, "a"), payment(1, "b")];
@@ -21,7 +22,7 @@ fn contested(tuning: Tuning) -> (Node, [Transaction; 2], Vec<Effect>) {
     (node, sides, effects)
 }
 
-/// Answers `times` polls in a row; returns all that happened.
+/// Answers `times` polls in a row, and returns all effects.
 fn poll(node: &mut Node, effects: &[Effect], times: usize, opinion: impl Fn(&Txid) -> Opinion) -> Vec<Effect> {
     let mut all = Vec::new();
     let mut last = effects.to_vec();
@@ -36,7 +37,7 @@ fn poll(node: &mut Node, effects: &[Effect], times: usize, opinion: impl Fn(&Txi
     all
 }
 
-/// F-1
+/// Covers Prepare votes and locks (F-1).
 #[test]
 fn a_payment_without_a_conflict_is_voted_for_at_once_and_not_polled_about() {
     let mut node = Node::new(0);
@@ -46,7 +47,7 @@ fn a_payment_without_a_conflict_is_voted_for_at_once_and_not_polled_about() {
     assert_eq!(voted(&effects, Phase::Prepare), [payment.txid()]);
 }
 
-/// S-10, S-11
+/// Covers answers to queries (S-10) and preferences (S-11).
 #[test]
 fn the_first_of_two_spends_is_preferred_until_a_poll_moves_the_preference() {
     let (mut node, [first, second], effects) = contested(Tuning::default());
@@ -63,13 +64,13 @@ fn the_first_of_two_spends_is_preferred_until_a_poll_moves_the_preference() {
     assert_eq!(node.opinion(second.txid()), Opinion::Preferred);
 }
 
-/// S-12, S-14
+/// Covers voting after polls (S-12) and poll sizes (S-14).
 #[test]
 fn a_side_of_a_conflict_is_voted_for_after_three_successful_polls_in_a_row() {
     let (mut node, [first, _], effects) = contested(Tuning::default());
     let txid = first.txid();
     let ours = |asked: &Txid| if *asked == txid { Opinion::Preferred } else { Opinion::Other(txid) };
-    // Two successes, then a poll in which nobody has an opinion: the count starts again.
+    // After two successes, a poll without opinions resets the count.
     let effects = poll(&mut node, &effects, 2, ours);
     let last = effects[effects.len() - 3..].to_vec();
     let effects = poll(&mut node, &last, 1, |_| Opinion::Unknown);
@@ -80,7 +81,7 @@ fn a_side_of_a_conflict_is_voted_for_after_three_successful_polls_in_a_row() {
     assert_eq!(voted(&effects, Phase::Prepare), [txid]);
 }
 
-/// S-11, F-1
+/// Covers preferences (S-11) and Prepare votes and locks (F-1).
 #[test]
 fn a_validator_that_voted_for_one_side_asks_nobody_about_the_other() {
     let mut node = Node::new(0);
@@ -92,8 +93,8 @@ fn a_validator_that_voted_for_one_side_asks_nobody_about_the_other() {
     assert_eq!(node.opinion(second.txid()), Opinion::Other(first.txid()));
 }
 
-/// S-12. One validator in ten could keep every payment from becoming final for as long as it liked, by
-/// naming a conflict that nobody else has ever seen.
+/// Regression test (S-12): one validator in ten could block every payment indefinitely by naming an
+/// invented conflict.
 #[test]
 fn a_conflict_that_nobody_shows_is_asked_for_once_and_counts_for_nothing() {
     let stranger = Txid([9; 32]);
@@ -125,7 +126,7 @@ fn a_conflict_that_nobody_shows_is_asked_for_once_and_counts_for_nothing() {
     }
 }
 
-/// S-13
+/// Covers the end of a poll (S-13).
 #[test]
 fn a_poll_ends_when_its_time_is_up_and_the_payments_are_polled_again() {
     let (mut node, _, _) = contested(Tuning::default());
@@ -135,7 +136,7 @@ fn a_poll_ends_when_its_time_is_up_and_the_payments_are_polled_again() {
     assert!(!effects.iter().any(|effect| matches!(effect, Effect::Penalty(..))));
 }
 
-/// S-13
+/// Covers the end of a poll (S-13).
 #[test]
 fn a_poll_that_cannot_succeed_any_more_does_not_wait_for_the_silent() {
     let (mut node, _, effects) = contested(Tuning::default());
@@ -147,7 +148,7 @@ fn a_poll_that_cannot_succeed_any_more_does_not_wait_for_the_silent() {
     assert_eq!(polls(&node.pass_ms(100)), 3);
 }
 
-/// S-2, S-14
+/// Covers sampling by stake (S-2) and poll sizes (S-14).
 #[test]
 fn in_a_large_set_a_sample_is_asked() {
     let sampling = Sampling { size: 1, thresholds: Thresholds::new(1, Vec::new()) };
@@ -157,7 +158,7 @@ fn in_a_large_set_a_sample_is_asked() {
     assert!(polls(&contested(Tuning::default()).2) == 3);
 }
 
-/// N-17
+/// Covers penalties (N-17).
 #[test]
 fn an_answer_about_another_number_of_payments_is_an_offence() {
     let (mut node, _, effects) = contested(Tuning::default());

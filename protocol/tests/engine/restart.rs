@@ -1,4 +1,4 @@
-//! What fuzzing of the engine found about restarts (`SPEC.md` F-4, D-12, D-13).
+//! Restart bugs found by fuzzing the engine (`SPEC.md` F-4, D-12, D-13).
 
 use crate::support::{COIN, FEE, Node, block_votes_of, child, coin, node_that, payment, spend, turn, voted};
 use timecoin_protocol::block::BlockPhase;
@@ -13,10 +13,9 @@ fn is_final(effects: &[Effect], wanted: Txid) -> bool {
     })
 }
 
-/// Found by the target `engine_step`: a validator prepared a payment, then heard a quorum of Commit
-/// votes, whose Prepare votes it had missed. It did not vote Commit, since it had no certificate to
-/// rest that on. But after a restart it did: it took every payment that is final for one that it has
-/// a prepare certificate of. The seals of an epoch rest on who voted Commit being able to show one.
+/// Regression test from `engine_step`: a validator saw a Commit quorum but had missed the Prepare
+/// votes, and rightly did not vote Commit. After a restart it did, assuming that every final
+/// payment has a prepare certificate. Seals rely on Commit voters being able to show one.
 #[test]
 fn after_a_restart_no_commit_is_voted_without_a_prepare_certificate_f_4() {
     let mut node = Node::new(0);
@@ -26,7 +25,7 @@ fn after_a_restart_no_commit_is_voted_without_a_prepare_certificate_f_4() {
     let heard = node.votes(Phase::Commit, &[missed.txid()], &[1, 2, 3]);
     assert!(is_final(&heard, missed.txid()));
     assert_eq!(voted(&heard, Phase::Commit), []);
-    // What was heard becomes durable with the next record (D-12).
+    // Received votes become durable with the next record (D-12).
     node.gossip(std::slice::from_ref(&other));
     let mut next = node.votes(Phase::Prepare, &[other.txid()], &[1, 2, 3]);
     next.extend(node.pass_ms(25));
@@ -38,8 +37,8 @@ fn after_a_restart_no_commit_is_voted_without_a_prepare_certificate_f_4() {
     assert_eq!(voted(&back, Phase::Commit), []);
 }
 
-/// The body of a payment that this validator voted Commit for could be missing after a compaction and two restarts; then
-/// nothing was known of what it spends, so that a conflicting vote could follow, and the seal left it out.
+/// Regression test: after a compaction and two restarts, the body of a payment with our Commit vote
+/// could be lost. A conflicting vote could then follow, and the seal omitted the payment.
 #[test]
 fn own_commit_votes_and_their_inputs_outlive_restarts_whatever_became_of_the_body_f_7() {
     let mut node = Node::new(0);
@@ -64,8 +63,8 @@ fn own_commit_votes_and_their_inputs_outlive_restarts_whatever_became_of_the_bod
     assert_eq!(listed, Some(vec![(left.txid(), vec![coin(1)])]));
 }
 
-/// The pool dropped a payment of a block that this validator had prevoted, for one that paid more. After a restart the block could
-/// not be decided: nobody had to say its transactions again.
+/// Regression test: the pool evicted a payment of a prevoted block. After a restart the block could
+/// not be decided, since no peer had to resend it.
 #[test]
 fn the_payments_of_a_block_that_was_voted_for_outlive_the_pool_and_a_restart_r_9() {
     let me = (0..4).find(|me| Node::new(*me).proposer(0) != *me).unwrap();
@@ -90,9 +89,9 @@ fn the_payments_of_a_block_that_was_voted_for_outlive_the_pool_and_a_restart_r_9
     assert_eq!(node.engine.chain_state().hash, hash);
 }
 
-/// A wallet that spends its change again and again makes a chain of payments, each final before the next one. On a restart the log
-/// brought all of them back before the votes that made them final: from the 65th on they were refused as too long a chain, and the
-/// next block forgot their bodies. Final payments were lost, and no epoch could be closed any more.
+/// Regression test: a wallet builds a long chain of final payments by spending its change. Replay
+/// restored them before their votes, so from the 65th on they were refused as too long a chain.
+/// Final payments were lost, and the epoch could not close.
 #[test]
 fn a_long_chain_of_final_payments_outlives_a_restart_and_a_block_p_4() {
     let mut node = Node::new((0..4).find(|me| Node::new(*me).proposer(0) != *me).unwrap());
@@ -114,8 +113,9 @@ fn a_long_chain_of_final_payments_outlives_a_restart_and_a_block_p_4() {
     assert!(chain.iter().all(|txid| node.engine.certificate(txid).is_some()));
 }
 
-/// Validators that were restarted while a block was one precommit short of its quorum got that precommit before they took part again. They had decided the
-/// block, had it in their journals alone, and asked others for it, who did not have it.
+/// Regression test: validators restarted one precommit short of a quorum, and received
+/// it during recovery. The decided block was only in their journals, but they requested it from
+/// peers.
 #[test]
 fn a_block_that_is_decided_during_recovery_comes_out_of_the_journal() {
     let mut node = node_that(|me| turn(1) != me);

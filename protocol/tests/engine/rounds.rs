@@ -1,4 +1,4 @@
-//! Turns to propose, timeouts, and locks that only one validator has, as the engine lives them. Rules: V-3, N-6, R-2, R-16, R-17.
+//! Tests of proposer turns, timeouts and lone locks in the engine (V-3, N-6, R-2, R-16, R-17).
 
 use crate::support::{
     EPOCH_BLOCKS, Node, block_vote, block_votes_of, genesis, keys, node_that, payment, proposals_of, requests, turn,
@@ -16,8 +16,9 @@ fn penalties(effects: &[Effect]) -> usize {
     effects.iter().filter(|effect| matches!(effect, Effect::Penalty(PeerTag(9), Offence::InvalidVote))).count()
 }
 
-/// Peers pass on whatever a validator proposed (N-13). Two proposals out of turn once made all honest nodes refuse one another for ten
-/// minutes, since each blamed those that it had them from.
+/// Regression test: peers may forward a validator's out-of-turn proposal (N-13). Each node
+/// penalized the sender, so two such proposals made all honest nodes ban one another for ten
+/// minutes.
 #[test]
 fn a_proposal_out_of_turn_is_ignored_and_blamed_on_nobody_who_passes_it_on_v_3() {
     let mut node = node_that(|me| turn(1) != me);
@@ -29,7 +30,7 @@ fn a_proposal_out_of_turn_is_ignored_and_blamed_on_nobody_who_passes_it_on_v_3()
     assert_eq!((penalties(&effects), node.status(0).proposals.len()), (0, 0));
 }
 
-/// B-2: the proposer signed the header alone.
+/// The proposer signs only the header (B-2).
 #[test]
 fn a_spoilt_proposal_is_blamed_on_its_sender_and_leaves_room_for_the_real_one_b_2() {
     let mut node = node_that(|me| turn(1) != me);
@@ -41,7 +42,7 @@ fn a_spoilt_proposal_is_blamed_on_its_sender_and_leaves_room_for_the_real_one_b_
     assert_eq!(block_votes_of(&node.propose(real.clone()))[0].block, Some(real.block.header.hash()));
 }
 
-/// Turns of the next epoch follow from the block that closes this one, which is not decided here yet.
+/// The next epoch's proposers depend on the closing block, which this node has not decided yet.
 #[test]
 fn a_proposal_for_the_first_height_of_the_next_epoch_is_kept_if_its_parent_is_known_v_3() {
     const CLOSING: u64 = 3;
@@ -82,7 +83,7 @@ fn a_proposal_for_the_first_height_of_the_next_epoch_is_kept_if_its_parent_is_kn
     }
 }
 
-/// The status that a peer answers with next.
+/// Answers the node's next status request.
 fn answer_status(node: &mut Node, status: StatusResponse) -> Vec<Effect> {
     let effects = node.pass_ms(500);
     let asked = requests(&effects).into_iter().find(|(_, request)| matches!(request, Request::Status(_)));
@@ -90,11 +91,11 @@ fn answer_status(node: &mut Node, status: StatusResponse) -> Vec<Effect> {
     node.turn(vec![Input::Answered(asked.unwrap().0, PeerTag(9), Verified::by_own_hand(response))])
 }
 
-/// One honest validator can be locked alone, by a prevote that a faulty one showed to nobody else. It once had to wait for its own turn
-/// to say why: up to 49 minutes with a hundred validators.
+/// Regression test: a faulty validator can get one honest validator locked alone. The others
+/// learned why only on its turn to propose, up to 49 minutes later with a hundred validators.
 #[test]
 fn whoever_proposes_next_learns_of_a_lone_lock_from_a_status_and_proposes_its_block_again_r_16() {
-    // It has its turn in a round above 1, and neither in 0 nor in 1.
+    // Pick a node that first proposes after round 1.
     let mut node = node_that(|me| turn_in(1, 0) != me && turn_in(1, 1) != me && turn_in(1, 2) == me);
     node.begin_height();
     let others = node.others();
@@ -108,7 +109,7 @@ fn whoever_proposes_next_learns_of_a_lone_lock_from_a_status_and_proposes_its_bl
     let votes: Vec<BlockVote> = [node.me, liar, honest].map(prevote).into();
     let status = StatusResponse { votes: votes.clone(), proposals: Vec::new(), ..node.status(0) };
     answer_status(&mut node, status);
-    // It passes on what it learnt: the proof as a whole, besides the vote that it heard first.
+    // It shares the whole proof, as well as the vote that it heard first.
     let told = node.status(0).votes;
     assert!(votes.iter().all(|vote| told.contains(vote)), "{told:?}");
     let effects = node.block_votes(2, BlockPhase::Prevote, None, &others[..2]);
@@ -120,7 +121,7 @@ fn whoever_proposes_next_learns_of_a_lone_lock_from_a_status_and_proposes_its_bl
     assert_eq!(node.status(2).proposals, [again.as_ref().clone()]);
 }
 
-/// How long a node waits for the proposal of `round`, whose votes for nothing then come at once.
+/// Returns how long the node waits for the proposal of `round`, then ends the round with nil votes.
 pub fn wait_ms(node: &mut Node, round: u32) -> u64 {
     let begun = node.now;
     loop {
@@ -148,8 +149,9 @@ fn whoever_missed_its_last_turn_is_waited_for_half_as_long_until_it_is_heard_aga
     assert_eq!(wait_ms(&mut node, 2), 2_000, "it is back");
 }
 
-/// A faulty proposer gave one validator another block than the others, and precommitted theirs only towards this one. It decided a block that it could
-/// not get, since the first proposal of a round counts, and voted no more: the others were no quorum without it, and the chain stood still.
+/// Regression test: a faulty proposer sent one validator a different block, then sent only that
+/// validator its precommit for the others' block. The validator decided a block that it could not
+/// get and stopped voting, which left the others without a quorum.
 #[test]
 fn a_validator_that_has_decided_takes_the_decided_block_whatever_it_heard_first_r_10() {
     let mut node = node_that(|me| turn(1) != me);
@@ -169,8 +171,8 @@ fn a_validator_that_has_decided_takes_the_decided_block_whatever_it_heard_first_
     assert_eq!(node.engine.chain_state().hash, hash);
 }
 
-/// N-20. A faulty proposer invented 20,000 transactions. With each certificate that came they were asked for again, of the same honest peer, until that banned
-/// the node for it.
+/// Regression test (N-20): a faulty proposer invented 20,000 transactions. Each new certificate
+/// made the node request them again from the same honest peer, until that peer banned it.
 #[test]
 fn transactions_that_no_peer_has_are_asked_for_at_a_slow_rate_and_not_before_their_round() {
     let mut node = node_that(|me| (0..2).all(|round| turn_in(1, round) != me));
@@ -186,7 +188,7 @@ fn transactions_that_no_peer_has_are_asked_for_at_a_slow_rate_and_not_before_the
     let others = node.others();
     for n in 3..11 {
         node.gossip(&[payment(n, "")]);
-        // A certificate, for which all proposals are judged again.
+        // Each certificate triggers a re-evaluation of all proposals.
         again += asked(&node.votes(Phase::Prepare, &[payment(n, "").txid()], &others));
         again += asked(&node.pass_ms(20));
     }

@@ -1,4 +1,4 @@
-//! One engine among four validators of equal weight, whose other three are played by the test.
+//! One engine among four equally weighted validators. The test plays the other three.
 
 use std::cell::Cell;
 use std::ops::{Deref, DerefMut};
@@ -23,11 +23,12 @@ pub const FEE: u64 = 20_000;
 pub const COINS: usize = 80;
 pub const VALIDATORS: usize = 4;
 thread_local! {
-    /// Blocks of an epoch: so many that only tests of its end see it. Each test has a thread of its own.
+    /// Blocks per epoch, by default too many to reach its end. Thread-local, so each test has its
+    /// own.
     pub static EPOCH_BLOCKS: Cell<u64> = const { Cell::new(1_000) };
-    /// Bytes of transfers that the first epoch is said to have had before the first block (L-11).
+    /// Transfer bytes credited to the first epoch before its first block (L-11).
     pub static EPOCH_BYTES: Cell<u64> = const { Cell::new(0) };
-    /// Another number makes another network, in which others have their turns to propose (V-3).
+    /// Selects the network, and with it the proposer schedule (V-3).
     static NETWORK: Cell<u64> = const { Cell::new(0) };
 }
 
@@ -42,12 +43,12 @@ pub fn keys() -> Vec<SecretKey> {
     keys
 }
 
-/// Returns the validator whose turn it is at a height of the first epoch, in round 0.
+/// Returns the round 0 proposer at a height of the first epoch.
 pub fn turn(height: u64) -> usize {
     turn_in(height, 0)
 }
 
-/// Returns the validator whose turn it is at a height and round of the first epoch.
+/// Returns the proposer at a height and round of the first epoch.
 pub fn turn_in(height: u64, round: u32) -> usize {
     let network = network();
     let turns = network.state.turns(Height(height));
@@ -71,24 +72,25 @@ pub fn coin(n: usize) -> OutPoint {
     genesis_output(&genesis().hash(), VALIDATORS + n)
 }
 
-/// A payment of `wallet(owner)` that leaves `fee`.
+/// Returns a payment of `wallet(owner)` that leaves `fee`.
 pub fn spend(owner: usize, input: OutPoint, amount: u64, fee: u64, memo: &str) -> Transaction {
     let owner = wallet(owner);
     let output = timecoin_testkit::coin(&owner.public(), amount - fee);
     timecoin_testkit::spend([(input, amount)], [output], memo, &[&owner], &genesis().hash())
 }
 
-/// A spend of coin `n`; another memo makes another one.
+/// Returns a spend of coin `n`. Different memos yield conflicting spends.
 pub fn payment(n: usize, memo: &str) -> Transaction {
     spend(n, coin(n), COIN, FEE, memo)
 }
 
-/// A spend of the only output of `parent`, a payment of `wallet(n)`.
+/// Returns a spend of the only output of `parent`, a payment of `wallet(n)`.
 pub fn child(n: usize, parent: &Transaction) -> Transaction {
     spend(n, OutPoint { txid: parent.txid(), index: 0 }, parent.body.outputs[0].amount.units(), FEE, "")
 }
 
-/// A validator that fits, in the first network that has one. What is signed before may be for another network.
+/// Returns a validator that satisfies `fits`, switching networks until one does. Earlier signatures
+/// may then be invalid.
 pub fn node_that(fits: impl Fn(usize) -> bool) -> Node {
     let networks = (0..).inspect(|network| NETWORK.set(*network));
     Node::new(networks.filter_map(|_| (0..VALIDATORS).find(|me| fits(*me))).next().unwrap())
@@ -97,9 +99,9 @@ pub fn node_that(fits: impl Fn(usize) -> bool) -> Node {
 pub struct Node {
     pub me: usize,
     host: Host<MemoryLedger>,
-    /// For tests that build on it.
+    /// The commit of the tip, for building the next block.
     pub last_commit: Option<Commit>,
-    /// What the others put into the next closing block.
+    /// Evidence that the others include in the next closing block.
     pub evidence: Vec<Evidence>,
     tuning: Tuning,
     tags: u64,
@@ -150,12 +152,12 @@ impl Node {
         node
     }
 
-    /// Dies and comes back with what the journal holds; gives what it says first.
+    /// Restarts from the journal and returns the first effects.
     pub fn restart(&mut self) -> Vec<Effect> {
         self.restart_with(Past::default())
     }
 
-    /// Likewise, with what is known of its history.
+    /// Restarts with the given state of the vote history.
     pub fn restart_with(&mut self, past: Past) -> Vec<Effect> {
         let fresh = network().engine(&keys()[self.me], self.tuning.clone(), past);
         self.host.restart(fresh).unwrap()
@@ -165,7 +167,7 @@ impl Node {
         self.host.turn(inputs).unwrap()
     }
 
-    /// Lets time pass, with a turn at each deadline.
+    /// Advances time, running a turn at each deadline.
     pub fn pass_ms(&mut self, millis: u64) -> Vec<Effect> {
         let end = self.now.plus_ms(millis);
         let mut effects = Vec::new();
@@ -183,12 +185,12 @@ impl Node {
         panic!("the engine never sleeps: its deadline is {:?}, now is {:?}", self.engine.deadline(), self.now);
     }
 
-    /// To the instant at which the first height begins.
+    /// Advances to the start of the first height.
     pub fn begin_height(&mut self) -> Vec<Effect> {
         self.pass_ms(900)
     }
 
-    /// To a moment after the next block is due.
+    /// Advances to just after the next block is due.
     pub fn pass_to_block(&mut self) -> Vec<Effect> {
         let due_ms = self.engine.chain_state().next_due_ms(&genesis().params);
         self.pass_ms((due_ms + 100).saturating_sub(self.now.millis()))
@@ -242,12 +244,12 @@ impl Node {
         }
     }
 
-    /// The other validators.
+    /// Returns the other validators.
     pub fn others(&self) -> Vec<usize> {
         (0..VALIDATORS).filter(|index| *index != self.me).collect()
     }
 
-    /// Votes of the other validators `who` arrive.
+    /// Delivers votes from the validators in `who`.
     pub fn votes(&mut self, phase: Phase, txids: &[Txid], who: &[usize]) -> Vec<Effect> {
         let epoch = self.engine.chain_state().epoch;
         let votes = who.iter().map(|index| {
@@ -276,12 +278,12 @@ impl Node {
         self.turn(vec![Input::Proposal(PeerTag(9), Box::new(Verified::by_own_hand(proposal)))])
     }
 
-    /// What the rightful proposer of `round` would propose on top of this node's chain.
+    /// Returns a proposal by the proposer of `round` that extends this node's chain.
     pub fn proposal(&mut self, round: u32, transactions: &[Transaction], commit: Option<Commit>) -> Proposal {
         self.closing_proposal(round, transactions, commit, &[])
     }
 
-    /// Likewise, with seals.
+    /// Returns a proposal with seals.
     pub fn closing_proposal(
         &mut self,
         round: u32,
@@ -301,13 +303,13 @@ impl Node {
         Proposal::sign(Round(round), None, compact(block), &proposer, &genesis().hash())
     }
 
-    /// Returns the validator whose turn it is at the height in progress.
+    /// Returns the proposer of `round` at the current height.
     pub fn proposer(&self, round: u32) -> usize {
         let key = self.engine.chain_state().proposer(Round(round)).unwrap().key;
         keys().iter().position(|own| own.public() == key).unwrap()
     }
 
-    /// Seals of the others `who`, of the epoch in progress, arrive.
+    /// Delivers current-epoch seals from the validators in `who`.
     pub fn seals(&mut self, txids: &[Txid], who: &[usize]) -> Vec<Effect> {
         let epoch = self.engine.chain_state().epoch;
         let seals = who.iter().map(|index| {
@@ -317,13 +319,13 @@ impl Node {
         self.turn(seals.collect())
     }
 
-    /// The height in progress is decided in round 0, with the precommits of the others: the block is this node's own
-    /// if it is its turn, else one with `transactions` and `seals`. Gives everything that the node says meanwhile.
+    /// Decides the current height in round 0, and returns the node's effects. Uses the node's own
+    /// block on its turn, and otherwise one with `transactions` and `seals`.
     pub fn decide(&mut self, transactions: &[Transaction], seals: &[Arc<Seal>]) -> Vec<Effect> {
         let (epoch, height) = (self.engine.chain_state().epoch, self.engine.chain_state().height.next());
         let mut effects = Vec::new();
         let proposal = if self.proposer(0) == self.me {
-            // It may have come when the last seal did.
+            // The node may have proposed when the last seal arrived.
             let held = self.status(0).proposals;
             effects.extend(if held.is_empty() { self.pass_to_block() } else { Vec::new() });
             held.into_iter().next().or_else(|| proposals_of(&effects).first().map(|own| own.as_ref().clone())).unwrap()
@@ -352,7 +354,7 @@ impl Node {
         effects
     }
 
-    /// Answers every query among `effects` with `opinion`, for as many polls as follow at once.
+    /// Answers every query in `effects`, and in immediately following polls, with `opinion`.
     pub fn answer(&mut self, effects: &[Effect], opinion: impl Fn(&Txid) -> Opinion) -> Vec<Effect> {
         let mut answered = Vec::new();
         for (id, request) in requests(effects) {
@@ -384,7 +386,7 @@ pub fn block_vote_in(
     BlockVote::sign(epoch, height, Round(round), phase, block, &keys()[who], &genesis().hash())
 }
 
-/// A commit of `who` for a block of epoch 0.
+/// Returns a commit of `who` for a block of epoch 0.
 pub fn commit(height: Height, round: u32, block: BlockHash, who: &[usize]) -> Commit {
     commit_in(Epoch(0), height, round, block, who)
 }
@@ -401,23 +403,23 @@ pub fn requests(effects: &[Effect]) -> Vec<(RequestId, Request)> {
     select!(effects, Effect::Request(id, _, request) => (*id, request.clone()))
 }
 
-/// Transactions that the published votes of `phase` are for.
+/// Returns the transactions that the published votes of `phase` are for.
 pub fn voted(effects: &[Effect], phase: Phase) -> Vec<Txid> {
     let batches = select!(effects, Effect::PublishVote(Vote::Finality(batch)) => batch);
     batches.iter().flat_map(|batch| batch.txids(phase)).copied().collect()
 }
 
-/// Published seals.
+/// Returns the published seals.
 pub fn seals_of(effects: &[Effect]) -> Vec<Seal> {
     select!(effects, Effect::PublishVote(Vote::Seal(seal)) => seal.clone())
 }
 
-/// Published block votes.
+/// Returns the published block votes.
 pub fn block_votes_of(effects: &[Effect]) -> Vec<BlockVote> {
     select!(effects, Effect::PublishVote(Vote::Block(vote)) => *vote)
 }
 
-/// Published evidence.
+/// Returns the published evidence.
 pub fn evidence_of(effects: &[Effect]) -> Vec<Arc<Evidence>> {
     select!(effects, Effect::PublishVote(Vote::Evidence(evidence)) => Arc::clone(evidence))
 }

@@ -1,4 +1,5 @@
-//! Locks, votes and certificates of the engine, and what a restart keeps of them (`SPEC.md` F-1…F-7, D-1, D-4, D-5, D-12, D-13, E-2).
+//! Locks, votes and certificates of the engine, and what a restart keeps of them
+//! (`SPEC.md` F-1…F-7, D-1, D-4, D-5, D-12, D-13, E-2).
 
 use crate::support::{Node, genesis, keys, payment, requests, voted};
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use timecoin_protocol::validator::Epoch;
 use timecoin_protocol::wire::{Opinion, Request, Response, Vote};
 use timecoin_testkit::select;
 
-/// A payment arrives, and the vote for it leaves.
+/// Delivers a payment and waits for the node's vote.
 fn accept(node: &mut Node, transaction: &Transaction) -> Vec<Effect> {
     let mut effects = node.gossip(std::slice::from_ref(transaction));
     effects.extend(node.pass_ms(25));
@@ -37,7 +38,7 @@ fn prepare_of(who: usize, txid: Txid) -> Input {
     Input::Votes(PeerTag(9), vec![Verified::by_own_hand(Vote::Finality(Arc::new(batch)))])
 }
 
-/// D-1
+/// Covers durability before sending (D-1).
 #[test]
 fn a_failed_commit_releases_no_message() {
     let mut node = Node::new(0);
@@ -48,7 +49,7 @@ fn a_failed_commit_releases_no_message() {
     assert_eq!(turn.commit(&mut Broken).unwrap_err(), "disk full");
 }
 
-/// D-12, F-4
+/// Covers required records (D-12) and Commit votes (F-4).
 #[test]
 fn votes_of_others_are_durable_with_the_own_commit_vote_that_rests_on_them_and_not_before() {
     let mut node = Node::new(0);
@@ -67,7 +68,7 @@ fn votes_of_others_are_durable_with_the_own_commit_vote_that_rests_on_them_and_n
     assert_eq!(voters[3], (Phase::Commit, keys()[0].public()));
 }
 
-/// F-1, D-12
+/// Covers Prepare votes and locks (F-1) and required records (D-12).
 #[test]
 fn body_and_lock_are_recorded_before_the_prepare_vote() {
     let mut node = Node::new(0);
@@ -87,7 +88,7 @@ fn body_and_lock_are_recorded_before_the_prepare_vote() {
     assert_eq!(kinds, [0, 1, 2]);
 }
 
-/// F-1, D-13, D-4
+/// Covers Prepare votes and locks (F-1), restarts (D-13) and compaction (D-4).
 #[test]
 fn a_validator_never_prepares_two_spends_even_after_a_restart() {
     let mut node = Node::new(0);
@@ -104,7 +105,7 @@ fn a_validator_never_prepares_two_spends_even_after_a_restart() {
     }
 }
 
-/// F-3, E-2
+/// Covers vote counting (F-3) and epoch-bound votes (E-2).
 #[test]
 fn a_validator_counts_once_and_votes_of_others_or_other_epochs_not_at_all() {
     let mut node = Node::new(0);
@@ -123,7 +124,7 @@ fn a_validator_counts_once_and_votes_of_others_or_other_epochs_not_at_all() {
     assert!(matches!(statuses(&effects, txid).as_slice(), [Status::Final(_)]));
 }
 
-/// F-4
+/// Covers Commit votes (F-4).
 #[test]
 fn commit_is_voted_with_a_prepare_certificate_only_whatever_was_preferred() {
     let mut node = Node::new(0);
@@ -163,7 +164,7 @@ fn a_prepare_certificate_survives_a_restart_with_and_without_compaction() {
     }
 }
 
-/// F-6, N-20
+/// Covers requests for lost votes (F-6) and fetching missing transactions (N-20).
 #[test]
 fn votes_that_got_lost_are_asked_for_again_and_again() {
     let mut node = Node::new(0);
@@ -177,7 +178,7 @@ fn votes_that_got_lost_are_asked_for_again_and_again() {
     }
 }
 
-/// F-6: a vote interval of nothing is allowed, and does not panic.
+/// A vote interval of zero is allowed and does not panic (F-6).
 #[test]
 fn a_node_without_a_vote_interval_votes_at_once() {
     let tuning = timecoin_protocol::engine::Tuning { vote_interval_ms: 0, ..Default::default() };
@@ -189,7 +190,8 @@ fn a_node_without_a_vote_interval_votes_at_once() {
     assert_eq!(voted(&effects, Phase::Commit).len(), 20);
 }
 
-/// P-3, F-4. Who was sent two other spends first refused the one that everybody else made final, until a block.
+/// Regression test (P-3, F-4): a node that had two other spends refused the finalized one until it
+/// was in a block.
 #[test]
 fn a_third_spend_is_refused_unless_it_has_a_certificate() {
     let mut node = Node::new(0);
@@ -202,7 +204,7 @@ fn a_third_spend_is_refused_unless_it_has_a_certificate() {
     assert_eq!(node.engine.gauges().pool_transactions, 1);
 }
 
-/// N-21
+/// Covers unsolicited responses (N-21).
 #[test]
 fn an_answer_that_was_not_asked_for_is_an_offence() {
     let mut node = Node::new(0);
@@ -216,8 +218,8 @@ fn an_answer_that_was_not_asked_for_is_an_offence() {
     assert!(effects.iter().any(|effect| matches!(effect, Effect::Penalty(..))));
 }
 
-/// N-20. Anybody could fill the list of wanted bodies by asking about transactions that do not exist;
-/// then the bodies of a proposal were not asked for.
+/// Regression test (N-20): queries for nonexistent transactions filled the request list, so a
+/// proposal's transactions were never fetched.
 #[test]
 fn strangers_do_not_keep_a_node_from_asking_for_what_a_proposal_needs() {
     let proposer = Node::new(0).proposer(0);

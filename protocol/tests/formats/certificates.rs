@@ -1,5 +1,5 @@
-//! Certificates that prove something and certificates that do not (F-5), byte by byte in `tests/vectors/certificates.json`,
-//! so that a wallet or an explorer in another language can test what it accepts as final.
+//! Valid and invalid certificates (F-5) in `tests/vectors/certificates.json`, for testing wallets
+//! and explorers in other languages.
 
 use crate::golden_vectors::check_against;
 use crate::samples::{BYTES_MAX, GENESIS, payment, validator_keys, validators};
@@ -9,7 +9,7 @@ use timecoin_protocol::finality::{Certificate, Phase, VoteBatch};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::validator::{Epoch, ValidatorSet};
 
-/// The certificate of [`payment`] that votes of the validators at `positions` make.
+/// Returns a certificate for [`payment`] from the validators at `positions`.
 fn certificate(phase: Phase, epoch: Epoch, positions: &[usize]) -> Certificate {
     let txid = payment().txid();
     let vote = |at: &usize| {
@@ -19,7 +19,8 @@ fn certificate(phase: Phase, epoch: Epoch, positions: &[usize]) -> Certificate {
     Certificate { epoch, txid, votes: positions.iter().map(vote).collect() }
 }
 
-/// Certificates once named their phase, so that a quorum of Prepare votes passed for a proof.
+/// Regression test: certificates used to carry a phase, so a quorum of Prepare votes was accepted
+/// as proof.
 #[test]
 fn certificates_are_judged_as_the_vectors_say_f_5() {
     let (commit, epoch) = (Phase::Commit, Epoch(1));
@@ -39,7 +40,7 @@ fn certificates_are_judged_as_the_vectors_say_f_5() {
     found.extend(cases.iter().map(|(name, certificate)| ((*name).to_owned(), shown(certificate))));
     check_against("certificates.json", &found);
 
-    // From here on as somebody does who has nothing but the file.
+    // From here on, use only the data in the file.
     let bytes = |value: &Value| hex::decode(value.as_str().unwrap()).unwrap();
     let set: ValidatorSet = decode(&bytes(&found["validators of epoch 1"]), BYTES_MAX).unwrap();
     for (name, _) in &cases {

@@ -1,5 +1,5 @@
-//! Every decoder against bytes that no honest node sends (W-2, W-3): it never panics, and what it
-//! takes, it takes in one form only; the bounds of N-2 and N-8 hold.
+//! Tests every decoder with malformed input (W-2, W-3). It must never panic, accept only canonical
+//! bytes, and enforce the limits of N-2 and N-8.
 
 use crate::samples::{BYTES_MAX, Sample, samples};
 use proptest::prelude::*;
@@ -14,7 +14,7 @@ fn all() -> &'static [Sample] {
     ALL.get_or_init(samples)
 }
 
-/// What decodes must encode to the same bytes.
+/// Checks that any decoded value re-encodes to the same bytes.
 fn check(sample: &Sample, bytes: &[u8]) -> Result<(), TestCaseError> {
     if let Ok(again) = (sample.reencode)(bytes) {
         prop_assert_eq!(&again, bytes, "{} has two encodings", sample.name);
@@ -64,7 +64,7 @@ impl Damage {
 
 fn damage() -> impl Strategy<Value = Damage> {
     let at = || any::<usize>();
-    // Markers of longer integers, and the small numbers of tags and lengths.
+    // Favour varint markers, and the small values of tags and lengths.
     let byte = || prop_oneof![0_u8..5, 250_u8..=255, any::<u8>()];
     prop_oneof![
         (at(), byte()).prop_map(|(at, byte)| Damage::Set(at, byte)),

@@ -1,4 +1,4 @@
-//! What is evidence against a validator, and what is not. Rules.
+//! Tests of valid and invalid evidence.
 
 use crate::samples::{GENESIS, compact_block, double_spend, evidence, key, payment, vote_batch};
 use proptest::prelude::*;
@@ -68,7 +68,7 @@ fn the_same_message_again_is_no_evidence_x_2() {
     assert_eq!(Evidence::Payments(twice).check(), Err(EvidenceError::Order));
 }
 
-/// A proof is put together by whoever proposes again, and not signed: another one is no contradiction.
+/// The proposer does not sign the proof of lock, so a different proof is no contradiction.
 #[test]
 fn a_proposal_with_another_proof_is_the_same_proposal_x_2() {
     let proof = |signature| vec![CommitSignature { validator: 0, signature: Signature([signature; 64]) }];
@@ -91,8 +91,10 @@ fn votes_about_different_things_are_no_evidence_x_2() {
     let sign =
         |epoch, phase: Phase, who| VoteBatch::sign(epoch, phase.votes(&[double_spend().txid()]), &key(who), &GENESIS);
     let others = [
-        sign(Epoch(2), Phase::Prepare, 1), // locks end with the epoch (E-7)
-        sign(Epoch(1), Phase::Commit, 1),  // whoever prepared the loser commits the winner (F-4)
+        // Locks end with the epoch, so this is no contradiction (E-7).
+        sign(Epoch(2), Phase::Prepare, 1),
+        // The two phases may back different sides of a conflict (F-4).
+        sign(Epoch(1), Phase::Commit, 1),
         sign(Epoch(1), Phase::Prepare, 2),
     ];
     for other in others {
@@ -173,8 +175,8 @@ fn what_was_not_signed_accuses_nobody_x_1() {
 }
 
 proptest! {
-    /// Whatever byte is changed, what still decodes is not valid evidence against anybody: but for the position in the
-    /// tree, which a path does not prove (H-3).
+    /// No changed byte yields valid evidence, except in the tree position, which a path does not
+    /// prove (H-3).
     #[test]
     fn no_changed_byte_makes_other_evidence_x_1(which in 0_usize..6, at: prop::sample::Index, flip in 1_u8..=255) {
         let piece = evidence().remove(which);

@@ -1,9 +1,8 @@
-//! Every encoding and every hash, byte for byte, against `tests/vectors/*.json`. An implementation in
-//! another language can be checked with the same files. Rules: H-1, H-2, H-3, K-1, B-1, B-2, F-2, and the
-//! messages of S-1 and N-2…N-7.
+//! Checks every encoding and hash against `tests/vectors/*.json`, which other implementations can
+//! use too. Covers H-1, H-2, H-3, K-1, B-1, B-2, F-2, and the messages of S-1 and N-2…N-7.
 //!
-//! A difference means that nodes of two versions no longer understand one another. If that is
-//! meant, write the files anew and read the difference:
+//! A difference means that two versions are incompatible. If that is intended, regenerate the files
+//! and review the diff:
 //!
 //! ```text
 //! TIMECOIN_WRITE_VECTORS=1 cargo test -p timecoin-protocol --test formats
@@ -100,7 +99,7 @@ fn keys_and_addresses_are_those_of_the_vectors_a_1() {
     check_against("keys.json", &found);
 }
 
-/// What is signed, by whom, and the digest: enough to find an error in signed bytes.
+/// Lists each message's signer and digest, to help locate errors in signed bytes.
 #[test]
 fn signed_digests_are_those_of_the_vectors_k_1() {
     let mut found = Map::new();
@@ -145,7 +144,7 @@ fn proposers_are_those_of_the_vectors_v_3() {
     check_against("proposers.json", &found);
 }
 
-/// The proofs among the samples hold, so that the vectors can be used to test a verifier.
+/// The sample proofs are valid, so the vectors can be used to test a verifier.
 #[test]
 fn the_samples_are_valid_proofs() {
     let validators = validators();

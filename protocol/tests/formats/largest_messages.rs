@@ -46,7 +46,7 @@ fn closing_of_all() -> Closing {
     Closing { seals: (0..VALIDATORS_MAX as u16).map(seal).collect(), evidence }
 }
 
-/// Two votes, each in the longest batch, for two of the longest transactions.
+/// Returns two votes, each in the longest batch, for two of the longest transactions.
 fn largest_evidence() -> Evidence {
     let body = |memo: u8| {
         let input = |index| Input {
@@ -77,14 +77,15 @@ fn header() -> Header {
     Header { height: Height(u64::MAX), epoch: Epoch(u64::MAX), time_ms: u64::MAX, ..crate::samples::block().header }
 }
 
-/// One output for each validator of the epoch and of the one before it, of the largest amount (B-6).
+/// Returns the largest coinbase: one maximum output per validator of this epoch and the previous
+/// one (B-6).
 fn coinbase() -> TransactionBody {
     let output = Output { amount: Amount(u64::MAX), lock: Lock::Address(owner(1)) };
     TransactionBody { outputs: vec![output; 2 * VALIDATORS_MAX], ..crate::samples::block().coinbase }
 }
 
-/// A transaction of as many outputs as there may be, of the kind that takes most room in memory
-/// for its bytes.
+/// Returns a transaction with the maximum number of outputs, of the kind with the most memory per
+/// encoded byte.
 fn wide_transaction() -> Transaction {
     let output = Output { amount: Amount(546), lock: Lock::Address(owner(1)) };
     let body = TransactionBody {
@@ -155,7 +156,7 @@ fn the_largest_evidence_fits_its_bound_x_1() {
 fn the_largest_query_and_answer_fit_n_8() {
     fits(&Query { epoch: Epoch(u64::MAX), txids: vec![Txid([1; 32]); QUERY_TXIDS_MAX] }, REQUEST_BYTES_MAX);
     fits(&Answer { opinions: vec![Opinion::Other(Txid([1; 32])); QUERY_TXIDS_MAX] }, RESPONSE_BYTES_MAX);
-    // The answer that claims most memory for its bytes.
+    // This answer takes the most memory per encoded byte.
     fits(&Answer { opinions: vec![Opinion::Unknown; QUERY_TXIDS_MAX] }, RESPONSE_BYTES_MAX);
 }
 
@@ -169,7 +170,7 @@ fn a_full_block_fits_a_response_n_8() {
     fits(&vec![full_block()], RESPONSE_BYTES_MAX);
 }
 
-/// Small blocks up to the limit of a response: the claim of the decoder stays below its bound (W-3).
+/// A response full of small blocks stays within the decoder's allocation limit (W-3).
 #[test]
 fn a_full_response_decodes_w_3() {
     let mut block = full_block();

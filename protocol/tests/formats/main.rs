@@ -1,4 +1,4 @@
-//! Bytes: encodings, hashes, signatures.
+//! Tests of encodings, hashes and signatures.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod certificates;

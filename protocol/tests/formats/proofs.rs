@@ -1,11 +1,11 @@
-//! The prevotes that go with a re-proposal. Rules: R-16, B-2.
+//! Tests of the proof of lock in a re-proposal (R-16, B-2).
 
 use crate::samples::{GENESIS, compact_block, key, validator_keys, validators};
 use timecoin_protocol::block::{BlockPhase, BlockVote, CommitSignature, Proposal};
 use timecoin_protocol::keys::verify;
 use timecoin_protocol::validator::{Round, ValidatorIndex};
 
-/// Prevotes of these validators, which weigh 1, 2, 3 and 4, in round 1.
+/// Returns round 1 prevotes by the given validators, whose weights are 1, 2, 3 and 4.
 fn proof(of: &[ValidatorIndex]) -> Vec<CommitSignature> {
     let header = compact_block().header;
     let prevote = |validator: &ValidatorIndex| {

@@ -28,12 +28,12 @@ use timecoin_testkit::compact;
 /// The network of all samples.
 pub const GENESIS: GenesisHash = GenesisHash([0x67; 32]);
 
-/// More than any sample has.
+/// Upper bound on the size of a sample.
 pub const BYTES_MAX: usize = 1 << 20;
 
-/// A value under its name, as bytes and with the decoder of its type.
+/// A named encoding, with the decoder of its type.
 pub struct Sample {
-    /// Type, and what is particular of the value.
+    /// The type's name, and what distinguishes this value.
     pub name: &'static str,
     /// Its encoding.
     pub bytes: Vec<u8>,
@@ -45,17 +45,17 @@ fn sample<T: Encode + Decode<()>>(name: &'static str, value: &T) -> Sample {
     Sample { name, bytes: encode(value), reencode: |bytes| decode::<T>(bytes, BYTES_MAX).map(|value| encode(&value)) }
 }
 
-/// The secret key of seed `[index; 32]`.
+/// Returns the secret key of seed `[index; 32]`.
 pub fn key(index: u8) -> SecretKey {
     SecretKey::from_seed(&[index; 32])
 }
 
-/// The owner of key `index`.
+/// Returns the owner of key `index`.
 pub fn owner(index: u8) -> Owner {
     Owner::from(&key(index).public())
 }
 
-/// A payment of two inputs of distinct owners and two outputs.
+/// Returns a payment of two inputs of distinct owners and two outputs.
 pub fn payment() -> Transaction {
     let input =
         |byte: u8, index, units| Input { outpoint: OutPoint { txid: Txid([byte; 32]), index }, amount: Amount(units) };
@@ -69,7 +69,7 @@ pub fn payment() -> Transaction {
     Transaction::sign(body, &[&key(1), &key(2)], &GENESIS)
 }
 
-/// A transaction that makes a bond.
+/// Returns a transaction that makes a bond.
 pub fn bonding() -> Transaction {
     let bond = Lock::Bond { validator: key(11).public(), owner: owner(1) };
     let body = TransactionBody {
@@ -91,7 +91,7 @@ pub fn validator_keys() -> Vec<SecretKey> {
     keys
 }
 
-/// The set of [`validator_keys`], with weights of 1,000, 2,000, 3,000 and 4,000 TIME.
+/// Returns the set of [`validator_keys`], with weights of 1,000, 2,000, 3,000 and 4,000 TIME.
 pub fn validators() -> ValidatorSet {
     let member = |(thousands, key): (u64, &SecretKey)| Validator {
         key: key.public(),
@@ -101,7 +101,7 @@ pub fn validators() -> ValidatorSet {
     ValidatorSet::new((1..).zip(&validator_keys()).map(member).collect())
 }
 
-/// The commit of block `block` at height 4 by the last three validators.
+/// Returns the commit of block `block` at height 4 by the last three validators.
 pub fn commit(block: BlockHash) -> Commit {
     let precommit = |position: u16| {
         let key = &validator_keys()[usize::from(position)];
@@ -112,12 +112,13 @@ pub fn commit(block: BlockHash) -> Commit {
     Commit { height: Height(4), round: Round(0), block, signatures: (1..4).map(precommit).collect() }
 }
 
-/// A seal of epoch 1 that lists the payment and another transaction.
+/// Returns a seal of epoch 1 that lists the payment and another transaction.
 pub fn seal(voter: &SecretKey) -> Seal {
     Seal::sign(Epoch(1), vec![payment().txid(), Txid([0xd1; 32])], voter, &GENESIS)
 }
 
-/// The closing of [`block`] by the last three validators: each listed the payment, as their bitmaps say.
+/// Returns the closing of [`block`] by the last three validators: each listed the payment, as their
+/// bitmaps say.
 pub fn closing() -> (Closing, Vec<Bitmap>) {
     let seal = |position: u16| {
         let seal = Seal::sign(Epoch(1), vec![payment().txid()], &validator_keys()[usize::from(position)], &GENESIS);
@@ -127,14 +128,14 @@ pub fn closing() -> (Closing, Vec<Bitmap>) {
     (Closing { seals: (1..4).map(seal).collect(), evidence }, vec![[0].into_iter().collect(); 3])
 }
 
-/// A second payment of the first output that [`payment`] spends.
+/// Returns a second payment of the first output that [`payment`] spends.
 pub fn double_spend() -> Transaction {
     let payment = payment().body.clone();
     let body = TransactionBody { inputs: payment.inputs[..1].to_vec(), memo: b"again".to_vec(), ..payment };
     Transaction::sign(body, &[&key(1)], &GENESIS)
 }
 
-/// Key 13 contradicts itself in each way that there is.
+/// Returns one piece of each kind of evidence against key 13.
 pub fn evidence() -> Vec<Evidence> {
     let voter = key(13);
     let votes = [None, Some(BlockHash([0xb5; 32]))].map(|block| block_vote(BlockPhase::Prevote, block));
@@ -158,14 +159,14 @@ pub fn evidence() -> Vec<Evidence> {
     ]
 }
 
-/// [`block`] as one that closes its epoch.
+/// Returns [`block`] as a closing block.
 pub fn closing_block() -> Block {
     let (closing, listed) = closing();
     let block = block();
     Block { header: Header { closing: closing.hash(), ..block.header }, closing, listed, ..block }
 }
 
-/// State with something in each field.
+/// Returns a state with every field populated.
 pub fn carried_state() -> CarriedState {
     let set = Arc::new(validators());
     let offender = Offender { kind: EvidenceKind::DoublePrevote, height: Height(3) };
@@ -183,7 +184,7 @@ pub fn carried_state() -> CarriedState {
     }
 }
 
-/// A block at height 5 with two transactions.
+/// Returns a block at height 5 with two transactions.
 pub fn block() -> Block {
     let transactions = vec![payment(), bonding()];
     let reward = Output { amount: Amount(10_000_002_000), lock: Lock::Address(owner(12)) };
@@ -218,19 +219,19 @@ pub fn compact_block() -> CompactBlock {
     compact(block())
 }
 
-/// Votes of key `voter` for three transactions, the payment in the middle.
+/// Returns the votes of key `voter` for three transactions, the payment in the middle.
 pub fn vote_batch(phase: Phase, voter: &SecretKey) -> VoteBatch {
     let txids = vec![Txid([0xd1; 32]), payment().txid(), Txid([0xd3; 32])];
     VoteBatch::sign(Epoch(1), phase.votes(&txids), voter, &GENESIS)
 }
 
-/// Votes of key 11 in both phases, under one signature.
+/// Returns the votes of key 11 in both phases, under one signature.
 pub fn mixed_vote_batch() -> VoteBatch {
     let votes = [Phase::Prepare.votes(&[payment().txid()]), Phase::Commit.votes(&[Txid([0xd1; 32])])].concat();
     VoteBatch::sign(Epoch(1), votes, &key(11), &GENESIS)
 }
 
-/// Of the right form; nothing in it belongs together.
+/// Returns a well-formed receipt whose parts are unrelated.
 fn receipt(proof: ReceiptProof) -> Receipt {
     let commit = commit(block().header.hash());
     let next_validators = Some(validators().into());
@@ -238,7 +239,7 @@ fn receipt(proof: ReceiptProof) -> Receipt {
     Receipt { network: ReceiptNetwork::Hash(GENESIS), payment: payment().body.clone(), proof, path }
 }
 
-/// The certificate of the payment by the last three validators.
+/// Returns the certificate of the payment by the last three validators.
 pub fn certificate() -> Certificate {
     let txid = payment().txid();
     let vote = |key: &SecretKey| vote_batch(Phase::Commit, key).cut_out(Phase::Commit, &txid).unwrap();
@@ -246,12 +247,12 @@ pub fn certificate() -> Certificate {
     Certificate { epoch: Epoch(1), txid, votes }
 }
 
-/// A prevote for nothing.
+/// Returns a nil prevote.
 pub fn nil_prevote() -> BlockVote {
     block_vote(BlockPhase::Prevote, None)
 }
 
-/// A precommit for a block.
+/// Returns a precommit for a block.
 pub fn precommit() -> BlockVote {
     block_vote(BlockPhase::Precommit, Some(BlockHash([0xb5; 32])))
 }
@@ -260,18 +261,18 @@ fn block_vote(phase: BlockPhase, block: Option<BlockHash>) -> BlockVote {
     BlockVote::sign(Epoch(1), Height(5), Round(2), phase, block, &key(13), &GENESIS)
 }
 
-/// A proposal of [`compact_block`].
+/// Returns a proposal of [`compact_block`].
 pub fn proposal(round: u32, valid_round: Option<Round>) -> Proposal {
     Proposal::sign(Round(round), valid_round.map(|valid| (valid, Vec::new())), compact_block(), &key(12), &GENESIS)
 }
 
-/// An announcement of two addresses.
+/// Returns an announcement of two addresses.
 pub fn announcement() -> Announcement {
     let addresses = vec![vec![4, 127, 0, 0, 1, 6, 0x1f, 0x90], vec![]];
     Announcement::sign(vec![0x00, 0x24, 8, 1], addresses, 1_767_225_600_000, &key(14), &GENESIS)
 }
 
-/// One or more values of every type that crosses the network or is hashed.
+/// Returns one or more values of every type that crosses the network or is hashed.
 pub fn samples() -> Vec<Sample> {
     let mut all = ledger_samples();
     all.extend(vote_samples());
@@ -288,7 +289,7 @@ fn utxo() -> Utxo {
     Utxo { output: unbonding(), height: 70_000, coinbase: true }
 }
 
-/// Of the right form; nothing in it belongs together.
+/// Returns a well-formed receipt whose parts are unrelated.
 fn handover() -> Handover {
     let commit = commit(block().header.hash());
     let signed = SignedHeader { header: block().header, commit: commit.clone(), next_validators: validators().into() };

@@ -1,5 +1,5 @@
-//! What each signature covers and how messages are laid out, written out by hand from the text of
-//! the rules: an error in a derived encoding would show here.
+//! Checks signed bytes and message layouts against values written out from the specification, to
+//! catch errors in derived encodings.
 
 use crate::samples::{GENESIS, key, payment, vote_batch};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use timecoin_protocol::wire::{
     Answer, BlocksRequest, Opinion, Query, Request, Response, StatusRequest, TransactionBatch, Vote,
 };
 
-/// The only signature of a message.
+/// Returns the only signature of a message.
 fn signature(signed: &impl Signed) -> SignatureCheck {
     let mut checks = Vec::new();
     signed.signature_checks(&GENESIS, &mut checks);
@@ -23,7 +23,7 @@ fn signature(signed: &impl Signed) -> SignatureCheck {
     check
 }
 
-/// H-2: the genesis hash, then the payload.
+/// Hashes the genesis hash followed by the payload (H-2).
 fn digest(domain: Domain, payload: &[&[u8]]) -> [u8; 32] {
     hash_bytes(domain, &[&GENESIS.0[..], &payload.concat()].concat())
 }
@@ -132,7 +132,7 @@ fn gossip_is_laid_out_as_in_n_2_and_n_3() {
     assert_eq!(encode(&TransactionBatch { transactions, repeat: 7 }), expected);
 }
 
-/// The signatures of all lists are asked for, so none of them can be left unchecked.
+/// The signatures of every list are included, so none goes unchecked.
 #[test]
 fn a_status_response_stands_for_all_its_signatures_n_7() {
     let response = timecoin_protocol::wire::StatusResponse {
@@ -160,7 +160,7 @@ fn a_status_response_stands_for_all_its_signatures_n_7() {
     assert_eq!(checks, expected);
 }
 
-/// Whoever fetches a block checks the evidence in it.
+/// A node that fetches a block verifies its evidence.
 #[test]
 fn a_block_stands_for_the_signatures_of_its_evidence_x_6() {
     let block = crate::samples::closing_block();

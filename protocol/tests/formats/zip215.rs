@@ -1,6 +1,6 @@
-//! The one signature rule (K-2, K-3) on inputs made to divide verifiers: points of small and mixed
-//! order, points and scalars that are not in canonical form. The expected verdicts come from the
-//! ZIP-215 equation written out below with plain curve operations.
+//! Tests signature verification (K-2, K-3) on inputs that verifiers often disagree on: small-order
+//! and mixed-order points, and non-canonical encodings. Expected results come from a plain
+//! implementation of the ZIP-215 equation below.
 
 use curve25519_dalek::constants::{ED25519_BASEPOINT_POINT as B, EIGHT_TORSION};
 use curve25519_dalek::edwards::{CompressedEdwardsY, EdwardsPoint};
@@ -57,7 +57,7 @@ fn compressed(point: EdwardsPoint) -> [u8; 32] {
     point.compress().to_bytes()
 }
 
-/// The fourteen encodings of points of small order: eight canonical, six not.
+/// Returns the fourteen encodings of points of small order: eight canonical, six not.
 fn small_order_encodings() -> Vec<[u8; 32]> {
     let encoding = |first: u8, middle: u8, last: u8| {
         let mut bytes = [middle; 32];
@@ -101,7 +101,7 @@ fn mixed_order_cases(cases: &mut Vec<Case>) {
     }
 }
 
-/// One of key and nonce of small order, the other honest.
+/// Adds cases where either the key or the nonce has small order.
 fn half_honest_cases(cases: &mut Vec<Case>) {
     let (secret, nonce) = (Scalar::from(77_u64), Scalar::from(99_u64));
     for (i, encoding) in small_order_encodings().into_iter().enumerate() {
@@ -124,7 +124,7 @@ fn plus(a: [u8; 32], b: [u8; 32]) -> [u8; 32] {
     })
 }
 
-/// An honest signature, and forms of it that are no longer one.
+/// Adds an honest signature and invalid variants of it.
 fn honest_cases(cases: &mut Vec<Case>) {
     let signer = SecretKey::from_seed(&[3; 32]);
     let key = signer.public().0;
@@ -159,7 +159,7 @@ fn cases() -> &'static [Case] {
     })
 }
 
-/// Verdicts on messages of four times the same signature: so many that the batch equation is used for each of them, too.
+/// Verifies each signature repeated four times, enough to use the batch equation.
 fn verdicts(checks: &[SignatureCheck], seed: u64) -> Vec<bool> {
     let messages: Vec<_> = checks.iter().map(|check| [*check; 4]).collect();
     let messages: Vec<_> = messages.iter().map(<[_; 4]>::as_slice).collect();
@@ -191,7 +191,7 @@ fn a_single_check_follows_zip_215_k_2() {
 #[test]
 fn a_batch_of_one_kind_follows_zip_215_k_3() {
     for Case { name, check, valid } in cases() {
-        // As many of the same as make sure that the batch equation is used.
+        // Four copies are enough to use the batch equation.
         assert_eq!(holds(&[*check; 4], 1), *valid, "{name}");
     }
 }
@@ -245,7 +245,7 @@ proptest! {
     }
 }
 
-/// A selection for implementations in other languages; written as `golden_vectors.rs` says.
+/// Exports a selection for other implementations. See `golden_vectors.rs` for how to regenerate it.
 #[test]
 fn edge_cases_are_those_of_the_vectors_k_2() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/zip215.json");

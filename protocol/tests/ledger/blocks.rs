@@ -13,7 +13,7 @@ use timecoin_protocol::ledger::{
 };
 use timecoin_protocol::transaction::{Input, Lock, OutPoint, Output, Transaction, TransactionBody, Utxo};
 
-/// B-7
+/// Covers block execution (B-7).
 #[test]
 fn a_block_moves_money_and_rewards_the_validators() {
     let mut chain = Chain::new();
@@ -33,7 +33,7 @@ fn a_block_moves_money_and_rewards_the_validators() {
     assert_eq!(chain.state.utxo_set, chain.utxo_set_from_scratch());
 }
 
-/// B-7
+/// Covers block execution (B-7).
 #[test]
 fn outputs_made_and_spent_by_one_block_never_touch_the_utxo_set() {
     let mut chain = Chain::new();
@@ -49,7 +49,7 @@ fn outputs_made_and_spent_by_one_block_never_touch_the_utxo_set() {
     assert_eq!(chain.state.utxo_count, chain.utxos.len() as u64);
 }
 
-/// B-7
+/// Covers block execution (B-7).
 #[test]
 fn a_child_before_its_parent_makes_a_block_invalid() {
     let chain = Chain::new();
@@ -62,7 +62,7 @@ fn a_child_before_its_parent_makes_a_block_invalid() {
     assert_eq!(chain.judge(&block), Err(error));
 }
 
-/// B-7
+/// Covers block execution (B-7).
 #[test]
 fn a_double_spend_inside_a_block_names_both_transactions() {
     let chain = Chain::new();
@@ -73,7 +73,7 @@ fn a_double_spend_inside_a_block_names_both_transactions() {
     assert_eq!(chain.judge(&block), Err(error));
 }
 
-/// B-7
+/// Covers block execution (B-7).
 #[test]
 fn a_transaction_twice_in_a_block_is_a_double_spend() {
     let chain = Chain::new();
@@ -84,7 +84,7 @@ fn a_transaction_twice_in_a_block_is_a_double_spend() {
     assert_eq!(chain.judge(&block), Err(error));
 }
 
-/// B-7
+/// Covers block execution (B-7).
 #[test]
 fn an_invalid_transaction_makes_a_block_invalid() {
     let chain = Chain::new();
@@ -95,7 +95,7 @@ fn an_invalid_transaction_makes_a_block_invalid() {
     assert_eq!(chain.judge(&block), Err(BlockError::Transaction { txid: theft.txid(), error }));
 }
 
-/// B-4
+/// Covers block size limits (B-4).
 #[test]
 fn a_block_with_too_many_transactions_is_refused() {
     let (chain, mut block) = third();
@@ -107,8 +107,8 @@ fn a_block_with_too_many_transactions_is_refused() {
 /// Inputs of a transaction of almost the largest size.
 const INPUTS: u8 = 115;
 
-/// More transactions of almost the largest size than fit a block. Each has many inputs of
-/// different owners; their signatures are blank, because the ledger does not look at them.
+/// Returns more near-maximum transactions than fit in a block. Each has many owners and blank
+/// signatures, which the ledger does not check.
 fn large_transactions() -> (Chain, Vec<Transaction>) {
     let mut chain = Chain::new();
     let mut signers: Vec<_> = (0..INPUTS).map(|n| key(n).public()).collect();
@@ -127,7 +127,7 @@ fn large_transactions() -> (Chain, Vec<Transaction>) {
     (chain, transactions)
 }
 
-/// B-4, B-9
+/// Covers block size limits (B-4) and block building (B-9).
 #[test]
 fn a_block_with_too_many_bytes_is_refused_and_never_built() {
     let (chain, candidates) = large_transactions();
@@ -139,7 +139,7 @@ fn a_block_with_too_many_bytes_is_refused_and_never_built() {
     assert_eq!(chain.judge(&block), Err(BlockError::TooManyBytes(bytes + encoded_len(left_out))));
 }
 
-/// B-9
+/// Covers block building (B-9).
 #[test]
 fn a_small_transaction_still_fits_where_a_large_one_does_not() {
     let (chain, mut candidates) = large_transactions();
@@ -151,7 +151,7 @@ fn a_small_transaction_still_fits_where_a_large_one_does_not() {
     assert!(chain.judge(&block).is_ok());
 }
 
-/// B-9
+/// Covers block building (B-9).
 #[test]
 fn a_proposer_whose_clock_is_behind_takes_the_time_at_which_the_block_is_due() {
     let chain = Chain::new();
@@ -162,7 +162,7 @@ fn a_proposer_whose_clock_is_behind_takes_the_time_at_which_the_block_is_due() {
     assert!(chain.judge(&block).is_ok());
 }
 
-/// B-6
+/// Covers block rewards (B-6).
 #[test]
 fn a_proposer_cannot_pay_itself_more() {
     let expected = third().1.coinbase.txid();
@@ -170,7 +170,7 @@ fn a_proposer_cannot_pay_itself_more() {
     assert!(matches!(error, BlockError::Coinbase { expected: due, found } if due == expected && found != due));
 }
 
-/// B-6
+/// Covers block rewards (B-6).
 #[test]
 fn the_coinbase_of_a_block_cannot_be_spent_inside_it() {
     let mut chain = sealing();
@@ -185,7 +185,7 @@ fn the_coinbase_of_a_block_cannot_be_spent_inside_it() {
     assert_eq!(chain.judge(&block), Err(error));
 }
 
-/// B-7
+/// Covers block execution (B-7).
 #[test]
 fn a_reward_can_be_spent_in_the_next_block() {
     let mut chain = sealing();
@@ -198,7 +198,7 @@ fn a_reward_can_be_spent_in_the_next_block() {
     assert_eq!(chain.grow(std::slice::from_ref(&spend)).txids, [spend.txid()]);
 }
 
-/// B-9
+/// Covers block building (B-9).
 #[test]
 fn what_breaks_a_rule_is_left_out_of_a_built_block() {
     let chain = Chain::new();

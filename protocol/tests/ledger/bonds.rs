@@ -1,4 +1,4 @@
-//! How a validator comes and goes (`SPEC.md` L-7…L-9).
+//! Tests of bonding and unbonding (`SPEC.md` L-7…L-9).
 
 use crate::support::{
     BOND, COIN, Chain, FEE, UNBONDING_BLOCKS, bond, first_output, key, pay, unbonding, validator_key,
@@ -23,7 +23,7 @@ fn bonded(chain: &mut Chain) {
     chain.utxos.insert(outpoint(0), rich);
 }
 
-/// L-7
+/// Covers validator consent (L-7).
 #[test]
 fn nobody_bonds_for_a_validator_that_does_not_agree() {
     let mut chain = Chain::new();
@@ -37,7 +37,7 @@ fn nobody_bonds_for_a_validator_that_does_not_agree() {
     assert!(chain.check(&agreed).is_ok());
 }
 
-/// L-7
+/// Covers validator consent (L-7).
 #[test]
 fn an_owner_may_be_its_own_validator() {
     let mut chain = Chain::new();
@@ -46,7 +46,7 @@ fn an_owner_may_be_its_own_validator() {
     assert!(chain.check(&chain.sign(&[outpoint(0)], &outputs, &[&key(0)])).is_ok());
 }
 
-/// L-8
+/// Covers the minimum bond (L-8).
 #[test]
 fn a_bond_below_the_lowest_tier_is_refused() {
     let mut chain = Chain::new();
@@ -58,7 +58,8 @@ fn a_bond_below_the_lowest_tier_is_refused() {
     assert_eq!(refusal(&chain, &with(BOND_UNITS_MIN - 1)), error);
 }
 
-/// L-8: a bond of 1,000 TIME could become 256 outputs of dust, which every node keeps in memory.
+/// Otherwise a 1,000 TIME bond could become 256 dust outputs, which every node keeps in
+/// memory (L-8).
 #[test]
 fn what_is_left_of_a_bond_is_not_cut_into_small_pieces() {
     let chain = Chain::new();
@@ -71,7 +72,7 @@ fn what_is_left_of_a_bond_is_not_cut_into_small_pieces() {
     assert_eq!(refusal(&chain, &with(found)), TransactionError::BondTooSmall { output: 1, found, least });
 }
 
-/// L-9
+/// Covers withdrawals (L-9).
 #[test]
 fn a_bond_becomes_unbonding_outputs() {
     let chain = Chain::new();
@@ -80,7 +81,8 @@ fn a_bond_becomes_unbonding_outputs() {
     assert!(chain.check(&leave).is_ok());
 }
 
-/// L-9: otherwise a validator that contradicted itself could pass its bond off as that of another one.
+/// L-9: otherwise a validator that contradicted itself could pass its bond off as that of another
+/// one.
 #[test]
 fn what_is_left_of_a_bond_names_its_validator() {
     let chain = Chain::new();
@@ -91,7 +93,7 @@ fn what_is_left_of_a_bond_names_its_validator() {
     assert_eq!(refusal(&chain, &mixed), TransactionError::WithdrawalInput { input: 1 });
 }
 
-/// L-9
+/// Covers withdrawals (L-9).
 #[test]
 fn a_bond_becomes_nothing_but_unbonding_outputs() {
     let chain = Chain::new();
@@ -101,7 +103,7 @@ fn a_bond_becomes_nothing_but_unbonding_outputs() {
     }
 }
 
-/// L-9
+/// Covers withdrawals (L-9).
 #[test]
 fn a_bond_is_not_spent_along_with_other_money() {
     let chain = Chain::new();
@@ -109,7 +111,7 @@ fn a_bond_is_not_spent_along_with_other_money() {
     assert_eq!(refusal(&chain, &mixed), TransactionError::WithdrawalInput { input: 1 });
 }
 
-/// L-9
+/// Covers withdrawals (L-9).
 #[test]
 fn only_a_withdrawal_makes_unbonding_outputs() {
     let mut chain = Chain::new();
@@ -125,7 +127,7 @@ fn unbonding_at(height: u64) -> (Chain, Transaction) {
     (chain, spend)
 }
 
-/// L-9
+/// Covers withdrawals (L-9).
 #[test]
 fn an_unbonding_output_waits() {
     let (chain, spend) = unbonding_at(10);
@@ -135,7 +137,7 @@ fn an_unbonding_output_waits() {
     assert!(chain.check_at(&spend, until).is_ok());
 }
 
-/// L-9
+/// Covers withdrawals (L-9).
 #[test]
 fn an_unbonding_output_waits_until_it_is_in_a_block() {
     let error = Err(TransactionError::UnbondingUncommitted { input: 0 });
@@ -148,7 +150,7 @@ fn an_unbonding_output_waits_until_it_is_in_a_block() {
     assert_eq!(chain.check_at(&spend, Height(10)), error, "even if the unbonding time is zero");
 }
 
-/// L-9
+/// Covers withdrawals (L-9).
 #[test]
 fn an_unbonding_time_beyond_all_heights_does_not_overflow() {
     let (mut chain, spend) = unbonding_at(10);
@@ -160,7 +162,7 @@ fn an_unbonding_time_beyond_all_heights_does_not_overflow() {
     );
 }
 
-/// L-9
+/// Covers withdrawals (L-9).
 #[test]
 fn an_unbonding_output_cannot_be_spent_in_the_block_that_makes_it() {
     let chain = Chain::new();
@@ -169,7 +171,7 @@ fn an_unbonding_output_cannot_be_spent_in_the_block_that_makes_it() {
     assert_eq!(chain.build(&[leave.clone(), spend]).0.transactions, [leave]);
 }
 
-/// L-9
+/// Covers withdrawals (L-9).
 #[test]
 fn collateral_comes_back_after_the_unbonding_time() {
     let mut chain = Chain::new();

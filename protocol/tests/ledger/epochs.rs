@@ -1,4 +1,4 @@
-//! Epochs in the ledger: which block may close one, and who votes in the next ones. Rules: B-5, B-6, E-1, E-5, E-6.
+//! Tests of closing an epoch and choosing the next validator sets (B-5, B-6, E-1, E-5, E-6).
 
 use crate::support::{
     BOND, Chain, FEE, VALIDATORS, bond, genesis, key, next_epoch, sealing, seals, short_epochs, unbonding,
@@ -33,7 +33,8 @@ fn an_epoch_has_at_least_two_blocks_g_3() {
     assert_eq!(genesis.check(), Err(GenesisError::EpochTooShort(1)));
 }
 
-/// Money that is withdrawn once could be spent while its validator still had an epoch and more to vote.
+/// Regression test: withdrawn money could be spent while its validator still had more than an epoch
+/// to vote.
 #[test]
 fn money_is_withdrawn_for_at_least_three_epochs_g_3() {
     let mut genesis = genesis();
@@ -95,7 +96,7 @@ fn the_header_names_the_closing_e_5() {
 fn fewer_seals_than_a_quorum_close_nothing_e_5() {
     let mut chain = sealing();
     let all = seals(&chain, &[]);
-    // The weights are 1, 2 and 3 bonds: the two lightest are no quorum.
+    // The weights are 1, 2 and 3 bonds: the two lightest are not a quorum.
     let heaviest = chain.state.validators.members().iter().max_by_key(|member| member.weight).unwrap().key;
     chain.seals = all.iter().filter(|seal| seal.voter != heaviest).cloned().collect();
     assert!(!chain.build(&[]).0.closing.closes());
@@ -169,7 +170,7 @@ fn what_was_in_a_block_before_sealing_cannot_be_listed_e_5() {
     assert!(!chain.build(&[]).0.closing.closes());
 }
 
-/// The fourth validator's bond, made from the large coin of owner 0.
+/// Returns the fourth validator's bond, made from the large coin of owner 0.
 fn bonding(chain: &Chain) -> Transaction {
     let newcomer = validator_key(VALIDATORS);
     chain.sign(&[chain.bond(VALIDATORS)], &[bond(0, newcomer.public(), 2 * BOND - FEE)], &[&key(0), &newcomer])
@@ -247,7 +248,7 @@ fn without_any_bond_the_last_validators_stay_e_6() {
     assert_eq!(chain.state.validators, before);
 }
 
-/// Why and when somebody lost its vote.
+/// An earlier offence.
 const EARLIER: Offender = Offender { kind: EvidenceKind::DoublePrevote, height: Height(0) };
 
 #[test]
@@ -262,7 +263,8 @@ fn an_offender_has_no_vote_from_the_next_epoch_on_e_6() {
     }
 }
 
-/// The heaviest were taken first, and offenders out of them after that: their bonds kept the places for which others had bonded.
+/// Regression test: offenders were removed only after selecting the heaviest validators, so their
+/// bonds still took up seats.
 #[test]
 fn offenders_take_no_place_among_the_heaviest_e_6() {
     let key = |n: usize| {
@@ -270,7 +272,7 @@ fn offenders_take_no_place_among_the_heaviest_e_6() {
         seed[..8].copy_from_slice(&(n as u64).to_le_bytes());
         SecretKey::from_seed(&seed)
     };
-    // One more than there are places: the first one has the least bond.
+    // One more validator than seats. The first has the smallest bond.
     let keys: Vec<SecretKey> = (0..=VALIDATORS_MAX).map(key).collect();
     let bonds = (0..).zip(&keys).map(|(n, key)| bond(1, key.public(), if n == 0 { BOND } else { BOND + 1 }));
     let mut chain = Chain::of(Genesis { outputs: bonds.collect(), ..genesis() });

@@ -1,4 +1,4 @@
-//! Evidence in closing blocks: whom it takes the vote, and which is refused. Rules, E-6.
+//! Tests of evidence in closing blocks, and of the removal of offenders (X-6, X-7, E-6).
 
 use crate::support::{
     BOND, Chain, FEE, REWARD, UNBONDING_BLOCKS, VALIDATORS, first_output, genesis, key, pay, unbonding, validator_key,
@@ -16,7 +16,7 @@ use timecoin_protocol::ledger::{BlockError, ChainState, ClosingError, Offender, 
 use timecoin_protocol::transaction::{Input, Transaction};
 use timecoin_protocol::validator::{Epoch, Height, Round};
 
-/// A chain whose next block closes the first epoch, and takes this evidence along.
+/// Returns a chain whose next block closes the first epoch with this evidence.
 fn sealing(evidence: Vec<Evidence>) -> Chain {
     let mut chain = Chain::new();
     (0..3).for_each(|_| _ = chain.grow(&[]));
@@ -30,7 +30,7 @@ fn seals(chain: &Chain) -> Vec<Arc<Seal>> {
     keys.map(|key| Arc::new(Seal::sign(chain.state.epoch, vec![], &key, &chain.genesis.hash()))).collect()
 }
 
-/// Ordinary blocks, and one that closes the epoch.
+/// Appends ordinary blocks, then a closing block.
 fn next_epoch(chain: &mut Chain) {
     while !chain.state.is_sealing(&chain.genesis.params) {
         chain.grow(&[]);
@@ -40,7 +40,7 @@ fn next_epoch(chain: &mut Chain) {
     chain.seals.clear();
 }
 
-/// Two prevotes at height 1; the ledger does not look at signatures.
+/// Returns two prevotes at height 1; the ledger does not look at signatures.
 fn double_prevote(who: &SecretKey, byte: u8) -> Evidence {
     let hash = genesis().hash();
     let vote =
@@ -48,14 +48,14 @@ fn double_prevote(who: &SecretKey, byte: u8) -> Evidence {
     Evidence::BlockVotes(TwoBlockVotes::of(&vote(None), &vote(Some(BlockHash([byte; 32])))).unwrap())
 }
 
-/// What is said of the closing block after a change to it.
+/// Returns the error for the closing block after `change`.
 fn refusal(evidence: Vec<Evidence>, change: impl FnOnce(&mut Block)) -> BlockError {
     let chain = sealing(evidence);
     let (mut block, _) = chain.build(&[]);
     assert!(chain.judge(&block).is_ok());
     change(&mut block);
     block.header.closing = block.closing.hash();
-    // All the rest is as if the evidence were good.
+    // Make the rest of the block consistent with the evidence.
     if let Err(BlockError::NextValidators { expected, .. }) = chain.judge(&block) {
         block.header.next_validators = expected;
     }
@@ -90,7 +90,7 @@ fn evidence_takes_the_offender_the_vote_from_the_next_epoch_on_x_7() {
     }
 }
 
-/// A checkpoint is the state in its encoding: after a restart the offender is still one.
+/// A checkpoint stores the encoded state, so offenders survive a restart.
 #[test]
 fn a_checkpoint_keeps_the_offenders_x_7() {
     let mut chain = sealing(vec![double_prevote(&validator_key(0), 1)]);
@@ -110,12 +110,12 @@ fn an_offender_can_withdraw_its_bond_x_7() {
     assert!(!chain.state.bonds.contains_key(&chain.bond(0)));
 }
 
-/// The withdrawal of the first bond.
+/// Returns the withdrawal of the first bond.
 fn leave(chain: &Chain) -> Transaction {
     chain.sign(&[chain.bond(0)], &[unbonding(100, 0, BOND - FEE)], &[&key(100)])
 }
 
-/// The payment that spends what is left of the first bond, and leaves `fee`.
+/// Returns the payment that spends what is left of the first bond, and leaves `fee`.
 fn release(chain: &Chain, fee: u64) -> Transaction {
     let left = Input { outpoint: first_output(&leave(&Chain::new())).outpoint, amount: Amount(BOND - FEE) };
     chain.sign_inputs(vec![left], &[pay(7, BOND - FEE - fee)], &[&key(100)])
@@ -129,7 +129,8 @@ fn a_tenth_of_an_offenders_bond_burns_when_it_is_released_l_12() {
     chain.grow(&[leave(&chain)]);
     (0..UNBONDING_BLOCKS).for_each(|_| _ = chain.grow(&[]));
     let burned = (BOND - FEE).div_ceil(10);
-    // The fee as well: a node that does not know of the offence yet finds it paid, and passes the payment on.
+    // The fee is due on top. A node unaware of the offence sees it as paid, and forwards the
+    // payment.
     for left in [burned - 1, burned, burned + 1] {
         let Err(error) = chain.check(&release(&chain, left)) else { panic!("{left} is too little") };
         let TransactionError::Unburned { left: found, burned: due, fee } = error else { panic!("{error}") };
@@ -146,7 +147,7 @@ fn a_tenth_of_an_offenders_bond_burns_when_it_is_released_l_12() {
     assert_eq!(chain.state.supply, chain.total());
 }
 
-/// A validator that withdraws its bond votes for another epoch, and what it signs then may be found out later still.
+/// A validator votes for another epoch after withdrawing, and an offence may be found later still.
 #[test]
 fn who_withdrew_its_bond_can_be_accused_until_the_money_is_spent_x_4() {
     let mut chain = Chain::new();
@@ -166,7 +167,7 @@ fn who_withdrew_its_bond_can_be_accused_until_the_money_is_spent_x_4() {
     assert!(matches!(chain.check(&release(&chain, FEE)), Err(TransactionError::Unburned { .. })));
 }
 
-/// Final payments must be in a block when the epoch ends, whatever else that block says.
+/// Final payments must be in a block by the end of the epoch, whatever evidence that block carries.
 #[test]
 fn a_payment_in_the_block_with_the_evidence_loses_nothing_l_12() {
     let mut chain = Chain::new();
@@ -272,7 +273,7 @@ fn a_block_has_a_bounded_number_and_size_of_evidence_x_6() {
     assert_eq!(error, BlockError::Closing(ClosingError::EvidenceBytes(bytes)));
 }
 
-/// Votes for two payments with memos that no transaction could have.
+/// Returns evidence about two payments with oversized memos.
 fn large_evidence() -> Evidence {
     use timecoin_protocol::block::evidence::{PaymentSide, TwoPayments};
     use timecoin_protocol::finality::{Phase, VoteBatch};

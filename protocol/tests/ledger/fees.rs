@@ -1,4 +1,4 @@
-//! The least fee rate, which follows how full blocks are (`SPEC.md` L-5, L-11).
+//! Tests of the minimum fee rate, which tracks block usage (`SPEC.md` L-5, L-11).
 
 use crate::support::{COIN, Chain, key, next_epoch, pay, seals, short_epochs};
 use timecoin_protocol::amount::Amount;
@@ -6,7 +6,7 @@ use timecoin_protocol::bounds::{BLOCK_TRANSACTIONS_MAX, BUSY_BLOCK_BYTES, CALM_B
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::ledger::TransactionError;
 
-/// Ends an epoch of four blocks that had so many bytes on average, and returns the rate after it.
+/// Ends a four-block epoch with the given average size, and returns the new rate.
 fn rate_after(rate: u64, average: u64, more: i64) -> u64 {
     let mut chain = short_epochs();
     chain.state.fee_rate = rate;
@@ -59,7 +59,7 @@ fn every_part_of_the_fee_grows_with_the_rate_l_5() {
     );
 }
 
-/// Votes rest on it that a valid payment stays valid to the end of the epoch.
+/// Finality relies on a valid payment staying valid until the end of the epoch.
 #[test]
 fn the_block_that_closes_the_epoch_takes_payments_at_the_old_rate_l_11() {
     let mut chain = short_epochs();

@@ -1,4 +1,4 @@
-//! How a network begins (`SPEC.md` G-1…G-3).
+//! Tests of the genesis description (`SPEC.md` G-1…G-3).
 
 use crate::support::{BOND, Chain, bond, genesis, pay, unbonding, validator_key};
 use timecoin_protocol::address::NetworkKind;
@@ -8,7 +8,7 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::{GenesisError, genesis_state};
 use timecoin_protocol::validator::{Epoch, Height};
 
-/// G-1
+/// Covers the genesis hash (G-1).
 #[test]
 fn everything_in_the_description_changes_the_name_of_the_network() {
     let original = genesis();
@@ -21,7 +21,7 @@ fn everything_in_the_description_changes_the_name_of_the_network() {
     assert!(others.iter().all(|other| other.hash() != original.hash()));
 }
 
-/// G-2
+/// Covers the initial UTXO set (G-2).
 #[test]
 fn the_chain_begins_with_the_outputs_of_the_description() {
     let chain = Chain::new();
@@ -37,7 +37,7 @@ fn the_chain_begins_with_the_outputs_of_the_description() {
     assert_eq!(chain.state.validators.total().0, 6 * BOND);
 }
 
-/// G-3
+/// Covers genesis validity (G-3).
 #[test]
 fn a_genesis_beyond_the_range_of_amounts_is_refused() {
     let mut genesis = genesis();
@@ -45,7 +45,7 @@ fn a_genesis_beyond_the_range_of_amounts_is_refused() {
     assert_eq!(genesis_state(&genesis), Err(GenesisError::AmountOverflow));
 }
 
-/// G-3
+/// Covers genesis validity (G-3).
 #[test]
 fn a_genesis_with_dust_is_refused() {
     let mut genesis = genesis();
@@ -53,7 +53,7 @@ fn a_genesis_with_dust_is_refused() {
     assert_eq!(genesis_state(&genesis), Err(GenesisError::Dust { output: 1, found: DUST_UNITS - 1 }));
 }
 
-/// G-3
+/// Covers genesis validity (G-3).
 #[test]
 fn a_genesis_with_a_small_bond_is_refused() {
     let mut genesis = genesis();
@@ -62,7 +62,7 @@ fn a_genesis_with_a_small_bond_is_refused() {
     assert_eq!(genesis_state(&genesis), Err(error));
 }
 
-/// G-3
+/// Covers genesis validity (G-3).
 #[test]
 fn a_genesis_with_unbonding_money_is_refused() {
     let mut genesis = genesis();
@@ -70,7 +70,7 @@ fn a_genesis_with_unbonding_money_is_refused() {
     assert_eq!(genesis_state(&genesis), Err(GenesisError::Unbonding { output: 2 }));
 }
 
-/// G-3
+/// Covers genesis validity (G-3).
 #[test]
 fn a_network_for_everybody_needs_three_validators_and_a_devnet_one() {
     let with = |network: NetworkKind, validators: u8| {

@@ -7,14 +7,14 @@ use timecoin_protocol::ledger::BlockError;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::{Epoch, Height};
 
-/// B-5
+/// Covers header validity (B-5).
 #[test]
 fn a_block_of_another_height_is_refused() {
     let error = BlockError::Height { found: Height(4), expected: Height(3) };
     assert_eq!(refusal_of_third(|block| block.header.height = Height(4)), error);
 }
 
-/// B-5
+/// Covers header validity (B-5).
 #[test]
 fn a_block_on_another_parent_is_refused() {
     let (chain, _) = third();
@@ -22,14 +22,15 @@ fn a_block_on_another_parent_is_refused() {
     assert_eq!(refusal_of_third(|block| block.header.parent = BlockHash([1; 32])), error);
 }
 
-/// B-5
+/// Covers header validity (B-5).
 #[test]
 fn a_block_of_another_epoch_is_refused() {
     let error = BlockError::Epoch { found: Epoch(1), expected: Epoch(0) };
     assert_eq!(refusal_of_third(|block| block.header.epoch = Epoch(1)), error);
 }
 
-/// B-5: any later millisecond once was enough, so that proposers with wrong clocks could make money faster than the rules say.
+/// Regression test (B-5): any time after the parent's was accepted, so proposers with wrong clocks
+/// could mint too fast.
 #[test]
 fn a_block_before_it_is_due_is_refused() {
     let (chain, _) = third();
@@ -38,7 +39,7 @@ fn a_block_before_it_is_due_is_refused() {
     assert_eq!(refusal_of_third(|block| block.header.time_ms = earliest_ms - 1), error);
 }
 
-/// B-5, E-5
+/// Covers header validity (B-5) and closing blocks (E-5).
 #[test]
 fn a_closing_block_need_not_wait_and_the_next_one_makes_up_for_it() {
     let mut chain = sealing();
@@ -59,20 +60,20 @@ fn a_closing_block_need_not_wait_and_the_next_one_makes_up_for_it() {
     assert!(matches!(chain.judge(&next), Err(BlockError::Time { .. })));
 }
 
-/// B-5
+/// Covers header validity (B-5).
 #[test]
 fn only_validators_propose() {
     let stranger = key(200).public();
     assert_eq!(refusal_of_third(|block| block.header.proposer = stranger), BlockError::Proposer(stranger));
 }
 
-/// B-5
+/// Covers header validity (B-5).
 #[test]
 fn a_block_without_the_commit_of_its_parent_is_refused() {
     assert_eq!(refusal_of_third(|block| block.parent_commit = None), BlockError::ParentCommitMissing);
 }
 
-/// B-5
+/// Covers header validity (B-5).
 #[test]
 fn the_first_block_has_no_parent_commit() {
     let chain = Chain::new();
@@ -82,7 +83,7 @@ fn the_first_block_has_no_parent_commit() {
     assert_eq!(chain.judge(&block), Err(BlockError::ParentCommitUnexpected));
 }
 
-/// B-5
+/// Covers header validity (B-5).
 #[test]
 fn a_commit_of_another_block_is_refused() {
     let (chain, _) = third();
@@ -93,7 +94,7 @@ fn a_commit_of_another_block_is_refused() {
     assert_eq!(error, target(Height(2), BlockHash([1; 32])));
 }
 
-/// B-5
+/// Covers header validity (B-5).
 #[test]
 fn a_header_that_names_another_commit_is_refused() {
     let (_, block) = third();
@@ -101,7 +102,7 @@ fn a_header_that_names_another_commit_is_refused() {
     assert_eq!(refusal_of_third(|block| block.header.parent_commit = Hash([1; 32])), error);
 }
 
-/// B-5
+/// Covers header validity (B-5).
 #[test]
 fn a_header_that_names_other_validators_is_refused() {
     let (chain, _) = third();
@@ -109,7 +110,7 @@ fn a_header_that_names_other_validators_is_refused() {
     assert_eq!(refusal_of_third(|block| block.header.next_validators = Hash([1; 32])), error);
 }
 
-/// B-8
+/// Covers the state commitment (B-8).
 #[test]
 fn a_header_that_names_another_state_is_refused() {
     let (chain, block) = third();
@@ -123,7 +124,7 @@ fn a_header_that_names_another_state_is_refused() {
     assert_ne!(richer.hash(), block.header.state);
 }
 
-/// B-7
+/// Covers block execution (B-7).
 #[test]
 fn a_header_that_names_other_transactions_is_refused() {
     let (_, block) = third();
@@ -134,7 +135,7 @@ fn a_header_that_names_other_transactions_is_refused() {
     assert_eq!(Block::transactions_root(&block.coinbase, &txids), expected);
 }
 
-/// B-7
+/// Covers block execution (B-7).
 #[test]
 fn a_header_that_names_another_utxo_set_is_refused() {
     let (_, block) = third();

@@ -1,4 +1,4 @@
-//! What makes a transaction valid, and what a block does.
+//! Tests of transaction validity and block execution.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod blocks;

@@ -1,4 +1,4 @@
-//! A UTXO set that is fetched from strangers, part by part (`SPEC.md` H-4).
+//! Tests of verifying a UTXO set part by part, from untrusted peers (`SPEC.md` H-4).
 
 use crate::support::{COINS, Chain, pay, utxo_set_of};
 use timecoin_protocol::hash::{Domain, Hash, Txid, hash_of};
@@ -6,23 +6,24 @@ use timecoin_protocol::transaction::{OutPoint, Utxo};
 
 /// The entries of one part, as a peer sends them.
 type Entries = Vec<(OutPoint, Utxo)>;
-/// Something that a liar does to a part, in words and in deed.
+/// A named way to corrupt a part.
 type Change = (&'static str, fn(&mut Entries));
 
-/// A chain whose outputs are in many parts.
+/// Returns a chain whose outputs are in many parts.
 fn chain() -> Chain {
     let mut chain = Chain::new();
     chain.grow(&(0..COINS).map(|n| chain.payment(n, n + 1)).collect::<Vec<_>>());
     chain
 }
 
-/// The whole set as an honest peer sends it.
+/// Returns the whole set as an honest peer sends it.
 fn snapshot(chain: &Chain) -> Vec<Entries> {
     let part = |first| chain.utxos.iter().filter(move |(outpoint, _)| outpoint.txid.0[0] == first);
     (0..=u8::MAX).map(|first| part(first).map(|(outpoint, utxo)| (*outpoint, *utxo)).collect()).collect()
 }
 
-/// Returns which parts are wrong. Each is judged by its own hash and entries alone, as a node does that fetches the set. // H-4
+/// Returns the invalid parts, checking each only against its own hash, as a fetching node
+/// does (H-4).
 fn wrong_parts(hashes: &[Hash; 256], snapshot: &[Entries]) -> Vec<usize> {
     let is_right = |first: usize| {
         let entries = &snapshot[first];
@@ -33,7 +34,7 @@ fn wrong_parts(hashes: &[Hash; 256], snapshot: &[Entries]) -> Vec<usize> {
     (0..256).filter(|first| !is_right(*first)).collect()
 }
 
-/// H-4, B-7
+/// Covers the UTXO set hash (H-4) and block execution (B-7).
 #[test]
 fn a_header_commits_to_the_hash_of_each_part() {
     let mut chain = chain();
@@ -49,7 +50,7 @@ fn a_header_commits_to_the_hash_of_each_part() {
     }
 }
 
-/// H-4
+/// Covers the UTXO set hash (H-4).
 #[test]
 fn a_wrong_output_is_found_by_the_hash_of_its_part_and_the_other_parts_are_right() {
     let chain = chain();
@@ -79,7 +80,7 @@ fn a_wrong_output_is_found_by_the_hash_of_its_part_and_the_other_parts_are_right
     }
 }
 
-/// The sums are modulo 2^16: only the order of the entries shows these copies. // H-4
+/// The sums are modulo 2^16, so only the order check reveals these copies (H-4).
 #[test]
 fn copies_that_add_nothing_to_the_sums_are_found_by_their_order() {
     let chain = chain();

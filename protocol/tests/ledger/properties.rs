@@ -1,5 +1,5 @@
-//! What holds for any chain of blocks (`SPEC.md` H-4, L-3, L-9, B-6, B-7, B-9): random
-//! transactions, honest and broken, in random blocks.
+//! Property tests with random blocks of valid and invalid transactions
+//! (`SPEC.md` H-4, L-3, L-9, B-6, B-7, B-9).
 
 use crate::support::{
     COINS, Chain, FEE, REWARD, UNBONDING_BLOCKS, VALIDATORS, bond, key, owner, pay, rewards, seals, short_epochs,
@@ -16,7 +16,7 @@ use timecoin_protocol::ledger::{ChainState, HEIGHT_UNCOMMITTED, UtxoSetHash};
 use timecoin_protocol::transaction::{Input, Lock, OutPoint, Output, Transaction, Utxo};
 use timecoin_protocol::validator::Height;
 
-/// How a random transaction is meant to be wrong.
+/// The intended flaw of a random transaction.
 #[derive(Clone, Copy, Debug)]
 enum Defect {
     None,
@@ -28,7 +28,7 @@ enum Defect {
     Dust,
 }
 
-/// A recipe for a transaction, whatever there is to spend when its turn comes.
+/// A recipe for a transaction, applied to the outputs available at the time.
 #[derive(Clone, Debug)]
 struct Plan {
     inputs: Vec<Index>,
@@ -60,18 +60,18 @@ fn plan() -> impl Strategy<Value = Plan> {
 /// Everything that could be spent next: the UTXO set, and outputs of earlier candidates.
 type Purse = BTreeMap<OutPoint, Utxo>;
 
-/// The key of an owner of these tests.
+/// Returns the key of an owner of these tests.
 fn key_of(lock: &Lock) -> SecretKey {
     (0..=100 + VALIDATORS).map(key).find(|key| *lock.owner() == (&key.public()).into()).unwrap()
 }
 
-/// The number of the validator that a bond is for.
+/// Returns the number of the validator that a bond is for.
 fn validator_of(utxo: &Utxo) -> Option<u8> {
     let Lock::Bond { validator, .. } = utxo.output.lock else { return None };
     (0..COINS).find(|n| validator_key(*n).public() == validator)
 }
 
-/// Follows a plan. Money comes out of the purse and stays there, so that double spends happen.
+/// Builds a transaction from a plan. Spent outputs stay in the purse, so that double spends occur.
 fn follow(plan: &Plan, chain: &Chain, purse: &Purse) -> Option<Transaction> {
     let kind: Vec<_> = purse.iter().filter(|(_, utxo)| validator_of(utxo).is_some() == plan.bonds).collect();
     if kind.is_empty() {
@@ -84,7 +84,7 @@ fn follow(plan: &Plan, chain: &Chain, purse: &Purse) -> Option<Transaction> {
     let input = |(outpoint, utxo): (&&OutPoint, &&Utxo)| Input { outpoint: **outpoint, amount: utxo.output.amount };
     let mut inputs: Vec<Input> = chosen.iter().map(input).collect();
     let mut keys: Vec<_> = chosen.values().map(|utxo| key_of(&utxo.output.lock)).collect();
-    // Not more outputs than bonds: each must hold half of the least bond (L-8).
+    // At most one output per bond, since each must hold half the minimum bond (L-8).
     let payees = if plan.bonds { &plan.outputs[..chosen.len().min(plan.outputs.len())] } else { &plan.outputs };
     let each = (sum - FEE) / payees.len() as u64;
     let make = |n: &u8| leaving.map_or_else(|| pay(*n, each), |validator| unbonding(*n, validator, each));
@@ -106,7 +106,7 @@ fn follow(plan: &Plan, chain: &Chain, purse: &Purse) -> Option<Transaction> {
     Some(chain.sign_inputs(inputs, &outputs, &keys.iter().collect::<Vec<_>>()))
 }
 
-/// Candidates for the next block, with children of one another and double spends among them.
+/// Returns candidates for the next block, including chains and double spends.
 fn candidates(plans: &[Plan], chain: &Chain) -> Vec<Transaction> {
     let mut purse = chain.utxos.clone();
     let mut candidates = Vec::new();
@@ -134,20 +134,21 @@ fn utxo() -> impl Strategy<Value = (OutPoint, Utxo)> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
-    /// B-6, B-7, B-9, L-3, H-4
+    /// Covers rewards (B-6), execution (B-7), building (B-9), sums (L-3) and the UTXO set
+    /// hash (H-4).
     #[test]
     fn a_built_block_is_valid_and_no_money_comes_from_nowhere(
         blocks in prop::collection::vec(prop::collection::vec(plan(), 0..12), 1..10),
     ) {
         let mut chain = short_epochs();
         for plans in blocks {
-            // Epochs end as soon as they may, so that rewards are paid on the way.
+            // Close epochs as early as possible, so that rewards get paid.
             chain.seals = if chain.state.is_sealing(&chain.genesis.params) { seals(&chain, &[]) } else { Vec::new() };
             let ChainState { epoch, supply, signers, .. } = chain.state.clone();
             let delta = chain.grow(&candidates(&plans, &chain));
             prop_assert_eq!(chain.state.supply, chain.total());
             prop_assert_eq!(rewards(&delta).is_empty(), delta.state.epoch == epoch);
-            // Everybody is in the commit: each part lacks less than a unit.
+            // All validators are in the commit, so each loses less than a unit to rounding.
             let unpaid = supply.units() + REWARD - chain.state.supply.units();
             prop_assert!(unpaid < signers.validators.len() as u64, "{unpaid} units were not paid");
             prop_assert_eq!(&chain.state.utxo_set, &chain.utxo_set_from_scratch());
@@ -156,7 +157,7 @@ proptest! {
         }
     }
 
-    /// B-9
+    /// Covers block building (B-9).
     #[test]
     fn building_takes_every_transaction_that_is_valid_in_its_place(plans in prop::collection::vec(plan(), 0..16)) {
         let chain = Chain::new();
@@ -176,8 +177,8 @@ proptest! {
         prop_assert_eq!(chain.build(&candidates).0.transactions, expected);
     }
 
-    /// B-4, B-5, B-6, B-7: a block has one form; whatever is changed in its bytes is noticed,
-    /// except in the signatures, which are checked elsewhere, and in what the proposer may choose.
+    /// Any change to a block's bytes is detected (B-4, B-5, B-6, B-7), except in signatures, which
+    /// are checked elsewhere, and in fields that the proposer may choose.
     #[test]
     fn a_changed_block_is_refused_or_another_block(
         plans in prop::collection::vec(plan(), 1..6),
@@ -201,7 +202,7 @@ proptest! {
         }
     }
 
-    /// L-9: what is valid stays valid, at any later height and when its inputs reach a block.
+    /// A valid transaction stays valid at later heights, and once its inputs are in a block (L-9).
     #[test]
     fn a_valid_transaction_stays_valid(
         made in 0..20_u64,
@@ -229,13 +230,13 @@ proptest! {
         }
     }
 
-    /// H-4
+    /// Covers the UTXO set hash (H-4).
     #[test]
     fn the_hash_of_a_utxo_set_depends_on_the_set_alone(
         entries in prop::collection::btree_map(any::<[u8; 33]>(), utxo(), 1..12),
         parts in 1..=u8::MAX,
     ) {
-        // Ordered by random keys: the same entries in another order.
+        // Shuffle the entries by sorting on random keys.
         let mut shuffled: Vec<_> = entries.into_values().collect();
         shuffled.iter_mut().for_each(|(outpoint, _)| outpoint.txid.0[0] %= parts);
         let sorted: BTreeMap<_, _> = shuffled.iter().copied().collect();
@@ -252,7 +253,7 @@ proptest! {
         prop_assert_eq!(emptied, UtxoSetHash::default());
     }
 
-    /// H-4
+    /// Covers the UTXO set hash (H-4).
     #[test]
     fn every_field_of_an_entry_counts(entry in utxo(), other in utxo(), field in 0..5_u8) {
         let (outpoint, utxo) = entry;

@@ -1,4 +1,5 @@
-//! Payments that prove themselves on a chain whose validators change, also as `tests/vectors/receipts.json`. Rules: T-7, T-8.
+//! Tests of receipts on a chain with changing validators (T-7, T-8), also exported as
+//! `tests/vectors/receipts.json`.
 
 use crate::support::{COIN, FEE, validator_key};
 use crate::trust::{History, changing};
@@ -15,7 +16,7 @@ use timecoin_protocol::trust::{Checkpoint, SignedHeader, TrustError, trust_perio
 use timecoin_protocol::validator::{Epoch, Height};
 
 impl History {
-    /// Headers that lead from genesis to a block.
+    /// Returns the headers that lead from genesis to a block.
     fn path(&self, height: usize) -> Vec<SignedHeader> {
         let found = self.genesis().path(height as u64, |number| Ok::<_, ()>(self.at(number as usize).clone()));
         found.unwrap()
@@ -36,7 +37,8 @@ impl History {
     }
 }
 
-/// Four epochs, in which validators of half of the weight leave, and a payment in the first block of the third.
+/// Returns four epochs, in which validators of half of the weight leave, and a payment in the first
+/// block of the third.
 fn history() -> (History, Transaction) {
     let mut history = changing(&[2]);
     let payment = history.chain.payment(1, 2);
@@ -53,7 +55,7 @@ fn in_block(history: &History, payment: &Transaction) -> Receipt {
     history.receipt(payment, ReceiptProof::Block(path), history.path(PAID_AT))
 }
 
-/// Votes of the validators with these keys in the epoch after that of the last block.
+/// Returns a receipt with votes by `voters`, in the epoch after the last block's.
 fn votes(history: &History, payment: &Transaction, voters: &[u8]) -> Receipt {
     let (epoch, genesis, txid) = (history.chain.state.epoch, history.chain.genesis.hash(), payment.txid());
     let vote = |voter: &u8| {
@@ -113,7 +115,8 @@ fn a_receipt_proves_one_payment_of_one_network_t_8() {
     assert_eq!(receipt.check(&network, &[], 0), Err(ReceiptError::OtherNetwork(hash)));
 }
 
-/// Merkle paths alone do not prove position and size, and nothing else covers the padding of the text.
+/// Merkle paths alone do not prove position and size, and nothing else covers the padding of the
+/// text.
 #[test]
 fn no_text_with_a_changed_bit_is_a_receipt_t_7() {
     let (history, payment) = history();
@@ -143,7 +146,7 @@ fn on_a_mainnet_a_checkpoint_takes_the_place_of_validators_that_are_too_old_t_8(
     let (mut history, payment) = history();
     let receipt = in_block(&history, &payment);
     history.chain.genesis.network = NetworkKind::Mainnet;
-    // The keys have signed for the devnet. So nothing but the checkpoint can vouch for the header.
+    // The signatures are for the devnet, so only the checkpoint can vouch for the header.
     let genesis = history.chain.genesis.clone();
     let own = |mut receipt: Receipt| {
         receipt.network = ReceiptNetwork::Hash(genesis.hash());
@@ -160,7 +163,7 @@ fn on_a_mainnet_a_checkpoint_takes_the_place_of_validators_that_are_too_old_t_8(
     assert_eq!(begun.check(&genesis, &[other], late_ms), Err(ReceiptError::OtherHistory(other)));
 }
 
-/// Texts with what has to come of them, for implementations in other languages.
+/// Exports receipts with their expected results, for other implementations.
 #[test]
 fn receipts_are_judged_as_the_vectors_say_t_8() {
     let (history, paid) = history();

@@ -1,4 +1,4 @@
-//! Who is paid how much (`SPEC.md` B-6), and who has a vote (V-5).
+//! Tests of rewards (`SPEC.md` B-6) and of deriving validators from bonds (V-5).
 
 use crate::support::{
     BOND, Chain, FEE, REWARD, bond, key, next_epoch, owner, pay, rewards, sealing, seals, short_epochs, validator_key,
@@ -13,13 +13,13 @@ use timecoin_protocol::ledger::{BlockReward, COINBASE_INPUT, Rewards, coinbase, 
 use timecoin_protocol::transaction::{Lock, OutPoint, Output, Utxo};
 use timecoin_protocol::validator::Weight;
 
-/// Weight and payout of the validator at `index`.
+/// Returns the weight and payout of the validator at `index`.
 fn member(chain: &Chain, index: u16) -> (u64, Owner) {
     let validator = chain.state.validators.at(index).unwrap();
     (validator.weight.0, validator.payout)
 }
 
-/// The rewards that are due after the next block, an ordinary one without transfers, with these validators in its commit.
+/// Returns the unpaid rewards after an empty ordinary block with `present` in its parent commit.
 fn due(chain: &Chain, present: &[u16]) -> Rewards {
     let commit = chain.parent_commit(present);
     let reward = coinbase(&chain.state, &chain.genesis.params, commit.as_ref(), Amount(0), false);
@@ -27,7 +27,7 @@ fn due(chain: &Chain, present: &[u16]) -> Rewards {
     Arc::unwrap_or_clone(reward.due)
 }
 
-/// B-6
+/// Covers block rewards (B-6).
 #[test]
 fn the_first_block_rewards_all_validators_by_weight() {
     let chain = Chain::new();
@@ -40,7 +40,8 @@ fn the_first_block_rewards_all_validators_by_weight() {
     assert_eq!(supply, Amount(chain.state.supply.units() + REWARD));
 }
 
-/// B-6: the whole pot once went to the precommits in the block, so that a proposer earned more by leaving out those of others.
+/// Regression test (B-6): the included precommits shared the whole pot, so a proposer earned more
+/// by omitting others.
 #[test]
 fn nobody_earns_more_because_others_are_left_out() {
     let mut chain = Chain::new();
@@ -66,7 +67,7 @@ fn nobody_earns_more_because_others_are_left_out() {
     assert_eq!(earned(&[1]), [0, second, 0]);
 }
 
-/// B-6
+/// Covers block rewards (B-6).
 #[test]
 fn a_commit_in_any_order_or_with_strangers_rewards_each_sharer_once() {
     let mut chain = Chain::new();
@@ -75,7 +76,7 @@ fn a_commit_in_any_order_or_with_strangers_rewards_each_sharer_once() {
     assert_eq!(due(&chain, &[]), due(&chain, &[0, 1, 2]), "there is always somebody to reward");
 }
 
-/// B-6
+/// Covers block rewards (B-6).
 #[test]
 fn parts_are_rounded_down_and_the_rest_is_not_minted() {
     let mut genesis = crate::support::genesis();
@@ -89,7 +90,7 @@ fn parts_are_rounded_down_and_the_rest_is_not_minted() {
     assert_eq!(delta.state.supply.units(), chain.state.supply.units() + 9_999);
 }
 
-/// B-6: a thousand validators would else make a thousand outputs with each block.
+/// Otherwise a thousand validators would create a thousand outputs per block (B-6).
 #[test]
 fn the_block_that_closes_an_epoch_pays_what_all_of_its_blocks_earned() {
     let mut chain = sealing();
@@ -106,7 +107,7 @@ fn the_block_that_closes_an_epoch_pays_what_all_of_its_blocks_earned() {
     assert!(chain.state.rewards.is_empty());
 }
 
-/// B-6, L-4: too little for an output waits until it is enough; it is neither lost nor given to others.
+/// A reward below the dust limit accumulates until it can be paid (B-6, L-4).
 #[test]
 fn dust_stays_due_until_a_later_epoch() {
     let mut chain = short_epochs();
@@ -119,7 +120,7 @@ fn dust_stays_due_until_a_later_epoch() {
     assert!(chain.state.rewards.is_empty(), "two epochs are 640 units: {:?}", chain.state.rewards);
 }
 
-/// B-6
+/// Covers block rewards (B-6).
 #[test]
 fn a_block_with_nothing_to_share_rewards_nobody() {
     let mut genesis = crate::support::genesis();
@@ -132,7 +133,7 @@ fn a_block_with_nothing_to_share_rewards_nobody() {
     assert_eq!(chain.state.supply, before);
 }
 
-/// B-6
+/// Covers block rewards (B-6).
 #[test]
 fn the_supply_never_overflows() {
     let mut genesis = crate::support::genesis();
@@ -153,7 +154,7 @@ fn entry(index: u32, output: Output) -> (OutPoint, Utxo) {
     (OutPoint { txid: Txid([1; 32]), index }, Utxo { output, height: 0, coinbase: false })
 }
 
-/// V-5
+/// Covers deriving validators from bonds (V-5).
 #[test]
 fn bonds_of_one_validator_add_up_and_the_largest_is_paid() {
     let validator = validator_key(0).public();
@@ -171,7 +172,7 @@ fn bonds_of_one_validator_add_up_and_the_largest_is_paid() {
     assert_eq!(validators_from_bonds(bonds.into_iter().rev()), forwards);
 }
 
-/// V-5
+/// Covers deriving validators from bonds (V-5).
 #[test]
 fn the_heaviest_validators_have_a_vote_and_ties_go_to_the_lower_key() {
     let validator = |n: u32| {
@@ -190,7 +191,8 @@ fn the_heaviest_validators_have_a_vote_and_ties_go_to_the_lower_key() {
     assert_eq!(set.weight_of(&validator(count - 2)), Weight(0));
 }
 
-/// V-5: a thousand of the least bond once made a thousand voters, whose votes everybody has to check, beside a few large ones.
+/// Regression test (V-5): a thousand minimum bonds beside a few large ones made every node verify a
+/// thousand extra voters.
 #[test]
 fn a_validator_with_less_than_a_2048th_of_the_weight_has_no_vote() {
     let with = |rest: u64| {
@@ -199,7 +201,7 @@ fn a_validator_with_less_than_a_2048th_of_the_weight_has_no_vote() {
             (0..).zip(bonds).map(|(n, units)| entry(n.into(), bond(n, validator_key(n).public(), units))),
         )
     };
-    // The least bond is just enough for one part in 2,048 of the sum of all three.
+    // The minimum bond is just one part in 2,048 of the total.
     let most = 2_048 * BOND - 2 * BOND - 1;
     assert_eq!(with(most).len(), 3);
     let set = with(most + 1);
@@ -208,7 +210,7 @@ fn a_validator_with_less_than_a_2048th_of_the_weight_has_no_vote() {
     assert_eq!(with(most * 2).len(), 1);
 }
 
-/// V-5
+/// Covers deriving validators from bonds (V-5).
 #[test]
 fn unbonding_collateral_has_no_vote() {
     let validator = key(0).public();

@@ -17,10 +17,10 @@ use timecoin_protocol::transaction::{Input, Lock, OutPoint, Output, Transaction,
 use timecoin_protocol::validator::{Height, Round};
 use timecoin_testkit::{devnet, genesis_output};
 
-/// Blocks that an unbonding output waits in these tests.
+/// The unbonding time in these tests, in blocks.
 pub const UNBONDING_BLOCKS: u64 = 12;
-/// Minted by each block in these tests, if all precommits are in the next one. Like [`FEE`] it is a multiple of 6, so that weights of
-/// 1, 2 and 3 bonds share it without a rest.
+/// The full block reward in these tests. Like [`FEE`], it is a multiple of 6, so weights of 1, 2
+/// and 3 bonds divide it evenly.
 pub const REWARD: u64 = 120 * UNITS_PER_TIME;
 /// Fee that is enough for any transaction of these tests.
 pub const FEE: u64 = 24_000;
@@ -33,32 +33,32 @@ pub const VALIDATORS: u8 = 3;
 /// Number of genesis payment outputs; coin `n` belongs to `key(n)`.
 pub const COINS: u8 = 12;
 
-/// The `n`th key.
+/// Returns the `n`th key.
 pub fn key(n: u8) -> SecretKey {
     SecretKey::from_seed(&[n; 32])
 }
 
-/// The owner of the `n`th key.
+/// Returns the owner of the `n`th key.
 pub fn owner(n: u8) -> Owner {
     Owner::from(&key(n).public())
 }
 
-/// The key with which the `n`th genesis validator votes.
+/// Returns the key with which the `n`th genesis validator votes.
 pub fn validator_key(n: u8) -> SecretKey {
     SecretKey::from_seed(&[0x80 + n; 32])
 }
 
-/// A payment output for `key(n)`.
+/// Returns a payment output for `key(n)`.
 pub fn pay(n: u8, units: u64) -> Output {
     Output { amount: Amount(units), lock: Lock::Address(owner(n)) }
 }
 
-/// A bond of `key(n)` for a validator.
+/// Returns a bond of `key(n)` for a validator.
 pub fn bond(n: u8, validator: PublicKey, units: u64) -> Output {
     Output { amount: Amount(units), lock: Lock::Bond { validator, owner: owner(n) } }
 }
 
-/// An unbonding output of `key(n)` that is left of a bond for a genesis validator.
+/// Returns an unbonding output of `key(n)` for a genesis validator.
 pub fn unbonding(n: u8, validator: u8, units: u64) -> Output {
     Output {
         amount: Amount(units),
@@ -66,7 +66,8 @@ pub fn unbonding(n: u8, validator: u8, units: u64) -> Output {
     }
 }
 
-/// `COINS` payment outputs, then `VALIDATORS` bonds: bond `n` is `n + 1` times `BOND`, owned by `key(100 + n)`.
+/// `COINS` payment outputs, then `VALIDATORS` bonds: bond `n` is `n + 1` times `BOND`, owned by
+/// `key(100 + n)`.
 pub fn genesis() -> Genesis {
     let coins = (0..COINS).map(|n| pay(n, COIN));
     let bonds = (0..VALIDATORS).map(|n| bond(100 + n, validator_key(n).public(), BOND * (u64::from(n) + 1)));
@@ -81,9 +82,9 @@ pub struct Chain {
     pub genesis: Genesis,
     pub state: ChainState,
     pub utxos: BTreeMap<OutPoint, Utxo>,
-    /// What the next block may close the epoch with.
+    /// Seals available to the next block.
     pub seals: Vec<Arc<Seal>>,
-    /// What it may take along.
+    /// Evidence available to the next block.
     pub evidence: Vec<Arc<Evidence>>,
 }
 
@@ -98,23 +99,23 @@ impl Chain {
         Self { genesis, state, utxos, seals: Vec::new(), evidence: Vec::new() }
     }
 
-    /// The outpoint of genesis coin `n`.
+    /// Returns the outpoint of genesis coin `n`.
     pub fn coin(&self, n: u8) -> OutPoint {
         genesis_output(&self.genesis.hash(), n.into())
     }
 
-    /// The outpoint of genesis bond `n`.
+    /// Returns the outpoint of genesis bond `n`.
     pub fn bond(&self, n: u8) -> OutPoint {
         self.coin(COINS + n)
     }
 
-    /// An input with the amount that the UTXO set has for it, or that of a coin if it is not there.
+    /// Returns an input with its amount from the UTXO set, defaulting to that of a coin.
     pub fn input(&self, outpoint: OutPoint) -> Input {
         let amount = self.utxos.get(&outpoint).map_or(Amount(COIN), |utxo| utxo.output.amount);
         Input { outpoint, amount }
     }
 
-    /// Signs a body without a memo whose inputs state the right amounts.
+    /// Signs a transaction with correct input amounts and no memo.
     pub fn sign(&self, inputs: &[OutPoint], outputs: &[Output], keys: &[&SecretKey]) -> Transaction {
         self.sign_inputs(inputs.iter().map(|outpoint| self.input(*outpoint)).collect(), outputs, keys)
     }
@@ -125,25 +126,25 @@ impl Chain {
         Transaction::sign(body, keys, &self.genesis.hash())
     }
 
-    /// Coin `n` paid to `key(to)` whole, except for the fee.
+    /// Returns a payment of coin `n`, minus the fee, to `key(to)`.
     pub fn payment(&self, n: u8, to: u8) -> Transaction {
         self.sign(&[self.coin(n)], &[pay(to, COIN - FEE)], &[&key(n)])
     }
 
-    /// Judges one transaction at the next height.
+    /// Validates one transaction at the next height.
     pub fn check(&self, transaction: &Transaction) -> Result<Transfer, TransactionError> {
         self.check_at(transaction, self.state.height.next())
     }
 
-    /// Judges one transaction at a height.
+    /// Validates one transaction at a height.
     pub fn check_at(&self, transaction: &Transaction, next: Height) -> Result<Transfer, TransactionError> {
         let state = ChainState { height: Height(next.0 - 1), ..self.state.clone() };
         let find = |outpoint: &OutPoint| Ok(self.utxos.get(outpoint).copied());
         check_transfer(transaction, &state, &self.genesis.params, find).unwrap()
     }
 
-    /// A commit of the last block by the given validators; none before the first block. The
-    /// ledger does not look at signatures.
+    /// Returns a commit of the last block by the given validators; `None` before the first block.
+    /// The ledger does not look at signatures.
     pub fn parent_commit(&self, present: &[u16]) -> Option<Commit> {
         let signatures =
             present.iter().map(|&validator| CommitSignature { validator, signature: Signature([0; 64]) }).collect();
@@ -155,17 +156,17 @@ impl Chain {
         })
     }
 
-    /// The next block, with the precommits of all validators below it.
+    /// Builds the next block, with all validators in its parent commit.
     pub fn build(&self, transactions: &[Transaction]) -> (Block, BlockDelta) {
         self.build_with(transactions, &[0, 1, 2])
     }
 
-    /// The next block, with the precommits of some validators below it.
+    /// Builds the next block, with `present` in its parent commit.
     pub fn build_with(&self, transactions: &[Transaction], present: &[u16]) -> (Block, BlockDelta) {
         self.build_at(self.state.time_ms + 1_000, transactions, present)
     }
 
-    /// The same at a time, or at the earliest that the block may have.
+    /// Builds the next block at `time_ms`, or at the earliest allowed time if that is later.
     pub fn build_at(&self, time_ms: u64, transactions: &[Transaction], present: &[u16]) -> (Block, BlockDelta) {
         let transactions: Vec<_> = transactions.iter().cloned().map(Arc::new).collect();
         let proposer = self.state.validators.members()[0].key;
@@ -178,12 +179,12 @@ impl Chain {
         build_block(&self.state, &self.genesis.params, &self.utxos, time_ms, proposer, parts).unwrap()
     }
 
-    /// Judges a block.
+    /// Validates a block.
     pub fn judge(&self, block: &Block) -> Result<BlockDelta, BlockError> {
         apply_block(&self.state, &self.genesis.params, &self.utxos, block).unwrap()
     }
 
-    /// Puts the effect of a block on top.
+    /// Applies a block's effect.
     pub fn advance(&mut self, delta: &BlockDelta) {
         for (outpoint, utxo) in &delta.spent {
             assert_eq!(self.utxos.remove(outpoint).as_ref(), Some(utxo));
@@ -194,7 +195,7 @@ impl Chain {
         self.state = delta.state.clone();
     }
 
-    /// Builds, judges and puts on top the block of these transactions.
+    /// Builds, validates and applies a block of these transactions.
     pub fn grow(&mut self, transactions: &[Transaction]) -> BlockDelta {
         let (block, built) = self.build(transactions);
         let judged = self.judge(&block).unwrap();
@@ -203,36 +204,37 @@ impl Chain {
         judged
     }
 
-    /// The hash of the whole set, from scratch.
+    /// Returns the hash of the whole set, from scratch.
     pub fn utxo_set_from_scratch(&self) -> UtxoSetHash {
         utxo_set_of(self.utxos.iter().map(|(outpoint, utxo)| (*outpoint, *utxo)))
     }
 
-    /// All money: the sum of the whole set, and the rewards that are due.
+    /// Returns the sum of all unspent outputs and unpaid rewards.
     pub fn total(&self) -> Amount {
         let unspent = Amount::checked_sum(self.utxos.values().map(|utxo| utxo.output.amount)).unwrap();
         unspent.checked_add(self.state.rewards_due()).unwrap()
     }
 }
 
-/// The hash of a UTXO set with these entries.
+/// Returns the hash of a UTXO set with these entries.
 pub fn utxo_set_of(entries: impl IntoIterator<Item = (OutPoint, Utxo)>) -> UtxoSetHash {
     UtxoSetHash::default().after(&entries.into_iter().collect::<Vec<_>>(), &[])
 }
 
-/// An input that spends the first output of a transaction.
+/// Returns an input that spends the first output of a transaction.
 pub fn first_output(parent: &Transaction) -> Input {
     Input { outpoint: OutPoint { txid: parent.txid(), index: 0 }, amount: parent.body.outputs[0].amount }
 }
 
-/// A chain with money for two more bonds. Of the four blocks of an epoch the third ends it, and the fourth may close it.
+/// Returns a chain with four-block epochs and money for two more bonds. Sealing starts after the
+/// third block, and the fourth may close the epoch.
 pub fn short_epochs() -> Chain {
     let mut genesis = genesis();
     genesis.outputs.push(pay(0, 2 * BOND));
     Chain::of(genesis)
 }
 
-/// A chain whose next block may close the first epoch.
+/// Returns a chain whose next block may close the first epoch.
 pub fn sealing() -> Chain {
     let mut chain = short_epochs();
     (0..3).for_each(|_| _ = chain.grow(&[]));
@@ -245,13 +247,13 @@ pub fn validator_keys(chain: &Chain) -> Vec<SecretKey> {
     chain.state.validators.members().iter().map(|member| validator_key(of(member.key) as u8)).collect()
 }
 
-/// Seals of all validators, each with these transactions.
+/// Returns the seals of all validators, each with these transactions.
 pub fn seals(chain: &Chain, txids: &[Txid]) -> Vec<Arc<Seal>> {
     let seal = |key: SecretKey| Seal::sign(chain.state.epoch, txids.to_vec(), &key, &chain.genesis.hash());
     validator_keys(chain).into_iter().map(seal).map(Arc::new).collect()
 }
 
-/// Ordinary blocks until the epoch can be closed, then the block that closes it.
+/// Appends ordinary blocks until the epoch can close, then the closing block.
 pub fn next_epoch(chain: &mut Chain, transactions: &[Transaction]) {
     let ended = chain.state.epoch;
     chain.grow(transactions);
@@ -264,13 +266,13 @@ pub fn next_epoch(chain: &mut Chain, transactions: &[Transaction]) {
     assert_eq!(chain.state.epoch, ended.next());
 }
 
-/// The units of each output of the coinbase that a block made.
+/// Returns the units of each output of the coinbase that a block made.
 pub fn rewards(delta: &BlockDelta) -> Vec<u64> {
     let made = delta.created.iter().filter(|(outpoint, _)| outpoint.txid == delta.coinbase);
     made.map(|(_, utxo)| utxo.output.amount.units()).collect()
 }
 
-/// Two blocks on top of genesis, and the valid third one.
+/// Returns two blocks on top of genesis, and the valid third one.
 pub fn third() -> (Chain, Block) {
     let mut chain = Chain::new();
     chain.grow(&[chain.payment(0, 1)]);
@@ -279,7 +281,7 @@ pub fn third() -> (Chain, Block) {
     (chain, block)
 }
 
-/// What is said of that third block after a change.
+/// Returns the error for the third block after `change`.
 pub fn refusal_of_third(change: impl FnOnce(&mut Block)) -> BlockError {
     let (chain, mut block) = third();
     assert!(chain.judge(&block).is_ok());

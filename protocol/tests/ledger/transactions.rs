@@ -20,7 +20,7 @@ fn refusal(chain: &Chain, transaction: &Transaction) -> TransactionError {
     chain.check(transaction).unwrap_err()
 }
 
-/// L-1
+/// Covers the definition of a txid (L-1).
 #[test]
 fn signatures_do_not_change_the_txid() {
     let chain = Chain::new();
@@ -44,7 +44,7 @@ fn a_payment_is_valid_and_its_fee_and_size_are_known() {
     assert_eq!(transfer.spent, [(chain.coin(0), chain.utxos[&chain.coin(0)])]);
 }
 
-/// L-2
+/// Covers transaction form and size (L-2).
 #[test]
 fn a_transaction_without_inputs_is_refused() {
     let chain = Chain::new();
@@ -52,7 +52,7 @@ fn a_transaction_without_inputs_is_refused() {
     assert_eq!(refusal(&chain, &empty), TransactionError::InputCount(0));
 }
 
-/// L-2
+/// Covers transaction form and size (L-2).
 #[test]
 fn one_input_too_many_is_refused() {
     let chain = Chain::new();
@@ -63,7 +63,7 @@ fn one_input_too_many_is_refused() {
     assert_eq!(refusal(&chain, &more), TransactionError::InputCount(INPUTS_MAX + 1));
 }
 
-/// L-2
+/// Covers transaction form and size (L-2).
 #[test]
 fn the_number_of_outputs_is_bounded() {
     let chain = Chain::new();
@@ -73,7 +73,7 @@ fn the_number_of_outputs_is_bounded() {
     assert_eq!(refusal(&chain, &with(OUTPUTS_MAX + 1)), TransactionError::OutputCount(OUTPUTS_MAX + 1));
 }
 
-/// L-2
+/// Covers transaction form and size (L-2).
 #[test]
 fn a_memo_longer_than_its_bound_is_refused() {
     let chain = Chain::new();
@@ -90,7 +90,7 @@ fn a_memo_longer_than_its_bound_is_refused() {
     assert_eq!(refusal(&chain, &with(MEMO_BYTES_MAX + 1)), TransactionError::MemoTooLong(MEMO_BYTES_MAX + 1));
 }
 
-/// L-2
+/// Covers transaction form and size (L-2).
 #[test]
 fn a_transaction_larger_than_its_bound_is_refused() {
     let chain = Chain::new();
@@ -103,7 +103,7 @@ fn a_transaction_larger_than_its_bound_is_refused() {
     assert_eq!(refusal(&chain, &large), TransactionError::TooLong(bytes));
 }
 
-/// L-2
+/// Covers transaction form and size (L-2).
 #[test]
 fn the_input_of_a_coinbase_is_refused() {
     let chain = Chain::new();
@@ -111,7 +111,7 @@ fn the_input_of_a_coinbase_is_refused() {
     assert_eq!(refusal(&chain, &forged), TransactionError::CoinbaseInput { input: 1 });
 }
 
-/// L-2
+/// Covers transaction form and size (L-2).
 #[test]
 fn spending_an_output_twice_in_one_transaction_is_refused() {
     let chain = Chain::new();
@@ -120,7 +120,7 @@ fn spending_an_output_twice_in_one_transaction_is_refused() {
     assert_eq!(refusal(&chain, &twice), TransactionError::RepeatedInput(chain.coin(0)));
 }
 
-/// L-3
+/// Covers amount overflow (L-3).
 #[test]
 fn outputs_that_overflow_together_are_refused() {
     let chain = Chain::new();
@@ -128,7 +128,7 @@ fn outputs_that_overflow_together_are_refused() {
     assert_eq!(refusal(&chain, &huge), TransactionError::AmountOverflow);
 }
 
-/// L-3
+/// Covers amount overflow (L-3).
 #[test]
 fn inputs_that_overflow_together_are_refused() {
     let mut chain = Chain::new();
@@ -137,7 +137,7 @@ fn inputs_that_overflow_together_are_refused() {
     assert_eq!(refusal(&chain, &huge), TransactionError::AmountOverflow);
 }
 
-/// L-4
+/// Covers the dust limit (L-4).
 #[test]
 fn dust_is_refused() {
     let chain = Chain::new();
@@ -147,7 +147,7 @@ fn dust_is_refused() {
     assert_eq!(refusal(&chain, &with(DUST_UNITS - 1)), error);
 }
 
-/// L-5
+/// Covers fees (L-5).
 #[test]
 fn spending_more_than_there_is_is_refused() {
     let chain = Chain::new();
@@ -167,8 +167,8 @@ fn a_fee_that_is_too_low_is_found_without_the_utxo_set() {
     assert_eq!(greedy.body.fee(), None);
 }
 
-/// L-10: a node says that a coin of 50 TIME holds 2 TIME, or 90. Before inputs stated amounts, a payment of 1 TIME
-/// that was built on the first lie was valid and left 48 TIME to the fee.
+/// Regression test (L-10): a node reports a 50 TIME coin as 2 or 90 TIME. Before inputs stated
+/// amounts, a payment built on the first lie was valid and lost 48 TIME as a fee.
 #[test]
 fn an_input_that_states_another_amount_than_its_output_holds_is_refused() {
     let chain = Chain::new();
@@ -186,7 +186,7 @@ fn an_input_that_states_another_amount_than_its_output_holds_is_refused() {
     }
 }
 
-/// L-5
+/// Covers fees (L-5).
 #[test]
 fn a_small_transaction_pays_the_flat_fee() {
     let chain = Chain::new();
@@ -204,7 +204,7 @@ fn a_small_transaction_pays_the_flat_fee() {
     assert_eq!(refusal(&chain, &cheap), error);
 }
 
-/// L-5
+/// Covers fees (L-5).
 #[test]
 fn a_large_transaction_pays_for_its_bytes() {
     let mut chain = Chain::new();
@@ -222,7 +222,7 @@ fn a_large_transaction_pays_for_its_bytes() {
     );
 }
 
-/// L-5: 0.17 TIME once bought half a million outputs of dust, which every node has to keep.
+/// Regression test (L-5): 0.17 TIME bought half a million dust outputs, which every node must keep.
 #[test]
 fn outputs_beyond_the_number_of_inputs_have_a_price() {
     let chain = Chain::new();
@@ -242,7 +242,7 @@ fn outputs_beyond_the_number_of_inputs_have_a_price() {
     }
 }
 
-/// L-6
+/// Covers required signers (L-6).
 #[test]
 fn every_owner_must_sign_once() {
     let chain = Chain::new();
@@ -253,7 +253,7 @@ fn every_owner_must_sign_once() {
     assert_eq!(refusal(&chain, &missing), TransactionError::SignerMissing { input: 1, owner: owner(1) });
 }
 
-/// L-6
+/// Covers required signers (L-6).
 #[test]
 fn one_signature_is_enough_for_all_inputs_of_an_owner() {
     let mut chain = Chain::new();
@@ -262,7 +262,7 @@ fn one_signature_is_enough_for_all_inputs_of_an_owner() {
     assert_eq!(chain.check(&both).unwrap().spent.len(), 2);
 }
 
-/// L-6
+/// Covers required signers (L-6).
 #[test]
 fn a_signature_that_nobody_needs_is_refused() {
     let chain = Chain::new();
@@ -270,7 +270,7 @@ fn a_signature_that_nobody_needs_is_refused() {
     assert_eq!(refusal(&chain, &guest), TransactionError::SignerSuperfluous(key(1).public()));
 }
 
-/// L-6
+/// Covers required signers (L-6).
 #[test]
 fn signers_out_of_order_or_repeated_are_refused() {
     let chain = Chain::new();
@@ -283,8 +283,8 @@ fn signers_out_of_order_or_repeated_are_refused() {
     }
 }
 
-/// L-1. A payment without its signatures had the txid of the signed one. A validator that got it for a block held the block for invalid, and
-/// one faulty proposer could stop the chain.
+/// Regression test (L-1): a payment stripped of its signatures kept its txid. A validator that
+/// received it rejected the block, so one faulty proposer could halt the chain.
 #[test]
 fn a_transaction_with_other_signatures_than_those_of_its_signers_is_no_transaction() {
     let chain = Chain::new();

@@ -1,4 +1,4 @@
-//! Light clients on a chain whose validators change. Rules: T-1, T-5, T-6.
+//! Tests of light clients on a chain with changing validators (T-1, T-5, T-6).
 
 use crate::support::{BOND, Chain, FEE, VALIDATORS, bond, key, seals, short_epochs, unbonding, validator_key};
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::trust::{SignedHeader, TrustError, TrustedSet, trust_period_ms};
 use timecoin_protocol::validator::{Epoch, Round, Validator, ValidatorSet, Weight};
 
-/// A chain from genesis on, with what light clients are given of it.
+/// A chain from genesis, with the data served to light clients.
 pub struct History {
     pub chain: Chain,
-    /// The first header is that of height 1.
+    /// The headers, starting at height 1.
     pub headers: Vec<SignedHeader>,
     /// The coinbase of each block.
     pub coinbases: Vec<Txid>,
@@ -43,7 +43,7 @@ impl History {
         self.chain.seals.clear();
     }
 
-    /// The validators of genesis, as a client trusts them at first.
+    /// Returns the validators of genesis, as a client trusts them at first.
     pub fn genesis(&self) -> TrustedSet {
         TrustedSet::of_genesis(&self.chain.genesis)
     }
@@ -52,7 +52,7 @@ impl History {
         &self.headers[height - 1]
     }
 
-    /// Follows a header at the moment at which its block is made; nobody is too old then unless `trusted` is.
+    /// Follows a header at the time of its block, so that only `trusted` can have expired.
     fn follow(&self, trusted: &TrustedSet, signed: &SignedHeader) -> Result<TrustedSet, TrustError> {
         self.follow_at(trusted, signed, trusted.time_ms)
     }
@@ -66,7 +66,7 @@ fn all_keys() -> Vec<SecretKey> {
     (0..=VALIDATORS).map(validator_key).collect()
 }
 
-/// The header with precommits of those of `signers` whose keys are given.
+/// Returns the header with precommits by the members of `signers` whose keys are given.
 fn sign(
     chain: &Chain,
     header: Header,
@@ -100,7 +100,7 @@ fn join(chain: &Chain) -> Transaction {
     chain.sign(&[chain.bond(VALIDATORS)], &[bond(0, newcomer.public(), 2 * BOND - FEE)], &[&key(0), &newcomer])
 }
 
-/// Three epochs. From the third one on validators of `sixths` of the first weight are left, with a new one.
+/// Returns three epochs. From the third on, the `leavers` are gone and a new validator has joined.
 pub fn changing(leavers: &[u8]) -> History {
     let mut history = History::new();
     let mut transactions: Vec<_> = leavers.iter().map(|n| leave(&history.chain, *n)).collect();
@@ -143,14 +143,14 @@ fn exactly_a_third_of_the_trusted_weight_vouches_for_nothing_t_5() {
     let genesis = history.genesis();
     let too_few = TrustError::TooFewTrusted { found: Weight(2 * BOND), total: Weight(6 * BOND) };
     assert_eq!(history.follow(&genesis, history.at(9)), Err(too_few));
-    // The short way: a header in between, and the one that closes its epoch.
+    // An intermediate header and the one that closes its epoch bridge the gap.
     let between = history.follow(&genesis, history.at(5)).unwrap();
     let closed = history.follow(&between, history.at(8)).unwrap();
     assert_eq!(closed.epoch, Epoch(2));
     assert!(history.follow(&closed, history.at(9)).is_ok());
 }
 
-/// Somebody without a vote names whatever set suits it, old validators among it.
+/// A non-validator names an arbitrary set that includes trusted validators.
 #[test]
 fn validators_that_are_named_and_did_not_sign_vouch_for_nothing_t_5() {
     let history = changing(&[]);
@@ -177,7 +177,8 @@ fn the_trusted_epoch_needs_a_quorum_of_the_trusted_set_t_5() {
     assert!(matches!(error, TrustError::Commit(CommitError::NoQuorum { .. })), "{error:?}");
 }
 
-/// It names the validators of the epoch after, not those that signed it. Old validators could name any set as theirs.
+/// A closing header names the next epoch's validators, not its signers. Old validators could claim
+/// any set as theirs.
 #[test]
 fn a_closing_header_of_a_later_epoch_is_refused_t_5() {
     let history = changing(&[]);

@@ -1,6 +1,5 @@
-//! Fixed inputs and what must come out of them (`SPEC.md` H-4, G-1, L-1, B-6 to B-8): another
-//! implementation must find the same, and so must every later version of this one. A second one, in
-//! another language, has found the same.
+//! Golden vectors for the ledger (`SPEC.md` H-4, G-1, L-1, B-6 to B-8). Other implementations and
+//! later versions must reproduce them, as one in another language has.
 
 use crate::support::{BOND, COIN, Chain, FEE, key, pay, seals, short_epochs, unbonding};
 use timecoin_protocol::amount::Amount;
@@ -58,7 +57,7 @@ fn utxo_set(lines: &mut Vec<String>) {
     }
 }
 
-/// A payment with a memo, and a payment of its output.
+/// Returns a payment with a memo, and a payment of its output.
 fn payments(chain: &Chain) -> Vec<Transaction> {
     let outputs = vec![pay(1, COIN / 2), pay(0, COIN / 2 - FEE)];
     let body = TransactionBody {

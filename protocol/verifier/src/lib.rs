@@ -1,7 +1,8 @@
-//! Checks receipts (`SPEC.md` T-8) as a WebAssembly module without imports. `verifier.mjs` is the way to call it.
+//! A WebAssembly module without imports that verifies receipts (`SPEC.md` T-8). Call it through
+//! `verifier.mjs`.
 //!
-//! Texts pass through one buffer: the caller writes the question there, calls `verify` with its length, and reads an answer of the length that is
-//! returned. Nothing is kept between calls.
+//! The caller writes a request to a shared buffer and calls `verify` with its length. The response
+//! replaces it, and `verify` returns its length. No state is kept between calls.
 
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -13,7 +14,8 @@ use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::receipt::{Receipt, ReceiptNetwork};
 use timecoin_protocol::trust::Checkpoint;
 
-/// Size of the buffer, in bytes: the text of the largest receipt is 1.6 times as long as its bytes, and a genesis description may come with it.
+/// Size of the buffer, in bytes: the text of the largest receipt is 1.6 times as long as its bytes,
+/// and a genesis description may come with it.
 const BUFFER_BYTES: usize = 4 * RECEIPT_BYTES_MAX;
 
 static BUFFER: [AtomicU8; BUFFER_BYTES] = [const { AtomicU8::new(0) }; BUFFER_BYTES];
@@ -32,7 +34,8 @@ pub extern "C" fn capacity() -> usize {
     BUFFER_BYTES
 }
 
-/// Answers the question in the first `length` bytes of the buffer, and returns the length of the answer. See [`answer`].
+/// Handles the request in the first `length` bytes of the buffer, and returns the length of the
+/// response. See [`answer`].
 #[allow(unsafe_code, reason = "the attribute only names the function for JavaScript")]
 #[unsafe(no_mangle)]
 pub extern "C" fn verify(length: usize) -> usize {
@@ -47,11 +50,12 @@ pub extern "C" fn verify(length: usize) -> usize {
     answer.len().min(BUFFER_BYTES)
 }
 
-/// Answers a question: lines with the receipt, the genesis hash or the whole genesis description in hexadecimal, the time in milliseconds since 1970
-/// UTC, and any number of checkpoints.
+/// Handles a verification request. Its lines are the receipt, the genesis hash or description in
+/// hexadecimal, the time in milliseconds since 1970 UTC, and any number of checkpoints.
 ///
-/// The answer is `error` and a line with the reason, or `final` and lines with txid, height (empty if votes prove the payment), time in
-/// milliseconds, genesis hash, name of the network, memo in hexadecimal, and then amount in units, address and kind of lock of each output.
+/// The response is `error` and a line with the reason, or `final` and these lines: txid, height
+/// (empty for a proof by votes), time in milliseconds, genesis hash, network name, memo in
+/// hexadecimal, then each output's amount in units, address and kind of lock.
 #[must_use]
 pub fn answer(question: &str) -> String {
     judge(question).unwrap_or_else(|reason| format!("error\n{reason}"))
@@ -80,7 +84,8 @@ fn judge(question: &str) -> Result<String, String> {
     Ok(answer)
 }
 
-/// Returns the genesis description of the reader's network: his own, or that of the receipt if he knows its hash.
+/// Returns the reader's genesis description, or the receipt's if it matches the hash that the
+/// reader knows.
 fn known_genesis(found: &ReceiptNetwork, known: &str) -> Result<Genesis, String> {
     if let Ok(hash) = known.parse::<GenesisHash>() {
         return match found {

@@ -1,4 +1,4 @@
-//! The answers for the receipts of `protocol/tests/vectors/receipts.json`.
+//! Tests the verifier against `protocol/tests/vectors/receipts.json`.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic)]
 
 use serde_json::{Map, Value};

@@ -1,17 +1,18 @@
-//! Chance that can be repeated.
+//! Reproducible randomness.
 
-/// Numbers by SplitMix64: the same ones of a seed on every machine, and with every version of everything.
+/// A SplitMix64 generator, whose output is the same on every machine and with all dependency
+/// versions.
 #[derive(Debug)]
 pub struct Chance(u64);
 
 impl Chance {
-    /// Of this seed.
+    /// Creates a generator from a seed.
     #[must_use]
     pub const fn new(seed: u64) -> Self {
         Self(seed)
     }
 
-    /// A number below `range`.
+    /// Returns a random number below `range`.
     pub fn below(&mut self, range: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ self.0 >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);

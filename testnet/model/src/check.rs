@@ -1,4 +1,4 @@
-//! Running the checker, and what came of it.
+//! Runs the model checker and reports its results.
 
 use crate::clock::Limit;
 use crate::compose::{Composed, Parts};
@@ -8,51 +8,51 @@ use std::fmt;
 use std::hash::Hash;
 use std::time::{Duration, Instant};
 
-/// How long and how far a check may go.
+/// Resource limits of a check.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// Worker threads.
     pub threads: usize,
-    /// After this time the check ends, unfinished.
+    /// Time after which the check stops unfinished.
     pub time: Duration,
-    /// Whether to end at the first broken promise.
+    /// Whether to stop at the first violation.
     pub until_broken: bool,
 }
 
-/// A promise that was broken.
+/// A violated property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broken {
-    /// Which one.
+    /// Name of the property.
     pub property: &'static str,
-    /// The steps that lead there.
+    /// The counterexample.
     pub steps: Vec<String>,
 }
 
-/// What a check found.
+/// The result of a check.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
     /// Whether every state within the bounds was seen.
     pub exhaustive: bool,
-    /// Different states of the network; of a walk, all that it came by.
+    /// Number of distinct network states, or of states visited by walks.
     pub states: usize,
-    /// Steps between them.
+    /// Number of transitions.
     pub steps: usize,
-    /// Different states of a single node.
+    /// Number of distinct single-node states.
     pub local_states: usize,
-    /// Classes of those that nobody can tell apart.
+    /// Number of equivalence classes of single-node states.
     pub classes: usize,
-    /// The longest of the shortest ways to a state; of walks, the longest.
+    /// Maximum search depth, or the length of the longest walk.
     pub depth: usize,
-    /// How long it took.
+    /// Elapsed time.
     pub time: Duration,
-    /// Promises that were broken, with the shortest way to it that was found.
+    /// Violated properties, each with the shortest counterexample found.
     pub broken: Vec<Broken>,
-    /// What should be possible, and was not found to be.
+    /// Reachability properties for which no example was found.
     pub impossible: Vec<&'static str>,
 }
 
 impl Outcome {
-    /// Whether everything holds, everything can happen, and nothing was left out.
+    /// Returns whether the search was exhaustive and all safety and reachability properties hold.
     #[must_use]
     pub fn is_proof(&self) -> bool {
         self.exhaustive && self.broken.is_empty() && self.impossible.is_empty()
@@ -85,29 +85,30 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// What is broken once the time is up, and no promise of any network: so a checker ends although states wait.
+/// A pseudo-property that fails at the time limit, to stop the checker early.
 pub const IN_TIME: &str = "the time is not up";
 
-/// What can be checked.
+/// A model that can be checked.
 pub trait Network: Model + Send + Sync + 'static {
-    /// What a step is, in words.
+    /// Describes a step.
     fn describe(&self, step: &Self::Action) -> String;
-    /// How many local states were made.
+    /// Returns the number of local states created.
     fn local_count(&self) -> usize;
-    /// Of how many classes they are; each is its own, if it is not said.
+    /// Returns the number of equivalence classes. Defaults to one per local state.
     fn class_count(&self) -> usize {
         self.local_count()
     }
-    /// How long it may take.
+    /// Returns the time limit.
     fn limit(&self) -> &Limit;
 }
 
-/// Visits every state that `host` can bring about, breadth first.
+/// Visits every reachable state of `host`, breadth first.
 pub fn check<H: Host>(host: H, limits: Limits) -> Outcome {
     visit(Product::new(host).ending_after(limits.time), limits)
 }
 
-/// The same, of nodes that are computed one by one first; see [`compose`](crate::compose).
+/// Visits every reachable state, after exploring each node separately; see
+/// [`compose`](crate::compose).
 pub fn check_composed<H: Parts>(host: H, limits: Limits) -> Outcome {
     let began = Instant::now();
     match Composed::new(host, Limit::after(Some(limits.time))) {

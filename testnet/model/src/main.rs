@@ -15,7 +15,7 @@ struct Args {
     /// Worker threads.
     #[arg(long, global = true, default_value_t = 2)]
     threads: usize,
-    /// Longest that the check may take, in seconds.
+    /// Time limit, in seconds.
     #[arg(long, global = true, default_value_t = 3_600)]
     seconds: u64,
     #[command(subcommand)]
@@ -29,7 +29,7 @@ enum What {
         /// Highest round that can begin.
         #[arg(long, default_value_t = 1)]
         rounds: u32,
-        /// Crashes in all.
+        /// Maximum total number of crashes.
         #[arg(long, default_value_t = 1)]
         crashes: u8,
         /// Round in which the faulty validator proposes.
@@ -44,28 +44,28 @@ enum What {
     },
     /// Payments and the end of an epoch: three honest validators and a faulty one.
     Payments {
-        /// What has happened before.
+        /// The state to start from.
         #[arg(long, value_enum, default_value_t = Begin::Genesis)]
         begin: Begin,
-        /// How many payments there are: one, or two that exclude each other.
+        /// Number of payments: one, or two that conflict.
         #[arg(long, default_value_t = 2)]
         payments: usize,
-        /// The highest block that is agreed on; 2 end the first epoch.
+        /// Highest block to decide; 2 ends the first epoch.
         #[arg(long, default_value_t = 0)]
         blocks: u64,
         /// The highest round of a height.
         #[arg(long, default_value_t = 0)]
         rounds: u32,
-        /// Crashes in all.
+        /// Maximum total number of crashes.
         #[arg(long, default_value_t = 0)]
         crashes: u8,
-        /// Votes come again, and of other epochs.
+        /// Also deliver repeated votes and votes of other epochs.
         #[arg(long)]
         noise: bool,
-        /// Tell states of a validator apart also where they differ only in what has no influence.
+        /// Distinguish validator states that differ only in irrelevant details.
         #[arg(long)]
         exact: bool,
-        /// Walk at random from this seed in place of visiting all.
+        /// Run random walks from this seed instead of an exhaustive search.
         #[arg(long)]
         walk: Option<u64>,
     },

@@ -2,7 +2,7 @@
 
 use std::hash::{Hash, Hasher};
 
-/// Takes a value by [`Hash`] and hashes it with BLAKE3.
+/// A hasher that feeds [`Hash`] output to BLAKE3.
 #[derive(Debug, Default)]
 pub struct Printer(Vec<u8>);
 

@@ -1,10 +1,9 @@
-//! Networks of honest nodes as a [`stateright::Model`]: a state says where each node is.
+//! A network of honest nodes as a [`stateright::Model`].
 //!
-//! A node's local state is made once, by its [`Host`], and known by a number from then on; so are the
-//! local states that it can go to next, given what the others have said. States of the network are
-//! short lists of numbers, and each step of a state machine is computed once, however many states of
-//! the network it is part of. This changes nothing about what is explored: equal local states have
-//! equal futures, since machines are deterministic and get nothing but what the others said.
+//! Each local state is created once by its [`Host`] and then referred to by id, so a network state
+//! is a short list of ids. Transitions are cached by local state and available messages. This does
+//! not change what is explored, because the machines are deterministic and messages are their only
+//! input from other nodes.
 
 use crate::check::Network;
 use crate::clock::Limit;
@@ -15,33 +14,33 @@ use std::hash::Hash;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-/// What every honest node runs, and what can happen to it.
+/// The state machine of an honest node, and its possible moves.
 ///
-/// Messages are never taken back: what was said once can be heard at any later time, in any order, or
-/// never. So loss, delay, reordering and repetition need no steps of their own.
+/// A sent message may be delivered at any later time, or never. Loss, delay, reordering and
+/// duplication therefore need no steps of their own.
 pub trait Host: Sized + Send + Sync + 'static {
-    /// All that one node is: its machines, its disk, what it has said.
+    /// A node's complete state: machines, disk and sent messages.
     type Local: Clone + Eq + Hash + Debug + Send + Sync;
-    /// Something a node says to all others.
+    /// A broadcast message.
     type Message: Clone + Ord + Hash + Debug + Send + Sync;
 
-    /// The honest nodes at the beginning.
+    /// Returns the initial states of the honest nodes.
     fn first(&self) -> Vec<Self::Local>;
-    /// All that has left a node.
+    /// Returns all messages that a node has sent.
     fn said<'a>(&self, local: &'a Self::Local) -> &'a BTreeSet<Self::Message>;
-    /// Everything that can happen next to a node, with what it is called, when `heard` is all that the
-    /// others have said.
+    /// Returns a node's named successor states, given that the others have sent `heard`.
     fn moves(&self, local: &Self::Local, heard: &BTreeSet<Self::Message>) -> Vec<(String, Self::Local)>;
-    /// Whether the bounds of the whole network, such as the number of crashes, allow this state.
+    /// Returns whether the bounds of the whole network, such as the number of crashes, allow this
+    /// state.
     fn is_within(&self, locals: &[Arc<Self::Local>]) -> bool;
-    /// What must always hold, and what must be possible.
+    /// Returns the safety and reachability properties.
     fn properties() -> Vec<Property<Product<Self>>>;
 }
 
-/// Number of a local state, of a set of messages, or of a name.
+/// Id of a local state, a message set or a name.
 type Id = u32;
 
-/// Values, each with a number.
+/// Assigns ids to values.
 #[derive(Debug)]
 struct Numbered<T> {
     ids: HashMap<Arc<T>, Id>,
@@ -69,10 +68,10 @@ impl<T: Eq + Hash> Numbered<T> {
     }
 }
 
-/// Where a node can go, each with its name.
+/// A node's successor states, with the names of their moves.
 type Moves = Arc<[(Id, Id)]>;
 
-/// Where each honest node is.
+/// The local state id of each honest node.
 pub type State = Vec<Id>;
 
 /// A step of one node.
@@ -86,11 +85,11 @@ pub struct Step {
 #[derive(Debug)]
 struct Tables<H: Host> {
     locals: Numbered<H::Local>,
-    /// What each local state has said.
+    /// The sent messages of each local state.
     said: Vec<Id>,
     messages: Numbered<BTreeSet<H::Message>>,
     names: Numbered<String>,
-    /// By local state and what each other node has said: where it can go, and by what.
+    /// Cached moves, by local state and the other nodes' sent messages.
     moves: HashMap<(Id, Vec<Id>), Moves>,
 }
 
@@ -115,29 +114,29 @@ impl<H: Host> Tables<H> {
 }
 
 impl<H: Host> Product<H> {
-    /// A network of what `host` runs.
+    /// Creates a network of `host`'s nodes.
     pub fn new(host: H) -> Self {
         Self { host, tables: RwLock::new(Tables::new()), limit: Limit::after(None) }
     }
 
-    /// Ends everything after this time.
+    /// Sets a time limit.
     #[must_use]
     pub fn ending_after(mut self, time: Duration) -> Self {
         self.limit = Limit::after(Some(time));
         self
     }
 
-    /// Forgets all local states, to make room: numbers of before mean nothing any more.
+    /// Drops all local states to free memory, invalidating their ids.
     pub fn forget(&self) {
         *self.tables.write().unwrap_or_else(PoisonError::into_inner) = Tables::new();
     }
 
-    /// What the nodes run.
+    /// Returns the host.
     pub const fn host(&self) -> &H {
         &self.host
     }
 
-    /// The local states of all honest nodes.
+    /// Returns the local states of all honest nodes.
     #[must_use]
     pub fn locals(&self, state: &State) -> Vec<Arc<H::Local>> {
         let tables = self.tables.read().unwrap_or_else(PoisonError::into_inner);
@@ -162,7 +161,7 @@ impl<H: Host> Product<H> {
         numbered
     }
 
-    /// What can happen to one node.
+    /// Returns the possible steps of one node.
     #[must_use]
     pub fn steps(&self, state: &State, node: usize) -> Vec<Step> {
         if self.limit.is_over() {

@@ -1,4 +1,4 @@
-//! Random walks: deeper than a check of all states, and never exhaustive.
+//! Random walks, which go deeper than an exhaustive check but cover only some states.
 
 use crate::chance::Chance;
 use crate::check::{Broken, Limits, Network, Outcome};
@@ -6,13 +6,13 @@ use crate::product::{Host, Product, State, Step};
 use stateright::{Expectation, Model, Property};
 use std::time::Instant;
 
-/// No walk is longer.
+/// Maximum length of a walk.
 const STEPS_MAX: usize = 1_000;
-/// With more local states than this the tables are made anew: each holds a whole node.
+/// Number of local states at which the tables are cleared. Each state holds a whole node.
 const LOCAL_STATES_MAX: usize = 20_000;
 
-/// Walks at random from the start, again and again, until the time is up or, with
-/// [`Limits::until_broken`], a promise is broken. The same seed walks the same ways.
+/// Runs random walks from the initial state until the time is up or, with [`Limits::until_broken`],
+/// a property is violated. The seed determines the walks.
 pub fn walk<H: Host>(host: H, seed: u64, limits: Limits) -> Outcome {
     let began = Instant::now();
     let network = Product::new(host).ending_after(limits.time);
@@ -40,7 +40,7 @@ pub fn walk<H: Host>(host: H, seed: u64, limits: Limits) -> Outcome {
 
 struct Walker<'a, H: Host> {
     network: &'a Product<H>,
-    /// Promises that hold so far, and what was not seen yet.
+    /// Safety properties not yet violated, and reachability properties not yet met.
     open: Vec<&'a Property<Product<H>>>,
     chance: Chance,
     limits: Limits,
@@ -52,7 +52,7 @@ impl<H: Host> Walker<'_, H> {
         began.elapsed() >= self.limits.time || (self.limits.until_broken && !self.found.broken.is_empty())
     }
 
-    /// One walk, as far as it goes.
+    /// Runs one walk to completion.
     fn once(&mut self, began: Instant) {
         let Some(mut state) = self.network.init_states().pop() else { return };
         let mut way = Vec::new();
@@ -65,7 +65,7 @@ impl<H: Host> Walker<'_, H> {
         }
     }
 
-    /// One of the nodes, and one of its steps that stay within the bounds.
+    /// Picks a random node and one of its steps within the bounds.
     fn choose(&mut self, state: &State) -> Option<(Step, State)> {
         let mut nodes: Vec<usize> = (0..state.len()).collect();
         while !nodes.is_empty() {
@@ -82,7 +82,7 @@ impl<H: Host> Walker<'_, H> {
         None
     }
 
-    /// Which promises hold in a state.
+    /// Evaluates the open properties in a state.
     fn look(&mut self, state: &State, way: &[Step]) {
         self.found.states += 1;
         self.found.steps += usize::from(!way.is_empty());

@@ -1,15 +1,16 @@
-//! Block agreement within bounds small enough for every test run; `protocol/MODEL.md` has larger ones.
+//! Block agreement within bounds small enough for every test run; `protocol/MODEL.md` has
+//! larger ones.
 
 use std::time::Duration;
 use timecoin_model::agreement::{Agreeing, Bounds};
 use timecoin_model::check::{Limits, Outcome, check};
 use timecoin_model::walk::walk;
 
-/// A check that takes longer has seen only a part, and its test fails.
+/// A check that exceeds this time is incomplete, and fails its test.
 const LIMITS: Limits = Limits { threads: 2, time: Duration::from_secs(300), until_broken: false };
 const ONE_ROUND: Bounds = Bounds { weights: [1; 4], byzantine_turn: 0, rounds: 0, crashes: 1, noise: false };
 
-/// Everything was seen and holds.
+/// Asserts that the search was exhaustive and all properties hold.
 fn assert_holds(outcome: &Outcome) {
     assert!(outcome.exhaustive && outcome.broken.is_empty(), "{outcome}");
 }
@@ -27,13 +28,13 @@ fn one_round_is_safe_when_others_repeat_and_contradict_themselves_r_1_r_14() {
     assert_holds(&check(Agreeing::new(Bounds { crashes: 0, noise: true, ..ONE_ROUND }), LIMITS));
 }
 
-/// V-2: a quorum is more than two thirds, so two share someone honest even then.
+/// A quorum is strictly more than two thirds, so two quorums still share an honest validator (V-2).
 #[test]
 fn one_round_is_safe_when_exactly_a_third_is_faulty_v_2() {
     assert_holds(&check(Agreeing::new(Bounds { weights: [2, 1, 1, 2], crashes: 0, ..ONE_ROUND }), LIMITS));
 }
 
-/// Where every state is too much for a test run, walks go where they can in five seconds.
+/// An exhaustive check is too slow here, so this runs random walks for five seconds.
 #[test]
 fn walks_through_two_rounds_break_nothing_r_4_r_9() {
     let bounds = Bounds { byzantine_turn: 3, rounds: 1, ..ONE_ROUND };

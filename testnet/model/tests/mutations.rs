@@ -1,5 +1,5 @@
-//! Every rule that can be broken is broken, and the named check notices. `protocol/MUTATIONS.md` is the
-//! list; it is written anew with `TIMECOIN_WRITE_VECTORS=1`.
+//! Checks that each mutation is caught by its named check. `protocol/MUTATIONS.md` lists them, and
+//! `TIMECOIN_WRITE_VECTORS=1` regenerates it.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use clap::ValueEnum;
@@ -12,7 +12,7 @@ use timecoin_model::paying::{self, Begin, Paying};
 use timecoin_model::walk::walk;
 use timecoin_protocol::mutation::Mutation;
 
-/// A broken rule that is not found in this time is not found.
+/// A mutation that is not caught within this time counts as missed.
 const LIMITS: Limits = Limits { threads: 1, time: Duration::from_secs(120), until_broken: true };
 const SEED: u64 = 1;
 
@@ -30,16 +30,16 @@ const ONE_BLOCK: paying::Bounds = paying::Bounds { blocks: 1, ..PAYMENTS };
 const PRECOMMITTED: paying::Bounds = paying::Bounds { begin: Begin::Precommitted, blocks: 2, ..PAYMENTS };
 const COMMITTED: paying::Bounds = paying::Bounds { begin: Begin::Committed, ..PRECOMMITTED };
 
-/// How a broken rule is looked for.
+/// The search strategy for a mutation.
 #[derive(Clone, Copy)]
 enum Look {
-    /// At every state, breadth first.
+    /// Breadth-first search of the agreement model.
     Everywhere(Bounds),
-    /// On random walks.
+    /// Random walks in the agreement model.
     Walking(Bounds),
-    /// At every state of the payment model, breadth first.
+    /// Breadth-first search of the payment model.
     Paying(paying::Bounds),
-    /// At every state of the payment model, composed of validators that are computed one by one.
+    /// Compositional search of the payment model.
     Composed(paying::Bounds),
 }
 
@@ -67,7 +67,7 @@ impl Look {
     }
 }
 
-/// The rule that is broken and where it is looked for.
+/// Returns a mutation's rule and search strategy.
 const fn look(mutation: Mutation) -> (&'static str, Look) {
     match mutation {
         Mutation::QuorumOfTwoThirds => ("V-2", Look::Everywhere(A_THIRD)),
@@ -101,7 +101,7 @@ const fn look(mutation: Mutation) -> (&'static str, Look) {
     }
 }
 
-/// One test, since a broken rule is broken for the whole process.
+/// This is a single test because mutations are process-wide.
 #[test]
 fn every_broken_rule_is_noticed() {
     let mut table = String::new();

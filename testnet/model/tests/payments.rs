@@ -1,23 +1,25 @@
-//! Payments and the end of an epoch, within bounds small enough for every test run; `protocol/MODEL.md` has larger ones.
+//! Payments and the end of an epoch, within bounds small enough for every test run;
+//! `protocol/MODEL.md` has larger ones.
 
 use std::time::Duration;
 use timecoin_model::check::{Limits, Outcome, check, check_composed};
 use timecoin_model::paying::{Begin, Bounds, Paying};
 use timecoin_model::walk::walk;
 
-/// A check that takes longer has seen only a part, and its test fails.
+/// A check that exceeds this time is incomplete, and fails its test.
 const LIMITS: Limits = Limits { threads: 1, time: Duration::from_secs(600), until_broken: false };
 /// Two payments of one coin.
 const PAYMENTS: Bounds =
     Bounds { begin: Begin::Genesis, payments: 2, blocks: 0, rounds: 0, crashes: 0, noise: false, exact: false };
 
-/// Everything was seen and holds, and these paths are possible.
+/// Asserts that the search was exhaustive, all properties hold, and `possible` are reachable.
 fn assert_holds(outcome: &Outcome, possible: &[&str]) {
     assert!(outcome.exhaustive && outcome.broken.is_empty(), "{outcome}");
     assert!(possible.iter().all(|path| !outcome.impossible.contains(path)), "{outcome}");
 }
 
-/// F-1, F-3, F-4, F-7, D-1, D-13: in every order of events, with a faulty validator that votes for both, and a crash.
+/// Covers locks and votes (F-1, F-3, F-4, F-7) and durability (D-1, D-13) in every order of events,
+/// with a crash and a faulty validator that votes for both payments.
 #[test]
 fn a_double_spend_is_never_final_twice_f_1_f_4() {
     let outcome = check_composed(Paying::new(Bounds { crashes: 1, ..PAYMENTS }), LIMITS);
@@ -26,14 +28,14 @@ fn a_double_spend_is_never_final_twice_f_1_f_4() {
     assert_holds(&outcome, &["votes are split: neither can be final", "one that restarted votes"]);
 }
 
-/// F-3, F-4, D-1, D-13.
+/// Covers vote counting (F-3, F-4) and durability (D-1, D-13).
 #[test]
 fn one_payment_is_safe_in_every_order_of_events_and_through_a_crash_f_4() {
     let outcome = check_composed(Paying::new(Bounds { payments: 1, crashes: 1, ..PAYMENTS }), LIMITS);
     assert_holds(&outcome, &["the first payment is final", "one that restarted votes"]);
 }
 
-/// What is left out of the fingerprint of a validator has no influence: with all of it the same comes out.
+/// The exact and the reduced fingerprint produce the same result.
 #[test]
 fn what_has_no_influence_makes_no_difference() {
     for bounds in [Bounds { payments: 1, crashes: 1, ..PAYMENTS }, PAYMENTS] {
@@ -45,7 +47,7 @@ fn what_has_no_influence_makes_no_difference() {
     }
 }
 
-/// That classes stand for their members: the states of all validators, one by one, show the same.
+/// Checking individual states produces the same result as checking their classes.
 #[test]
 fn visiting_every_state_one_by_one_finds_the_same() {
     let bounds = Bounds { payments: 1, ..PAYMENTS };
@@ -55,8 +57,8 @@ fn visiting_every_state_one_by_one_finds_the_same() {
     assert_eq!(composed.impossible, one_by_one.impossible);
 }
 
-/// E-4, E-5, E-7, E-8: from where all have precommitted the first block and no payment has arrived, in every order of
-/// events. Two payments there, or a crash, are too much for a test run.
+/// Covers sealing, closing and the epoch change (E-4, E-5, E-7, E-8) in every order of events,
+/// starting after the first block's precommits. Two payments or a crash would be too slow here.
 #[test]
 fn nothing_final_is_lost_when_an_epoch_ends_e_8() {
     let bounds = Bounds { begin: Begin::Precommitted, payments: 1, blocks: 2, ..PAYMENTS };
@@ -71,7 +73,7 @@ fn a_block_settles_what_sampling_does_not_b_11() {
     assert_holds(&outcome, &["a block decides a payment that has no certificate (B-11)"]);
 }
 
-/// All of it together, which is too much for a test run: walks go where they can in four seconds.
+/// The full model is too large for a test, so this runs random walks for four seconds.
 #[test]
 fn walks_through_two_payments_a_crash_and_the_end_of_an_epoch_break_nothing() {
     let limits = Limits { time: Duration::from_secs(4), ..LIMITS };

@@ -1,4 +1,4 @@
-//! Attacks of strangers on nodes.
+//! Attacks that any outsider can run against a node.
 
 use super::liar::lie;
 use super::peer::{Peer, Target, Way, begin_handshakes, connect_from_afar};
@@ -17,49 +17,50 @@ use timecoin_protocol::wire::{BlocksRequest, Query};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 
-/// Something that a stranger can do to any node.
+/// An attack that needs no validator key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Attack {
-    /// Peers ask for blocks, and read no answer.
+    /// Peers request blocks and never read the responses.
     UnreadBlocks,
-    /// Peers ask for the votes of all payments in the pool, again and again.
+    /// Peers repeatedly request the votes for all payments in the pool.
     Certificates,
-    /// Peers send queries about as many payments as a query may name.
+    /// Peers send queries of the maximum size.
     Queries,
     /// Connections are opened and never used.
     SilentConnections,
-    /// Handshakes over QUIC are begun and never ended.
+    /// QUIC handshakes are started and never completed.
     Handshakes,
-    /// 300 peers of one subnet take every place.
+    /// 300 peers from one subnet take every slot.
     Identities,
-    /// Nodes claim blocks that they do not have, spread payments of money that never was, and name addresses where nobody answers.
+    /// Nodes claim blocks that they lack, gossip spends of nonexistent outputs, and advertise dead
+    /// addresses.
     Lies,
     /// Clients of JSON-RPC subscribe to everything, and read nothing.
     UnreadNews,
     /// Payments with as many signers as fit.
     Signers,
-    /// More payments than the pool has room for, at the least fee.
+    /// More minimum-fee payments than the pool can hold.
     FullPool,
     /// Peers surround a node that has just lost all connections.
     Eclipse,
-    /// Connections to all ports of a node that may have few files open.
+    /// Connections to all ports of a node with a low open-file limit.
     Files,
 }
 
-/// Pause of a stranger that was parted with.
+/// Delay before a disconnected attacker returns.
 const PAUSE: Duration = Duration::from_millis(500);
-/// Connections that are never used, for each node. With 128 of them nobody else got in once.
+/// Number of idle connections per node. 128 used to lock out all other peers.
 const SILENT: u8 = 200;
-/// Time after which a node has given them up, so that they are opened again.
+/// Time after which idle connections are reopened, since the node drops them.
 const SILENT_AGAIN: Duration = Duration::from_secs(4);
-/// Time from one handshake that never ends to the next.
+/// Interval between abandoned handshakes.
 const HANDSHAKE_INTERVAL: Duration = Duration::from_millis(4);
-/// How long a liar is connected.
+/// Time for which a lying peer stays connected.
 const LYING: Duration = Duration::from_secs(1);
-/// How long a client that reads nothing is subscribed. The node closes the subscription after 10 s.
+/// Time for which a stalled client stays subscribed. The node closes the subscription after 10 s.
 const SUBSCRIBED: Duration = Duration::from_secs(12);
-/// Connections to each port of a node that may have few files open.
+/// Number of connections to each port in the open-files attack.
 const FILES: usize = 300;
 /// Txids in a request for certificates.
 const ASKED_TXIDS: usize = 1_024;
@@ -67,7 +68,7 @@ const ASKED_TXIDS: usize = 1_024;
 const QUERY_TXIDS: usize = 4_096;
 
 impl Attack {
-    /// Attacks on nodes with the usual settings, all at once.
+    /// Attacks that target all nodes at once, with default settings.
     pub const ON_ALL: [Self; 9] = [
         Self::UnreadBlocks,
         Self::Certificates,
@@ -79,10 +80,10 @@ impl Attack {
         Self::UnreadNews,
         Self::Signers,
     ];
-    /// Attacks on one node that follows.
+    /// Attacks that target one follower.
     pub const ON_FOLLOWER: [Self; 2] = [Self::Eclipse, Self::Files];
 
-    /// Returns what happens, for people.
+    /// Returns a human-readable name.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -101,7 +102,7 @@ impl Attack {
         }
     }
 
-    /// Returns how many strangers attack each node.
+    /// Returns the number of attackers per node.
     const fn strangers(self) -> usize {
         match self {
             Self::SilentConnections | Self::Handshakes => 1,
@@ -110,11 +111,11 @@ impl Attack {
             Self::UnreadNews => 100,
             Self::Identities | Self::Eclipse => 300,
             Self::Files => 1,
-            Self::Signers | Self::FullPool => 0, // payments alone
+            Self::Signers | Self::FullPool => 0, // these send only payments
         }
     }
 
-    /// Returns how many payments strangers send in a second, to all nodes together.
+    /// Returns the attackers' total payments per second.
     pub const fn payments_per_second(self) -> usize {
         match self {
             Self::Signers => 10,
@@ -123,10 +124,10 @@ impl Attack {
         }
     }
 
-    /// Attacks these nodes until the strangers are dropped.
+    /// Attacks the targets until the result is dropped.
     ///
     /// # Errors
-    /// The system starts no more threads.
+    /// A thread could not be spawned.
     pub fn begin(self, targets: Vec<Target>) -> io::Result<Strangers> {
         Strangers::start(move |strangers| {
             for target in targets {
@@ -137,10 +138,10 @@ impl Attack {
         })
     }
 
-    /// What one stranger does: when the node parts with it, it comes back under another name.
+    /// Runs one attacker, which returns with a new identity whenever it is disconnected.
     async fn again_and_again(self, target: Target) {
         loop {
-            // An error means that the node, or the system, refuses.
+            // An error means that the node or the OS refused.
             let _ = Box::pin(self.once(&target)).await;
             tokio::time::sleep(PAUSE).await;
         }
@@ -172,7 +173,7 @@ impl Attack {
     }
 }
 
-/// Asks for the votes for what is in the pool.
+/// Requests the votes for the transactions in the pool.
 async fn ask_for_pool(target: &Target) -> io::Result<()> {
     let client = NodeClient::connect(&target.rpc).await.map_err(io::Error::other)?;
     let mut peer = Peer::new(target, Way::Afar, true).await?;
@@ -184,7 +185,7 @@ async fn ask_for_pool(target: &Target) -> io::Result<()> {
     Ok(())
 }
 
-/// Opens connections, and says nothing until the node has given them up.
+/// Opens connections and stays silent until the node drops them.
 async fn keep_silent(target: SocketAddr) {
     let mut silent = Vec::new();
     for host in 0..SILENT {
@@ -193,7 +194,7 @@ async fn keep_silent(target: SocketAddr) {
     tokio::time::sleep(SILENT_AGAIN).await;
 }
 
-/// Keeps connections to all ports open, more than the node can have.
+/// Holds more connections to all ports than the node has file descriptors.
 async fn take_all_files(target: &Target) {
     let mut silent = Vec::new();
     for _ in 0..FILES {
@@ -204,11 +205,11 @@ async fn take_all_files(target: &Target) {
     tokio::time::sleep(SILENT_AGAIN).await;
 }
 
-/// Subscribes by hand, since a real client reads.
+/// Subscribes over a raw socket, since a real client would read.
 async fn subscribe(url: &str) -> io::Result<TcpStream> {
     let address = url.trim_start_matches("ws://").trim_end_matches('/');
     let socket = TcpSocket::new_v4()?;
-    // Else the system reads ahead.
+    // Keep the OS from buffering much data.
     socket.set_recv_buffer_size(4_096)?;
     let mut stream = socket.connect(address.parse().map_err(io::Error::other)?).await?;
     let upgrade = format!(

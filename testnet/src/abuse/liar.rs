@@ -1,5 +1,5 @@
-//! A node that speaks the protocol, and lies: it claims blocks that it does not have, spreads payments of money that never was, and says that it can
-//! be reached where nobody answers.
+//! A lying peer. It claims blocks that it lacks, gossips spends of nonexistent outputs, and
+//! advertises dead addresses.
 
 use super::peer::{Target, door, over_tcp};
 use libp2p::identity::Keypair;
@@ -24,19 +24,19 @@ use tokio_util::sync::CancellationToken;
 
 /// Payments in one message.
 const PAYMENTS: u32 = 256;
-/// Time for which the node can try to reach a liar that has left.
+/// Time for which the dead addresses stay open after the liar has left.
 const NOWHERE: Duration = Duration::from_secs(30);
 
-/// Connects with a node, lies to it for a while, and leaves.
+/// Connects to a node, lies to it for a while, and leaves.
 ///
 /// # Errors
-/// The system refuses.
+/// An I/O error occurred.
 pub async fn lie(target: &Target, duration: Duration) -> io::Result<()> {
     let nowhere = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let mut config = NetworkConfig::new(target.genesis, Keypair::generate_ed25519());
     config.bootstrap = vec![over_tcp(door(target.tcp).await?).with(Protocol::P2p(target.peer))];
     config.external = vec![over_tcp(nowhere.local_addr()?)];
-    // The node tries to get there when the liar has left.
+    // The node dials these addresses after the liar has left.
     tokio::spawn(async move {
         tokio::time::sleep(NOWHERE).await;
         drop(nowhere);
@@ -52,7 +52,7 @@ pub async fn lie(target: &Target, duration: Duration) -> io::Result<()> {
             let lie = match event {
                 Event::PeerReady(_) => Command::Publish(Topic::Transactions, payments(&target.genesis)),
                 Event::Request { id, kind: RequestKind::Status, .. } => Command::Respond(id, encode(&claim())),
-                // Nothing else is answered, and no message is passed on.
+                // Ignore all other requests and forward nothing.
                 _ => continue,
             };
             let _ = commands.send(lie).await;
@@ -62,7 +62,7 @@ pub async fn lie(target: &Target, duration: Duration) -> io::Result<()> {
     Ok(())
 }
 
-/// Claims a height that nobody has reached.
+/// Returns a status that claims an unreached height.
 fn claim() -> StatusResponse {
     StatusResponse {
         tip: Height(1_000_000),
@@ -76,7 +76,7 @@ fn claim() -> StatusResponse {
     }
 }
 
-/// Returns well signed payments that spend what nobody has made.
+/// Returns correctly signed spends of nonexistent outputs.
 fn payments(genesis: &GenesisHash) -> Vec<u8> {
     let (key, unknown) = (SecretKey::from_seed(&rand::random()), Txid(rand::random()));
     let output = Output { amount: Amount(900_000), lock: Lock::Address(Owner::from(&key.public())) };

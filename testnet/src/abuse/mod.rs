@@ -1,7 +1,7 @@
-//! Strangers that attack a network of real nodes while it is paid with, and what must hold meanwhile.
+//! Attacks a network of real nodes under payment load, and checks that it keeps working.
 //!
-//! `attack` (what strangers do, by way of `peer`, a libp2p peer that follows no rule) beside the payments of
-//! [`load`](crate::load) → `report`. [`run`](run()) puts it together.
+//! [`run`](run()) runs each `attack` alongside payments from [`load`](crate::load), and produces a
+//! `report`. Attacks use `peer`, a libp2p peer that follows no rules.
 
 mod attack;
 mod liar;

@@ -1,4 +1,4 @@
-//! Payments of strangers: valid ones, which cost nodes as much as the rules allow.
+//! Attacker payments: valid, but as costly for nodes as the rules allow.
 
 use crate::endpoints::Endpoints;
 use crate::failure::Failure;
@@ -17,13 +17,13 @@ use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::ledger::fee_at;
 use timecoin_protocol::transaction::{Input, Lock, Output, Transaction, TransactionBody};
 
-/// Owners that fit one payment, each with an input and a signature.
+/// Number of owners that fit in one payment, each with an input and a signature.
 pub const SIGNERS: usize = 122;
 
-/// Payments that are ready to leave, in order of time.
+/// Signed payments, in sending order.
 pub type Payments = Vec<Params>;
 
-/// Makes payments that pay the least fee.
+/// Builds minimum-fee payments.
 ///
 /// # Errors
 /// A node does not answer, or the funded accounts are too poor.
@@ -65,7 +65,7 @@ pub async fn many_signers(
     payments.collect()
 }
 
-/// Returns the payment of one coin of each key to the first one.
+/// Returns a payment of one coin from each key to the first key.
 fn gather(coins: &[Input], keys: &[SecretKey], fee_rate: u64, genesis: &GenesisHash) -> Transaction {
     let sum: u64 = coins.iter().map(|coin| coin.amount.units()).sum();
     let fee = fee_at(fee_rate, TRANSACTION_BYTES_MAX, 0).units();
@@ -75,7 +75,7 @@ fn gather(coins: &[Input], keys: &[SecretKey], fee_rate: u64, genesis: &GenesisH
     Transaction::sign(body, &keys.iter().collect::<Vec<_>>(), genesis)
 }
 
-/// Sends payments evenly over a time, whatever the node says to them.
+/// Sends payments evenly over `duration`, ignoring the responses.
 pub async fn spend(client: Arc<NodeClient>, payments: Payments, duration: Duration) {
     let pause = duration / u32::try_from(payments.len().max(1)).unwrap_or(u32::MAX);
     let mut ticks = tokio::time::interval(pause.max(Duration::from_micros(1)));

@@ -1,4 +1,5 @@
-//! A libp2p peer that follows no rule: it asks what it likes, as often as it likes, and reads the answers or does not.
+//! A misbehaving libp2p peer. It sends arbitrary requests at any rate, and may leave responses
+//! unread.
 
 use crate::endpoints::{Endpoints, NodeEndpoints};
 use futures::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, StreamExt as _};
@@ -15,19 +16,19 @@ use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::wire::Topic;
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 
-/// Longest that a request may take; the same as at a node.
+/// Request timeout, the same as a node's.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Requests that a peer keeps on the way.
+/// Number of requests that a peer keeps in flight.
 const OPEN_MAX: usize = 32;
 /// Pause after a request that was refused.
 const REFUSED_PAUSE: Duration = Duration::from_millis(1);
 
-/// Where a node is attacked.
+/// The addresses of a node under attack.
 #[derive(Clone, Debug)]
 pub struct Target {
-    /// Where it takes connections over TCP.
+    /// Its TCP address for peers.
     pub tcp: SocketAddr,
-    /// Where it takes connections over QUIC.
+    /// Its QUIC address for peers.
     pub quic: SocketAddr,
     /// JSON-RPC over WebSocket.
     pub rpc: String,
@@ -45,7 +46,7 @@ impl Target {
         endpoints.nodes.iter().filter_map(|node| Self::of(node, endpoints.genesis_hash)).collect()
     }
 
-    /// Returns where a node of a network is attacked; none if it lacks one of its addresses.
+    /// Returns a node's addresses, or `None` if one is missing.
     pub fn of(node: &NodeEndpoints, genesis: GenesisHash) -> Option<Self> {
         let socket = |protocol: &str| {
             let port = node.addresses.iter().find_map(|address| {
@@ -68,10 +69,10 @@ impl Target {
     }
 }
 
-/// The way of a peer to a node.
+/// The route from a peer to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
-    /// Over TCP, from where everybody else on this machine is.
+    /// Over TCP, from the usual loopback address.
     Near,
     /// Over TCP, from another subnet.
     Afar,
@@ -98,25 +99,25 @@ fn over_quic(socket: SocketAddr) -> Multiaddr {
     Multiaddr::from(socket.ip()).with(Protocol::Udp(socket.port())).with(Protocol::QuicV1)
 }
 
-/// An address of this machine in another subnet than that of everybody else.
+/// Returns a loopback address in a separate subnet.
 const fn afar(host: u8) -> Ipv4Addr {
     Ipv4Addr::new(127, 0, 9, host)
 }
 
-/// Connects with a node from another subnet.
+/// Connects to a node from another subnet.
 ///
 /// # Errors
-/// The system refuses, or the node does.
+/// The OS or the node refuses the connection.
 pub async fn connect_from_afar(target: SocketAddr, host: u8) -> io::Result<TcpStream> {
     let socket = TcpSocket::new_v4()?;
     socket.bind((afar(host), 0).into())?;
     socket.connect(target).await
 }
 
-/// Returns an address that leads to a node, from another subnet.
+/// Returns the address of a proxy that connects to the node from another subnet.
 ///
 /// # Errors
-/// The system refuses.
+/// An I/O error occurred.
 pub async fn door(target: SocketAddr) -> io::Result<SocketAddr> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let address = listener.local_addr()?;
@@ -131,7 +132,7 @@ pub async fn door(target: SocketAddr) -> io::Result<SocketAddr> {
     Ok(address)
 }
 
-/// Returns an address from which packets reach a node, but none comes back.
+/// Returns the address of a proxy that forwards packets to the node and drops its replies.
 async fn one_way_door(target: SocketAddr) -> io::Result<SocketAddr> {
     let (near, far) = (UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await?, UdpSocket::bind((afar(1), 0)).await?);
     let address = near.local_addr()?;
@@ -147,10 +148,10 @@ async fn one_way_door(target: SocketAddr) -> io::Result<SocketAddr> {
     Ok(address)
 }
 
-/// Begins a handshake over QUIC in each interval, and ends none.
+/// Starts one QUIC handshake per interval, and completes none.
 ///
 /// # Errors
-/// The system refuses.
+/// An I/O error occurred.
 pub async fn begin_handshakes(target: &Target, interval: Duration) -> io::Result<()> {
     let address = over_quic(one_way_door(target.quic).await?);
     let mut swarm = SwarmBuilder::with_new_identity()
@@ -171,7 +172,7 @@ pub async fn begin_handshakes(target: &Target, interval: Duration) -> io::Result
     }
 }
 
-/// Writes requests as they are, and reads answers if it feels like it.
+/// A codec that writes raw requests and optionally reads responses.
 #[derive(Clone, Copy, Debug)]
 struct Raw {
     reads: bool,
@@ -229,7 +230,8 @@ struct Protocols {
     requests: request_response::Behaviour<Raw>,
 }
 
-/// Returns a gossipsub that takes places in the mesh and forwards nothing: no message gets a verdict.
+/// Returns a gossipsub that takes places in the mesh and forwards nothing: no message gets a
+/// verdict.
 fn silent_gossip(network: &str) -> io::Result<gossipsub::Behaviour> {
     let config = gossipsub::ConfigBuilder::default()
         .validation_mode(gossipsub::ValidationMode::Anonymous)
@@ -247,20 +249,20 @@ fn silent_gossip(network: &str) -> io::Result<gossipsub::Behaviour> {
     Ok(gossip)
 }
 
-/// The peer.
+/// A misbehaving peer.
 pub struct Peer {
     swarm: Swarm<Protocols>,
     node: PeerId,
     is_connected: bool,
-    /// Requests on the way.
+    /// Number of requests in flight.
     open: usize,
 }
 
 impl Peer {
-    /// Begins to connect with a node.
+    /// Starts connecting to a node.
     ///
     /// # Errors
-    /// The system refuses.
+    /// An I/O error occurred.
     pub async fn new(target: &Target, way: Way, reads: bool) -> io::Result<Self> {
         let network = network_name(&target.genesis);
         let protocol = StreamProtocol::try_from_owned(format!("{network}/requests")).map_err(io::Error::other)?;
@@ -296,7 +298,8 @@ impl Peer {
         self.open += 1;
     }
 
-    /// Keeps as many requests on the way as it can, until so many have ended or the node parts with it.
+    /// Keeps the maximum number of requests in flight, until `requests` have finished or the node
+    /// disconnects.
     pub async fn press(&mut self, kind: RequestKind, body: &[u8], requests: usize) {
         for _ in 0..requests {
             while self.open < OPEN_MAX {
@@ -311,18 +314,18 @@ impl Peer {
         }
     }
 
-    /// Stays until the node parts with it.
+    /// Waits until the node disconnects.
     pub async fn stay(&mut self) {
         while self.answer().await.is_some() {}
     }
 
-    /// Returns whether the node has not parted with it. A connection that is on the way counts.
+    /// Returns whether the peer is connected or still connecting.
     pub const fn is_connected(&self) -> bool {
         self.is_connected
     }
 
-    /// Waits for the end of a request: the answer, or none. Never ends if the peer does not read and the node keeps the
-    /// connection.
+    /// Waits for a request to finish and returns its response, if any. Never resolves if the peer
+    /// does not read and the connection stays open.
     pub async fn answer(&mut self) -> Option<Vec<u8>> {
         loop {
             match self.swarm.select_next_some().await {

@@ -6,45 +6,46 @@ use comfy_table::{Table, presets::UTF8_BORDERS_ONLY};
 use serde::Serialize;
 use std::fmt;
 
-/// Finality under attack, as a multiple of that without one.
+/// Maximum finality time under attack, as a multiple of the baseline.
 pub const SLOWDOWN_MAX: f64 = 2.0;
-/// Finality that is no violation whatever it was without an attack, in milliseconds: the attackers use the same processors, which may be slow.
+/// Finality time that always passes, in milliseconds. The attackers share the CPUs, which may be
+/// slow.
 const FINALITY_FREE_MS: f64 = 500.0;
-/// Memory of a node under attack, in bytes.
+/// Maximum memory of a node under attack, in bytes.
 pub const MEMORY_BYTES_MAX: u64 = 400 * 1024 * 1024;
-/// Longest that a newcomer waits for its first answer, in milliseconds.
+/// Maximum time until a new peer gets its first response, in milliseconds.
 pub const NEWCOMER_MS_MAX: f64 = 15_000.0;
 
-/// Payments, memory and a newcomer, during one attack.
+/// Measurements during one attack.
 #[derive(Clone, Debug, Serialize)]
 pub struct Row {
-    /// The attack; none for comparison.
+    /// The attack, or `None` for the baseline.
     pub attack: Option<Attack>,
     /// Finality of the payments.
     pub finality: Latency,
     /// Processor time of all nodes together; 100 is one core.
     pub nodes_cpu_percent: u64,
-    /// Processor time of this process: strangers, and whoever pays.
+    /// CPU use of this process, which runs the attackers and the load.
     pub strangers_cpu_percent: u64,
     /// Memory of the largest node, in bytes.
     pub memory_bytes_max: u64,
-    /// Time until a newcomer had its first answer, in milliseconds; none if it had none.
+    /// Time until a new peer got its first response, in milliseconds, if it got one.
     pub newcomer_ms: Option<f64>,
-    /// Payments that were lost, and the like.
+    /// Violations, such as lost payments.
     pub violations: Vec<String>,
 }
 
-/// All attacks.
+/// The results of all attacks.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
-    /// One for each, after one without an attack.
+    /// The baseline, then one row per attack.
     pub rows: Vec<Row>,
-    /// Everything that does not hold.
+    /// All violations.
     pub violations: Vec<String>,
 }
 
 impl Report {
-    /// Judges the rows, the first of which is the one without an attack.
+    /// Checks the rows against the limits. The first row is the baseline.
     #[must_use]
     pub fn new(rows: Vec<Row>) -> Self {
         let calm_ms = rows.first().map_or(0.0, |row| row.finality.p50_ms);

@@ -1,4 +1,4 @@
-//! One attack after the other, each beside the same payments.
+//! Runs the attacks in sequence, each under the same payment load.
 
 use super::attack::Attack;
 use super::money::{self, Payments, spend};
@@ -21,41 +21,41 @@ use timecoin_protocol::codec::encode;
 use timecoin_protocol::validator::{Height, Round};
 use timecoin_protocol::wire::StatusRequest;
 
-/// Longest that payments may take to settle after an attack.
+/// Time allowed for payments to settle after an attack.
 const SETTLE: Duration = Duration::from_secs(60);
-/// Longest that a newcomer waits for its first answer.
+/// Timeout for a new peer's first response.
 const NEWCOMER_TIMEOUT: Duration = Duration::from_secs(20);
-/// Payments a second before the first attack.
+/// Payments per second before the first attack.
 const FILLING_RATE: f64 = 1_000.0;
-/// Payments for which nodes have room when the pool is to be full.
+/// Setting that shrinks the pool for the full-pool attack.
 const SMALL_POOL: &str = "mempool.transactions_max=400";
-/// Fee of whoever pays while the pool is full, as a multiple of the least one.
+/// Honest fee during the full-pool attack, as a multiple of the minimum.
 const FULL_POOL_FEES: u64 = 16;
-/// Lets the follower lose its connections when it is told to.
+/// Setting that allows disconnecting the follower over RPC.
 const UNSAFE_METHODS: &str = "rpc.unsafe_methods=true";
-/// Files that the follower may have open.
+/// The follower's open-file limit.
 const FOLLOWER_FILES: u32 = 400;
 
-/// The length of the attacks, and the payments beside them.
+/// Attack duration and payment load.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Options {
-    /// Payments a second.
+    /// Payments per second.
     pub rate: f64,
-    /// Seconds of each attack.
+    /// Duration of each attack, in seconds.
     pub seconds: u64,
-    /// Decides which payments are made.
+    /// Seed for the payments.
     pub seed: u64,
 }
 
-/// Starts networks with `cluster`, attacks their nodes in every way that there is, one after the other, and measures payments, memory, and how long a
-/// newcomer waits.
+/// Starts networks from `cluster` and runs every attack in turn. Measures finality, memory and a
+/// new peer's wait.
 ///
 /// # Errors
-/// A node ends, or does not answer. What does not hold is in the report, not here.
+/// A node exits or does not answer. Violations are in the report instead.
 pub async fn run(cluster: &ClusterOptions, options: &Options) -> Result<Report, Failure> {
     open_files::allow_many();
     let mut nodes = Cluster::start(cluster).await?;
-    // Blocks that are worth asking for.
+    // Fill some blocks for the attackers to request.
     let filling = Options { rate: FILLING_RATE, ..*options };
     suffer(&mut nodes, &filling, &[None]).await?;
     let on_all: Vec<_> = [None].into_iter().chain(Attack::ON_ALL.map(Some)).collect();
@@ -73,7 +73,7 @@ pub async fn run(cluster: &ClusterOptions, options: &Options) -> Result<Report, 
     Ok(Report::new(rows))
 }
 
-/// Measures one attack after the other; none is for comparison.
+/// Measures each attack in turn. `None` measures the baseline.
 async fn suffer(cluster: &mut Cluster, options: &Options, attacks: &[Option<Attack>]) -> Result<Vec<Row>, Failure> {
     let endpoints = cluster.endpoints().clone();
     let rows = async {
@@ -117,14 +117,14 @@ async fn measure(
     let target = targets.first().cloned();
     let strangers = attack.map(|attack| attack.begin(targets)).transpose().map_err(Failure::Runtime)?;
     if attack == Some(Attack::Eclipse) {
-        // The strangers are there first.
+        // The attackers get to connect first.
         reconnect(clients).await?;
     }
     let duration = Duration::from_secs(options.seconds);
     let spending = clients.iter().zip(payments).map(|(client, payments)| spend(client.clone(), payments, duration));
     let way = if attack == Some(Attack::Handshakes) { Way::Quic } else { Way::Near };
     let amid = async {
-        // Without free files nobody can get in.
+        // No new peer can connect while file descriptors are exhausted.
         let patience = if attack == Some(Attack::Files) { duration } else { duration / 2 };
         tokio::time::sleep(patience).await;
         newcomer(&target?, way).await
@@ -152,7 +152,7 @@ async fn measure(
     })
 }
 
-/// Lets the last node lose all its connections, and waits until it has a new block.
+/// Drops all connections of the last node, and waits until it gets a new block.
 async fn reconnect(clients: &[Arc<NodeClient>]) -> Result<(), Failure> {
     let Some(client) = clients.last() else { return Ok(()) };
     for active in [false, true] {
@@ -171,7 +171,7 @@ async fn reconnect(clients: &[Arc<NodeClient>]) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Makes the payments of strangers; returns those for each node.
+/// Builds the attackers' payments for each node.
 async fn strangers_payments(
     clients: &[Arc<NodeClient>],
     endpoints: &Endpoints,
@@ -190,7 +190,7 @@ async fn strangers_payments(
     Ok(clients.iter().map(|_| payments.drain(..share.min(payments.len())).collect()).collect())
 }
 
-/// Returns how long it takes until a node answers somebody whom it has never seen, in milliseconds; none if it does not.
+/// Returns the time until a node answers a new peer, in milliseconds, or `None` on timeout.
 async fn newcomer(target: &Target, way: Way) -> Option<f64> {
     let none = Bitmap::default();
     let status = StatusRequest { tip: Height(0), round: Round(0), seals: none.clone(), evidence: none, voter: None };

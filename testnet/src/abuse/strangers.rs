@@ -1,4 +1,4 @@
-//! The threads on which strangers attack.
+//! The attackers' threads.
 
 use std::io;
 use std::thread;
@@ -7,8 +7,8 @@ use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
-/// Strangers that attack until this is dropped. They have a processor only when nobody else wants it: on the network that is attacked they would have
-/// machines of their own, and here they must not slow payments down by anything but what nodes do because of them.
+/// Attackers that run until this is dropped. Real attackers have their own machines, so these run
+/// at idle priority and slow payments only through the work they cause in nodes.
 #[derive(Debug)]
 pub struct Strangers {
     _stop: oneshot::Sender<()>,
@@ -18,7 +18,7 @@ impl Strangers {
     /// Starts the attackers that `begin` spawns.
     ///
     /// # Errors
-    /// The system starts no more threads.
+    /// A thread could not be spawned.
     pub fn start(begin: impl FnOnce(&mut JoinSet<()>) + Send + 'static) -> io::Result<Self> {
         let runtime =
             Builder::new_multi_thread().enable_all().on_thread_start(|| stand_back(BEHIND_EVERYBODY)).build()?;

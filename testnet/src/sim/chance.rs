@@ -1,4 +1,4 @@
-//! Chance, all of it from the seed.
+//! Seeded randomness.
 
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -30,19 +30,19 @@ impl Chance {
         bytes
     }
 
-    /// A number below `limit`; 0 if that is 0.
+    /// Returns a random number below `limit`, or 0 if `limit` is 0.
     pub fn below(&mut self, limit: u64) -> u64 {
         self.bits() % limit.max(1)
     }
 
-    /// A position in a list of `len`.
+    /// Returns a random index into a list of length `len`.
     pub fn index(&mut self, len: usize) -> usize {
         usize::try_from(self.below(u64::try_from(len).unwrap_or(1))).unwrap_or_default()
     }
 
-    /// Returns whether something of this probability happens.
+    /// Returns true with probability `share`.
     pub fn happens(&mut self, share: f64) -> bool {
-        // 2^-53 steps are fine for chances.
+        // A resolution of 2^-53 is enough.
         #[allow(clippy::cast_precision_loss)]
         let point = (self.bits() >> 11) as f64 / (1_u64 << 53) as f64;
         point < share

@@ -1,8 +1,7 @@
 //! The disk of a simulated node: it loses power, fills up, and forgets what was not synced.
 //!
-//! The databases and the journal write to its files ([`StorageBackend`]). A write is seen at once by whoever reads
-//! the file, as with the cache of an operating system; it is on the disk only after a sync. When
-//! the power fails, any part of the unsynced writes survives, each one up to any byte.
+//! Its files implement [`StorageBackend`]. As with an OS page cache, a write is visible at once but
+//! durable only after a sync. After a power failure, any prefix of each unsynced write may survive.
 
 use redb::StorageBackend;
 use std::io;
@@ -17,14 +16,14 @@ pub(super) enum FileName {
     Ledger,
 }
 
-/// The fate of writes that no sync has made durable.
+/// The fate of unsynced writes in a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Loss {
-    /// The process died, the machine did not: all of them are there.
+    /// All survive: only the process died.
     Nothing,
     /// All are gone.
     Everything,
-    /// Of each one nothing survives, or all, or all up to some byte.
+    /// Each survives fully, partly or not at all.
     Torn,
 }
 
@@ -34,7 +33,7 @@ enum Unsynced {
     Len(usize),
 }
 
-/// A file: what a sync made durable, what is written, and the difference, in order.
+/// A file's durable content, its current content, and the unsynced writes between them.
 #[derive(Clone, Debug, Default)]
 struct Image {
     durable: Vec<u8>,
@@ -45,7 +44,7 @@ struct Image {
 #[derive(Debug, Default)]
 struct State {
     images: [Image; 3],
-    /// Handles from before a restart are dead.
+    /// Restart counter, which invalidates older handles.
     incarnation: u64,
     /// Writes and syncs until the power fails.
     left: Option<u64>,
@@ -73,7 +72,7 @@ impl Disk {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Files for a process that starts now. Those of an earlier one fail from here on.
+    /// Opens the files for a new process, invalidating earlier handles.
     pub fn files(&self) -> Disks<File> {
         let mut state = self.state();
         state.incarnation += 1;
@@ -86,7 +85,7 @@ impl Disk {
         self.state().left = Some(operations);
     }
 
-    /// The power does not fail any more.
+    /// Cancels a scheduled power failure.
     pub fn keep_power(&self) {
         self.state().left = None;
     }
@@ -96,12 +95,12 @@ impl Disk {
         self.state().without_power
     }
 
-    /// The process is gone, and nothing it still holds can write.
+    /// Invalidates the handles of a dead process.
     pub fn detach(&self) {
         self.state().incarnation += 1;
     }
 
-    /// Power is back, or the process was only killed: what is left of unsynced writes.
+    /// Recovers from a crash, applying `loss` to the unsynced writes.
     pub fn recover(&self, loss: Loss, mut below: impl FnMut(u64) -> u64) {
         let mut state = self.state();
         state.incarnation += 1;
@@ -121,24 +120,24 @@ impl Disk {
         self.state().is_full
     }
 
-    /// A disk that says that it synced and did not, as a broken controller does. Nothing can be
-    /// safe on it; a checker must notice.
+    /// Makes syncs succeed without persisting anything, like a broken controller. The checks must
+    /// detect the resulting violations.
     pub fn forget_syncs(&self) {
         self.state().forgets_syncs = true;
     }
 
-    /// Syncs so far.
+    /// Returns the number of syncs so far.
     pub fn syncs(&self) -> u64 {
         self.state().syncs
     }
 
-    /// Returns whether everything written to a file is durable. Its length may not be: redb cuts off free
-    /// space after the sync of a commit.
+    /// Returns whether everything written to a file is durable. Its length may not be: redb cuts
+    /// off free space after the sync of a commit.
     pub fn is_synced(&self, name: FileName) -> bool {
         !self.state().images[name as usize].unsynced.iter().any(|change| matches!(change, Unsynced::Write(..)))
     }
 
-    /// Copies everything.
+    /// Copies all files.
     pub fn backup(&self) -> Backup {
         let state = self.state();
         let durable = |name: FileName| state.images[name as usize].durable.clone();
@@ -149,7 +148,7 @@ impl Disk {
         }
     }
 
-    /// Puts some files of a backup back.
+    /// Restores some files from a backup.
     pub fn restore(&self, backup: &Backup, files: &[FileName]) {
         let mut state = self.state();
         for name in files {
@@ -162,7 +161,7 @@ impl Disk {
         }
     }
 
-    /// Loses some files.
+    /// Deletes some files.
     pub fn lose(&self, files: &[FileName]) {
         let mut state = self.state();
         for name in files {
@@ -216,7 +215,7 @@ fn write(file: &mut Vec<u8>, at: usize, bytes: &[u8]) {
 }
 
 impl State {
-    /// One more write or sync; the one at which the power fails is among the unsynced ones.
+    /// Counts one write or sync towards the power failure. The failing operation stays unsynced.
     fn spend(&mut self) -> io::Result<()> {
         match &mut self.left {
             Some(0) => {
@@ -231,13 +230,14 @@ impl State {
         }
     }
 
-    /// Deterministic, and about every fourth.
+    /// Returns whether a full disk refuses this write. Deterministically true about one time in
+    /// four.
     fn is_refused(&self) -> bool {
         self.is_full && self.writes % 4 == 3
     }
 }
 
-/// A handle on one file, of one process.
+/// One process's handle to a file.
 #[derive(Clone, Debug)]
 pub(super) struct File {
     disk: Disk,

@@ -1,16 +1,15 @@
-//! Deterministic simulation: the real driver on the real store, in virtual time. One seed is one run.
+//! Deterministic simulation of the real driver and store in virtual time. A seed determines each
+//! run.
 //!
-//! The network delays, loses, overtakes, doubles and cuts; disks lose power between any two writes,
-//! tear what was not synced, fill up and become slow; processes are killed; validators lie. Each
-//! node is `Consensus` of `timecoin_node::driver` over `Store::open_on`, whose files are on a
-//! simulated disk; turns take what waits, as the driver's thread does, and what they give out
-//! leaves when the disk is done.
+//! The network delays, drops, reorders and duplicates messages, and partitions. Disks lose power,
+//! tear unsynced writes, fill up and slow down. Processes are killed, and validators lie. Each node
+//! is a `Consensus` from `timecoin_node::driver` over `Store::open_on` with a simulated disk. As in
+//! the real driver, a turn takes all waiting inputs, and its effects are released after the sync.
 //!
-//! Parts: [`Scenario`] (what a run is made of), `world` (the event queue: turns, messages, faults),
-//! `node` (a process and its disk), `disk`, `network`, `byzantine` (what a lying validator does),
-//! `workload` (payments and double spends), `checks` (what must hold after every step, and at the
-//! end), [`Report`], `trace`, [`seeds`] (many runs on all cores); [`regions`] are delays measured
-//! between places in the world; [`scale`] is a simulation of its own, of hundreds of validators.
+//! The parts are [`Scenario`] (parameters), `world` (the event queue), `node`, `disk`, `network`,
+//! `byzantine`, `workload` (payments), `checks` (invariants), [`Report`], `trace` and [`seeds`]
+//! (parallel runs). [`regions`] has measured network delays. [`scale`] is a separate simulation of
+//! hundreds of validators.
 
 mod byzantine;
 mod chance;
@@ -33,15 +32,15 @@ pub use report::{Fault, Invariant, Report, Violation};
 pub use scenario::{DiskFaults, NetworkFaults, Scenario};
 pub use trace::Print;
 
-/// Runs a scenario to its end.
+/// Runs a scenario to completion.
 ///
 /// # Errors
-/// The first [`Violation`] of something that must hold.
+/// The first [`Violation`] of an invariant.
 pub fn run(scenario: &Scenario) -> Result<Report, Violation> {
     world::World::new(scenario.clone(), None)?.run()
 }
 
-/// Likewise, and prints what happens.
+/// Runs a scenario and prints a trace of its events.
 ///
 /// # Errors
 /// As [`run`].

@@ -1,4 +1,4 @@
-//! What happens to a message on its way.
+//! The simulated network: delay, loss, duplication and partitions.
 
 use super::chance::Chance;
 use super::regions::{Region, Regions};
@@ -6,22 +6,22 @@ use super::report::{Fault, Report};
 use super::scenario::NetworkFaults;
 use timecoin_protocol::engine::Time;
 
-/// How much later than others a message may come, in milliseconds, at most.
+/// Maximum extra delay of a late message, in milliseconds.
 const LATE_MS_MAX: u64 = 400;
 
-/// A cut of the network in two.
+/// A partition of the network into two sides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Cut {
     /// Bit i set: node i is on the other side.
     pub side: u64,
     /// Whether the other side still hears this one.
     pub one_way: bool,
-    /// If the cut comes and goes: how long it stays either way, in milliseconds.
+    /// For a flapping partition, the time between changes, in milliseconds.
     pub flap_ms: Option<u64>,
 }
 
 impl Cut {
-    /// Draws a cut.
+    /// Draws a random partition.
     pub fn draw(chance: &mut Chance) -> Self {
         let side = chance.bits();
         match chance.below(3) {
@@ -31,7 +31,7 @@ impl Cut {
         }
     }
 
-    /// Kind of the fault.
+    /// Returns the kind of the fault.
     pub const fn fault(&self) -> Fault {
         match (self.flap_ms, self.one_way) {
             (Some(_), _) => Fault::Flapping,
@@ -56,7 +56,7 @@ pub(super) struct FaultyLinks {
     regions: Regions,
     places: Vec<Region>,
     pub cut: Option<Cut>,
-    /// Whether everything has healed: nothing is lost, late or doubled any more.
+    /// Whether all network faults have ended.
     pub healed: bool,
 }
 
@@ -69,7 +69,7 @@ impl FaultyLinks {
         Self { faults, regions, places, cut: None, healed: false }
     }
 
-    /// Returns when a message sent now arrives: never, once, or twice.
+    /// Returns the zero, one or two arrival times of a message sent now.
     pub fn arrivals(
         &self,
         now: Time,

@@ -1,5 +1,4 @@
-//! One simulated node: the driver's consensus on the real store, its disk, its clock, and what
-//! waits for its next turn.
+//! A simulated node: real consensus and storage, with a simulated disk, a clock and an inbox.
 
 use super::disk::Disk;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -25,13 +24,13 @@ pub(super) struct LocalClock {
 }
 
 impl LocalClock {
-    /// What it shows at a moment of the world.
+    /// Converts world time to local time.
     pub fn shows(&self, world: Time) -> Time {
         let since = world.micros_since(self.started);
         Time(world.0 + self.ahead_us + since * self.drift_ppm / 1_000_000)
     }
 
-    /// Returns the first moment of the world at which it shows `local` or later.
+    /// Returns the earliest world time at which the clock shows at least `local`.
     pub fn reaches(&self, local: Time) -> Time {
         let since = local.0.saturating_sub(self.started.0 + self.ahead_us);
         let mut world = Time(self.started.0 + since * 1_000_000 / (1_000_000 + self.drift_ppm));
@@ -42,14 +41,14 @@ impl LocalClock {
     }
 }
 
-/// What the journal told a node at its start.
+/// The state that a node read from its journal at startup.
 #[derive(Debug, Default)]
 pub(super) struct History {
     pub epoch: Epoch,
     pub height: Height,
     pub locks: BTreeMap<(Epoch, OutPoint), Txid>,
     pub block_votes: BTreeSet<(Height, Round, BlockPhase, Option<BlockHash>)>,
-    /// The process before stopped cleanly, and the log is not what it left, or the ledger lacks blocks.
+    /// Whether the log or ledger differs from what the previous clean stop left.
     pub lacks_what_was_left: bool,
 }
 
@@ -68,49 +67,50 @@ impl History {
     }
 }
 
-/// A process.
+/// A running process.
 #[derive(Debug)]
 struct Life {
     consensus: Consensus,
     reader: Arc<ChainReader>,
 }
 
-/// A node: what it is, what it has on its disk, and its process, if it runs.
+/// A node's identity, disk, and process if it is running.
 #[derive(Debug)]
 pub(super) struct Node {
     config: Config,
     pub disk: Disk,
     life: Option<Life>,
     pub clock: LocalClock,
-    /// How often it was started; names its process.
+    /// Number of starts, which identifies the current process.
     pub starts: u64,
-    /// How long a sync takes, in microseconds.
+    /// Duration of a sync, in microseconds.
     pub sync_us: u64,
-    /// What waits for its next turn.
+    /// Inputs for the next turn.
     pub inbox: VecDeque<Input>,
-    /// When its next turn is.
+    /// Time of the next turn.
     pub turn_at: Option<Time>,
-    /// Until when it waits for its disk.
+    /// Time until which it is blocked on the disk.
     pub busy_until: Time,
-    /// It dies when this many effects of its next turn have left.
+    /// Number of effects that its next turn releases before it crashes.
     pub dies_after: Option<usize>,
-    /// Its history was lost, or is an old one, or newer than its blocks: it may remember less than it said.
+    /// Whether its history was lost, rolled back, or is newer than its blocks, so that it may have
+    /// forgotten votes.
     pub is_set_back: bool,
-    /// Files of its were lost and are not made anew yet.
+    /// Whether it has lost files that are not yet recreated.
     pub is_bare: bool,
-    /// It takes any history for whole.
+    /// Whether it treats every history as complete.
     pub believes_all: bool,
-    /// It said that it is silent.
+    /// Whether it reported that signing is disabled.
     pub is_silent: bool,
-    /// How many other nodes there are.
+    /// Number of other nodes.
     pub peers: usize,
-    /// What a clean stop left in the log, until the next start.
+    /// The records left by a clean stop, kept until the next start.
     left: Option<Vec<Record>>,
     tidied_at: u64,
     tidied: u64,
 }
 
-/// What a turn did to the log and the ledger's file besides.
+/// Storage maintenance done after a turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tidied {
     Nothing,
@@ -121,7 +121,7 @@ pub(super) enum Tidied {
 impl Node {
     pub fn new(genesis: Arc<Genesis>, key: SecretKey, seed: [u8; 32]) -> Self {
         let disk = Disk::default();
-        // D-16: whoever makes the key makes its history.
+        // A new key comes with a complete history (D-16).
         let founded = create_history_on(disk.files().journal, key.public()).is_ok();
         debug_assert!(founded, "the disk is new");
         let config = Config { genesis, key: Some(key), tuning: Tuning::default(), past: Past::default(), seed };
@@ -155,17 +155,17 @@ impl Node {
         self.config.key.as_ref()
     }
 
-    /// Bytes and blocks that its log has grown by since it was compacted.
+    /// Returns the bytes and blocks added to the log since compaction.
     pub fn since_compaction(&self) -> (u64, u64) {
         self.life.as_ref().map(|life| life.consensus.since_compaction()).unwrap_or_default()
     }
 
-    /// Decoded blocks that it has in memory.
+    /// Returns the number of cached blocks.
     pub fn blocks_cached(&self) -> usize {
         self.life.as_ref().map_or(0, |life| life.reader.blocks_cached())
     }
 
-    /// The process ends, whatever it was at; nothing that it still holds reaches the disk.
+    /// Kills the process. None of its further writes reach the disk.
     pub fn kill(&mut self) {
         self.disk.detach();
         self.life = None;
@@ -173,7 +173,7 @@ impl Node {
         (self.turn_at, self.dies_after) = (None, None);
     }
 
-    /// Ends the process as `timed` ends when it is told to.
+    /// Stops the process cleanly, as `timed` does.
     pub fn stop(&mut self) -> Result<(), StoreError> {
         let Some(Life { consensus, reader }) = self.life.take() else { return Ok(()) };
         let live = consensus.engine().live_records();
@@ -184,7 +184,7 @@ impl Node {
         Ok(())
     }
 
-    /// Starts from what the disk holds, as `timed` does.
+    /// Starts the process from the disk, as `timed` does.
     pub fn start(&mut self, now: Time) -> Result<(Vec<Effect>, History), TurnError> {
         self.starts += 1;
         let mut config = self.config.clone();
@@ -209,7 +209,7 @@ impl Node {
         Ok((effects, history))
     }
 
-    /// One turn of the driver; gives what leaves once the disk is done.
+    /// Runs one turn, and returns the effects to release after the sync.
     pub fn turn(&mut self, now: Time, inputs: Vec<Input>) -> Result<Vec<Effect>, TurnError> {
         let now = self.clock.shows(now);
         match &mut self.life {
@@ -218,7 +218,7 @@ impl Node {
         }
     }
 
-    /// Compacts the log, or makes a checkpoint, every `blocks` blocks in turn.
+    /// Alternates between compaction and a checkpoint every `blocks` blocks.
     pub fn tidy(&mut self, blocks: u64) -> Result<Tidied, StoreError> {
         let height = self.height().0;
         let Some(life) = &mut self.life else { return Ok(Tidied::Nothing) };
@@ -234,17 +234,17 @@ impl Node {
         Ok(Tidied::Ledger)
     }
 
-    /// Returns when it wants a turn even if nothing comes, in the time of the world.
+    /// Returns the engine's next deadline, in world time.
     pub fn deadline(&self) -> Option<Time> {
         Some(self.clock.reaches(self.engine()?.deadline()?))
     }
 
-    /// Its engine, to read; none if it is down.
+    /// Returns the engine, or `None` if the node is down.
     pub fn engine(&self) -> Option<&Engine<timecoin_node::store::LedgerStore>> {
         Some(self.life.as_ref()?.consensus.engine())
     }
 
-    /// Returns whether it runs and nothing keeps it from signing.
+    /// Returns whether the node is running and may sign.
     pub fn speaks(&self) -> bool {
         self.engine().is_some_and(|engine| engine.signing() == Signing::Enabled)
     }
@@ -253,12 +253,12 @@ impl Node {
         self.engine().map_or(Height(0), |engine| engine.chain_state().height)
     }
 
-    /// A block that it has.
+    /// Returns a stored block.
     pub fn block(&self, height: Height) -> Result<Option<Arc<CommittedBlock>>, StoreError> {
         self.life.as_ref().map_or(Ok(None), |life| life.reader.block(height))
     }
 
-    /// What it answers to a request for blocks, from its disk.
+    /// Answers a block request from the disk.
     pub fn blocks(&self, request: BlocksRequest) -> Result<Vec<Arc<CommittedBlock>>, StoreError> {
         let count = usize::try_from(request.count).unwrap_or(usize::MAX).min(REQUEST_BLOCKS_MAX);
         let mut blocks = Vec::new();

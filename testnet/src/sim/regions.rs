@@ -1,15 +1,15 @@
-//! Regions of the world and how long messages take between them.
+//! World regions and the network delays between them.
 //!
-//! The matrix in `testnet/data/region-rtt-ms.csv` has measured round-trip times between ten cloud
-//! regions. A round trip was measured from both ends, so the two directions differ a little; each
-//! way is taken as half of the round trip measured by its sender. On top of it comes jitter, which
-//! the caller's chance decides, so that a seed gives the same delays again.
+//! `testnet/data/region-rtt-ms.csv` holds measured round-trip times between ten cloud regions. Both
+//! ends measured each pair, so the matrix is slightly asymmetric. A one-way delay is half the
+//! sender's round trip, plus jitter from the caller's seeded randomness.
 
-/// The measured matrix: a header row with the regions, then one row for each of them, in milliseconds.
+/// The measured matrix: a header row with the regions, then one row for each of them, in
+/// milliseconds.
 const MEASURED: &str = include_str!("../../data/region-rtt-ms.csv");
-/// Most that jitter adds to a delay, in thousandths of it.
+/// Maximum jitter, in thousandths of the delay.
 const JITTER_PERMILLE_MAX: u64 = 100;
-/// One way within a region, in microseconds, without jitter: the matrix says zero.
+/// One-way delay within a region, in microseconds, replacing the matrix's zero.
 const WITHIN_REGION_US: u64 = 250;
 
 /// A region, by its position in the matrix.
@@ -20,49 +20,49 @@ pub struct Region(pub usize);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Regions {
     names: Vec<String>,
-    /// In microseconds; row: who measured.
+    /// Round-trip times in microseconds, with one row per measuring region.
     rtt_us: Vec<Vec<u64>>,
 }
 
-/// Why a text is no matrix of round-trip times.
+/// An error from parsing a matrix of round-trip times.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MatrixError {
     /// There is no header, or no region in it.
     #[error("the matrix of round-trip times names no region")]
     Empty,
-    /// A row for another region than the header has in its place, or none.
+    /// A row is missing, or its region does not match the header.
     #[error("row {row} of the matrix of round-trip times is not that of region {wanted}")]
     Row {
-        /// From 1, the header not counted.
+        /// Row number, starting at 1 after the header.
         row: usize,
-        /// The region that the header has there.
+        /// The expected region.
         wanted: String,
     },
-    /// A field that is no time, or too few or too many of them.
+    /// A row has an invalid time or the wrong number of fields.
     #[error(
         "the row of region {region} in the matrix of round-trip times does not hold {wanted} times in milliseconds"
     )]
     Times {
-        /// Whose row.
+        /// The row's region.
         region: String,
-        /// How many there must be.
+        /// Expected number of fields.
         wanted: usize,
     },
 }
 
 impl Regions {
-    /// The ten measured regions.
+    /// Returns the ten measured regions.
     ///
     /// # Errors
-    /// Never with the file as it is; a test reads it.
+    /// Never for the bundled file, which a test parses.
     pub fn measured() -> Result<Self, MatrixError> {
         Self::parse(MEASURED)
     }
 
-    /// Reads a matrix; lines that begin with `#` are remarks.
+    /// Parses a matrix. Lines that begin with `#` are comments.
     ///
     /// # Errors
-    /// [`MatrixError`] names the first defect.
+    /// [`MatrixError`] describes the first problem.
     pub fn parse(text: &str) -> Result<Self, MatrixError> {
         let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
         let header = lines.next().ok_or(MatrixError::Empty)?;
@@ -84,13 +84,13 @@ impl Regions {
         }
     }
 
-    /// Number of regions.
+    /// Returns the number of regions.
     #[must_use]
     pub const fn len(&self) -> usize {
         self.names.len()
     }
 
-    /// Returns whether there are none; a matrix that was read has one at least.
+    /// Returns whether there are no regions, which is never true of a parsed matrix.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.names.is_empty()
@@ -102,21 +102,22 @@ impl Regions {
         self.names.get(region.0).map(String::as_str)
     }
 
-    /// Returns where node number `index` is, if nodes are dealt out to the first `count` regions in turn.
+    /// Returns the region of node `index`, assigning nodes round-robin to the first `count`
+    /// regions.
     #[must_use]
     pub fn of_node(&self, index: usize, count: usize) -> Region {
         Region(index % count.clamp(1, self.len().max(1)))
     }
 
-    /// Returns the round trip that `from` measured to `to`, in microseconds; zero for a region that is not
-    /// in the matrix.
+    /// Returns the round trip that `from` measured to `to`, in microseconds; zero for a region that
+    /// is not in the matrix.
     #[must_use]
     pub fn rtt_us(&self, from: Region, to: Region) -> u64 {
         self.rtt_us.get(from.0).and_then(|row| row.get(to.0)).copied().unwrap_or_default()
     }
 
-    /// Returns how long a message takes from `from` to `to`, in microseconds: half the round trip and jitter of
-    /// up to a tenth of that. `chance` is any 64 random bits.
+    /// Returns how long a message takes from `from` to `to`, in microseconds: half the round trip
+    /// and jitter of up to a tenth of that. `chance` is any 64 random bits.
     #[must_use]
     pub fn one_way_us(&self, from: Region, to: Region, chance: u64) -> u64 {
         let base = (self.rtt_us(from, to) / 2).max(WITHIN_REGION_US);
@@ -124,8 +125,8 @@ impl Regions {
     }
 }
 
-/// Milliseconds with at most three digits after the point, as microseconds. Without floating point:
-/// the same on every machine.
+/// Parses milliseconds with up to three decimals into microseconds. Avoids floating point, to stay
+/// deterministic.
 fn micros(text: &str) -> Option<u64> {
     let (whole, fraction) = text.trim().split_once('.').unwrap_or((text.trim(), ""));
     if fraction.len() > 3 || !fraction.bytes().all(|byte| byte.is_ascii_digit()) {

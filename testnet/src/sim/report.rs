@@ -1,9 +1,9 @@
-//! What a run, or many of them, were like.
+//! Statistics and violations of simulation runs.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Something that must never happen happened.
+/// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("seed {seed}, {at_ms} ms: {what}")]
 pub struct Violation {
@@ -11,36 +11,36 @@ pub struct Violation {
     pub seed: u64,
     /// Virtual time since the start, in milliseconds.
     pub at_ms: u64,
-    /// What happened.
+    /// Description of the violation.
     pub what: String,
 }
 
-/// What is done to a network.
+/// A kind of injected fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
-    /// A message was lost, or could not cross a cut.
+    /// A message was lost, or could not cross a partition.
     Lost,
     /// A message arrived twice.
     Twice,
     /// A message was overtaken by others.
     Late,
-    /// The network was cut in two.
+    /// The network was partitioned.
     Partition,
-    /// One half did not hear the other.
+    /// A partition blocked only one direction.
     OneWay,
-    /// The cut came and went.
+    /// A partition flapped.
     Flapping,
-    /// Power failed between two writes or syncs, unsynced ones were lost or torn.
+    /// Power failed, and unsynced writes were lost or torn.
     PowerLost,
     /// Power failed while a node was starting.
     PowerLostAtStart,
-    /// A process was killed between two turns, or before the effects of a turn left.
+    /// A process was killed between two turns, or before the effects of a turn were released.
     Killed,
-    /// A process was killed when some effects of a turn had left and others had not.
+    /// A process was killed after releasing only some of a turn's effects.
     KilledSending,
-    /// A node was told to stop, and compacted its log on the way out.
+    /// A node stopped cleanly and compacted its log.
     Stopped,
-    /// A clean stop of a node that did not sign at that time.
+    /// A node stopped cleanly while it was not signing.
     StoppedQuiet,
     /// A disk was full.
     DiskFull,
@@ -50,13 +50,13 @@ pub enum Fault {
     OldLedger,
     /// Ledger and blocks were replaced by an old backup, and the vote history was not.
     OldImage,
-    /// All of a machine was replaced by an old image, its vote history with it.
+    /// A whole machine, including its vote history, was restored from an old image.
     OldMachine,
     /// A vote history was lost.
     HistoryLost,
     /// Signing was disabled at a validator.
     SigningDisabled,
-    /// A lying validator sent something that its engine did not ask for, or kept something back.
+    /// A liar forged or withheld a message.
     Lie,
     /// A log was compacted.
     Compaction,
@@ -93,39 +93,40 @@ impl Fault {
     }
 }
 
-/// What must hold.
+/// A checked invariant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Invariant {
-    /// No two final or committed transactions spend one output, anywhere, ever.
+    /// No two final or committed transactions ever spend the same output, on any node.
     OneWinner,
-    /// What is final is never rejected, by anybody.
+    /// No node ever rejects a final transaction.
     FinalStays,
     /// All honest nodes have the same block at a height.
     Agreement,
-    /// No money is made but block rewards, and none is lost.
+    /// Only block rewards create money, and none is lost.
     Supply,
-    /// An honest node prepares, and commits, one spend of an output in an epoch, and none after its seal,
-    /// whatever happens to it.
+    /// Despite any faults, an honest node votes for one spend of an output per phase and epoch, and
+    /// for none after its seal.
     OneSpend,
-    /// It signs one seal in an epoch.
+    /// An honest node signs one seal per epoch.
     OneSeal,
-    /// It votes once in a round and phase, and proposes once in a round.
+    /// An honest node votes once per round and phase, and proposes once per round.
     OneVote,
-    /// What leaves a node rests on records that are durable.
+    /// A node sends messages only after their records are durable.
     Durable,
-    /// After a restart a node remembers what it said.
+    /// After a restart a node remembers what it signed.
     Remembered,
     /// Heights, rounds and epochs of a node never go back.
     NeverBack,
-    /// Everything that others can make grow stays within its bound: pool, votes, evidence, layers, queues, the log.
+    /// All collections that peers can grow stay within their limits: pool, votes, evidence, layers,
+    /// queues and the log.
     Bounds,
-    /// A log that was compacted holds what is live, and nothing else.
+    /// A compacted log holds exactly the live records.
     LiveLog,
     /// No honest node blames another one.
     NoBlame,
-    /// Who bonds in an epoch votes from the one after the next on, and who withdraws votes as long.
+    /// Bonds and withdrawals change the validator set two epochs later.
     Members,
-    /// Evidence is true, and against liars alone.
+    /// All evidence is valid and accuses only liars.
     OnlyLiarsAccused,
     /// In the end everything valid has a terminal status, the same everywhere.
     Settled,
@@ -154,20 +155,20 @@ impl Invariant {
     }
 }
 
-/// What a run was like, or many of them together.
+/// Statistics of one or more runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// Runs.
+    /// Number of runs.
     pub runs: u64,
-    /// What was done, how often.
+    /// Number of times each fault was injected.
     pub faults: BTreeMap<Fault, u64>,
-    /// What was checked, how often.
+    /// Number of times each invariant was checked.
     pub checks: BTreeMap<Invariant, u64>,
     /// Blocks decided.
     pub blocks: u64,
-    /// Longest time without a new block when all faults but lies were over, in milliseconds.
+    /// Longest gap between blocks after all faults except lies ended, in milliseconds.
     pub blockless_ms: u64,
-    /// Payments that became final by votes, at the node that was first.
+    /// Payments that first became final by votes.
     pub by_votes: u64,
     /// Payments that a block settled.
     pub by_block: u64,
@@ -175,27 +176,28 @@ pub struct Report {
     pub epochs: u64,
     /// Seals that honest validators signed.
     pub seals: u64,
-    /// Precommits of validators that joined, in commits that nodes have.
+    /// Precommits by newly joined validators in stored commits.
     pub joiners_precommits: u64,
     /// Lying validators that signed contradictions.
     pub contradicted: u64,
-    /// Of all liars, those that an honest node found out.
+    /// Liars that an honest node caught.
     pub caught: u64,
-    /// Those that lost their vote.
+    /// Liars that lost their vote.
     pub removed: u64,
-    /// Part of their bonds that burned, in units.
+    /// Amount burned from the liars' bonds, in units.
     pub burned: u64,
     /// Times to finality at the first node, in milliseconds; sorted in the report of one run.
     pub finality_ms: Vec<u64>,
     /// Messages sent.
     pub messages: u64,
-    /// Their encoded bytes.
+    /// Encoded bytes sent.
     pub bytes: u64,
-    /// Turns of drivers.
+    /// Driver turns.
     pub turns: u64,
-    /// Syncs of disks.
+    /// Disk syncs.
     pub syncs: u64,
-    /// A fingerprint of the whole run: equal for equal seeds. Of many runs: of all of them, in order.
+    /// A fingerprint of the run, equal for equal seeds. For several runs, it covers all of them in
+    /// order.
     pub trace: u64,
 }
 
@@ -212,13 +214,13 @@ impl Report {
         *self.checks.entry(invariant).or_default() += 1;
     }
 
-    /// How often something was done.
+    /// Returns the number of times a fault was injected.
     #[must_use]
     pub fn count(&self, fault: Fault) -> u64 {
         self.faults.get(&fault).copied().unwrap_or_default()
     }
 
-    /// How often something was checked.
+    /// Returns the number of times an invariant was checked.
     #[must_use]
     pub fn checked(&self, invariant: Invariant) -> u64 {
         self.checks.get(&invariant).copied().unwrap_or_default()
@@ -250,7 +252,7 @@ impl Report {
         self.trace = super::chance::mix(self.trace, other.trace);
     }
 
-    /// Returns the time within which this share (in hundredths) of the payments became final, in milliseconds.
+    /// Returns a percentile of the finality time, in milliseconds.
     #[must_use]
     pub fn finality(&self, percent: usize) -> u64 {
         let mut sorted = self.finality_ms.clone();
@@ -291,7 +293,7 @@ impl Report {
         rows
     }
 
-    /// Returns all figures for programs.
+    /// Returns all figures as JSON.
     #[must_use]
     pub fn json(&self) -> serde_json::Value {
         let faults: BTreeMap<_, _> = self.faults.iter().map(|(fault, count)| (fault.name(), *count)).collect();
@@ -302,7 +304,7 @@ impl Report {
     }
 }
 
-/// A table: what was done to the networks, what was checked, what came of it.
+/// Formats a table of faults, checks and results.
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (kind, what, count) in self.rows() {

@@ -1,59 +1,62 @@
-//! What a run is made of.
+//! The parameters of a simulation run.
 
 use super::chance::mix;
 
-/// What a run is made of. The seed decides everything that is left open.
+/// The parameters of a run. The seed determines everything else.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Scenario {
-    /// Source of all chance.
+    /// The random seed.
     pub seed: u64,
-    /// Weight of each validator, in smallest bonds: first those who join, then those who leave, then those who stay.
+    /// Weight of each validator, in minimum bonds: first joiners, then leavers, then permanent
+    /// members.
     pub weights: Vec<u64>,
-    /// How many of them have no bond at the start, and make one in the time of faults.
+    /// Number of validators that start without a bond and make one during the faults.
     pub joiners: usize,
-    /// How many of them withdraw their bond in that time.
+    /// Number of validators that withdraw their bond during the faults.
     pub leavers: usize,
-    /// How many of them lie: the last ones. Together they have less than a third of the weight of those who stay.
+    /// Number of liars, taken from the end of `weights`. They hold less than a third of the
+    /// permanent members' weight.
     pub byzantine: usize,
-    /// Messages and the clocks of those who send them.
+    /// Network and clock faults.
     pub network: NetworkFaults,
-    /// Disks, and the processes that use them.
+    /// Disk and process faults.
     pub disks: DiskFaults,
-    /// Least number of blocks of an epoch.
+    /// Minimum number of blocks per epoch.
     pub epoch_blocks: u64,
     /// Number of payments.
     pub payments: usize,
     /// Number of double spends: two payments of one coin, sent to different nodes.
     pub double_spends: usize,
-    /// How much later the second half of a double spend comes, in milliseconds, at most. Half of them come at once.
+    /// Maximum delay between the two sides of a double spend, in milliseconds. Half of the pairs
+    /// are simultaneous.
     pub late_half_ms: u64,
     /// Longest chain of payments on top of each side of a double spend.
     pub chain_max: u64,
-    /// How much later than the others a validator starts that the network can do without, in milliseconds: it has many blocks to fetch.
+    /// Start delay of one non-essential validator, in milliseconds, which forces it to fetch many
+    /// blocks.
     pub late_start_ms: u64,
-    /// Length of the time with faults and new payments, in milliseconds. After it everything heals.
+    /// Duration of faults and new payments, in milliseconds. Everything heals afterwards.
     pub faulty_ms: u64,
-    /// Time to settle everything after that, in milliseconds.
+    /// Time allowed for settling after the faults, in milliseconds.
     pub settle_ms: u64,
 }
 
-/// What messages suffer.
+/// Network and clock faults.
 #[derive(Clone, Debug, PartialEq)]
 pub struct NetworkFaults {
-    /// In how many regions the nodes are; 1 is one data centre.
+    /// Number of regions; 1 is a single data centre.
     pub regions: usize,
     /// Share of messages that are lost.
     pub loss: f64,
     /// Share of messages that arrive twice.
     pub duplication: f64,
-    /// Share of messages that others overtake, by up to `LATE_MS_MAX`.
+    /// Share of messages delayed by up to `LATE_MS_MAX`.
     pub late: f64,
-    /// How often the network is cut in two for a while: wholly, in one direction, or on and off.
+    /// Number of partitions, which may be total, one-way or flapping.
     pub partitions: u32,
-    /// How far the clocks of nodes may be ahead of the slowest one, in milliseconds; drawn anew at
-    /// each start of a node.
+    /// Maximum clock offset from the slowest node, in milliseconds. Redrawn on each start.
     pub skew_ms: u64,
-    /// How much faster a node's clock may be than the slowest one, in millionths.
+    /// Maximum clock drift from the slowest node, in parts per million.
     pub drift_ppm: u64,
     /// Extra delay of every message during the whole run, in milliseconds.
     pub delay_ms: u64,
@@ -64,33 +67,35 @@ pub struct NetworkFaults {
     pub absent: usize,
 }
 
-/// What disks and processes suffer.
+/// Disk and process faults.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskFaults {
-    /// How long a sync takes, in microseconds.
+    /// Duration of a sync, in microseconds.
     pub sync_us: u64,
-    /// Whether syncs do nothing, although they say that they did. No run can hold then.
+    /// Whether syncs succeed without persisting anything. Such runs are expected to fail.
     pub forgets_syncs: bool,
-    /// How often an honest node dies and is started again.
+    /// Number of crashes of honest nodes.
     pub crashes: u32,
-    /// How often an honest node is told to stop and started again. If ever, some are also stopped soon after they started.
+    /// Number of clean restarts of honest nodes. If nonzero, some nodes are also stopped right
+    /// after starting.
     pub stops: u32,
-    /// How often a validator is set back: its data disk to an old image, its history kept; its whole machine; or its
-    /// history is lost. Only such as can be silent without stopping the network.
+    /// Number of rollbacks: an old data disk, an old machine image, or a lost history. They hit
+    /// only validators that the network can do without.
     pub set_backs: u32,
-    /// Whether nodes take any history for whole, and none asks others what it signed. No run with set-backs can hold then.
+    /// Whether nodes treat every history as complete and skip signature recovery. Runs with
+    /// rollbacks are then expected to fail.
     pub believes_all: bool,
-    /// How often the disk of a node is full for a while.
+    /// Number of times a disk is temporarily full.
     pub full: u32,
-    /// How often the disk of a node is slow for a while.
+    /// Number of times a disk is temporarily slow.
     pub slow: u32,
-    /// Blocks after which a node compacts its log and, every other time, makes a checkpoint; it does so by itself as well,
-    /// when that is due.
+    /// Interval in blocks between forced compactions and checkpoints, in addition to the automatic
+    /// ones.
     pub tidy_blocks: u64,
 }
 
 impl Scenario {
-    /// Four honest validators in one data centre, fast disks, no faults.
+    /// Returns a scenario with four honest validators in one data centre, fast disks and no faults.
     #[must_use]
     pub fn calm(seed: u64) -> Self {
         Self {
@@ -133,8 +138,8 @@ impl Scenario {
         }
     }
 
-    /// A scenario whose parameters are drawn from its seed: four to seven validators, often of
-    /// unequal weight, some that lie, one that joins, one that leaves, faults of every kind.
+    /// Draws a scenario from its seed: four to seven validators, often of unequal weight, with
+    /// liars, a joiner, a leaver and all kinds of faults.
     #[must_use]
     pub fn from_seed(seed: u64) -> Self {
         let pick = |salt: u64, range: u64| mix(seed, salt) % range;
@@ -178,7 +183,8 @@ impl Scenario {
             epoch_blocks,
             payments: 32,
             double_spends: 6,
-            // A block takes a second or more: halves lie in one epoch, across its end, and further apart.
+            // Blocks take at least a second, so the two sides may fall in the same, adjacent or
+            // distant epochs.
             late_half_ms: 2_000 * epoch_blocks,
             chain_max: 4,
             late_start_ms: one_of([0, 0, 0, 20_000], pick(19, 4)),
@@ -187,7 +193,8 @@ impl Scenario {
         }
     }
 
-    /// Honest validators that stay and that the network can do without, all of them at once, besides the liars.
+    /// Returns permanent honest validators that can all be absent, along with the liars, without
+    /// halting the network.
     #[must_use]
     pub fn spare(&self) -> Vec<usize> {
         let movers = self.joiners + self.leavers;
@@ -196,14 +203,14 @@ impl Scenario {
         spared.into_iter().map(|index| index + movers).collect()
     }
 
-    /// Number of nodes that do not lie: the first ones.
+    /// Returns the number of honest nodes, which come first.
     #[must_use]
     pub const fn honest(&self) -> usize {
         self.weights.len().saturating_sub(self.byzantine)
     }
 }
 
-/// What can be taken from `validators` so that these and the liars have less than a third of the weight.
+/// Returns honest validators that, together with the liars, have less than a third of the weight.
 fn spare(weights: &[u64], honest: usize) -> Vec<usize> {
     let total: u64 = weights.iter().sum();
     let mut taken: u64 = weights.iter().skip(honest).sum();
@@ -224,7 +231,7 @@ fn liars_max(weights: &[u64]) -> usize {
     (0..weights.len()).take_while(|count| weight_of(*count) * 3 < total).last().unwrap_or_default()
 }
 
-/// Returns the choice at `index`; the last one beyond them.
+/// Returns the choice at `index`, or the last one if it is out of range.
 fn one_of<T: Copy + Default, const N: usize>(choices: [T; N], index: u64) -> T {
     let at = usize::try_from(index).unwrap_or(usize::MAX);
     choices.get(at).or(choices.last()).copied().unwrap_or_default()

@@ -1,4 +1,4 @@
-//! Many runs, on all cores, with results in the order of their seeds.
+//! Runs many seeds in parallel, and reports the results in seed order.
 
 use super::{Report, Scenario, Violation, run};
 use std::collections::BTreeMap;
@@ -7,17 +7,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
 use std::thread;
 
-/// What came of many runs.
+/// The results of many runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Outcome {
-    /// All runs without a violation together.
+    /// Combined report of the runs that passed.
     pub report: Report,
     /// The violations, by seed.
     pub violations: Vec<Violation>,
 }
 
-/// Runs the scenarios that `seeds` make, on so many threads; calls `done` after each one, in the
-/// order of seeds. The outcome does not depend on the number of threads.
+/// Runs the scenarios of `seeds` in parallel, calling `done` for each in seed order. The outcome
+/// does not depend on the number of threads.
 pub fn run_all(
     seeds: Range<u64>,
     threads: usize,

@@ -1,10 +1,10 @@
-//! What happened in a run: as a fingerprint always, as lines for people if asked.
+//! The trace of a run: always a fingerprint, and optionally readable lines.
 
 use std::fmt::Write as _;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use timecoin_protocol::engine::Time;
 
-/// Takes one line of a trace.
+/// Prints one line of a trace.
 pub type Print = fn(&str);
 
 /// The record of a run.
@@ -20,7 +20,8 @@ impl Trace {
         Self { started, hasher: DefaultHasher::new(), print }
     }
 
-    /// Something happened. `what` goes into the fingerprint, `line` to whoever reads along.
+    /// Records an event. `what` is hashed into the fingerprint, and `line` is printed if tracing is
+    /// on.
     pub fn note(&mut self, now: Time, what: impl Hash, line: impl FnOnce() -> String) {
         (now.0, &what).hash(&mut self.hasher);
         if let Some(print) = self.print {
@@ -31,20 +32,20 @@ impl Trace {
         }
     }
 
-    /// Equal for equal runs of one build.
+    /// Returns the fingerprint, which is equal for equal runs of one build.
     pub fn fingerprint(&self) -> u64 {
         self.hasher.finish()
     }
 }
 
-/// Fingerprint of bytes.
+/// Returns the fingerprint of bytes.
 pub(super) fn fingerprint(bytes: &[u8]) -> u64 {
     let mut hasher = DefaultHasher::new();
     bytes.hash(&mut hasher);
     hasher.finish()
 }
 
-/// Returns the first digits of a hash, for lines.
+/// Abbreviates a hash for trace lines.
 pub(super) fn short(hash: &[u8; 32]) -> String {
     hex::encode(hash.first_chunk::<4>().unwrap_or(&[0; 4]))
 }

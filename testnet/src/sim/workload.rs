@@ -23,8 +23,8 @@ fn bond(scenario: &Scenario, index: usize) -> Output {
     timecoin_testkit::bond(key(1, index).public(), BOND_UNITS * weight)
 }
 
-/// Returns the genesis of a simulated network: a bond for each validator, a coin for each payer, and the money for the
-/// bonds that are made later.
+/// Returns the genesis of a simulated network: a bond for each validator, a coin for each payer,
+/// and the money for the bonds that are made later.
 pub(super) fn genesis(scenario: &Scenario, start_ms: u64) -> Genesis {
     let later = |index| coin(&key(1, index).public(), bond(scenario, index).amount.0 + FEE_UNITS);
     let bonds = (scenario.joiners..scenario.weights.len()).map(|index| bond(scenario, index));
@@ -33,13 +33,13 @@ pub(super) fn genesis(scenario: &Scenario, start_ms: u64) -> Genesis {
     Genesis { time_ms: start_ms, ..devnet("simulation", scenario.epoch_blocks, outputs) }
 }
 
-/// A payment that is submitted, with place and time.
+/// A payment, with the time and node of its submission.
 #[derive(Clone, Debug)]
 pub(super) struct Submission {
     pub at_ms: u64,
     pub node: usize,
     pub transaction: Transaction,
-    /// Whether any node was given it.
+    /// Whether it has been submitted to any node.
     pub handed_in: bool,
 }
 
@@ -58,25 +58,25 @@ pub(super) struct BondMove {
     pub txid: Txid,
 }
 
-/// The payments of a run, and which of them exclude each other.
+/// The payments of a run and their conflicts.
 #[derive(Debug, Default)]
 pub(super) struct Workload {
     pub submissions: Vec<Submission>,
-    /// How many of them no node was given yet.
+    /// Number of payments not yet submitted.
     pub outstanding: usize,
-    /// Payments that nothing conflicts with, and bonds: all must become final.
+    /// Uncontested payments and bonds, all of which must become final.
     pub lone: Vec<Txid>,
     /// Bonds that are made and withdrawn.
     pub moves: Vec<BondMove>,
-    /// Of each pair exactly one must become final.
+    /// Double spends. Exactly one side of each must become final.
     pub pairs: Vec<(Txid, Txid)>,
-    /// Payments that spend the change of another one: they end as it does.
+    /// Payments that spend another's change, and must share its outcome.
     pub chained: Vec<(Txid, Txid)>,
 }
 
 impl Workload {
-    /// Draws payments (a third of them spends of the change of an earlier one, before that is in
-    /// a block) and double spends with chains of payments on top.
+    /// Draws payments, a third of which spend unconfirmed change, and double spends with chains of
+    /// descendants.
     pub fn draw(genesis: &Genesis, scenario: &Scenario, chance: &mut Chance) -> Self {
         let mut workload = Self::default();
         let coins = Coins { genesis: genesis.hash(), bonds: scenario.weights.len() - scenario.joiners };
@@ -117,8 +117,8 @@ impl Workload {
         workload
     }
 
-    /// Some make a bond; others withdraw theirs, and spend the money as soon as they may. So does one that lies: if it was found
-    /// out, a part of the money burns (L-12).
+    /// Plans bonds and withdrawals, spending withdrawn money as early as possible. One liar
+    /// withdraws too, so part of its money is burned if it was caught (L-12).
     fn move_bonds(&mut self, coins: &Coins, scenario: &Scenario, chance: &mut Chance) {
         let honest = scenario.honest();
         let liar = (scenario.leavers > 0 && scenario.byzantine > 0).then_some(honest);
@@ -158,7 +158,8 @@ impl Workload {
         }
     }
 
-    /// Payments of the change of a payment, each of the one before, handed to the same node at once.
+    /// Plans a chain of payments, each spending the previous one's change, submitted together to
+    /// one node.
     fn chain(&mut self, coins: &Coins, (payer, first): (usize, Txid), length: u64, at_ms: u64, node: usize) {
         let (mut parent, mut amount) = (first, COIN_UNITS / 3);
         for _ in 0..length {
@@ -171,7 +172,7 @@ impl Workload {
     }
 }
 
-/// The coins of the genesis, and payments of them.
+/// Builds payments from the genesis coins.
 #[derive(Clone, Copy, Debug)]
 struct Coins {
     genesis: GenesisHash,
@@ -183,12 +184,13 @@ impl Coins {
         genesis_output(&self.genesis, self.bonds + index)
     }
 
-    /// Returns a transaction that spends `outpoint`: `output` gets all but the fee and the `burned` units.
+    /// Returns a transaction that spends `outpoint`: `output` gets all but the fee and the `burned`
+    /// units.
     fn sign(&self, outpoint: OutPoint, output: Output, burned: u64, key: &SecretKey) -> Transaction {
         spend([(outpoint, output.amount.0 + FEE_UNITS + burned)], [output], "", &[key], &self.genesis)
     }
 
-    /// A payment to a key of the domain and number `to`; a third is change.
+    /// Returns a payment to the key with domain and number `to`. A third comes back as change.
     fn pay(&self, payer: usize, outpoint: OutPoint, amount: u64, to: (u8, usize)) -> Transaction {
         pay(&key(2, payer), outpoint, amount, &key(to.0, to.1), &self.genesis)
     }

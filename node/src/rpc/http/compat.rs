@@ -1,35 +1,35 @@
-//! Old dialects of JSON-RPC: 1.0, 1.1 and requests without a version are translated to 2.0, and
-//! the answers back into the shape that the request asked for.
+//! Compatibility with old JSON-RPC dialects. Translates 1.0, 1.1 and unversioned requests to 2.0,
+//! and their responses back.
 
 use axum::http::StatusCode;
 use jsonrpsee::core::JsonRawValue;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-/// What a body turned out to be.
+/// The result of inspecting a request body.
 #[derive(Debug)]
 pub enum Read {
-    /// JSON-RPC 2.0 as the server understands it: to be passed on as it is.
+    /// Standard JSON-RPC 2.0, passed on unchanged.
     Standard,
-    /// Something else: the same in 2.0, and how to answer.
+    /// Another dialect: the body translated to 2.0, and the dialect of the response.
     Translated(Vec<u8>, Dialect),
 }
 
-/// How to answer a translated body.
+/// The information needed to translate a response back.
 #[derive(Debug)]
 pub struct Dialect {
     batch: bool,
     calls: Vec<Call>,
 }
 
-/// One call of a body: its id as it came, and its shape.
+/// The original id and dialect of one call.
 #[derive(Debug, Clone)]
 struct Call {
     id: Value,
     legacy: bool,
 }
 
-/// The part of a request that decides about its dialect.
+/// The fields of a request that determine its dialect.
 #[derive(Deserialize)]
 struct Request<'a> {
     jsonrpc: Option<Value>,
@@ -41,7 +41,7 @@ struct Request<'a> {
     params: Option<&'a JsonRawValue>,
 }
 
-/// Tells `"id": null` from no id.
+/// Distinguishes `"id": null` from a missing id.
 fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
     Value::deserialize(deserializer).map(Some)
 }
@@ -51,14 +51,14 @@ impl Request<'_> {
         self.jsonrpc.as_ref().is_none_or(|version| version != "2.0")
     }
 
-    /// Whether the server takes the request as it is: 2.0, and an id that it can repeat.
+    /// Returns whether the request is 2.0 with an id that the server can echo.
     fn is_standard(&self) -> bool {
         let plain = |id: &Value| id.is_null() || id.is_string() || id.is_u64();
         !self.is_legacy() && self.id.as_ref().is_none_or(plain)
     }
 }
 
-/// The request as it is passed on, numbered.
+/// A translated request, with its position as id.
 #[derive(Serialize)]
 struct Numbered<'a> {
     jsonrpc: &'static str,
@@ -70,10 +70,10 @@ struct Numbered<'a> {
     params: Option<&'a JsonRawValue>,
 }
 
-/// Reads a body and translates it if need be.
+/// Parses a body and translates it if necessary.
 ///
 /// # Errors
-/// The answer to a body that is not JSON, or not a request or a list of requests.
+/// The error response, if the body is not a JSON request or batch.
 pub fn read(body: &[u8]) -> Result<Read, String> {
     let batch = body.iter().find(|byte| !byte.is_ascii_whitespace()) == Some(&b'[');
     let raw: Vec<&JsonRawValue> = if batch {
@@ -119,7 +119,7 @@ fn malformed(code: i32, error: &serde_json::Error) -> String {
     json!({"jsonrpc": "2.0", "result": null, "error": error, "id": null}).to_string()
 }
 
-/// An answer of the server. The result stays as it is, unread.
+/// A response from the server, with its result left unparsed.
 #[derive(Deserialize)]
 struct Answer<'a> {
     id: Value,
@@ -129,8 +129,8 @@ struct Answer<'a> {
 }
 
 impl Dialect {
-    /// Translates the server's answer back; the status is that of bitcoind: an old-style single
-    /// call that failed is not HTTP 200.
+    /// Translates the server's response back. As in bitcoind, a failed old-style single call gets
+    /// an HTTP error status.
     ///
     /// # Errors
     /// The server's answer is not JSON.
@@ -181,7 +181,7 @@ impl Call {
     }
 }
 
-/// An error object; `data` is always there, so that clients need not ask.
+/// Serializes an error object. `data` is always present, so that clients need not check for it.
 fn error_text(error: &Value) -> Result<String, serde_json::Error> {
     let mut fields = error.as_object().cloned().unwrap_or_default();
     fields.entry("data").or_insert_with(|| Value::Object(Map::new()));

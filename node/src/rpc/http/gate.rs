@@ -1,11 +1,11 @@
-//! Who may ask: the `Host` and `Origin` checks against web pages, and the password.
+//! Access control: `Host` and `Origin` checks, and the password.
 
 use axum::http::header::{AUTHORIZATION, HOST, ORIGIN};
 use axum::http::{HeaderMap, StatusCode};
 use serde_json::json;
 use std::net::{IpAddr, SocketAddr};
 
-/// Web pages of other sites that may ask, without a password.
+/// Cross-origin web pages that may call without a password.
 #[derive(Clone, Debug, Default)]
 pub struct Pages {
     /// Their origins, such as `https://wallet.example`.
@@ -14,14 +14,14 @@ pub struct Pages {
     pub may_send: bool,
 }
 
-/// Marks the requests of a web page of another site.
+/// Marks a cross-origin request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FromPage {
     /// Whether it may send signed payments.
     pub may_send: bool,
 }
 
-/// The conditions under which a request is looked at.
+/// The access rules of the server.
 #[derive(Clone, Debug)]
 pub struct Gate {
     listen: SocketAddr,
@@ -30,13 +30,13 @@ pub struct Gate {
     authorization: Option<String>,
 }
 
-/// Why a request is not looked at.
+/// The reason a request is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    /// The `Host` header names something else than this node.
+    /// The `Host` header does not name this node.
     #[error("the Host header `{0}` is not a name of this node; add it to the allowed hosts if it is one")]
     Host(String),
-    /// A web page of another site asks.
+    /// The origin is not allowed.
     #[error("requests from web pages of {0} are refused")]
     Origin(String),
     /// No password.
@@ -48,7 +48,7 @@ pub enum Refused {
 }
 
 impl Refused {
-    /// The HTTP status.
+    /// Returns the HTTP status.
     #[must_use]
     pub const fn status(&self) -> StatusCode {
         match self {
@@ -66,7 +66,7 @@ impl Refused {
         }
     }
 
-    /// A body that clients of any JSON-RPC version can read.
+    /// Returns a body that clients of any JSON-RPC version can read.
     #[must_use]
     pub fn body(&self) -> String {
         let error = json!({"code": -32600, "message": self.to_string(), "data": {"reason": self.reason()}});
@@ -75,15 +75,16 @@ impl Refused {
 }
 
 impl Gate {
-    /// A gate for a server at `listen`. `authorization` is the header that requests must carry;
-    /// `allowed_hosts` are names besides loopback and the listening address.
+    /// Creates a gate for a server at `listen`. `authorization` is the header that requests must
+    /// carry; `allowed_hosts` are names besides loopback and the listening address.
     #[must_use]
     pub fn new(listen: SocketAddr, allowed_hosts: &[String], pages: Pages, authorization: Option<String>) -> Self {
         let allowed_hosts = allowed_hosts.iter().map(|name| name.to_ascii_lowercase()).collect();
         Self { listen, allowed_hosts, pages, authorization }
     }
 
-    /// Lets a request in, or says why not. `authority` is the host in the request line, if any. Returns the mark for requests of web pages.
+    /// Checks whether a request is allowed, and returns its marker if it is cross-origin.
+    /// `authority` is the host in the request line, if any.
     ///
     /// # Errors
     /// [`Refused`]
@@ -96,7 +97,8 @@ impl Gate {
         Ok(page)
     }
 
-    /// Against DNS rebinding: a web page whose name was made to point here sends its own name.
+    /// Prevents DNS rebinding: a page whose name resolves to this node still sends that name as its
+    /// host.
     fn check_host(&self, headers: &HeaderMap, authority: Option<&str>) -> Result<(), Refused> {
         let header = headers.get(HOST).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
         for host in header.as_deref().into_iter().chain(authority) {
@@ -107,8 +109,8 @@ impl Gate {
         Ok(())
     }
 
-    /// Unless the operator has allowed a site, whatever a browser marks as coming from there is refused, so that a page cannot even send a blind
-    /// request.
+    /// Refuses cross-origin requests unless the operator allowed the origin, which also stops blind
+    /// requests.
     fn check_origin(&self, headers: &HeaderMap) -> Result<Option<FromPage>, Refused> {
         let Some(origin) = headers.get(ORIGIN) else { return Ok(None) };
         let origin = String::from_utf8_lossy(origin.as_bytes()).into_owned();
@@ -125,7 +127,8 @@ impl Gate {
             return true;
         }
         match host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>() {
-            // Rebinding needs a name; an address in the header is what the client connected to.
+            // Rebinding needs a name, so an IP address in the header is the one the client really
+            // connected to.
             Ok(address) => address.is_loopback() || address == self.listen.ip() || self.listen.ip().is_unspecified(),
             Err(_) => false,
         }
@@ -138,7 +141,7 @@ impl Gate {
     }
 }
 
-/// A host without its port.
+/// Returns a host without its port.
 fn host_part(host: &str) -> &str {
     match host.rsplit_once(':') {
         Some((name, port))
@@ -150,8 +153,7 @@ fn host_part(host: &str) -> &str {
     }
 }
 
-/// Compares in a time that depends on the lengths only, so that it tells nothing about how much
-/// of a guess was right.
+/// Compares in constant time for given lengths, so that timing does not leak the password.
 fn same(given: &[u8], expected: &[u8]) -> bool {
     let difference =
         given.iter().zip(expected).fold(0, |difference, (a, b)| std::hint::black_box(difference | (a ^ b)));

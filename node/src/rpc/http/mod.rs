@@ -1,5 +1,4 @@
-//! What stands between a socket and the methods: the gate (who may ask) and the translation of
-//! old JSON-RPC dialects.
+//! HTTP middleware: access control, and translation of old JSON-RPC dialects.
 
 mod compat;
 mod gate;
@@ -26,14 +25,14 @@ use tower::{Layer, Service};
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
-/// Puts the gate and the translation in front of a service.
+/// A layer that adds access control and dialect translation to a service.
 #[derive(Clone, Debug)]
 pub struct FrontLayer {
     gate: Arc<Gate>,
 }
 
 impl FrontLayer {
-    /// A layer with this gate.
+    /// Creates a layer with this gate.
     #[must_use]
     pub fn new(gate: Gate) -> Self {
         Self { gate: Arc::new(gate) }
@@ -70,7 +69,7 @@ where
 
     fn call(&mut self, request: HttpRequest<Incoming>) -> Self::Future {
         let mut request = request.map(HttpBody::new);
-        // The clone is left behind: the service that was polled ready is the one to call.
+        // Call the service that was polled ready, and leave the clone in its place.
         let clone = self.inner.clone();
         let mut inner = std::mem::replace(&mut self.inner, clone);
         let gate = Arc::clone(&self.gate);
@@ -98,7 +97,7 @@ where
     }
 }
 
-/// Answers one POST: reads it, translates it if need be, calls, and translates the answer back.
+/// Answers one POST: reads it, translates it if needed, calls, and translates the answer back.
 async fn post<S>(inner: &mut S, request: HttpRequest) -> Result<HttpResponse, BoxError>
 where
     S: Service<HttpRequest, Response = HttpResponse, Error = BoxError>,
@@ -148,8 +147,8 @@ async fn translate(response: HttpResponse, dialect: &Dialect) -> Result<HttpResp
     Ok(json(status, answer.into_bytes()))
 }
 
-/// Content types that cannot be JSON-RPC. Any other is taken as JSON: clients send text/plain or
-/// nothing at all.
+/// Returns an error for content types that cannot be JSON-RPC. All others count as JSON, since
+/// clients send text/plain or no type.
 fn refused_content(headers: &HeaderMap) -> Option<String> {
     let kind = headers.get(CONTENT_TYPE)?.to_str().ok()?.split(';').next()?.trim().to_ascii_lowercase();
     matches!(kind.as_str(), "application/x-www-form-urlencoded" | "multipart/form-data").then_some(kind)
@@ -165,7 +164,7 @@ fn refused(refusal: &gate::Refused) -> HttpResponse {
     response
 }
 
-/// Answers the question of a browser whether a page may send a request.
+/// Answers a CORS preflight request.
 fn preflight() -> HttpResponse {
     let mut response = respond(StatusCode::NO_CONTENT, JSON, Vec::new());
     let headers = response.headers_mut();
@@ -173,12 +172,12 @@ fn preflight() -> HttpResponse {
     headers.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("POST"));
     headers.insert(ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static("content-type"));
     headers.insert(ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static("3600"));
-    // Browsers ask for this where a public page reaches for a machine of the reader's own network.
+    // Browsers require this when a public page calls a private network address.
     headers.insert("access-control-allow-private-network", HeaderValue::from_static("true"));
     response
 }
 
-/// Lets the browser show an answer to the page that has asked.
+/// Adds the CORS headers that let `origin` read the response.
 fn readable_by(mut answer: HttpResponse, origin: Option<HeaderValue>) -> HttpResponse {
     if let Some(origin) = origin {
         answer.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);

@@ -1,4 +1,4 @@
-//! Which news a subscriber hears, and in what form.
+//! Selects and formats the events for a subscriber.
 
 use super::Topic;
 use crate::rpc::args::{Args, describe};
@@ -19,7 +19,7 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::BlockDelta;
 use timecoin_protocol::transaction::Transaction;
 
-/// A block as subscribers are told of it.
+/// A block event for subscribers.
 pub struct BlockNews<'a> {
     /// The block.
     pub block: &'a CommittedBlock,
@@ -31,15 +31,16 @@ pub struct BlockNews<'a> {
     pub fees: Amount,
 }
 
-/// Transactions of an address that are in no block yet, with what each one pays it, and whether it spends its money.
+/// An address's transactions that are not yet in a block, each with the amount received and whether
+/// it spends from the address.
 pub type Followed = HashMap<Txid, (Amount, bool)>;
 
-/// Choice of a subscriber.
+/// The events that a subscriber wants.
 #[derive(Debug)]
 pub enum Filter {
     /// New blocks.
     Blocks,
-    /// The status of some transactions, or of all; with receipts of those that are final, if wanted.
+    /// Status changes of some or all transactions, optionally with receipts.
     Finality { wanted: Option<HashSet<Txid>>, receipts: bool },
     /// Transactions of an address.
     Address { owner: Owner, followed: Followed },
@@ -64,12 +65,13 @@ impl Filter {
         })
     }
 
-    /// Returns the address that it is about, if it is about one.
+    /// Returns the address of an address subscription.
     pub const fn owner(&self) -> Option<Owner> {
         if let Self::Address { owner, .. } = self { Some(*owner) } else { None }
     }
 
-    /// Returns the notification for a piece of news that all subscribers to every payment get. It is written once for all of them.
+    /// Returns an event's notification for subscribers to all payments. It is serialized once and
+    /// shared.
     pub fn select_shared<'a>(&mut self, news: &'a News) -> Option<&'a JsonRawValue> {
         let News::Status { text, .. } = news else { return None };
         if !matches!(self, Self::Finality { wanted: None, receipts: false }) {
@@ -83,10 +85,11 @@ impl Filter {
         text.get().map(|text| &**text)
     }
 
-    /// Returns the notifications for a piece of news.
+    /// Returns the notifications for an event.
     pub fn select(&mut self, news: &News) -> Vec<Value> {
         match (self, news) {
-            (Self::Finality { .. }, News::Block(..)) => Vec::new(), // Each payment has news of its own.
+            // Each payment has its own event.
+            (Self::Finality { .. }, News::Block(..)) => Vec::new(),
             (filter, News::Block(block, delta)) => {
                 let BlockDelta { coinbase, txids, fees, .. } = &**delta;
                 filter.select_block(&BlockNews { block, coinbase: *coinbase, txids, fees: *fees })
@@ -100,7 +103,7 @@ impl Filter {
         }
     }
 
-    /// Returns the notifications for a block that the subscriber has not heard of.
+    /// Returns the notifications for a block that is new to the subscriber.
     pub fn select_block(&mut self, news: &BlockNews<'_>) -> Vec<Value> {
         let header = &news.block.block.header;
         match self {
@@ -125,7 +128,7 @@ fn txid(value: &Value) -> Result<Txid, RpcError> {
     parsed.ok_or_else(|| RpcError::bad_parameter("txids", "a list of txids", &describe(value)))
 }
 
-/// Transactions of an address that are in the pool already when the subscription begins.
+/// Returns an address's transactions that are already in the pool when the subscription starts.
 fn in_pool(context: &Context, owner: &Owner) -> Followed {
     let mine = context.view.pool.iter().filter_map(|entry| Some((*entry.key(), effect(&entry.transaction, owner)?)));
     mine.take(FOLLOWED_TRANSACTIONS_MAX).collect()
@@ -140,7 +143,7 @@ fn address_news(owner: &Owner, followed: &mut Followed, news: &News) -> Option<V
             }
             Some(movement(txid, effect, &conflict.map_or(Status::Pending, Status::Contested)))
         }
-        // Transactions of a block are told with the block, so that nothing is told twice.
+        // Committed transactions are reported with their block, so skip them here.
         News::Status { outcome: Outcome { status: Status::Committed(_), .. }, .. } => None,
         News::Status { txid, outcome: Outcome { status, .. }, .. } => {
             let effect = *followed.get(txid)?;
@@ -153,7 +156,7 @@ fn address_news(owner: &Owner, followed: &mut Followed, news: &News) -> Option<V
     }
 }
 
-/// Returns what a block did to an address.
+/// Returns the notifications about an address in a block.
 fn movements(owner: &Owner, followed: &mut Followed, news: &BlockNews<'_>) -> Vec<Value> {
     let status = Status::Committed(news.block.block.header.height);
     let coinbase = Transaction::new(news.block.block.coinbase.clone(), Vec::new());

@@ -1,5 +1,6 @@
-//! Subscriptions over WebSocket. Each one is a task with its own place in the news. One that falls too far behind is closed and told why, unless it
-//! began at a height: then it goes on from the blocks.
+//! WebSocket subscriptions. Each is a task with its own position in the event stream. One that lags
+//! too far is closed with a reason, unless it has a start height, in which case it resumes from
+//! stored blocks.
 
 mod filter;
 
@@ -40,7 +41,7 @@ pub enum Topic {
     Address,
 }
 
-/// The parameter by which a client that was away hears of everything.
+/// The start height parameter, which lets a client replay what it missed.
 const FROM: Param = optional(
     "from",
     "integer",
@@ -48,7 +49,7 @@ const FROM: Param = optional(
      out later; without it only news",
 );
 
-/// The methods of this subject.
+/// The methods in this module.
 pub const METHODS: &[Method] = &[
     Method {
         name: "subscribeblocks",
@@ -103,12 +104,12 @@ pub const METHODS: &[Method] = &[
 /// A block with the txids of its transfers.
 type ReadBlock = (Arc<CommittedBlock>, Vec<Txid>);
 
-/// Returns the first block from a height on, with the txids of its transfers, or `None` if there is none yet. With an owner, only blocks count that
-/// paid it or spent its money.
+/// Returns the first block at or above `from` with its txids, or `None` if there is none yet. Given
+/// an owner, skips blocks that do not involve it.
 fn next_block(context: &Context, owner: Option<&Owner>, from: Height) -> Result<Option<ReadBlock>, RpcError> {
     let chain = &context.view.chain;
     let height = match owner {
-        // Nobody knows here whether an earlier block concerned the owner.
+        // This node cannot know whether an earlier block involved the owner.
         Some(_) if from <= chain.began_with()? => return Err(not_here()),
         Some(owner) => chain.next_block_of(owner, from)?,
         None => (from <= chain.tip()).then_some(from),
@@ -119,12 +120,12 @@ fn next_block(context: &Context, owner: Option<&Owner>, from: Height) -> Result<
     Ok(Some((block, txids)))
 }
 
-/// The blocks that a subscriber has heard of, if it wants all from some height on.
+/// The position of a subscription that has a start height.
 #[derive(Clone, Copy, Debug)]
 struct Progress {
-    /// All blocks below this height are told completely.
+    /// All blocks below this height have been reported in full.
     next: Height,
-    /// Blocks below this height were told from the chain, so their news are old.
+    /// Blocks below this height were replayed from storage, so their live events are duplicates.
     replayed: Height,
 }
 
@@ -135,11 +136,11 @@ impl Progress {
         if from > next {
             return Err(RpcError::out_of_range("from", &format!("a height up to {next}, that of the next block")));
         }
-        let from = from.max(Height(1)); // Genesis is no block.
+        let from = from.max(Height(1)); // genesis is not a block
         Ok(Some(Self { next: from, replayed: from }))
     }
 
-    /// Returns whether a piece of news is about a block that was told already, or about one of its payments.
+    /// Returns whether an event is about an already reported block or one of its payments.
     fn is_old(&self, news: &News, context: &Context) -> bool {
         let txid = match news {
             News::Block(block, _) => return block.block.header.height < self.replayed,
@@ -151,14 +152,14 @@ impl Progress {
     }
 }
 
-/// Serves one subscription from its request to its end.
+/// Serves one subscription until it ends.
 pub async fn serve(
     topic: Topic,
     args: Result<Args, RpcError>,
     pending: PendingSubscriptionSink,
     context: Arc<Context>,
 ) -> SubscriptionCloseResponse {
-    // Before the pool is read for the filter: what happens in between is in the news.
+    // Subscribe before the filter reads the pool, so that no event is missed in between.
     let news = context.view.subscribe();
     let begin = async || {
         let args = args?;
@@ -187,7 +188,7 @@ pub async fn serve(
 enum Ended {
     /// The client has left.
     Gone,
-    /// The node closes it, and says why.
+    /// The node closes it with this error.
     Closed(RpcError),
 }
 
@@ -233,7 +234,7 @@ impl Subscriber {
         }
     }
 
-    /// Tells of the blocks that are on the chain already.
+    /// Reports the blocks that are already on the chain.
     async fn replay(&mut self) -> Result<(), Ended> {
         let owner = self.filter.owner();
         while let Some(Progress { next, .. }) = self.progress {
@@ -261,7 +262,7 @@ impl Subscriber {
                 return Ok(());
             }
             if let News::Block(block, _) = news {
-                // The news of its payments follow.
+                // The events of the block's payments are still to come.
                 progress.next = block.block.header.height;
                 if self.filter.owner().is_some() {
                     self.notify(&json!({"next": block.block.header.height})).await?;
@@ -302,7 +303,7 @@ fn lagged(missed: u64) -> RpcError {
     RpcError::new(code::MISC, message, "lagged", hint).with("missed", missed)
 }
 
-/// The last notification of a subscription: why it ended.
+/// Returns a subscription's last notification, which says why it ended.
 fn closing(error: &RpcError) -> SubscriptionCloseResponse {
     let fields = json!({"code": error.code, "message": error.message, "data": error.data});
     match to_json_raw_value(&fields) {

@@ -1,4 +1,4 @@
-//! Checks blocks against one another, and the signatures on them.
+//! Checks the links and signatures of stored blocks.
 
 use crate::store::block_file::BlockFile;
 use crate::store::{StoreError, StoreFile};
@@ -11,24 +11,24 @@ use timecoin_protocol::keys::{Signed, verify_batch};
 use timecoin_protocol::ledger::{ChainState, genesis_state};
 use timecoin_protocol::validator::{Height, ValidatorSet};
 
-/// Validator sets that are known here, by the hashes under which headers name them.
+/// Known validator sets, by hash.
 #[derive(Debug, Default)]
 pub struct KnownSets(HashMap<Hash, Arc<ValidatorSet>>);
 
 impl KnownSets {
-    /// Adds the validators that a state of the chain names.
+    /// Adds the validator sets of a chain state.
     pub fn add(&mut self, state: &ChainState) {
         let sets = [&state.validators, &state.next_validators, &state.signers.validators];
         self.0.extend(sets.map(|set| (set.hash(), Arc::clone(set))));
     }
 }
 
-/// Walks through the blocks of a file, from the first one up.
+/// Checks the blocks of a file in ascending order.
 #[derive(Debug)]
 pub struct ChainCheck {
     genesis: GenesisHash,
     sets: KnownSets,
-    /// Height from which on signatures are checked.
+    /// First height at which signatures are checked.
     signed_from: Height,
     before: Option<Header>,
     /// Number of blocks whose commits were checked.
@@ -36,13 +36,13 @@ pub struct ChainCheck {
 }
 
 impl ChainCheck {
-    /// Returns the check of a chain. Signatures are checked from the height `signed_from` on.
+    /// Creates a checker that verifies signatures from height `signed_from` on.
     pub fn new(genesis: &Genesis, mut sets: KnownSets, signed_from: Height) -> Result<Self, StoreError> {
         sets.add(&genesis_state(genesis)?);
         Ok(Self { genesis: genesis.hash(), sets, signed_from, before: None, commits: 0 })
     }
 
-    /// Reads the block at `height`, and checks that it belongs on the one before.
+    /// Reads the block at `height` and checks that it extends the previous one.
     pub fn next(&mut self, blocks: &BlockFile, height: Height) -> Result<Arc<CommittedBlock>, StoreError> {
         let fault = |what: &str| StoreFile::Blocks.corrupt(format!("block {height} {what}"));
         let block = blocks.block(height)?.ok_or_else(|| fault("is missing"))?;
@@ -79,7 +79,7 @@ impl ChainCheck {
         if !verify_batch(&checks, &mut rand::rng()) {
             return Err(fault("a signature in it is invalid".to_owned()));
         }
-        // The validators change with the block that closes an epoch, and with no other.
+        // Only a closing block changes the validators.
         let signers = match &self.before {
             Some(before) if block.block.closing.closes() => before.next_validators,
             _ => header.next_validators,

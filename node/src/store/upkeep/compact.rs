@@ -1,12 +1,12 @@
-//! Gives room back to the system that the databases do not need any more.
+//! Returns unused database space to the file system.
 
 use super::Upkeep;
 use crate::store::database::DatabaseFile;
 use crate::store::{StoreError, StoreFile};
 
 impl Upkeep {
-    /// Moves the pages of a database together and shortens its file. Returns its size before and after, in bytes; none if there is no
-    /// such file. Nothing is lost if it is interrupted, and the next start takes longer then.
+    /// Compacts a database. Returns its size in bytes before and after, or `None` if there is no
+    /// file. An interruption loses nothing, but slows the next start.
     ///
     /// # Errors
     /// The file is damaged, or the disk failed.

@@ -1,4 +1,4 @@
-//! Checks a ledger against the header of the block that it stands at, and its indexes against the blocks.
+//! Checks a ledger against its checkpoint's header, and its indexes against the blocks.
 
 use crate::store::block_file::BlockFile;
 use crate::store::open::block_gone;
@@ -14,7 +14,8 @@ use timecoin_protocol::ledger::{ChainState, genesis_state};
 use timecoin_protocol::snapshot::PartialUtxoSet;
 use timecoin_protocol::transaction::Utxo;
 
-/// Checks the state and both tables of outputs against the header of the checkpoint's block, or against genesis.
+/// Checks the state and both tables of outputs against the header of the checkpoint's block, or
+/// against genesis.
 pub fn check_ledger(ledger: &Database, blocks: &BlockFile, genesis: &Genesis) -> Result<ChainState, StoreError> {
     let file = StoreFile::Ledger;
     let snapshot = file.tried(|| Snapshot::open(ledger))?;
@@ -47,7 +48,7 @@ pub fn check_ledger(ledger: &Database, blocks: &BlockFile, genesis: &Genesis) ->
     Ok(state.clone())
 }
 
-/// Reads the index by owner, without the rows under a wrong key.
+/// Reads the owner index, skipping rows with a wrong key.
 fn owned(ledger: &Database) -> Result<PartialUtxoSet, redb::Error> {
     let table = ledger.begin_read()?.open_table(OWNER_UTXOS)?;
     let rows = table.iter()?.map(|row| row.map_err(redb::Error::from));
@@ -62,7 +63,7 @@ fn owned(ledger: &Database) -> Result<PartialUtxoSet, redb::Error> {
     }))
 }
 
-/// Checks that the ledger finds a block and its transactions, also by the owners who are paid.
+/// Checks that a block and its transactions are indexed, including by recipient.
 pub fn check_indexes(ledger: &Overlay, block: &CommittedBlock) -> Result<(), StoreError> {
     let (file, header) = (StoreFile::Ledger, &block.block.header);
     let height = header.height;

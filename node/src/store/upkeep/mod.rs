@@ -1,4 +1,4 @@
-//! Upkeep of the files of a node that does not run, for `timed db` (`SPEC.md` D-22).
+//! Maintenance of a stopped node's files, for `timed db` (`SPEC.md` D-22).
 
 mod chain_check;
 mod compact;
@@ -20,16 +20,16 @@ use scratch::Scratch;
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
-/// The files of a node that does not run, and cannot start as long as this is there.
+/// The files of a stopped node, locked until this is dropped.
 #[derive(Debug)]
 pub struct Upkeep {
     lock: DirectoryLock,
-    /// File of the vote history, of a validator.
+    /// The vote history file, if the node is a validator.
     history: Option<PathBuf>,
 }
 
 impl Upkeep {
-    /// Takes the data directory `dir`; `history` is the vote history of a validator.
+    /// Locks the data directory `dir`; `history` is the vote history of a validator.
     ///
     /// # Errors
     /// [`StoreError::NoData`], or [`StoreError::InUse`].
@@ -40,7 +40,7 @@ impl Upkeep {
         Ok(Self { lock: DirectoryLock::acquire(dir)?, history })
     }
 
-    /// Returns the name of the journal in errors, and all files with their paths.
+    /// Returns all storage files with their paths.
     fn files(&self) -> [(StoreFile, PathBuf); 3] {
         let in_directory = |file: StoreFile| (file, self.lock.dir().join(file.name()));
         let journal = match &self.history {
@@ -54,13 +54,13 @@ impl Upkeep {
         self.lock.dir().join(file.name())
     }
 
-    /// Opens a database to look at; none if there is no file. The file does not change.
+    /// Opens a database without modifying it. Returns `None` if there is no file.
     fn look_at(&self, file: StoreFile) -> Result<Option<DatabaseFile>, StoreError> {
         let Some(disk) = opened(&self.path(file))? else { return Ok(None) };
         DatabaseFile::on(file, disk).map(Some)
     }
 
-    /// Reads the journal; none if there is no file. The file does not change.
+    /// Reads the journal without modifying it. Returns `None` if there is no file.
     fn read_journal(&self) -> Result<Option<StoredJournal>, StoreError> {
         let [(name, path), ..] = self.files();
         let Some(disk) = opened(&path)? else { return Ok(None) };
@@ -68,7 +68,7 @@ impl Upkeep {
     }
 }
 
-/// Opens a file to look at; none if there is none.
+/// Opens a file for inspection, if it exists.
 fn opened(path: &Path) -> Result<Option<Scratch>, StoreError> {
     if !path.exists() {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! Repairs what can be made anew. A vote history cannot, and is never touched.
+//! Repairs files that can be rebuilt. A vote history cannot be, and is never touched.
 
 use super::Upkeep;
 use crate::store::block_file::{self, BlockFile};
@@ -14,21 +14,21 @@ use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::ledger::genesis_state;
 use timecoin_protocol::validator::Height;
 
-/// Something that repairs a fault.
+/// A repair action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Remedy {
-    /// Finds out which pages of a database are free.
+    /// Rebuilds a database's list of free pages.
     FindFreePages(StoreFile),
     /// Deletes the journal of a node without a validator key; the next start begins a new one.
     DeleteJournal,
-    /// Makes the ledger anew from the blocks.
+    /// Rebuilds the ledger from the blocks.
     RebuildLedger,
     /// Deletes blocks and ledger, so that the node fetches them again from its peers.
     DeleteBlocks,
 }
 
 impl Upkeep {
-    /// Returns what repairs these faults, and the faults that only a person can repair.
+    /// Returns the remedies for these faults, and the faults that need manual repair.
     #[must_use]
     pub fn remedies(&self, faults: Vec<StoreError>) -> (Vec<Remedy>, Vec<StoreError>) {
         let mut remedies = Vec::new();
@@ -53,7 +53,7 @@ impl Upkeep {
         (remedies, left)
     }
 
-    /// Returns whether the blocks begin with the first one, so that a ledger can be made from them.
+    /// Returns whether block 1 is stored, so that the ledger can be rebuilt.
     pub(super) fn has_first_block(&self) -> bool {
         let blocks = self.look_at(StoreFile::Blocks);
         let first = blocks.and_then(|blocks| match blocks {
@@ -63,7 +63,8 @@ impl Upkeep {
         first.is_ok_and(|range| range.is_some_and(|(first, _)| first == Height(1)))
     }
 
-    /// Does one thing of [`remedies`](Self::remedies). It can be interrupted: the next start goes on, or finds the same fault.
+    /// Applies one of the [`remedies`](Self::remedies). If interrupted, the next start resumes it
+    /// or finds the same fault.
     ///
     /// # Errors
     /// The disk failed, or a block does not fit the ledger.
@@ -78,7 +79,7 @@ impl Upkeep {
                 self.delete(StoreFile::Ledger)?;
                 self.rebuild_ledger(genesis)
             }
-            // The ledger first: without it, blocks of any height are as good as none.
+            // Delete the ledger first: leftover blocks without a ledger are harmless.
             Remedy::DeleteBlocks => {
                 self.delete(StoreFile::Ledger)?;
                 self.delete(StoreFile::Blocks)
@@ -100,7 +101,7 @@ impl Upkeep {
         let state = genesis_state(genesis)?;
         StoreFile::Ledger.tried(|| schema::fill_ledger(&ledger, genesis, &state))?;
         let written = StoreFile::Blocks.tried(|| block_file::written(&blocks))?;
-        // Not above the height that the journal vouches for: it would count as old then (D-16).
+        // Stop at the journal's tip, or the journal would look like an old copy (D-16).
         let head = self.read_journal()?.and_then(|journal| journal.head);
         let tip = head.map_or(written.last, |head| last_durable(head.tip, written, Height(0)));
         let blocks = Arc::new(BlockFile::new(blocks, Height(1), tip));

@@ -1,4 +1,4 @@
-//! Files that are looked at and stay as they are.
+//! Copy-on-write access to files, for inspecting them without changes.
 
 use redb::StorageBackend;
 use redb::backends::FileBackend;
@@ -9,8 +9,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 const PAGE_BYTES: u64 = 4_096;
 
-/// A file whose changes are kept in memory. Databases and journals write to their files as soon as they are opened, also if all that is
-/// wanted is a look at them.
+/// A file whose changes stay in memory. This is needed because opening a database or journal always
+/// writes to it.
 #[derive(Debug)]
 pub struct Scratch {
     file: FileBackend,
@@ -21,17 +21,17 @@ pub struct Scratch {
 struct Changes {
     /// Length of the file as the database sees it.
     len: u64,
-    /// Bytes from the start that are still those of the file; pages behind them are zeros until they are written.
+    /// Length of the prefix still backed by the file. Later pages are zero until written.
     of_file: u64,
     /// Pages that were written, by number.
     pages: BTreeMap<u64, Vec<u8>>,
 }
 
 impl Scratch {
-    /// Returns a disk over an open file.
+    /// Wraps an open file.
     ///
     /// # Errors
-    /// The system refused.
+    /// An I/O error occurred.
     pub fn of(file: File) -> io::Result<Self> {
         let len = file.metadata()?.len();
         let file = FileBackend::new(file).map_err(io::Error::other)?;
@@ -42,7 +42,7 @@ impl Scratch {
         self.changes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns a page as it is now.
+    /// Returns the current content of a page.
     fn page(&self, changes: &Changes, number: u64) -> io::Result<Vec<u8>> {
         if let Some(page) = changes.pages.get(&number) {
             return Ok(page.clone());
@@ -57,7 +57,7 @@ impl Scratch {
     }
 }
 
-/// Pages that a range of bytes touches, each with the part of the range that is in it.
+/// Splits a byte range into page numbers and their subranges.
 fn parts(offset: u64, length: usize) -> impl Iterator<Item = (u64, std::ops::Range<usize>)> {
     let end = offset.saturating_add(length as u64);
     let numbers = offset / PAGE_BYTES..end.div_ceil(PAGE_BYTES);

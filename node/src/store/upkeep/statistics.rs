@@ -1,4 +1,4 @@
-//! Sizes and heights of the files of a node that does not run.
+//! Sizes and heights of a stopped node's files.
 
 use super::Upkeep;
 use crate::store::snapshot::Snapshot;
@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::validator::Height;
 
-/// Room that a table takes.
+/// The disk usage of a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TableUse {
     /// Its name.
@@ -24,13 +24,13 @@ pub struct TableUse {
 pub struct FileUse {
     /// The file.
     pub file: StoreFile,
-    /// Where it is.
+    /// Its path.
     pub path: PathBuf,
     /// Size of the file, in bytes.
     pub bytes: u64,
-    /// Version of its layout; none of a file that was never filled.
+    /// Its layout version; `None` if it was never initialized.
     pub version: Option<u32>,
-    /// Its tables; of a journal, the log.
+    /// Its tables, or the log for a journal.
     pub tables: Vec<TableUse>,
 }
 
@@ -43,12 +43,12 @@ pub struct Statistics {
     pub blocks: Option<(Height, Height)>,
     /// Height of the ledger's checkpoint.
     pub checkpoint: Option<Height>,
-    /// The files that are there.
+    /// The files that exist.
     pub files: Vec<FileUse>,
 }
 
 impl Upkeep {
-    /// Returns what is stored, and how much room it takes. All pages are read for it.
+    /// Returns the stored heights and the disk usage. Reads every page.
     ///
     /// # Errors
     /// A file is damaged or cannot be read.

@@ -1,4 +1,4 @@
-//! Checks all files of a node that does not run, without trusting any of them.
+//! Verifies all files of a stopped node, trusting none of them.
 
 use super::Upkeep;
 use super::chain_check::{ChainCheck, KnownSets};
@@ -17,16 +17,16 @@ use std::sync::Arc;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::validator::Height;
 
-/// Number of blocks after which progress is reported again.
+/// Number of blocks between progress reports.
 const REPORT_BLOCKS: u64 = 20_000;
 
-/// Called with a description of each step, for people who wait.
+/// A progress callback, called with a description of each step.
 pub type Progress<'a> = &'a dyn Fn(&str);
 
 /// The result of a check of all files.
 #[derive(Debug, Default)]
 pub struct UpkeepReport {
-    /// Descriptions of the files that are in order, one for each.
+    /// A description of each intact file.
     pub sound: Vec<String>,
     /// Faults, each with its remedy.
     pub faults: Vec<StoreError>,
@@ -43,9 +43,10 @@ impl UpkeepReport {
 }
 
 impl Upkeep {
-    /// Checks the checksums of all files; that each block belongs on the one before, and a quorum signed the last one; that the ledger is the
-    /// one that the header of its block names, and that its indexes have all blocks. With `signatures`, also those of all payments and of
-    /// all commits whose validators are known. No file changes.
+    /// Verifies all files without changing them: checksums, block links, the last commit, the
+    /// ledger against its header, and the indexes.
+    ///
+    /// With `signatures`, also verifies all payments, and all commits whose validators are known.
     #[must_use]
     pub fn verify(&self, genesis: &Genesis, signatures: bool, progress: Progress<'_>) -> UpkeepReport {
         let mut check = Check { upkeep: self, genesis, signatures, progress, report: UpkeepReport::default() };
@@ -67,7 +68,7 @@ impl Upkeep {
     }
 }
 
-/// A check that is under way.
+/// A verification in progress.
 struct Check<'a> {
     upkeep: &'a Upkeep,
     genesis: &'a Genesis,
@@ -101,7 +102,8 @@ impl Check<'_> {
         Some(head)
     }
 
-    /// Opens a database whose checksums are all right; none if it is damaged, missing, new, or of an earlier version.
+    /// Opens a database and verifies its checksums. Returns `None` if it is damaged, missing, new
+    /// or outdated.
     fn database(&mut self, file: StoreFile) -> Option<DatabaseFile> {
         (self.progress)(&format!("{file}: reading all pages"));
         let Some(mut database) = self.report.take(self.upkeep.look_at(file))? else {
@@ -143,7 +145,7 @@ impl Check<'_> {
         });
         let mut checkpoint = Height(0);
         if let Some((_, (begin, height))) = &ledger {
-            // Removing older blocks may have been interrupted (D-24).
+            // Pruning may have been interrupted (D-24).
             first = first.max(*begin);
             checkpoint = *height;
         }
@@ -158,7 +160,7 @@ impl Check<'_> {
                 (self.progress)(&format!("blocks.redb: {height} of {tip} blocks"));
             }
             let block = check.next(&blocks, Height(height))?;
-            // Of the block that a snapshot began with, the ledger knows no transactions (D-20).
+            // The transactions of the initial snapshot's block are not indexed (D-20).
             let is_indexed = height == 1 || height > first.0;
             if let Some(published) = ledger.as_ref().filter(|_| is_indexed)
                 && Height(height) <= published.overlay().tip()
@@ -178,8 +180,8 @@ impl Check<'_> {
         Ok(())
     }
 
-    /// Checks the ledger, and applies the blocks above its checkpoint as a start does. Returns it as readers see it then, and adds the
-    /// validators that it knows to `sets`.
+    /// Checks the ledger and replays the blocks above its checkpoint, as at startup. Returns the
+    /// result and adds its validator sets to `sets`.
     fn ledger(
         &mut self,
         ledger: DatabaseFile,
@@ -192,7 +194,7 @@ impl Check<'_> {
         let text = format!("{} unspent outputs after block {}", state.utxo_count, state.height);
         let base = self.report.take(StoreFile::Ledger.tried(|| Snapshot::open(&ledger)))?;
         let published = Arc::new(Published::new(ledger, base));
-        // Otherwise making the ledger anew was interrupted, and the next start goes on.
+        // Skip the replay after an interrupted rebuild, which the next start resumes.
         if !is_far_behind(&state, blocks.tip()) {
             let mut store = LedgerStore::new(Arc::clone(&published), Arc::clone(blocks), Checkpoints::Inline, None);
             state = self.report.take(rebuild(&mut store, blocks, &self.genesis.params, state))?;

@@ -1,4 +1,4 @@
-//! HTTP by hand, so that tests say exactly what is on the wire.
+//! A raw HTTP client, so that tests control the exact bytes sent.
 
 use serde_json::Value;
 use std::net::SocketAddr;
@@ -27,7 +27,7 @@ impl Response {
     }
 }
 
-/// Longest that an answer may take; longer than any wait that a test asks the server for.
+/// Response timeout, longer than any wait that a test requests.
 pub const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Sends a request on a connection and reads the answer to it.
@@ -55,7 +55,7 @@ async fn answer(stream: &mut TcpStream, request: &str) -> Response {
     response
 }
 
-/// The text of a request with these headers (lines, without `Host` and `Content-Length`).
+/// Returns the text of a request with these headers (lines, without `Host` and `Content-Length`).
 pub fn request(method: &str, path: &str, host: &str, headers: &[&str], body: &str) -> String {
     let mut text = format!("{method} {path} HTTP/1.1\r\nHost: {host}\r\nContent-Length: {}\r\n", body.len());
     for header in headers {
@@ -82,7 +82,7 @@ pub async fn get(address: SocketAddr, path: &str) -> Response {
     get_as(address, path, "*/*").await
 }
 
-/// Asks for certain media types.
+/// Sends a GET request with an `Accept` header.
 pub async fn get_as(address: SocketAddr, path: &str, accept: &str) -> Response {
     send(address, &request("GET", path, &address.to_string(), &[&format!("Accept: {accept}")], "")).await
 }

@@ -1,5 +1,4 @@
-//! A node without a network: real storage with real blocks, a view of it, and an RPC server. The
-//! driver's end of the calls is in the test's hands.
+//! A node without a network: real storage, a view and an RPC server. The test plays the driver.
 #![allow(dead_code, clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 pub mod http;
@@ -46,7 +45,7 @@ pub fn address(number: u8) -> String {
     address_text(&owner(number), NetworkKind::Devnet)
 }
 
-/// A devnet: key 1 validates, key 2 has five coins.
+/// Returns a devnet: key 1 validates, key 2 has five coins.
 pub fn genesis() -> Genesis {
     let coins = std::iter::repeat_n(coin(&key(2).public(), COIN_UNITS), COINS as usize);
     let mut genesis = devnet("rpc", 60, [bond(key(1).public(), BOND_UNITS_MIN)].into_iter().chain(coins));
@@ -54,7 +53,8 @@ pub fn genesis() -> Genesis {
     genesis
 }
 
-/// The proof that a payment of the first epoch is final: the vote of the only validator, cut out of a batch.
+/// Returns the proof that a payment of the first epoch is final: the vote of the only validator,
+/// cut out of a batch.
 pub fn certificate(txid: Txid, genesis: &GenesisHash) -> Certificate {
     let votes = Phase::Commit.votes(&[Txid([8; 32]), txid]);
     let vote = VoteBatch::sign(Epoch(0), votes, &key(1), genesis).cut_out(Phase::Commit, &txid).unwrap();
@@ -112,12 +112,12 @@ impl Node {
         serve(options, Arc::clone(&self.view), Calls::default(), self.stop.clone()).await.unwrap()
     }
 
-    /// The coin `number` of key 2 at genesis.
+    /// Returns the coin `number` of key 2 at genesis.
     pub fn coin(&self, number: u32) -> OutPoint {
         genesis_output(&self.view.genesis_hash, number as usize + 1)
     }
 
-    /// A signed payment of key `from` that spends `coins` of [`COIN_UNITS`] each.
+    /// Returns a signed payment of key `from` that spends `coins` of [`COIN_UNITS`] each.
     pub fn payment(&self, from: u8, coins: &[OutPoint], pays: &[(u8, u64)]) -> Transaction {
         let outputs: Vec<_> = pays.iter().map(|(to, units)| coin(&key(*to).public(), *units)).collect();
         let inputs = coins.iter().map(|coin| (*coin, COIN_UNITS));
@@ -144,7 +144,7 @@ impl Node {
         txid
     }
 
-    /// Changes a transaction's status, as the driver does: the view first, then the news.
+    /// Changes a transaction's status, as the driver does: the view first, then the event.
     pub fn set_status(&self, txid: Txid, status: Status) {
         let final_at = matches!(status, Status::Final(_)).then_some(Time(2_250_000));
         if let Some(mut entry) = self.view.pool.get_mut(&txid) {
@@ -195,7 +195,7 @@ impl Node {
     }
 }
 
-/// Where a server can be reached.
+/// A server with a socket address.
 pub trait Reachable {
     fn address(&self) -> SocketAddr;
 }
@@ -212,7 +212,7 @@ impl Reachable for SocketAddr {
     }
 }
 
-/// The result of a call over HTTP, or its error.
+/// Returns the result of a call over HTTP, or its error.
 pub async fn call(server: &impl Reachable, method: &str, params: Value) -> Result<Value, Value> {
     let body = serde_json::json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
     let answer = http::post(server.address(), &body.to_string()).await.json();

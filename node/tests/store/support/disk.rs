@@ -16,7 +16,7 @@ struct State {
     durable: Vec<u8>,
     current: Vec<u8>,
     unsynced: Vec<Unsynced>,
-    /// Writes and syncs until the power fails; none: never.
+    /// Writes and syncs until the power fails; `None` for never.
     left: Option<u64>,
     /// Syncs until one fails.
     syncs_left: Option<u64>,
@@ -29,7 +29,7 @@ struct State {
 pub struct Disk(Arc<Mutex<State>>);
 
 impl Disk {
-    /// A disk with these bytes.
+    /// Creates a disk with these bytes.
     pub fn of(bytes: Vec<u8>) -> Self {
         Self(Arc::new(Mutex::new(State { durable: bytes.clone(), current: bytes, ..State::default() })))
     }
@@ -49,19 +49,19 @@ impl Disk {
         self.0.lock().unwrap().left_once = Some(operations);
     }
 
-    /// Returns whether the operation that was to fail has failed.
+    /// Returns whether the scheduled single failure has happened.
     pub fn has_failed_once(&self) -> bool {
         self.0.lock().unwrap().left_once.is_none()
     }
 
-    /// Lets one sync fail after `syncs` more, as Linux reports it: once. What it should have written stays in the cache of the system,
-    /// is read from there, and is written by no later sync.
+    /// Fails one sync after `syncs` more. As on Linux, the error is reported once, and the data
+    /// stays readable in the page cache but is never written.
     pub fn fail_sync_after(&self, syncs: u64) {
         self.0.lock().unwrap().syncs_left = Some(syncs);
     }
 
-    /// What is on the disk when power comes back: everything synced, and of the rest what
-    /// `survives` says, in any combination, as a disk that reorders its writes would have it.
+    /// Returns the disk after a power failure: all synced data, plus any unsynced writes that
+    /// `survives` selects, to model reordering.
     pub fn after_power_loss(&self, mut survives: impl FnMut() -> bool) -> Self {
         let state = self.0.lock().unwrap();
         let mut bytes = state.durable.clone();

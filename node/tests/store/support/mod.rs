@@ -1,5 +1,5 @@
-//! A small chain whose blocks are made by hand, and what storage must say about it. It shares
-//! nothing with the code under test but the types.
+//! A hand-built chain that serves as a reference model for storage. It shares only types with the
+//! code under test.
 #![allow(dead_code, clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 pub mod disk;
@@ -20,14 +20,14 @@ use timecoin_protocol::transaction::{Input, Lock, OutPoint, Output, Transaction,
 use timecoin_protocol::validator::{Height, Round};
 use timecoin_testkit::{devnet, header};
 
-/// How many owners share the money.
+/// Number of distinct owners.
 pub const OWNERS: u8 = 6;
 
 pub fn owner(number: u8) -> Owner {
     Owner([number; 20])
 }
 
-/// A devnet with one bond, and two outputs for each owner.
+/// Returns a devnet with one bond, and two outputs for each owner.
 pub fn genesis() -> Genesis {
     let bond = Output {
         amount: Amount::from_time(1_000).unwrap(),
@@ -64,7 +64,7 @@ pub struct Chain {
     pub genesis: Genesis,
     pub state: ChainState,
     pub utxos: BTreeMap<OutPoint, Utxo>,
-    /// Every outpoint that ever was.
+    /// Every outpoint that ever existed.
     pub outpoints: Vec<OutPoint>,
     pub history: Vec<(Owner, Height, u32, Txid)>,
     pub blocks: Vec<Grown>,
@@ -83,12 +83,12 @@ impl Chain {
         }
     }
 
-    /// One block more, of `payments` transfers that are chosen by height and `seed` alone.
+    /// Appends a block of `payments` transfers, determined by its height and `seed`.
     pub fn grow(&mut self, payments: usize, seed: u64) -> Grown {
         self.grow_keeping(payments, seed, &OutPoint { txid: Txid([0; 32]), index: 0 })
     }
 
-    /// Likewise, but nobody spends `kept`.
+    /// Appends a block that does not spend `kept`.
     pub fn grow_keeping(&mut self, payments: usize, seed: u64, kept: &OutPoint) -> Grown {
         let height = self.state.height.next();
         let mut choices = Choices(seed ^ height.0.rotate_left(32));
@@ -146,7 +146,7 @@ impl Chain {
         own
     }
 
-    /// Storage says of this chain what the model says, to readers and to consensus.
+    /// Asserts that storage matches the model, for both readers and consensus.
     pub fn assert_same(&self, reader: &ChainReader, ledger: &LedgerStore) {
         assert_eq!(reader.tip(), self.state.height);
         for outpoint in &self.outpoints {
@@ -172,16 +172,16 @@ impl Chain {
     }
 }
 
-/// A block in the making.
+/// A block under construction.
 struct Making<'a> {
     height: Height,
     parent: &'a BTreeMap<OutPoint, Utxo>,
     kept: OutPoint,
     live: BTreeMap<OutPoint, Utxo>,
-    /// All that is live or was spent by this block.
+    /// Outputs that are unspent or were spent by this block.
     seen: BTreeMap<OutPoint, Utxo>,
     made: Vec<OutPoint>,
-    /// Of these, those that were there before.
+    /// Spent outputs that existed before this block.
     spent: Vec<OutPoint>,
     history: Vec<(Owner, Height, u32, Txid)>,
     position: u32,

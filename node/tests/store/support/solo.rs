@@ -32,7 +32,7 @@ pub struct Solo {
     pub key: SecretKey,
 }
 
-/// All that left the node, and so must be true after any restart.
+/// Everything that the node has sent or reported, which must survive any restart.
 #[derive(Clone, Debug, Default)]
 pub struct Told {
     pub blocks: BTreeMap<Height, Arc<CommittedBlock>>,
@@ -51,7 +51,7 @@ pub struct Running {
 }
 
 impl Solo {
-    /// A network whose epochs have so many blocks.
+    /// Creates a network with the given epoch length.
     pub fn new(epoch_blocks: u64) -> Self {
         let key = key(1, 0);
         let coins = (0..PAYMENTS_MAX).map(|_| coin(&key.public(), COIN));
@@ -59,7 +59,7 @@ impl Solo {
         Self { genesis: Arc::new(devnet("solo", epoch_blocks, outputs)), key }
     }
 
-    /// Its vote history beside a data directory, as `timed init` makes it.
+    /// Creates a vote history beside a data directory, as `timed init` does.
     pub fn history(&self, parent: &Path) -> HistoryAt {
         let at = HistoryAt { path: PathBuf::from(parent).join("validator.key.history"), key: self.key.public() };
         if !at.path.exists() {
@@ -75,12 +75,12 @@ impl Solo {
         disks
     }
 
-    /// Starts it on simulated disks.
+    /// Starts the validator on simulated disks.
     pub fn start_on(&self, disks: &Disks<Disk>) -> Result<Running, TurnError> {
         self.start(Store::open_on_with(disks.clone(), &self.genesis, Some(self.key.public()))?)
     }
 
-    /// Starts it on storage.
+    /// Starts the validator on opened storage.
     pub fn start(&self, opened: Opened) -> Result<Running, TurnError> {
         let Opened { journal, ledger, reader, state, last_commit, records, past } = opened;
         let config = Config {
@@ -107,7 +107,7 @@ impl Solo {
 }
 
 impl Running {
-    /// Sends one of the payments, and gives its id.
+    /// Sends one of the payments, and returns its id.
     pub fn pay(&mut self, number: usize) -> Result<Txid, TurnError> {
         let payment = self.solo.payment(number);
         let txid = payment.txid();
@@ -122,7 +122,7 @@ impl Running {
         (first..first + count).try_for_each(|number| self.pay(number).map(drop))
     }
 
-    /// Goes on to the block at `height`.
+    /// Runs until the tip is at `height`.
     pub fn run_to(&mut self, height: u64) -> Result<(), TurnError> {
         while self.consensus.engine().chain_state().height.0 < height {
             let deadline = self.consensus.engine().deadline().expect("a validator always has something to wait for");
@@ -169,7 +169,7 @@ impl Stopped {
         Self::at(12)
     }
 
-    /// Returns one that stopped after the block at `height`.
+    /// Returns a validator that stopped at `height`.
     pub fn at(height: u64) -> Self {
         let (dir, solo) = (tempfile::tempdir().unwrap(), Solo::new(5));
         let (data, history) = (dir.path().join("data"), solo.history(dir.path()));

@@ -1,4 +1,4 @@
-//! Answers to what the engine asked: right ones, wrong ones, and ones to another question.
+//! Responses to the engine's requests: correct, wrong and mismatched.
 
 use super::messages::peer;
 use super::node::Node;
@@ -24,7 +24,7 @@ impl Node {
             ));
             return;
         }
-        // The youngest first: most scripts answer at once.
+        // Count from the newest request, since most scripts answer at once.
         let at = self.pending.len() - 1 - usize::from(at) % self.pending.len();
         let (id, request) = self.pending.remove(at);
         let response = match request {
@@ -39,7 +39,7 @@ impl Node {
         self.input(Input::Answered(id, from, Verified::by_own_hand(response)));
     }
 
-    /// A request fails, or one that was never made.
+    /// Fails a request, possibly one that was never made.
     pub fn fail(&mut self, script: &mut Script<'_>) {
         let at = script.byte();
         let id = match self.pending.is_empty() {

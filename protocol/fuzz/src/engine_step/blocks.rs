@@ -18,7 +18,7 @@ use timecoin_protocol::wire::{Request, Response, Vote};
 use timecoin_testkit::{compact, heard};
 
 impl Node {
-    /// The height in progress.
+    /// Returns the current height.
     fn working_on(&self) -> Height {
         self.engine.chain_state().height.next()
     }
@@ -38,7 +38,7 @@ impl Node {
         self.input(heard(from, Vote::Block(vote)));
     }
 
-    /// A block that was proposed, or nothing.
+    /// Picks a proposed block, or nil.
     fn some_block(&self, script: &mut Script<'_>) -> Option<BlockHash> {
         let block = script.pick(&self.blocks)?;
         match script.byte() {
@@ -60,7 +60,7 @@ impl Node {
         }
     }
 
-    /// The way that most blocks go: all others prevote one, and precommit it.
+    /// The common case: all other validators prevote and precommit one block.
     pub fn everybody_votes_for_a_block(&mut self, script: &mut Script<'_>) {
         let block = self.blocks.last().map(|block| block.header.hash());
         let block = if script.rarely(8) { None } else { block };
@@ -83,7 +83,7 @@ impl Node {
         }
     }
 
-    /// A commit of the tip, for the next block.
+    /// Returns a commit of the tip, for the next block.
     fn parent_commit(&self, script: &mut Script<'_>) -> Option<Commit> {
         let mut commit = self.commit.clone()?;
         if script.rarely(32) {
@@ -92,7 +92,7 @@ impl Node {
         Some(commit)
     }
 
-    /// A block on top of this node's chain, with its transactions.
+    /// Returns a block on top of this node's chain, with its transactions.
     fn build(&mut self, script: &mut Script<'_>, proposer: &SecretKey) -> Block {
         let transactions: Vec<Arc<Transaction>> = script.some(&self.transactions);
         let shift_ms = [0, 0, 0, 0, 1_900, 2_100, 60_000, 0][script.below(8)];
@@ -106,7 +106,8 @@ impl Node {
         build_block(&state, params, &*ledger, time_ms, proposer.public(), parts).expect("memory does not fail").0
     }
 
-    /// Whose turn it is, if it is another one's; else one whose turn it is not.
+    /// Returns the round's proposer, or another validator if it is this node's turn. Rarely returns
+    /// a non-validator.
     fn proposer(&self, round: Round, script: &mut Script<'_>) -> &'static SecretKey {
         let turn = self.engine.chain_state().proposer(round).map(|validator| validator.key);
         let others = self.others();
@@ -120,7 +121,7 @@ impl Node {
         self.propose_as(proposer, round, script);
     }
 
-    /// A new block of one of the others.
+    /// Proposes a new block as another validator.
     pub fn propose_as(&mut self, proposer: &SecretKey, round: Round, script: &mut Script<'_>) {
         let mut block = compact(self.build(script, proposer));
         if script.rarely(8) {
@@ -130,7 +131,7 @@ impl Node {
         self.send(Proposal::sign(round, None, block, proposer, &network().hash), script);
     }
 
-    /// A block that was proposed before, now with a proof that it was prevoted.
+    /// Re-proposes an earlier block with a proof of lock.
     pub fn propose_again(&mut self, script: &mut Script<'_>) {
         let Some(block) = script.pick(&self.blocks) else { return };
         let round = self.near_round(script);
@@ -182,7 +183,7 @@ impl Node {
     }
 }
 
-/// Changes what is proposed; its hash is another one then, or it is no block.
+/// Corrupts a proposed block, changing its hash or making it invalid.
 fn spoil(block: &mut CompactBlock, script: &mut Script<'_>) {
     match script.below(8) {
         0 => block.txids.reverse(),

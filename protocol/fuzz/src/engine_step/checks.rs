@@ -1,4 +1,4 @@
-//! What must hold for an honest node whatever is sent to it.
+//! Invariants of an honest node under arbitrary input.
 
 use super::epoch_checks::Epochs;
 use crate::network::network;
@@ -18,35 +18,36 @@ use timecoin_protocol::transaction::{OutPoint, Transaction};
 use timecoin_protocol::validator::{Epoch, Height, Round};
 use timecoin_protocol::wire::{Request, Response, Vote};
 
-/// Most effects of one turn of a run, whose turns have few inputs.
+/// Maximum number of effects per turn. Fuzzed turns have few inputs.
 const EFFECTS_MAX: usize = 2_000;
 /// Transactions that may wait for their parents (P-2).
 const ORPHANS_MAX: usize = 1_024;
 
 type Slot = (Height, Round, BlockPhase);
 
-/// Everything that the node made durable or said, in all its lives.
+/// Everything that the node persisted or sent, across restarts.
 pub struct Checks {
     key: PublicKey,
     tuning: Tuning,
     pub bodies: BTreeMap<Txid, Arc<Transaction>>,
     locked: BTreeMap<(Epoch, OutPoint), Txid>,
     promises: Promises,
-    /// Voters of whom a vote is durable, own ones included.
+    /// Voters with a durable vote, including this node.
     voters: BTreeMap<(Epoch, Txid), [BTreeSet<PublicKey>; 2]>,
     block_votes: BTreeMap<Slot, Option<BlockHash>>,
     proofs: BTreeSet<(Height, Round, BlockHash)>,
     proposals: BTreeMap<(Height, Round), (BlockHash, Option<Round>)>,
     height: Height,
     pub epochs: Epochs,
-    /// Queries with the number of opinions that they ask for; other requests and callers.
+    /// Unanswered requests and callers, with the number of opinions expected for queries.
     waiting: BTreeMap<u64, Option<usize>>,
     verdicts: BTreeSet<u64>,
-    /// Committed in this life.
+    /// Transactions committed since the last start.
     committed: BTreeSet<Txid>,
 }
 
-/// Own Commit votes, and blocks that were prevoted with transactions without a certificate: they never conflict (B-11).
+/// The node's Commit votes and its prevoted uncertified transactions, which must never
+/// conflict (B-11).
 #[derive(Default)]
 struct Promises {
     committed: BTreeMap<OutPoint, Txid>,
@@ -76,7 +77,7 @@ impl Promises {
             Record::Block(block) => {
                 self.promised.clear();
                 for input in block.block.transactions.iter().flat_map(|transaction| transaction.body.outpoints()) {
-                    // Payments that lost to a block bind nobody any more.
+                    // Payments that lost to a block are no longer binding.
                     if let Some(loser) = self.committed.get(input).copied() {
                         self.committed.retain(|_, txid| *txid != loser);
                     }
@@ -117,30 +118,30 @@ impl Checks {
         }
     }
 
-    /// Somebody waits for a reply; of a query, for so many opinions.
+    /// Expects a reply, with this many opinions if it is to a query.
     pub fn wait(&mut self, tag: u64, opinions: Option<usize>) {
         self.waiting.insert(tag, opinions);
     }
 
-    /// A gossiped message waits for a verdict (N-13).
+    /// Expects a verdict on a gossip message (N-13).
     pub fn wait_for_verdict(&mut self, tag: u64) {
         self.verdicts.insert(tag);
     }
 
-    /// The node died: nobody waits any more, and news begins anew.
+    /// Clears expected replies and reported events after a crash.
     pub fn died(&mut self) {
         self.waiting.clear();
         self.verdicts.clear();
         self.committed.clear();
     }
 
-    /// A turn has ended: whoever asked has a reply.
+    /// Checks that every request was answered by the end of the turn.
     pub fn nobody_waits(&self) {
         assert!(self.waiting.is_empty(), "no reply to {:?}", self.waiting);
         assert!(self.verdicts.is_empty(), "no verdict for {:?} (N-13)", self.verdicts);
     }
 
-    /// Records of one turn; those that others rest on come first (D-12).
+    /// Checks the records of one turn, which must follow those they depend on (D-12).
     pub fn durable(&mut self, records: &[Record]) {
         self.epochs.durable(records);
         records.iter().for_each(|record| self.promises.note(record));
@@ -186,7 +187,8 @@ impl Checks {
         }
     }
 
-    /// F-1: what is prepared is locked. F-4: what is committed has a certificate that is durable.
+    /// Checks that a Prepare vote has its locks (F-1), and a Commit vote a durable
+    /// certificate (F-4).
     fn own_votes(&self, batch: &VoteBatch) {
         for (phase, txid) in &batch.votes {
             match phase {
@@ -208,7 +210,8 @@ impl Checks {
         }
     }
 
-    /// one vote in each round and phase. R-9: what a precommit rests on is durable.
+    /// Checks for one vote per round and phase, and that a precommit's basis is
+    /// durable.
     fn own_block_vote(&mut self, vote: &BlockVote) {
         assert_eq!(vote.voter, self.key);
         let slot = (vote.height, vote.round, vote.phase);
@@ -228,7 +231,7 @@ impl Checks {
         assert_eq!(first, said, "a second proposal at {} in round {} (R-9)", header.height, proposal.round);
     }
 
-    /// What left the node after a commit.
+    /// Checks the effects released by a commit.
     pub fn effects(&mut self, effects: &[Effect]) {
         assert!(effects.len() <= EFFECTS_MAX, "{} effects in a turn", effects.len());
         for effect in effects {
@@ -262,7 +265,7 @@ impl Checks {
         }
     }
 
-    /// D-1: a vote that leaves is durable.
+    /// Checks that sent votes are durable (D-1).
     fn said_votes(&self, batch: &VoteBatch) {
         assert!(batch.has_valid_form(), "F-2");
         for (phase, txid) in &batch.votes {
@@ -277,7 +280,7 @@ impl Checks {
         assert_eq!(asked, Some(opinions), "a second reply, or one to another question (S-1)");
     }
 
-    /// A committed transaction stays that.
+    /// Checks that a committed transaction stays committed.
     fn status(&mut self, txid: Txid, status: &Status) {
         match status {
             Status::Committed(_) => drop(self.committed.insert(txid)),
@@ -285,7 +288,8 @@ impl Checks {
         }
     }
 
-    /// A block was decided: the next one, and only the reward makes money (B-5, B-6).
+    /// Checks that a decided block is the next one, and that only its reward creates
+    /// money (B-5, B-6).
     pub fn block(&mut self, delta: &BlockDelta, total: Option<Amount>) {
         let state = &delta.state;
         let genesis = &network().genesis;
@@ -298,7 +302,7 @@ impl Checks {
         assert!(total.is_some_and(|total| total >= state.supply), "money is missing");
     }
 
-    /// P-2, P-5
+    /// Checks the limits on orphans (P-2) and the pool (P-5).
     pub fn gauges(&self, gauges: &Gauges) {
         assert!(gauges.pool_transactions <= self.tuning.pool_transactions_max, "P-5: {gauges:?}");
         assert!(gauges.pool_bytes <= self.tuning.pool_bytes_max, "P-5: {gauges:?}");
@@ -307,7 +311,7 @@ impl Checks {
     }
 }
 
-/// S-1, N-5
+/// Checks the size limits of queries (S-1) and other requests (N-5).
 fn asked_within_bounds(request: &Request) {
     let (len, max) = match request {
         Request::Query(query) => (query.txids.len(), QUERY_TXIDS_MAX),

@@ -1,4 +1,5 @@
-//! What must hold of epochs: one seal, nothing after it, everything in it, and closing blocks of a quorum.
+//! Epoch invariants: one complete seal, no votes after it, and a quorum of seals in each closing
+//! block.
 
 use crate::network::network;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,19 +13,19 @@ use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::OutPoint;
 use timecoin_protocol::validator::{Epoch, Height, ValidatorSet, Weight};
 
-/// What the node made durable about epochs, in all its lives.
+/// The node's durable epoch records, across restarts.
 pub struct Epochs {
     key: PublicKey,
     current: Epoch,
     sets: BTreeMap<Epoch, Arc<ValidatorSet>>,
-    /// First heights.
+    /// First height of each epoch.
     begun: BTreeMap<Epoch, Height>,
     seals: BTreeMap<Epoch, Arc<Seal>>,
-    /// Own vote batches, to tell a new one from one that a compacted journal repeats.
+    /// The node's vote batches, to distinguish new ones from those that compaction rewrites.
     batches: BTreeSet<(Epoch, Vec<(Phase, Txid)>)>,
-    /// Own Commit votes.
+    /// The node's Commit votes.
     commits: BTreeMap<Epoch, BTreeSet<Txid>>,
-    /// Outputs that the payments with an own Commit vote spend.
+    /// Inputs of the payments that the node voted Commit for.
     inputs: BTreeMap<Txid, Vec<OutPoint>>,
     /// Outputs that blocks have spent.
     spent: BTreeSet<OutPoint>,
@@ -46,7 +47,7 @@ impl Epochs {
         }
     }
 
-    /// The sets of an epoch and, as far as it is known, of the next one (E-6).
+    /// Records the validator sets of the current and next epochs (E-6).
     pub fn note(&mut self, state: &ChainState) {
         if state.epoch == self.current {
             assert_eq!(self.set(state.epoch), state.validators, "another set of {:?} (E-6)", state.epoch);
@@ -67,13 +68,13 @@ impl Epochs {
         set.is_quorum(Weight(weight))
     }
 
-    /// The epoch of the block at a height that was begun.
+    /// Returns the epoch of a height that has started.
     pub fn of_height(&self, height: Height) -> Epoch {
         let begun = self.begun.iter().filter(|(_, first)| **first <= height);
         begun.map(|(epoch, _)| *epoch).max().unwrap_or_default()
     }
 
-    /// Records of one turn, in order.
+    /// Checks the records of one turn, in order.
     pub fn durable(&mut self, records: &[Record]) {
         for record in records {
             match record {
@@ -93,7 +94,7 @@ impl Epochs {
         }
     }
 
-    /// E-4: no vote of an epoch after its seal.
+    /// Checks that no vote follows the epoch's seal (E-4).
     fn own_votes(&mut self, batch: &VoteBatch) {
         if self.batches.insert((batch.epoch, batch.votes.clone())) {
             assert!(!self.seals.contains_key(&batch.epoch), "a vote of {:?} after its seal (E-4)", batch.epoch);
@@ -101,7 +102,7 @@ impl Epochs {
         self.commits.entry(batch.epoch).or_default().extend(batch.txids(Phase::Commit).copied());
     }
 
-    /// E-4: one seal in an epoch, with every own Commit vote for a payment that is in no block and lost to none.
+    /// Checks for one seal per epoch, listing all of the node's open Commit votes (E-4).
     fn own_seal(&mut self, seal: &Arc<Seal>) {
         let first = self.seals.entry(seal.epoch).or_insert_with(|| Arc::clone(seal));
         assert_eq!(first, seal, "a second seal (E-4)");
@@ -114,12 +115,12 @@ impl Epochs {
         assert!(open.iter().all(|txid| first.txids.contains(txid)), "{first:?} leaves out some of {open:?} (E-4)");
     }
 
-    /// D-1: a seal that leaves is durable.
+    /// Checks that a sent seal is durable (D-1).
     pub fn said(&self, seal: &Seal) {
         assert!(seal.voter != self.key || self.seals.get(&seal.epoch).map(Arc::as_ref) == Some(seal), "D-1");
     }
 
-    /// E-5: the seals of a closing block are of a quorum, and each was made by whom it names.
+    /// Checks that a closing block has genuine seals from a quorum (E-5).
     pub fn closes(&self, block: &Block) {
         let epoch = block.header.epoch;
         if !block.closing.closes() {

@@ -1,4 +1,4 @@
-//! The end of an epoch: seals of the others, and the shortest way to the next height.
+//! Script actions that end epochs: other validators' seals, and a shortcut to the next height.
 
 use super::messages::peer;
 use super::node::Node;
@@ -14,7 +14,7 @@ use timecoin_protocol::validator::{Epoch, Round};
 use timecoin_protocol::wire::Vote;
 use timecoin_testkit::heard;
 
-/// Longer than the block interval, shorter than the propose timeout after it.
+/// Time to advance per height: past the block interval, but before the propose timeout.
 const HEIGHT_MS: u64 = 1_050;
 
 impl Node {
@@ -24,7 +24,7 @@ impl Node {
         self.input(heard(from, Vote::Seal(seal)));
     }
 
-    /// The way that most epochs end: all others seal it with the same list, which mostly is empty.
+    /// The common case: all other validators seal the epoch with the same, usually empty, list.
     pub fn everybody_seals(&mut self, script: &mut Script<'_>) {
         let txids: Vec<Txid> = script.some(&self.transactions).iter().map(|body| body.txid()).collect();
         let epoch = self.engine.chain_state().epoch;
@@ -33,7 +33,7 @@ impl Node {
         }
     }
 
-    /// Seals of some, of any epoch, with any list.
+    /// Sends seals from some validators, with arbitrary epochs and lists.
     pub fn seals(&mut self, script: &mut Script<'_>) {
         let txids = self.txids(script);
         let epoch = self.epoch(script);
@@ -43,7 +43,8 @@ impl Node {
         }
     }
 
-    /// The way that most heights go: their time comes, whose turn it is proposes, all others prevote it and precommit it.
+    /// The common case: the height starts, its proposer proposes, and all others prevote and
+    /// precommit.
     pub fn usual_height(&mut self, script: &mut Script<'_>) {
         let height = self.engine.chain_state().height;
         self.now = self.now.plus_ms(HEIGHT_MS);

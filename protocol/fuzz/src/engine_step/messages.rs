@@ -1,4 +1,4 @@
-//! Transactions and finality votes, and what is said twice.
+//! Script actions for transactions, finality votes and replayed messages.
 
 use super::node::Node;
 use crate::network::network;
@@ -15,7 +15,7 @@ use timecoin_protocol::validator::{Epoch, Height, Round};
 use timecoin_protocol::wire::{Query, Request, StatusRequest, Vote};
 use timecoin_testkit::heard;
 
-/// Peers by number.
+/// Picks a peer.
 pub fn peer(script: &mut Script<'_>) -> PeerTag {
     PeerTag(u64::from(script.byte() % 4))
 }
@@ -38,7 +38,7 @@ impl Node {
                 self.learn(transaction)
             })
             .collect();
-        // Now and then the others keep them to themselves for a while.
+        // Occasionally withhold them from the node for a while.
         if !script.rarely(4) {
             self.gossip(&made, PeerTag(1));
         }
@@ -69,7 +69,7 @@ impl Node {
         });
     }
 
-    /// Some of the last transactions; sometimes one that nobody has.
+    /// Picks some recent transactions, and sometimes a nonexistent one.
     pub fn txids(&self, script: &mut Script<'_>) -> Vec<Txid> {
         let mut txids: Vec<_> = script.some(&self.transactions).iter().map(|body| body.txid()).collect();
         if script.rarely(8) {
@@ -78,13 +78,13 @@ impl Node {
         txids
     }
 
-    /// This epoch, mostly.
+    /// Picks an epoch, usually the current one.
     pub fn epoch(&self, script: &mut Script<'_>) -> Epoch {
         let epoch = self.engine.chain_state().epoch;
         if script.rarely(16) { Epoch(epoch.0.wrapping_add(script.number())) } else { epoch }
     }
 
-    /// Some of the others, sometimes with a stranger.
+    /// Picks some other validators, and sometimes a non-validator.
     pub fn signers(&self, script: &mut Script<'_>) -> Vec<&'static SecretKey> {
         let bits = script.byte();
         let others = self.others().into_iter().chain([&network().stranger]);
@@ -107,7 +107,7 @@ impl Node {
         }
     }
 
-    /// The way that most transactions go: all others prepare it, and commit it.
+    /// The common case: all other validators vote Prepare and Commit for one transaction.
     pub fn everybody_votes_for_one(&mut self, script: &mut Script<'_>) {
         let Some(body) = script.pick(&self.transactions) else { return };
         let (txids, epoch) = ([body.txid()], self.engine.chain_state().epoch);
@@ -120,7 +120,7 @@ impl Node {
         }
     }
 
-    /// Own votes come back from the network.
+    /// Echoes the node's own votes back to it.
     pub fn echo(&mut self, script: &mut Script<'_>) {
         if let Some(vote) = script.pick(&self.said) {
             let from = peer(script);
@@ -152,7 +152,7 @@ impl Node {
         self.input(Input::Asked(from, ReplyTag(tag), request));
     }
 
-    /// The tip, mostly.
+    /// Picks a height, usually the tip.
     pub fn near_height(&self, script: &mut Script<'_>) -> Height {
         let height = self.engine.chain_state().height;
         match script.byte() {
@@ -163,7 +163,7 @@ impl Node {
         }
     }
 
-    /// The round in progress, mostly.
+    /// Picks a round, usually the current one.
     pub fn near_round(&self, script: &mut Script<'_>) -> Round {
         let round = self.engine.gauges().round;
         match script.byte() {

@@ -1,7 +1,9 @@
-//! One engine, and a script that plays everybody else: users, peers, the other three validators, the
-//! clock and the power switch. The others may sign whatever they like, so nothing is asked of what
-//! the network agrees on; but this node must go on, stay within its bounds, answer everybody, and
-//! never say anything that its journal does not hold or that contradicts what it said before.
+//! Fuzzes one engine with a script that plays users, peers, the other three validators, the clock
+//! and crashes.
+//!
+//! The other validators may sign anything, so agreement is not checked. The node must keep running,
+//! stay within its limits, answer every request, send only what its journal holds, and never
+//! contradict itself.
 
 mod answers;
 mod blocks;
@@ -14,7 +16,7 @@ mod node;
 use crate::script::Script;
 use node::Node;
 
-/// Most decisions of one run.
+/// Maximum number of script steps per run.
 const STEPS_MAX: usize = 256;
 
 /// Plays the script.
@@ -22,7 +24,7 @@ pub fn run(bytes: &[u8]) {
     run_to_epoch(bytes);
 }
 
-/// Plays the script, and says how many epochs ended in it.
+/// Plays the script and returns the number of epochs completed.
 pub fn run_to_epoch(bytes: &[u8]) -> u64 {
     let script = &mut Script::new(bytes);
     let mut node = Node::new(script);
@@ -37,7 +39,7 @@ pub fn run_to_epoch(bytes: &[u8]) -> u64 {
     node.engine.chain_state().epoch.0
 }
 
-/// One decision. Messages of a decision with the high bit set share a turn with what follows.
+/// Runs one script step. If its high bit is set, its messages share a turn with the next step.
 fn step(node: &mut Node, script: &mut Script<'_>) {
     let decision = script.byte();
     match decision & 0x7f {

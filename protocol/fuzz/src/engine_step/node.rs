@@ -18,11 +18,11 @@ use timecoin_protocol::transaction::{OutPoint, Transaction};
 use timecoin_protocol::wire::{Request, Vote};
 use timecoin_testkit::{Host, select};
 
-/// Requests that are left without an answer; of more the oldest fails.
+/// Maximum number of unanswered requests. Beyond this, the oldest fails.
 const PENDING_MAX: usize = 32;
-/// Blocks and votes that are remembered to be said again.
+/// Number of blocks and votes remembered for replay.
 const REMEMBERED_MAX: usize = 64;
-/// Turns at one moment after which the engine must want to sleep.
+/// Maximum number of turns at one instant before the engine must go idle.
 const TURNS_AT_ONCE_MAX: usize = 100;
 
 /// The node.
@@ -31,18 +31,18 @@ pub struct Node {
     key: &'static SecretKey,
     tuning: Tuning,
     pub checks: Checks,
-    /// Inputs of the turn in the making.
+    /// Inputs collected for the next turn.
     inputs: Vec<Input>,
     pub tags: u64,
-    /// Everything that was ever there to be spent, and everything that spends.
+    /// All outputs that ever existed, and all transactions.
     pub coins: Vec<Coin>,
     pub transactions: Vec<Arc<Transaction>>,
     pub blocks: Vec<CompactBlock>,
-    /// Seals that the others have, own ones included.
+    /// Seals known to the other validators, including this node's.
     pub seals: Vec<Arc<Seal>>,
     pub said: Vec<Vote>,
     pub pending: Vec<(RequestId, Request)>,
-    /// Of the tip.
+    /// The commit of the tip.
     pub commit: Option<Commit>,
 }
 
@@ -56,7 +56,7 @@ fn tuning(script: &mut Script<'_>) -> Tuning {
         tuning.pool_transactions_max = 2;
     }
     if bits & 4 != 0 {
-        // Four validators are more than twice one slot: samples are drawn (S-14).
+        // With a sample size of one, four validators are enough to use sampling (S-14).
         let terminations = vec![Termination { alpha_confidence: 1, beta: 2 }];
         tuning.sampling = Sampling { size: 1, thresholds: Thresholds::new(1, terminations) };
     }
@@ -81,7 +81,7 @@ impl DerefMut for Node {
 }
 
 impl Node {
-    /// The validator that the script says, 100 ms after genesis.
+    /// Starts the validator that the script selects, 100 ms after genesis.
     pub fn new(script: &mut Script<'_>) -> Self {
         let network = network();
         let key = &network.validators[script.below(4)];
@@ -106,12 +106,12 @@ impl Node {
         node
     }
 
-    /// The other validators.
+    /// Returns the other validators.
     pub fn others(&self) -> Vec<&'static SecretKey> {
         network().validators.iter().filter(|key| key.public() != self.key.public()).collect()
     }
 
-    /// A transaction that the others know from now on.
+    /// Makes a transaction known to the other validators.
     pub fn learn(&mut self, transaction: Transaction) -> Arc<Transaction> {
         let transaction = Arc::new(transaction);
         let txid = transaction.txid();
@@ -121,7 +121,7 @@ impl Node {
         transaction
     }
 
-    /// A block that the others know from now on.
+    /// Makes a block known to the other validators.
     pub fn learn_block(&mut self, block: CompactBlock) {
         if !self.blocks.contains(&block) {
             self.blocks.push(block);
@@ -131,7 +131,7 @@ impl Node {
         }
     }
 
-    /// A seal that the others know from now on.
+    /// Makes a seal known to the other validators.
     pub fn learn_seal(&mut self, seal: Arc<Seal>) {
         if !self.seals.contains(&seal) {
             self.seals.push(seal);
@@ -150,7 +150,7 @@ impl Node {
         self.inputs.push(input);
     }
 
-    /// Ends the turn in the making, and further ones until the engine sleeps.
+    /// Runs the pending turn, then further turns until the engine is idle.
     pub fn end_turn(&mut self) {
         let inputs = core::mem::take(&mut self.inputs);
         self.turn(inputs);
@@ -169,7 +169,7 @@ impl Node {
         self.checks.gauges(&self.host.engine.gauges());
     }
 
-    /// Lets the host do something, and checks what it recorded and what leaves.
+    /// Runs an action on the host, and checks its records and effects.
     fn take(&mut self, act: impl FnOnce(&mut Host<MemoryLedger>) -> Result<Vec<Effect>, Unavailable>) {
         let recorded = self.journal.len();
         let effects = act(&mut self.host).expect("memory does not fail");
@@ -183,7 +183,7 @@ impl Node {
         }
     }
 
-    /// What the others learn.
+    /// Makes an effect known to the other validators.
     fn see(&mut self, effect: Effect) {
         match effect {
             Effect::PublishVote(vote) => {
@@ -209,7 +209,7 @@ impl Node {
         }
     }
 
-    /// Time passes until the engine wants to be woken.
+    /// Advances time to the engine's next deadline.
     pub fn sleep_until_due(&mut self) {
         if let Some(at) = self.engine.deadline() {
             self.now = self.now.max(at);
@@ -217,19 +217,19 @@ impl Node {
         self.input(Input::Wake);
     }
 
-    /// Time passes.
+    /// Advances time by a scripted amount.
     pub fn pass(&mut self, script: &mut Script<'_>) {
         let millis = [0, 1, 5, 20, 100, 400, 1_000, 2_100, 31_000, 700_000];
         self.now = self.now.plus_ms(millis[script.below(millis.len())]);
         self.input(Input::Wake);
     }
 
-    /// The node dies between two turns and comes back, with a compacted journal (D-4) or the whole.
+    /// Restarts the node between turns, with a full or compacted journal (D-4).
     pub fn restart(&mut self, compacted: bool) {
         let live = self.engine.live_records();
         let (height, locks) = (self.engine.chain_state().clone(), locks_of(&live));
         if compacted {
-            // Votes of others that waited for the next record are durable now (D-12).
+            // Compaction also persists deferred peer votes (D-12).
             self.checks.durable(&live);
             self.compact();
         }
@@ -240,7 +240,7 @@ impl Node {
         assert!(lost.is_empty(), "locks are gone after a restart (D-13): {lost:?}");
     }
 
-    /// The node dies before what it decided is durable.
+    /// Crashes the node before its turn is committed.
     pub fn lose_turn(&mut self) {
         let inputs = core::mem::take(&mut self.inputs);
         drop(self.step(inputs).expect("memory does not fail"));

@@ -1,7 +1,7 @@
 //! Proof that a validator signed two messages that contradict each other (`SPEC.md` ).
 //!
-//! Evidence stands for itself: whoever knows the network's genesis hash can check it, whatever else
-//! they know. What no honest validator signs, and why, is X-2.
+//! Evidence is self-contained: verifying it takes only the genesis hash. X-2 explains why an honest
+//! validator is never accused.
 
 mod payments;
 mod rounds;
@@ -18,15 +18,15 @@ use crate::validator::Epoch;
 use alloc::vec::Vec;
 use core::fmt;
 
-/// Two signed messages of one validator that contradict each other. The sides are in ascending
-/// order, so that a pair of messages has one encoding.
+/// Two signed messages of one validator that contradict each other. The sides are in
+/// ascending order, so that a pair of messages has one encoding.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Evidence {
     /// Two prevotes or two precommits of one round.
     BlockVotes(TwoBlockVotes),
     /// Two proposals of one round.
     Proposals(TwoProposals),
-    /// Two Prepare or two Commit votes of one epoch for payments that spend an output together.
+    /// Two Prepare or two Commit votes of one epoch for payments that spend the same output.
     Payments(TwoPayments),
     /// Two seals of one epoch.
     Seals(TwoSeals),
@@ -38,22 +38,22 @@ pub enum Evidence {
 )]
 #[serde(rename_all = "snake_case")]
 pub enum EvidenceKind {
-    /// Prevoted two blocks in one round, or one and none.
+    /// Prevoted two blocks, or a block and nil, in one round.
     DoublePrevote,
-    /// Precommitted two blocks in one round, or one and none.
+    /// Precommitted two blocks, or a block and nil, in one round.
     DoublePrecommit,
     /// Proposed twice in one round.
     DoubleProposal,
-    /// Prepared two payments of one output.
+    /// Voted Prepare for two spends of one output.
     DoublePrepare,
-    /// Committed two payments of one output.
+    /// Voted Commit for two spends of one output.
     DoubleCommit,
     /// Sealed an epoch twice.
     DoubleSeal,
 }
 
 impl EvidenceKind {
-    /// Returns the word for it, for people and programs.
+    /// Returns the name used in messages and APIs.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -73,13 +73,13 @@ impl fmt::Display for EvidenceKind {
     }
 }
 
-/// One of the two messages, counted from 0.
+/// Index of one of the two messages: 0 or 1.
 pub type Side = usize;
 
-/// Why evidence proves nothing. Whoever sent it is to blame.
+/// An error from verifying evidence. The sender is at fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EvidenceError {
-    /// The sides say the same, or are not in ascending order.
+    /// The two sides are equal or out of order.
     #[error("the two sides are not in order, or they say the same")]
     Order,
     /// A payment is larger than any that could be voted for.
@@ -132,17 +132,18 @@ impl Evidence {
         }
     }
 
-    /// Length of the encoding, in bytes. Within `EVIDENCE_BYTES_MAX` if [`check`](Self::check) holds.
+    /// Returns the encoded size in bytes: at most `EVIDENCE_BYTES_MAX` if [`check`](Self::check)
+    /// passes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         encoded_len(self)
     }
 
-    /// Returns whether the two messages contradict each other, and are in the form of X-1. That both were signed is said by
-    /// [`Signed`] or [`verify`](Self::verify).
+    /// Checks that the two messages are well formed and contradict each other. Use [`Signed`]
+    /// or [`verify`](Self::verify) to check the signatures.
     ///
     /// # Errors
-    /// [`EvidenceError`] names the first defect.
+    /// [`EvidenceError`] describes the first problem.
     pub fn check(&self) -> Result<(), EvidenceError> {
         match self {
             Self::BlockVotes(votes) => votes.check(),
@@ -152,10 +153,10 @@ impl Evidence {
         }
     }
 
-    /// Checks everything.
+    /// Checks the form and both signatures.
     ///
     /// # Errors
-    /// [`EvidenceError`] names the first defect.
+    /// [`EvidenceError`] describes the first problem.
     pub fn verify(&self, genesis: &GenesisHash) -> Result<(), EvidenceError> {
         self.check()?;
         let mut checks = Vec::with_capacity(2);
@@ -175,7 +176,7 @@ impl Signed for Evidence {
     }
 }
 
-/// Returns the sides in ascending order of what they say; nothing if they say the same.
+/// Returns the two sides sorted by `says`, or `None` if they are equal.
 fn ordered<T, K: Ord>(one: T, other: T, says: impl Fn(&T) -> K) -> Option<[T; 2]> {
     match says(&one).cmp(&says(&other)) {
         core::cmp::Ordering::Less => Some([one, other]),
@@ -184,7 +185,7 @@ fn ordered<T, K: Ord>(one: T, other: T, says: impl Fn(&T) -> K) -> Option<[T; 2]
     }
 }
 
-/// Returns whether the sides are in that order.
+/// Checks that the sides are strictly ascending by `says`.
 fn check_order<T, K: Ord>(sides: &[T; 2], says: impl Fn(&T) -> K) -> Result<(), EvidenceError> {
     let [left, right] = sides;
     if says(left) < says(right) { Ok(()) } else { Err(EvidenceError::Order) }

@@ -11,25 +11,26 @@ use crate::validator::Epoch;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-/// Two votes of one voter, epoch and phase for two transactions that spend an output together.
+/// Two votes with the same voter, epoch and phase, for transactions that spend the same output.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct TwoPayments {
     /// The validator that voted for both.
     pub voter: PublicKey,
-    /// Epoch of both.
+    /// Epoch of both votes.
     pub epoch: Epoch,
-    /// Phase of both.
+    /// Phase of both votes.
     pub phase: Phase,
-    /// The two, in ascending order of the txid.
+    /// The two votes, sorted by txid.
     pub sides: [PaymentSide; 2],
 }
 
-/// One of two votes: cut out of its batch, with what was voted for.
+/// One of two conflicting votes, extracted from its batch, with its transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct PaymentSide {
-    /// The payment that was voted for; its hash is the txid. Its signatures do not matter: nobody may vote for both.
+    /// The payment that was voted for; its hash is the txid. Its signatures are not needed to prove
+    /// the conflict.
     pub body: TransactionBody,
-    /// From the vote to the root that was signed.
+    /// Merkle path from the vote to the signed root.
     pub path: MerklePath,
     /// Signature of the batch.
     pub signature: Signature,
@@ -52,8 +53,8 @@ impl PaymentSide {
 }
 
 impl TwoPayments {
-    /// Returns the evidence that two batches make, if each has a vote of `phase` for its transaction and the two contradict each
-    /// other.
+    /// Builds evidence from two batches, if each has a `phase` vote for its transaction and the
+    /// transactions conflict.
     #[must_use]
     pub fn of(
         phase: Phase,
@@ -86,7 +87,7 @@ impl TwoPayments {
 impl Signed for TwoPayments {
     fn signature_checks(&self, genesis: &GenesisHash, checks: &mut Vec<SignatureCheck>) {
         for side in &self.sides {
-            // A path that leads nowhere is refused by its form; nobody signs 32 zero bytes.
+            // An invalid path already fails the form check, and an all-zero digest is never signed.
             let vote = (self.phase, side.body.txid());
             let digest = digest_from_vote(genesis, self.epoch, vote, &side.path).unwrap_or_default();
             checks.push(SignatureCheck { key: self.voter, digest, signature: side.signature });
@@ -101,12 +102,12 @@ pub struct TwoSeals {
     pub voter: PublicKey,
     /// The epoch.
     pub epoch: Epoch,
-    /// Hash of the list and signature of each, in ascending order of the hash.
+    /// The list hash and signature of each seal, sorted by hash.
     pub sides: [(Hash, Signature); 2],
 }
 
 impl TwoSeals {
-    /// Returns the evidence that two seals make, if they contradict each other.
+    /// Builds evidence from two seals, if they contradict each other.
     #[must_use]
     pub fn of(one: &Seal, other: &Seal) -> Option<Self> {
         if (one.voter, one.epoch) != (other.voter, other.epoch) {
@@ -116,7 +117,7 @@ impl TwoSeals {
         Self::of_lists(one.voter, one.epoch, side(one), side(other))
     }
 
-    /// Likewise, of seals of which only the hashes of the lists are at hand.
+    /// Builds evidence from the list hashes and signatures of two seals, if the lists differ.
     #[must_use]
     pub fn of_lists(voter: PublicKey, epoch: Epoch, one: (Hash, Signature), other: (Hash, Signature)) -> Option<Self> {
         Some(Self { voter, epoch, sides: ordered(one, other, |side| side.0)? })

@@ -14,29 +14,29 @@ use alloc::vec::Vec;
 pub struct TwoBlockVotes {
     /// The validator that voted twice.
     pub voter: PublicKey,
-    /// Epoch of both.
+    /// Epoch of both messages.
     pub epoch: Epoch,
-    /// Height of both.
+    /// Height of both messages.
     pub height: Height,
-    /// Round of both.
+    /// Round of both messages.
     pub round: Round,
-    /// Phase of both.
+    /// Phase of both votes.
     pub phase: BlockPhase,
-    /// Blocks and signatures of the two, in ascending order of `block`; none comes first.
+    /// The two votes, sorted by `block`, with `None` first.
     pub sides: [VoteSide; 2],
 }
 
 /// One of two block votes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct VoteSide {
-    /// The block, or none.
+    /// The block, or `None` for nil.
     pub block: Option<BlockHash>,
     /// Signature of the vote.
     pub signature: Signature,
 }
 
 impl TwoBlockVotes {
-    /// Returns the evidence that two votes make, if they contradict each other.
+    /// Builds evidence from two votes, if they contradict each other.
     #[must_use]
     pub fn of(one: &BlockVote, other: &BlockVote) -> Option<Self> {
         let place = |vote: &BlockVote| (vote.voter, vote.epoch, vote.height, vote.round, vote.phase);
@@ -68,17 +68,17 @@ impl Signed for TwoBlockVotes {
 pub struct TwoProposals {
     /// The validator that proposed twice.
     pub proposer: PublicKey,
-    /// Epoch of both.
+    /// Epoch of both messages.
     pub epoch: Epoch,
-    /// Height of both.
+    /// Height of both messages.
     pub height: Height,
-    /// Round of both.
+    /// Round of both messages.
     pub round: Round,
-    /// Blocks and signatures of the two, in ascending order of `valid_round`, then `block`; no valid round comes first.
+    /// The two proposals, sorted by `valid_round` (`None` first), then by `block`.
     pub sides: [ProposalSide; 2],
 }
 
-/// One of two proposals: what its signature covers.
+/// The signed fields of one of two conflicting proposals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct ProposalSide {
     /// The earlier round in which a quorum prevoted the block, if the proposer says so.
@@ -90,8 +90,8 @@ pub struct ProposalSide {
 }
 
 impl TwoProposals {
-    /// Returns the evidence that two proposals make, if they contradict each other. Proofs are not signed by the
-    /// proposer and do not count.
+    /// Builds evidence from two proposals, if they contradict each other. Proofs of lock are
+    /// ignored, since the proposer does not sign them.
     #[must_use]
     pub fn of(one: &Proposal, other: &Proposal) -> Option<Self> {
         let place = |proposal: &Proposal| {

@@ -1,4 +1,5 @@
-//! Driving the [agreement](crate::bft::Agreement) on a height (`SPEC.md` R-*): signs the votes that it asks for, and keeps its timeouts.
+//! Drives the [agreement](crate::bft::Agreement) on a height (`SPEC.md` R-*): signs its votes and
+//! tracks its timeouts.
 
 use super::Blocks;
 use super::rounds::Task;
@@ -13,18 +14,19 @@ use crate::validator::Round;
 use alloc::sync::Arc;
 
 impl Blocks {
-    /// Judges candidates again if something that they waited for may be here. Returns whether there is anything to [run](Self::run).
+    /// Re-evaluates candidates whose missing data may have arrived. Returns whether there is work
+    /// to [run](Self::run).
     pub fn rejudge_if_due(&mut self, now: Time) -> bool {
         let is_due = self.rounds.rejudge_at.take_if(|at| *at <= now).is_some();
         if is_due {
             self.rounds.judge_candidates();
-            // A decided block is asked for until it is here.
+            // Keep requesting a decided block until it arrives.
             self.rounds.tasks.push_back(Task::Commit);
         }
         is_due
     }
 
-    /// Begins the height if its time has come. Returns whether there is anything to [run](Self::run).
+    /// Starts the height if it is due. Returns whether there is work to [run](Self::run).
     pub fn start_if_due(&mut self, now: Time) -> bool {
         let is_due = !self.rounds.started && self.rounds.start_at <= now;
         if is_due {
@@ -35,7 +37,7 @@ impl Blocks {
         is_due
     }
 
-    /// Takes the next timeout that has run out. Returns whether there is anything to [run](Self::run).
+    /// Takes the next expired timeout. Returns whether there is work to [run](Self::run).
     pub fn take_timeout(&mut self, cx: &StepContext<'_>) -> bool {
         let rounds = &mut self.rounds;
         if !rounds.started || rounds.decided.is_some() {
@@ -55,10 +57,10 @@ impl Blocks {
         true
     }
 
-    /// Hands an event to the agreement, and does what it asks for.
+    /// Passes an event to the agreement and performs the resulting actions.
     pub(super) fn agree(&mut self, event: RoundEvent, payments: &mut Payments, cx: &mut StepContext<'_>) {
         if cx.signing_index().is_none() {
-            self.rounds.agreement.follow(); // D-15
+            self.rounds.agreement.follow(); // signing is disabled (D-15)
         }
         let before = self.rounds.round();
         let vote = match &event {
@@ -69,7 +71,7 @@ impl Blocks {
             self.act(action, payments, cx);
         }
         if let Some(vote) = vote.filter(|(round, ..)| !self.rounds.is_near(*round)) {
-            // The agreement did not count it either, and a commit is made of what is kept here.
+            // Drop the vote as the agreement did, since commits are built from stored votes.
             self.rounds.forget_vote(&vote);
         }
         if self.rounds.round() != before {
@@ -93,12 +95,13 @@ impl Blocks {
                 self.rounds.decided = Some((round, block));
                 self.rounds.tasks.push_back(Task::Commit);
             }
-            // The signed messages were compared where they came in.
+            // Equivocation was already detected when the signed messages arrived.
             Action::Equivocation { .. } | Action::ProposalEquivocation { .. } => {}
         }
     }
 
-    /// Returns how long to wait. A proposer that missed its last turn gets no more time than votes do.
+    /// Returns the timeout of a step. A proposer that missed its last turn gets only the
+    /// vote timeout.
     fn timeout_ms(&self, round: Round, step: Step, cx: &StepContext<'_>) -> u64 {
         let proposer = cx.chain.state.proposer(round);
         let is_silent = proposer.is_some_and(|member| self.attendance.has_missed_turn(&member.key));
@@ -119,7 +122,7 @@ impl Blocks {
     ) {
         let Some(index) = cx.signing_index() else { return };
         if let Some(candidate) = block.and_then(|hash| self.rounds.candidates.values().find(|c| c.hash == hash)) {
-            // The block must be at hand after a restart, to be proposed again or decided.
+            // Persist the block, so that it can be re-proposed or decided after a restart.
             let proposal = Arc::clone(&candidate.proposal);
             self.record_candidate(&proposal, payments, cx);
         }
@@ -129,8 +132,8 @@ impl Blocks {
         if locks.valid != self.rounds.recorded_proof
             && let Some((round, hash)) = locks.valid
         {
-            // Without its prevotes a valid block could not be proposed again after a restart. The vote above may be one
-            // of them: an own prevote that completes a quorum makes the block valid at once.
+            // Re-proposing the valid block after a restart requires its prevotes. They may
+            // include the vote above, if that completed the quorum.
             self.rounds.recorded_proof = locks.valid;
             cx.record(Record::Prevotes(height, round, hash, self.rounds.proof_of(round, hash)));
         }

@@ -1,4 +1,4 @@
-//! Proposals and block votes for the height after the one in progress, kept until it is reached.
+//! Buffers proposals and block votes for the next height.
 
 use crate::block::{BlockPhase, BlockVote, Proposal};
 use crate::bounds::{AHEAD_ROUNDS, AHEAD_VOTES_MAX};
@@ -12,7 +12,7 @@ use alloc::collections::btree_map::Entry;
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Ahead {
     pub votes: BTreeMap<(Epoch, Round, BlockPhase, ValidatorIndex), BlockVote>,
-    /// By the seed that makes it their proposer's turn (V-3).
+    /// Keyed by the seed that selects the proposer (V-3), and by round.
     pub proposals: BTreeMap<(BlockHash, Round), Proposal>,
 }
 
@@ -23,7 +23,7 @@ impl Ahead {
         fits.then(|| *self.votes.entry((vote.epoch, vote.round, vote.phase, index)).or_insert(vote))
     }
 
-    /// Keeps a proposal of the rightful proposer by `seed`. Returns the one that was kept before.
+    /// Stores a proposal from the proposer that `seed` selects. Returns the earlier one, if any.
     pub fn keep_proposal(&mut self, seed: BlockHash, proposal: &Proposal) -> Option<Proposal> {
         if proposal.round.0 >= AHEAD_ROUNDS {
             return None;
@@ -37,12 +37,12 @@ impl Ahead {
         }
     }
 
-    /// Returns where `rounds` rounds of the height in progress are kept.
+    /// Returns usage and limits, given that `rounds` rounds of the current height are kept.
     pub fn kept(&self, rounds: usize) -> [Kept; 2] {
         let ahead = usize::try_from(AHEAD_ROUNDS).unwrap_or(usize::MAX);
         [
             Kept::new("block votes of the next height", self.votes.len(), AHEAD_VOTES_MAX),
-            // One seed is that of this epoch, the others are checked blocks that would close it.
+            // One seed for this epoch, plus one for each validated block that would close it.
             Kept::new("proposals of the next height", self.proposals.len(), ahead.saturating_mul(rounds + 1)),
         ]
     }

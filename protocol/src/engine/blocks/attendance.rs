@@ -1,12 +1,12 @@
-//! Participation of each validator in blocks, as this node has seen it (`SPEC.md` S-15): shown to operators; nothing that
-//! others must agree on depends on it.
+//! Tracks each validator's participation in blocks (`SPEC.md` S-15). This is a local view for
+//! operators; consensus does not depend on it.
 
 use crate::keys::PublicKey;
 use crate::validator::ValidatorSet;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-/// Number of blocks that participation counts: one bit each.
+/// Size of the participation window, in blocks (one bit each).
 const PARTICIPATION_BLOCKS: u32 = u128::BITS;
 
 /// Participation of one validator since this node started.
@@ -14,9 +14,10 @@ const PARTICIPATION_BLOCKS: u32 = u128::BITS;
 pub struct Participation {
     /// Key of the validator.
     pub key: PublicKey,
-    /// Recent blocks of its epochs that this node saw committed and followed by another one, at most 128.
+    /// Number of recent blocks observed that the validator could have signed, at most 128. A block
+    /// counts once its child is committed.
     pub blocks: u32,
-    /// Number of these blocks for which the next block has its precommit.
+    /// Number of observed blocks whose child carries the validator's precommit.
     pub signed: u32,
 }
 
@@ -36,8 +37,8 @@ pub(super) struct Attendance {
 }
 
 impl Attendance {
-    /// Notes that `validators` decided a block, and for which of them the next block has a precommit (`signed`).
-    /// Keys that are not in the set any more are forgotten.
+    /// Records a block decided by `validators`. `signed` holds those whose precommit is in the next
+    /// block. Drops keys that left the set.
     pub fn note_block(&mut self, validators: &ValidatorSet, signed: &[PublicKey]) {
         self.conduct.retain(|key, _| validators.index_of(key).is_some());
         for member in validators.members() {
@@ -47,7 +48,7 @@ impl Attendance {
         }
     }
 
-    /// Notes that the propose timeout of a validator's turn ran out without a proposal, or that a proposal of it has arrived.
+    /// Records whether a validator missed its turn to propose.
     pub fn note_turn(&mut self, key: PublicKey, missed: bool) {
         self.conduct.entry(key).or_default().missed_turn = missed;
     }
@@ -69,7 +70,7 @@ impl Attendance {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: S-15.
+    //! Tests of participation tracking (S-15).
 
     use super::*;
     use crate::address::Owner;

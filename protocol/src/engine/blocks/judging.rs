@@ -1,4 +1,5 @@
-//! Judging proposals (`SPEC.md` B-11…B-13): is the block valid, and may this validator prevote it?
+//! Evaluates proposals (`SPEC.md` B-11…B-13): whether the block is valid, and whether this
+//! validator may prevote it.
 
 use super::Blocks;
 use super::rounds::{Candidate, Task};
@@ -18,23 +19,23 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// How far a block's time may lie in the future by this node's clock, in milliseconds (B-12).
+/// Maximum time a block may be dated ahead of this node's clock, in milliseconds (B-12).
 const CLOCK_DRIFT_MS_MAX: u64 = 2_000;
-/// Pause before a candidate that waits for something is judged again, in milliseconds.
+/// Delay before a waiting candidate is re-evaluated, in milliseconds.
 const REJUDGE_MS: u64 = 50;
 
 /// Whether this validator may prevote a valid block before a quorum has.
 enum Acceptance {
-    /// Yes, after a promise about these transactions, which have no certificate (B-11).
+    /// Acceptable after a promise about these uncertified transactions (B-11).
     Now(Vec<Txid>),
-    /// Not yet: certificates of these transactions are missing here (B-11).
+    /// Not acceptable until the certificates of these transactions arrive (B-11).
     Lacks(Vec<Txid>),
     /// Not yet: the block's time is too far ahead of this node's clock (B-12).
     Early,
 }
 
 impl Blocks {
-    /// Judges the proposal of a round, and tells the agreement.
+    /// Evaluates a round's proposal and passes the result to the agreement.
     pub(super) fn judge(&mut self, round: Round, payments: &mut Payments, cx: &mut StepContext<'_>) {
         let Some(candidate) = self.rounds.candidates.get(&round).cloned() else { return };
         let proposal = &candidate.proposal;
@@ -43,14 +44,14 @@ impl Blocks {
             self.pacing.note_proposal(round, cx.tuning.propose_timeout_ms, cx.now);
         }
         if valid && proposal.block.closing.closes() && !self.rounds.started {
-            self.rounds.start_at = cx.now; // E-5: it does not wait for the block interval
+            self.rounds.start_at = cx.now; // a closing block skips the block interval (E-5)
         }
-        // Only a validator that can still prevote in this round checks B-11 and makes promises. A later round is
-        // judged again when it begins, an earlier one never.
+        // Check acceptability and make promises (B-11) only if we can still prevote in this round.
+        // A later round is re-evaluated when it starts.
         let current = self.rounds.round();
         let undecided =
             self.rounds.started && round == current && self.rounds.agreement.current_step() == Step::Propose;
-        // A block that a quorum prevoted is not asked for.
+        // A re-proposal with a prevote quorum needs no acceptability check.
         let mut acceptable = proposal.valid_round.is_some();
         if valid && undecided && !acceptable {
             match self.acceptance(proposal, payments, cx) {
@@ -84,7 +85,8 @@ impl Blocks {
         payments.pool().get(txid).map(|entry| Arc::clone(&entry.transaction)).or_else(|| self.rounds.body(txid))
     }
 
-    /// Keeps the transactions of a proposal until the height ends, since the pool may drop them (B-13).
+    /// Keeps the transactions of a proposal until the height ends, since the pool may drop
+    /// them (B-13).
     pub(super) fn keep_bodies(&mut self, txids: &[Txid], payments: &Payments) {
         for txid in txids {
             if let Some(body) = self.body_of(txid, payments) {
@@ -93,7 +95,7 @@ impl Blocks {
         }
     }
 
-    /// Returns whether the ledger permits the block; `None` while something is missing.
+    /// Returns whether the block is valid, or `None` while data is missing.
     fn is_valid_block(&mut self, candidate: &Candidate, payments: &Payments, cx: &mut StepContext<'_>) -> Option<bool> {
         if self.rounds.checked.contains_key(&candidate.hash) {
             return Some(true);
@@ -105,7 +107,8 @@ impl Blocks {
         let transactions = self.bodies_for(candidate, payments, cx)?;
         let mut listed = Vec::new();
         if compact.closing.closes() {
-            // X-6, E-5. Once for each proposal: it is judged again whenever something that it needs has come.
+            // Verify evidence and seals (E-5) only once, since the proposal is re-evaluated
+            // whenever missing data arrives.
             let mut signatures = candidate.signatures;
             let closing = &compact.closing;
             let hold = || cx.detector.is_valid(closing, &cx.chain.genesis) && self.sealing.are_valid(closing, cx);
@@ -142,7 +145,8 @@ impl Blocks {
         cx: &mut StepContext<'_>,
     ) -> Option<Vec<Transaction>> {
         let txids = &candidate.proposal.block.txids;
-        // Transactions of a later round are asked for when that begins: its proposer may have invented them.
+        // Request a later round's transactions only when it starts: its proposer may have invented
+        // them.
         let is_due = candidate.proposal.round <= self.rounds.round() || self.rounds.decided.is_some();
         let mut transactions = Vec::with_capacity(txids.len());
         for txid in txids {
@@ -167,7 +171,8 @@ impl Blocks {
     fn is_valid_parent_commit(&self, block: &Block, cx: &StepContext<'_>) -> bool {
         let Some(commit) = &block.parent_commit else { return true };
         let same = self.last_commit.as_ref().filter(|own| own.round == commit.round && own.block == commit.block);
-        // By signer: a known signature under the name of another validator is a forgery (B-3).
+        // Match by signer too: a known signature attributed to another validator is a
+        // forgery (B-3).
         let signers = &cx.chain.state.signers;
         let signer = |entry: &CommitSignature| Some((signers.validators.at(entry.validator)?.key, entry.signature));
         let known: BTreeSet<(PublicKey, Signature)> =
@@ -179,7 +184,7 @@ impl Blocks {
     /// Returns whether this validator may prevote a valid block for the first time (B-11, B-12).
     fn acceptance(&self, proposal: &Proposal, payments: &Payments, cx: &StepContext<'_>) -> Acceptance {
         if proposal.block.header.time_ms > cx.date_ms().saturating_add(CLOCK_DRIFT_MS_MAX) {
-            return Acceptance::Early; // B-12
+            return Acceptance::Early; // dated too far in the future (B-12)
         }
         if proposal.valid_round.is_none() && proposal.block.header.proposer != proposal.proposer {
             return Acceptance::Lacks(Vec::new()); // a new block names its own proposer (B-10)
@@ -198,7 +203,7 @@ impl Blocks {
         }
     }
 
-    /// Asks for certificates that a proposal lacks here: first the peer that it came from, then anybody.
+    /// Requests a proposal's missing certificates, first from its sender, then from any peer.
     fn request_certificates(&mut self, round: Round, mut txids: Vec<Txid>, cx: &mut StepContext<'_>) {
         txids.truncate(REQUEST_CERTIFICATES_MAX);
         if !txids.is_empty() && self.rounds.rejudge_at.is_none() {

@@ -1,11 +1,15 @@
 //! Blocks (`SPEC.md` B, R, E): agreement on the height after the tip, and the end of an epoch.
 //!
-//! [`rounds`] keeps the messages of a height, [`agreement`] drives the [agreement](crate::bft) with them, [`proposals`] makes and takes
-//! proposals, [`judging`] decides which may be prevoted, [`votes`] takes block votes, [`proofs`] quorums that come as a whole, and
-//! [`sealing`] closes the epoch. [`restore`] takes all of it up after a restart.
+//! - [`rounds`] stores the messages of a height.
+//! - [`agreement`] feeds them to the [agreement](crate::bft).
+//! - [`proposals`] makes and receives proposals.
+//! - [`judging`] decides which may be prevoted.
+//! - [`votes`] receives single block votes, and [`proofs`] whole quorums.
+//! - [`sealing`] closes the epoch.
+//! - [`restore`] resumes after a restart.
 //!
-//! Work that follows from other work is a [`Task`] in a queue; none is done within another one. [`Blocks::run`] does them until a block is
-//! decided, and returns that.
+//! Follow-up work is queued as a [`Task`], never run recursively. [`Blocks::run`] runs tasks until
+//! a block is decided, and returns the block.
 
 mod agreement;
 mod ahead;
@@ -40,17 +44,17 @@ use pacing::Pacing;
 use rounds::{Rounds, Task};
 use sealing::Sealing;
 
-/// Pause before the body of a decided block is asked for again, in milliseconds.
+/// Delay before a decided block is requested again, in milliseconds.
 const DECIDED_RETRY_MS: u64 = 250;
 
 /// A decided block, with its effect on the chain.
 pub(super) type Decided = (Arc<CommittedBlock>, Arc<BlockDelta>);
 
-/// Agreement on the height after the tip, and what it needs of earlier ones.
+/// Agreement on the next height, with the state it needs from earlier heights.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Blocks {
     rounds: Rounds,
-    /// Precommits of the tip, growing while they arrive; the next block carries them (B-6).
+    /// Precommits for the tip, including late ones. The next block carries them (B-6).
     last_commit: Option<Commit>,
     sealing: Sealing,
     attendance: Attendance,
@@ -91,14 +95,14 @@ impl Blocks {
         [self.rounds.deadline(), self.pacing.deadline(), sealing].into_iter().flatten().min()
     }
 
-    /// Returns the sizes in a set of `members`.
+    /// Returns usage and limits for a set of `members` validators.
     pub fn kept(&self, members: usize) -> impl Iterator<Item = Kept> {
         let sealing = self.sealing.kept(members, self.rounds.rounds_kept());
         self.rounds.kept(members).chain([sealing])
     }
 
-    /// Takes a body: if a proposal waits for it, keeps it, whether or not the pool takes it, and judges the proposal again
-    /// (B-13).
+    /// If a proposal is waiting for this transaction, stores it independently of the pool and
+    /// re-evaluates the proposal (B-13).
     pub fn on_body(&mut self, body: &Transaction, now: Time) {
         self.rounds.keep_needed(body, now);
     }
@@ -108,19 +112,20 @@ impl Blocks {
         self.rounds.body(txid)
     }
 
-    /// Returns the messages of the height for a peer in `round` (N-6): proposals from there on, and the latest votes from the round
-    /// below on.
+    /// Returns the messages a peer in `round` needs (N-6): proposals from that round on, and the
+    /// latest votes from the previous round on.
     pub fn messages_from(&self, round: Round) -> (Vec<Proposal>, Vec<BlockVote>) {
         self.rounds.held(round)
     }
 
-    /// Judges proposals again that may have waited for a certificate or a body, and looks for seals that can be used now.
+    /// Re-evaluates proposals and seals after a certificate or a transaction has arrived.
     pub fn on_news(&mut self, now: Time) {
         self.sealing.wake();
         self.rounds.wake(now);
     }
 
-    /// Does what waits for its turn, until a block is decided: the engine puts that on the chain, and the rest ends with its height.
+    /// Runs queued tasks until a block is decided, and returns it for the engine to apply.
+    /// Remaining tasks are dropped with the height.
     pub fn run(&mut self, payments: &mut Payments, cx: &mut StepContext<'_>) -> Option<Decided> {
         while let Some(task) = self.rounds.tasks.pop_front() {
             match task {
@@ -136,7 +141,7 @@ impl Blocks {
         None
     }
 
-    /// Returns the decided block if it is at hand; else asks for it.
+    /// Returns the decided block if it is available, and requests it otherwise.
     fn take_decided(&mut self, cx: &mut StepContext<'_>) -> Option<Decided> {
         let (round, hash) = self.rounds.decided?;
         if let Some((block, delta)) = self.rounds.checked.get(&hash) {
@@ -146,13 +151,13 @@ impl Blocks {
             let commit = self.commit_of(round, hash, cx);
             let validators = cx.chain.validators();
             let weight = validators.weight_at(commit.signatures.iter().map(|entry| entry.validator));
-            // A block goes on the chain with a commit that convinces others (B-3), or not at all.
+            // Apply a block only with a commit that others can verify (B-3).
             if validators.is_quorum(weight) {
                 let committed = CommittedBlock { block: block.as_ref().clone(), commit };
                 return Some((Arc::new(committed), Arc::clone(delta)));
             }
         }
-        // A validator that restarted has it from its journal, and may be the only one.
+        // After a restart, our journal may hold the only copy of the block.
         let is_decided = |proposal: &&Arc<Proposal>| proposal.block.header.hash() == hash;
         if !self.rounds.candidates.values().any(|candidate| candidate.hash == hash)
             && let Some(restored) = self.rounds.restored.proposals.iter().find(is_decided).cloned()
@@ -176,7 +181,7 @@ impl Blocks {
 
     /// Ends the height of a block that is about to be put on the chain.
     pub fn end_height(&mut self, block: &CommittedBlock, delta: &BlockDelta, cx: &mut StepContext<'_>) {
-        self.compare_commit(&block.commit, cx);
+        self.compare_commit(&block.commit, cx); // look for equivocation
         self.note_participation(block.block.parent_commit.as_ref(), &cx.chain.state);
         if cx.chain.state.is_sealing(&cx.chain.params) {
             self.sealing.note_block(&delta.txids);
@@ -185,8 +190,8 @@ impl Blocks {
         self.pacing.end_height();
     }
 
-    /// Notes which precommits for the last block the next one has (S-15). Its own commit ends with the first quorum, so it
-    /// lacks those of validators that are only slower.
+    /// Records participation from a block's parent commit (S-15). Our own commit stops at the first
+    /// quorum, so it would omit slower validators.
     fn note_participation(&mut self, parent_commit: Option<&Commit>, state: &ChainState) {
         let Some(commit) = parent_commit else { return };
         let validators = &state.signers.validators;
@@ -200,7 +205,7 @@ impl Blocks {
         self.sealing = Sealing::default();
     }
 
-    /// Begins agreement on the height after the tip, with what arrived for it already.
+    /// Starts agreement on the next height, with the messages buffered for it.
     pub fn begin_height(&mut self, cx: &mut StepContext<'_>) {
         let ahead = core::mem::take(&mut self.rounds.ahead);
         self.rounds = Rounds::new(&cx.chain.state, cx.signing_index());

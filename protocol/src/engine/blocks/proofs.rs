@@ -1,4 +1,4 @@
-//! Quorums of block votes that come as a whole (`SPEC.md` R-16): prevotes behind a valid block, and commits.
+//! Quorums of block votes that arrive together (`SPEC.md` R-16): proofs of lock, and commits.
 
 use super::Blocks;
 use crate::bft::Event as RoundEvent;
@@ -14,8 +14,8 @@ use alloc::vec::Vec;
 pub(super) type ProofName = (Round, BlockHash);
 
 impl Blocks {
-    /// Takes the proof that comes with a proposal of a block that was valid in an earlier round. A peer that passed the proposal on
-    /// may have spoilt the proof: it counts as a whole or not at all.
+    /// Handles the proof of lock in a re-proposal. A relaying peer may have corrupted it, so it
+    /// counts only if all of it is valid.
     pub(super) fn take_proof_of(&mut self, proposal: &Proposal, cx: &mut StepContext<'_>) {
         let Some(valid_round) = proposal.valid_round.filter(|valid_round| *valid_round < proposal.round) else {
             return;
@@ -28,8 +28,8 @@ impl Blocks {
         }
     }
 
-    /// Takes the quorums of prevotes for one block among the votes of a status: without them nobody else may know why one
-    /// validator is locked.
+    /// Extracts prevote quorums from the votes of a status response. They may be the only way to
+    /// learn why a validator is locked.
     pub fn take_proofs_among(&mut self, votes: &[BlockVote], cx: &mut StepContext<'_>) {
         let validators = cx.chain.validators();
         let about = (cx.chain.state.epoch, cx.chain.next_height(), BlockPhase::Prevote);
@@ -49,8 +49,8 @@ impl Blocks {
         }
     }
 
-    /// Takes prevotes of a quorum whose signatures were checked. A validator that prevoted twice in that round may have told this
-    /// node the other thing.
+    /// Handles a verified prevote quorum. It may contradict votes that an equivocating validator
+    /// sent to this node.
     fn take_proof(&mut self, (round, block): ProofName, proof: Vec<CommitSignature>, cx: &mut StepContext<'_>) {
         self.compare_with_kept((round, BlockPhase::Prevote, block), &proof, cx);
         let voters = proof.iter().map(|entry| entry.validator).collect();
@@ -58,12 +58,13 @@ impl Blocks {
         self.rounds.advance(RoundEvent::PrevoteProof { round, block, voters });
     }
 
-    /// Compares the commit of the height in progress with the precommits that came one by one.
+    /// Checks the current height's commit against individually received precommits, to detect
+    /// equivocation.
     pub(super) fn compare_commit(&self, commit: &Commit, cx: &mut StepContext<'_>) {
         self.compare_with_kept((commit.round, BlockPhase::Precommit, commit.block), &commit.signatures, cx);
     }
 
-    /// Compares votes for a block that came together with those that came one by one.
+    /// Checks a quorum of votes against individually received ones, to detect equivocation.
     fn compare_with_kept(
         &self,
         (round, phase, block): (Round, BlockPhase, BlockHash),
@@ -78,17 +79,19 @@ impl Blocks {
         }
     }
 
-    /// Returns the prevotes of the latest quorum that this node knows of: the next proposer may lack it.
+    /// Returns the prevotes of the latest quorum that this node knows of: the next proposer may
+    /// lack it.
     pub fn latest_proof(&self, cx: &StepContext<'_>) -> Vec<BlockVote> {
         let proven = self.rounds.proofs.keys().copied();
         let latest = proven.chain(self.rounds.agreement.locks().valid).max_by_key(|(round, _)| *round);
         latest.map(|name| prevotes_of(name, &self.rounds.proof_of(name.0, name.1), cx).collect()).unwrap_or_default()
     }
 
-    /// Returns the proposals and block votes of one validator that this node holds, of the height in progress and the next (N-6).
+    /// Returns one validator's stored proposals and block votes for the current and next
+    /// heights (N-6).
     pub fn signed_by(&self, voter: &PublicKey, cx: &StepContext<'_>) -> (Vec<Proposal>, Vec<BlockVote>) {
         let (proposals, mut votes) = self.rounds.held_of(voter);
-        // Some are here only as parts of proofs.
+        // Some votes are stored only inside proofs.
         let proven = self.rounds.proofs.iter().flat_map(|(name, proof)| prevotes_of(*name, proof, cx));
         votes.extend(proven.filter(|vote| vote.voter == *voter && !self.rounds.has_vote(vote)));
         (proposals, votes)

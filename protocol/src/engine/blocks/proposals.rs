@@ -1,4 +1,4 @@
-//! Proposals (`SPEC.md` B-10): making own ones, and taking those of others.
+//! Makes and receives proposals (`SPEC.md` B-10).
 
 use super::Blocks;
 use super::rounds::{Candidate, Checked, Task};
@@ -21,11 +21,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-/// Time after which a block may settle a transaction that has no certificate, in milliseconds (B-10).
+/// Time after which a block may settle a transaction that has no certificate, in
+/// milliseconds (B-10).
 const FALLBACK_MS: u64 = 1_500;
 
 impl Blocks {
-    /// Proposes `valid` again, or a new block, in this validator's turn (B-10).
+    /// Re-proposes `valid`, or proposes a new block, on this validator's turn (B-10).
     pub(super) fn propose(
         &mut self,
         round: Round,
@@ -34,14 +35,14 @@ impl Blocks {
         cx: &mut StepContext<'_>,
     ) {
         if self.rounds.candidates.contains_key(&round) {
-            return; // made before a crash, and its bodies are not at hand (D-13)
+            return; // proposed before a crash, and its transactions are missing (D-13)
         }
         let compact = match valid {
             Some((_, hash)) => {
                 let known = self.rounds.candidates.values().find(|candidate| candidate.hash == hash);
                 match known {
                     Some(candidate) => candidate.proposal.block.clone(),
-                    None => return, // not at hand after a crash; another proposer has it
+                    None => return, // lost in a crash; another proposer has it
                 }
             }
             None => match self.build(round, payments, cx) {
@@ -59,7 +60,8 @@ impl Blocks {
         let mut seals = Vec::new();
         if cx.is_sealing() {
             seals = self.sealing.usable_seals(payments);
-            // A validator that contradicted itself may have given each node another seal, which all others would have to fetch first.
+            // Use offenders' seals last: each node may hold a different one and would have to fetch
+            // ours.
             let accused: BTreeSet<PublicKey> = cx.detector.held().map(|evidence| evidence.offender()).collect();
             seals.sort_by_key(|seal| accused.contains(&seal.voter));
         }
@@ -106,13 +108,13 @@ impl Blocks {
         }
     }
 
-    /// Takes a proposal whose signature was checked.
+    /// Handles a proposal whose signature is verified.
     pub fn on_proposal(&mut self, from: Option<PeerTag>, proposal: Proposal, cx: &mut StepContext<'_>) {
         self.recognize_proposal(&proposal, cx);
         let (header, state) = (&proposal.block.header, &cx.chain.state);
         let height = cx.chain.next_height();
         if header.height >= state.height && state.validators.index_of(&proposal.proposer).is_some() {
-            self.attendance.note_turn(proposal.proposer, false); // R-17, also if it is late
+            self.attendance.note_turn(proposal.proposer, false); // even a late one counts
         }
         let is_ahead = header.height == height.next();
         let is_present = header.height == height && header.epoch == state.epoch;
@@ -125,7 +127,8 @@ impl Blocks {
             }
             return;
         }
-        // Out of turn it is nobody's fault but its proposer's: peers pass it on without knowing better (N-13).
+        // Do not penalize the sender of an out-of-turn proposal: it may not know whose turn it
+        // is (N-13).
         let Some(seed) = self.seed_of(&proposal, cx) else { return };
         if is_ahead {
             if let Some(first) = self.rounds.ahead.keep_proposal(seed, &proposal) {
@@ -136,17 +139,17 @@ impl Blocks {
         if self.rounds.is_near(proposal.round) {
             self.take_proof_of(&proposal, cx);
             self.take_candidate(from, Arc::new(proposal), cx);
-        } // else R-15; it is heard again when its round comes (N-22)
+        } // otherwise too far ahead; fetched again when its round starts (N-22)
     }
 
-    /// Returns the seed by which it is the proposer's turn (V-3), if it is. After a closing block that this node has not checked
-    /// nobody's turn is known.
+    /// Returns the seed that selects this proposer (V-3), or `None` if it is out of turn. Turns
+    /// after a closing block are unknown until that block is validated.
     fn seed_of(&self, proposal: &Proposal, cx: &StepContext<'_>) -> Option<BlockHash> {
         let header = &proposal.block.header;
         let state = if header.epoch == cx.chain.state.epoch {
             &cx.chain.state
         } else {
-            // The parent also says who has lost its vote until then.
+            // The parent also determines which validators have lost their vote.
             let (_, delta) = self.rounds.checked.get(&header.parent)?;
             Some(&delta.state).filter(|state| state.epoch == header.epoch)?
         };
@@ -154,7 +157,7 @@ impl Blocks {
         (rightful.key == proposal.proposer).then_some(state.seed)
     }
 
-    /// Checks that the history contains a proposal of the own key (D-17).
+    /// Checks that a proposal signed by our key is in the vote history (D-17).
     fn recognize_proposal(&self, proposal: &Proposal, cx: &mut StepContext<'_>) {
         let (header, height) = (&proposal.block.header, cx.chain.next_height());
         let is_live = header.height >= height && header.epoch >= cx.chain.state.epoch;
@@ -171,16 +174,17 @@ impl Blocks {
         }
     }
 
-    /// Takes a proposal of the height in progress, to be judged.
+    /// Queues a proposal of the current height for evaluation.
     pub(super) fn take_candidate(&mut self, from: Option<PeerTag>, proposal: Arc<Proposal>, cx: &mut StepContext<'_>) {
         let (round, hash) = (proposal.round, proposal.block.header.hash());
-        // The first one of a round counts, but for the block that was decided: nobody else may have it with its commit.
+        // Only a round's first proposal counts, except for the decided block, which no peer
+        // may be able to serve with a commit.
         let is_decided = self.rounds.decided.is_some_and(|(_, block)| block == hash);
         let known = self.rounds.candidates.get(&round);
         if let Some(known) = known.filter(|known| known.hash == hash || !is_decided) {
             cx.compare_proposals(&known.proposal, &proposal);
             if known.hash != hash {
-                // Two proposals of one round: the agreement takes note of the second.
+                // Report the round's second proposal to the agreement.
                 self.rounds.advance(RoundEvent::Proposal {
                     round,
                     block: hash,
@@ -197,8 +201,8 @@ impl Blocks {
     }
 }
 
-/// Returns every certified transaction, parents first; in round 0 also those without a certificate that a block may settle
-/// (B-10).
+/// Returns all certified transactions, parents first. In round 0, adds the uncertified ones that a
+/// block may settle (B-10).
 fn block_candidates(round: Round, payments: &Payments, cx: &StepContext<'_>) -> Vec<Arc<Transaction>> {
     let may_offer = round == Round(0) && !cx.is_sealing();
     let mut left_out = BTreeSet::new();
@@ -217,15 +221,15 @@ fn block_candidates(round: Round, payments: &Payments, cx: &StepContext<'_>) -> 
     chosen
 }
 
-/// Returns whether this validator offers a transaction without a certificate in a block (B-10): one that has waited long
-/// enough, or has a conflict and Prepare votes of a third of the weight. Of conflicting ones it offers the one with most of these
-/// votes.
+/// Returns whether to propose an uncertified transaction (B-10). It must have waited long enough,
+/// or be contested with Prepare votes from a third of the weight. Among conflicting transactions,
+/// the most Prepare weight wins.
 fn is_offerable(txid: &Txid, entry: &Entry, payments: &Payments, cx: &StepContext<'_>) -> bool {
     if entry.stage == Stage::Waiting {
         return false;
     }
     let pool = payments.pool();
-    // Transactions that wait for a parent are not offered, so they are no reason to hold another one back.
+    // Ignore conflicts that wait for a parent, since they cannot be proposed.
     let is_ready = |other: &Txid| pool.get(other).is_some_and(|other| other.stage != Stage::Waiting);
     let mut conflicts = pool.conflicts(txid, &entry.transaction);
     conflicts.retain(is_ready);

@@ -1,5 +1,5 @@
-//! The height in progress after a restart (`SPEC.md` R-9, D-13): a validator goes on where it was, and contradicts nothing that it
-//! signed.
+//! Restores the current height after a restart (`SPEC.md` R-9, D-13), so that a validator resumes
+//! without contradicting anything it signed.
 
 use super::Blocks;
 use crate::bft::{Agreement, Event as RoundEvent, Locks};
@@ -18,7 +18,7 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Own part in the agreement on the height in progress, from the journal.
+/// This validator's agreement state for the current height, read from the journal.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct RestoredRounds {
     pub votes: Vec<BlockVote>,
@@ -34,35 +34,36 @@ impl RestoredRounds {
 }
 
 impl Blocks {
-    /// Takes up the body of a transaction that only a proposal needs.
+    /// Restores the body of a transaction that only a proposal needs.
     pub fn restore_body(&mut self, txid: Txid, transaction: Arc<Transaction>) {
         self.rounds.keep_body(txid, transaction);
     }
 
-    /// Takes up a proposal that this validator made or voted for, with its transactions: the pool may have no room for them.
+    /// Restores a proposal that this validator made or voted for, with its transactions: the pool
+    /// may have no room for them.
     pub fn restore_proposal(&mut self, proposal: Arc<Proposal>, payments: &Payments) {
         self.keep_bodies(&proposal.block.txids, payments);
         self.rounds.restored.proposals.push(proposal);
     }
 
-    /// Takes up an own vote, with the locks after it.
+    /// Restores one of our votes and the resulting locks.
     pub fn restore_vote(&mut self, vote: BlockVote, locks: Locks) {
         self.restore_round(vote.round);
         self.rounds.restored.votes.push(vote);
         self.rounds.restored.locks = locks;
     }
 
-    /// Takes up the prevotes behind a valid block.
+    /// Restores the proof of lock for a valid block.
     pub fn restore_proof(&mut self, round: Round, block: BlockHash, proof: Vec<CommitSignature>) {
         self.rounds.proofs.insert((round, block), proof);
     }
 
-    /// Takes up the round that this validator had reached.
+    /// Restores the round that this validator had reached.
     pub fn restore_round(&mut self, round: Round) {
         self.rounds.restored.round = self.rounds.restored.round.max(round);
     }
 
-    /// Takes up a seal of the epoch.
+    /// Restores a seal of the epoch.
     pub fn restore_seal(&mut self, seal: Arc<Seal>, cx: &mut StepContext<'_>) {
         match cx.chain.validators().index_of(&seal.voter) {
             Some(index) if !cx.signer.is_own(&seal.voter) => self.sealing.restore_other(seal, index),
@@ -73,8 +74,8 @@ impl Blocks {
         }
     }
 
-    /// Goes on after everything was restored: takes up the height in progress where this validator left it. A node that asks for its
-    /// own signatures only follows it until then (D-18).
+    /// Resumes the current height once all records are restored. A validator only follows until it
+    /// has recovered its own signatures (D-18).
     pub fn start(&mut self, cx: &mut StepContext<'_>) {
         self.schedule_start(cx.chain, cx.now);
         if !cx.signer.is_recovering() {
@@ -86,14 +87,14 @@ impl Blocks {
         self.sealing.wake();
     }
 
-    /// Takes part in the agreement from here on: others were heard (D-18). It begins anew with all that came meanwhile, and with
-    /// what the journal gave back.
+    /// Joins the agreement after recovery (D-18), restarting it from the journal and the messages
+    /// received since.
     pub fn take_part(&mut self, cx: &mut StepContext<'_>) {
         if self.rounds.decided.is_some() {
-            return; // nothing is left to say at this height
+            return; // nothing left to sign at this height
         }
         let started = self.rounds.started;
-        // The round that it followed meanwhile is that of the others.
+        // Join the others in the round we followed during recovery.
         self.restore_round(self.rounds.round());
         let votes = self.rounds.all_votes();
         let others: Vec<BlockVote> = votes.filter(|vote| !cx.signer.is_own(&vote.voter)).copied().collect();
@@ -110,7 +111,7 @@ impl Blocks {
         self.rounds.judge_candidates();
     }
 
-    /// Begins the agreement on the height in progress with what the journal gave back and the votes of others that are here.
+    /// Restarts agreement on the current height from the journal and the other validators' votes.
     fn rejoin(&mut self, others: Vec<BlockVote>, cx: &mut StepContext<'_>) {
         let restored = core::mem::take(&mut self.rounds.restored);
         let (is_new, validators) = (restored.is_empty(), cx.chain.validators());
@@ -130,8 +131,9 @@ impl Blocks {
         if is_new {
             return;
         }
-        // Own proposals come before the start, so that none is made twice. And what was voted for comes before what was heard
-        // since: a faulty proposer says two things in a round, and who is locked on a block must have it.
+        // Replay our proposals before starting, so that none is made twice. Replay those we
+        // voted for before newer ones: a faulty proposer may send two, and we need the block we are
+        // locked on.
         self.rounds.started = true;
         let rounds = restored.proposals.iter().map(|proposal| proposal.round);
         let heard: Vec<_> = rounds.filter_map(|round| self.rounds.candidates.remove(&round)).collect();
@@ -147,10 +149,11 @@ impl Blocks {
         self.sealing.durable().cloned().map(Record::Sealed)
     }
 
-    /// Returns the records of the height in progress that a restart needs (D-4), for the validator with the key `own`.
+    /// Returns the records of the current height that a restart needs (D-4), for the validator with
+    /// the key `own`.
     pub fn live_records(&self, height: Height, own: &PublicKey, payments: &Payments) -> Vec<Record> {
         let mut records = Vec::new();
-        // During recovery (D-18) the own part is what the journal returned, and the agreement only follows.
+        // During recovery (D-18) the agreement only follows, so use the state from the journal.
         let restored = &self.rounds.restored;
         let locks = if restored.is_empty() { self.rounds.agreement.locks() } else { restored.locks };
         let own_votes = self.rounds.all_votes().filter(|vote| vote.voter == *own && !restored.votes.contains(vote));

@@ -1,4 +1,4 @@
-//! The messages of the height in progress, and what is known of them (`SPEC.md` ).
+//! The messages of the current height and their validation state (`SPEC.md` ).
 
 use super::ahead::Ahead;
 use super::restore::RestoredRounds;
@@ -16,39 +16,40 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Signatures that are checked once, however often they matter.
+/// Caches a successful signature check.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 pub(super) struct Checked(bool);
 
 impl Checked {
-    /// Returns whether they hold, by `check` if that is not known yet.
+    /// Returns whether the signatures are valid, calling `check` unless it has already succeeded.
     pub fn hold(&mut self, check: impl FnOnce() -> bool) -> bool {
         self.0 = self.0 || check();
         self.0
     }
 }
 
-/// Work on the height in progress that waits for its turn. The queue ends with the height.
+/// Queued work for the current height. The queue is dropped when the height ends.
 #[derive(Clone, Debug, Hash)]
 pub(super) enum Task {
-    /// Hand an event to the agreement, and do what it asks for.
+    /// Pass an event to the agreement and perform the resulting actions.
     Agree(RoundEvent),
-    /// Judge the proposal of a round, perhaps again.
+    /// Evaluate or re-evaluate a round's proposal.
     Judge(Round),
-    /// Put the decided block on the chain, if it is at hand.
+    /// Apply the decided block, if it is available.
     Commit,
 }
 
-/// A proposal and what is known of it.
+/// A proposal and its validation state.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Candidate {
     pub proposal: Arc<Proposal>,
     pub hash: BlockHash,
     /// The peer that it came from.
     pub from: Option<PeerTag>,
-    /// The signatures of its closing.
+    /// Whether the signatures in its closing are verified.
     pub signatures: Checked,
-    /// Whether the agreement knows that it may prevote this one: nothing is left to do.
+    /// Whether the agreement has been told that it may prevote this proposal, which ends its
+    /// evaluation.
     pub settled: bool,
 }
 
@@ -57,7 +58,7 @@ pub(super) struct Candidate {
 pub(super) struct Rounds {
     pub agreement: Agreement,
     pub tasks: VecDeque<Task>,
-    /// When the height may begin (the block interval after the last block), and whether it has.
+    /// Earliest start of the height: one block interval after the last block.
     pub start_at: Time,
     pub started: bool,
     pub timeouts: BTreeMap<(Round, Step), Time>,
@@ -69,20 +70,21 @@ pub(super) struct Rounds {
     pub proofs: BTreeMap<(Round, BlockHash), Vec<CommitSignature>>,
     /// The valid block whose prevotes the journal has.
     pub recorded_proof: Option<(Round, BlockHash)>,
-    /// Transactions of the proposals, as far as they are here, whatever becomes of them in the pool.
+    /// Transactions of the proposals received so far, stored independently of the pool.
     bodies: BTreeMap<Txid, Arc<Transaction>>,
     /// Bodies that a proposal waits for.
     needed: BTreeSet<Txid>,
-    /// When candidates are to be judged again.
+    /// Time at which to re-evaluate the candidates.
     pub rejudge_at: Option<Time>,
     pub decided: Option<(Round, BlockHash)>,
     pub ahead: Ahead,
-    /// From the journal, until this validator takes part (D-18).
+    /// State from the journal, held until recovery ends (D-18).
     pub restored: RestoredRounds,
 }
 
 impl Rounds {
-    /// The height after `state`; `own` is the position of this validator, if it may sign.
+    /// Creates the state for the height after `state`. `own` is this validator's index, if it may
+    /// sign.
     pub fn new(state: &ChainState, own: Option<ValidatorIndex>) -> Self {
         Self {
             agreement: Agreement::new(state.turns(state.height.next()), Arc::clone(&state.validators), own),
@@ -114,13 +116,13 @@ impl Rounds {
         self.agreement.round()
     }
 
-    /// Rounds of the height of which anything is kept, at most.
+    /// Returns the maximum number of rounds that may currently be stored.
     pub fn rounds_kept(&self) -> usize {
         let last = self.round().0.saturating_add(ROUNDS_AHEAD_MAX);
         usize::try_from(last).unwrap_or(usize::MAX).saturating_add(1)
     }
 
-    /// In a set of `members`.
+    /// Returns usage and limits for a set of `members` validators.
     pub fn kept(&self, members: usize) -> impl Iterator<Item = Kept> {
         let rounds = self.rounds_kept();
         let (votes, needed) = (rounds.saturating_mul(2 * members), rounds.saturating_mul(BLOCK_TRANSACTIONS_MAX));
@@ -147,7 +149,7 @@ impl Rounds {
         self.needed.insert(txid);
     }
 
-    /// Keeps a body if a proposal waits for it, and judges the proposal again.
+    /// Stores a transaction that a proposal is waiting for, and schedules a re-evaluation.
     pub fn keep_needed(&mut self, body: &Transaction, now: Time) {
         if self.needed.is_empty() {
             return;
@@ -159,25 +161,25 @@ impl Rounds {
         }
     }
 
-    /// Judges candidates again soon, if any may have waited for something.
+    /// Schedules a re-evaluation if any candidate is waiting.
     pub fn wake(&mut self, now: Time) {
         if self.decided.is_none() && self.candidates.values().any(|candidate| !candidate.settled) {
             self.rejudge_at = Some(now);
         }
     }
 
-    /// Judges the proposals again that are not settled, when their turn comes.
+    /// Queues the unsettled proposals for re-evaluation.
     pub fn judge_candidates(&mut self) {
         let open = self.candidates.iter().filter(|(_, candidate)| !candidate.settled);
         self.tasks.extend(open.map(|(round, _)| Task::Judge(*round)));
     }
 
-    /// Hands an event to the agreement when its turn comes.
+    /// Queues an event for the agreement.
     pub fn advance(&mut self, event: RoundEvent) {
         self.tasks.push_back(Task::Agree(event));
     }
 
-    /// Hands a vote to the agreement when its turn comes.
+    /// Queues a vote for the agreement.
     pub fn advance_vote(&mut self, voter: ValidatorIndex, vote: &BlockVote) {
         let BlockVote { round, phase, block, .. } = *vote;
         self.advance(RoundEvent::Vote { round, phase, block, voter });
@@ -193,7 +195,8 @@ impl Rounds {
         earlier(self.timeouts.values().min().copied(), self.rejudge_at)
     }
 
-    /// Keeps a vote, unless one of the validator in that round and phase is kept already: returns that one.
+    /// Stores a validator's first vote in a round and phase. Returns the earlier vote if there is
+    /// one.
     pub fn keep_vote(&mut self, index: ValidatorIndex, vote: BlockVote) -> Option<BlockVote> {
         match self.votes.entry((vote.round, vote.phase, index)) {
             Entry::Occupied(first) => Some(*first.get()),
@@ -209,13 +212,13 @@ impl Rounds {
         round.0 <= self.round().0.saturating_add(ROUNDS_AHEAD_MAX)
     }
 
-    /// Votes of one round and phase, in order of the validators.
+    /// Returns the votes of one round and phase, in order of the validators.
     pub fn votes_of(&self, round: Round, phase: BlockPhase) -> impl Iterator<Item = (ValidatorIndex, &BlockVote)> {
         let range = (round, phase, 0)..=(round, phase, ValidatorIndex::MAX);
         self.votes.range(range).map(|((_, _, index), vote)| (*index, vote))
     }
 
-    /// Returns the prevotes that prove a re-proposal, as far as they are at hand.
+    /// Returns the available prevotes for a proof of lock.
     pub fn proof_of(&self, round: Round, block: BlockHash) -> Vec<CommitSignature> {
         let kept = self.proofs.get(&(round, block)).into_iter().flatten().cloned();
         let mut found: BTreeMap<ValidatorIndex, CommitSignature> = kept.map(|entry| (entry.validator, entry)).collect();
@@ -227,17 +230,17 @@ impl Rounds {
         found.into_values().collect()
     }
 
-    /// Forgets a vote.
+    /// Removes a stored vote.
     pub fn forget_vote(&mut self, vote: &(Round, BlockPhase, ValidatorIndex)) {
         self.votes.remove(vote);
     }
 
-    /// Returns all votes at hand.
+    /// Returns all stored votes.
     pub fn all_votes(&self) -> impl Iterator<Item = &BlockVote> {
         self.votes.values()
     }
 
-    /// Returns whether this very vote is here, or among those that the journal gave back.
+    /// Returns whether this exact vote is stored or was restored from the journal.
     pub fn has_vote(&self, vote: &BlockVote) -> bool {
         let same = |own: &BlockVote| {
             (own.voter, own.height, own.round, own.phase, own.block)
@@ -246,7 +249,8 @@ impl Rounds {
         self.votes_of(vote.round, vote.phase).any(|(_, own)| same(own)) || self.restored.votes.iter().any(same)
     }
 
-    /// Returns the proposals and votes of one validator that this node holds, of this height and the next (N-6).
+    /// Returns the proposals and votes of one validator that this node holds, of this height and
+    /// the next (N-6).
     pub fn held_of(&self, voter: &PublicKey) -> (Vec<Proposal>, Vec<BlockVote>) {
         let held = self.candidates.values().rev().map(|candidate| candidate.proposal.as_ref());
         let proposals = held.chain(self.ahead.proposals.values()).filter(|proposal| proposal.proposer == *voter);
@@ -254,8 +258,8 @@ impl Rounds {
         (proposals.take(STATUS_PROPOSALS_MAX).cloned().collect(), votes.copied().collect())
     }
 
-    /// Returns the messages of the height for a peer in `round` (N-6): proposals from there on, and the latest votes
-    /// from the round below on.
+    /// Returns the messages a peer in `round` needs (N-6): proposals from that round on, and the
+    /// latest votes from the previous round on.
     pub fn held(&self, round: Round) -> (Vec<Proposal>, Vec<BlockVote>) {
         let proposals = self.candidates.range(round..).map(|(_, candidate)| candidate.proposal.as_ref().clone());
         let below = Round(round.0.saturating_sub(1));
@@ -268,12 +272,12 @@ impl Rounds {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: E-5, X-6.
+    //! Tests of caching the signature checks of seals (E-5) and evidence.
 
     use super::Checked;
 
-    /// A closing block that waited for seals had all of its evidence and all of its seals checked again with each seal that
-    /// came: in a large set that is the square of the number of validators.
+    /// Regression test: a waiting closing block was verified again for each seal that arrived,
+    /// which is quadratic in the number of validators.
     #[test]
     fn signatures_that_hold_are_not_checked_again_and_others_are() {
         let (mut signatures, mut checks) = (Checked::default(), 0);

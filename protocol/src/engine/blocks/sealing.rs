@@ -1,4 +1,5 @@
-//! The end of an epoch (`SPEC.md` E-3…E-5): own and others' seals, and when the closing block can be made.
+//! Ends an epoch (`SPEC.md` E-3…E-5): makes and collects seals, and decides when the closing block
+//! can be built.
 
 use super::Blocks;
 use crate::bitmap::Bitmap;
@@ -21,32 +22,32 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Pause between two looks for what is missing to close the epoch, in milliseconds.
+/// Interval between requests for data needed to close the epoch, in milliseconds.
 const SEAL_RETRY_MS: u64 = 200;
-/// Validators that are asked for votes at each of these looks.
+/// Maximum number of validators asked for votes on each retry.
 const SEAL_ASKED_MAX: usize = 8;
 
-/// A seal, by who made it and the hash of its list.
+/// Identifies a seal by its signer and the hash of its list.
 type SealId = (ValidatorIndex, Hash);
 
 /// Seals of the current epoch.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Sealing {
-    /// The own one: from it on this node casts no Prepare and no Commit vote in the epoch (E-4).
+    /// Our own seal. Once it exists, we cast no more Prepare or Commit votes in the epoch (E-4).
     own: Option<Arc<Seal>>,
     seals: BTreeMap<SealId, Arc<Seal>>,
     /// Seals whose transactions are all certified here, or in a block since sealing began.
     usable: BTreeSet<SealId>,
     /// Transactions in blocks since sealing began.
     in_blocks: BTreeSet<Txid>,
-    /// Seals that a proposal names and that are not here.
+    /// Missing seals named by a proposal.
     wanted: BTreeSet<SealId>,
-    /// Seals of others that are durable.
+    /// Other validators' seals that have been persisted.
     recorded: BTreeSet<SealId>,
-    /// Whether something came that may make another seal usable.
+    /// Whether new data may have made more seals usable.
     stale: bool,
     retry_at: Time,
-    /// Position of the validator that is asked first the next time.
+    /// Index of the validator to ask first on the next retry.
     next_asked: usize,
 }
 
@@ -55,7 +56,8 @@ impl Sealing {
         self.own.as_ref()
     }
 
-    /// In a set of `members`, with proposals of so many rounds: each names one seal of each (E-5).
+    /// Returns usage and limit for `members` validators. Each round's proposal may name one seal
+    /// per validator (E-5).
     pub fn kept(&self, members: usize, rounds: usize) -> Kept {
         let most = members.saturating_mul(SEALS_PER_VALIDATOR_MAX.saturating_add(rounds));
         Kept::new("seals", self.seals.len(), most)
@@ -65,7 +67,7 @@ impl Sealing {
         self.retry_at
     }
 
-    /// A block or a certificate came: more seals may be usable.
+    /// Notes that a new block or certificate may have made more seals usable.
     pub const fn wake(&mut self) {
         self.stale = true;
     }
@@ -75,7 +77,7 @@ impl Sealing {
         self.stale = true;
     }
 
-    /// The seal of another validator, from the journal.
+    /// Restores another validator's seal from the journal.
     pub fn restore_other(&mut self, seal: Arc<Seal>, index: ValidatorIndex) {
         let id = (index, seal.list());
         self.seals.insert(id, seal);
@@ -83,7 +85,8 @@ impl Sealing {
         self.stale = true;
     }
 
-    /// Returns the seals of others that a closing names and that are not durable yet; they are from now on, to the end of the epoch.
+    /// Returns the other validators' seals in `closing` that still need persisting, and marks them
+    /// as persisted for the epoch.
     pub fn take_unrecorded(&mut self, closing: &Closing) -> Vec<Arc<Seal>> {
         let ids = closing.seals.iter().map(|seal| (seal.validator, seal.list));
         let held = ids.filter_map(|id| Some((id, self.seals.get(&id)?)));
@@ -91,12 +94,12 @@ impl Sealing {
         of_others.filter(|(id, _)| self.recorded.insert(*id)).map(|(_, seal)| Arc::clone(seal)).collect()
     }
 
-    /// Returns all seals that a restart must find again: the own one, and those of others that were made durable.
+    /// Returns the seals that must survive a restart: ours and the persisted ones of others.
     pub fn durable(&self) -> impl Iterator<Item = &Arc<Seal>> {
         self.own.iter().chain(self.recorded.iter().filter_map(|id| self.seals.get(id)))
     }
 
-    /// The own seal, from the journal (D-13).
+    /// Restores our own seal from the journal (D-13).
     pub fn restore(&mut self, seal: Arc<Seal>, index: Option<ValidatorIndex>) {
         if let Some(index) = index {
             self.seals.insert((index, seal.list()), Arc::clone(&seal));
@@ -109,7 +112,7 @@ impl Sealing {
         self.seals.range(range).map(|(_, seal)| seal)
     }
 
-    /// Returns the validators whose seals this node has and needs no more of, as a bitmap.
+    /// Returns a bitmap of the validators from which no more seals are needed.
     fn held(&self) -> Bitmap {
         let is_wanted = |index: &ValidatorIndex| self.wanted.iter().any(|(wanted, _)| wanted == index);
         self.seals.keys().map(|(index, _)| *index).filter(|index| !is_wanted(index)).map(usize::from).collect()
@@ -129,7 +132,8 @@ impl Sealing {
         self.usable.extend(found);
     }
 
-    /// Returns whether a listed transaction is in a block since sealing began, or this node can put it into one.
+    /// Returns whether a listed transaction is in a block since sealing began, or this node can put
+    /// it into one.
     fn can_close_with(&self, txid: &Txid, payments: &Payments) -> bool {
         self.in_blocks.contains(txid) || payments.pool().get(txid).is_some_and(|entry| entry.stage >= Stage::Prepared)
     }
@@ -146,13 +150,15 @@ impl Sealing {
         self.usable.iter().filter_map(|id| self.seals.get(id).cloned()).collect()
     }
 
-    /// Returns the lists of the seals that a proposal names, which are all here; `None` if the proposal is invalid (E-5).
+    /// Returns the bitmaps for a proposal's seals, or `None` if the proposal is invalid (E-5). All
+    /// its seals must be present.
     pub fn lists_of(&self, block: &CompactBlock, state: &ChainState) -> Option<Vec<Bitmap>> {
         let seals = block.closing.seals.iter().filter_map(|seal| self.seals.get(&(seal.validator, seal.list)));
         lists_of(state, &block.txids, seals.map(Arc::as_ref))
     }
 
-    /// Returns whether the signatures of the seals that a proposal names hold (E-5); those that are known were checked before.
+    /// Returns whether a proposal's seals have valid signatures (E-5). Skips seals verified
+    /// earlier.
     pub fn are_valid(&self, closing: &Closing, cx: &StepContext<'_>) -> bool {
         let signer = |seal: &Arc<Seal>| (seal.voter, seal.signature);
         let named = closing.seals.iter().filter_map(|seal| self.seals.get(&(seal.validator, seal.list)));
@@ -163,7 +169,8 @@ impl Sealing {
 }
 
 impl Blocks {
-    /// Seals the epoch when its time has come (E-4): durably, once, with everything that this validator voted Commit for.
+    /// Seals the epoch when due (E-4). The seal is made once, is persisted, and lists this
+    /// validator's outstanding Commit votes.
     pub fn seal_if_due(&mut self, payments: &Payments, cx: &mut StepContext<'_>) {
         if !cx.is_sealing() || self.sealing.own.is_some() {
             return;
@@ -175,20 +182,20 @@ impl Blocks {
         }
     }
 
-    /// Takes a seal whose signature was checked.
+    /// Handles a seal whose signature is verified.
     pub fn on_seal(&mut self, peer: PeerTag, seal: Seal, cx: &mut StepContext<'_>) {
         if !seal.has_valid_form() {
             return cx.effect(Effect::Penalty(peer, Offence::InvalidVote));
         }
         let epoch = cx.chain.state.epoch;
-        // D-17: the history contains the seals of the own key.
+        // A seal signed by our key must be in the vote history (D-17).
         let is_known = || self.sealing.own.as_ref().is_some_and(|own| **own == seal);
         if cx.signer.is_own(&seal.voter) && seal.epoch >= epoch && !is_known() {
             cx.on_unknown_signature(seal.epoch);
         }
         let Some(index) = cx.chain.validators().index_of(&seal.voter).filter(|_| seal.epoch == epoch) else { return };
         if let Some(evidence) = self.sealing.seals_of(index).find_map(|kept| TwoSeals::of(kept, &seal)) {
-            cx.accuse(Evidence::Seals(evidence));
+            cx.accuse(Evidence::Seals(evidence)); // two different seals
         }
         let id = (index, seal.list());
         let is_wanted = self.sealing.wanted.remove(&id);
@@ -201,7 +208,7 @@ impl Blocks {
         }
     }
 
-    /// Lets the next height begin at once if it can close the epoch (E-5). Returns whether it has begun so.
+    /// Starts the next height early if it can close the epoch (E-5). Returns whether it did.
     pub fn start_if_closable(&mut self, payments: &Payments, cx: &StepContext<'_>) -> bool {
         if !cx.is_sealing() {
             return false;
@@ -216,7 +223,7 @@ impl Blocks {
         starts
     }
 
-    /// Asks for what is missing to close the epoch.
+    /// Requests the data still needed to close the epoch.
     pub fn request_seals(&mut self, payments: &Payments, cx: &mut StepContext<'_>) {
         if !cx.is_sealing() || self.sealing.retry_at > cx.now {
             return;
@@ -228,11 +235,11 @@ impl Blocks {
         }
     }
 
-    /// Returns a status request, which names the seals and the evidence that are here (N-6).
+    /// Returns a status request listing the seals and evidence this node already has (N-6).
     pub fn status_request(&self, cx: &StepContext<'_>) -> StatusRequest {
         StatusRequest {
             tip: cx.chain.state.height,
-            // That of the decided block, as long as it is not at hand.
+            // While the decided block is missing, ask for its round.
             round: self.rounds.decided.map_or(self.rounds.round(), |(round, _)| round),
             seals: self.sealing.held(),
             evidence: cx.detector.offenders(),
@@ -247,8 +254,8 @@ impl Blocks {
         }
     }
 
-    /// Asks validators whose seals cannot be used yet for certificates of the transactions that they listed (F-4):
-    /// some of them each time, in turn. Bodies are asked for when votes for them come.
+    /// Requests missing certificates (F-4) from the validators whose seals list them, a few
+    /// validators at a time. Transaction bodies are requested when their votes arrive.
     fn request_listed(&mut self, payments: &Payments, cx: &mut StepContext<'_>) {
         let sealing = &self.sealing;
         let unusable = sealing.seals.iter().filter(|(id, _)| !sealing.usable.contains(id));
@@ -273,8 +280,8 @@ impl Blocks {
         }
     }
 
-    /// Returns whether all seals that a proposal names are here, and asks for those that are not. The signatures of the closing
-    /// hold.
+    /// Returns whether all seals named by a proposal are present, and requests any that are
+    /// missing. The closing's signatures must already be verified.
     pub(super) fn has_seals(&mut self, closing: &Closing, from: Option<PeerTag>, cx: &mut StepContext<'_>) -> bool {
         self.compare_closing(closing, cx);
         let ids = closing.seals.iter().map(|seal| (seal.validator, seal.list));
@@ -287,7 +294,7 @@ impl Blocks {
         has_all
     }
 
-    /// Compares the seals that a closing names with those that are kept of the same validators.
+    /// Checks the seals in a closing against stored ones, to detect equivocation.
     fn compare_closing(&self, closing: &Closing, cx: &mut StepContext<'_>) {
         for named in &closing.seals {
             for kept in self.sealing.seals_of(named.validator) {
@@ -299,7 +306,7 @@ impl Blocks {
         }
     }
 
-    /// Returns the seals of a validator that are here, as many as fit (N-6).
+    /// Returns as many of a validator's stored seals as fit in a response (N-6).
     pub fn seals_of(&self, validator: ValidatorIndex) -> Vec<Seal> {
         self.sealing.seals_of(validator).take(SEALS_PER_VALIDATOR_MAX).map(|seal| seal.as_ref().clone()).collect()
     }

@@ -1,4 +1,4 @@
-//! Prevotes and precommits of others (`SPEC.md` R-1, B-14).
+//! Handles incoming prevotes and precommits (`SPEC.md` R-1, B-14).
 
 use super::Blocks;
 use crate::block::{BlockPhase, BlockVote, CommitSignature, CommittedBlock};
@@ -7,7 +7,7 @@ use crate::engine::context::StepContext;
 use crate::validator::Height;
 
 impl Blocks {
-    /// Takes a prevote or precommit whose signature was checked.
+    /// Handles a prevote or precommit whose signature is verified.
     pub fn on_block_vote(&mut self, from: Option<PeerTag>, vote: BlockVote, cx: &mut StepContext<'_>) {
         self.recognize_vote(&vote, cx);
         let state = &cx.chain.state;
@@ -24,7 +24,7 @@ impl Blocks {
                 cx.compare_block_votes(&first, &vote);
             }
             if let Some(peer) = from {
-                // A validator that votes on a height has decided the one below.
+                // A validator that votes on a height has decided the previous one.
                 cx.peers.hint(Height(vote.height.0 - 1), peer, cx.now);
             }
             return;
@@ -39,8 +39,8 @@ impl Blocks {
         }
     }
 
-    /// Takes a precommit that comes after the decision: it still counts for its validator's reward (B-6).
-    /// The last block may have closed its epoch: the set is the one of then.
+    /// Adds a precommit that arrived after the decision, since it still earns a reward (B-6). Uses
+    /// the last block's validator set, which may belong to the previous epoch.
     fn add_late_precommit(&mut self, vote: &BlockVote, cx: &mut StepContext<'_>) {
         let signers = &cx.chain.state.signers;
         let Some(index) = signers.validators.index_of(&vote.voter).filter(|_| signers.epoch == vote.epoch) else {
@@ -62,7 +62,7 @@ impl Blocks {
         }
     }
 
-    /// Checks that the history contains a prevote or precommit of the own key (D-17).
+    /// Checks that a block vote signed by our key is in the vote history (D-17).
     fn recognize_vote(&self, vote: &BlockVote, cx: &mut StepContext<'_>) {
         let is_live = vote.height >= cx.chain.next_height() && vote.epoch >= cx.chain.state.epoch;
         if cx.signer.is_own(&vote.voter) && is_live && !self.rounds.has_vote(vote) {
@@ -70,8 +70,8 @@ impl Blocks {
         }
     }
 
-    /// Checks that the history contains the own precommit in the commit of a decided block (D-17). Blocks older than the
-    /// suspension in progress are expected to contain unknown ones.
+    /// Checks that our precommit in a decided block's commit is in the vote history (D-17). Unknown
+    /// precommits are expected in blocks older than the current suspension.
     pub fn recognize_commit(&self, block: &CommittedBlock, cx: &mut StepContext<'_>) {
         let (commit, epoch) = (&block.commit, cx.chain.state.epoch);
         let Some((own, voter)) = cx.own_index().zip(cx.signer.public()) else { return };

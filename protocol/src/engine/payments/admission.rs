@@ -13,15 +13,15 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// How a transaction reaches the pool.
+/// The route by which a transaction reaches the pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::engine) enum Way {
     /// From an own user, who is told at once if an input is unknown.
     User,
     /// From a peer: it waits for an input that is unknown.
     Peer,
-    /// From the journal: it was in the pool, so the limits of the pool do not apply again. Votes that explain why it was let in
-    /// come later (D-12).
+    /// From the journal: it was in the pool, so the limits of the pool do not apply again. Votes
+    /// that explain why it was let in come later (D-12).
     Journal,
 }
 
@@ -70,7 +70,8 @@ impl Payments {
             }
         }
         if let Source::Gossip(peer, tag) = source {
-            // An honest node passes on what it cannot judge, since it lacks an input, if something else in the message is new and valid (N-17).
+            // An honest node passes on what it cannot judge, since it lacks an input, if something
+            // else in the message is new and valid (N-17).
             let verdict = if invalid > 0 && invalid == count {
                 cx.effect(Effect::Penalty(peer, Offence::InvalidTransaction));
                 Verdict::Reject
@@ -89,8 +90,8 @@ impl Payments {
         cx.effect(Effect::Admission(tag, judged));
     }
 
-    /// Takes a transaction into the pool, or among the orphans if it comes from a peer and an input is unknown; then the orphans
-    /// that waited for it.
+    /// Takes a transaction into the pool, or among the orphans if it comes from a peer and an input
+    /// is unknown; then the orphans that waited for it.
     pub fn admit(
         &mut self,
         transaction: Verified<Transaction>,
@@ -233,8 +234,8 @@ impl Payments {
         Ok(Admissible { transfer, parents, depth, conflict, evict })
     }
 
-    /// Returns the transactions to evict before a new one fits the pool (P-5): those of the least worth, if the new one is worth more and spends none of
-    /// their outputs.
+    /// Returns the transactions to evict before a new one fits the pool (P-5): those of the least
+    /// worth, if the new one is worth more and spends none of their outputs.
     fn room_for(
         &self,
         body: &TransactionBody,
@@ -287,7 +288,8 @@ impl Payments {
         let mut parents = Vec::from([*parent]);
         while let Some(parent) = parents.pop() {
             for child in self.orphans.take_children(&parent) {
-                // A refusal is final for an orphan whose parent is here, unless another one is missing.
+                // A refusal is final for an orphan whose parent is here, unless another one is
+                // missing.
                 if let Ok(admitted) = self.admit_one(child, Way::Peer, cx) {
                     self.has_news = true;
                     parents.push(admitted.txid);
@@ -313,7 +315,8 @@ fn missing(txid: &Txid, input: OutPoint, cx: &mut StepContext<'_>) -> Refusal {
     }
 }
 
-/// Returns whether a transaction may be valid on a node with more or fewer blocks (L-9, L-11, L-12): nobody is to blame for it.
+/// Returns whether the error depends on the node's height (L-9, L-11, L-12), in which case the
+/// sender is not at fault.
 fn depends_on_height(error: &TransactionError) -> bool {
     match error {
         TransactionError::Unbonding { .. }

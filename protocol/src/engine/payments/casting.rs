@@ -1,4 +1,5 @@
-//! Own Prepare and Commit votes (`SPEC.md` F-1, F-4, F-6…F-8, P-6): locks, what may be voted for, and batches.
+//! Own Prepare and Commit votes (`SPEC.md` F-1, F-4, F-6…F-8, P-6): locks, what may be voted for,
+//! and batches.
 
 use super::Payments;
 use super::commits::Spends;
@@ -19,11 +20,12 @@ use alloc::vec::Vec;
 /// every other node one signature check.
 const VOTE_INTERVAL_MS_PER_VALIDATOR: u64 = 1;
 
-/// Validators for each millisecond of that time in a set so large that it is above `vote_interval`: all of them
-/// together send at most 10,000 batches of each phase in a second.
+/// Validators for each millisecond of that time in a set so large that it is above `vote_interval`:
+/// all of them together send at most 10,000 batches of each phase in a second.
 const VALIDATORS_PER_VOTE_INTERVAL_MS: u64 = 10;
 
-/// Doublings of the fee rate that a vote asks for while the last quarter of the room for voted payments fills (P-6).
+/// Doublings of the fee rate that a vote asks for while the last quarter of the room for voted
+/// payments fills (P-6).
 const VOTE_RATE_DOUBLINGS: u64 = 10;
 
 /// Own votes of one phase that wait to leave (F-6).
@@ -52,8 +54,8 @@ impl Outgoing {
         (!self.txids.is_empty()).then(|| self.sent_at.plus_ms(self.interval_ms))
     }
 
-    /// Takes the votes. The time until the next ones leave grows when there are many, and falls when there are few, between
-    /// `least` and `most` milliseconds.
+    /// Takes the votes. The time until the next ones leave grows when there are many, and falls
+    /// when there are few, between `least` and `most` milliseconds.
     fn take(&mut self, now: Time, (least, most): (u64, u64)) -> Vec<Txid> {
         if self.txids.is_empty() {
             return Vec::new();
@@ -70,7 +72,8 @@ impl Outgoing {
 }
 
 impl Payments {
-    /// Returns the transaction that an input of `transaction` is locked to, if it is another one (F-1).
+    /// Returns the transaction that an input of `transaction` is locked to, if it is another
+    /// one (F-1).
     pub(super) fn locked_conflict(&self, transaction: &Transaction, txid: &Txid) -> Option<Txid> {
         if is_broken(Mutation::VoteAgainstLock) {
             return None;
@@ -79,8 +82,8 @@ impl Payments {
         transaction.body.outpoints().find_map(|input| locks.get(input).filter(|other| *other != txid).copied())
     }
 
-    /// Records the body of a payment that this node votes for, and before it those of its parents that are in no block:
-    /// after a restart it enters the pool after them.
+    /// Records the body of a payment that this node votes for, and before it those of its parents
+    /// that are in no block: after a restart it enters the pool after them.
     pub fn record_body(&mut self, txid: &Txid, cx: &mut StepContext<'_>) {
         let mut open = vec![*txid];
         let mut family = BTreeMap::new();
@@ -100,12 +103,15 @@ impl Payments {
         }
     }
 
-    /// Locks the inputs of an undecided payment to it, durably, and votes Prepare (F-1), if nothing speaks against it.
+    /// Locks the inputs of an undecided payment to it, durably, and votes Prepare (F-1), if nothing
+    /// speaks against it.
     pub(super) fn vote_prepare(&mut self, txid: &Txid, cx: &mut StepContext<'_>) {
         let Some(entry) = self.pool.get(txid).filter(|entry| entry.stage == Stage::Open) else { return };
         let transaction = Arc::clone(&entry.transaction);
         if !cx.may_vote() || !self.has_room_for_vote(entry, cx) || self.locked_conflict(&transaction, txid).is_some() {
-            return; // E-4, P-6, F-1
+            // The epoch is being sealed (E-4), the pool is nearly full (P-6), or an input is
+            // locked (F-1).
+            return;
         }
         self.record_body(txid, cx);
         let is_free = |input: &&OutPoint| !self.voting.locks().contains_key(input);
@@ -114,7 +120,7 @@ impl Payments {
         if !locks.is_empty() && !is_broken(Mutation::LockNotDurable) {
             cx.record(Record::Locked { epoch: cx.chain.state.epoch, locks });
         }
-        self.pool.prefer(txid); // S-10
+        self.pool.prefer(txid); // prefer the transaction we voted for (S-10)
         self.pool.set_stage(txid, Stage::Accepted);
         self.voting.prepare.push(*txid);
         self.lost_votes.watch(*txid, cx);
@@ -126,11 +132,13 @@ impl Payments {
         rate.is_some_and(|rate| entry.rate_milli() >= rate.saturating_mul(1_000))
     }
 
-    /// Returns the fee rate that one more vote asks for (P-6), or `None` if there is no room for any: voted payments are never dropped from the pool,
-    /// so while the last quarter of their room fills, the rate doubles again and again.
+    /// Returns the fee rate that one more vote asks for (P-6), or `None` if there is no room for
+    /// any: voted payments are never dropped from the pool, so while the last quarter of their room
+    /// fills, the rate doubles again and again.
     pub fn vote_rate(&self, chain: &Chain, tuning: &Tuning) -> Option<u64> {
         let (voted, bytes) = self.pool.voted();
-        // Honest validators together certify three times this at most, and the lists must fit a closing block (E-5).
+        // Honest validators together certify three times this at most, and the lists must fit a
+        // closing block (E-5).
         let listed = CLOSING_LISTED_BYTES_MAX / chain.validators().len().max(1) * 8 / 3;
         let by_count = filled_permille(voted, tuning.pool_transactions_max.min(listed));
         let filled = by_count.max(filled_permille(bytes, tuning.pool_bytes_max));
@@ -138,8 +146,9 @@ impl Payments {
         (filled < 1_000).then(|| chain.state.fee_rate.saturating_mul(1 << doublings))
     }
 
-    /// Returns the payments, out of `txids`, that this validator may vote Commit for now, each with its inputs: none that
-    /// conflicts with an earlier one of the epoch (F-7), or with a block that it prevoted at this height (B-11).
+    /// Returns the payments, out of `txids`, that this validator may vote Commit for now, each with
+    /// its inputs: none that conflicts with an earlier one of the epoch (F-7), or with a block that
+    /// it prevoted at this height (B-11).
     fn committable(&mut self, txids: &[Txid]) -> Vec<Spends> {
         let mut payments = Vec::with_capacity(txids.len());
         for txid in txids {
@@ -161,13 +170,15 @@ impl Payments {
     /// Signs and sends the votes that wait, once those of either phase are due (F-6).
     pub fn flush_votes(&mut self, cx: &mut StepContext<'_>) {
         if !cx.may_vote() {
-            return self.voting.clear_queues(); // E-4, D-15
+            return self.voting.clear_queues(); // sealed (E-4), or signing is disabled (D-15)
         }
         let pace = vote_pace(cx);
-        // Counting an own Prepare may complete a certificate and so queue a Commit: if it is due, it leaves in the same turn.
+        // Counting an own Prepare may complete a certificate and so queue a Commit: if it is due,
+        // it leaves in the same turn.
         while self.voting.deadline().is_some_and(|at| at <= cx.now) {
             let mut prepare = self.voting.prepare.take(cx.now, pace);
-            prepare.retain(|txid| self.pool.contains(txid)); // Payments in blocks need no more votes.
+            // Payments in blocks need no more votes.
+            prepare.retain(|txid| self.pool.contains(txid));
             let commit = self.voting.commit.take(cx.now, pace);
             let payments = self.committable(&commit);
             let mut votes = Phase::Prepare.votes(&prepare);
@@ -198,8 +209,8 @@ impl Payments {
         self.lost_votes.watch(*txid, cx);
     }
 
-    /// Queues the Commit votes for all transactions with a prepare certificate that were not cast. One that is final by Commit
-    /// votes alone has no certificate that a Commit may rest on (F-4).
+    /// Queues the Commit votes for all transactions with a prepare certificate that were not cast.
+    /// One that is final by Commit votes alone has no certificate that a Commit may rest on (F-4).
     pub fn queue_commits(&mut self, cx: &mut StepContext<'_>) {
         let queued: BTreeSet<Txid> = self.voting.commit.txids().iter().copied().collect();
         let is_due = |txid: &&Txid| !queued.contains(txid) && self.voting.is_certified(txid, Phase::Prepare);
@@ -207,7 +218,8 @@ impl Payments {
         waiting.iter().for_each(|txid| self.queue_commit(txid, cx));
     }
 
-    /// Queues the Commit votes that were held back until a block was applied: for lack of room (F-4) or by a promise (B-11).
+    /// Queues the Commit votes that were held back until a block was applied: for lack of
+    /// room (F-4) or by a promise (B-11).
     pub(super) fn queue_commits_that_waited(&mut self, cx: &mut StepContext<'_>) {
         if core::mem::take(&mut self.voting.commits_wait) {
             self.queue_commits(cx);
@@ -215,7 +227,8 @@ impl Payments {
     }
 }
 
-/// Returns the shortest and the longest time between two batches with votes of a phase, in milliseconds (F-6).
+/// Returns the shortest and the longest time between two batches with votes of a phase, in
+/// milliseconds (F-6).
 fn vote_pace(cx: &StepContext<'_>) -> (u64, u64) {
     let members = u64::try_from(cx.chain.validators().len()).unwrap_or(u64::MAX);
     let usual = cx.tuning.vote_interval_ms;

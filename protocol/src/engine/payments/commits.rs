@@ -1,5 +1,5 @@
-//! Own Commit votes of the epoch (`SPEC.md` F-7, E-4) and promises about prevoted blocks (B-11): this validator votes Commit for nothing
-//! that conflicts with either.
+//! Own Commit votes of the epoch (`SPEC.md` F-7, E-4) and promises about prevoted blocks (B-11):
+//! this validator votes Commit for nothing that conflicts with either.
 
 use super::Payments;
 use crate::bounds::SEAL_TXIDS_MAX;
@@ -34,7 +34,8 @@ impl OwnCommits {
         Kept::new("own Commit votes for what is in no block", self.open.len(), SEAL_TXIDS_MAX)
     }
 
-    /// Returns whether this validator voted Commit for another payment that spends an input of `transaction` (F-7).
+    /// Returns whether this validator voted Commit for another payment that spends an input of
+    /// `transaction` (F-7).
     pub fn has_conflict(&self, txid: &Txid, transaction: &Transaction) -> bool {
         self.conflicts(txid, transaction).next().is_some()
     }
@@ -57,8 +58,8 @@ impl OwnCommits {
         }
     }
 
-    /// Notes that a block has `txid`. Payments that conflict with it leave the list of the seal; their inputs stay, so
-    /// that no Commit vote for a conflict with them follows (F-7).
+    /// Notes that a block has `txid`. Payments that conflict with it leave the list of the seal;
+    /// their inputs stay, so that no Commit vote for a conflict with them follows (F-7).
     pub fn note_block(&mut self, txid: &Txid, transaction: &Transaction) {
         if !is_broken(Mutation::SealListsLosers) {
             for input in transaction.body.outpoints() {
@@ -80,14 +81,16 @@ impl OwnCommits {
     }
 }
 
-/// Outputs spent by transactions without a certificate in blocks that this validator prevoted at the height in progress (B-11).
+/// Outputs spent by transactions without a certificate in blocks that this validator prevoted at
+/// the height in progress (B-11).
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Promises {
     spends: BTreeSet<(OutPoint, Txid)>,
 }
 
 impl Promises {
-    /// Returns whether a Commit vote for `txid` would break a promise: it conflicts with a transaction of such a block.
+    /// Returns whether a Commit vote for `txid` would break a promise: it conflicts with a
+    /// transaction of such a block.
     pub fn exclude(&self, txid: &Txid, transaction: &Transaction) -> bool {
         transaction.body.outpoints().any(|input| {
             let mut promised = self.spends.range((*input, Txid([0; 32]))..=(*input, Txid([255; 32])));
@@ -117,8 +120,9 @@ impl Payments {
         self.commits.open().iter().skip(omitted).copied().collect()
     }
 
-    /// Returns whether a block may settle a transaction without a certificate, as far as this node knows (B-11): no Commit vote of
-    /// this validator and no certificate is for a conflicting transaction that could still enter a block.
+    /// Returns whether a block may settle a transaction without a certificate, as far as this node
+    /// knows (B-11): no Commit vote of this validator and no certificate is for a conflicting
+    /// transaction that could still enter a block.
     pub fn may_settle_by_block(&self, txid: &Txid, transaction: &Transaction) -> bool {
         let has_certified_conflict =
             || self.pool.conflicts(txid, transaction).iter().any(|other| self.has_certificate(other));
@@ -126,8 +130,8 @@ impl Payments {
             || (!self.commits.has_open_conflict(txid, transaction) && !has_certified_conflict())
     }
 
-    /// Promises, durably, to vote Commit for nothing that conflicts with these transactions until the height in progress is
-    /// decided (B-11).
+    /// Promises, durably, to vote Commit for nothing that conflicts with these transactions until
+    /// the height in progress is decided (B-11).
     pub fn promise<'a>(
         &mut self,
         transactions: impl Iterator<Item = (Txid, &'a Transaction)>,
@@ -144,7 +148,7 @@ impl Payments {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: E-4, F-7, B-11.
+    //! Tests of Commit votes: seal lists (E-4), conflicts (F-7) and promises (B-11).
 
     use super::*;
     use crate::amount::Amount;

@@ -1,4 +1,5 @@
-//! Payments that spend an output together: what is kept to notice validators that vote for both (`SPEC.md` X-3).
+//! Payments that spend an output together: what is kept to notice validators that vote for both
+//! (`SPEC.md` X-3).
 
 use super::Payments;
 use crate::block::Evidence;
@@ -86,7 +87,7 @@ impl Payments {
         }
     }
 
-    /// Watches a payment that the pool refuses because of others, if anybody voted for it.
+    /// Watches a payment that the pool refused because of conflicts, if it has any votes.
     pub(super) fn watch_refused(&mut self, transaction: &Transaction, cx: &mut StepContext<'_>) {
         let txid = transaction.txid();
         if self.voting.tally(&txid).is_none() {
@@ -98,8 +99,8 @@ impl Payments {
         }
     }
 
-    /// Checks, when a vote is counted, whether its voter voted for a conflicting transaction in the same phase.
-    /// Payments without a known conflict cost one lookup.
+    /// Checks, when a vote is counted, whether its voter voted for a conflicting transaction in the
+    /// same phase. Payments without a known conflict cost one lookup.
     pub(super) fn compare_votes(
         &self,
         (phase, txid): (Phase, &Txid),
@@ -138,7 +139,7 @@ impl Payments {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: X-3.
+    //! Tests of detecting contradictory votes.
 
     use super::*;
     use crate::amount::Amount;

@@ -1,5 +1,5 @@
-//! Votes for transactions that are not in the pool, because they never came or have left it. Each vote keeps the batch alive that it came in, whatever else
-//! that holds.
+//! Votes for transactions that are not in the pool, because they never came or have left it. Each
+//! vote keeps the batch alive that it came in, whatever else that holds.
 
 use crate::bounds::{EARLY_TALLIES_MAX, EARLY_VOTES_MAX};
 use crate::engine::Kept;
@@ -25,7 +25,7 @@ pub(super) struct EarlyVotes {
     absent: BTreeMap<Txid, Absent>,
     order: BTreeMap<u64, Txid>,
     next: u64,
-    /// How often each batch is kept alive, by its place in memory.
+    /// Reference count of each batch, keyed by its address.
     uses: Unhashed<BTreeMap<usize, usize>>,
     /// Number of votes in these batches.
     votes: usize,
@@ -83,7 +83,7 @@ impl EarlyVotes {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: F-3.
+    //! Tests of counting votes that arrive before their transaction (F-3).
 
     use super::*;
     use crate::finality::Phase;

@@ -1,8 +1,10 @@
-//! Payments that are in no block yet (`SPEC.md` P, S, F): the pool, polls about conflicts, votes and certificates.
+//! Payments that are in no block yet (`SPEC.md` P, S, F): the pool, polls about conflicts, votes
+//! and certificates.
 //!
-//! In the order of a payment's life: [`admission`] takes it into the [`pool`], [`polls`] decides between conflicting ones,
-//! [`casting`] locks inputs and votes, [`voting`] counts votes, [`settling`] ends it. [`commits`] remembers what own Commit votes
-//! and promises exclude, [`conflicts`] notices validators that vote for both sides, [`watch`] asks for lost votes, and
+//! In the order of a payment's life: [`admission`] takes it into the [`pool`], [`polls`] decides
+//! between conflicting ones, [`casting`] locks inputs and votes, [`voting`] counts votes,
+//! [`settling`] ends it. [`commits`] remembers what own Commit votes and promises exclude,
+//! [`conflicts`] notices validators that vote for both sides, [`watch`] asks for lost votes, and
 //! [`restore`] brings all of it back after a restart.
 
 mod admission;
@@ -87,7 +89,8 @@ impl Payments {
         self.polls.len()
     }
 
-    /// Returns whether a certificate or a body has arrived since the last call that blocks may wait for.
+    /// Returns whether a certificate or a body has arrived since the last call that blocks may wait
+    /// for.
     pub const fn take_news(&mut self) -> bool {
         core::mem::replace(&mut self.has_news, false)
     }
@@ -114,8 +117,8 @@ impl Payments {
         pool.into_iter().chain(self.voting.kept())
     }
 
-    /// Returns whether a certificate of either phase is at hand. One of Commit votes is proof that honest validators hold one of
-    /// Prepare votes (F-4).
+    /// Returns whether a certificate of either phase is at hand. One of Commit votes is proof that
+    /// honest validators hold one of Prepare votes (F-4).
     pub fn has_certificate(&self, txid: &Txid) -> bool {
         self.voting.is_certified(txid, Phase::Prepare) || self.voting.is_certified(txid, Phase::Commit)
     }
@@ -143,12 +146,14 @@ impl Payments {
         }
     }
 
-    /// Returns the vote batches that cover any of `txids`, each once, for a peer: it may name a transaction again and again.
+    /// Returns the vote batches that cover any of `txids`, each once, for a peer: it may name a
+    /// transaction again and again.
     pub fn batches_for_peer(&self, txids: &[Txid]) -> Vec<Arc<VoteBatch>> {
         self.voting.batches_of(txids, VOTES_VISITED_MAX)
     }
 
-    /// Keeps the votes for transactions without whose certificates a block cannot be judged, until the next one is decided.
+    /// Keeps the votes for transactions without whose certificates a block cannot be judged, until
+    /// the next one is decided.
     pub fn need_certificates(&mut self, txids: &[Txid]) {
         self.voting.need(txids);
     }
@@ -159,7 +164,8 @@ impl Payments {
         self.voting.forget_voters();
     }
 
-    /// Returns the newest vote batches of a validator that still matter, newest first, as many as fit (N-6).
+    /// Returns the newest vote batches of a validator that still matter, newest first, as many as
+    /// fit (N-6).
     pub fn newest_of(&self, voter: ValidatorIndex) -> Vec<Arc<VoteBatch>> {
         self.voting.newest_of(voter)
     }

@@ -1,7 +1,9 @@
-//! Polls (`SPEC.md` S-10…S-14): validators that have voted for neither side of a conflict ask others which one they
-//! prefer, until it is clear for which one to vote. Payments without a conflict are voted for at once.
+//! Polls (`SPEC.md` S-10…S-14). A validator that has voted for neither side of a conflict asks
+//! others for their preference until the winner is clear. Payments without a conflict are voted for
+//! at once.
 //!
-//! Where the set is small (n ≤ 2K) everyone is asked and alpha is the quorum weight; otherwise K slots are drawn by stake.
+//! In a small set (n ≤ 2K) all validators are asked and alpha is the quorum weight. Otherwise K
+//! slots are drawn by stake.
 
 use super::Payments;
 use super::pool::{Entry, Stage};
@@ -25,11 +27,12 @@ use rand_chacha::rand_core::SeedableRng;
 const POLL_MS_MAX: u64 = 500;
 /// Pause after an unsuccessful poll, in milliseconds.
 const POLL_PAUSE_MS: u64 = 100;
-/// Successful polls in a row that settle a conflict when everybody is asked (S-14): one full poll has no sampling error; the
-/// others let preferences settle.
+/// Successful polls in a row that settle a conflict when everybody is asked (S-14): one full poll
+/// has no sampling error; the others let preferences settle.
 const FULL_POLL_BETA: u32 = 3;
 
-/// Votes that a poll brought for a transaction and for those that conflict with it: slots of a sample, or weight.
+/// Votes that a poll brought for a transaction and for those that conflict with it: slots of a
+/// sample, or weight.
 type Ballot = BTreeMap<Txid, u64>;
 
 #[derive(Clone, Debug, Hash)]
@@ -102,7 +105,8 @@ impl Polls {
         earlier(self.queue.first().map(|(at, _)| *at), self.running.values().map(Poll::deadline).min())
     }
 
-    /// Considers a transaction at `at`, and not at the moment that was planned before: votes for it, or polls about it.
+    /// Considers a transaction at `at`, and not at the moment that was planned before: votes for
+    /// it, or polls about it.
     pub fn schedule(&mut self, txid: Txid, at: Time) {
         if let Some(before) = self.due.insert(txid, at) {
             self.queue.remove(&(before, txid));
@@ -144,13 +148,14 @@ impl Payments {
         }
     }
 
-    /// Considers all transactions that this node could vote for and has not: the reason may be gone.
+    /// Considers all transactions that this node could vote for and has not: the reason may be
+    /// gone.
     pub fn reconsider_open(&mut self, now: Time) {
         self.pool.open().into_iter().for_each(|txid| self.polls.schedule(txid, now));
     }
 
-    /// Votes for the transactions whose turn has come (F-1), polls about those that are contested (S-12), and ends the polls
-    /// whose time is up.
+    /// Votes for the transactions whose turn has come (F-1), polls about those that are
+    /// contested (S-12), and ends the polls whose time is up.
     pub fn run_polls(&mut self, cx: &mut StepContext<'_>) {
         let polls = self.polls.running.iter();
         let over: Vec<u64> = polls.filter(|(_, poll)| poll.deadline() <= cx.now).map(|(id, _)| *id).collect();

@@ -1,5 +1,5 @@
-//! The pool: transactions that are not yet in a block, in order of admission, with the outputs that they spend
-//! (`SPEC.md` P-1…P-6).
+//! The pool: transactions that are not yet in a block, in order of admission, with the outputs that
+//! they spend (`SPEC.md` P-1…P-6).
 
 use crate::amount::Amount;
 use crate::hash::Txid;
@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 
 use crate::engine::Time;
 
-/// How far a transaction has come at this node.
+/// The progress of a transaction on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(in crate::engine) enum Stage {
     /// An ancestor in the pool is not final yet.
@@ -70,8 +70,8 @@ impl Entry {
     }
 }
 
-/// How much a transaction is worth to the pool (P-5): first whether it could be voted for, so that its fee will be paid, then its fee rate in thousandths of
-/// a unit for each byte.
+/// A transaction's priority in the pool (P-5): first whether it can be voted for, and so will pay
+/// its fee, then its fee rate in thousandths of a unit per byte.
 pub(super) type Worth = (bool, u64);
 
 /// A transaction that may be evicted, with its worth and its place in the order of admission.
@@ -200,7 +200,7 @@ impl Pool {
         ((entry.stage > Stage::Waiting, entry.rate_milli()), core::cmp::Reverse(entry.sequence), *txid)
     }
 
-    /// Notes a transaction that may be evicted: one that nobody has voted for, and on which no other one depends.
+    /// Marks a transaction as evictable if it has no votes and no dependants.
     fn note_evictable(&mut self, txid: &Txid) {
         if let Some(entry) = self.entries.get(txid)
             && entry.stage <= Stage::Open
@@ -277,7 +277,8 @@ impl Pool {
         members.into_values().rev().collect()
     }
 
-    /// Returns the transactions that may be evicted, in the order in which they would be (P-5), each with its worth.
+    /// Returns the transactions that may be evicted, in the order in which they would be (P-5),
+    /// each with its worth.
     pub fn cheapest_first(&self) -> impl Iterator<Item = (Worth, Txid)> {
         self.evictable.iter().map(|(worth, _, txid)| (*worth, *txid))
     }
@@ -287,7 +288,8 @@ impl Pool {
         self.stages.get(&stage).map_or(0, |total| total.count)
     }
 
-    /// Returns the number of transactions that this node voted for, or a quorum did, and their bytes.
+    /// Returns the number of transactions that this node voted for, or a quorum did, and their
+    /// bytes.
     pub fn voted(&self) -> (usize, usize) {
         let voted = self.stages.range(Stage::Accepted..).map(|(_, total)| total);
         voted.fold((0, 0), |(count, bytes), total| (count + total.count, bytes + total.bytes))

@@ -1,5 +1,5 @@
-//! Payments after a restart (`SPEC.md` D-4, D-5, D-12, D-13): the journal's records bring back every lock, vote and certificate
-//! that a message may have carried away.
+//! Payments after a restart (`SPEC.md` D-4, D-5, D-12, D-13): the journal's records bring back
+//! every lock, vote and certificate that a message may have carried away.
 
 use super::Payments;
 use super::admission::Way;
@@ -18,7 +18,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 impl Payments {
-    /// Takes up the body of a transaction. Returns whether it is in the pool; if not, it is in a block, or only a proposal needs it.
+    /// Takes up the body of a transaction. Returns whether it is in the pool; if not, it is in a
+    /// block, or only a proposal needs it.
     pub fn restore_transaction(
         &mut self,
         txid: &Txid,
@@ -63,8 +64,8 @@ impl Payments {
         self.voting.restore_forgone(txids);
     }
 
-    /// Takes up own Commit votes. The chain may be ahead of the record (D-5), so it decides which of the payments can still enter a
-    /// block.
+    /// Takes up own Commit votes. The chain may be ahead of the record (D-5), so it decides which
+    /// of the payments can still enter a block.
     pub fn restore_commits(&mut self, payments: Vec<Spends>, cx: &mut StepContext<'_>) {
         for (txid, inputs) in payments {
             if cx.committed_at(&txid).is_some() {
@@ -75,7 +76,8 @@ impl Payments {
         }
     }
 
-    /// Returns whether a block has spent an output. An output of a payment that is in no block has not been made yet.
+    /// Returns whether a block has spent an output. An output of a payment that is in no block has
+    /// not been made yet.
     fn is_spent_by_block(&self, outpoint: &OutPoint, cx: &mut StepContext<'_>) -> bool {
         !self.pool.contains(&outpoint.txid) && cx.utxo(outpoint).is_none()
     }
@@ -85,7 +87,7 @@ impl Payments {
         self.trim_pool(cx);
         self.voting.clear_queues();
         let locked: BTreeSet<Txid> = self.voting.locks().values().copied().collect();
-        locked.iter().for_each(|txid| self.pool.prefer(txid)); // S-10
+        locked.iter().for_each(|txid| self.pool.prefer(txid)); // prefer our own votes (S-10)
         let pooled: Vec<(Txid, Stage)> = self.pool.in_order().map(|(txid, entry)| (*txid, entry.stage)).collect();
         for (txid, stage) in pooled {
             if let Some(entry) = self.pool.get_mut(&txid) {
@@ -99,7 +101,8 @@ impl Payments {
         self.queue_commits(cx);
     }
 
-    /// Drops the cheapest transactions without a vote that a restart brought back beyond the bounds of the pool (P-5).
+    /// Drops the cheapest transactions without a vote that a restart brought back beyond the bounds
+    /// of the pool (P-5).
     fn trim_pool(&mut self, cx: &mut StepContext<'_>) {
         let tuning = cx.tuning;
         while self.pool.len() > tuning.pool_transactions_max || self.pool.bytes() > tuning.pool_bytes_max {
@@ -125,7 +128,8 @@ impl Payments {
     /// Returns the records that a restart needs (D-4), for the validator at `own`.
     pub fn live_records(&self, own: Option<ValidatorIndex>, next_height: Height) -> Vec<Record> {
         let mut records: Vec<Record> = self.voting.live_records().collect();
-        // Transactions that were voted for are never left out (D-13), even without a body; a seal lists them (E-4).
+        // Transactions that were voted for are never left out (D-13), even without a body; a seal
+        // lists them (E-4).
         let mut txids = own.map(|own| self.voting.voted_by(own)).unwrap_or_default();
         for (txid, entry) in self.pool.in_order() {
             if entry.recorded || txids.contains(txid) {

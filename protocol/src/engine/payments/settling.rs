@@ -1,4 +1,5 @@
-//! The end of payments (`SPEC.md` B-14, E-7): in a block, lost to another one, dropped, or undecided again in the next epoch.
+//! The end of payments (`SPEC.md` B-14, E-7): in a block, lost to another one, dropped, or
+//! undecided again in the next epoch.
 
 use super::Payments;
 use super::commits::OwnCommits;
@@ -15,8 +16,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 impl Payments {
-    /// Settles the transactions of the block that is the tip now: conflicting ones have lost, and those that spend their outputs go
-    /// on. `ended` is the epoch before, if the block closed it.
+    /// Settles the transactions of the block that is the tip now: conflicting ones have lost, and
+    /// those that spend their outputs go on. `ended` is the epoch before, if the block closed it.
     pub fn on_block(
         &mut self,
         transactions: &[Transaction],
@@ -24,7 +25,7 @@ impl Payments {
         ended: Option<Epoch>,
         cx: &mut StepContext<'_>,
     ) {
-        self.promises.end(); // B-11
+        self.promises.end(); // promises end with their height (B-11)
         for (txid, transaction) in txids.iter().zip(transactions) {
             self.settle(txid, transaction, cx);
         }
@@ -73,7 +74,8 @@ impl Payments {
         }
     }
 
-    /// Takes a transaction and all its descendants out of the pool, with the reason; descendants are told which ancestor it was.
+    /// Takes a transaction and all its descendants out of the pool, with the reason; descendants
+    /// are told which ancestor it was.
     pub(super) fn drop_family(&mut self, txid: &Txid, reason: &RejectReason, cx: &mut StepContext<'_>) {
         for member in self.pool.family(txid) {
             self.pool.remove(&member);
@@ -86,7 +88,8 @@ impl Payments {
         }
     }
 
-    /// Wakes those of `children` whose parents are all final now: this node can vote for them (F-8).
+    /// Wakes those of `children` whose parents are all final now: this node can vote for
+    /// them (F-8).
     pub(super) fn release_children(&mut self, children: &BTreeSet<Txid>, cx: &mut StepContext<'_>) {
         for child in children {
             let is_ready = self.pool.get(child).is_some_and(|entry| {
@@ -99,8 +102,8 @@ impl Payments {
         }
     }
 
-    /// Ends locks, votes and polls of the old epoch (E-7): what no block took is undecided again. Returns the votes of the new epoch
-    /// that came before it began.
+    /// Ends locks, votes and polls of the old epoch (E-7): what no block took is undecided again.
+    /// Returns the votes of the new epoch that came before it began.
     fn change_epoch(&mut self, ended: Epoch, cx: &mut StepContext<'_>) -> Vec<Arc<VoteBatch>> {
         let state = &cx.chain.state;
         let ahead = self.voting.begin_epoch(state.epoch, &state.validators);
@@ -137,8 +140,8 @@ impl Payments {
         }
     }
 
-    /// Makes a transaction undecided again. How long it has been in the pool is not forgotten: an epoch may be shorter
-    /// than a payment waits for a block (B-10).
+    /// Makes a transaction undecided again. How long it has been in the pool is not forgotten: an
+    /// epoch may be shorter than a payment waits for a block (B-10).
     fn reopen(&mut self, txid: &Txid, cx: &mut StepContext<'_>) {
         let Some(entry) = self.pool.get_mut(txid) else { return };
         let is_ready = entry.parents.is_empty();

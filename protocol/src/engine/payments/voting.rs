@@ -1,5 +1,5 @@
-//! Prepare and Commit votes of an epoch (`SPEC.md` F-1…F-7): counting them, and certificates. Own votes are cast in
-//! [`casting`](super::casting).
+//! Prepare and Commit votes of an epoch (`SPEC.md` F-1…F-7): counting them, and certificates. Own
+//! votes are cast in [`casting`](super::casting).
 
 use super::Payments;
 use super::casting::Outgoing;
@@ -31,7 +31,8 @@ pub(super) struct Voting {
     validators: Arc<ValidatorSet>,
     tallies: BTreeMap<Txid, Tally>,
     early: EarlyVotes,
-    /// Transactions without whose certificates a block cannot be judged. Their votes are not forgotten until one is decided.
+    /// Transactions without whose certificates a block cannot be judged. Their votes are not
+    /// forgotten until one is decided.
     needed: BTreeSet<Txid>,
     /// Outpoints that this validator locked in this epoch (F-1).
     locks: BTreeMap<OutPoint, Txid>,
@@ -40,8 +41,8 @@ pub(super) struct Voting {
     pub prepare: Outgoing,
     pub commit: Outgoing,
     losers: Recent<Txid, Txid>,
-    /// Transactions that this validator voted for and that left the pool without a block. No record but their votes says so
-    /// (D-17).
+    /// Transactions that this validator voted for and that left the pool without a block. No record
+    /// but their votes says so (D-17).
     forgone: BTreeSet<Txid>,
     /// Votes of others that are not durable yet, oldest first.
     deferred: Vec<Arc<VoteBatch>>,
@@ -80,8 +81,8 @@ impl Voting {
         self.epoch
     }
 
-    /// Forgets all votes and locks, for an epoch that begins (E-7), and returns the votes of it that came before. Transactions
-    /// that lost against a block have lost for good.
+    /// Forgets all votes and locks, for an epoch that begins (E-7), and returns the votes of it
+    /// that came before. Transactions that lost against a block have lost for good.
     pub fn begin_epoch(&mut self, epoch: Epoch, validators: &Arc<ValidatorSet>) -> Vec<Arc<VoteBatch>> {
         let ended = core::mem::replace(self, Self::new(epoch, validators));
         self.losers = ended.losers;
@@ -123,7 +124,8 @@ impl Voting {
         let newest = self.newest.entry(voter).or_default();
         newest.push_back(Arc::downgrade(batch));
         if newest.len() > STATUS_BATCHES_MAX {
-            // Batches whose transactions are all in blocks go first: open ones show what the voter must not contradict.
+            // Batches whose transactions are all in blocks go first: open ones show what the voter
+            // must not contradict.
             newest.retain(|batch| batch.strong_count() > 0);
         }
         if newest.len() > STATUS_BATCHES_MAX {
@@ -137,13 +139,15 @@ impl Voting {
         fitting(alive, STATUS_BATCHES_BYTES_MAX).collect()
     }
 
-    /// Returns whether a validator voted for a transaction in either phase, as far as votes are kept.
+    /// Returns whether a validator voted for a transaction in either phase, as far as votes are
+    /// kept.
     fn has_voted(&self, txid: &Txid, voter: ValidatorIndex) -> bool {
         let phases = [Phase::Prepare, Phase::Commit];
         self.tally(txid).is_some_and(|tally| phases.iter().any(|phase| tally.has_voted(*phase, voter)))
     }
 
-    /// Returns the transactions that a validator voted for in either phase, as far as votes are kept.
+    /// Returns the transactions that a validator voted for in either phase, as far as votes are
+    /// kept.
     pub fn voted_by(&self, voter: ValidatorIndex) -> BTreeSet<Txid> {
         self.tallies.keys().filter(|txid| self.has_voted(txid, voter)).copied().collect()
     }
@@ -162,7 +166,8 @@ impl Voting {
         self.tally(txid)?.certificate(txid, self.epoch, &self.validators)
     }
 
-    /// Returns the batches that cover any of `txids`, each once; `votes_max` votes for them are looked at.
+    /// Returns the batches that cover any of `txids`, each once; `votes_max` votes for them are
+    /// looked at.
     pub fn batches_of(&self, txids: &[Txid], votes_max: usize) -> Vec<Arc<VoteBatch>> {
         let mut found: BTreeSet<*const VoteBatch> = BTreeSet::new();
         let tallies = txids.iter().filter_map(|txid| self.tally(txid));
@@ -192,7 +197,8 @@ impl Voting {
         self.locks.entry(outpoint).or_insert(txid);
     }
 
-    /// Forgets the votes for a committed transaction, unless they may yet contradict others, and the locks on its inputs.
+    /// Forgets the votes for a committed transaction, unless they may yet contradict others,
+    /// and the locks on its inputs.
     pub fn settle(&mut self, txid: &Txid, transaction: &Transaction, has_conflict: bool) {
         if has_conflict {
             self.leave_pool(*txid);
@@ -205,7 +211,8 @@ impl Voting {
         }
     }
 
-    /// Keeps the votes for a transaction that left the pool without a block, like those for one whose body never came.
+    /// Keeps the votes for a transaction that left the pool without a block, like those for one
+    /// whose body never came.
     pub fn leave_pool(&mut self, txid: Txid) {
         self.early.remove(&txid);
         if let Some(tally) = self.tallies.get(&txid).filter(|_| !self.needed.contains(&txid)) {
@@ -213,7 +220,8 @@ impl Voting {
         }
     }
 
-    /// Keeps the votes for transactions without whose certificates a block cannot be judged, whatever others are said.
+    /// Keeps the votes for transactions without whose certificates a block cannot be judged,
+    /// whatever others are said.
     pub fn need(&mut self, txids: &[Txid]) {
         txids.iter().for_each(|txid| self.early.remove(txid));
         self.needed.extend(txids);
@@ -302,8 +310,9 @@ impl Payments {
         }
     }
 
-    /// Makes the votes of others durable together with the next record (D-12): in time for the own Commit vote that rests on
-    /// them, without a commit of their own. Votes for settled transactions are needed no more.
+    /// Makes the votes of others durable together with the next record (D-12): in time for the own
+    /// Commit vote that rests on them, without a commit of their own. Votes for settled
+    /// transactions are needed no more.
     pub fn record_deferred(&mut self, cx: &mut StepContext<'_>) {
         if cx.turn.is_volatile() && self.voting.deferred_votes < DEFERRED_VOTES_MAX {
             return;
@@ -341,7 +350,8 @@ impl Payments {
                 if !self.pool.contains(txid) && !self.voting.needed.contains(txid) {
                     self.voting.early.add(*txid, batch);
                 }
-                self.compare_votes((*phase, txid), batch, voter, cx); // X-3, before the loser of a conflict is dropped
+                // X-3, before the loser of a conflict is dropped.
+                self.compare_votes((*phase, txid), batch, voter, cx);
             }
             if certified == Certified::Now
                 || (certified == Certified::No && is_broken(Mutation::CommitWithoutCertificate))
@@ -387,7 +397,8 @@ impl Payments {
         }
     }
 
-    /// Votes Commit for a transaction that has a prepare certificate (F-4), whatever this node preferred.
+    /// Votes Commit for a transaction that has a prepare certificate (F-4), whatever this node
+    /// preferred.
     fn on_prepared(&mut self, txid: &Txid, cx: &mut StepContext<'_>) {
         self.pool.set_stage(txid, Stage::Prepared);
         self.pool.prefer(txid);

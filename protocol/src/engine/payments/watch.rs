@@ -1,4 +1,5 @@
-//! Votes that gossip lost (`SPEC.md` F-6): a payment that is not final in time is looked after until it is.
+//! Votes that gossip lost (`SPEC.md` F-6): a payment that is not final in time is looked after
+//! until it is.
 
 use super::Payments;
 use super::pool::Stage;
@@ -10,10 +11,10 @@ use crate::hash::Txid;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-/// How long a vote may wait for its quorum before votes are asked for, in milliseconds.
+/// Time to wait for a quorum after voting before requesting the missing votes, in milliseconds.
 const VOTER_PATIENCE_MS: u64 = 400;
-/// The same time for a node that does not vote, in milliseconds: longer than finality takes even all over the world, so that
-/// it asks for no vote that is only on its way.
+/// The same time for a node that does not vote, in milliseconds: longer than finality takes even
+/// all over the world, so that it asks for no vote that is only on its way.
 const FOLLOWER_PATIENCE_MS: u64 = 2_000;
 
 /// Payments whose votes may have been lost, by the time to ask for them.

@@ -1,4 +1,4 @@
-//! Transactions that were heard of and are not here (`SPEC.md` N-20).
+//! Fetches transactions that are known only by their txid (`SPEC.md` N-20).
 
 use super::Purpose;
 use crate::bounds::{REQUEST_TRANSACTIONS_MAX, WANTED_MAX};
@@ -10,23 +10,23 @@ use crate::wire::Request;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-/// How long gossip may take to bring a body before it is asked for, in milliseconds.
+/// Time to wait for gossip before requesting a transaction, in milliseconds.
 pub(in super::super) const GOSSIP_GRACE_MS: u64 = 50;
-/// Pause before a body is asked for again, of another peer, in milliseconds.
+/// Delay before requesting a transaction again from another peer, in milliseconds.
 const BODY_RETRY_MS: u64 = 500;
-/// How often a body is asked for.
+/// Maximum number of requests per transaction.
 const BODY_TRIES_MAX: u32 = 10;
 
 #[derive(Clone, Debug, Hash)]
 struct Want {
-    /// The peer to ask next; any, if there is none.
+    /// The peer to ask next, or `None` for any peer.
     from: Option<PeerTag>,
-    /// The last peer that was asked because it had spoken of the body.
+    /// The last peer that was asked because it mentioned the transaction.
     asked: Option<PeerTag>,
     at: Time,
     tries: u32,
     tries_max: u32,
-    /// Whether a block needs it: then who votes for it has no say in whom to ask.
+    /// Whether a block needs the transaction. If so, votes do not affect which peer is asked.
     for_block: bool,
 }
 
@@ -35,18 +35,20 @@ impl Want {
         Self { from, asked: None, at, tries: 0, tries_max, for_block: false }
     }
 
-    /// Takes up that the body is wanted again. Returns whether it is asked for earlier than planned.
+    /// Merges another demand for the same transaction. Returns whether the next request was moved
+    /// earlier.
     fn renew(&mut self, again: &Self) -> bool {
         self.tries_max = self.tries_max.max(again.tries_max);
         if again.for_block && !self.for_block {
             (self.for_block, self.tries) = (true, 0);
         } else {
-            // The peer that was asked last is given the time to answer.
+            // Give the last peer asked time to answer.
             let may_be_sooner = self.tries == 0 || (again.from.is_some() && again.from != self.asked);
             if self.for_block != again.for_block || again.at >= self.at || !may_be_sooner {
                 return false;
             }
-            self.tries = self.tries.min(self.tries_max.saturating_sub(1)); // once more at least
+            // Allow at least one more try.
+            self.tries = self.tries.min(self.tries_max.saturating_sub(1));
         }
         self.at = self.at.min(again.at);
         self.from = again.from.or(self.from);
@@ -84,7 +86,7 @@ impl Bodies {
         self.due.insert((at, txid));
     }
 
-    /// Returns the transactions whose time has come, by the peer to ask.
+    /// Returns the transactions that are due to be requested, grouped by peer.
     fn take_due(&mut self, now: Time) -> BTreeMap<Option<PeerTag>, Vec<Txid>> {
         let mut by_peer: BTreeMap<Option<PeerTag>, Vec<Txid>> = BTreeMap::new();
         while let Some((at, txid)) = self.due.first().copied()
@@ -99,7 +101,8 @@ impl Bodies {
             want.tries += 1;
             want.at = now.plus_ms(BODY_RETRY_MS);
             self.due.insert((want.at, txid));
-            // Every second time any peer is asked: one that speaks of a body may not give it.
+            // Send every second request to any peer, since the one that mentioned the transaction
+            // may withhold it.
             let from = want.from.take().filter(|_| !want.tries.is_multiple_of(2));
             want.asked = from.or(want.asked);
             by_peer.entry(from).or_default().push(txid);
@@ -109,30 +112,33 @@ impl Bodies {
 }
 
 impl Peers {
-    /// Asks at `at` for a body that a validator voted for, of `from` first.
+    /// Schedules a request at `at` for a transaction that a validator voted for, trying `from`
+    /// first.
     pub fn want_voted(&mut self, txid: Txid, from: Option<PeerTag>, at: Time) {
         self.bodies.want(txid, Want::new(from, at, BODY_TRIES_MAX), WANTED_MAX);
     }
 
-    /// Asks for the parent of a transaction, if half of the room is free: strangers can name as many as they like.
+    /// Schedules a request for a transaction's parent. Any peer can invent parents, so this
+    /// requires half the capacity to be free.
     pub fn want_parent(&mut self, txid: Txid, at: Time) {
         self.bodies.want(txid, Want::new(None, at, BODY_TRIES_MAX), WANTED_MAX / 2);
     }
 
-    /// Asks for a body that only `from` has spoken of, of nobody else and once, if half of the room is free.
+    /// Schedules a single request to `from`, the only peer to mention the transaction, if half the
+    /// capacity is free.
     pub fn want_once(&mut self, txid: Txid, from: Option<PeerTag>, at: Time) {
         if !self.bodies.wanted.contains_key(&txid) {
             self.bodies.want(txid, Want::new(from, at, 1), WANTED_MAX / 2);
         }
     }
 
-    /// Asks for a body that a block needs. There is always room for these, whatever strangers made this node want: proposals
-    /// and seals are few (R-15, E-4).
+    /// Schedules a request for a transaction that a block needs. It ignores the capacity, since
+    /// proposals and seals are already bounded (R-15, E-4).
     pub fn want_for_block(&mut self, txid: Txid, from: Option<PeerTag>, at: Time) {
         self.bodies.want(txid, Want { for_block: true, ..Want::new(from, at, BODY_TRIES_MAX) }, usize::MAX);
     }
 
-    /// Notes that a transaction is here, or in a block.
+    /// Cancels requests for a transaction that has arrived or is in a block.
     pub fn no_longer_wanted(&mut self, txid: &Txid) {
         if let Some(want) = self.bodies.wanted.remove(txid) {
             self.bodies.due.remove(&(want.at, *txid));
@@ -141,10 +147,10 @@ impl Peers {
 }
 
 impl StepContext<'_> {
-    /// Asks for the bodies whose time has come.
+    /// Sends the transaction requests that are due.
     pub fn request_bodies(&mut self) {
         for (from, mut txids) in self.peers.bodies.take_due(self.now) {
-            // Old votes may be said again by anybody.
+            // Any peer can replay old votes, so skip committed transactions.
             txids.retain(|txid| {
                 let is_settled = self.committed_at(txid).is_some();
                 if is_settled {

@@ -1,4 +1,5 @@
-//! Catching up with the chain (`SPEC.md` N-22, N-23): the heights that peers claim, and the blocks that each of them is asked for.
+//! Catches up with the chain (`SPEC.md` N-22, N-23): tracks the heights that peers claim and
+//! assigns block ranges to them.
 
 use super::Purpose;
 use super::early::{EarlyBlocks, GivenBlocks};
@@ -13,28 +14,34 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Blocks that a peer is asked for at first.
+/// Number of blocks in the first request to a peer.
 const PACE_FIRST: u32 = 8;
-/// After an answer that took longer a peer is asked for half as many blocks, after another one for twice as many, in milliseconds.
+/// Target response time, in milliseconds. A slower response halves the next request, and a faster
+/// one doubles it.
 const PACE_MS: u64 = 1_000;
-/// How long this node may take to decide a height itself that others have, in milliseconds.
+/// Time to wait for our own decision before fetching a block that others have decided, in
+/// milliseconds.
 const HINT_GRACE_MS: u64 = 250;
-/// How long a peer may take to give blocks, in milliseconds.
+/// Timeout of a block request, in milliseconds.
 const CATCH_UP_TIMEOUT_MS: u64 = 10_000;
-/// The same for the blocks that are needed next, if another peer is free to give them.
+/// Timeout of a request for the next blocks if another peer could serve them, in milliseconds.
 const NEXT_BLOCKS_TIMEOUT_MS: u64 = 2_000;
-/// Time without the next block after which any peer is asked for it, whatever it claims, in milliseconds.
+/// Time to wait for the next block before asking any peer, regardless of its claimed height, in
+/// milliseconds.
 const AWAITED_MS: u64 = 2_500;
-/// Pause before that is done again, in milliseconds. It doubles each time: the line may only be slow.
+/// Delay before asking yet another peer for an overdue block, in milliseconds. Doubles each time,
+/// since the link may just be slow.
 const AWAITED_AGAIN_MS: u64 = 15_000;
-/// How long blocks may wait for those below them, in milliseconds. Somebody may make up blocks far above the chain.
+/// Maximum time that out-of-order blocks are buffered, in milliseconds. A peer may invent blocks
+/// far above the tip.
 const EARLY_MS_MAX: u64 = 60_000;
-/// How many times as long as a request that brought nothing took, others are asked before that peer (N-22).
+/// After a useless answer, skip the peer for this many times the duration of the request (N-22).
 const CATCH_UP_REST: u64 = 8;
-/// How long others have to claim blocks until a peer that rests is asked all the same, in milliseconds: after a cut, all may rest.
+/// Time without an available source before a backed-off peer is asked anyway, in milliseconds.
+/// After a partition, all peers may be backed off.
 const LAST_RESORT_MS: u64 = 2_000;
 
-/// A request for blocks that is on the way.
+/// A block request in flight.
 #[derive(Clone, Copy, Debug, Hash)]
 struct Asked {
     id: RequestId,
@@ -45,12 +52,12 @@ struct Asked {
 /// A peer as a source of blocks.
 #[derive(Clone, Copy, Debug, Hash)]
 struct Source {
-    /// The height that it claims; none after it brought nothing, until it claims one again.
+    /// The height the peer claims. Reset after a useless answer.
     claimed: Height,
-    /// Blocks that it is asked for next time.
+    /// Number of blocks to request next.
     pace: u32,
     asked: Option<Asked>,
-    /// Until then others are asked first.
+    /// End of the backoff, during which other peers are preferred.
     rests_until: Time,
 }
 
@@ -62,21 +69,22 @@ impl Source {
         self.asked.is_none() && self.claimed >= height && self.rests_until <= now
     }
 
-    /// Lets a peer rest that brought nothing of use, so that it costs others no more than a small share of the time. Then it is asked for less: the
-    /// line may be too slow for so many blocks.
+    /// Backs off from a peer after a useless answer, to bound the time it can waste. Also shrinks
+    /// its next request, in case the link is slow.
     fn rest(&mut self, asked_at: Time, now: Time) {
         let rest = now.micros_since(asked_at).saturating_mul(CATCH_UP_REST);
         let pace = (self.pace / 2).max(1);
         *self = Self { rests_until: Time(now.0.saturating_add(rest)), pace, ..Self::NEW };
     }
 
-    /// Notes an answer with so many blocks. A slow peer is asked for few at a time, so that little waits for it.
+    /// Adjusts the request size after a response. Slow peers get small requests, so that they delay
+    /// few blocks.
     fn note_answer(&mut self, asked: &Asked, blocks: u32, now: Time) {
         self.rests_until = Time(0);
         self.pace = if now.micros_since(asked.at) > PACE_MS * 1_000 {
             self.pace / 2
         } else if blocks < asked.request.count {
-            blocks // no more fit an answer
+            blocks // the response was full
         } else {
             self.pace.saturating_mul(2).min(REQUEST_BLOCKS_MAX as u32)
         };
@@ -84,31 +92,32 @@ impl Source {
     }
 }
 
-/// A block for which any peer is asked if it does not come: those that claim it may hold it back.
+/// A block to request from any peer once it is overdue, since the peers that claim it may withhold
+/// it.
 #[derive(Clone, Copy, Debug, Hash)]
 struct Awaited {
     height: Height,
-    /// When any peer is asked.
+    /// Time of the next request.
     at: Time,
-    /// Pause before the next one is.
+    /// Delay before the request after that.
     pause_ms: u64,
 }
 
-/// The peers that have blocks, the requests that are on the way, and the blocks that came.
+/// Catch-up state: block sources, requests in flight and received blocks.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct CatchUp {
     sources: BTreeMap<PeerTag, Source>,
     early: EarlyBlocks,
-    /// Since when no peer is free that claims blocks.
+    /// Time since which no peer that claims blocks has been available.
     all_rest_since: Option<Time>,
     /// The next block, once a peer has claimed it.
     awaited: Option<Awaited>,
-    /// A peer that seemed to be ahead, and when to ask it if this node still is not.
+    /// A peer that seems to be ahead, and the time to ask it if we are still behind.
     hint: Option<(Time, PeerTag, Height)>,
 }
 
 impl CatchUp {
-    /// Returns when there is something to do; `next` is the height after the own last block.
+    /// Returns the next deadline. `next` is the height after our tip.
     pub fn deadline(&self, next: Height) -> Option<Time> {
         let at_once = self.early.is_ready(next).then_some(Time(0));
         let last_resort = self.all_rest_since.map(|since| since.plus_ms(LAST_RESORT_MS));
@@ -128,7 +137,8 @@ impl CatchUp {
         self.sources.values().filter_map(|source| source.asked.as_ref())
     }
 
-    /// Returns the entry of a peer. A new one takes the place of the one that has rested longest, or will soonest, if there are too many.
+    /// Returns a peer's entry, creating it if needed. A full table evicts the peer whose backoff
+    /// ends earliest.
     fn source(&mut self, peer: PeerTag) -> &mut Source {
         if self.sources.len() >= BLOCK_SOURCES_MAX && !self.sources.contains_key(&peer) {
             let idle = self.sources.iter().min_by_key(|(_, source)| (source.asked.is_some(), source.rests_until));
@@ -139,7 +149,7 @@ impl CatchUp {
         self.sources.entry(peer).or_insert(Source::NEW)
     }
 
-    /// Ends a request, unless it was given up before.
+    /// Ends a request, unless it has already timed out.
     fn end_request(&mut self, id: RequestId) -> Option<(&mut Source, Asked)> {
         self.sources.values_mut().find_map(|source| {
             let asked = source.asked.take_if(|asked| asked.id == id)?;
@@ -147,7 +157,7 @@ impl CatchUp {
         })
     }
 
-    /// Gives up what takes too long, and forgets peers that have nothing for this node.
+    /// Drops expired requests and blocks, and peers that have nothing to offer.
     fn tidy(&mut self, next: Height, now: Time) {
         let is_anybody_free = self.sources.values().any(|source| source.is_free(next, now));
         for source in self.sources.values_mut() {
@@ -164,15 +174,16 @@ impl CatchUp {
         let is_claimed = claimants.clone().next().is_some();
         let new = || Awaited { height: next, at: now.plus_ms(AWAITED_MS), pause_ms: AWAITED_AGAIN_MS };
         self.awaited = self.awaited.filter(|awaited| awaited.height == next).or_else(|| is_claimed.then(new));
-        // One that is asked for something else cannot be asked as a last resort.
+        // A peer with a request in flight cannot be the last resort.
         let all_rest = claimants.clone().any(|source| source.asked.is_none())
             && claimants.clone().all(|source| !source.is_free(next, now));
-        // A request for a proof (T-4) brings nothing that is needed.
+        // A request for a fork proof (T-4) fetches no missing blocks.
         let is_asked = self.requests().any(|asked| asked.request.from.0 + u64::from(asked.request.count) > next.0);
         self.all_rest_since = (all_rest && !is_asked).then(|| self.all_rest_since.unwrap_or(now));
     }
 
-    /// Returns the first heights from `next` on that are neither here nor asked for: where they begin, and how many they are.
+    /// Returns the start and length of the first range from `next` on that is neither received nor
+    /// requested.
     fn first_gap(&self, next: Height) -> (Height, u64) {
         let span = |Asked { request, .. }: &Asked| (request.from.0, request.from.0 + u64::from(request.count));
         let mut taken: Vec<(u64, u64)> = self.requests().map(span).chain(self.early.spans()).collect();
@@ -187,7 +198,7 @@ impl CatchUp {
         (Height(from), u64::MAX)
     }
 
-    /// Returns whom to ask for what, if there is a peer, and room for the answer.
+    /// Returns the next request and its peer, if a peer is available and the buffer has room.
     fn next_request(&self, next: Height, now: Time) -> Option<(PeerTag, BlocksRequest)> {
         let (from, gap) = self.first_gap(next);
         let awaited = (self.requests().count() + 1) * ANSWER_BLOCKS_BYTES;
@@ -201,7 +212,7 @@ impl CatchUp {
             let claimants = self.sources.iter().filter(|(_, source)| is_due && is_claimant(source));
             claimants.min_by_key(|(_, source)| source.rests_until)
         };
-        // Those that bring most first: nothing goes on without the lowest blocks.
+        // Give the lowest blocks to the fastest peer, since everything else waits for them.
         let (peer, source) = free.max_by_key(|(_, source)| source.pace).or_else(last_resort)?;
         let claimed = source.claimed.0 - from.0 + 1;
         let count = u64::from(source.pace).min(gap).min(claimed);
@@ -210,17 +221,18 @@ impl CatchUp {
 }
 
 impl Peers {
-    /// Notes a vote that shows that `height` is decided; usually this node is about to decide it as well.
+    /// Records a vote implying that `height` is decided. This node is usually about to decide it
+    /// too.
     pub fn hint(&mut self, height: Height, peer: PeerTag, now: Time) {
         self.catch_up.hint.get_or_insert((now.plus_ms(HINT_GRACE_MS), peer, height));
     }
 
-    /// Takes out the blocks of one answer from the height `next` on, if they are here.
+    /// Removes and returns the blocks of one response, starting at `next`, if they have arrived.
     pub fn take_given_blocks(&mut self, next: Height) -> Option<GivenBlocks> {
         self.catch_up.early.take(next)
     }
 
-    /// Returns whether blocks are on the way.
+    /// Returns whether blocks are being fetched.
     pub fn is_catching_up(&self) -> bool {
         self.catch_up.is_active()
     }
@@ -247,7 +259,7 @@ impl StepContext<'_> {
         }
     }
 
-    /// Takes a peer's claim to have decided `height`.
+    /// Records a peer's claim to have decided `height`.
     pub fn behind(&mut self, height: Height, peer: PeerTag) {
         if height > self.chain.state.height {
             self.peers.catch_up.source(peer).claimed = height;
@@ -268,7 +280,7 @@ impl StepContext<'_> {
         self.peers.catch_up.all_rest_since = None;
     }
 
-    /// Takes the answer to a request for blocks. They wait to be put on the chain.
+    /// Handles a blocks response, buffering the blocks until they are applied.
     pub fn on_given_blocks(
         &mut self,
         id: RequestId,
@@ -292,14 +304,14 @@ impl StepContext<'_> {
         catch_up.early.insert(request.from, GivenBlocks { peer, asked_at, blocks });
     }
 
-    /// Notes that a request for blocks brought none.
+    /// Records that a block request returned nothing.
     pub fn on_no_blocks(&mut self, id: RequestId) {
         if let Some((source, asked)) = self.peers.catch_up.end_request(id) {
             source.rest(asked.at, self.now);
         }
     }
 
-    /// Returns what is wrong with an answer, as far as can be said without the blocks below.
+    /// Returns any offence in a response that can be detected without the preceding blocks.
     fn offence_of(&mut self, request: BlocksRequest, blocks: &[Arc<CommittedBlock>]) -> Option<Offence> {
         let heights = (request.from.0..).map(Height).take(request.count as usize);
         let is_answer = blocks.len() <= request.count as usize
@@ -312,7 +324,7 @@ impl StepContext<'_> {
         known.any(|block| !self.compare_block(block)).then_some(Offence::InvalidBlock)
     }
 
-    /// Lets a peer rest whose blocks are not those of the chain, and forgets the others that it gave.
+    /// Backs off from a peer that sent invalid blocks, and drops its other buffered blocks.
     pub fn on_wrong_blocks(&mut self, peer: PeerTag, asked_at: Time) {
         self.effect(Effect::Penalty(peer, Offence::InvalidBlock));
         self.peers.catch_up.source(peer).rest(asked_at, self.now);

@@ -1,4 +1,4 @@
-//! Blocks that peers gave (`SPEC.md` N-22), until they are put on the chain: those above the next one wait for what is missing below them.
+//! Buffers fetched blocks until their predecessors have been applied (`SPEC.md` N-22).
 
 use crate::block::CommittedBlock;
 use crate::bounds::{EARLY_ANSWER_BYTES_MIN, EARLY_BLOCKS_BYTES_MAX};
@@ -9,7 +9,8 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// The blocks of one answer: at least one, consecutive, with signatures of transactions checked and nothing else.
+/// One or more consecutive blocks from one response. Only their transaction signatures are
+/// verified.
 #[derive(Clone, Debug, Hash)]
 pub struct GivenBlocks {
     pub peer: PeerTag,
@@ -33,12 +34,13 @@ impl EarlyBlocks {
         self.bytes
     }
 
-    /// Returns the heights that are here: of each answer the first one, and the one after the last.
+    /// Returns the half-open height range of each buffered response.
     pub fn spans(&self) -> impl Iterator<Item = (u64, u64)> {
         self.answers.iter().map(|(from, (given, _))| (from.0, from.0.saturating_add(given.blocks.len() as u64)))
     }
 
-    /// Keeps the blocks from `from` on. If there are too many bytes the highest blocks go, and are asked for again.
+    /// Buffers blocks starting at `from`. On overflow, the highest blocks are dropped and requested
+    /// again later.
     pub fn insert(&mut self, from: Height, given: GivenBlocks) {
         if self.answers.contains_key(&from) {
             return;
@@ -54,7 +56,7 @@ impl EarlyBlocks {
         }
     }
 
-    /// Forgets all answers but those that `keeps` says.
+    /// Retains only the responses for which `keeps` returns true.
     pub fn retain(&mut self, keeps: impl Fn(&GivenBlocks) -> bool) {
         self.answers.retain(|_, (given, _)| keeps(given));
         self.bytes = self.answers.values().map(|(_, bytes)| bytes).sum();
@@ -65,7 +67,8 @@ impl EarlyBlocks {
         self.answers.first_key_value().is_some_and(|(from, _)| *from <= next)
     }
 
-    /// Takes out the blocks of one answer from the height `next` on, if that one is here.
+    /// Removes and returns the blocks of one response, starting at `next`, if that height is
+    /// buffered.
     pub fn take(&mut self, next: Height) -> Option<GivenBlocks> {
         while self.is_ready(next)
             && let Some((_, (mut given, bytes))) = self.answers.pop_first()

@@ -1,6 +1,6 @@
-//! Requests to peers (`SPEC.md` N-20…N-23): what this node asks for, and why. Gossip may be lost; everything that matters can be
-//! asked for again. [`bodies`] asks for transactions, [`catch_up`] for blocks, which wait in
-//! [`early`] for those below them.
+//! Requests to peers (`SPEC.md` N-20…N-23). Gossip is unreliable, so all essential data can also be
+//! requested. [`bodies`] fetches transactions, [`catch_up`] fetches blocks, and [`early`] buffers
+//! blocks that arrive out of order.
 
 mod bodies;
 mod catch_up;
@@ -20,18 +20,18 @@ use alloc::vec::Vec;
 use bodies::Bodies;
 use catch_up::CatchUp;
 
-/// Time after which a request counts as failed even if nobody says so, in milliseconds. Longer than the timeout of any request
-/// (N-14).
+/// Time after which a request is assumed to have failed, in milliseconds. Longer than any request
+/// timeout (N-14).
 const REQUEST_MS_MAX: u64 = 12_000;
-/// Time after which votes are asked for again, of another peer, in milliseconds.
+/// Delay before votes are requested again from another peer, in milliseconds.
 const VOTES_RETRY_MS: u64 = 1_000;
 
-/// Why a request was made.
+/// The purpose of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Purpose {
     /// A poll.
     Poll,
-    /// Bodies that are wanted.
+    /// Missing transactions.
     Bodies(BTreeSet<Txid>),
     /// Votes for transactions that wait for a quorum.
     Certificates,
@@ -39,24 +39,24 @@ pub(super) enum Purpose {
     Blocks(BlocksRequest),
     /// The height and round of a peer.
     Status,
-    /// Signatures of the own key that this validator holds (D-18).
+    /// Signatures by our key that the given validator holds (D-18).
     OwnSignatures(PublicKey),
 }
 
-/// Requests on the way, and what is still to be asked for.
+/// Requests in flight, and data still to be requested.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Peers {
     next: u64,
-    /// Requests without an answer yet, and when they were made.
+    /// Unanswered requests and their start times.
     pending: BTreeMap<RequestId, (Purpose, Time)>,
     bodies: Bodies,
     catch_up: CatchUp,
-    /// When votes were asked for that have not arrived yet.
+    /// Start time of the outstanding request for votes, if any.
     votes_asked_at: Option<Time>,
 }
 
 impl Peers {
-    /// Takes out the purpose of a request that was answered or failed.
+    /// Removes an answered or failed request and returns its purpose.
     pub fn take(&mut self, id: RequestId) -> Option<Purpose> {
         let (purpose, _) = self.pending.remove(&id)?;
         if purpose == Purpose::Certificates {
@@ -65,17 +65,17 @@ impl Peers {
         Some(purpose)
     }
 
-    /// Forgets a request whose answer is of no use any more.
+    /// Forgets a request whose response is no longer needed.
     pub fn forget(&mut self, id: RequestId) {
         self.pending.remove(&id);
     }
 
-    /// Returns when votes can be asked for again, if a request for some is on the way.
+    /// Returns the time at which the outstanding request for votes may be retried, if there is one.
     pub fn votes_awaited_until(&self) -> Option<Time> {
         self.votes_asked_at.map(|at| at.plus_ms(VOTES_RETRY_MS))
     }
 
-    /// Returns the number of requests without an answer yet.
+    /// Returns the number of requests in flight.
     pub fn on_the_way(&self) -> usize {
         self.pending.len()
     }
@@ -84,7 +84,7 @@ impl Peers {
         self.catch_up.kept()
     }
 
-    /// Returns when there is something to ask for; `next` is the height after the own last block.
+    /// Returns the time at which the next request is due. `next` is the height after our tip.
     pub fn deadline(&self, next: Height) -> Option<Time> {
         earlier(self.bodies.deadline(), self.catch_up.deadline(next))
     }
@@ -96,7 +96,7 @@ impl StepContext<'_> {
         let id = RequestId(self.peers.next);
         self.peers.next += 1;
         self.peers.pending.insert(id, (purpose, self.now));
-        // A full queue may have lost the news that a request failed.
+        // Expire old requests: a full queue may have dropped their failure notice.
         while let Some(oldest) = self.peers.pending.first_entry()
             && oldest.get().1.plus_ms(REQUEST_MS_MAX) <= self.now
         {

@@ -1,5 +1,5 @@
-//! The only place that signs for this validator (`SPEC.md` D-1, D-12): each message is recorded in the turn in which it
-//! leaves. [`suspension`] and [`recovery`] say when it signs nothing.
+//! Signs all of this validator's messages, and records each in the turn that sends it
+//! (`SPEC.md` D-1, D-12). [`suspension`] and [`recovery`] decide when signing is disabled.
 
 mod recovery;
 mod suspension;
@@ -27,7 +27,7 @@ use recovery::Recovery;
 pub(super) struct Signer {
     key: Unhashed<Option<SecretKey>>,
     public: Option<PublicKey>,
-    /// Whether this validator has sealed the epoch in progress (E-4).
+    /// Whether this validator has sealed the current epoch (E-4).
     has_sealed: bool,
     /// State of the vote history when the storage was opened; `doubt` is taken at the start.
     past: Past,
@@ -50,18 +50,19 @@ impl Signer {
         self.public.as_ref() == Some(key)
     }
 
-    /// Notes a seal of the epoch by this validator: no Prepare and no Commit vote follows in it (E-4).
+    /// Records that we sealed the epoch, which ends our Prepare and Commit votes in it (E-4).
     pub const fn note_seal(&mut self) {
         self.has_sealed = true;
     }
 
-    /// Forgets the seal of an epoch that has ended, and the answers of validators about it (D-18).
+    /// Clears the seal and the recovery responses (D-18) of the epoch that ended.
     pub fn end_epoch(&mut self) {
         self.has_sealed = false;
         self.discard_answers();
     }
 
-    /// Returns whether Prepare and Commit votes of the epoch have ended here (E-3, E-4).
+    /// Returns whether this node has stopped casting Prepare and Commit votes in this
+    /// epoch (E-3, E-4).
     pub fn is_sealing(&self, chain: &Chain) -> bool {
         self.has_sealed || chain.state.is_sealing(&chain.params)
     }
@@ -79,7 +80,8 @@ impl StepContext<'_> {
         self.own_index().filter(|_| is_enabled && self.chain.hold.is_none())
     }
 
-    /// Returns whether Prepare and Commit votes of this epoch have ended here (E-3, E-4).
+    /// Returns whether this node has stopped casting Prepare and Commit votes in this
+    /// epoch (E-3, E-4).
     pub fn is_sealing(&self) -> bool {
         self.signer.is_sealing(self.chain)
     }
@@ -103,7 +105,7 @@ impl StepContext<'_> {
         Some(batch)
     }
 
-    /// Votes for a block, or for none; `locks` are those of the agreement after the vote.
+    /// Votes for a block or nil. `locks` are the agreement's locks after the vote.
     pub fn vote_for_block(
         &mut self,
         (height, round, phase): (Height, Round, BlockPhase),
@@ -117,7 +119,7 @@ impl StepContext<'_> {
         Some(vote)
     }
 
-    /// Proposes a block; one that a quorum prevoted in an earlier round comes with that round and these prevotes.
+    /// Proposes a block. A re-proposal includes its valid round and proof of lock.
     pub fn propose(
         &mut self,
         round: Round,

@@ -1,5 +1,6 @@
-//! Recovery of own signatures after a restart (`SPEC.md` D-18): before a validator signs anything, it asks a quorum for the
-//! signatures of its key. This detects a machine that was restored from a backup together with its vote history.
+//! Signature recovery after a restart (`SPEC.md` D-18): before a validator signs anything, it asks
+//! a quorum for the signatures of its key. This detects a machine that was restored from a backup
+//! together with its vote history.
 
 use super::Signer;
 use crate::bitmap::Bitmap;
@@ -15,15 +16,16 @@ use alloc::vec::Vec;
 
 /// Interval between rounds of requests, in milliseconds.
 const RECOVERY_INTERVAL_MS: u64 = 250;
-/// Time after which an unanswered request is repeated, in milliseconds. Longer than the timeout of any request (N-14).
+/// Time after which an unanswered request is repeated, in milliseconds. Longer than the timeout of
+/// any request (N-14).
 const RECOVERY_PATIENCE_MS: u64 = 12_000;
-/// Delay before a validator is asked again after a failure or an answer that did not count, in milliseconds. Stays within
-/// the request quota of a peer (N-16).
+/// Delay before a validator is asked again after a failure or an answer that did not count, in
+/// milliseconds. Stays within the request quota of a peer (N-16).
 const RECOVERY_AGAIN_MS: u64 = 500;
 /// Maximum number of validators asked in one round. The largest sets answer within a few seconds.
 const RECOVERY_ASKED_MAX: usize = 64;
 
-/// Progress of asking a quorum for own signatures.
+/// Progress of asking a quorum for our own signatures.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Recovery {
     answered: BTreeSet<PublicKey>,
@@ -35,12 +37,12 @@ pub(super) struct Recovery {
 }
 
 impl Signer {
-    /// Returns whether the validator asks for its own signatures, and signs nothing for no other reason.
+    /// Returns whether signature recovery is the only thing that prevents signing.
     pub const fn is_recovering(&self) -> bool {
         self.recovery.is_some() && self.suspension.is_none()
     }
 
-    /// Returns when the next validators are to be asked.
+    /// Returns the time of the next round of requests.
     pub fn deadline(&self) -> Option<Time> {
         self.recovery.as_ref().filter(|_| self.suspension.is_none()).map(|recovery| recovery.next_at)
     }
@@ -61,7 +63,7 @@ impl Signer {
         }
     }
 
-    /// Returns the voting weight that has answered, including the own weight.
+    /// Returns the voting weight that has answered, including our own.
     pub(super) fn heard_weight(&self, validators: &ValidatorSet) -> Weight {
         let answered = self.recovery.iter().flat_map(|recovery| &recovery.answered);
         let own = self.public.iter();
@@ -71,7 +73,7 @@ impl Signer {
 }
 
 impl StepContext<'_> {
-    /// Asks the remaining validators. Returns whether a quorum has answered: signing begins.
+    /// Asks the remaining validators. Returns whether a quorum has answered, which enables signing.
     pub fn run_recovery(&mut self) -> bool {
         let Some(recovery) = self.signer.recovery.as_ref().filter(|_| self.signer.suspension.is_none()) else {
             return false;
@@ -116,8 +118,8 @@ impl StepContext<'_> {
         }
     }
 
-    /// Notes the answer of a validator at `tip` in `epoch`. It counts if it is about the epoch in progress and about no block
-    /// that this node lacks.
+    /// Records a validator's response. It counts only if `epoch` is the current epoch and `tip` is
+    /// not above ours.
     pub fn on_heard(&mut self, validator: PublicKey, epoch: Epoch, tip: Height) {
         let counts = epoch == self.chain.state.epoch && tip <= self.chain.state.height;
         match &mut self.signer.recovery {

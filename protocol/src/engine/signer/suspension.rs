@@ -1,5 +1,5 @@
-//! Double-sign protection (`SPEC.md` D-15…D-18): a validator signs nothing while its vote history may lack signatures of
-//! its key.
+//! Double-sign protection (`SPEC.md` D-15…D-18): a validator signs nothing while its vote history
+//! may lack signatures of its key.
 
 use super::Signer;
 use super::recovery::Recovery;
@@ -10,11 +10,11 @@ use crate::engine::api::{Effect, Event};
 use crate::engine::context::StepContext;
 use crate::validator::{Epoch, ValidatorSet, Weight};
 
-/// Minimum extension of a suspension that is recorded, in milliseconds. A key in use on two nodes would otherwise cause a
-/// record with each message of the other node.
+/// Smallest extension of a suspension worth recording, in milliseconds. Without it, a key used on
+/// two nodes would cause a record for every message from the other node.
 const EXTENSION_MS_MIN: u64 = 1_000;
 
-/// Why signing is disabled (D-15).
+/// The reason signing is disabled (D-15).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Cause {
     /// The key had no vote history.
@@ -23,32 +23,33 @@ pub enum Cause {
     OlderThanBlocks,
     /// The history has votes for heights whose blocks this node does not have.
     NewerThanBlocks,
-    /// A message arrived that the key signed and that the history does not contain (D-17).
+    /// A message signed by the key is missing from the history (D-17).
     OwnSignature,
 }
 
-/// A period in which a validator signs nothing (D-15). It ends when an epoch later than `after_epoch` begins, by a closing
-/// block dated later than `after_ms`.
+/// A period in which a validator signs nothing (D-15). It ends when an epoch later than
+/// `after_epoch` begins, by a closing block dated later than `after_ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Suspension {
-    /// Why signing was disabled.
+    /// The reason for the suspension.
     pub cause: Cause,
     /// The last epoch in which the key may have voted.
     pub after_epoch: Epoch,
-    /// The time up to which the key may have voted in any epoch, with a margin for clock differences, in milliseconds since
-    /// 1970 UTC. Zero if `after_epoch` is known to be the last epoch.
+    /// The time up to which the key may have voted in any epoch, with a margin for clock
+    /// differences, in milliseconds since 1970 UTC. Zero if `after_epoch` is known to be the last
+    /// epoch.
     pub after_ms: u64,
 }
 
 /// State of a validator's vote history when the storage was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Past {
-    /// Why the history may be incomplete; `None` if nothing suggests that it is.
+    /// The reason the history may be incomplete, if any.
     pub doubt: Option<Cause>,
     /// The last epoch in which the key voted according to the history.
     pub voted: Option<Epoch>,
-    /// Whether the validator asks a quorum for its own signatures before it signs anything (D-18). Otherwise a machine
-    /// restored from a backup can contradict its votes.
+    /// Whether the validator asks a quorum for its own signatures before it signs anything (D-18).
+    /// Otherwise a machine restored from a backup can contradict its votes.
     pub asks_quorum: bool,
 }
 
@@ -89,7 +90,7 @@ impl Signer {
         }
     }
 
-    /// Takes up a suspension, or its end, from the journal.
+    /// Restores a suspension, or its end, from the journal.
     pub fn restore_suspension(&mut self, suspension: Option<Suspension>) {
         self.suspension = suspension;
     }
@@ -99,13 +100,15 @@ impl Signer {
         self.suspension.map(|suspension| Record::Suspension(Some(suspension)))
     }
 
-    /// Returns whether own messages of `epoch` are expected: the history is complete and only the blocks are missing.
+    /// Returns whether unknown messages from our key are expected in `epoch`, because the history
+    /// is complete and only blocks are missing.
     fn expects(&self, epoch: Epoch) -> bool {
         let newer = self.suspension.filter(|suspension| suspension.cause == Cause::NewerThanBlocks);
         newer.is_some_and(|suspension| epoch <= suspension.after_epoch)
     }
 
-    /// Returns whether the key may have signed messages of a block dated `time_ms` before the suspension in progress (D-15).
+    /// Returns whether a block dated `time_ms` predates the current suspension, so that the key may
+    /// have signed it (D-15).
     pub fn may_have_signed_at(&self, time_ms: u64) -> bool {
         self.suspension.is_some_and(|suspension| time_ms <= suspension.after_ms)
     }
@@ -117,7 +120,8 @@ impl StepContext<'_> {
         self.effect(Effect::Event(Event::Signing(signing)));
     }
 
-    /// Disables signing if the history was found incomplete (D-15, D-16). Runs before the node sends anything.
+    /// Disables signing if the history was found incomplete (D-15, D-16). Runs before the node
+    /// sends anything.
     pub fn open_history(&mut self) {
         if self.signer.key.is_none() {
             *self.signer = Signer::default();
@@ -132,7 +136,8 @@ impl StepContext<'_> {
         }
     }
 
-    /// Disables signing, or extends the suspension in progress (D-15). Returns whether operators were notified.
+    /// Disables signing, or extends the suspension in progress (D-15). Returns whether operators
+    /// were notified.
     fn suspend_signing(&mut self, cause: Cause, epoch: Epoch) -> bool {
         let tip = &self.chain.state;
         // The chain's time is a lower bound, in case the local clock is behind.
@@ -164,7 +169,8 @@ impl StepContext<'_> {
         is_news
     }
 
-    /// Ends the suspension if the epoch that a closing block dated `closed_ms` began is late enough (D-15).
+    /// Ends the suspension if the new epoch, and its start time `closed_ms`, are late
+    /// enough (D-15).
     pub fn resume_signing_if_due(&mut self, closed_ms: u64) {
         let epoch = self.chain.state.epoch;
         let over = |suspension: &mut Suspension| epoch > suspension.after_epoch && closed_ms > suspension.after_ms;
@@ -174,7 +180,7 @@ impl StepContext<'_> {
         }
     }
 
-    /// Disables signing because the history lacks a message that the own key signed in `epoch` (D-17).
+    /// Disables signing because the history lacks a message that our key signed in `epoch` (D-17).
     pub fn on_unknown_signature(&mut self, epoch: Epoch) {
         if !self.signer.expects(epoch) {
             self.suspend_signing(Cause::OwnSignature, epoch);

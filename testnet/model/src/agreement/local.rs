@@ -1,4 +1,4 @@
-//! One honest validator: the agreement machine, its disk, and what it has said.
+//! One honest validator: its agreement state, disk and sent messages.
 
 use super::{Agreeing, is_valid};
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,7 @@ use timecoin_protocol::block::BlockPhase;
 use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::validator::{Round, ValidatorIndex};
 
-/// What validators say to all others.
+/// A broadcast message.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Message {
     /// A proposal, with the prevotes of a re-proposal.
@@ -19,23 +19,23 @@ pub enum Message {
         block: BlockHash,
         /// The earlier round that it refers to.
         valid_round: Option<Round>,
-        /// Who is said to have prevoted the block in that round; only true prevotes can be shown.
+        /// Validators that prevoted the block in the valid round. Prevotes cannot be forged.
         proof: Vec<ValidatorIndex>,
     },
     /// A prevote or precommit.
     Vote {
         /// Its round.
         round: Round,
-        /// Which vote.
+        /// Prevote or precommit.
         phase: BlockPhase,
-        /// For what.
+        /// The block, or `None` for nil.
         block: Option<BlockHash>,
-        /// By whom.
+        /// The voter.
         voter: ValidatorIndex,
     },
 }
 
-/// Something that an honest validator must not do by itself, whatever others say.
+/// A rule violation that an honest validator must never commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Misdeed {
     /// Voted twice in a round and phase.
@@ -44,36 +44,36 @@ pub enum Misdeed {
     ProposedTwice,
 }
 
-/// Round, phase, and what for.
+/// Round, phase and block.
 type Vote = (Round, BlockPhase, Option<BlockHash>);
 
-/// What is durable: written before anything is said, in this order.
+/// The durable state, written before any message is sent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Disk {
     votes: Vec<Vote>,
     /// Own proposals, and those of blocks voted for.
     proposals: BTreeMap<Round, (BlockHash, Option<Round>)>,
     locks: Locks,
-    /// Who prevoted the valid block of `locks`.
+    /// Validators that prevoted the valid block of `locks`.
     prevoters: Vec<ValidatorIndex>,
 }
 
 /// An honest validator.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Local {
-    /// The machine itself.
+    /// The state machine under test.
     pub agreement: Agreement,
-    /// Which validator.
+    /// This validator's index.
     pub own: ValidatorIndex,
-    /// All it has said that others are told: votes for nil are not (see `moves`).
+    /// All messages sent, except nil votes (see `moves`).
     pub said: BTreeSet<Message>,
-    /// How often it died.
+    /// Number of crashes.
     pub crashes: u8,
-    /// What it did wrong.
+    /// Violations committed.
     pub misdeeds: BTreeSet<Misdeed>,
-    /// The first proposal that it took, of each round.
+    /// The first proposal received in each round.
     candidates: BTreeMap<Round, (BlockHash, Option<Round>)>,
-    /// Whose votes it has heard, of each round and phase.
+    /// The voters heard in each round and phase.
     counted: BTreeSet<(Round, BlockPhase, ValidatorIndex)>,
     disk: Disk,
 }
@@ -93,7 +93,7 @@ pub struct Face {
 }
 
 impl Local {
-    /// A validator at the beginning of the height.
+    /// Creates a validator at the beginning of the height.
     pub fn new(setting: &Agreeing, own: ValidatorIndex) -> Self {
         let mut local = Self {
             agreement: Agreement::new(setting.turns, Arc::clone(&setting.validators), Some(own)),
@@ -109,15 +109,15 @@ impl Local {
         local
     }
 
-    /// Hands an event to the machine and does what it wants.
+    /// Passes an event to the machine and performs its actions.
     pub fn feed(&mut self, event: Event) {
         for action in self.agreement.step(event) {
             self.act(action);
         }
     }
 
-    /// Takes a message from another validator. Proposals are judged at once, and are acceptable:
-    /// one that is not is like one that comes after the propose timeout.
+    /// Delivers a message. Proposals are always acceptable here, since an unacceptable one acts
+    /// like one that arrives after the propose timeout.
     pub fn hear(&mut self, message: &Message) {
         match message {
             Message::Vote { round, phase, block, voter } => {
@@ -142,7 +142,7 @@ impl Local {
         match action {
             Action::Propose { round, valid } => self.propose(round, valid),
             Action::Vote { round, phase, block } => self.vote(round, phase, block),
-            // A wait may end at any time in this model.
+            // Timeouts may fire at any time in this model.
             Action::Schedule { .. }
             | Action::Decide { .. }
             | Action::Equivocation { .. }
@@ -181,7 +181,7 @@ impl Local {
         }
     }
 
-    /// Dies and comes back with what the disk holds, handed in as the engine does.
+    /// Crashes and restores from the disk, as the engine does.
     pub fn restart(&mut self, setting: &Agreeing) {
         self.crashes += 1;
         self.counted.clear();
@@ -201,7 +201,7 @@ impl Local {
         self.feed(Event::Start);
     }
 
-    /// What others, or its own future, can notice of it.
+    /// Returns the state that is observable or affects later steps.
     pub fn face(&self) -> Face {
         Face {
             round: self.agreement.round(),
@@ -215,22 +215,22 @@ impl Local {
         }
     }
 
-    /// The first proposal that it took of a round.
+    /// Returns the first proposal received in a round.
     pub fn candidate(&self, round: Round) -> Option<(BlockHash, Option<Round>)> {
         self.candidates.get(&round).copied()
     }
 
-    /// Whether it has heard a vote of `voter`.
+    /// Returns whether it has heard a vote of `voter`.
     pub fn has_counted(&self, (round, phase): (Round, BlockPhase), voter: ValidatorIndex) -> bool {
         self.counted.contains(&(round, phase, voter))
     }
 
-    /// Its votes of one round and phase; more than one only if it misbehaves.
+    /// Returns its votes in one round and phase. More than one is a violation.
     pub fn votes(&self, of: (Round, BlockPhase)) -> impl Iterator<Item = Option<BlockHash>> {
         self.disk.votes.iter().filter(move |vote| (vote.0, vote.1) == of).map(|vote| vote.2)
     }
 
-    /// All its votes.
+    /// Returns all its votes.
     pub fn all_votes(&self) -> impl Iterator<Item = &Vote> {
         self.disk.votes.iter()
     }

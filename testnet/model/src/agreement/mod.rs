@@ -1,5 +1,5 @@
-//! Block agreement (R-*): the machines of three honest validators, one that says anything to anybody,
-//! messages lost and out of order, timeouts whenever they run, and a crash.
+//! A model of block agreement (R-*): three honest validators and a Byzantine one, with message loss
+//! and reordering, arbitrary timeouts, and a crash.
 
 mod local;
 mod moves;
@@ -25,7 +25,7 @@ fn is_valid(block: BlockHash) -> bool {
     block != INVALID
 }
 
-/// The new block of an honest proposer of `round`.
+/// Returns the new block of an honest proposer of `round`.
 fn block_of(round: Round) -> BlockHash {
     BlockHash([u8::try_from(round.0).unwrap_or(u8::MAX); 32])
 }
@@ -38,13 +38,13 @@ pub struct Agreeing {
     byzantine: ValidatorIndex,
     /// The highest round that can begin.
     rounds: u32,
-    /// How often one validator may die; all together not more often than that either.
+    /// Maximum total number of crashes.
     crashes: u8,
-    /// Whether there is noise.
+    /// Whether to deliver redundant and invalid messages.
     noise: bool,
 }
 
-/// What is checked: who is there, and how much can happen.
+/// The validators and bounds of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
     /// Weights of the four validators, the faulty one's last.
@@ -53,15 +53,15 @@ pub struct Bounds {
     pub byzantine_turn: u32,
     /// The highest round that can begin.
     pub rounds: u32,
-    /// Crashes in all.
+    /// Maximum total number of crashes.
     pub crashes: u8,
-    /// Whether votes come again, or contradict one that was heard, and invalid blocks are proposed: none
-    /// of this may change anything.
+    /// Whether to deliver repeated and contradicting votes and invalid proposals, none of which may
+    /// have any effect.
     pub noise: bool,
 }
 
 impl Agreeing {
-    /// Four validators within `bounds`, at a height at which each of them proposes in one of the first four rounds.
+    /// Creates the model at a height where each validator proposes in one of the first four rounds.
     #[must_use]
     pub fn new(bounds: Bounds) -> Self {
         let member = |(n, weight): (u8, u64)| {

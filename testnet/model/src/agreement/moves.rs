@@ -1,18 +1,15 @@
-//! What can happen next to one validator.
+//! The possible next moves of one validator.
 //!
-//! Two things keep the number of states small, and neither hides a way to break a promise.
+//! Two reductions keep the state space small without hiding violations.
 //!
-//! *Every wait may end at any moment.* A timeout can run out whether or not have started
-//! it. So there are more ways than in a real network, none less; and votes for nil, whose only use is
-//! to end a wait, are not delivered at all.
+//! *Timeouts may fire at any time*, even if has not scheduled them. This only adds
+//! behaviours. Nil votes serve only to end waits, so they are not delivered.
 //!
-//! *A message that changes nothing by itself is delivered only together with those that complete what it
-//! is part of*: a bundle is a smallest set of messages after which the validator votes, proposes, locks,
-//! decides or changes its round. Nothing is lost in waiting, for messages can be heard at any later
-//! time; each guard of R-2…R-13 reads the votes of one round and phase and one proposal, and holds of
-//! more votes if it holds of fewer; so whoever did something after hearing more than a bundle also does it
-//! after the bundle alone. Of the votes that make a quorum it does not matter whose they are: those that
-//! are left are too few for another one, so of several bundles with the same result one is enough.
+//! *Messages are delivered in bundles*: minimal sets that make the validator vote, propose, lock,
+//! decide or change round. Delaying a message loses nothing, since it can be delivered later. Each
+//! guard of R-2…R-13 reads one proposal and the votes of one round and phase, and stays true with
+//! more votes, so the bundle alone triggers it. One bundle per result is enough, because the votes
+//! left after any quorum are too few for another.
 
 use super::local::{Face, Local, Message};
 use super::{Agreeing, BYZANTINE_BLOCKS, INVALID};
@@ -22,12 +19,12 @@ use timecoin_protocol::block::BlockPhase::{self, Precommit, Prevote};
 use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::validator::Round;
 
-/// Most messages of one bundle: there are three others.
+/// Maximum bundle size: one message from each of the three other validators.
 const BUNDLE_MAX: usize = 3;
 
 type Moves = Vec<(String, Local)>;
 
-/// All moves of `local`, when honest validators have said `heard`.
+/// Returns all moves of `local`, given that honest validators have sent `heard`.
 pub fn moves(setting: &Agreeing, local: &Local, heard: &BTreeSet<Message>) -> Moves {
     let mut moves = Vec::new();
     if local.agreement.decided().is_some() {
@@ -43,13 +40,13 @@ pub fn moves(setting: &Agreeing, local: &Local, heard: &BTreeSet<Message>) -> Mo
     }
     let known = known_blocks(setting, local, heard);
     let proposals = proposals(setting, local, heard, &known);
-    // What matters by itself is part of no larger bundle.
+    // A message that has an effect alone is not part of any larger bundle.
     let alone = |proposal: &&Message| deliver(local, &[*proposal], &mut moves);
     let (_, waiting): (Vec<&Message>, Vec<&Message>) = proposals.iter().partition(alone);
     for round in (0..=setting.rounds).map(Round) {
         for phase in [Prevote, Precommit] {
             if phase == Prevote && round > local.agreement.round() && round.0 == setting.rounds {
-                continue; // no rule reads them before that round begins, or a later one
+                continue; // no rule reads these before their round begins
             }
             let votes = votes(setting, local, heard, &known, (round, phase));
             bundle(setting, local, &votes, &waiting, &mut moves);
@@ -59,8 +56,8 @@ pub fn moves(setting: &Agreeing, local: &Local, heard: &BTreeSet<Message>) -> Mo
     moves
 }
 
-/// Prevotes of a quorum that come together with a status. They do more than one by one only if another vote of the faulty
-/// validator was counted first.
+/// Adds moves that deliver a prevote quorum in one status. This differs from single delivery
+/// only if another vote by the faulty validator was counted first.
 fn push_proofs(
     setting: &Agreeing,
     local: &Local,
@@ -82,7 +79,7 @@ fn push_proofs(
     }
 }
 
-/// Bundles of votes of one round and phase, and at most one proposal, the smallest first.
+/// Tries bundles of one round and phase's votes with at most one proposal, smallest first.
 fn bundle(setting: &Agreeing, local: &Local, votes: &[Message], proposals: &[&Message], moves: &mut Moves) {
     let mut done: Vec<Vec<&Message>> = Vec::new();
     let mut results = Vec::new();
@@ -111,7 +108,8 @@ fn bundle(setting: &Agreeing, local: &Local, votes: &[Message], proposals: &[&Me
     }
 }
 
-/// Each set with one more vote, each once. Of a voter there is one, unless votes may be repeated.
+/// Extends each set by one vote, without duplicate sets. A voter appears once per set unless votes
+/// may repeat.
 fn grow<'a>(setting: &Agreeing, sets: &[Vec<&'a Message>], votes: &'a [Message]) -> Vec<Vec<&'a Message>> {
     let mut grown = Vec::new();
     for set in sets {
@@ -140,7 +138,7 @@ fn is_part(smaller: &[&Message], set: &[&Message]) -> bool {
     })
 }
 
-/// Whether a rule can read this proposal together with these votes.
+/// Returns whether a rule can read this proposal together with these votes.
 fn is_about(proposal: &Message, votes: &[&Message]) -> bool {
     let Message::Proposal { round, block, valid_round, .. } = proposal else { return false };
     votes.iter().any(|vote| {
@@ -149,7 +147,8 @@ fn is_about(proposal: &Message, votes: &[&Message]) -> bool {
     })
 }
 
-/// Delivers a bundle, unless one with this proposal had the same result; says whether it mattered.
+/// Delivers a bundle, unless another with this proposal had the same result. Returns whether it had
+/// an effect.
 fn deliver_once<'a>(
     local: &Local,
     bundle: &[&'a Message],
@@ -171,7 +170,7 @@ fn deliver_once<'a>(
     true
 }
 
-/// Delivers a bundle; says whether it mattered.
+/// Delivers a bundle. Returns whether it had an effect.
 fn deliver(local: &Local, bundle: &[&Message], moves: &mut Moves) -> bool {
     let mut next = local.clone();
     for message in bundle {
@@ -197,7 +196,7 @@ fn push_timeout(setting: &Agreeing, local: &Local, step: Step, moves: &mut Moves
     }
 }
 
-/// Every block that a validator can have heard of.
+/// Returns every block that a validator can have heard of.
 fn known_blocks(setting: &Agreeing, local: &Local, heard: &BTreeSet<Message>) -> BTreeSet<BlockHash> {
     let proposed = heard.iter().chain(&local.said).filter_map(|message| match message {
         Message::Proposal { block, .. } => Some(*block),
@@ -207,8 +206,8 @@ fn known_blocks(setting: &Agreeing, local: &Local, heard: &BTreeSet<Message>) ->
     proposed.chain(lies).collect()
 }
 
-/// Proposals of others. The faulty validator proposes anything that is known, with every prevote
-/// that was cast as proof.
+/// Returns the other validators' proposals. The faulty one proposes every known block, with all
+/// existing prevotes as proof.
 fn proposals(
     setting: &Agreeing,
     local: &Local,
@@ -230,7 +229,7 @@ fn proposals(
             }
         }
     }
-    // A second proposal of a round changes nothing, and the first again only by its proof.
+    // A round's second proposal has no effect, and a repeat matters only for its proof.
     all.retain(|proposal| match proposal {
         Message::Proposal { round, block, valid_round, .. } => {
             local.candidate(*round).is_none_or(|first| first == (*block, *valid_round) && valid_round.is_some())
@@ -248,7 +247,8 @@ fn prevoters(local: &Local, heard: &BTreeSet<Message>, of: Round, what: BlockHas
     cast.collect()
 }
 
-/// Votes of others for blocks, in one round and phase: those that were cast, and any by the faulty validator.
+/// Returns the others' block votes in one round and phase: those cast, and any that the faulty
+/// validator could cast.
 fn votes(
     setting: &Agreeing,
     local: &Local,
@@ -262,7 +262,7 @@ fn votes(
     let voter = setting.byzantine;
     let lie = |block: &BlockHash| Message::Vote { round: of, phase: which, block: Some(*block), voter };
     let mut votes: Vec<Message> = honest.cloned().chain(known.iter().map(lie)).collect();
-    // Later votes of the same voter change nothing: they come only if repetition is to be checked.
+    // A voter's later votes have no effect, so deliver them only as noise.
     votes.retain(|vote| setting.noise || voter_of(vote).is_none_or(|voter| !local.has_counted((of, which), voter)));
     votes.sort_unstable();
     votes

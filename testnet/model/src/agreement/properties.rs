@@ -1,4 +1,4 @@
-//! What must hold of block agreement, and what must be possible.
+//! Safety and reachability properties of block agreement.
 
 use super::{Agreeing, Local, is_valid};
 use crate::product::{Product, State};
@@ -52,7 +52,7 @@ fn only_valid_blocks(network: &Network, state: &State) -> bool {
     locals.iter().all(|local| local.all_votes().all(|(_, _, block)| block.is_none_or(is_valid)))
 }
 
-/// Whether honest validators who voted so, with the faulty one, are a quorum.
+/// Returns whether the honest validators with this vote, plus the faulty one, are a quorum.
 fn can_be_quorum(network: &Network, locals: &[Arc<Local>], of: (Round, BlockPhase), block: BlockHash) -> bool {
     let host = network.host();
     let voted = |local: &&Arc<Local>| local.votes(of).any(|vote| vote == Some(block));
@@ -75,7 +75,7 @@ fn decisions_rest_on_precommits(network: &Network, state: &State) -> bool {
     decisions(&locals).all(|(_, round, block)| can_be_quorum(network, &locals, (round, Precommit), block))
 }
 
-/// Its last precommitted block is what it is locked on, and nothing else ever is.
+/// Checks that each validator is locked on exactly its last precommitted block.
 fn precommits_lock(network: &Network, state: &State) -> bool {
     network.locals(state).iter().all(|local| {
         let last = local.all_votes().filter_map(|(round, phase, block)| match phase {
@@ -86,8 +86,8 @@ fn precommits_lock(network: &Network, state: &State) -> bool {
     })
 }
 
-/// Who precommitted a block in a round prevotes another one above it only if a quorum of prevotes for that
-/// one is possible in between.
+/// Checks that after a precommit, a validator prevotes another block only if that block could have
+/// had a prevote quorum in between.
 fn locks_hold(network: &Network, state: &State) -> bool {
     let locals = network.locals(state);
     locals.iter().all(|local| {
@@ -116,7 +116,7 @@ fn all_decide(network: &Network, state: &State) -> bool {
     network.locals(state).iter().all(|local| local.agreement.decided().is_some())
 }
 
-/// Decided in a round after the first in which it was prevoted.
+/// Returns whether a block was decided in a later round than it was first prevoted in.
 fn reproposal_decided(network: &Network, state: &State) -> bool {
     let locals = network.locals(state);
     decisions(&locals).any(|(local, round, block)| {
@@ -124,7 +124,7 @@ fn reproposal_decided(network: &Network, state: &State) -> bool {
     })
 }
 
-/// Precommitted a block, and prevotes nil in a later round in which it did not time out.
+/// Returns whether a locked validator prevoted nil in a later round without a timeout.
 fn lock_refuses(network: &Network, state: &State) -> bool {
     network.locals(state).iter().any(|local| {
         let Some((locked, _)) = local.agreement.locks().locked else { return false };

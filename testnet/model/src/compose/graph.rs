@@ -1,4 +1,4 @@
-//! All local states of one node, and what leads from one to the next.
+//! The graph of one node's local states and transitions.
 
 use super::Parts;
 use crate::chance::Chance;
@@ -6,60 +6,60 @@ use crate::clock::Limit;
 use std::collections::{BTreeSet, HashMap};
 use std::hash::Hash;
 
-/// Of walks that find what can be said; what they find makes the rest faster, and nothing else.
+/// Seed of the walks that discover messages. It affects only speed.
 const SEED: u64 = 1;
-/// No walk is longer.
+/// Maximum length of a walk.
 const STEPS_MAX: usize = 1_000;
 
-/// Something that can happen to a node.
+/// A transition of one node.
 pub struct Edge<H: Parts> {
-    /// What it is called.
+    /// Its description.
     pub name: String,
-    /// What others must have said for it.
+    /// Messages that other nodes must have sent.
     pub needs: Vec<H::Message>,
-    /// The node after it.
+    /// The resulting state.
     pub next: H::Local,
 }
 
-/// Number of a message.
+/// Id of a message.
 pub type MessageId = u16;
 
-/// Number of a set of messages.
+/// Id of a set of messages.
 pub type NeedsId = u32;
 
 /// A step of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// Where it leads.
+    /// The target state.
     pub to: u32,
-    /// What must have been said.
+    /// The required messages.
     pub needs: NeedsId,
-    /// Number of its name.
+    /// Id of its description.
     pub name: u32,
 }
 
-/// What others, and promises, see of a local state.
+/// The part of a local state visible to other nodes and to properties.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Look<F> {
-    /// What promises read.
+    /// The data that properties read.
     pub face: F,
-    /// How often it died.
+    /// Number of crashes.
     pub crashes: u8,
-    /// What it has said that can be heard, in no order.
+    /// The deliverable messages that it has sent.
     pub said: BTreeSet<MessageId>,
 }
 
-/// A node: its local states, by number; the first is where it begins.
+/// One node's local states, by id. The first is the initial state.
 #[derive(Default)]
 pub struct Graph {
     ids: HashMap<u128, u32>,
-    /// How each one looks, by number.
+    /// Id of each state's visible part.
     pub looks: Vec<u32>,
-    /// What leads from each one to others.
+    /// Outgoing transitions of each state.
     pub steps: Vec<Vec<Step>>,
 }
 
-/// Values by number.
+/// Assigns ids to values.
 pub struct Numbers<T> {
     ids: HashMap<T, u32>,
     /// The values.
@@ -82,24 +82,26 @@ impl<T: Clone + Eq + Hash> Numbers<T> {
     }
 }
 
-/// All nodes, and all that they can say.
+/// The graphs of all nodes, and all messages that they can send.
 pub struct Graphs<H: Parts> {
-    /// Each node.
+    /// The graph of each node.
     pub nodes: Vec<Graph>,
     /// Names of steps.
     pub names: Numbers<String>,
-    /// How local states look.
+    /// The visible parts of local states.
     pub looks: Numbers<Look<H::Face>>,
-    /// What steps need, each set of messages sorted.
+    /// The sorted message sets that steps require.
     pub needs: Numbers<Vec<MessageId>>,
     messages: Vec<(H::Message, usize)>,
     known: HashMap<H::Message, MessageId>,
 }
 
 impl<H: Parts> Graphs<H> {
-    /// Computes all; none if the time was too short. A local state is forgotten once all that can happen next to it is
-    /// known, since it takes far more memory than its number. So if more was said than was known when this began,
-    /// all begins anew, until nothing is new. Walks go first, where that would take long: they find most of it.
+    /// Computes all graphs, or returns `None` on timeout.
+    ///
+    /// To save memory, a local state is dropped once its transitions are known. Discovering new
+    /// messages therefore restarts the computation, until a fixed point is reached. For large
+    /// models, random walks find most messages first.
     pub fn new(host: &H, limit: &Limit) -> Option<Self> {
         let mut messages = Self::said_on_walks(host, limit)?;
         loop {
@@ -115,7 +117,8 @@ impl<H: Parts> Graphs<H> {
         }
     }
 
-    /// What nodes say that go at random, each with all that the others said so far.
+    /// Returns the messages sent on random walks, in which each node may hear all messages found so
+    /// far.
     fn said_on_walks(host: &H, limit: &Limit) -> Option<Vec<(H::Message, usize)>> {
         let mut graphs = Self::knowing(Vec::new());
         let mut chance = Chance::new(SEED);
@@ -159,8 +162,8 @@ impl<H: Parts> Graphs<H> {
         self.messages.iter().filter(|(_, by)| *by != node).map(|(message, _)| message.clone()).collect()
     }
 
-    /// Computes all local states of the next node, from its first one, with all that others can say so far. It goes
-    /// deep first: then few wait for their turn.
+    /// Computes the next node's local states, using all messages known so far. Searches depth first
+    /// to keep few states in memory.
     fn grow(&mut self, host: &H, node: usize, first: H::Local, limit: &Limit) -> Option<()> {
         let heard = self.heard_by(node);
         let mut graph = Graph::default();
@@ -184,7 +187,7 @@ impl<H: Parts> Graphs<H> {
         Some(())
     }
 
-    /// The number of a local state; a new one waits to be looked at.
+    /// Returns a local state's id, queuing the state for exploration if it is new.
     fn id(
         &mut self,
         host: &H,

@@ -1,19 +1,19 @@
-//! Networks of nodes that are computed one by one and then put together.
+//! Compositional model checking: explores each node separately, then combines the results.
 //!
-//! Messages are never taken back, so what happens to one node depends on the others only by what they have said. So each
-//! node is computed alone: its local states, and its steps from one to the next, each labelled with the messages that
-//! it needs ([`graph`]). Others are taken to have said whatever any of them can say; what this adds and cannot happen
-//! drops out later, since a step is made only where its messages were said. What can be said is computed along: more
-//! messages make more states, and these say more, until nothing is new.
+//! Messages are never retracted, so a node depends on the others only through the messages they
+//! have sent. [`graph`] computes each node's local states and steps, labelling each step with the
+//! messages it needs. It assumes that every possible message is available, and iterates until no
+//! new messages appear. Impossible steps drop out later, because a step is enabled only once its
+//! messages were really sent.
 //!
-//! Then local states that nobody can tell apart are made one class ([`quotient`]): the coarsest partition in which all of
-//! a class said the same, look the same to every promise, and have the same steps, by the same messages, to the same
-//! classes (a bisimulation). Two networks whose nodes are in the same classes therefore have the same futures, so nothing is
-//! lost by visiting each combination of classes once ([`network`]). A step that stays in its class, and one that needs
-//! more than another one to the same class, is left out: neither leads anywhere else.
+//! [`quotient`] then merges indistinguishable local states by computing the coarsest bisimulation.
+//! States in a class have sent the same messages, look the same to every property, and step to the
+//! same classes on the same messages. So [`network`] needs to visit each combination of classes
+//! only once. Steps within a class are dropped, as are steps that need more messages than another
+//! step to the same class.
 //!
-//! The checker still visits every combination that can be reached, in every order of steps; the machines still make every
-//! local step. What is spared is to tell apart what differs only in order or in numbers that nothing depends on.
+//! The checker still visits every reachable combination in every order, and the real state machines
+//! make every local step. Only differences that nothing depends on are ignored.
 
 pub mod graph;
 pub mod network;
@@ -29,29 +29,30 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::hash::Hash;
 
-/// A host whose nodes can be computed one by one.
+/// A host whose nodes can be explored separately.
 pub trait Parts: Host {
-    /// All of a node that promises are about.
+    /// The part of a node's state that properties can observe.
     type Face: Clone + Eq + Hash + Debug + Send + Sync;
 
-    /// What can be seen of a node.
+    /// Returns a node's observable state.
     fn face<'a>(&self, local: &'a Self::Local) -> &'a Self::Face;
-    /// Tells local states apart.
+    /// Returns a fingerprint that distinguishes local states.
     fn key(&self, local: &Self::Local) -> u128;
-    /// After how many walks in vain most of what can be said is taken to be known, and all is computed.
+    /// Returns the number of walks without a new message after which the full computation starts.
     fn walks(&self) -> usize;
-    /// How much is known that messages stand for: they come to mean more while local states are computed.
+    /// Returns the number of known values that messages can stand for, which grows during
+    /// exploration.
     fn open_count(&self) -> usize;
-    /// What others can hear of it.
+    /// Returns whether a message is delivered to other nodes.
     fn can_be_heard(&self, message: &Self::Message) -> bool;
-    /// That of it which promises read.
+    /// Reduces an observable state to the part that properties read.
     fn essence(&self, face: &Self::Face) -> Self::Face;
-    /// How often it died.
+    /// Returns a node's number of crashes.
     fn crashes(&self, face: &Self::Face) -> u8;
-    /// The bound on crashes, in all.
+    /// Returns the maximum total number of crashes.
     fn crashes_max(&self) -> u8;
-    /// All that can happen next to a node when the others have said `heard`.
+    /// Returns a node's transitions, given that the others have sent `heard`.
     fn edges(&self, local: &Self::Local, heard: &BTreeSet<Self::Message>) -> Vec<Edge<Self>>;
-    /// What must always hold, and what must be possible.
+    /// Returns the safety and reachability properties.
     fn promises() -> &'static [Promise<Self>];
 }

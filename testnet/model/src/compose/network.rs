@@ -10,22 +10,22 @@ use stateright::{Model, Property};
 use std::collections::HashMap;
 use std::sync::{PoisonError, RwLock};
 
-/// Honest nodes.
+/// Number of honest nodes.
 pub const NODES: usize = 3;
-/// Words of a set of messages.
+/// Number of 64-bit words in a message set.
 const WORDS: usize = 4;
 
 /// A set of messages.
 type Messages = [u64; WORDS];
 
-/// Where each node is, and which promises hold there.
+/// The class of each node, and the properties that hold in this state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct At {
     classes: [u32; NODES],
     verdict: u32,
 }
 
-/// A step of a node: which of those of its class.
+/// A node and the index of one of its class's steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Move {
     node: u8,
@@ -37,9 +37,9 @@ pub struct Move {
 struct Class {
     said: Messages,
     crashes: u8,
-    /// What promises are about.
+    /// Id of the observable state.
     face: u32,
-    /// What each step needs, where it leads, its name.
+    /// Required messages, target class and name of each step.
     steps: Vec<(Messages, u32, u32)>,
 }
 
@@ -56,7 +56,7 @@ pub struct Composed<H: Parts> {
 }
 
 impl<H: Parts> Composed<H> {
-    /// Computes all local states of `host`, and their classes; none if the time was too short.
+    /// Computes all local states of `host` and their classes, or returns `None` on timeout.
     pub fn new(host: H, limit: Limit) -> Option<Self> {
         let graphs = Graphs::new(&host, &limit)?;
         let quotients: Vec<Classes> = graphs.nodes.iter().map(|node| classes(node, &graphs.needs.all)).collect();
@@ -120,7 +120,7 @@ impl<H: Parts> Composed<H> {
     }
 }
 
-/// Numbers of the messages that any step needs.
+/// Bit positions of the messages that steps require.
 struct Bits {
     of: HashMap<MessageId, usize>,
 }

@@ -1,4 +1,4 @@
-//! Local states that nobody can tell apart are made one: partition refinement.
+//! Merges indistinguishable local states by partition refinement.
 
 use super::graph::{Graph, MessageId, NeedsId};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -7,23 +7,23 @@ use std::hash::Hash;
 /// A step between classes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClassStep {
-    /// What must have been said.
+    /// The required messages.
     pub needs: NeedsId,
-    /// Where it leads.
+    /// The target class.
     pub to: u32,
 }
 
 /// Classes of local states of one node.
 pub struct Classes {
-    /// The class in which it begins.
+    /// The initial class.
     pub first: u32,
-    /// One state of each class.
+    /// A representative state of each class.
     pub members: Vec<u32>,
-    /// What leads from each class to others, with the number of a name.
+    /// Outgoing steps of each class, with the ids of their names.
     pub steps: Vec<Vec<(ClassStep, u32)>>,
 }
 
-/// Numbers values in the order in which they come.
+/// Assigns ids to values in order of first occurrence.
 fn number<T: Eq + Hash>(values: impl Iterator<Item = T>) -> (Vec<u32>, usize) {
     let mut ids = HashMap::new();
     let numbers = values.map(|value| {
@@ -34,8 +34,8 @@ fn number<T: Eq + Hash>(values: impl Iterator<Item = T>) -> (Vec<u32>, usize) {
     (numbers, ids.len())
 }
 
-/// The coarsest classes such that all members of a class look the same, and whatever can happen to one of them can
-/// happen to each, with the same messages, and leads to the same class. Steps that stay in a class are left out.
+/// Returns the coarsest partition in which all members of a class look the same and step to the
+/// same classes on the same messages. Steps within a class are omitted.
 pub fn classes(graph: &Graph, needs: &[Vec<MessageId>]) -> Classes {
     let (mut of, mut count) = number(graph.looks.iter().copied());
     loop {
@@ -68,7 +68,7 @@ fn outgoing<'a>(graph: &'a Graph, of: &'a [u32], at: usize) -> impl Iterator<Ite
         .map(|step| (ClassStep { needs: step.needs, to: of[step.to as usize] }, step.name))
 }
 
-/// Without steps that need more than another one to the same class.
+/// Drops steps that need more messages than another step to the same class.
 fn least(steps: &BTreeSet<ClassStep>, needs: &[Vec<MessageId>]) -> Vec<ClassStep> {
     let of = |step: &ClassStep| &needs[step.needs as usize];
     let is_part = |part: &ClassStep, step: &ClassStep| {

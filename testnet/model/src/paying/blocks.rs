@@ -1,4 +1,4 @@
-//! What can happen to a validator of the height in progress: time, proposals, votes of a quorum, seals.
+//! A validator's moves at the current height: timeouts, proposals, vote quorums and seals.
 
 use super::local::Local;
 use super::message::{About, Message};
@@ -39,7 +39,8 @@ pub(super) fn edges(paying: &Paying, local: &Local, heard: &BTreeSet<Message>, s
     }
 }
 
-/// With one round, a proposal that is not prevoted at once is heard only with votes of a quorum for it.
+/// Adds proposal moves. With one round, a proposal that is not prevoted at once is delivered only
+/// with a quorum of votes for it.
 fn proposal_moves(
     paying: &Paying,
     local: &Local,
@@ -71,7 +72,7 @@ fn hear_votes(local: &mut Local, set: &[Message]) {
     hear(local, set);
 }
 
-/// Sets of votes that make a quorum for a block with the own one, if there is one.
+/// Returns the sets of votes that complete a quorum for a block, counting the validator's own vote.
 fn block_quorums(
     paying: &Paying,
     local: &Local,
@@ -89,7 +90,7 @@ fn block_quorums(
     quorums(paying, &votes, QUORUM - usize::from(has_voted(local, phase, block)))
 }
 
-/// Hears a proposal, and the seals that it names: whoever proposes has them.
+/// Delivers a proposal with the seals that it names, which its proposer always has.
 fn hear_proposal(paying: &Paying, local: &mut Local, message: &Message, proposal: &Proposal) {
     let About::Proposal(height, round, kind) = message.about else { return };
     local.past.proposals.insert((height, round), kind);
@@ -111,20 +112,20 @@ fn hear_proposal(paying: &Paying, local: &mut Local, message: &Message, proposal
     local.turn(inputs);
 }
 
-/// Whether it is its turn in round 0 of the height in progress.
+/// Returns whether the validator proposes in round 0 of the current height.
 fn proposes(local: &Local) -> bool {
     let state = local.engine.chain_state();
     let own = SETTING.validators[local.own].public();
     state.proposer(Round(0)).is_some_and(|member| member.key == own)
 }
 
-/// When the height in progress begins by the clock.
+/// Returns the start time of the current height.
 fn begins(local: &Local) -> Time {
     Time(local.engine.chain_state().next_due_ms(&SETTING.genesis.params) * 1_000)
 }
 
-/// The next height may begin, and timeouts run out. With one round nothing can be seen of a height that begins where
-/// another one proposes: it begins when its proposal is heard.
+/// Adds moves that start a height or fire timeouts. With one round, a non-proposer starts the
+/// height only when the proposal arrives, since starting earlier is unobservable.
 fn time_moves(paying: &Paying, local: &Local, step: Step<'_>) {
     let begins = begins(local);
     if local.now < begins {
@@ -143,8 +144,8 @@ fn time_moves(paying: &Paying, local: &Local, step: Step<'_>) {
     }
 }
 
-/// With one round: a proposal with the seals that it names, votes of a quorum for a block that is known, and, for whose turn
-/// it is, seals of a quorum. Votes for nil only end waits, and are not heard.
+/// Returns the message sets for a one-round check: a proposal with its seals, a vote quorum for a
+/// known block, or a seal quorum for the proposer. Nil votes only end waits, and are omitted.
 fn sets(paying: &Paying, local: &Local, heard: &BTreeSet<Message>) -> Vec<Vec<Message>> {
     let mut sets = Vec::new();
     for block in local.proposals.keys() {
@@ -165,8 +166,8 @@ fn sets(paying: &Paying, local: &Local, heard: &BTreeSet<Message>) -> Vec<Vec<Me
     sets
 }
 
-/// What a proposal of the height in progress may be, on the block that this validator has, with the seal that it made: of
-/// several such of one kind the first is enough.
+/// Returns the proposals that a message can stand for, given this validator's tip and seal. One per
+/// kind is enough.
 fn proposals(paying: &Paying, local: &Local, message: &Message) -> Vec<Proposal> {
     let state = local.engine.chain_state();
     let About::Proposal(height, round, kind) = message.about else { return Vec::new() };
@@ -184,7 +185,7 @@ fn proposals(paying: &Paying, local: &Local, message: &Message) -> Vec<Proposal>
     all
 }
 
-/// Whether it has voted for a block, before or after it died.
+/// Returns whether the validator has voted for a block, before or after a crash.
 fn has_voted(local: &Local, phase: BlockPhase, block: BlockHash) -> bool {
     local.journal.iter().any(|record| match record {
         Record::BlockVote(own, _) => own.phase == phase && own.block == Some(block),
@@ -206,7 +207,8 @@ fn block_lie(paying: &Paying, local: &Local, round: u32, phase: BlockPhase, bloc
     Message::vote(paying.byzantine, &Vote::Block(vote), &paying.kinds)
 }
 
-/// With several rounds: proposals, votes of a round and phase all together, and seals one by one.
+/// Returns the message sets for several rounds: proposals, all votes of a round and phase together,
+/// and single seals.
 fn all_sets(paying: &Paying, local: &Local, heard: &BTreeSet<Message>) -> Vec<Vec<Message>> {
     let state = local.engine.chain_state();
     let (height, epoch) = (state.height.next().0, state.epoch.0);
@@ -233,7 +235,8 @@ fn all_sets(paying: &Paying, local: &Local, heard: &BTreeSet<Message>) -> Vec<Ve
     sets
 }
 
-/// The faulty validator lists nothing, whatever it voted for, or (with noise) what may not exist.
+/// Returns the faulty validator's seals. They are empty or, with noise, list payments that may not
+/// exist.
 fn byzantine_seals(paying: &Paying, epoch: u64) -> impl Iterator<Item = Message> {
     let all: Vec<usize> = (0..paying.payments()).collect();
     let lists = [Some(Vec::new()), paying.bounds.noise.then_some(all)];

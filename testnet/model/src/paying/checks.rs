@@ -1,4 +1,4 @@
-//! Whether a validator did wrong, told from what it says and what is on its disk.
+//! Detects a validator's violations from its messages and its disk.
 
 use super::face::Misdeed;
 use super::local::Local;
@@ -51,7 +51,7 @@ impl Local {
         }
     }
 
-    /// How many validators' Prepare votes for a payment are on the disk: each counts once, whatever the engine counted.
+    /// Counts the distinct Prepare voters for a payment on the disk, independently of the engine.
     fn prepared_by(&self, epoch: u64, txid: &Txid) -> usize {
         let voter = |record: &Record| match record {
             Record::Votes(batch) if batch.epoch.0 == epoch => {
@@ -79,10 +79,10 @@ impl Local {
     pub(super) fn check_seal(&mut self, seal: &Seal) {
         let message = Message::vote(self.own, &Vote::Seal(seal.clone()), &self.kinds);
         if self.face.said.contains(&message) {
-            return; // Said again after a restart; blocks may have some of its list by now.
+            return; // resent after a restart; some listed payments may be in blocks by now
         }
         let other = |said: &&Message| said.about == message.about && **said != message;
-        // The payments exclude each other: once one of them is in a block, neither is open.
+        // The payments conflict, so once one is in a block, neither is open.
         let mut listed = self.face.voted(seal.epoch.0, Phase::Commit);
         if !self.face.news.committed.is_empty() {
             listed.clear();
@@ -128,12 +128,12 @@ impl Local {
         }
     }
 
-    /// Every certificate that it would show proves what it says (F-5).
+    /// Checks that every certificate the engine would serve is valid (F-5).
     pub(super) fn check_certificates(&mut self) {
         let genesis = SETTING.hash;
         let mut certificates = SETTING.payments.iter().filter_map(|payment| self.engine.certificate(&payment.txid()));
         let wrong = |certificate: timecoin_protocol::finality::Certificate| {
-            // The same ones come again and again; checking signatures is slow.
+            // Cache the result, since certificates recur and verification is slow.
             let name = print((encode(&certificate), self.engine.validators()));
             let known = PROVEN.lock().unwrap_or_else(PoisonError::into_inner).contains(&name);
             let is_wrong = certificate.epoch != self.engine.chain_state().epoch

@@ -1,4 +1,4 @@
-//! What can be seen of a validator: what it said, what it told its users, and what it did wrong.
+//! A validator's observable state: sent messages, reported events and violations.
 
 use super::message::{About, Message};
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,71 +6,71 @@ use timecoin_protocol::finality::Phase;
 use timecoin_protocol::hash::{BlockHash, Txid};
 use timecoin_protocol::keys::PublicKey;
 
-/// Something that an honest validator must not do, whatever others say.
+/// A rule violation that an honest validator must never commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Misdeed {
     /// Voted for both payments in one phase of an epoch (F-1, F-7).
     VotedForBoth,
-    /// Said something before its records were durable (D-1).
+    /// Sent a message before its records were durable (D-1).
     NotDurable,
     /// Voted Prepare or Commit after its seal (E-4).
     VotedAfterSeal,
-    /// Its seal does not list exactly what it voted Commit for and can enter a block (E-4), or it made two.
+    /// Signed two seals, or one that does not list exactly its open Commit votes (E-4).
     WrongSeal,
     /// Voted Commit without the votes of a prepare certificate on its disk (F-4, D-12).
     CommittedUncertified,
-    /// Voted for or took a closing block without seals of a quorum (E-5).
+    /// Voted for or applied a closing block without seals of a quorum (E-5).
     ClosedWithoutQuorum,
-    /// Lost something final with its epoch (E-8).
+    /// Lost a final payment at the end of its epoch (E-8).
     FinalityLost,
-    /// Holds a certificate that proves nothing (F-3, F-5).
+    /// Holds an invalid certificate (F-3, F-5).
     WrongCertificate,
     /// Voted twice in a round and phase.
     BlockVotedTwice,
     /// Proposed twice in a round.
     ProposedTwice,
-    /// Prevoted a new block above round 0, or where the epoch can be closed, that holds a payment without a certificate (B-11).
+    /// Prevoted a new block with an uncertified payment, after round 0 or during sealing (B-11).
     PrevotedUncertified,
-    /// Believes evidence that proves nothing.
+    /// Accepted invalid evidence.
     WrongEvidence,
-    /// Its storage failed, or what it wrote cannot be taken back in.
+    /// Its storage failed, or its journal cannot be replayed.
     Failed,
 }
 
-/// What a node has told its users.
+/// The events that a node has reported to its users.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct News {
     /// Payments with a prepare certificate, by epoch.
     pub prepared: BTreeSet<(u64, usize)>,
-    /// Final payments, and by a certificate or not.
+    /// Final payments, and whether each has a certificate.
     pub finals: BTreeSet<(usize, bool)>,
     /// Payments in blocks.
     pub committed: BTreeSet<usize>,
-    /// The kinds of the blocks of its chain.
+    /// The kind of each block in its chain.
     pub blocks: BTreeMap<u64, BlockHash>,
-    /// The epoch in which it cast a Prepare or Commit vote after it had died, if it did.
+    /// The epoch of a Prepare or Commit vote cast after a crash, if any.
     pub voted_again: Option<u64>,
 }
 
-/// All of a validator that promises are about, and what others can hear of it.
+/// The part of a validator's state visible to properties and to other nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Face {
-    /// All that has left it.
+    /// All messages sent.
     pub said: BTreeSet<Message>,
-    /// What it told its users.
+    /// Events reported to users.
     pub news: News,
-    /// The epoch that it is in.
+    /// Its current epoch.
     pub epoch: u64,
-    /// How often it died.
+    /// Number of crashes.
     pub crashes: u8,
-    /// Against whom it has found evidence.
+    /// Validators that it has evidence against.
     pub accused: BTreeSet<PublicKey>,
-    /// What it did wrong.
+    /// Violations committed.
     pub misdeeds: BTreeSet<Misdeed>,
 }
 
 impl Face {
-    /// What it said it votes for in a phase of an epoch.
+    /// Returns the payments it voted for in one phase of an epoch.
     pub fn voted(&self, epoch: u64, of: Phase) -> BTreeSet<Txid> {
         let batches = self.said.iter().filter_map(|message| match &message.about {
             About::Finality(at, votes) if *at == epoch => Some(votes),
@@ -79,12 +79,12 @@ impl Face {
         batches.flatten().filter(|(phase, _)| *phase == of).map(|(_, txid)| *txid).collect()
     }
 
-    /// Whether it has sealed an epoch.
+    /// Returns whether it has sealed an epoch.
     pub fn sealed(&self, epoch: u64) -> bool {
         self.said.iter().any(|message| message.about == About::Seal(epoch))
     }
 
-    /// Whether it did this.
+    /// Returns whether it committed this violation.
     pub fn did(&self, misdeed: Misdeed) -> bool {
         self.misdeeds.contains(&misdeed)
     }

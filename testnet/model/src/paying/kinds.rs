@@ -1,9 +1,9 @@
-//! Blocks of one kind: on the same block, with the same transactions, of the same time, closing the epoch or not.
+//! Groups blocks into kinds: same parent, transactions and time, and all closing or all ordinary.
 //!
-//! Which seals a closing block names, and who signed the block below, changes its hash and shares of the pay (B-6), and
-//! nothing else that anybody can notice once it is proposed. Of a height an honest proposer proposes one block (R-9, which
-//! is checked), so in one run a kind is one block: others hear of its kind, and each validator is told of a block of that
-//! kind which fits what it signed itself.
+//! A block's choice of seals and parent commit changes only its hash and the reward shares (B-6).
+//! An honest proposer proposes one block per height (R-9, which is checked), so within a run a kind
+//! is one block. Messages therefore name kinds, and each validator receives a block of that kind
+//! that matches its own signatures.
 
 use crate::print::Printer;
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ impl Kinds {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes a proposal, and gives the kind of its block.
+    /// Records a proposal and returns the kind of its block.
     pub(super) fn note(&self, proposal: &Proposal) -> BlockHash {
         let block = &proposal.block;
         let header = &block.header;
@@ -45,7 +45,7 @@ impl Kinds {
         kind
     }
 
-    /// The kind of a block.
+    /// Returns the kind of a block.
     pub(super) fn of(&self, block: BlockHash) -> BlockHash {
         self.known().of.get(&block).copied().unwrap_or(block)
     }
@@ -57,12 +57,13 @@ impl Kinds {
         printer.printer.print()
     }
 
-    /// How many proposals there are.
+    /// Returns the number of known proposals.
     pub(super) fn count(&self) -> usize {
         self.known().proposals.values().map(Vec::len).sum()
     }
 
-    /// The proposals of a kind, in a round, that fit the list of the seal that validator `own` made, if it made one.
+    /// Returns the proposals of a kind and round that match the seal of validator `own`, if it made
+    /// one.
     pub(super) fn proposals(
         &self,
         kind: BlockHash,
@@ -78,7 +79,8 @@ impl Kinds {
     }
 }
 
-/// Writes the kind of a block in the place of its hash, which comes in one piece.
+/// A hasher that replaces block hashes with their kinds. Relies on each hash being written in one
+/// call.
 struct ByKind<'a> {
     known: RwLockReadGuard<'a, Known>,
     printer: Printer,

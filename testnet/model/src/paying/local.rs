@@ -1,4 +1,4 @@
-//! One honest validator: its engine, its disk, what it has said, and what it did wrong.
+//! One honest validator: its engine, disk, sent messages and violations.
 
 use super::Bounds;
 use super::face::{Face, Misdeed};
@@ -19,19 +19,19 @@ use timecoin_protocol::ledger::Unavailable;
 use timecoin_protocol::wire::{Query, Request, Vote};
 use timecoin_testkit::{Host, select};
 
-/// What a validator has heard of others since it started, as far as it decides what it is told next.
+/// Messages received since the last start that affect what is delivered next.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Heard {
-    /// Votes of a quorum for a block of the height in progress.
+    /// Votes of a quorum for a block of the current height.
     pub quorums: BTreeSet<(u32, BlockPhase, BlockHash)>,
-    /// Whose seals of the epoch.
+    /// Validators whose seals it received in this epoch.
     pub seals: BTreeSet<usize>,
 }
 
-/// What others must have said, whatever became of this validator: it was told.
+/// Messages that this validator ever received, which others must therefore have sent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Past {
-    /// A quorum's votes, of which epoch and for which payment.
+    /// Epoch and payment of each vote quorum.
     pub votes: BTreeSet<(u64, usize)>,
     /// The proposal of a height and round.
     pub proposals: BTreeMap<(u64, u32), BlockHash>,
@@ -40,28 +40,28 @@ pub struct Past {
 /// An honest validator.
 #[derive(Clone)]
 pub struct Local {
-    /// Which.
+    /// This validator's index.
     pub own: usize,
     host: Host<MemoryLedger>,
-    /// What can be seen of it.
+    /// Its observable state.
     pub face: Face,
-    /// Which payments have reached it since it started.
+    /// Payments received since the last start.
     pub arrived: BTreeSet<usize>,
     /// Queries without an answer.
     pub asked: BTreeMap<RequestId, Arc<Query>>,
-    /// Proposals that it was handed.
+    /// Proposals received.
     pub proposals: BTreeMap<BlockHash, Proposal>,
-    /// What else it was told since it started.
+    /// Other messages received since the last start.
     pub heard: Heard,
-    /// What it was ever told.
+    /// Messages received across all starts.
     pub past: Past,
-    /// What kinds of blocks there are.
+    /// The known kinds of blocks.
     pub kinds: Arc<Kinds>,
     print: u128,
 }
 
 impl Local {
-    /// A validator that has just started.
+    /// Creates a validator that has just started.
     pub fn new(own: usize, kinds: Arc<Kinds>) -> Self {
         let mut local = Self {
             own,
@@ -80,13 +80,13 @@ impl Local {
         local
     }
 
-    /// Takes inputs in one turn.
+    /// Processes inputs in one turn.
     pub fn turn(&mut self, inputs: Vec<Input>) {
         let effects = self.host.turn(inputs);
         self.take(effects);
     }
 
-    /// Dies between two turns and comes back with what the disk holds.
+    /// Crashes between turns and restores from the disk.
     pub fn restart(&mut self) {
         self.face.crashes += 1;
         self.asked.clear();
@@ -107,14 +107,14 @@ impl Local {
         }
     }
 
-    /// Notes what a turn said and did.
+    /// Records the effects of a turn.
     fn take(&mut self, effects: Result<Vec<Effect>, Unavailable>) {
         let Ok(effects) = effects else {
             self.face.misdeeds.insert(Misdeed::Failed);
             return;
         };
         let mut epoch = self.engine.chain_state().epoch.0;
-        // What a turn says about epochs comes in order; a turn that begins one says so.
+        // A turn that starts an epoch reports it with an event.
         if effects.iter().any(|effect| matches!(effect, Effect::Event(Event::Epoch { .. }))) {
             epoch = epoch.saturating_sub(1);
         }
@@ -176,15 +176,15 @@ impl Local {
             Vote::Finality(batch) => self.check_batch(batch),
             Vote::Block(vote) => self.check_block_vote(vote),
             Vote::Seal(seal) => self.check_seal(seal),
-            // Checked when it is found; nobody hears of it: gossip may be lost.
+            // Evidence is checked when found. It is not delivered, since gossip may be lost.
             Vote::Evidence(_) => return,
         }
         self.face.said.insert(Message::vote(self.own, vote, &self.kinds));
     }
 
-    /// Takes the fingerprint, of everything or of what has influence. Call it after each move.
+    /// Updates the fingerprint, from the exact or the reduced state. Call it after each move.
     pub fn take_print(&mut self, bounds: &Bounds) {
-        // With several rounds or noise, votes are heard that make no quorum.
+        // With several rounds or noise, votes short of a quorum are delivered too.
         let exact = bounds.exact || bounds.rounds > 0 || bounds.noise;
         self.print = if exact {
             print((self.told(), &self.proposals, &self.asked, &self.journal, &self.engine))

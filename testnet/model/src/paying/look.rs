@@ -1,13 +1,13 @@
-//! Which local states count as one: those that differ only in what has no influence.
+//! State reduction: merges local states that differ only in irrelevant details.
 //!
-//! Left out is
-//! - who the others in a quorum are, whatever was signed by whom: which of them it was is in no rule but the pay (B-6);
-//!   that a quorum was heard, and what of it is durable, is told apart;
-//! - requests: nothing is answered in this model but polls, and these by all (S-15);
-//! - the order of records, as far as they are of different things.
+//! The fingerprint omits:
+//! - the identity of a quorum's voters, which affects only rewards (B-6); whether a quorum was
+//!   received, and what is durable, still counts;
+//! - requests, since only polls are answered in this model, and by all validators (S-14);
+//! - the order of unrelated records.
 //!
-//! Nothing is left out on the strength of a rule that is to be checked: a broken rule must show. That the rest is right is
-//! checked too: with `--exact` all is told apart, and the same classes must come of it.
+//! No omission relies on a rule under test, so a broken rule still shows. The reduction itself is
+//! tested: `--exact` disables it and must yield the same classes.
 
 use super::local::Local;
 use super::setting::SETTING;
@@ -16,7 +16,7 @@ use timecoin_protocol::engine::Record;
 use timecoin_protocol::finality::Phase;
 use timecoin_protocol::keys::PublicKey;
 
-/// Returns the fingerprint of what has influence.
+/// Returns the fingerprint of the reduced state.
 pub(super) fn look(local: &Local) -> u128 {
     let mut engine = local.engine.clone();
     engine.forget_voters();
@@ -29,7 +29,7 @@ pub(super) fn look(local: &Local) -> u128 {
     local.kinds.print((local.told(), known, asked, on_disk(local), engine))
 }
 
-/// Returns what is durable: how many votes of each kind, and fingerprints of all that is not a vote for a payment.
+/// Summarizes the disk: counts of payment votes, and fingerprints of all other records.
 fn on_disk(local: &Local) -> (Votes, BTreeSet<u128>) {
     let mut votes: BTreeMap<_, BTreeSet<PublicKey>> = BTreeMap::new();
     let mut rest = BTreeSet::new();
@@ -37,11 +37,11 @@ fn on_disk(local: &Local) -> (Votes, BTreeSet<u128>) {
     let next = local.engine.chain_state().height.next();
     for record in &local.journal {
         rest.insert(match record {
-            // Part in the agreement on a height that is decided; what of it was said is told apart (R-9, D-13).
+            // Skip agreement records of decided heights. The messages sent still count (R-9, D-13).
             Record::Proposal(proposal) if proposal.block.header.height < next => continue,
             Record::Prevotes(height, ..) if *height < next => continue,
             Record::BlockVote(vote, _) if vote.height < next => continue,
-            // Which seals a block of a kind names is not told apart (`kinds`), nor is which of them are durable.
+            // Skip other validators' seals, since `kinds` ignores which seals a block names.
             Record::Sealed(seal) if seal.voter != own => continue,
             Record::Votes(batch) => {
                 for (phase, txid) in &batch.votes {
@@ -64,5 +64,5 @@ fn on_disk(local: &Local) -> (Votes, BTreeSet<u128>) {
     (counts.collect(), rest)
 }
 
-/// Epoch, phase, payment, whether it voted itself, and how many did.
+/// Epoch, phase, payment, whether this validator voted, and the number of voters.
 type Votes = Vec<(u64, Phase, Option<usize>, bool, usize)>;

@@ -1,4 +1,4 @@
-//! What validators say to all others.
+//! Broadcast messages of the payment model.
 
 use super::kinds::Kinds;
 use super::signed;
@@ -11,10 +11,10 @@ use timecoin_protocol::keys::{PublicKey, Verified};
 use timecoin_protocol::validator::{Epoch, Height, Round};
 use timecoin_protocol::wire::Vote;
 
-/// More bytes than any message of the model has.
+/// Upper bound on the size of a model message, in bytes.
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
 
-/// What a message is about.
+/// The subject of a message.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum About {
     /// Prepare and Commit votes of an epoch.
@@ -29,18 +29,18 @@ pub enum About {
     Proposal(u64, u32, BlockHash),
 }
 
-/// Something signed: who signed it, what it is about, and its bytes.
+/// A signed message: its signer, subject and bytes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Message {
-    /// What it is about.
+    /// Its subject.
     pub about: About,
-    /// Position of who signed it.
+    /// Index of the signer.
     pub by: usize,
     bytes: Vec<u8>,
 }
 
 impl Message {
-    /// A vote or seal of validator `by`; a vote for a block is one for its kind.
+    /// Wraps a vote or seal by validator `by`. A block vote refers to the block's kind.
     pub fn vote(by: usize, vote: &Vote, kinds: &Kinds) -> Self {
         let about = match vote {
             Vote::Finality(batch) => About::Finality(batch.epoch.0, batch.votes.clone()),
@@ -55,14 +55,14 @@ impl Message {
         Self { about, by, bytes: encode(vote) }
     }
 
-    /// A proposal of validator `by`, of a kind of blocks.
+    /// Wraps a proposal by validator `by`, referring to the block's kind.
     pub fn proposal(by: usize, proposal: &Proposal, kinds: &Kinds) -> Self {
         let (height, kind) = (proposal.block.header.height.0, kinds.note(proposal));
         Self { about: About::Proposal(height, proposal.round.0, kind), by, bytes: Vec::new() }
     }
 
-    /// What a receiver in `epoch` is handed of a vote or seal, where `block` is the one that it knows of the kind; its
-    /// signature was checked.
+    /// Converts a vote or seal to a verified input for a receiver in `epoch`. `block` is the
+    /// receiver's block of the voted kind.
     pub fn input(&self, epoch: Epoch, block: Option<BlockHash>) -> Option<Input> {
         let peer = PeerTag(u64::try_from(self.by).ok()?);
         let vote = match self.about {
@@ -75,7 +75,7 @@ impl Message {
         Some(Input::Votes(peer, vec![Verified::by_own_hand(vote)]))
     }
 
-    /// The seal, if it is one.
+    /// Returns the seal, if it is one.
     pub fn seal(&self) -> Option<Seal> {
         match decode(&self.bytes, MESSAGE_BYTES_MAX).ok()? {
             Vote::Seal(seal) if matches!(self.about, About::Seal(_)) => Some(seal),

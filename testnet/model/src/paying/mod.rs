@@ -1,6 +1,6 @@
-//! Payments and the end of an epoch (F, B-11, E): the engines of three honest validators, one that votes for everything,
-//! two payments that exclude each other, messages lost and out of order, polls that go as the checker
-//! likes, and a crash.
+//! A model of payments and the end of an epoch (F, B-11, E). It has three honest engines, a
+//! validator that votes for everything, two conflicting payments, message loss and reordering,
+//! arbitrary poll results, and a crash.
 
 mod blocks;
 mod checks;
@@ -29,29 +29,30 @@ use stateright::Property;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// What is checked: how much can happen.
+/// The bounds of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// What has happened before.
+    /// The state to start from.
     pub begin: Begin,
-    /// How many of the payments there are: 1 or 2, which exclude each other.
+    /// Number of payments: one, or two that conflict.
     pub payments: usize,
-    /// The highest block that is agreed on; without blocks, time stands still.
+    /// Highest block to decide. With 0, time stands still.
     pub blocks: u64,
     /// The highest round of a height.
     pub rounds: u32,
-    /// Crashes in all.
+    /// Maximum total number of crashes.
     pub crashes: u8,
-    /// Whether votes come again, for other epochs, and before they could matter: none of this may change anything.
+    /// Whether to deliver repeated, early and wrong-epoch votes, none of which may have any effect.
     pub noise: bool,
-    /// Whether states of a validator are told apart also where they differ only in what has no influence.
+    /// Whether to distinguish states that differ only in irrelevant details.
     pub exact: bool,
 }
 
-/// A walk takes milliseconds, and computing all once more takes minutes.
+/// Number of discovery walks. Each takes milliseconds, while restarting the full computation takes
+/// minutes.
 const WALKS: usize = 400;
 
-/// Four validators within bounds.
+/// The payment model: four validators and their bounds.
 #[derive(Clone, Debug)]
 pub struct Paying {
     bounds: Bounds,
@@ -62,18 +63,18 @@ pub struct Paying {
 }
 
 impl Paying {
-    /// Four validators.
+    /// Creates the model.
     #[must_use]
     pub fn new(bounds: Bounds) -> Self {
         Self { bounds, byzantine: SETTING.byzantine, kinds: Arc::default() }
     }
 
-    /// How many payments there are.
+    /// Returns the number of payments.
     fn payments(&self) -> usize {
         self.bounds.payments.min(SETTING.payments.len())
     }
 
-    /// The faulty validator.
+    /// Returns the faulty validator.
     #[must_use]
     pub const fn byzantine(&self) -> usize {
         self.byzantine
@@ -121,12 +122,12 @@ impl Parts for Paying {
         local.print()
     }
 
-    /// Blocks that are known of all kinds.
+    /// Returns the number of known blocks of all kinds.
     fn open_count(&self) -> usize {
         self.kinds.count()
     }
 
-    /// With less it is as fast to compute all a few times.
+    /// Small models skip the walks, since recomputing them a few times is just as fast.
     fn walks(&self) -> usize {
         if self.bounds.blocks > 0 && self.payments() > 1 { WALKS } else { 0 }
     }
@@ -137,7 +138,7 @@ impl Parts for Paying {
         essence
     }
 
-    /// With one round, votes for nil are of no use to anybody.
+    /// With one round, nil votes have no effect.
     fn can_be_heard(&self, message: &Message) -> bool {
         self.bounds.rounds > 0 || !matches!(message.about, About::Block(_, _, _, None))
     }

@@ -1,9 +1,10 @@
-//! What can happen to a validator next.
+//! The possible next moves of one validator.
 //!
-//! To keep states few, and without hiding anything: a poll that nobody answers yet is one that goes on, so polls are answered or not at
-//! all; votes that do not make a quorum change nothing that others can notice, so they come in the smallest
-//! sets that do (with noise: also one by one, twice, and of the next epoch); requests are
-//! never answered, since all that they could bring can come by itself.
+//! Three reductions keep the state space small without hiding violations:
+//! - Polls are answered completely or not at all, since an unanswered poll just continues.
+//! - Votes arrive in minimal quorums, since fewer have no visible effect. With noise they also
+//!   arrive singly, twice, and from the next epoch.
+//! - Requests are never answered, since their data can also arrive by gossip.
 
 use super::local::Local;
 use super::message::{About, Message};
@@ -19,10 +20,10 @@ use timecoin_protocol::validator::Epoch;
 use timecoin_protocol::wire::{Answer, Opinion, Response, Vote};
 use timecoin_testkit::select;
 
-/// Most answers that polls about the same payments take in one move.
+/// Maximum number of poll answers in one move.
 const ANSWERS_MAX: usize = 64;
 
-/// All that can happen next to `local` when honest validators have said `heard`.
+/// Returns all moves of `local`, given that honest validators have sent `heard`.
 pub(super) fn edges(paying: &Paying, local: &Local, heard: &BTreeSet<Message>) -> Vec<Edge<Paying>> {
     let mut all = Vec::new();
     let mut step = |name: String, needs: Vec<Message>, change: &dyn Fn(&mut Local)| {
@@ -53,10 +54,10 @@ pub(super) fn edges(paying: &Paying, local: &Local, heard: &BTreeSet<Message>) -
     all
 }
 
-/// Takes a move: what it is called, what it needs, and what it does.
+/// A callback that receives a move's name, required messages and action.
 pub(super) type Step<'a> = &'a mut dyn FnMut(String, Vec<Message>, &dyn Fn(&mut Local));
 
-/// What the faulty validator says can be had at any time.
+/// Keeps only honest messages, since the faulty validator's are always available.
 pub(super) fn honest(paying: &Paying, set: &[Message]) -> Vec<Message> {
     set.iter().filter(|message| message.by != paying.byzantine).cloned().collect()
 }
@@ -67,7 +68,7 @@ fn arrive(local: &mut Local, payment: usize) {
     local.turn(vec![Input::Transactions(Source::Gossip(PeerTag(9), GossipTag(0)), bodies)]);
 }
 
-/// Everybody asked prefers one payment, until nothing is asked any more.
+/// Answers every poll in favour of `payment` until polling stops.
 fn answer(local: &mut Local, payment: usize) {
     let Some(preferred) = SETTING.payments.get(payment).map(timecoin_protocol::transaction::Transaction::txid) else {
         return;
@@ -100,7 +101,7 @@ pub(super) fn hear(local: &mut Local, messages: &[Message]) {
     let epoch = local.engine.chain_state().epoch;
     let input = |message: &Message| match message.about {
         About::Block(_, _, _, Some(kind)) => {
-            // A vote for a block that it does not know is of no use yet.
+            // A vote for an unknown block has no effect yet.
             let block = local.proposals.keys().find(|hash| local.kinds.of(**hash) == kind)?;
             message.input(epoch, Some(*block))
         }
@@ -137,7 +138,7 @@ pub(super) fn describe(messages: &[Message]) -> String {
     format!("hears {}", messages.iter().map(one).collect::<Vec<_>>().join(", "))
 }
 
-/// Whose votes its disk or its tallies hold is not asked of the engine: what it was told, it counts.
+/// Returns the voters whose votes are in the validator's journal.
 fn counted(local: &Local, epoch: u64, phase: Phase, payment: usize) -> BTreeSet<usize> {
     let txid = SETTING.payments[payment].txid();
     let counts = |batch: &VoteBatch| batch.epoch.0 == epoch && batch.votes.contains(&(phase, txid));
@@ -174,7 +175,7 @@ fn vote_sets(paying: &Paying, local: &Local, heard: &BTreeSet<Message>) -> Vec<V
     sets
 }
 
-/// Whether more votes of this kind change nothing: it has a certificate of them.
+/// Returns whether the validator already has this certificate, so that more votes have no effect.
 fn has_enough(local: &Local, epoch: u64, phase: Phase, payment: usize) -> bool {
     match phase {
         Phase::Prepare => local.engine.certificate(&SETTING.payments[payment].txid()).is_some(),
@@ -182,14 +183,14 @@ fn has_enough(local: &Local, epoch: u64, phase: Phase, payment: usize) -> bool {
     }
 }
 
-/// Whether votes of a quorum for the payment can be had together with those that were heard: honest validators of two
-/// quorums vote for one payment of an epoch (F-1, F-7). If one does not, the state in which it has is visited, and that
-/// is told there.
+/// Returns whether a quorum for this payment is consistent with earlier ones. Honest validators
+/// back one payment per epoch (F-1, F-7); one that does not is caught in its own state.
 fn fits(local: &Local, epoch: u64, payment: usize) -> bool {
     local.past.votes.iter().all(|(at, other)| *at != epoch || *other == payment)
 }
 
-/// Sets of `count` votes. The faulty validator's can always be had, so with it a set needs less, and does the same.
+/// Returns sets of `count` votes that include the faulty validator's, which is always available and
+/// has the same effect.
 pub(super) fn quorums(paying: &Paying, votes: &[Message], count: usize) -> Vec<Vec<Message>> {
     let (lies, honest): (Vec<Message>, Vec<Message>) =
         votes.iter().cloned().partition(|vote| vote.by == paying.byzantine);
@@ -203,7 +204,7 @@ pub(super) fn quorums(paying: &Paying, votes: &[Message], count: usize) -> Vec<V
     lies.iter().flat_map(with).collect()
 }
 
-/// All sets of `count` of these; none if that is nothing.
+/// Returns all subsets of size `count`, or none if `count` is 0.
 pub(super) fn subsets(of: &[Message], count: usize) -> Vec<Vec<Message>> {
     let all = (1_usize..1 << of.len()).filter(|set| set.count_ones() as usize == count);
     all.map(|set| {

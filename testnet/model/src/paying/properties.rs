@@ -1,4 +1,4 @@
-//! What must hold of payments and epochs, and what must be possible.
+//! Safety and reachability properties of payments and epochs.
 
 use super::Paying;
 use super::face::{Face, Misdeed};
@@ -7,7 +7,7 @@ use crate::compose::{Promise, always, sometimes};
 use std::collections::{BTreeMap, BTreeSet};
 use timecoin_protocol::finality::Phase;
 
-/// All promises and paths.
+/// All properties.
 pub(super) const PROMISES: &[Promise<Paying>] = &[
     always("two payments that exclude each other are never both final (F-4, E-8)", one_final),
     always("nor have both a prepare certificate in an epoch (F-1)", one_prepared),
@@ -65,7 +65,7 @@ fn finals(faces: &[&Face]) -> BTreeSet<usize> {
     sampled.chain(faces.iter().flat_map(|face| face.news.committed.iter().copied())).collect()
 }
 
-/// Evidence is true, and against the faulty validator alone.
+/// Checks that all evidence is valid and accuses only the faulty validator.
 fn only_the_faulty_accused(paying: &Paying, faces: &[&Face]) -> bool {
     let faulty = SETTING.validators[paying.byzantine()].public();
     nobody(faces, Misdeed::WrongEvidence) && faces.iter().all(|face| face.accused.iter().all(|key| *key == faulty))
@@ -83,7 +83,8 @@ fn one_prepared(_: &Paying, faces: &[&Face]) -> bool {
     by_epoch.values().all(|payments| payments.len() <= 1)
 }
 
-/// Whether the honest votes of a phase, with the faulty validator's, can be a quorum, in some epoch.
+/// Returns whether the honest votes of a phase, with the faulty validator's, can be a quorum, in
+/// some epoch.
 fn can_be_quorum(faces: &[&Face], epoch: u64, phase: Phase, payment: usize) -> bool {
     let txid = SETTING.payments[payment].txid();
     let honest = faces.iter().filter(|face| face.voted(epoch, phase).contains(&txid)).count();
@@ -140,7 +141,8 @@ fn falls_back(_: &Paying, faces: &[&Face]) -> bool {
     faces.iter().any(|face| face.news.committed.iter().any(|payment| !prepared(*payment)))
 }
 
-/// Final, for a validator that had voted for the other one in the first epoch.
+/// Returns whether a payment is final at a validator that voted for the other one in the first
+/// epoch.
 fn thawed(_: &Paying, faces: &[&Face]) -> bool {
     faces.iter().any(|face| {
         let before = face.voted(0, Phase::Prepare);

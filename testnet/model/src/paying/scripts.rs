@@ -1,29 +1,31 @@
-//! Where a check begins: some way into an epoch, so that what comes late in it is near.
+//! Scripted starting states, which bring the end of an epoch within reach of a check.
 //!
-//! A script is played with the moves of the model and adds none, so whatever is found after it can happen from the start.
+//! Scripts use only the model's own moves, so anything found from them is also reachable from
+//! genesis.
 
 use super::{Local, Paying, moves};
 use std::collections::BTreeSet;
 
-/// What has happened before a check begins.
+/// The starting state of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Begin {
-    /// Nothing.
+    /// Start at genesis.
     Genesis,
     /// Two validators have prepared the first payment.
     TwoPrepared,
-    /// Round 0 of the first height was in vain; needs a block and a second round.
+    /// Round 0 of the first height failed; needs a block and a second round.
     SecondRound,
     /// All have precommitted the first block, after which the epoch is sealed; needs two blocks.
     Precommitted,
-    /// The same, and all have voted Commit for the first payment, which is not in the block.
+    /// All have precommitted the first block, and voted Commit for the first payment, which is not
+    /// in it.
     Committed,
-    /// Two validators have prepared different payments, and all have precommitted the block that ends the epoch; needs
-    /// three blocks.
+    /// Two validators have prepared different payments, and all have precommitted the block that
+    /// ends the epoch; needs three blocks.
     Split,
 }
 
-/// Honest validators, by their order, and how the move begins that each of them makes, if it can.
+/// Indices of honest validators, and the name prefix of the move that each makes if it can.
 type Line = (&'static [usize], &'static str);
 
 const ALL: &[usize] = &[0, 1, 2];
@@ -70,7 +72,7 @@ impl Begin {
     }
 }
 
-/// Plays the script of `paying`: of several moves that begin alike, each validator makes the first one.
+/// Plays the script of `paying`. Each validator makes the first move that matches.
 pub(super) fn play(paying: &Paying, mut locals: Vec<Local>) -> Vec<Local> {
     for (who, begins) in paying.bounds.begin.script() {
         for node in *who {

@@ -1,4 +1,5 @@
-//! The network of the model: four validators of equal weight, one coin, and two payments that spend it.
+//! The network of the model: four validators of equal weight, one coin, and two payments that spend
+//! it.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -11,26 +12,27 @@ use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::{Height, Round, Turns};
 use timecoin_testkit::{Network, bond, coin, devnet, genesis_output, spend};
 
-/// Number of validators; each counts the same, so three are a quorum.
+/// Number of validators. Their weights are equal, so three are a quorum.
 pub const VALIDATORS: usize = 4;
 /// Weight of a quorum, in validators.
 pub const QUORUM: usize = 3;
-/// Pause between blocks: longer than a payment waits before a block may settle it (B-11), so that blocks do.
+/// Block interval. It exceeds the wait before a block may settle an uncertified payment (B-11), so
+/// that this path is covered.
 pub const BLOCK_INTERVAL_MS: u64 = 2_000;
-/// Blocks of an epoch: sealing begins after the first one.
+/// Blocks per epoch. Sealing begins after the first.
 pub const EPOCH_BLOCKS: u64 = 2;
 const COIN_UNITS: u64 = 1_000_000_000;
 const FEE_UNITS: u64 = 20_000;
 const BOND_UNITS: u64 = 100_000_000_000;
 
-/// What all nodes know.
+/// Data shared by all nodes.
 #[derive(Debug)]
 pub struct Setting {
     network: Network,
-    /// The faulty validator. It proposes in round 1 of the first height, and in round 0 of none of the first three, if the first
-    /// block is empty.
+    /// The faulty validator. If the first block is empty, it proposes in round 1 of height 1, and
+    /// never in round 0 of heights 1 to 3.
     pub byzantine: usize,
-    /// Two payments that exclude each other.
+    /// Two conflicting payments.
     pub payments: [Transaction; 2],
 }
 
@@ -57,7 +59,7 @@ impl Setting {
             genesis.params.block_interval_ms = BLOCK_INTERVAL_MS;
             Network::new(genesis, keys.clone())
         };
-        // Turns to propose follow from the genesis hash (V-3).
+        // Search for a genesis hash that yields the wanted proposer schedule (V-3).
         let fitting = (0..).map(network).find_map(|network| Some((byzantine_in(&network)?, network)));
         let (byzantine, network) = fitting.unwrap_or_else(|| (VALIDATORS - 1, network(0)));
         let input = (genesis_output(&network.hash, VALIDATORS), COIN_UNITS);
@@ -66,20 +68,20 @@ impl Setting {
         Self { network, byzantine, payments }
     }
 
-    /// Which of the two payments this is.
+    /// Returns the index of the payment with this txid.
     pub fn payment_of(&self, txid: &Txid) -> Option<usize> {
         self.payments.iter().position(|payment| payment.txid() == *txid)
     }
 
-    /// The engine of validator `own` as it is before anything happened.
+    /// Returns the initial engine of validator `own`.
     pub fn engine(&self, own: usize) -> Engine<MemoryLedger> {
-        let tuning = Tuning { vote_interval_ms: 0, ..Tuning::default() }; // Votes leave at once.
+        let tuning = Tuning { vote_interval_ms: 0, ..Tuning::default() }; // send votes at once
         self.network.engine(&self.validators[own], tuning, Past::default())
     }
 }
 
-/// Returns the validator that proposes in round 1 of the first height, if it does not in round 0 of the first three. An empty first
-/// block draws who proposes in the second epoch, which begins with the third (V-3).
+/// Returns the proposer of height 1, round 1, unless it also proposes in round 0 of heights 1 to 3.
+/// Height 3 starts the second epoch, whose seed is taken from an empty first block (V-3).
 fn byzantine_in(Network { genesis, state, .. }: &Network) -> Option<usize> {
     let proposer = |seed, height, round| {
         let turns = Turns { seed, height: Height(height) };

@@ -1,4 +1,5 @@
-//! What the model signs in the name of others. Signing takes longer than all else in a step, so the same is signed once.
+//! Messages that the model signs for other validators. They are cached, since signing dominates the
+//! cost of a step.
 
 use super::setting::SETTING;
 use std::collections::BTreeMap;
@@ -8,7 +9,7 @@ use timecoin_protocol::finality::{Phase, Seal, VoteBatch};
 use timecoin_protocol::hash::{BlockHash, Txid};
 use timecoin_protocol::validator::{Epoch, Height, Round};
 
-/// What is made once for each key.
+/// A memoization table.
 struct Once<K, V>(Mutex<BTreeMap<K, V>>);
 
 impl<K: Ord, V: Clone> Once<K, V> {
@@ -21,14 +22,14 @@ impl<K: Ord, V: Clone> Once<K, V> {
     }
 }
 
-/// What a vote for a block is about.
+/// The signed fields of a block vote.
 pub(super) type BlockBallot = (Epoch, Height, Round, BlockPhase, Option<BlockHash>);
 
 static BATCHES: Once<(usize, Epoch, Phase, usize), Arc<VoteBatch>> = Once::new();
 static BLOCK_VOTES: Once<(usize, BlockBallot), BlockVote> = Once::new();
 static SEALS: Once<(usize, Epoch, Vec<Txid>), Seal> = Once::new();
 
-/// The vote of any validator for a payment.
+/// Returns a validator's vote for a payment.
 pub(super) fn batch(by: usize, epoch: Epoch, phase: Phase, payment: usize) -> Arc<VoteBatch> {
     BATCHES.of((by, epoch, phase, payment), || {
         let txids = vec![SETTING.payments[payment].txid()];
@@ -36,7 +37,7 @@ pub(super) fn batch(by: usize, epoch: Epoch, phase: Phase, payment: usize) -> Ar
     })
 }
 
-/// The vote of any validator for a block, or for none.
+/// Returns a validator's vote for a block or nil.
 pub(super) fn block_vote(by: usize, ballot: BlockBallot) -> BlockVote {
     let (epoch, height, round, phase, block) = ballot;
     BLOCK_VOTES.of((by, ballot), || {
@@ -44,7 +45,7 @@ pub(super) fn block_vote(by: usize, ballot: BlockBallot) -> BlockVote {
     })
 }
 
-/// The seal of any validator, with these payments.
+/// Returns a validator's seal listing these payments.
 pub(super) fn seal(by: usize, epoch: Epoch, payments: &[usize]) -> Seal {
     let mut txids: Vec<_> = payments.iter().map(|payment| SETTING.payments[*payment].txid()).collect();
     txids.sort_unstable();

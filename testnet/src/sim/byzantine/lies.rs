@@ -1,4 +1,4 @@
-//! The lies themselves.
+//! The messages that a Byzantine validator forges or withholds.
 
 use super::{BOASTED_BLOCKS, Knowledge, Liar};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use timecoin_protocol::validator::{Epoch, Height, Round};
 use timecoin_protocol::wire::{Answer, Opinion, Query, Request, Response, StatusResponse, Vote};
 
 impl Liar<'_> {
-    /// What it says when it is asked; nothing if it says what its engine says.
+    /// Returns a false answer to a query, or `None` to use the engine's.
     pub fn answer(&self, query: &Query, knowledge: &Knowledge) -> Option<Answer> {
         let opinion = |txid: &Txid| match knowledge.weaker(txid) {
             Some(weaker) if weaker != *txid => Opinion::Other(weaker),
@@ -18,18 +18,18 @@ impl Liar<'_> {
         self.habits.keeps_splits.then(|| Answer { opinions: query.txids.iter().map(opinion).collect() })
     }
 
-    /// Returns whether it leaves a request without an answer.
+    /// Returns whether the liar ignores a request.
     pub const fn ignores(&self, request: &Request) -> bool {
         self.habits.withholds
             && matches!(request, Request::Transactions(_) | Request::Certificates(_) | Request::Blocks(_))
     }
 
-    /// Returns whether it keeps an answer back.
+    /// Returns whether the liar withholds a response.
     pub const fn keeps_back(&self, response: &Response) -> bool {
         self.habits.withholds && matches!(response, Response::Transactions(_) | Response::Certificates(_))
     }
 
-    /// Returns the answer that it gives in the place of its engine's: its tip is far above all others, or another block (T-4).
+    /// Falsifies a status response to claim a much higher tip or a different block (T-4).
     pub fn boast(&self, response: Response) -> Response {
         match response {
             Response::Status(status) if self.habits.boasts && status.tip.0.is_multiple_of(2) => {
@@ -42,7 +42,7 @@ impl Liar<'_> {
         }
     }
 
-    /// Returns the blocks that it gives in the place of those that it has: nobody decided the last one.
+    /// Corrupts the last of the blocks served.
     pub fn spoil_blocks(&self, mut blocks: Vec<Arc<CommittedBlock>>) -> Vec<Arc<CommittedBlock>> {
         if self.habits.boasts
             && let Some(last) = blocks.last_mut()
@@ -52,7 +52,7 @@ impl Liar<'_> {
         blocks
     }
 
-    /// Returns whether it has never heard of a payment.
+    /// Returns whether the liar pretends not to know a payment.
     pub fn censors(&self, txid: &Txid) -> bool {
         self.habits.censors && txid.0[0].is_multiple_of(2)
     }
@@ -69,7 +69,8 @@ impl Liar<'_> {
         .collect()
     }
 
-    /// Returns the block vote that one half of the network receives instead of `vote`: for another block, or for none.
+    /// Returns the block vote that one half of the network receives instead of `vote`: for another
+    /// block, or for none.
     pub fn contradict(&self, vote: &BlockVote, knowledge: &Knowledge) -> Option<BlockVote> {
         if !self.habits.contradicts {
             return None;
@@ -81,13 +82,14 @@ impl Liar<'_> {
         Some(self.block_vote(vote.epoch, vote.height, vote.round, vote.phase, other))
     }
 
-    /// Returns the prevote that all but one honest validator receive instead of one for a block: a prevote for none.
+    /// Returns the nil prevote that replaces a block prevote for all but one honest validator.
     pub fn hide_prevote(&self, vote: &BlockVote) -> Option<BlockVote> {
         let hides = self.habits.isolates && vote.phase == BlockPhase::Prevote && vote.block.is_some();
         hides.then(|| self.block_vote(vote.epoch, vote.height, vote.round, vote.phase, None))
     }
 
-    /// Returns the batch of votes that one half of the network receives instead of another: for the other sides of its double spends.
+    /// Returns the batch that half of the network receives instead, with votes for the other side
+    /// of each double spend.
     pub fn split_batch(&self, batch: &VoteBatch, knowledge: &Knowledge) -> Option<VoteBatch> {
         let side = |txid: &Txid| knowledge.rivals.get(txid).copied().unwrap_or(*txid);
         let votes: Vec<_> = batch.votes.iter().map(|(phase, txid)| (*phase, side(txid))).collect();
@@ -95,7 +97,8 @@ impl Liar<'_> {
         differs.then(|| VoteBatch::sign(batch.epoch, votes, self.key, self.genesis))
     }
 
-    /// Likewise a seal: one that lists nothing, so that what is final may be forgotten; or what does not exist.
+    /// Returns a contradicting seal, which either omits all final payments or lists a nonexistent
+    /// one.
     pub fn contradict_seal(&self, seal: &Seal) -> Option<Seal> {
         let other = if seal.txids.is_empty() { vec![Txid([9; 32])] } else { Vec::new() };
         self.habits.contradicts.then(|| Seal::sign(seal.epoch, other, self.key, self.genesis))
@@ -112,8 +115,7 @@ impl Liar<'_> {
         BlockVote::sign(epoch, height, round, phase, block, self.key, self.genesis)
     }
 
-    /// Returns the same vote for an epoch that is over, one that has not begun, a height and a round far
-    /// ahead.
+    /// Returns copies of a vote for a past epoch, a future epoch, and a far-off height and round.
     pub fn stray_votes(&self, vote: &Vote) -> Vec<Vote> {
         if !self.habits.strays {
             return Vec::new();
@@ -158,14 +160,15 @@ impl Liar<'_> {
         elsewhere.into_iter().map(stray).collect()
     }
 
-    /// What each half of the network gets in the place of a proposal: two blocks, one that breaks a rule, or nothing.
+    /// Returns the proposal that each half of the network receives: different blocks, an invalid
+    /// block, or none.
     pub fn proposals(&self, proposal: &Arc<Proposal>, knowledge: &mut Knowledge) -> [Option<Arc<Proposal>>; 2] {
         if self.habits.stalls {
             return [None, None];
         }
         if self.habits.spoils_proposals && proposal.valid_round.is_none() {
             let mut block = proposal.block.clone();
-            block.header.utxo_set.0[0] ^= 1; // it does not match what the block does (B-7)
+            block.header.utxo_set.0[0] ^= 1; // the commitment no longer matches the block (B-7)
             let spoilt = Some(Arc::new(Proposal::sign(proposal.round, None, block, self.key, self.genesis)));
             return [spoilt.clone(), spoilt];
         }

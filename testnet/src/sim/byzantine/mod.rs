@@ -1,7 +1,7 @@
-//! What a lying validator does besides, or in the place of, what its engine wants to do.
+//! Byzantine validators, which add to or replace their engine's messages.
 //!
-//! Each liar has habits of its own, drawn from the seed. All liars of a run know the same: every
-//! double spend, and what each honest validator last said it prefers.
+//! Each liar's habits are drawn from the seed. Liars collude: they all know every double spend and
+//! each honest validator's last stated preference.
 
 mod lies;
 
@@ -14,31 +14,31 @@ use timecoin_protocol::transaction::{OutPoint, Transaction};
 use timecoin_protocol::validator::{Height, Round};
 use timecoin_protocol::wire::{Answer, Opinion, Query};
 
-/// How many habits there are.
+/// Number of distinct habits.
 const HABITS: u64 = 13;
-/// How many blocks more than there are a liar says that it has.
+/// Number of blocks by which a liar overstates its height.
 const BOASTED_BLOCKS: u64 = 1_000;
 
-/// What a liar does, each habit or not.
+/// The misbehaviours enabled for one liar.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Habits {
     /// Votes Prepare and Commit for every side of a double spend.
     pub votes_for_both: bool,
-    /// Votes for one side of a double spend towards one half of the network, and for the other side towards the other.
+    /// Sends each half of the network a vote for a different side of a double spend.
     pub splits_votes: bool,
-    /// Votes for different blocks, or none, towards the two halves of the network.
+    /// Sends each half of the network a different block vote.
     pub contradicts: bool,
-    /// Says in samples that it prefers the side that fewer honest validators prefer.
+    /// Answers polls with the side that fewer honest validators prefer.
     pub keeps_splits: bool,
-    /// Gives no bodies, no certificates and no blocks to those who ask.
+    /// Withholds requested transactions, certificates and blocks.
     pub withholds: bool,
-    /// Says that it has many more blocks than there are, and gives some that nobody decided.
+    /// Overstates its height, and serves undecided blocks.
     pub boasts: bool,
     /// Repeats its votes, seals and proposals for other epochs, heights and rounds.
     pub strays: bool,
     /// Proposes different blocks to the two halves of the network.
     pub splits_proposals: bool,
-    /// Never heard of half of all payments.
+    /// Ignores half of all payments.
     pub censors: bool,
     /// Does not propose.
     pub stalls: bool,
@@ -46,12 +46,13 @@ pub(super) struct Habits {
     pub spoils_proposals: bool,
     /// Sends its votes, proposals and blocks late.
     pub dawdles: bool,
-    /// Shows its prevotes for blocks to one honest validator alone, so that nobody else knows why that one is locked.
+    /// Shows its block prevotes to only one honest validator, so that the others cannot see why
+    /// that one is locked.
     pub isolates: bool,
 }
 
 impl Habits {
-    /// Draws habits: one at least.
+    /// Draws at least one habit.
     pub fn draw(chance: &mut Chance) -> Self {
         let bits = chance.bits() | 1 << chance.below(HABITS);
         let has = |habit: u32| bits >> habit & 1 == 1;
@@ -73,24 +74,24 @@ impl Habits {
     }
 }
 
-/// What all liars of a run know.
+/// Knowledge shared by all liars of a run.
 #[derive(Debug, Default)]
 pub(super) struct Knowledge {
     /// Spenders of each output.
     spends: BTreeMap<OutPoint, Vec<Txid>>,
     /// The other side of a double spend.
     rivals: BTreeMap<Txid, Txid>,
-    /// Which side each honest validator last said it prefers, by its side's txid.
+    /// Each honest validator's last stated preference for each contested output.
     preferred: BTreeMap<(usize, OutPoint), Txid>,
-    /// The output that a double spend is about.
+    /// The contested output of each double spend.
     contested: BTreeMap<Txid, OutPoint>,
     /// A second block for each proposed one.
     twins: BTreeMap<BlockHash, BlockHash>,
-    /// What was proposed in each round.
+    /// The block proposed in each round.
     proposed: BTreeMap<(Height, Round), BlockHash>,
 }
 
-/// A lying validator's own side of it.
+/// One Byzantine validator.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Liar<'a> {
     pub habits: Habits,
@@ -99,7 +100,7 @@ pub(super) struct Liar<'a> {
 }
 
 impl Knowledge {
-    /// Takes note of payments, and of the double spends that they complete.
+    /// Records payments and any double spends among them.
     pub fn hear<'a>(&mut self, transactions: impl Iterator<Item = &'a Transaction>) {
         for transaction in transactions {
             let txid = transaction.txid();
@@ -122,13 +123,13 @@ impl Knowledge {
         Some([*txid, *self.rivals.get(txid)?])
     }
 
-    /// Somebody proposes a block.
+    /// Records a proposal.
     pub fn note_proposal(&mut self, proposal: &Proposal) {
         let header = &proposal.block.header;
         self.proposed.entry((header.height, proposal.round)).or_insert_with(|| header.hash());
     }
 
-    /// An honest validator answered somebody.
+    /// Records an honest validator's answer to a query.
     pub fn overhear(&mut self, node: usize, query: &Query, answer: &Answer) {
         for (txid, opinion) in query.txids.iter().zip(&answer.opinions) {
             let Some(contested) = self.contested.get(txid) else { continue };

@@ -1,4 +1,4 @@
-//! Who is accused of contradicting itself: liars, and nobody else.
+//! Checks that only liars are accused of equivocation.
 
 use super::{Checked, Checks};
 use crate::sim::report::Invariant;
@@ -9,16 +9,16 @@ use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::ChainState;
 
-/// Who lies, and what has come of it.
+/// The liars of a run, and the consequences they faced.
 #[derive(Debug)]
 pub(super) struct Accusations {
     genesis: GenesisHash,
     liars: BTreeMap<PublicKey, usize>,
-    /// The other validators, and those that may join.
+    /// The honest validators, including those that may join.
     honest: BTreeMap<PublicKey, usize>,
-    /// Honest validators that contradicted themselves after they had been set back, without a chance to know it (D-19).
+    /// Honest validators that unavoidably contradicted themselves after a rollback (D-19).
     excused: BTreeSet<PublicKey>,
-    /// Liars that signed contradictions and sent them to somebody.
+    /// Liars that sent contradictory messages.
     contradicted: BTreeSet<usize>,
     /// Liars that an honest node has evidence against.
     caught: BTreeSet<PublicKey>,
@@ -45,13 +45,13 @@ impl Accusations {
 }
 
 impl Checks {
-    /// A lying validator sends messages that contradict each other.
+    /// Records that a liar sent contradictory messages.
     pub fn contradicts(&mut self, node: usize) {
         self.accusations.contradicted.insert(node);
         self.report.contradicted = count(self.accusations.contradicted.len());
     }
 
-    /// An honest node says, or was convinced, that a validator contradicted itself.
+    /// Checks evidence that an honest node found or accepted.
     pub fn evidence(&mut self, node: usize, evidence: &Evidence) -> Checked {
         self.report.check(Invariant::OnlyLiarsAccused);
         let offender = evidence.offender();
@@ -71,7 +71,8 @@ impl Checks {
         Ok(())
     }
 
-    /// Whoever lost its vote is a liar, and in no set that comes, unless nobody else is left (E-6).
+    /// Checks that every offender is a liar, and is left out of future sets unless they would be
+    /// empty (E-6).
     pub(super) fn offenders(&mut self, node: usize, state: &ChainState) -> Checked {
         for offender in state.offenders.keys() {
             self.report.check(Invariant::OnlyLiarsAccused);

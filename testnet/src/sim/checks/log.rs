@@ -1,7 +1,9 @@
-//! What is in a log that was just compacted (`SPEC.md` D-4, D-12): what is live, and nothing else. So its size is bounded:
-//! bodies are those of the pool (P-5) and of proposals of one height, votes are of one epoch and for what a validator may
-//! have in no block (P-6, F-4), and the rest is one of each kind, or one for each round or validator. What turns add until
-//! the next compaction is below `COMPACT_BYTES`, which `nodes.rs` checks.
+//! Checks that a compacted log holds only live records (`SPEC.md` D-4, D-12).
+//!
+//! This bounds its size. Transactions come from the pool (P-5) or one height's proposals. Votes
+//! belong to one epoch and are limited per validator (P-6, F-4). Other records occur once, or once
+//! per round or validator. `nodes.rs` checks that growth between compactions stays below
+//! `COMPACT_BYTES`.
 
 use super::{Checked, Checks};
 use crate::sim::node::Node;
@@ -13,7 +15,7 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
 
 impl Checks {
-    /// A node's log was compacted: these records are all that is left of it.
+    /// Checks the records left after a node's log was compacted.
     pub fn compacted(&mut self, index: usize, node: &Node) -> Checked {
         let Some(engine) = node.engine() else { return Ok(()) };
         self.report.check(Invariant::LiveLog);
@@ -31,7 +33,7 @@ impl Checks {
     }
 }
 
-/// Returns whether a record is of the epoch or height in progress.
+/// Returns whether a record belongs to the current epoch or height.
 fn is_live<L: Ledger>(engine: &Engine<L>, own: Option<PublicKey>, record: &Record) -> bool {
     let state = engine.chain_state();
     let (now, height) = (state.epoch, state.height.next());
@@ -41,14 +43,14 @@ fn is_live<L: Ledger>(engine: &Engine<L>, own: Option<PublicKey>, record: &Recor
         Record::Locked { epoch, .. } | Record::Forgone { epoch, .. } | Record::Committing { epoch, .. } => {
             *epoch == now
         }
-        // Of others those that blocks of the height name.
+        // This includes other validators' seals named by this height's blocks.
         Record::Sealed(seal) => seal.epoch == now,
         Record::Evidence(evidence) => state.is_accusable(&evidence.offender()),
         Record::Proposal(proposal) => proposal.block.header.height == height,
         Record::BlockVote(vote, _) => vote.height == height && Some(vote.voter) == own,
         Record::Prevotes(of, ..) | Record::Round(of, _) | Record::Promised(of, _) => *of == height,
         Record::Suspension(suspension) => suspension.is_some(),
-        Record::Block(_) => false, // in a file of its own (D-3)
+        Record::Block(_) => false, // blocks have their own file (D-3)
     }
 }
 
@@ -71,7 +73,7 @@ const fn kind(record: &Record) -> &'static str {
     }
 }
 
-/// Returns the first kind of which there is more than there may be: its name, how much there is, and may be.
+/// Returns the name, count and limit of the first record kind that exceeds its limit.
 fn exceeded<L: Ledger>(engine: &Engine<L>, records: &[Record]) -> Option<(&'static str, usize, usize)> {
     let (mut counts, mut voted, mut proposed) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
     for record in records {
@@ -92,13 +94,13 @@ fn most<L: Ledger>(engine: &Engine<L>, kind: &str, proposed: &BTreeSet<Txid>, vo
     let rounds = usize::try_from(gauges.round.saturating_add(ROUNDS_AHEAD_MAX)).unwrap_or(usize::MAX).saturating_add(1);
     match kind {
         "bodies" => gauges.pool_transactions + proposed.len(),
-        // A batch is kept because it was the first with the vote of its voter for one of its payments.
+        // Each kept batch holds its voter's first vote for at least one payment.
         "vote batches" => members * voted,
         "evidence" => state.accusable().len(),
         // During recovery (D-18): messages from the log, and those received since.
         "proposals" | "own block votes" => 2 * rounds,
         "proofs of prevotes" => rounds + 1,
-        // The own one, and one of each for each proposal.
+        // Our own seal, plus one per validator and proposal.
         "seals" => 1 + members * 2 * rounds,
         _ => 1,
     }

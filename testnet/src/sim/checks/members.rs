@@ -1,4 +1,4 @@
-//! Who votes when: sets follow bonds (`SPEC.md` E-6).
+//! Checks that validator sets follow the bonds (`SPEC.md` E-6).
 
 use super::{Checked, Checks};
 use crate::sim::report::Invariant;
@@ -13,9 +13,9 @@ use timecoin_protocol::validator::{Epoch, ValidatorSet};
 #[derive(Debug)]
 struct Member {
     planned: BondMove,
-    /// In the block of which epoch it was.
+    /// Epoch of the block that changed the bond.
     moved: Option<Epoch>,
-    /// Whether a set was seen that follows from it.
+    /// Whether a validator set reflecting the change was seen.
     seen: bool,
 }
 
@@ -23,7 +23,7 @@ struct Member {
 #[derive(Debug, Default)]
 pub(super) struct Members {
     members: Vec<Member>,
-    /// The sets of the epochs, as blocks made them.
+    /// The validator set of each epoch.
     sets: BTreeMap<Epoch, Vec<PublicKey>>,
 }
 
@@ -33,7 +33,7 @@ impl Members {
         Self { members: members.collect(), sets: BTreeMap::new() }
     }
 
-    /// Takes note of bonds that are made or withdrawn in a block.
+    /// Records bonds that are made or withdrawn in a block.
     pub fn note_moves(&mut self, block: &CommittedBlock) {
         let epoch = block.block.header.epoch;
         for transaction in &block.block.transactions {
@@ -45,14 +45,14 @@ impl Members {
         }
     }
 
-    /// Who has not joined or left yet, if anybody.
+    /// Describes a validator that has yet to join or leave, if any.
     pub fn missing(&self) -> Option<String> {
         let missing = self.members.iter().find(|member| !member.seen)?;
         Some(format!("no set shows that {} {}", missing.planned.validator, verb(missing.planned)))
     }
 
-    /// What is wrong with the set of an epoch, if anything (E-6): who bonds in epoch e votes from e + 2 on, and
-    /// who withdraws votes to the end of e + 1.
+    /// Checks an epoch's set (E-6). A bond made in epoch e votes from e + 2, and one withdrawn in e
+    /// votes until the end of e + 1.
     fn judge(&mut self, epoch: Epoch, set: &ValidatorSet) -> Checked {
         let keys: Vec<PublicKey> = set.members().iter().map(|member| member.key).collect();
         for member in &mut self.members {
@@ -74,7 +74,7 @@ const fn verb(planned: BondMove) -> &'static str {
 }
 
 impl Checks {
-    /// A node applied a block: the validators of the next height.
+    /// Checks the validator set after a node applied a block.
     pub(super) fn validators_after(&mut self, block: &CommittedBlock, state: &ChainState) -> Checked {
         self.report.check(Invariant::Members);
         let signers = block.commit.signatures.iter().map(|entry| usize::from(entry.validator));

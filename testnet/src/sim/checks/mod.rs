@@ -1,4 +1,4 @@
-//! What must hold after every step, and at the end.
+//! Invariants checked after every step and at the end of a run.
 
 mod evidence;
 mod log;
@@ -29,7 +29,7 @@ use votes::Said;
 pub(super) struct Checks {
     seed: u64,
     reward: u64,
-    /// Supply after each block, and how much of it is rewards that are due, in units.
+    /// Supply and unpaid rewards after each block, in units.
     money: BTreeMap<Height, (u64, u64)>,
     bodies: BTreeMap<Txid, Arc<Transaction>>,
     winners: BTreeMap<OutPoint, Txid>,
@@ -41,15 +41,15 @@ pub(super) struct Checks {
     marks: BTreeMap<usize, Marks>,
     /// The last block that each node is known to have.
     told: BTreeMap<usize, Height>,
-    /// On which nodes it is in a block.
+    /// The nodes that have each transaction in a block.
     committed: BTreeMap<Txid, BTreeSet<usize>>,
     submitted_at: BTreeMap<Txid, Time>,
-    /// When the last block was decided, or faults ended; none before that.
+    /// Time of the last block or the end of the faults. `None` while faults last.
     quiet_since: Option<Time>,
     pub report: Report,
 }
 
-/// What is violated, if anything.
+/// The result of a check, with a description of any violation.
 pub(super) type Checked = Result<(), String>;
 
 impl Checks {
@@ -85,8 +85,8 @@ impl Checks {
         }
     }
 
-    /// Returns whether a payment has ended: an input of it, or of a payment that it rests on, is spent for
-    /// good by it or by another one.
+    /// Returns whether a payment is settled: one of its inputs is irreversibly spent, or an
+    /// ancestor has lost a conflict.
     pub fn has_ended(&self, transaction: &Transaction) -> bool {
         transaction.body.outpoints().any(|input| {
             let lost = |parent: &Arc<Transaction>| {
@@ -98,7 +98,7 @@ impl Checks {
         })
     }
 
-    /// Two final or committed transactions never spend one output, anywhere, ever.
+    /// Checks that no two final or committed transactions ever spend the same output, on any node.
     fn won(&mut self, node: usize, txid: Txid) -> Checked {
         self.finals.insert(txid);
         let Some(body) = self.bodies.get(&txid) else { return Ok(()) };
@@ -112,12 +112,12 @@ impl Checks {
         Ok(())
     }
 
-    /// Faults are over: from now on only liars can keep the network from making blocks.
+    /// Records the end of the faults. From now on, only liars can delay blocks.
     pub fn healed(&mut self, now: Time) {
         self.quiet_since = Some(now);
     }
 
-    /// A node has a block of this height.
+    /// Records that a node has reached this height.
     fn note_pace(&mut self, height: Height, now: Time) {
         if height.0 > self.report.blocks
             && let Some(since) = &mut self.quiet_since
@@ -128,7 +128,7 @@ impl Checks {
         }
     }
 
-    /// Judges news of an honest node.
+    /// Checks an event from an honest node.
     pub fn event(&mut self, node: usize, event: &Event, now: Time) -> Checked {
         match event {
             Event::Status { txid, status, .. } => self.status(node, *txid, status, now),
@@ -150,15 +150,15 @@ impl Checks {
         }
     }
 
-    /// A block makes at most its reward, what burns is lost (L-12), and the supply follows what the block did to outputs and
-    /// rewards due (B-6).
+    /// Checks that a block mints at most its reward, and that the supply matches the outputs,
+    /// unpaid rewards (B-6) and burned amounts (L-12).
     fn supply(&mut self, delta: &BlockDelta) -> Checked {
         let sum =
             |entries: &[(OutPoint, Utxo)]| -> u64 { entries.iter().map(|(_, utxo)| utxo.output.amount.units()).sum() };
         let height = delta.state.height;
         let (supply, due) = (delta.state.supply.units(), delta.state.rewards_due().units());
         let is_first = self.money.insert(height, (supply, due)).is_none();
-        // Nobody tells of a block if all who had it died first.
+        // A block has no event if all nodes that had it crashed first.
         let below = Height(height.0.saturating_sub(1));
         let Some((supply_before, due_before)) = self.money.get(&below).copied() else { return Ok(()) };
         self.report.check(Invariant::Supply);
@@ -173,7 +173,7 @@ impl Checks {
         Ok(())
     }
 
-    /// A node holds this block.
+    /// Checks a block that a node holds.
     fn has_block(&mut self, node: usize, block: &CommittedBlock) -> Checked {
         let (height, hash) = (block.block.header.height, block.commit.block);
         self.report.check(Invariant::Agreement);
@@ -224,8 +224,8 @@ impl Checks {
         }
     }
 
-    /// After the network healed, everything has ended, the same everywhere: a block settles a double spend on which the
-    /// votes are split (B-11).
+    /// Checks that, after healing, all payments have the same final status on every node. Blocks
+    /// settle split votes (B-11).
     pub fn settled(&self, workload: &Workload, honest: usize) -> Checked {
         let everywhere = |txid: &Txid| self.committed.get(txid).is_some_and(|nodes| nodes.len() >= honest);
         for txid in &workload.lone {
@@ -255,7 +255,7 @@ impl Checks {
         Ok(())
     }
 
-    /// Blocks that a node has and did not tell of, because it died in between.
+    /// Checks blocks that a node stored but crashed before reporting.
     pub fn catch_up(&mut self, index: usize, node: &Node) -> Checked {
         let told = self.told.get(&index).copied().unwrap_or_default();
         for height in (told.next().0..=node.height().0).map(Height) {
@@ -269,7 +269,7 @@ impl Checks {
     }
 }
 
-/// Returns the units that have to burn in a block: a tenth of the bonds that it releases of validators that had lost their vote.
+/// Returns the units that a block must burn: a tenth of the offenders' bonds that it releases.
 fn burned(delta: &BlockDelta) -> u64 {
     let had_lost =
         |validator| delta.state.offenders.get(validator).is_some_and(|offender| offender.height < delta.state.height);

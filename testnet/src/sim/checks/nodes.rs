@@ -1,4 +1,4 @@
-//! What must hold of each honest node by itself: it never goes back, and stays within its bounds.
+//! Per-node invariants: an honest node never regresses and stays within its limits.
 
 use super::{Checked, Checks};
 use crate::sim::node::Node;
@@ -10,28 +10,29 @@ use timecoin_node::bounds::{
 };
 use timecoin_protocol::validator::{Epoch, Height};
 
-/// How far a node has come.
+/// The high-water marks of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Marks {
     height: Height,
     epoch: Epoch,
-    /// Of the height in progress, in the life of the process with this number.
+    /// Process number, and its round at the current height.
     round: (u64, u32),
 }
 
 impl Checks {
-    /// A node was set back: it begins anew with what it has.
+    /// Resets a node's marks after a rollback.
     pub fn set_back(&mut self, index: usize) {
         self.marks.remove(&index);
     }
 
-    /// So was its vote history: it may remember less than it said, and still must not contradict what those heard of whom it must
-    /// ask one (D-18). `is_missed` says whether it may ask enough others without any of these.
+    /// Records a rollback of the vote history. The node must still not contradict anything that
+    /// recovery is certain to find (D-18). `is_missed` returns whether a recovery quorum can avoid
+    /// all the given nodes.
     pub fn history_set_back(&mut self, index: usize, backup: usize, is_missed: impl Fn(&BTreeSet<usize>) -> bool) {
         self.said.set_back(index, backup, is_missed);
     }
 
-    /// After each turn of a node, and after each start.
+    /// Checks a node after each turn and each start.
     pub fn stands(&mut self, index: usize, node: &Node) -> Checked {
         let Some(engine) = node.engine() else { return Ok(()) };
         self.report.check(Invariant::NeverBack);
@@ -51,7 +52,7 @@ impl Checks {
     }
 }
 
-/// What a node has more of than it may, if anything.
+/// Describes a limit that the node exceeds, if any.
 fn exceeded(node: &Node) -> Option<String> {
     let engine = node.engine()?;
     if let Some(kept) = engine.kept().find(|kept| !kept.fits()) {
@@ -60,15 +61,16 @@ fn exceeded(node: &Node) -> Option<String> {
     let (layers, rows) = engine.ledger().above_checkpoint();
     let (log_bytes, log_blocks) = node.since_compaction();
     let requests = engine.requests_on_the_way();
-    // A checkpoint that is due is made before the turn ends (D-10): no thread here is behind with it. What is live (D-4)
-    // is checked when the log is compacted; this is what may come on top of it.
+    // Checkpoints run inline here, so none is ever overdue (D-10). Live records are checked at
+    // compaction (D-4); this bounds the growth in between.
     let is_within = layers < CHECKPOINT_LAYERS
         && rows < CHECKPOINT_ROWS
         && log_bytes < COMPACT_BYTES
         && log_blocks < COMPACT_BLOCKS
         && node.blocks_cached() <= BLOCKS_CACHED_MAX
         && node.inbox.len() <= DRIVER_INPUTS_MAX
-        // N-14; as many again may be in what a turn gave out and the disk is not done with.
+        // Allow twice the request limit (N-14), since a turn's requests may still be waiting for
+        // the disk.
         && requests <= 2 * node.peers.max(1) * REQUESTS_PER_PEER_MAX;
     (!is_within).then(|| {
         format!(

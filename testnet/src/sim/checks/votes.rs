@@ -1,4 +1,4 @@
-//! What honest validators may say: nothing that contradicts what they said before, crashes or not.
+//! Checks that honest validators never contradict themselves, even across crashes.
 
 use super::{Checked, Checks};
 use crate::sim::node::History;
@@ -11,22 +11,23 @@ use timecoin_protocol::transaction::OutPoint;
 use timecoin_protocol::validator::{Epoch, Height, Round};
 use timecoin_protocol::wire::Vote;
 
-/// What has left honest nodes.
+/// The signed messages that honest nodes have sent.
 #[derive(Debug, Default)]
 pub(super) struct Said {
     spends: BTreeMap<(usize, Epoch, Phase, OutPoint), Txid>,
     seals: BTreeMap<(usize, Epoch), Vec<Txid>>,
     block_votes: BTreeMap<(usize, Height, Round, BlockPhase), Option<BlockHash>>,
     proposals: BTreeMap<(usize, Height, Round), BlockHash>,
-    /// Who heard it.
+    /// The nodes that received each statement.
     hearers: BTreeMap<(usize, Word), BTreeSet<usize>>,
-    /// Statements that a node made before it was set back, and could not learn of afterwards (D-18). Contradicting one is no fault of it (D-19).
+    /// Statements from before a rollback that recovery may miss (D-18). Contradicting them is
+    /// excused (D-19).
     unlearned: BTreeSet<(usize, Word)>,
     /// Position of each statement in the order in which they were first made.
     order: BTreeMap<(usize, Word), usize>,
 }
 
-/// One thing that a node said.
+/// One signed statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Word {
     Spend(Epoch, Phase, OutPoint),
@@ -36,7 +37,8 @@ enum Word {
 }
 
 impl Said {
-    /// A node is set back. Where it may ask enough others of whom none heard what it said, it cannot know that it said it (D-18).
+    /// Records a rollback, excusing the statements that a recovery quorum may not have
+    /// heard (D-18).
     pub fn set_back(&mut self, node: usize, backup: usize, is_missed: impl Fn(&BTreeSet<usize>) -> bool) {
         // Statements from before the backup are in it, and are never excused.
         let is_forgotten = |said: &(usize, Word)| said.0 == node && self.order.get(said) >= Some(&backup);
@@ -54,7 +56,7 @@ impl Said {
         }
     }
 
-    /// Returns whether a node had no chance to know that it contradicts itself.
+    /// Returns whether a node could not have known that it was contradicting itself.
     pub fn is_excused(&self, node: usize, evidence: &Evidence) -> bool {
         let words: Vec<Word> = match evidence {
             Evidence::BlockVotes(votes) => vec![Word::Vote(votes.height, votes.round, votes.phase)],
@@ -88,7 +90,7 @@ impl Checks {
         self.said.order.len()
     }
 
-    /// A node hears a vote of another one.
+    /// Records that `hearer` received a vote from `node`.
     pub fn vote_heard(&mut self, (node, hearer): (usize, usize), vote: &Vote) {
         match vote {
             Vote::Finality(batch) => {
@@ -105,13 +107,13 @@ impl Checks {
         }
     }
 
-    /// A node hears a proposal of another one.
+    /// Records that `hearer` received a proposal from `node`.
     pub fn proposal_heard(&mut self, (node, hearer): (usize, usize), proposal: &Proposal) {
         self.said.heard(node, Word::Proposal(proposal.block.header.height, proposal.round), hearer);
     }
 
-    /// An honest node never prepares, nor commits, two spends of one output in an epoch, and casts no
-    /// such vote after its seal.
+    /// Checks that an honest node never votes for two spends of an output in one phase and epoch,
+    /// or after its seal.
     pub fn vote_batch(&mut self, node: usize, batch: &VoteBatch) -> Checked {
         self.report.check(Invariant::OneSpend);
         if self.said.seals.contains_key(&(node, batch.epoch)) {
@@ -132,7 +134,7 @@ impl Checks {
         Ok(())
     }
 
-    /// It signs one seal in an epoch.
+    /// Checks that a node signs only one seal per epoch.
     pub fn seal(&mut self, node: usize, seal: &Seal) -> Checked {
         self.report.check(Invariant::OneSeal);
         let before = self.said.seals.insert((node, seal.epoch), seal.txids.clone());
@@ -144,7 +146,7 @@ impl Checks {
         }
     }
 
-    /// Nor does it vote twice in one round and phase.
+    /// Checks that a node votes only once per round and phase.
     pub fn block_vote(&mut self, node: usize, vote: &BlockVote) -> Checked {
         self.report.check(Invariant::OneVote);
         let key = (node, vote.height, vote.round, vote.phase);
@@ -153,7 +155,7 @@ impl Checks {
         if before == vote.block { Ok(()) } else { Err(format!("node {node} voted twice: {vote:?} after {before:?}")) }
     }
 
-    /// Nor propose two blocks in one round.
+    /// Checks that a node proposes only one block per round.
     pub fn proposal(&mut self, node: usize, proposal: &Proposal) -> Checked {
         self.report.check(Invariant::OneVote);
         let (height, hash) = (proposal.block.header.height, proposal.block.header.hash());
@@ -165,8 +167,8 @@ impl Checks {
         Err(format!("node {node} proposed {hash} after {before} at {height}, round {}", proposal.round))
     }
 
-    /// What a node said is among what its journal gives back: locks of what it prepared, unless a
-    /// block decided about them, and its votes for the height in progress (D-4, D-5).
+    /// Checks that the journal restores a node's unsettled locks and its votes for the current
+    /// height (D-4, D-5).
     pub fn remembers(&mut self, node: usize, history: &History) -> Checked {
         let kind = (node, history.epoch, Phase::Prepare);
         let prepared = self.said.spends.range((kind.0, kind.1, kind.2, OutPoint { txid: Txid([0; 32]), index: 0 })..);

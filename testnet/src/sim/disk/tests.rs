@@ -1,4 +1,4 @@
-//! The disk loses what it may lose, and nothing else.
+//! Tests that the disk loses only unsynced writes.
 
 use super::*;
 
@@ -36,7 +36,7 @@ fn a_killed_process_loses_nothing_that_it_wrote() {
 #[test]
 fn an_unsynced_write_may_be_torn_at_any_byte() {
     let (disk, _) = written();
-    disk.recover(Loss::Torn, |limit| limit.min(3) - 1); // Torn, and after 2 of its 3 bytes.
+    disk.recover(Loss::Torn, |limit| limit.min(3) - 1); // torn after 2 of 3 bytes
     assert_eq!(read(&disk.files().journal), b"aXYd");
 }
 

@@ -1,4 +1,4 @@
-//! One UTXO set for all nodes: genesis, and on top of it the blocks that each node has.
+//! A UTXO set shared by all nodes: genesis, plus one layer for each block that a node has.
 
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
@@ -20,7 +20,7 @@ struct Layer {
     txids: HashSet<Txid>,
 }
 
-/// What all nodes share: genesis, and each block's effect once.
+/// The genesis outputs and block layers, stored once for all nodes.
 #[derive(Debug, Default)]
 struct Shared {
     genesis: HashMap<OutPoint, Utxo>,

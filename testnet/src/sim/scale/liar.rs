@@ -1,5 +1,5 @@
-//! A validator that lies: it speaks against every payment it is asked about, and votes for both sides
-//! of a double spend. Its engine does the rest, so that it is believed.
+//! A lying validator. It opposes every payment in polls and votes for both sides of a double spend.
+//! Otherwise it runs a normal engine, to stay credible.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use timecoin_protocol::transaction::{OutPoint, Transaction};
 use timecoin_protocol::validator::Epoch;
 use timecoin_protocol::wire::{Answer, Opinion, Query, Vote};
 
-/// What a liar knows: who spends what.
+/// A liar's record of the spenders of each output.
 #[derive(Debug, Default)]
 pub(super) struct Liar {
     spends: BTreeMap<OutPoint, Vec<Txid>>,
@@ -18,7 +18,7 @@ pub(super) struct Liar {
 }
 
 impl Liar {
-    /// Takes note of a payment; votes for both sides, in both phases, once two spend one coin.
+    /// Records a payment. If it completes a double spend, votes for both sides in both phases.
     pub fn hear(
         &mut self,
         transaction: &Transaction,
@@ -46,8 +46,8 @@ impl Liar {
         votes
     }
 
-    /// Speaks for the other side of a double spend. Of other payments it says that they are invalid,
-    /// or that it prefers one that nobody else has ever seen.
+    /// Answers a query with the other side of each double spend. For other payments, claims that
+    /// they are invalid or prefers an invented one.
     pub fn answer(&self, query: &Query) -> Answer {
         let lie = |txid: &Txid| match self.rivals.get(txid) {
             Some(rival) => Opinion::Other(*rival),

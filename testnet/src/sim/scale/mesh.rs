@@ -1,30 +1,29 @@
-//! The mesh of one gossip topic, as gossipsub keeps it: when a message of each node reaches the
-//! others, and how many copies of it are sent.
+//! Models a topic's gossipsub mesh: arrival times and the number of copies sent.
 //!
-//! Delays of links do not change within a run, so the first copy takes the shortest way, and the ways
-//! of all messages of a node are the same. A node passes a message on to its mesh except to whom
-//! it has it from, and to those whose copy came while it was judging its own.
+//! Link delays are constant within a run, so all messages from a node follow the same shortest
+//! paths. A node forwards to its mesh peers, except the sender and any whose copy arrived during
+//! validation.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// Peers of a node in the mesh, as wished and at most (`mesh_n`, `mesh_n_high` of the node's settings).
+/// Target and maximum mesh degree (the node's `mesh_n` and `mesh_n_high`).
 const DEGREE: usize = 8;
 const DEGREE_MAX: usize = 12;
-/// From arrival to passing on: signature check, verdict and queues, in microseconds.
+/// Forwarding delay per hop (signature check, verdict and queues), in microseconds.
 const HOP_US: u64 = 1_000;
 
-/// Where a message of one node arrives when.
+/// The arrival times of one node's messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Reach {
-    /// Delay in milliseconds and node, in order of delay; without the origin.
+    /// Pairs of delay in milliseconds and node, sorted by delay. Excludes the origin.
     pub arrivals: Vec<(u32, u32)>,
-    /// Copies that are sent, by all nodes together.
+    /// Total number of copies sent.
     pub copies: u64,
 }
 
 impl Reach {
-    /// Returns the ways of messages that go to all other nodes and no further.
+    /// Returns the arrivals of a message sent directly to all other nodes.
     pub fn direct(origin: usize, nodes: usize, delay_us: &dyn Fn(usize, usize) -> u64) -> Self {
         let millis = |node: usize| u32::try_from(delay_us(origin, node).div_ceil(1_000)).unwrap_or(u32::MAX);
         let others = (0..nodes).filter(|node| *node != origin);
@@ -43,8 +42,8 @@ pub(super) struct Mesh {
 }
 
 impl Mesh {
-    /// A mesh at random. `forwards` says who passes messages on; `delay_us` is the delay of a link;
-    /// `below` draws a number below its argument.
+    /// Builds a random mesh. `forwards` marks the nodes that forward, `delay_us` is a link's delay,
+    /// and `below` draws a number below its argument.
     pub fn new(
         forwards: &[bool],
         delay_us: &dyn Fn(usize, usize) -> u64,
@@ -63,18 +62,18 @@ impl Mesh {
         Self { peers, reach }
     }
 
-    /// How messages of `origin` spread; nothing for one that sends none.
+    /// Returns the arrivals of messages from `origin`, or `None` if it sends none.
     pub fn reach(&self, origin: usize) -> Option<&Reach> {
         self.reach.get(origin)
     }
 
-    /// Number of peers of a node in the mesh.
+    /// Returns the number of peers of a node in the mesh.
     pub fn degree(&self, node: usize) -> usize {
         self.peers.get(node).map_or(0, Vec::len)
     }
 }
 
-/// Each node links itself to others at random until it has as many as it wishes; none gets too many.
+/// Links each node to random others up to the target degree, never exceeding the maximum.
 fn links(nodes: usize, below: &mut dyn FnMut(usize) -> usize) -> Vec<Vec<usize>> {
     let mut peers: Vec<Vec<usize>> = vec![Vec::new(); nodes];
     let mut turns: Vec<usize> = (0..nodes).collect();
@@ -105,7 +104,8 @@ fn shuffle(items: &mut [usize], below: &mut dyn FnMut(usize) -> usize) {
     }
 }
 
-/// Shortest ways from `origin` through those who forward (Dijkstra), and the copies on all links.
+/// Computes the shortest paths from `origin` through forwarding nodes (Dijkstra), and counts the
+/// copies.
 fn spread(origin: usize, peers: &[Vec<usize>], forwards: &[bool], delay_us: &dyn Fn(usize, usize) -> u64) -> Reach {
     let mut arrival = vec![u64::MAX; peers.len()];
     let mut source = vec![usize::MAX; peers.len()];
@@ -181,7 +181,8 @@ mod tests {
         let delay = |a: usize, b: usize| if a + b == 2 { 30_000 } else { 10_000 };
         let reach = spread(0, &peers, &[true; 3], &delay);
         assert_eq!(reach.arrivals, [(10, 1), (21, 2)]);
-        // 0 to both; 1 to 2; 2 not back to 1, whom it has it from, but to 0, whose copy is on its way.
+        // 0 sends to both, and 1 to 2. Node 2 skips its sender 1, but sends to 0, whose copy has
+        // not arrived yet.
         assert_eq!(reach.copies, 4);
     }
 

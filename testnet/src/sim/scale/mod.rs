@@ -1,11 +1,12 @@
-//! Hundreds of validators: how fast payments become final, and what that costs in messages.
+//! Simulates hundreds of validators to measure finality time and traffic.
 //!
-//! Every honest validator is a real engine with a real key; time and network are simulated, the disk
-//! is left out. Signatures are made but not checked again by each receiver: the simulation delivers
-//! only what was signed. Payments and proposals take the shortest ways through a mesh as gossipsub keeps it
-//! (`mesh`), with the delays of [`super::regions`]; votes go from each validator to all others. Every copy counts. Other parts: `validator`
-//! (an engine with its inbox), `ledger` (what all nodes share of the UTXO set), `payments`, `liar`, `traffic`
-//! (what is counted), `network` (what leaves an engine), `world` (the clock) and `report`.
+//! Each honest validator is a real engine with a real key. Time and the network are simulated, and
+//! there is no disk. Receivers skip signature checks, since only signed messages are delivered.
+//! Payments and proposals follow the shortest paths through a gossipsub `mesh`, with the delays of
+//! [`super::regions`]. Votes go directly to all validators. Every copy is counted.
+//!
+//! The other parts are `validator` (an engine and its inbox), `ledger` (the shared UTXO set),
+//! `payments`, `liar`, `traffic` (counters), `network`, `world` (the clock) and `report`.
 
 mod ledger;
 mod liar;
@@ -28,34 +29,34 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::{GenesisError, Unavailable};
 use timecoin_protocol::validator::Height;
 
-/// Numbers of validators of a series: about half a power of ten apart.
+/// Validator counts of a series, about half a power of ten apart.
 pub const SERIES: [usize; 6] = [4, 10, 32, 100, 316, 1_000];
 
-/// What a run is made of.
+/// The parameters of a run.
 #[derive(Clone, Debug, PartialEq, serde::Serialize)]
 pub struct Shape {
     /// Number of validators, of equal weight.
     pub validators: usize,
-    /// Number of regions that they are in, in turn.
+    /// Number of regions, assigned round-robin.
     pub regions: usize,
-    /// Share of validators that are silent (one half of them) or lie (the other half).
+    /// Share of Byzantine validators, of which half are silent and half lie.
     pub byzantine: f64,
     /// Payments per second.
     pub rate: u32,
-    /// How long payments are made, in seconds.
+    /// Duration of the load, in seconds.
     pub seconds: u32,
-    /// Source of all chance.
+    /// The random seed.
     pub seed: u64,
 }
 
 impl Shape {
-    /// Number of payments.
+    /// Returns the number of payments.
     #[must_use]
     pub const fn payments(&self) -> usize {
         self.rate as usize * self.seconds as usize
     }
 
-    /// Number of Byzantine validators: the share, rounded down.
+    /// Returns the number of Byzantine validators: the share, rounded down.
     #[must_use]
     pub fn byzantine_count(&self) -> usize {
         // The share is between 0 and 1/3, the product below 1,024.
@@ -63,13 +64,13 @@ impl Shape {
     }
 }
 
-/// Why a run has no result.
+/// An error from a scale run.
 #[derive(Debug, thiserror::Error)]
 pub enum ScaleError {
-    /// More validators than an epoch has, or none.
+    /// The number of validators is zero or too large.
     #[error("--validators is a number from 1 to {VALIDATORS_MAX}")]
     Validators,
-    /// A third or more is Byzantine: nothing is promised then.
+    /// A third or more is Byzantine, which voids all guarantees.
     #[error("--byzantine is a share from 0 to just below 1/3")]
     Byzantine,
     /// Nothing to measure.
@@ -93,11 +94,11 @@ pub enum ScaleError {
     /// Liveness is broken.
     #[error("{missing} of {wanted} payments are not final at all honest validators {seconds} s after the last one")]
     NotFinal {
-        /// Pairs of payment and validator that lack.
+        /// Number of (payment, validator) pairs that are not final.
         missing: usize,
-        /// All pairs.
+        /// Total number of pairs.
         wanted: usize,
-        /// How long was waited.
+        /// Time waited, in seconds.
         seconds: u64,
     },
 }
@@ -105,7 +106,7 @@ pub enum ScaleError {
 /// Runs one simulation.
 ///
 /// # Errors
-/// [`ScaleError`]: the shape makes no sense, or something that must hold does not.
+/// [`ScaleError`]: the parameters are invalid, or an invariant is violated.
 pub fn run(shape: &Shape) -> Result<Outcome, ScaleError> {
     if !(1..=VALIDATORS_MAX).contains(&shape.validators) {
         return Err(ScaleError::Validators);

@@ -1,4 +1,4 @@
-//! The network: what leaves an engine, what it costs, and when it arrives where.
+//! Delivers the engines' messages and counts their traffic.
 
 use super::super::regions::{Region, Regions};
 use super::ScaleError;
@@ -16,20 +16,21 @@ use timecoin_protocol::keys::Verified;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::wire::{Request, RequestKind, Response, Topic, Vote};
 
-/// From a turn to its messages on the wire: signing and the disk, in milliseconds.
+/// Delay from a turn to sending, for signing and the disk, in milliseconds.
 const TURN_MS: u64 = 1;
-/// Time between two rounds of offers, and for how many of them a message is offered (the node's settings of
-/// gossipsub).
+/// The node's gossipsub settings: the heartbeat interval, and the number of heartbeats for which a
+/// message is advertised.
 pub(super) const HEARTBEAT_MS: u64 = 700;
 const OFFERED_HEARTBEATS: usize = 4;
-/// Peers outside of the mesh that get an offer (`gossip_lazy`).
+/// Number of peers outside the mesh that get an IHAVE (`gossip_lazy`).
 const OFFER_PEERS: usize = 6;
-/// Most ids in one offer.
+/// Maximum number of ids per IHAVE.
 const OFFER_IDS_MAX: u64 = 5_000;
-/// After this long a request without an answer has failed (N-14).
+/// Request timeout (N-14).
 const REQUEST_TIMEOUT_MS: u64 = 10_000;
 
-/// A gossip message. Payments and proposals are forwarded; votes go to everybody from whoever cast them (N-36).
+/// A gossip message. Payments and proposals are forwarded, while votes go directly to all
+/// nodes (N-36).
 #[derive(Debug)]
 pub(super) enum Gossip {
     Payments(Vec<Arc<Transaction>>),
@@ -46,7 +47,7 @@ impl Gossip {
         }
     }
 
-    /// Returns the input of a node that it reaches.
+    /// Converts the message to an engine input.
     pub fn input(&self, from: usize) -> Input {
         let peer = PeerTag(from as u64);
         match self {
@@ -62,10 +63,10 @@ impl Gossip {
     }
 }
 
-/// Something that happens at a moment.
+/// A scheduled event.
 #[derive(Debug)]
 pub(super) enum Happening {
-    /// A gossip message reaches the nodes from number `next` of the list of its origin on.
+    /// A gossip message reaches more nodes, starting at index `next` of its origin's arrival list.
     Spread { from: usize, sent_ms: u64, next: usize, gossip: Rc<Gossip> },
     /// A request arrives.
     Asked { from: usize, to: usize, id: RequestId, request: Box<Request> },
@@ -73,18 +74,18 @@ pub(super) enum Happening {
     Answered { from: usize, to: usize, id: RequestId, response: Box<Response> },
     /// A request has failed.
     Failed { node: usize, id: RequestId },
-    /// A payment is handed in.
+    /// A payment is submitted.
     Submit(usize),
 }
 
-/// The network and what is on its way.
+/// The network and its messages in flight.
 #[derive(Debug)]
 pub(super) struct Network {
     places: Vec<Region>,
     regions: Regions,
-    /// Of the topics whose messages are forwarded.
+    /// The mesh of each forwarded topic.
     meshes: BTreeMap<Topic, Mesh>,
-    /// Ways from each node to all others.
+    /// Direct routes from each node to all others.
     direct: Vec<Reach>,
     pending: BTreeMap<u64, Vec<Happening>>,
     /// Messages of each topic that were published in the latest heartbeats.
@@ -101,7 +102,7 @@ impl Network {
         let places: Vec<Region> = (0..nodes).map(|node| regions.of_node(node, regions_used)).collect();
         let forwards: Vec<bool> = silent.iter().map(|silent| !silent).collect();
         let salt = rng.next_u64();
-        // The jitter of a link is the same in both directions of a run, and for all its messages.
+        // A link's jitter is symmetric and constant for the whole run.
         let delay = |from: usize, to: usize| {
             let link = crate::sim::chance::mix(salt, (from.min(to) * nodes + from.max(to)) as u64);
             regions.one_way_us(places[from], places[to], link)
@@ -115,7 +116,7 @@ impl Network {
         Ok(Self { places, regions, meshes, direct, pending, published, silent, traffic, rng })
     }
 
-    /// What happens at a moment.
+    /// Takes the events due at `now_ms`.
     pub fn due(&mut self, now_ms: u64) -> Option<Vec<Happening>> {
         self.pending.first_entry().filter(|first| *first.key() <= now_ms).map(|first| first.remove())
     }
@@ -124,19 +125,19 @@ impl Network {
         self.pending.entry(ms).or_default().push(happening);
     }
 
-    /// A node other than `node`, by chance.
+    /// Returns a random node other than `node`.
     pub fn anybody_but(&mut self, node: usize) -> usize {
         let other = below(&mut self.rng, self.places.len().saturating_sub(1).max(1));
         if other >= node { other + 1 } else { other }
     }
 
-    /// One way between two nodes, in whole milliseconds.
+    /// Returns the one-way delay between two nodes, in whole milliseconds.
     fn delay_ms(&mut self, from: usize, to: usize) -> u64 {
         let chance = self.rng.next_u64();
         self.regions.one_way_us(self.places[from], self.places[to], chance).div_ceil(1_000)
     }
 
-    /// Returns the ways of a message.
+    /// Returns the arrival times of a message.
     fn reach(&self, from: usize, topic: Topic) -> Option<&Reach> {
         self.meshes.get(&topic).map_or_else(|| self.direct.get(from), |mesh| mesh.reach(from))
     }
@@ -163,7 +164,7 @@ impl Network {
         }
     }
 
-    /// Returns the nodes that a message reaches by now; what is left of it stays on its way.
+    /// Returns the nodes that a message has reached by now, and reschedules the rest.
     pub fn reached(&mut self, spread: (usize, u64, usize, Rc<Gossip>), now_ms: u64) -> Vec<usize> {
         let (from, sent_ms, next, gossip) = spread;
         let Some(reach) = self.reach(from, gossip.topic()) else { return Vec::new() };
@@ -177,7 +178,7 @@ impl Network {
         nodes
     }
 
-    /// Sends a request, if there is somebody to take it.
+    /// Sends a request, if it has a recipient.
     pub fn request(&mut self, (from, to): (usize, Option<usize>), id: RequestId, request: Request, now_ms: u64) {
         let kind = Kind::of(request.kind());
         let Some(to) = to.filter(|to| *to != from) else {
@@ -204,7 +205,7 @@ impl Network {
         self.at(at, Happening::Answered { from, to, id, response: Box::new(response) });
     }
 
-    /// Everybody offers what came lately to some peers outside of the mesh; votes are not offered.
+    /// Counts the IHAVE messages of one heartbeat. Votes are not advertised.
     pub fn heartbeat(&mut self) {
         let nodes = self.places.len();
         for (topic, mesh) in &self.meshes {
@@ -225,7 +226,7 @@ impl Network {
     }
 }
 
-/// A number below `limit`, by chance.
+/// Returns a random number below `limit`.
 pub(super) fn below(rng: &mut ChaCha12Rng, limit: usize) -> usize {
     usize::try_from(rng.next_u64() % (limit.max(1) as u64)).unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! The payments of a run: one coin each, at even distances in time; now and then a double spend.
+//! The payments of a run: evenly spaced, one coin each, with occasional double spends.
 
 use super::super::workload::pay;
 use timecoin_protocol::genesis::Genesis;
@@ -6,10 +6,10 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_testkit::{genesis_output, key};
 
-/// One payment of so many is a double spend, if there are Byzantine validators.
+/// One in this many payments is a double spend, if there are Byzantine validators.
 const DOUBLE_SPEND_EVERY: usize = 20;
 
-/// A payment and where it is handed in when.
+/// A payment, with the time and node of its submission.
 #[derive(Clone, Debug)]
 pub(super) struct Submission {
     /// Milliseconds after the first payment.
@@ -17,12 +17,12 @@ pub(super) struct Submission {
     pub node: usize,
     pub transaction: Transaction,
     pub txid: Txid,
-    /// The other payment of the same coin, if there is one: position in the list.
+    /// Index of the conflicting payment, if any.
     pub rival: Option<usize>,
 }
 
-/// Draws the payments. Payment number i spends genesis output `validators + i`, which key i of domain
-/// 2 owns. Both sides of a double spend are handed in at once, at two nodes.
+/// Draws the payments. Payment number i spends genesis output `validators + i`, which key i of
+/// domain 2 owns. Both sides of a double spend are submitted at once, at two nodes.
 pub(super) fn draw(
     genesis: &Genesis,
     validators: usize,

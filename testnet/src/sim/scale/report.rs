@@ -1,4 +1,4 @@
-//! What a run found: times to finality, and what each payment cost each node.
+//! The results of a run: finality times, and traffic per payment and node.
 
 use super::Shape;
 use super::traffic::{Kind, Traffic};
@@ -9,16 +9,16 @@ use comfy_table::{CellAlignment, Table};
 /// Some percentiles of a list of times, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Percentiles {
-    /// Half of them are not above it.
+    /// Median.
     pub p50: u32,
-    /// 95 of 100.
+    /// 95th percentile.
     pub p95: u32,
-    /// All.
+    /// Maximum.
     pub max: u32,
 }
 
 impl Percentiles {
-    /// Of a list of times; zeros if it is empty.
+    /// Computes the percentiles of `times`, or zeros if it is empty.
     #[must_use]
     pub fn of(mut times: Vec<u32>) -> Self {
         times.sort_unstable();
@@ -28,51 +28,51 @@ impl Percentiles {
     }
 }
 
-/// How long payments without a rival took from being handed in, over all honest validators.
+/// Times from submission to each stage, for uncontested payments at all honest validators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Stages {
-    /// Until a validator had the payment.
+    /// Time until a validator had the payment.
     pub known: Percentiles,
-    /// Until it voted Prepare.
+    /// Time until a validator voted Prepare.
     pub voted: Percentiles,
-    /// Until it had the prepare certificate.
+    /// Time until a validator had the prepare certificate.
     pub prepared: Percentiles,
-    /// Until it had the finality certificate.
+    /// Time until a validator had the finality certificate.
     pub finalized: Percentiles,
 }
 
 /// The result of a run.
 #[derive(Clone, Debug, PartialEq, serde::Serialize)]
 pub struct Outcome {
-    /// What was run.
+    /// The run's parameters.
     pub shape: Shape,
-    /// Byzantine validators that were silent, and those that lied.
+    /// Number of silent validators.
     pub silent: usize,
-    /// See `silent`.
+    /// Number of lying validators.
     pub lying: usize,
-    /// Payments that were handed in, both sides of double spends included.
+    /// Payments submitted, counting both sides of double spends.
     pub payments: usize,
-    /// Double spends, and how many of them have a winner at all honest validators.
+    /// Number of double spends.
     pub double_spends: usize,
-    /// See `double_spends`.
+    /// Double spends with a winner at all honest validators.
     pub double_spends_settled: usize,
-    /// Finality at the node where the payment was handed in: what its sender sees, in milliseconds.
+    /// Finality time at the submitting node, as the sender sees it, in milliseconds.
     pub finality: Percentiles,
     /// Every stage at all honest validators.
     pub stages: Stages,
-    /// Pairs of payment and validator that a block settled, not sampling.
+    /// Number of (payment, validator) pairs settled by a block instead of votes.
     pub by_block: usize,
     /// Decided blocks.
     pub blocks: u64,
     /// Length of the run from the first payment on, in milliseconds of simulated time.
     pub length_ms: u64,
-    /// Everything that was sent in this time.
+    /// All traffic of the run.
     pub traffic: Traffic,
 }
 
 impl Outcome {
-    /// Messages and bytes of one kind (all, if none is named) that a node sends for each payment; as many
-    /// are received.
+    /// Returns the messages and bytes that a node sends per payment, for one kind or all. It
+    /// receives the same amount.
     #[must_use]
     pub fn each(&self, kind: Option<Kind>) -> (f64, f64) {
         let sum = kind.map_or_else(|| self.traffic.total(), |kind| self.traffic.of(kind));
@@ -80,19 +80,19 @@ impl Outcome {
         (sum.messages as f64 / shares, sum.bytes as f64 / shares)
     }
 
-    /// Share of the bytes of votes that are ids of payments.
+    /// Returns the share of vote bytes taken by txids.
     #[must_use]
     pub fn id_share(&self) -> f64 {
         self.traffic.vote_id_bytes as f64 / self.traffic.of(Kind::Votes).bytes.max(1) as f64
     }
 
-    /// Votes in a batch, on average.
+    /// Returns the mean number of votes per batch.
     #[must_use]
     pub fn votes_in_batch(&self) -> f64 {
         self.traffic.votes as f64 / self.traffic.vote_batches.max(1) as f64
     }
 
-    /// Votes of all kinds in a copy of a bundle, on average.
+    /// Returns the mean number of votes per bundle.
     #[must_use]
     pub fn votes_in_bundle(&self) -> f64 {
         self.traffic.bundle_votes as f64 / self.traffic.bundles.max(1) as f64
@@ -130,7 +130,7 @@ pub fn svg(outcomes: &[Outcome]) -> String {
     plot::svg(&[panel("final after, in ms", finality), panel("bytes for each payment and node", bytes)])
 }
 
-/// Returns the tables of a series: finality; messages; bytes.
+/// Returns a series' tables of finality, messages and bytes.
 #[must_use]
 pub fn table(outcomes: &[Outcome]) -> String {
     let finality = rows(

@@ -1,40 +1,41 @@
-//! What is counted: every message that is sent, and its bytes with the framing of libp2p.
+//! Counts all messages sent and their bytes, including libp2p framing.
 
 use timecoin_protocol::codec::encoded_len;
 use timecoin_protocol::wire::{RequestKind, Topic, Vote};
 
-/// Bytes of `/timecoin/3/<genesis hash>/`, with which all protocols begin, and all topics but that of votes (N-1).
+/// Length of `/timecoin/3/<genesis hash>/`, the prefix of all protocols and of all topics except
+/// votes (N-1).
 const NAME_PREFIX_BYTES: u64 = 77;
-/// Around a gossip message: three protobuf fields and lengths, a yamux header, a noise frame.
+/// Overhead of a gossip message: three protobuf fields and lengths, a yamux header, a noise frame.
 const GOSSIP_FRAME_BYTES: u64 = 10 + 12 + 18;
-/// Around a request or a response: multistream-select's header, the length, three yamux headers (open or
-/// close, data, window), two noise frames.
+/// Overhead of a request or a response: multistream-select's header, the length, three yamux
+/// headers (open or close, data, window), two noise frames.
 const REQUEST_FRAME_BYTES: u64 = 20 + 2 + 4 + 36 + 36;
-/// The id of a payment.
+/// Size of a txid.
 const ID_BYTES: u64 = 32;
-/// An entry of an IHAVE (N-12), and what is around the list besides the topic.
+/// Size of an IHAVE entry (N-12), and of the list's framing without the topic.
 const IHAVE_ENTRY_BYTES: u64 = 22;
 
-/// What a message is about.
+/// A category of traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
     /// Payments in gossip.
     Payments,
-    /// Prepare and Commit votes, and messages with at least one of them.
+    /// Messages with at least one Prepare or Commit vote.
     Votes,
     /// Proposals, block votes and all other votes in gossip.
     Blocks,
     /// Queries and answers of sampling.
     Sampling,
-    /// Requests for what is missing and for the status, and their answers.
+    /// Requests for missing data and status, and their responses.
     Requests,
-    /// Offers of gossip to peers outside of the mesh (IHAVE).
+    /// Message ids advertised to peers outside the mesh (IHAVE).
     Offers,
 }
 
 impl Kind {
-    /// Returns where requests of this kind and their answers are counted.
+    /// Returns the category of a request kind and its responses.
     pub const fn of(request: RequestKind) -> Self {
         match request {
             RequestKind::Query => Self::Sampling,
@@ -52,7 +53,7 @@ impl Kind {
     pub const ALL: [Self; 6] =
         [Self::Payments, Self::Votes, Self::Blocks, Self::Sampling, Self::Requests, Self::Offers];
 
-    /// A word for it.
+    /// Returns the category's name.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -69,36 +70,36 @@ impl Kind {
 /// Messages and bytes that were sent, by all nodes together.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Sum {
-    /// Messages, copies counted each.
+    /// Number of messages, counting every copy.
     pub messages: u64,
-    /// Bytes, framing included, TCP and IP not.
+    /// Bytes, including libp2p framing but not TCP/IP headers.
     pub bytes: u64,
 }
 
-/// What was sent, by kind.
+/// Traffic by category.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Traffic {
     kinds: [Sum; 6],
-    /// Batches of votes that validators signed, and votes in them.
+    /// Number of vote batches signed.
     pub vote_batches: u64,
-    /// Votes in these.
+    /// Number of votes in all batches.
     pub votes: u64,
-    /// Of the bytes of votes, those of the ids of payments.
+    /// Vote bytes taken by txids.
     pub vote_id_bytes: u64,
-    /// Bundles of votes of all kinds that were published, and votes in them.
+    /// Number of vote bundles published.
     pub bundles: u64,
-    /// Votes in these.
+    /// Number of votes in all bundles.
     pub bundle_votes: u64,
 }
 
 impl Traffic {
-    /// What was sent of one kind.
+    /// Returns the traffic of one category.
     #[must_use]
     pub fn of(&self, kind: Kind) -> Sum {
         self.kinds.get(kind as usize).copied().unwrap_or_default()
     }
 
-    /// What was sent of all kinds.
+    /// Returns the total traffic.
     #[must_use]
     pub fn total(&self) -> Sum {
         self.kinds.iter().fold(Sum::default(), |sum, kind| Sum {
@@ -114,13 +115,13 @@ impl Traffic {
         }
     }
 
-    /// A gossip message of `bytes` bytes in so many copies.
+    /// Counts `copies` copies of a gossip message.
     pub(super) fn gossip(&mut self, kind: Kind, topic: Topic, bytes: u64, copies: u64) {
         self.add(kind, copies, bytes + GOSSIP_FRAME_BYTES + NAME_PREFIX_BYTES + topic.name().len() as u64);
     }
 
-    /// Counts the votes that a node publishes together, in so many copies. They are a message about payments if one is for a payment;
-    /// of the bytes each kind has its own, and the framing is the message's.
+    /// Counts `copies` copies of a bundle. The message and its framing count as payment votes if it
+    /// holds any; each vote's bytes count in its own category.
     pub(super) fn bundle(&mut self, votes: &[Vote], copies: u64) {
         let (mut batches, mut payments, mut bytes) = (0, 0, [0, 0]);
         for vote in votes {
@@ -149,12 +150,12 @@ impl Traffic {
         self.bundle_votes += count;
     }
 
-    /// A request, or the answer to one, of `bytes` bytes.
+    /// Counts a request or a response.
     pub(super) fn request(&mut self, kind: Kind, bytes: u64) {
         self.add(kind, 1, bytes + REQUEST_FRAME_BYTES + NAME_PREFIX_BYTES + "requests".len() as u64);
     }
 
-    /// So many IHAVEs of so many messages each.
+    /// Counts `offers` IHAVE messages with `ids` ids each.
     pub(super) fn offers(&mut self, topic: Topic, offers: u64, ids: u64) {
         let bytes = ids * IHAVE_ENTRY_BYTES + GOSSIP_FRAME_BYTES + NAME_PREFIX_BYTES + topic.name().len() as u64;
         self.add(Kind::Offers, offers, bytes);

@@ -1,4 +1,4 @@
-//! One validator: an engine, what has arrived for it, and how it behaves.
+//! One validator: its engine, inbox and behaviour.
 
 use super::ledger::SharedLedger;
 use super::liar::Liar;
@@ -7,14 +7,14 @@ use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::ledger::{ChainState, Unavailable};
 use timecoin_testkit::Host;
 
-/// How a validator behaves.
+/// The behaviour of a validator.
 #[derive(Debug)]
 pub(super) enum Conduct {
-    /// As the protocol says.
+    /// Follows the protocol.
     Honest,
     /// Takes part, and lies.
     Lying(Liar),
-    /// Says nothing and passes nothing on.
+    /// Sends and forwards nothing.
     Silent,
 }
 
@@ -25,7 +25,7 @@ pub(super) struct Validator {
     pub conduct: Conduct,
     host: Option<Host<SharedLedger>>,
     inbox: Vec<Input>,
-    /// The deadline of its engine, which costs too much to ask for in every millisecond.
+    /// The engine's deadline, cached because it is too costly to compute every millisecond.
     wake_at: Option<Time>,
 }
 
@@ -48,24 +48,24 @@ impl Validator {
         Some(&self.host.as_ref()?.engine)
     }
 
-    /// Something arrives; a silent validator does not take it.
+    /// Queues an input. A silent validator drops it.
     pub fn take(&mut self, input: Input) {
         if self.host.is_some() {
             self.inbox.push(input);
         }
     }
 
-    /// Begins; gives what leaves.
+    /// Starts the engine and returns its effects.
     pub fn start(&mut self, now: Time) -> Result<Vec<Effect>, Unavailable> {
         self.act(now, Host::start)
     }
 
-    /// Returns whether something has arrived, or the time of a deadline has come.
+    /// Returns whether there are inputs or a deadline has passed.
     pub fn is_due(&self, now: Time) -> bool {
         !self.inbox.is_empty() || self.wake_at.is_some_and(|at| at <= now)
     }
 
-    /// A turn over all that has arrived; gives what leaves.
+    /// Runs a turn over all queued inputs and returns its effects.
     pub fn turn(&mut self, now: Time) -> Result<Vec<Effect>, Unavailable> {
         let inputs = std::mem::take(&mut self.inbox);
         self.act(now, |host| host.turn(inputs))
@@ -79,7 +79,7 @@ impl Validator {
         let Some(host) = &mut self.host else { return Ok(Vec::new()) };
         host.now = now;
         let effects = act(host)?;
-        // No node of these runs restarts.
+        // Nodes never restart in these runs.
         host.journal.clear();
         self.wake_at = host.engine.deadline();
         Ok(effects)

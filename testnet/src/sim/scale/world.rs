@@ -1,4 +1,4 @@
-//! The clock: what happens in each millisecond, and what is found out on the way.
+//! The main loop, which advances time by the millisecond and records measurements.
 
 use super::ledger::SharedLedger;
 use super::liar::Liar;
@@ -25,25 +25,25 @@ use timecoin_protocol::ledger::genesis_state;
 use timecoin_protocol::validator::Height;
 use timecoin_protocol::wire::{BlocksRequest, Request, RequestKind, Response, Vote};
 
-/// When the simulated network begins, in milliseconds since 1970.
+/// Start time of the simulated network, in milliseconds since 1970.
 const START_MS: u64 = 1_700_000_000_000;
-/// When the first payment is handed in, in milliseconds after that.
+/// Delay before the first payment, in milliseconds.
 const WARM_UP_MS: u64 = 1_000;
-/// Time between blocks, in milliseconds: some blocks fall into a run of seconds.
+/// Block interval in milliseconds, short enough for a run to include a few blocks.
 const BLOCK_INTERVAL_MS: u64 = 4_000;
-/// Blocks of an epoch: as on a devnet.
+/// Blocks per epoch, as on a devnet.
 const EPOCH_BLOCKS: u64 = 60;
-/// How long payments may take to be final everywhere after the last one, in milliseconds.
+/// Time allowed after the last payment for all to be final everywhere, in milliseconds.
 const SETTLE_MS: u64 = 30_000;
 
-/// What is known of a payment.
+/// The progress of a payment.
 #[derive(Debug, Default)]
 struct Fate {
     /// Honest validators at which it is final.
     finals: usize,
 }
 
-/// Times from being handed in, of payments without a rival, in milliseconds.
+/// Times since submission for uncontested payments, in milliseconds.
 #[derive(Debug, Default)]
 struct Times {
     at_origin: Vec<u32>,
@@ -67,7 +67,7 @@ pub(super) struct World {
     fates: Vec<Fate>,
     times: Times,
     by_block: usize,
-    /// Who waits for the reply with this tag.
+    /// The requester waiting for each reply tag.
     asked: HashMap<ReplyTag, (usize, (RequestId, RequestKind))>,
     next_tag: u64,
     blocks: Vec<Arc<CommittedBlock>>,
@@ -88,7 +88,7 @@ impl World {
         genesis.params.block_interval_ms = BLOCK_INTERVAL_MS;
         let genesis = Arc::new(genesis);
         let mut conducts: Vec<Conduct> = (0..count).map(|_| Conduct::Honest).collect();
-        // Wherever they are: the first of an order by chance.
+        // Pick the Byzantine validators by shuffling, independently of their region.
         let mut order: Vec<usize> = (0..count).collect();
         (1..count).rev().for_each(|end| order.swap(end, below(&mut rng, end + 1)));
         for (number, node) in order.iter().take(byzantine).enumerate() {
@@ -184,7 +184,7 @@ impl World {
         Ok(())
     }
 
-    /// Pairs of a payment without a rival and an honest validator at which it is not final yet.
+    /// Returns the number of (uncontested payment, honest validator) pairs that are not yet final.
     fn missing(&self) -> usize {
         let lone = self.submissions.iter().zip(&self.fates).filter(|(one, _)| one.rival.is_none());
         lone.map(|(_, fate)| self.honest - fate.finals).sum()
@@ -252,7 +252,7 @@ impl World {
         self.blocks.iter().filter(has).take(request.count as usize).cloned().collect()
     }
 
-    /// What leaves a node.
+    /// Performs a node's effects.
     fn perform(&mut self, node: usize, effects: Vec<Effect>) -> Result<(), ScaleError> {
         let mut votes = Vec::new();
         for effect in effects {
@@ -302,14 +302,14 @@ impl World {
         }
     }
 
-    /// A payment without a rival, and how long ago it was handed in.
+    /// Returns the index of an uncontested payment and the time since its submission.
     fn since(&self, txid: &Txid) -> Option<(usize, u32)> {
         let index = *self.by_txid.get(txid)?;
         let one = self.submissions.get(index).filter(|one| one.rival.is_none())?;
         Some((index, u32::try_from(self.now_ms - WARM_UP_MS - one.at_ms).unwrap_or(u32::MAX)))
     }
 
-    /// News of an honest validator.
+    /// Records an event from an honest validator.
     fn note(&mut self, node: usize, event: Event) -> Result<(), ScaleError> {
         match event {
             Event::Admitted { admitted, .. } => {

@@ -1,4 +1,4 @@
-//! A message between nodes, with what is counted of it.
+//! Messages between nodes, with their statistics.
 
 use crate::sim::trace::{fingerprint, short};
 use std::rc::Rc;
@@ -20,11 +20,11 @@ pub(super) enum Message {
     Answered(RequestId, Response),
 }
 
-/// A message with what is counted of it.
+/// A message with its statistics.
 #[derive(Debug)]
 pub(super) struct Envelope {
     pub message: Message,
-    /// Names the request that an answer belongs to, beyond the life of a process.
+    /// Identifies the request that a response belongs to, across restarts.
     pub serial: u64,
     pub bytes: u64,
     pub fingerprint: u64,
@@ -41,7 +41,7 @@ impl Message {
         }
     }
 
-    /// What it says, for people.
+    /// Describes the message for the trace.
     pub fn line(&self) -> String {
         let several = |txids: &[Txid]| txids.iter().map(|txid| short(&txid.0)).collect::<Vec<_>>().join(" ");
         match self {

@@ -1,4 +1,4 @@
-//! Faults: done when their time has come, and healed at the end of the run.
+//! Injects scheduled faults, and heals them at the end of the run.
 
 use super::{Happening, START_MS, World};
 use crate::sim::disk::{Backup, FileName, Loss};
@@ -11,51 +11,51 @@ use timecoin_node::driver::consensus::TurnError;
 use timecoin_protocol::engine::Time;
 use timecoin_protocol::validator::Weight;
 
-/// How long a dead node stays down, in milliseconds, at most.
+/// Maximum downtime after a crash, in milliseconds.
 const DOWN_MS_MAX: u64 = 3_000;
-/// How old an image is to which a validator is set back, in milliseconds, at most.
+/// Maximum age of the image used in a rollback, in milliseconds.
 const SET_BACK_MS_MAX: u64 = 1_500;
-/// How long a validator that is set back is down, in milliseconds, at most.
+/// Maximum downtime for a rollback, in milliseconds.
 const SET_BACK_DOWN_MS_MAX: u64 = 300;
-/// How long a disk is full or slow, in milliseconds, at most.
+/// Maximum time a disk stays full or slow, in milliseconds.
 const DISK_MS_MAX: u64 = 2_000;
-/// How long a sync takes on a slow disk, in microseconds, at most.
+/// Maximum sync time of a slow disk, in microseconds.
 const SLOW_SYNC_US_MAX: u64 = 120_000;
-/// How long a node that was stopped is down, in milliseconds, at most.
+/// Maximum downtime after a clean stop, in milliseconds.
 const STOPPED_MS_MAX: u64 = 1_000;
-/// Writes and syncs of a clean stop until the power fails, if it does, at most.
+/// Maximum number of writes and syncs before a power failure during a clean stop.
 const STOP_OPERATIONS_MAX: u64 = 40;
-/// How soon after its start a node is stopped again, in milliseconds, at most: often before it signs again.
+/// Maximum delay from a start to a quick stop, in milliseconds. Often ends before signing resumes.
 const QUICK_STOP_MS_MAX: u64 = 500;
-/// Likewise while signing is disabled.
+/// Maximum delay of a quick stop while signing is disabled, in milliseconds.
 const SILENT_STOP_MS_MAX: u64 = 3_000;
 
 /// A fault of a node.
 #[derive(Debug)]
 pub(super) enum NodeFault {
-    /// The power fails after so many writes and syncs.
+    /// The power fails after this many writes and syncs.
     Power(u64),
     /// The process is killed at once.
     Kill,
-    /// The process ends as it should, and leaves as little as possible to the next start.
+    /// The process stops cleanly.
     Stop,
-    /// The process is killed when so many effects of a turn have left.
+    /// The process is killed after releasing this many effects of a turn.
     KillSending(usize),
-    /// Somebody copies everything, to put some of it back later.
+    /// A backup is taken for a later rollback.
     Backup(SetBack),
-    /// The node dies and starts again with that of the copy.
+    /// The node crashes and restarts with files from the backup.
     OldImage {
         backup: Box<Backup>,
         of: SetBack,
         statements: usize,
     },
-    /// The node dies and its history is gone; so are blocks and ledger, if asked.
+    /// The node crashes and loses its history, and optionally its blocks and ledger.
     HistoryLost(bool),
     Full,
     Slow,
 }
 
-/// The files that an old image has.
+/// The files that a rollback restores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SetBack {
     /// The ledger.
@@ -85,7 +85,7 @@ impl SetBack {
 }
 
 impl World {
-    /// Something happens to a node, if it runs.
+    /// Injects a fault into a node, if it is running.
     pub(super) fn strike(&mut self, index: usize, fault: NodeFault) -> Result<(), String> {
         if !self.nodes[index].is_up() || self.network.healed {
             return Ok(());
@@ -104,7 +104,7 @@ impl World {
             NodeFault::KillSending(effects) => self.nodes[index].dies_after = Some(effects),
             NodeFault::Backup(of) => {
                 let backup = Box::new(self.nodes[index].disk.backup());
-                // Where votes are forgotten, the height and the epoch in which they were cast matter most.
+                // Forgotten votes matter most during the height and epoch in which they were cast.
                 let wait_ms = match of {
                     SetBack::Ledger => 200 + self.chance.below(self.scenario.faulty_ms / 2),
                     SetBack::Data | SetBack::Machine => 10 + self.chance.below(SET_BACK_MS_MAX),
@@ -112,7 +112,8 @@ impl World {
                 let fault = NodeFault::OldImage { backup, of, statements: self.checks.statements() };
                 self.after_ms(wait_ms, Happening::Strike(index, fault));
             }
-            // Where data was lost since, or is older itself, the ledger would be ahead of it: that is refused (D-8).
+            // Skip this after another rollback: a ledger that is ahead of its blocks is
+            // refused (D-8).
             NodeFault::OldImage { of: SetBack::Ledger, .. } if self.nodes[index].is_set_back => {}
             NodeFault::OldImage { backup, of, statements } => {
                 self.checks.report.fault(of.fault());
@@ -149,8 +150,8 @@ impl World {
         Ok(())
     }
 
-    /// A node is told to stop, and does so cleanly: whatever it was at, the next start finds what it left, unless the
-    /// power fails meanwhile.
+    /// Stops a node cleanly. The next start must find exactly what it left, unless the power fails
+    /// meanwhile.
     fn stop(&mut self, index: usize) -> Result<(), String> {
         let speaks = self.nodes[index].speaks();
         self.checks.report.fault(if speaks { Fault::Stopped } else { Fault::StoppedQuiet });
@@ -168,7 +169,7 @@ impl World {
         }
     }
 
-    /// Some are stopped soon after they started.
+    /// Sometimes schedules a stop shortly after a start.
     fn plan_quick_stop(&mut self, index: usize) {
         if self.scenario.disks.stops == 0 || self.network.healed || !self.is_honest(index) || self.chance.below(4) > 0 {
             return;
@@ -178,7 +179,7 @@ impl World {
         self.after_ms(after_ms, Happening::Strike(index, NodeFault::Stop));
     }
 
-    /// From here on the node has older data than it had.
+    /// Records that the node's data was rolled back.
     fn set_back(&mut self, index: usize) {
         let down_ms = 1 + self.chance.below(SET_BACK_DOWN_MS_MAX);
         self.crash_for(index, Loss::Nothing, down_ms);
@@ -186,7 +187,8 @@ impl World {
         self.checks.set_back(index);
     }
 
-    /// Its vote history is an old one as well, so others must tell it what it said since (D-18).
+    /// Records that the vote history was rolled back too, so the node must recover its
+    /// signatures (D-18).
     fn history_set_back(&mut self, index: usize, backup: usize) {
         let newest = self.nodes.iter().filter_map(Node::engine).max_by_key(|engine| engine.chain_state().height);
         let Some(validators) = newest.map(|engine| Arc::clone(&engine.chain_state().validators)) else { return };
@@ -216,7 +218,7 @@ impl World {
         self.nodes[node].disk.set_full(false);
     }
 
-    /// Faults are over: what is down comes back, and nothing new happens.
+    /// Ends all faults and restarts the nodes that are down.
     pub(super) fn heal_all(&mut self) {
         self.network.healed = true;
         self.checks.healed(self.now);
@@ -228,7 +230,7 @@ impl World {
         }
     }
 
-    /// A node's process ends; it starts again later.
+    /// Crashes a node and schedules its restart.
     pub(super) fn crash(&mut self, index: usize, loss: Loss) {
         let down_ms = 100 + self.chance.below(DOWN_MS_MAX);
         self.crash_for(index, loss, down_ms);
@@ -243,7 +245,7 @@ impl World {
         self.after_ms(down_ms, Happening::Start(index));
     }
 
-    /// A turn failed: fine if the power did, or if the disk is full; otherwise a violation.
+    /// Handles a failed turn, which is a violation unless the power failed or the disk is full.
     pub(super) fn stopped(&mut self, index: usize, error: &TurnError) -> Result<(), String> {
         self.trace.note(self.now, index, || format!("n{index} stops: {error}"));
         if self.nodes[index].disk.is_without_power() {
@@ -271,7 +273,8 @@ impl World {
             drift_ppm: self.chance.below(drift_ppm + 1),
         };
         let again = self.nodes[index].starts > 0;
-        // On a real disk a new file gets its name when it is whole; here a torn one could not be told from a bad one.
+        // Do not fail while files are being created. A real node renames them atomically; here a
+        // torn file would look damaged.
         let fails = again && !self.network.healed && self.chance.below(4) == 0 && !self.nodes[index].is_bare;
         self.nodes[index].is_bare = false;
         let node = &mut self.nodes[index];
@@ -293,7 +296,7 @@ impl World {
                             "node {index} stopped cleanly, and its log is another one at the next start"
                         ));
                     }
-                    // First the blocks: the node may have died after it had one and before anybody heard of it.
+                    // Check the blocks first, since the node may have crashed before reporting one.
                     self.checks.catch_up(index, &self.nodes[index])?;
                     if !self.nodes[index].is_set_back {
                         self.checks.remembers(index, &history)?;

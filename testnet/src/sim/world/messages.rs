@@ -1,4 +1,4 @@
-//! Messages: gossip, requests and answers; what liars make of them.
+//! Delivers gossip, requests and responses, applying the liars' changes.
 
 use super::envelope::{Envelope, Message};
 use super::{Happening, World};
@@ -12,19 +12,19 @@ use timecoin_protocol::keys::Verified;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::wire::{Query, Request, Response, Vote};
 
-/// How late a liar sends what it says, in milliseconds, at most.
+/// Maximum delay that a liar adds to its messages, in milliseconds.
 const DAWDLE_MS_MAX: u64 = 1_500;
-/// After this long a request without an answer has failed.
+/// Request timeout, in milliseconds.
 const REQUEST_TIMEOUT_MS: u64 = 2_000;
 
-/// A request without an answer.
+/// An outgoing request in flight.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OnTheWay {
     serial: u64,
     to: Option<usize>,
 }
 
-/// Somebody waits for an answer.
+/// An incoming request awaiting its response.
 #[derive(Debug)]
 pub(super) struct Question {
     asker: usize,
@@ -115,7 +115,7 @@ impl World {
         }
     }
 
-    /// Returns when what a liar says leaves.
+    /// Returns the send time of a node's message, which a liar may delay.
     fn dawdle(&mut self, node: usize) -> Time {
         if !self.habits.get(&node).is_some_and(|habits| habits.dawdles) {
             return self.now;
@@ -168,7 +168,7 @@ impl World {
         let process = (node, RequestId(0))..=(node, RequestId(u64::MAX));
         let on_the_way = self.open.range(process).filter(|(_, other)| other.to == peer).count();
         if on_the_way >= REQUESTS_PER_PEER_MAX {
-            self.receive(node, Input::Failed(id)); // N-14
+            self.receive(node, Input::Failed(id)); // too many requests in flight (N-14)
             return;
         }
         let serial = self.next_tag();
@@ -236,8 +236,8 @@ impl World {
         Ok(())
     }
 
-    /// Returns the gossiped payments that a node hears of. A liar votes for both sides of double spends, and
-    /// may not hear at all.
+    /// Returns the gossiped payments that a node accepts. A liar may ignore them, or vote for both
+    /// sides of a double spend.
     fn hear(&mut self, node: usize, transactions: &[Arc<Transaction>]) -> Option<Vec<Verified<Transaction>>> {
         self.knowledge.hear(transactions.iter().map(Arc::as_ref));
         let mut heard: Vec<&Arc<Transaction>> = transactions.iter().collect();

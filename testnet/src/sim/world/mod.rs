@@ -1,4 +1,4 @@
-//! The event queue, the clock, and what happens in which order.
+//! The event queue and virtual clock.
 
 mod envelope;
 mod faults;
@@ -27,13 +27,13 @@ use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::Verified;
 
-/// When each run begins, in milliseconds since 1970 UTC.
+/// Start time of each run, in milliseconds since 1970 UTC.
 const START_MS: u64 = 1_700_000_000_000;
-/// How long nodes run before payments and faults begin, in milliseconds.
+/// Delay before payments and faults begin, in milliseconds.
 const WARM_UP_MS: u64 = 1_000;
-/// Every run goes on until so many epochs have ended.
+/// Minimum number of epochs that each run completes.
 const EPOCHS_MIN: u64 = 2;
-/// How long a wallet waits before it hands a payment in again, in milliseconds.
+/// Delay before a wallet resubmits a payment, in milliseconds.
 const RESUBMIT_MS: u64 = 1_500;
 
 #[derive(Debug)]
@@ -43,14 +43,14 @@ enum Happening {
         to: usize,
         message: Rc<Envelope>,
     },
-    /// A request of a node's process has had no answer for too long.
+    /// A request has timed out.
     Unanswered {
         node: usize,
         request: RequestId,
         serial: u64,
     },
     Turn(usize),
-    /// The disk is done with a turn of a node's process.
+    /// A turn's sync has finished.
     Release {
         node: usize,
         life: u64,
@@ -131,7 +131,7 @@ impl World {
         self.at(self.now.plus_ms(millis), happening);
     }
 
-    /// Payments and faults, all drawn before the run begins.
+    /// Schedules all payments and faults before the run.
     fn plan(&mut self) {
         for (node, habits) in &self.habits {
             self.trace.note(self.now, node, || format!("n{node} lies: {habits:?}"));
@@ -212,11 +212,11 @@ impl World {
         Ok(())
     }
 
-    /// A wallet hands its payment in again, to one node after another, until it sees it settled: a
-    /// node may refuse it (its parent is on the way), or die with it.
+    /// Submits a payment to one node after another until it is settled. A node may lack its parent,
+    /// or crash before gossiping it.
     fn submit(&mut self, index: usize) {
         let submission = self.workload.submissions[index].clone();
-        // Whoever spends twice hands the second half in although the first may be final.
+        // Submit the second side of a double spend even if the first is already final.
         let is_first = !std::mem::replace(&mut self.workload.submissions[index].handed_in, true);
         self.workload.outstanding -= usize::from(is_first);
         if !is_first && self.checks.has_ended(&submission.transaction) {
@@ -238,7 +238,7 @@ impl World {
         self.tags
     }
 
-    /// A node that lies, if it does.
+    /// Returns the node's liar, if it is Byzantine.
     fn liar(&self, node: usize) -> Option<Liar<'_>> {
         let habits = *self.habits.get(&node)?;
         Some(Liar { habits, key: self.nodes[node].key()?, genesis: &self.hash })

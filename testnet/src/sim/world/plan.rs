@@ -1,12 +1,12 @@
-//! Faults are planned before the run begins, all of them drawn from the seed.
+//! Plans all faults from the seed before the run.
 
 use super::faults::{NodeFault, SetBack};
 use super::{Happening, WARM_UP_MS, World};
 use crate::sim::network::Cut;
 
-/// How long a cut lasts, in milliseconds, at most.
+/// Maximum duration of a partition, in milliseconds.
 const CUT_MS_MAX: u64 = 3_000;
-/// Writes and syncs until the power fails, at most.
+/// Maximum number of writes and syncs before a power failure.
 const POWER_OPERATIONS_MAX: u64 = 120;
 
 impl World {

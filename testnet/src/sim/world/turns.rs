@@ -1,4 +1,4 @@
-//! Turns of nodes: what waits goes in, the disk takes its time, and what it made durable leaves.
+//! Runs the nodes' turns: takes queued inputs, waits for the disk, then releases the effects.
 
 use super::{Happening, World};
 use crate::sim::disk::{FileName, Loss};
@@ -8,7 +8,7 @@ use crate::sim::trace::short;
 use timecoin_node::bounds::{DRIVER_INPUTS_MAX, TURN_INPUTS_MAX};
 use timecoin_protocol::engine::{Effect, Event, Input, Signing, Status, Time};
 
-/// How long a turn takes besides the disk, in microseconds.
+/// Duration of a turn without disk time, in microseconds.
 const TURN_US: u64 = 20;
 
 impl World {
@@ -21,7 +21,7 @@ impl World {
         }
     }
 
-    /// The node's next turn is at `wanted`, or when its disk is done with the last one.
+    /// Schedules the node's next turn for `wanted`, or for when its disk is free.
     fn plan_turn(&mut self, node: usize, wanted: Time) {
         let at = &mut self.nodes[node];
         let time = wanted.max(at.busy_until);
@@ -70,7 +70,7 @@ impl World {
         }
     }
 
-    /// Plans what comes after a turn: its effects when the disk is done, then the next turn.
+    /// Schedules the release of a turn's effects after the sync, then the next turn.
     pub(super) fn end_turn(&mut self, index: usize, syncs: u64, effects: Vec<Effect>) {
         let node = &mut self.nodes[index];
         let done = Time(self.now.0 + TURN_US + syncs * node.sync_us);
@@ -85,7 +85,7 @@ impl World {
         }
     }
 
-    /// The effects of a turn leave the node, unless its process died meanwhile.
+    /// Releases a turn's effects, unless the process has died.
     pub(super) fn release(&mut self, index: usize, life: u64, effects: Vec<Effect>) -> Result<(), String> {
         let node = &mut self.nodes[index];
         if !node.is_up() || node.starts != life {
