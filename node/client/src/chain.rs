@@ -82,6 +82,11 @@ fn field<T: Encode + Decode<()>>(method: &'static str, answer: &Value, pointer: 
 }
 
 impl Trust {
+    /// Returns whether the file remembers the expected network.
+    pub(crate) fn is_remembered(&self) -> bool {
+        matches!(self.remembered(), Ok(Some(_)))
+    }
+
     fn remembered(&self) -> Result<Option<Remembered>, PrivateFileError> {
         let Some(path) = self.file.clone().filter(|file| file.exists()) else { return Ok(None) };
         let remembered: Remembered = serde_json::from_str(&read_private_text(&path)?)
@@ -238,6 +243,15 @@ impl Chain {
             return Err(self.unproven(format!("it sent another transaction than {txid}")));
         }
         Ok(found.body.clone())
+    }
+
+    /// Follows the validators up to the node's latest block. Every proof does so too; an idle
+    /// program on a mainnet calls this well within the unbonding time.
+    ///
+    /// # Errors
+    /// The node does not answer, or fails to prove its block.
+    pub async fn refresh(&self) -> Result<(), Error> {
+        self.reach(network(&self.client).await?.blocks).await
     }
 
     /// Proves that the chain has reached a height, and follows the validators up to there.

@@ -5,7 +5,7 @@
 use crate::account::balance;
 use crate::text::printable;
 use crate::wallet::format_time;
-use crate::{Chain, Error};
+use crate::{Chain, Error, now_ms};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
@@ -246,6 +246,9 @@ impl Chain {
     async fn complete(&self, entry: &mut Entry, owners: &[Owner]) -> Result<(), Error> {
         let (body, height) = if entry.is_final() {
             let (body, proven) = self.prove(entry.txid).await?;
+            // Without a block, the proof only bounds the date that the node claims.
+            let bounded = entry.admitted_ms.unwrap_or(u64::MAX).min(now_ms()).max(proven.time_ms);
+            entry.admitted_ms = proven.height.is_none().then_some(bounded);
             entry.status = if proven.height.is_some() { "committed" } else { "final" }.to_owned();
             (body, proven.height.map(|height| (height.0, proven.time_ms)))
         } else {

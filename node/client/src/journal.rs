@@ -6,7 +6,7 @@
 
 use crate::Error;
 use crate::chain::from_hex;
-use crate::wallet::{read_private_text, replace_private};
+use crate::wallet::{read_private_text, replace_private, sync_directory};
 use std::fs::{DirBuilder, File, TryLockError};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
@@ -155,6 +155,6 @@ impl Open {
     }
 
     fn sync_directory(&self) -> io::Result<()> {
-        File::open(self.path.with_file_name("."))?.sync_all()
+        self.path.parent().map_or(Ok(()), sync_directory)
     }
 }

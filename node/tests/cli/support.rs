@@ -36,7 +36,7 @@ pub fn command(program: &str) -> Command {
             command.env_remove(name);
         }
     }
-    command.stdin(Stdio::null());
+    command.stdin(Stdio::null()).env("TIME_CLI_STATE_DIR", env!("CARGO_TARGET_TMPDIR"));
     command
 }
 

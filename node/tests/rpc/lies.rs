@@ -55,6 +55,7 @@ async fn send(rpc: SocketAddr) -> Output {
     let run = move || {
         let mut command = Command::new(env!("CARGO_BIN_EXE_time-cli"));
         command.args(["--rpc", &url, "--from-key", &key, "send", &address(3), "0.001"]);
+        command.env("TIME_CLI_STATE_DIR", env!("CARGO_TARGET_TMPDIR"));
         process_support::output(&mut command)
     };
     tokio::task::spawn_blocking(run).await.unwrap()

@@ -125,7 +125,8 @@ fn no_lie_changes_a_report() {
     with_every_lie(&net, |url, lie| {
         let mut facts = Vec::new();
         RUNTIME.block_on(report(url, &mut facts));
-        assert!(facts.len() <= truth.len() && facts.iter().all(|fact| truth.contains(fact)), "{lie:?}: {facts:?}");
+        assert!(facts.len() <= truth.len(), "{lie:?}");
+        assert_eq!(facts.iter().find(|fact| !truth.contains(fact)), None, "{lie:?}: {truth:#?}");
     });
 }
 

@@ -196,6 +196,6 @@ impl Net {
     }
 
     pub fn await_empty_pool(&self) {
-        until("an empty pool", || self.call("getmempoolinfo", json!([]))["size"] == 0);
+        until("an empty pool", || self.call("getrawmempool", json!([])) == json!([]));
     }
 }

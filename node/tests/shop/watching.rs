@@ -143,7 +143,11 @@ fn each_payment_is_booked_once(payments: u64, kills: u64) {
         }
     };
     let paying = RUNTIME.spawn(stream::iter(0..payments).map(pay).buffer_unordered(3).collect::<BTreeMap<_, _>>());
-    let count = |net: &Net, name: &str| net.path(name).read_dir().unwrap().count() as u64;
+    let count = |net: &Net, name: &str| {
+        // A killed watcher may leave a temporary file.
+        let files = net.path(name).read_dir().unwrap().flatten();
+        files.filter(|file| !file.file_name().to_string_lossy().starts_with('.')).count() as u64
+    };
     let (mut rng, share) = (StdRng::seed_from_u64(21), payments / kills);
     for kill in 0..kills {
         allowed.add_permits(share as usize);

@@ -42,8 +42,7 @@ impl HistoryArgs {
         if extent == Extent::ALL
             && let first @ 2.. = chain.first_block().await?
         {
-            let text = format!("this node has no blocks below {first}; ask an archive node for older payments");
-            output.announce(&json!({"warning": text}), &text);
+            output.warn(&format!("this node has no blocks below {first}; ask an archive node for older payments"));
         }
         let mut entries = chain.history(&owners, extent).await?;
         entries.retain(|entry| rewards || !entry.coinbase);

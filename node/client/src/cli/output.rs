@@ -98,6 +98,11 @@ impl Output {
         }
     }
 
+    /// Prints a remark on standard error that programs need too.
+    pub(crate) fn warn(self, text: &str) {
+        if self.json { print_error(&json!({"warning": text}).to_string()) } else { self.note(text) }
+    }
+
     /// Prints a detail on standard error, unless JSON is wanted.
     pub fn detail(self, text: &str) {
         if !self.json {

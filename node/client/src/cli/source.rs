@@ -15,7 +15,7 @@ use crate::wallet::{
 use crate::{Chain, Error, Wallet};
 use clap::Args;
 use serde_json::json;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text, parse_address};
 use timecoin_protocol::keys::SecretKey;
 use zeroize::Zeroizing;
@@ -92,7 +92,7 @@ impl WalletSource {
         }
         let beside = self.file().ok().map(|file| state_beside(&file));
         let mut places = beside.into_iter().chain(home().map(|home| home.join("state").join(address)));
-        Ok(places.find(|place| create_directory(place).is_ok() && try_lock_directory(place).is_ok()))
+        Ok(places.find(|place| is_writable(place)))
     }
 
     /// Reads the wallet without unlocking it, and connects to the network that it remembers.
@@ -121,13 +121,12 @@ impl WalletSource {
         // Development keys serve a new network at each start of `timed dev`.
         if keystore.is_some() || kind != NetworkKind::Devnet {
             trust.file = state.as_ref().map(|state| state.join(TRUST_FILE));
-            let Some(file) = &trust.file else {
-                let text = "no state directory is writable, so the network and unfinished payments are not \
-                            remembered; name one with --state-dir";
-                output.announce(&json!({"warning": text}), text);
-                return Ok(Connected { chain: Chain::connect(client, trust).await?, keystore, keys, owners, state });
-            };
-            if !file.exists() && trust.genesis.is_none() {
+            if trust.file.is_none() {
+                output.warn(
+                    "no state directory is writable, so the network is not remembered and a retry may pay twice; \
+                     name one with --state-dir",
+                );
+            } else if trust.genesis.is_none() && !trust.is_remembered() {
                 output.note(&format!("first use: the wallet trusts the network of {} from now on", client.url()));
             }
         }
@@ -139,19 +138,33 @@ impl WalletSource {
         Ok(Connected { chain, keystore, keys, owners, state })
     }
 
-    /// Connects for a command that needs no wallet. One that is named still pins the network.
+    /// Connects for a command that needs no wallet. If there is one, it still pins the network.
     pub async fn chain(&self, node: &NodeArgs, output: Output) -> Result<Chain, Error> {
-        let (client, trust) = (node.client()?, node.trust()?);
-        // So does the default wallet, except on development networks, which come and go.
-        let default = self.file().ok().and_then(|file| Keystore::read(&file).ok()).map(|keystore| keystore.network());
-        let is_pinned = match default {
+        let (client, mut trust) = (node.client()?, node.trust()?);
+        let kind = network(&client).await?.kind;
+        let keystore = self.file().ok().and_then(|file| Keystore::read(&file).ok());
+        let is_pinned = match keystore.as_ref().map(Keystore::network) {
             _ if trust.genesis.is_some() => false,
-            Some(_) if self.keystore.is_some() => true,
-            Some(kind) => kind != NetworkKind::Devnet && kind == network(&client).await?.kind,
-            None => !self.is_keystore(),
+            _ if self.keystore.is_some() && keystore.is_some() || !self.is_keystore() => true,
+            Some(NetworkKind::Mainnet) => true,
+            Some(NetworkKind::Testnet) => kind == NetworkKind::Testnet,
+            // Development networks come and go.
+            Some(NetworkKind::Devnet) | None => false,
         };
         if is_pinned {
             return Ok(self.connect(node, output).await?.chain);
+        }
+        // Trust in a mainnet expires, so it is carried on from the wallet or the last command.
+        if let Some(genesis) = trust.genesis.filter(|_| kind == NetworkKind::Mainnet) {
+            let first = keystore.as_ref().and_then(|keystore| keystore.addresses().first());
+            trust.file = first.and_then(|first| Some(self.state(first).ok()??.join(TRUST_FILE)));
+            if !trust.is_remembered() {
+                let shared = self.state_dir.clone().or_else(|| Some(home()?.join("state")));
+                trust.file =
+                    shared.filter(|place| is_writable(place)).map(|place| place.join(format!("{genesis}.json")));
+            }
+        } else if trust.genesis.is_none() && kind != NetworkKind::Devnet {
+            output.note("the node is believed about which network it is on; pin the network with --genesis");
         }
         let chain = Chain::connect(client, trust).await?;
         chain.network().warn_if_behind(output);
@@ -195,7 +208,7 @@ impl WalletSource {
             match unlocked.get_or_insert_with(|| self.unlock(&keystore)) {
                 Ok((wallet, _)) => known = self.look_ahead(wallet, owners.len()),
                 Err(error) => {
-                    output.note(&format!("further addresses of this wallet were not searched: {error}"));
+                    output.warn(&format!("further addresses of this wallet were not searched: {error}"));
                     break;
                 }
             }
@@ -226,4 +239,8 @@ struct Connected {
 
 fn home() -> Option<PathBuf> {
     std::env::home_dir().map(|home| home.join(".timecoin"))
+}
+
+fn is_writable(directory: &Path) -> bool {
+    create_directory(directory).is_ok() && try_lock_directory(directory).is_ok()
 }

@@ -24,7 +24,7 @@ pub use keystore::{Keystore, KeystoreError, UnlockedWallet};
 pub use payees::{PAYEES_MAX, PayeesError, parse_payees};
 pub use phrase::{COIN_TYPE_MAINNET, COIN_TYPE_TEST, Phrase, PhraseError, path_text};
 pub use private_file::{
-    PrivateFileError, create_private, read_private, read_private_text, replace_private, state_beside,
+    PrivateFileError, create_private, read_private, read_private_text, replace_private, state_beside, sync_directory,
 };
 pub use request::{PaymentRequest, RequestError};
 pub use sign::{FEE_MAX, Fees, fee_limit};

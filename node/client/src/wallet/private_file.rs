@@ -63,7 +63,7 @@ pub fn create_private(path: &Path, content: &[u8]) -> Result<(), PrivateFileErro
         io::ErrorKind::AlreadyExists => PrivateFileError::Exists(path.to_owned()),
         _ => failed("write", path)(error.error),
     })?;
-    sync_directory(path)
+    sync_directory(directory_of(path)).map_err(failed("write", path))
 }
 
 /// Writes a file in place of the one that is there; a crash leaves the old one or the new one.
@@ -74,7 +74,7 @@ pub fn replace_private(path: &Path, content: &[u8]) -> Result<(), PrivateFileErr
     let path = &link_target(path);
     let temporary = write_beside(path, content)?;
     temporary.persist(path).map_err(|error| failed("write", path)(error.error))?;
-    sync_directory(path)
+    sync_directory(directory_of(path)).map_err(failed("write", path))
 }
 
 /// A durable temporary file in the directory of `path`; temporary files have mode 0600.
@@ -109,9 +109,12 @@ fn directory_of(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// A renamed file survives a power failure only once its directory is durable too.
-fn sync_directory(path: &Path) -> Result<(), PrivateFileError> {
-    File::open(directory_of(path)).and_then(|directory| directory.sync_all()).map_err(failed("write", path))
+/// Makes the creation, renaming or removal of files in a directory survive a power failure.
+///
+/// # Errors
+/// The system refused.
+pub fn sync_directory(directory: &Path) -> io::Result<()> {
+    File::open(directory)?.sync_all()
 }
 
 /// Reads a private file, unless others may read it too.
