@@ -1,9 +1,9 @@
-# The image of a node: `timed`, `time-cli`, the C library, and nothing else. It needs BuildKit, which Docker 23 and later use
-# by default; set DOCKER_BUILDKIT=1 for older versions.
+# The image of a node: only `timed`, `time-cli` and the C library. It needs BuildKit; before
+# Docker 23, set DOCKER_BUILDKIT=1.
 #
 # From source:
 #   docker build --file docker/Dockerfile --tag timecoin .
-# From programs that are built already, on a machine whose C library is the one that the image shall have:
+# From programs that are already built, with this machine's C library:
 #   docker/rootfs target/release /tmp/image
 #   docker build --file docker/Dockerfile --tag timecoin --build-arg PROGRAMS=packed /tmp/image
 
@@ -15,8 +15,10 @@ FROM rust:1.90-slim-bookworm AS source
 ARG PROFILE=release
 WORKDIR /source
 COPY . .
-# The caches outlive a build: after a change only the crates of this repository are compiled again. All of them: Cargo compares times, and
-# would miss a file that changed while the last build ran.
+# The commit for `timed --version`, since the build context has no .git directory.
+ARG TIMECOIN_COMMIT
+# The caches keep dependencies between builds. `touch` rebuilds our own crates: Cargo compares
+# times, and would miss a file that changed during the last build.
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/source/target \
     touch protocol/src/lib.rs && \
     export CARGO_TARGET_DIR="target/$(uname -m)" && \
@@ -38,7 +40,7 @@ COPY --from=programs /image/system/ /
 COPY --from=programs --chown=10001:10001 /image/writable/ /
 USER 10001:10001
 WORKDIR /data
-# Only other containers reach these addresses until a port is published. RPC asks for the password in the cookie file.
+# Only other containers reach these addresses until a port is published. RPC requires the cookie.
 ENV TIMED_NODE__DATA_DIR=/data \
     TIME_CLI_COOKIE=/data/rpc.cookie \
     TIMED_RPC__LISTEN=0.0.0.0:24101 \
@@ -46,7 +48,7 @@ ENV TIMED_NODE__DATA_DIR=/data \
     TIMED_WEB__LISTEN=0.0.0.0:24103
 EXPOSE 24100/tcp 24100/udp 24101/tcp 24102/tcp 24103/tcp
 STOPSIGNAL SIGTERM
-# While it starts, a node may be not ready for as long as it takes to join the network.
+# The start period leaves time to join the network.
 HEALTHCHECK --start-period=10m --interval=10s --timeout=5s --retries=3 CMD ["timed", "healthcheck"]
 ENTRYPOINT ["timed"]
 CMD ["run"]

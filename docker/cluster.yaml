@@ -1,20 +1,21 @@
-# A development network in containers: an init job creates four validators at the first start. Its money is worth nothing.
+# A development network in containers, created at the first start. Its money is worthless.
 #
-#   docker compose -f docker/cluster.yaml up -d --wait
-#   docker compose -f docker/cluster.yaml up -d --scale follower=3         nodes that follow and do not vote
-#   docker compose -f docker/cluster.yaml --profile monitoring up -d      dashboards at http://127.0.0.1:3000
+#   docker/compose cluster up -d
+#   docker/compose cluster --profile monitoring up -d    dashboards at http://127.0.0.1:3000
 #
-# `timed init --compose --validators 7` prints this file for another number of validators. README.md describes the rest.
+# `timed init --compose --validators 7 > docker/seven.yaml` writes this file for another size; run
+# it with `docker/compose seven up -d`. README.md lists the variables.
 
 x-program: &program
   image: ${TIMECOIN_IMAGE:-timecoin}
   build:
     context: ..
     dockerfile: docker/Dockerfile
+    args: [TIMECOIN_COMMIT]
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  # No limit on processor time: a validator that has to pause votes too late.
+  # No CPU limit: a throttled validator votes too late.
   mem_limit: 1g
   pids_limit: 256
   logging:
@@ -29,7 +30,7 @@ x-node: &node
   restart: unless-stopped
   depends_on:
     init: {condition: service_completed_successfully}
-  # Two checks a second in all: each is a process.
+  # Each check starts a process, so the cluster runs at most two a second.
   healthcheck: {interval: 3s}
 
 services:
@@ -42,30 +43,38 @@ services:
     <<: *node
     command: run --config /keys/cluster/node-1/config.toml --data-dir /data/node-1
     environment: {TIME_CLI_COOKIE: /data/node-1/rpc.cookie}
-    ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}:24121:24101", "${TIMECOIN_ADDRESS:-127.0.0.1}:24123:24103"]
+    ports:
+      - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_RPC_PORT_1:-24121}:24101
+      - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_WEB_PORT_1:-24123}:24103
 
   node-2:
     <<: *node
     command: run --config /keys/cluster/node-2/config.toml --data-dir /data/node-2
     environment: {TIME_CLI_COOKIE: /data/node-2/rpc.cookie}
-    ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}:24131:24101", "${TIMECOIN_ADDRESS:-127.0.0.1}:24133:24103"]
+    ports:
+      - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_RPC_PORT_2:-24131}:24101
+      - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_WEB_PORT_2:-24133}:24103
 
   node-3:
     <<: *node
     command: run --config /keys/cluster/node-3/config.toml --data-dir /data/node-3
     environment: {TIME_CLI_COOKIE: /data/node-3/rpc.cookie}
-    ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}:24141:24101", "${TIMECOIN_ADDRESS:-127.0.0.1}:24143:24103"]
+    ports:
+      - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_RPC_PORT_3:-24141}:24101
+      - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_WEB_PORT_3:-24143}:24103
 
   node-4:
     <<: *node
     command: run --config /keys/cluster/node-4/config.toml --data-dir /data/node-4
     environment: {TIME_CLI_COOKIE: /data/node-4/rpc.cookie}
-    ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}:24151:24101", "${TIMECOIN_ADDRESS:-127.0.0.1}:24153:24103"]
+    ports:
+      - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_RPC_PORT_4:-24151}:24101
+      - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_WEB_PORT_4:-24153}:24103
 
-  # The blocks of a follower are part of its container, and go with it.
+  # The blocks of a follower are stored in its container and removed with it.
   follower:
     <<: *node
-    scale: 0
+    scale: ${TIMECOIN_FOLLOWERS:-0}
     read_only: false
     command: run --genesis /keys/cluster/genesis.toml
     ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}::24101", "${TIMECOIN_ADDRESS:-127.0.0.1}::24103"]

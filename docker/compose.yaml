@@ -1,7 +1,7 @@
-# One node that joins a network and follows it. README.md says how it becomes a validator.
+# One node that joins a network and follows it. README.md explains how to make it a validator.
 #
 #   echo "TIMECOIN_GENESIS=/path/to/genesis.toml" > docker/.env
-#   docker compose -f docker/compose.yaml up -d --wait
+#   docker/compose node up -d
 #
 # Variables are taken from the shell, or from the file .env in this directory.
 
@@ -11,34 +11,41 @@ services:
     build:
       context: ..
       dockerfile: docker/Dockerfile
+      args: [TIMECOIN_COMMIT]
     command: run --genesis /genesis.toml
     environment:
       TIMED_NODE__KEY_FILE: /keys/node.key
-      # Peers to join through besides those in the genesis file, separated by commas.
+      # Bootstrap peers besides those in the genesis file, separated by commas.
       TIMED_NETWORK__BOOTSTRAP:
-      # The address that others reach this node at, for instance /ip4/192.0.2.1/tcp/24100.
+      # The public address of this node, for example /ip4/192.0.2.1/tcp/24100.
       TIMED_NETWORK__EXTERNAL:
       # For a validator: /keys/validator.key.
       TIMED_VALIDATOR__KEY_FILE:
+      # Validators to report on: NAME=KEY, separated by commas.
+      TIMED_METRICS__WATCH:
     ports:
       # Other nodes. 0.0.0.0 lets them connect from outside.
-      - ${TIMECOIN_PEER_ADDRESS:-127.0.0.1}:24100:24100/tcp
-      - ${TIMECOIN_PEER_ADDRESS:-127.0.0.1}:24100:24100/udp
+      - ${TIMECOIN_PEER_ADDRESS:-127.0.0.1}:${TIMECOIN_PEER_PORT:-24100}:24100/tcp
+      - ${TIMECOIN_PEER_ADDRESS:-127.0.0.1}:${TIMECOIN_PEER_PORT:-24100}:24100/udp
       # JSON-RPC, with the password in /data/rpc.cookie.
-      - ${TIMECOIN_ADDRESS:-127.0.0.1}:24101:24101
-      # Pages for people, without a password.
-      - ${TIMECOIN_ADDRESS:-127.0.0.1}:24103:24103
+      - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_RPC_PORT:-24101}:24101
+      # The block explorer, without a password.
+      - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_WEB_PORT:-24103}:24103
     volumes:
-      - ${TIMECOIN_GENESIS:?it must be the path of the network's genesis file}:/genesis.toml:ro
+      # The long syntax refuses a missing file; the short one would create a directory.
+      - type: bind
+        source: ${TIMECOIN_GENESIS:?it must be the path of the network's genesis file}
+        target: /genesis.toml
+        read_only: true
       # Back up the keys in it, but never the vote history (*.history).
       - keys:/keys
-      # Blocks and ledger: may be deleted, and are fetched again.
+      # Blocks and ledger: fetched again if deleted.
       - data:/data
     restart: unless-stopped
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
-    # No limit on processor time: a validator that has to pause votes too late.
+    # No CPU limit: a throttled validator votes too late.
     mem_limit: 2g
     pids_limit: 256
     logging:

@@ -1,5 +1,6 @@
-# Who hears of alerts. As it is, nobody: they are only shown at http://127.0.0.1:9093. Fill in a receiver and restart
-# Alertmanager; others (Slack, Telegram, PagerDuty …) are at https://prometheus.io/docs/alerting/latest/configuration/
+# Receivers of alerts. Without one, alerts only appear at http://127.0.0.1:9093. Add a receiver and
+# restart Alertmanager. For Slack, Telegram, PagerDuty and others, see
+# https://prometheus.io/docs/alerting/latest/configuration/
 route:
   receiver: operators
   group_by: [alertname]
@@ -13,7 +14,7 @@ receivers:
     # email_configs:
     #   - { to: me@example.org, from: alerts@example.org, smarthost: "mail.example.org:587", auth_username: me, auth_password: … }
 
-# Without a quorum everything else about payments is a consequence.
+# A lost quorum causes the other alerts about payments, so it mutes them.
 inhibit_rules:
   - source_matchers: [alertname = NoQuorum]
     target_matchers: [alertname =~ "SlowFinality|NoBlocks"]

@@ -73,7 +73,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The clock of {{ $labels.instance }} differs by {{ $value | humanizeDuration }} from those of the validators
-          description: Switch on NTP (`timedatectl set-ntp true`), then restart the node, which reads the date only when it starts.
+          description: Switch on NTP (`timedatectl set-ntp true`). The node follows the correction.
 
       - alert: DiskFull
         expr: >-
@@ -98,7 +98,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} drops {{ $value | humanize }} messages a second for want of room'
+          summary: '{{ $labels.instance }} drops {{ $value | humanize }} messages a second because its queues are full'
           description: Give the machine more CPU cores. If they are idle, its disk is too slow (dashboard My node).
 
   - name: validator

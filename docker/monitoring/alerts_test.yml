@@ -1,7 +1,7 @@
 # promtool test rules alerts_test.yml
 #
-# In each test something goes wrong after five minutes. Before that no alert may fire, and afterwards only the right one. Where
-# an alert is about one node, another one is well all the time.
+# In each test a fault begins after five minutes. No alert may fire before it, and only the right
+# one afterwards. Tests of per-node alerts include a second node that is healthy all the time.
 rule_files: [alerts.yml]
 evaluation_interval: 30s
 tests:

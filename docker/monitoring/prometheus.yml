@@ -12,7 +12,7 @@ alerting:
 
 scrape_configs:
   - job_name: timed
-    # Names without a container are no targets, so that one list serves a node of its own and clusters of any size.
+    # Names without a container are skipped, so one list fits a single node and any cluster.
     dns_sd_configs:
       - type: A
         port: 24102

@@ -10,8 +10,8 @@ services:
       - --config.file=/etc/prometheus/prometheus.yml
       - --storage.tsdb.path=/prometheus
       - --storage.tsdb.retention.time=30d
-    ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}:9090:9090"]
-    # Names of nodes that do not exist are not looked up outside of this network.
+    ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_PROMETHEUS_PORT:-9090}:9090"]
+    # Keeps lookups of unused node names inside this network.
     dns_search: ["."]
     dns_opt: ["ndots:1"]
     volumes:
@@ -24,11 +24,11 @@ services:
     profiles: [monitoring]
     restart: unless-stopped
     mem_limit: 256m
-    ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}:9093:9093"]
+    ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_ALERTMANAGER_PORT:-9093}:9093"]
     volumes:
       - ./alertmanager.yml:/etc/alertmanager/alertmanager.yml:ro
 
-  # Everybody who reaches it may look, and nobody can log in: no administrator exists.
+  # Anonymous and read-only: there is no login and no administrator.
   grafana:
     image: grafana/grafana:12.1.0
     profiles: [monitoring]
@@ -42,7 +42,7 @@ services:
       GF_SECURITY_DISABLE_INITIAL_ADMIN_CREATION: "true"
       GF_ANALYTICS_REPORTING_ENABLED: "false"
       GF_ANALYTICS_CHECK_FOR_UPDATES: "false"
-    ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}:3000:3000"]
+    ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_GRAFANA_PORT:-3000}:3000"]
     volumes:
       - ./grafana/provisioning:/etc/grafana/provisioning:ro
       - ./grafana/dashboards:/var/lib/grafana/dashboards:ro

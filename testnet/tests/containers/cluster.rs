@@ -47,10 +47,34 @@ impl<'a> Cluster<'a> {
 
     /// Runs a command of Compose on this cluster, and returns its output.
     pub fn compose(&self, arguments: &[&str]) -> String {
+        run(self.script("cluster").args(arguments))
+    }
+
+    /// Returns the command `docker/compose NAME`.
+    pub fn script(&self, name: &str) -> Command {
+        let mut command = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docker/compose"));
+        command.env("TIMECOIN_IMAGE", &self.project).env("TIMECOIN_ADDRESS", &self.address);
+        command.env("COMPOSE_PROJECT_NAME", &self.project).env("TIMECOIN_OLD_PROJECT", self.old_project());
+        command.arg(name);
+        command
+    }
+
+    /// Runs Compose without the script, under another project name.
+    pub fn plain_compose(&self, arguments: &[&str]) -> String {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docker/cluster.yaml");
         let mut command = self.engine.compose();
         command.env("TIMECOIN_IMAGE", &self.project).env("TIMECOIN_ADDRESS", &self.address);
-        run(command.arg("--file").arg(file).args(["--project-name", &self.project]).args(arguments))
+        run(command.arg("--file").arg(file).args(["--project-name", &self.old_project()]).args(arguments))
+    }
+
+    fn old_project(&self) -> String {
+        format!("{}-old", self.project)
+    }
+
+    /// Returns the ids of the validators' containers that are running.
+    pub fn running_validators(&self) -> Vec<String> {
+        let filter = format!("--filter=name={}.node-", self.project);
+        run(Command::new("docker").args(["ps", "--quiet", &filter])).lines().map(str::to_owned).collect()
     }
 
     /// Returns the id of a service's container. Compose would tell too, but takes ten times as long.
@@ -157,6 +181,7 @@ impl<'a> Cluster<'a> {
 
 impl Drop for Cluster<'_> {
     fn drop(&mut self) {
+        self.plain_compose(&["down", "--timeout", "5"]);
         if std::thread::panicking() {
             eprintln!("{}", self.compose(&["logs", "--no-color", "--tail", "40"]));
         }

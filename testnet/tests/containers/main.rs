@@ -36,6 +36,68 @@ async fn a_cluster_in_containers_loses_no_payment_while_nodes_are_killed_cut_off
     tokio::time::timeout(PATIENCE, Box::pin(scenario(&cluster))).await.expect("the test ends in time");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes minutes, and needs a container engine and root; .ci/run runs it"]
+async fn a_cluster_keeps_its_volumes_under_a_new_name_and_is_renewed_without_a_gap() {
+    let engine = match Engine::find() {
+        Ok(engine) => engine,
+        Err(reason) => return eprintln!("skipped: {reason}"),
+    };
+    let cluster = Cluster::new(&engine, support::timed().parent().unwrap());
+    cluster.plain_compose(&["up", "--detach", "node-1"]);
+    let keys = ["exec", "-T", "node-1", "timed", "keys", "--config", "/keys/cluster/node-1/config.toml"];
+    let old_keys = cluster.plain_compose(&keys);
+    let refused = support::output(cluster.script("cluster").args(["up", "--detach"]));
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("Remove them first"), "{refused:?}");
+    cluster.plain_compose(&["down"]);
+    run(cluster.script("cluster").args(["up", "--detach"]).env("TIMECOIN_FOLLOWERS", "1"));
+    assert_eq!(cluster.compose(&keys), old_keys);
+    for service in SERVICES {
+        cluster.open(service).await;
+    }
+
+    // The follower is renewed last, so it can pay during the renewal of all validators.
+    let follower = cluster.inspect("follower", "{{.Id}}");
+    let old = cluster.running_validators();
+    let mut script = cluster.script("cluster");
+    let mut renewal = script.arg("renew").env("TIMECOIN_RENEW_SECONDS", "60").spawn().unwrap();
+    let to = &cluster.endpoints().await.accounts[1].address;
+    let send = ["exec", &follower, "time-cli", "--mnemonic-file", "/keys/cluster/mnemonic.txt", "send", to, "1"];
+    let mut times = Vec::new();
+    while renewal.try_wait().unwrap().is_none() {
+        let begin = Instant::now();
+        let sent = support::output(Command::new("docker").args(send));
+        let running = cluster.running_validators();
+        assert!(running.len() >= 3, "{running:?}");
+        if running.len() == 4 && !running.iter().any(|id| old.contains(id)) {
+            break;
+        }
+        assert!(sent.status.success(), "{sent:?}");
+        times.push(begin.elapsed());
+    }
+    assert!(renewal.wait().unwrap().success() && !times.is_empty());
+    assert!(!cluster.running_validators().iter().any(|id| old.contains(id)));
+    assert_ne!(cluster.inspect("follower", "{{.Id}}"), follower);
+    eprintln!("{} payments during the renewal, the slowest in {:?}", times.len(), times.iter().max());
+}
+
+#[test]
+#[ignore = "needs a container engine and root; .ci/run runs it"]
+fn a_missing_genesis_file_is_refused_and_does_not_become_a_directory() {
+    let engine = match Engine::find() {
+        Ok(engine) => engine,
+        Err(reason) => return eprintln!("skipped: {reason}"),
+    };
+    let cluster = Cluster::new(&engine, support::timed().parent().unwrap());
+    let directory = tempfile::tempdir().unwrap();
+    let genesis = directory.path().join("genesis.toml");
+    let node = |arguments| support::output(cluster.script("node").args(arguments).env("TIMECOIN_GENESIS", &genesis));
+    let refused = node(["up", "--detach"]);
+    node(["down", "--volumes"]);
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("does not exist"), "{refused:?}");
+    assert!(!refused.status.success() && !genesis.exists());
+}
+
 async fn scenario(cluster: &Cluster<'_>) {
     let begin = Instant::now();
     cluster.compose(&["up", "--detach"]);

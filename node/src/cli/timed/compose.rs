@@ -27,6 +27,7 @@ pub fn file(validators: Option<u8>, block_time_ms: Option<u64>, epoch_blocks: Op
     text = text.replace(&interval(VALIDATORS), &interval(validators));
     for (number, port) in (1..=validators).zip((FIRST_PORT..).step_by(PORT_STEP.into())) {
         let service = first.replace("node-1", &format!("node-{number}"));
+        let service = service.replace("_PORT_1:", &format!("_PORT_{number}:"));
         let service = service.replace(&FIRST_PORT.to_string(), &port.to_string());
         text.push_str(&service.replace(&(FIRST_PORT + 2).to_string(), &(port + 2).to_string()));
     }
@@ -55,8 +56,9 @@ mod tests {
         for (number, port) in [(1, 24_121), (5, 24_161), (100, 25_111)] {
             let service = format!(
                 "\n  node-{number}:\n    <<: *node\n    command: run --config /keys/cluster/node-{number}/config.toml \
-                 --data-dir /data/node-{number}\n    environment: {{TIME_CLI_COOKIE: /data/node-{number}/rpc.cookie}}\n    ports: [\"${{TIMECOIN_ADDRESS:-127.0.0.1}}:{port}:24101\", \
-                 \"${{TIMECOIN_ADDRESS:-127.0.0.1}}:{}:24103\"]\n",
+                 --data-dir /data/node-{number}\n    environment: {{TIME_CLI_COOKIE: /data/node-{number}/rpc.cookie}}\n    ports:\n      \
+                 - ${{TIMECOIN_ADDRESS:-127.0.0.1}}:${{TIMECOIN_RPC_PORT_{number}:-{port}}}:24101\n      \
+                 - ${{TIMECOIN_ADDRESS:-127.0.0.1}}:${{TIMECOIN_WEB_PORT_{number}:-{}}}:24103\n",
                 port + 2
             );
             assert_eq!(text.matches(&service).count(), 1, "node {number}");
