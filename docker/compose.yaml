@@ -31,12 +31,9 @@ services:
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_RPC_PORT:-24101}:24101
       # The block explorer, without a password.
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_WEB_PORT:-24103}:24103
+    secrets:
+      - {source: genesis, target: /genesis.toml}
     volumes:
-      # The long syntax refuses a missing file; the short one would create a directory.
-      - type: bind
-        source: ${TIMECOIN_GENESIS:?it must be the path of the network's genesis file}
-        target: /genesis.toml
-        read_only: true
       # Back up the keys in it, but never the vote history (*.history).
       - keys:/keys
       # Blocks and ledger: fetched again if deleted.
@@ -58,6 +55,11 @@ services:
     extends: {file: monitoring/services.yaml, service: alertmanager}
   grafana:
     extends: {file: monitoring/services.yaml, service: grafana}
+
+# The genesis file is public. Mounted as a volume, a missing file would become a directory.
+secrets:
+  genesis:
+    file: ${TIMECOIN_GENESIS:?it must be the path of the network's genesis file}
 
 volumes:
   keys:
