@@ -7,7 +7,7 @@
 use super::failure::{Failure, Misuse};
 use crate::config::{GenesisFile, history_beside};
 use crate::store::{HistoryAt, create_history};
-use crate::wallet::{Phrase, create_key, create_private, read_key, read_private};
+use crate::wallet::{Phrase, create_key, create_private, read_key, read_private_text};
 use libp2p::Multiaddr;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -197,8 +197,8 @@ impl Devnet {
             return Ok(None);
         }
         let GenesisFile { genesis, bootstrap, .. } = GenesisFile::read(&genesis_file(directory))?;
-        let words = read_private(&phrase_file(directory))?;
-        let phrase = Phrase::parse(&String::from_utf8_lossy(&words))?;
+        let words = read_private_text(&phrase_file(directory))?;
+        let phrase = Phrase::parse(&words)?;
         let numbers = (1..).take_while(|number| node_directory(directory, *number).exists());
         let nodes =
             numbers.map(|number| NodeKeys::read(&node_directory(directory, number))).collect::<Result<_, _>>()?;

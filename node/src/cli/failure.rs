@@ -276,7 +276,7 @@ impl Failure {
             Self::Client(error) => error.hint(),
             Self::Build(error) => ClientError::Build(*error).hint(),
             Self::Unreachable { .. } => Some("is the node running, and are its metrics on?".to_owned()),
-            _ => None,
+            _ => super::file_advice::advice(self),
         }
     }
 }

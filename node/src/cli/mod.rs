@@ -8,6 +8,7 @@ mod client;
 mod dev;
 mod devnet;
 mod failure;
+mod file_advice;
 mod timed;
 
 pub use client::{Client, Rejection, RpcFailure};

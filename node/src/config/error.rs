@@ -145,6 +145,14 @@ pub enum Fault {
     /// A name or key that occurs twice in a list.
     #[error("the name or key of \"{0}\" is listed twice")]
     Repeated(String),
+    /// A path that cannot be meant as written.
+    #[error("{text:?}: {why}")]
+    Path {
+        /// The path as written.
+        text: String,
+        /// The reason.
+        why: String,
+    },
     /// A file name is needed.
     #[error("must not be empty")]
     Empty,

@@ -6,6 +6,7 @@ use super::parse::{checkpoint, peer_address};
 use libp2p::Multiaddr;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
+use timecoin_client::text::read_text;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::genesis::{Genesis, Params};
 use timecoin_protocol::transaction::Output;
@@ -44,7 +45,7 @@ impl GenesisFile {
     /// # Errors
     /// The file is missing, cannot be read, or is not a genesis file.
     pub fn read(path: &Path) -> Result<Self, ConfigError> {
-        let text = std::fs::read_to_string(path).map_err(|source| match source.kind() {
+        let text = read_text(path).map_err(|source| match source.kind() {
             std::io::ErrorKind::NotFound => ConfigError::NoGenesis(path.to_owned()),
             _ => ConfigError::GenesisUnreadable { path: path.to_owned(), source },
         })?;

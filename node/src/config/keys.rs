@@ -41,6 +41,11 @@ pub struct Key {
 }
 
 impl Key {
+    /// Returns whether the value names a file or directory.
+    pub(super) fn is_path(&self) -> bool {
+        ["_file", "_dir", ".genesis"].iter().any(|end| self.name.ends_with(end))
+    }
+
     /// The environment variable that sets it: `TIMED_SECTION__KEY`.
     #[must_use]
     pub fn variable(&self) -> String {

@@ -4,6 +4,7 @@
 use super::error::{ConfigError, Origin, Problem};
 use super::keys::{ENVIRONMENT_PREFIX, Key, Kind, find, nearest};
 use std::path::Path;
+use timecoin_client::text::clean_text;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -79,7 +80,7 @@ impl Layer {
 
     fn add_text(&mut self, name: &str, text: &str, origin: Origin) {
         match find(name) {
-            Some(key) => self.add(key, value_of_text(key.kind, text), origin),
+            Some(key) => self.add(key, value_of_text(key, text), origin),
             None => self.unknown(name, origin),
         }
     }
@@ -126,6 +127,8 @@ fn line_of(text: &str, offset: usize) -> usize {
 pub(super) fn environment(variables: impl IntoIterator<Item = (String, String)>) -> Layer {
     let mut layer = Layer::default();
     for (variable, text) in variables {
+        // The first name in a `.env` file may start with a byte-order mark.
+        let variable = clean_text(&variable).to_owned();
         let Some(rest) = variable.strip_prefix(ENVIRONMENT_PREFIX) else { continue };
         if super::kubernetes::is_service_link(&variable, &text) {
             continue;
@@ -146,12 +149,19 @@ pub(super) fn flags(overrides: &[Override]) -> Layer {
 }
 
 /// The value that a text stands for, or how to describe what it is instead.
-fn value_of_text(kind: Kind, text: &str) -> Result<Value, String> {
+fn value_of_text(key: &Key, written: &str) -> Result<Value, String> {
+    let text = clean_text(written);
     let wrong = || format!("\"{text}\"");
-    match kind {
+    match key.kind {
+        // Paths are cleaned later, unless they exist as written.
+        Kind::Text if key.is_path() && !text.is_empty() => Ok(Value::Text(written.to_owned())),
         Kind::Text => Ok(Value::Text(text.to_owned())),
         Kind::List => {
-            Ok(Value::List(text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect()))
+            // Accept the syntax of the file, too. Brackets without quotes enclose an IPv6 address.
+            let array = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+            let text = array.filter(|items| items.is_empty() || items.contains(['"', '\''])).unwrap_or(text);
+            let items = text.split(',').map(clean_text).filter(|item| !item.is_empty());
+            Ok(Value::List(items.map(str::to_owned).collect()))
         }
         Kind::Switch => text.parse().map(Value::Switch).map_err(|_| wrong()),
         Kind::Number { .. } => text.parse().map(Value::Number).map_err(|_| wrong()),

@@ -7,6 +7,7 @@ use super::layers::{self, Entry, Layer, Override};
 use super::settings::Settings;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use timecoin_client::text::read_text;
 
 /// Where configuration is read from.
 #[derive(Clone, Debug, Default)]
@@ -19,13 +20,11 @@ pub struct Sources {
     pub flags: Vec<Override>,
 }
 
-/// The environment of this process, without variables that are not text.
+/// Returns the environment of this process. Invalid UTF-8 becomes U+FFFD, which paths refuse.
 #[must_use]
 pub fn process_environment() -> Vec<(String, String)> {
-    let utf8 = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
-        Some((name.into_string().ok()?, value.into_string().ok()?))
-    };
-    std::env::vars_os().filter_map(utf8).collect()
+    let text = |raw: std::ffi::OsString| raw.to_string_lossy().into_owned();
+    std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect()
 }
 
 /// The configuration in force, and where each value came from.
@@ -79,8 +78,7 @@ pub fn load(sources: &Sources) -> Result<Effective, ConfigError> {
 }
 
 fn read_file(path: &Path) -> Result<(String, Layer), ConfigError> {
-    let text =
-        std::fs::read_to_string(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
+    let text = read_text(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
     let layer = layers::file(path, &text)?;
     Ok((text, layer))
 }

@@ -179,13 +179,19 @@ impl Judge<'_> {
 
     /// Relative paths of the file start where the file is, others in the working directory.
     fn path(&mut self, key: &'static str, text: &str) -> PathBuf {
-        if text.is_empty() {
-            self.fault(key, Fault::Empty);
-        }
-        match self.effective.origin(key) {
-            Origin::Default | Origin::File { .. } => self.effective.directory.join(text),
-            Origin::Environment { .. } | Origin::Flag { .. } => PathBuf::from(text),
-        }
+        let base = match self.effective.origin(key) {
+            Origin::Default | Origin::File { .. } => &self.effective.directory,
+            Origin::Environment { .. } | Origin::Flag { .. } => Path::new(""),
+        };
+        self.path_in(base, key, text)
+    }
+
+    fn path_in(&mut self, base: &Path, key: &'static str, text: &str) -> PathBuf {
+        let from_environment = matches!(self.effective.origin(key), Origin::Environment { .. });
+        super::values::path(base, text, from_environment).unwrap_or_else(|fault| {
+            self.fault(key, fault);
+            base.join(text)
+        })
     }
 
     fn list<T>(&mut self, key: &'static str, texts: &[String], parse: impl Fn(&str) -> Result<T, Fault>) -> Vec<T> {
@@ -217,7 +223,8 @@ impl Judge<'_> {
     fn rpc(&mut self, data_dir: &Path) -> Option<RpcConfig> {
         let section = &self.effective.settings.rpc;
         let listen = self.socket("rpc.listen", &section.listen)?;
-        let cookie = (!section.cookie_file.is_empty()).then(|| data_dir.join(&section.cookie_file));
+        let cookie =
+            (!section.cookie_file.is_empty()).then(|| self.path_in(data_dir, "rpc.cookie_file", &section.cookie_file));
         if section.enabled && cookie.is_none() && !listen.ip().is_loopback() {
             self.fault("rpc.listen", Fault::OpenRpc(listen));
         }

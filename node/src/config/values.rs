@@ -1,7 +1,9 @@
-//! Parsers for host names, web origins and watched validators.
+//! Parsers for paths, host names, web origins and watched validators.
 
 use super::error::Fault;
 use std::net::Ipv6Addr;
+use std::path::{Path, PathBuf};
+use timecoin_client::text::clean_path;
 use timecoin_protocol::keys::PublicKey;
 
 /// Maximum length of the name of a watched validator, in characters.
@@ -14,6 +16,28 @@ pub struct WatchedValidator {
     pub name: String,
     /// The validator key.
     pub key: PublicKey,
+}
+
+/// Cleans a path and resolves it against `base`. A path that exists as written is kept, so that a
+/// node still finds its data and its vote history.
+pub(super) fn path(base: &Path, text: &str, from_environment: bool) -> Result<PathBuf, Fault> {
+    let refused = |why: &str| Fault::Path { text: text.to_owned(), why: why.to_owned() };
+    if text.is_empty() {
+        Err(Fault::Empty)
+    } else if base.join(text).exists() {
+        Ok(base.join(text))
+    } else if text.contains(char::REPLACEMENT_CHARACTER) {
+        Err(refused("it is not valid UTF-8"))
+    } else {
+        let path = base.join(clean_path(text).map_err(|error| refused(&error.to_string()))?);
+        // `docker run --env-file` passes comments and variables on as they are.
+        let is_odd = |name: &str| name.contains(" #") || name.contains("\t#") || name.contains('$');
+        let mut new_names = path.ancestors().take_while(|part| !part.exists()).filter_map(Path::file_name);
+        if from_environment && new_names.any(|name| is_odd(&name.to_string_lossy())) {
+            return Err(refused("it contains a comment or an unexpanded variable; write only the path"));
+        }
+        Ok(path)
+    }
 }
 
 /// Parses `NAME=KEY`.

@@ -1,8 +1,8 @@
 //! The data directory: whose it is, and that only one node uses it (`SPEC.md` D-8).
 
-use super::StoreError;
+use super::{StoreError, StoreFile};
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 /// The file that marks a data directory of TimeCoin and is locked while a node uses it.
@@ -49,6 +49,7 @@ impl DirectoryLock {
             Err(TryLockError::Error(error)) => return Err(failed("lock", &path)(error)),
         }
         file.write_all(LOCK_TEXT).map_err(failed("write the lock file", &path))?;
+        check_access(dir)?;
         Ok(Self { dir: dir.to_owned(), _file: file })
     }
 
@@ -57,6 +58,17 @@ impl DirectoryLock {
     pub fn dir(&self) -> &Path {
         &self.dir
     }
+}
+
+/// Reports a database of another user with its path, which the errors of redb lack.
+fn check_access(dir: &Path) -> Result<(), StoreError> {
+    for path in [StoreFile::Blocks, StoreFile::Ledger].map(|file| dir.join(file.name())) {
+        let error = OpenOptions::new().read(true).write(true).open(&path).err();
+        if let Some(error) = error.filter(|error| error.kind() == ErrorKind::PermissionDenied) {
+            return Err(failed("open", &path)(error));
+        }
+    }
+    Ok(())
 }
 
 fn create(dir: &Path) -> std::io::Result<()> {

@@ -39,7 +39,7 @@ mod tables;
 mod take_over;
 mod upkeep;
 
-pub use directory::DirectoryLock;
+pub use directory::{DirectoryLock, LOCK_FILE};
 pub use error::{StoreError, StoreFile, is_panic_caught};
 pub use history::{HistoryAt, HistoryHead, Voted};
 pub use history_files::{

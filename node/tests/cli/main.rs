@@ -6,6 +6,7 @@ mod dev;
 mod genesis;
 mod history;
 mod init;
+mod misread;
 mod operating;
 mod receipts;
 mod run;

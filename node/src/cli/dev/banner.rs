@@ -4,7 +4,7 @@ use super::endpoints::{Endpoints, NodeEndpoints};
 use crate::cli::devnet::{Devnet, FUNDS, dev_phrase, phrase_file};
 use crate::cli::failure::Failure;
 use crate::cli::output::{BOLD, DIM, GOOD, Output, WARN, styled};
-use crate::cli::program::program;
+use crate::cli::program::{program, quoted};
 use crate::cli::timed::console;
 use crate::wallet::format_time;
 use serde_json::json;
@@ -42,7 +42,7 @@ impl Commands {
         let wallet = if well_known {
             "--dev".to_owned()
         } else {
-            format!("--mnemonic-file '{}'", phrase_file(&endpoints.data_dir).display())
+            format!("--mnemonic-file {}", quoted(&phrase_file(&endpoints.data_dir).to_string_lossy()))
         };
         let to = endpoints.accounts.last().map(|account| account.address.as_str()).unwrap_or_default();
         Ok(Self {

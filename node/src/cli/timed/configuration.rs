@@ -2,7 +2,7 @@
 
 use super::flags::NodeFlags;
 use crate::cli::failure::Failure;
-use crate::cli::output::{DIM, GOOD, Output, styled, table};
+use crate::cli::output::{DIM, GOOD, Output, print, styled, table};
 use crate::config::{ConfigError, DEFAULT_FILE, NodeConfig, Origin, Sources, load, parse, read_genesis};
 use crate::exit::Exit;
 use crate::node::StartError;
@@ -43,7 +43,7 @@ impl ConfigCommand {
             Self::Check(args) => args.run(output),
             Self::Show(flags) => show(flags, output),
             Self::Default => {
-                anstream::print!("{DEFAULT_FILE}");
+                print(DEFAULT_FILE.trim_end());
                 Ok(Exit::Ok)
             }
         }

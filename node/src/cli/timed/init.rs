@@ -8,8 +8,8 @@ use crate::cli::devnet::{
     phrase_file, write_genesis,
 };
 use crate::cli::failure::{Failure, Misuse};
-use crate::cli::output::{BOLD, Output, WARN, styled};
-use crate::cli::program::program;
+use crate::cli::output::{BOLD, Output, WARN, print, styled};
+use crate::cli::program::{program, quoted};
 use crate::config::{GenesisFile, peer_address, public_network, read_genesis};
 use crate::exit::Exit;
 use crate::node::StartError;
@@ -29,6 +29,10 @@ pub(super) const VALIDATORS: u8 = 4;
 const BLOCK_TIME_MS: u64 = 1_000;
 /// Maximum number of nodes of a new network through which the others join.
 const BOOTSTRAP_MAX: usize = 8;
+/// The configuration that the service of the Debian package runs.
+const SERVICE_CONFIG: &str = "/var/lib/timecoin/node/config.toml";
+/// The unit file of the Debian package.
+const SERVICE_UNIT: &str = "/usr/lib/systemd/system/timed.service";
 
 /// Arguments of `init`.
 #[derive(Clone, Debug, Args)]
@@ -88,7 +92,7 @@ impl InitArgs {
             (Some(directory), _) => self.create_node(directory, output),
             (None, Some(directory)) => self.create_network(directory, output),
             (None, None) => {
-                anstream::print!("{}", compose::file(self.validators, self.block_time, self.epoch_blocks));
+                print(compose::file(self.validators, self.block_time, self.epoch_blocks).trim_end());
                 Ok(Exit::Ok)
             }
         }
@@ -211,9 +215,8 @@ fn report_node(config: &Path, keys: &NodeKeys, created: bool, output: Output) ->
         }
         format!(
             "peer id       {peer_id}\nvalidator key {validator_key}\n\nThe node follows the network, and votes once money is \
-             bonded for its validator key (`time-cli bond`).\nStart it with: {} --config {}",
-            program("timed"),
-            config.display()
+             bonded for its validator key (`time-cli bond`).\nStart it with: {}",
+            start_command(config)
         )
     });
     Ok(())
@@ -243,20 +246,33 @@ fn report_network(directory: &Path, devnet: &Devnet, created: Option<Option<u16>
         lines.push(styled(WARN, "This is a development network: its money is worth nothing."));
         lines.push(String::new());
         lines.push(styled(BOLD, "Start the nodes, each in a terminal of its own:"));
-        let timed = program("timed");
-        lines.extend(configs.iter().map(|config| format!("  {timed} --config {}", config.display())));
+        lines.extend(configs.iter().map(|config| format!("  {}", start_command(config))));
         if let (Some(port), Some(address)) = (rpc_port, addresses.last()) {
             lines.push(String::new());
             lines.push(styled(BOLD, "Then pay:"));
             lines.push(format!(
                 "  {} --rpc http://127.0.0.1:{port} --cookie {} --mnemonic-file {} send {address} 1.5",
                 program("time-cli"),
-                node_directory(directory, 1).join("data/rpc.cookie").display(),
-                phrase_file(directory).display(),
+                shell_word(&node_directory(directory, 1).join("data/rpc.cookie")),
+                shell_word(&phrase_file(directory)),
             ));
         }
         lines.join("\n")
     });
+}
+
+/// Returns the command that starts the node with this configuration.
+fn start_command(config: &Path) -> String {
+    let is_service =
+        std::fs::canonicalize(SERVICE_CONFIG).is_ok_and(|service| config.canonicalize().ok() == Some(service));
+    if is_service && Path::new(SERVICE_UNIT).exists() {
+        return "sudo systemctl enable --now timed".to_owned();
+    }
+    format!("{} --config {}", program("timed"), shell_word(config))
+}
+
+fn shell_word(path: &Path) -> String {
+    quoted(&path.to_string_lossy())
 }
 
 fn peer_id(keys: &NodeKeys) -> Result<String, Failure> {

@@ -103,7 +103,7 @@ pub(super) fn own_address(listen: SocketAddr) -> SocketAddr {
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
-    let line = Timed::parse();
+    let line = timecoin_client::cli::parse::<Timed>();
     if line.command.is_some() && line.run != run::RunArgs::default() {
         // They would be ignored; a mistake in silence is the worst kind.
         let text = "flags of `run` go after `run`, those of another command after that command";

@@ -1,0 +1,92 @@
+//! Advice for files that cannot be used: another owner, a dangling link, a read-only mount.
+
+use super::failure::Failure;
+use crate::config::ConfigError;
+use crate::node::StartError;
+use crate::store::StoreError;
+use crate::wallet::PrivateFileError;
+use std::io::ErrorKind;
+use std::path::Path;
+
+/// Inspects the file that `failure` is about, and returns the likely cause with its remedy.
+pub(super) fn advice(failure: &Failure) -> Option<String> {
+    let (path, kind) = match failure {
+        Failure::Io { path, source, .. }
+        | Failure::File(PrivateFileError::Io { path, source, .. })
+        | Failure::Store(StoreError::Io { path, source, .. })
+        | Failure::Start(StartError::Store(StoreError::Io { path, source, .. }))
+        | Failure::Config(ConfigError::Unreadable { path, source } | ConfigError::GenesisUnreadable { path, source }) => {
+            (path, source.kind())
+        }
+        Failure::File(PrivateFileError::Missing(path)) | Failure::Config(ConfigError::NoGenesis(path)) => {
+            (path, ErrorKind::NotFound)
+        }
+        _ => return None,
+    };
+    let path = std::path::absolute(path).ok()?;
+    match kind {
+        #[cfg(unix)]
+        ErrorKind::PermissionDenied => other_owner(&path, rustix::process::geteuid().as_raw()),
+        ErrorKind::ReadOnlyFilesystem => Some(
+            "use a writable place: a volume in a container, /var/lib/timecoin or /srv/timecoin with the Debian service"
+                .to_owned(),
+        ),
+        ErrorKind::AlreadyExists if path.is_file() => Some("a file has this name".to_owned()),
+        _ => dangling_link(&path),
+    }
+}
+
+fn dangling_link(path: &Path) -> Option<String> {
+    // A trailing slash would make the system follow the link.
+    let mut missing = path.components().as_path().ancestors().take_while(|part| !part.exists());
+    let (link, target) = missing.find_map(|part| Some((part, part.read_link().ok()?)))?;
+    Some(format!("{} is a link to {}, which does not exist; is its disk mounted?", link.display(), target.display()))
+}
+
+#[cfg(unix)]
+fn other_owner(path: &Path, uid: u32) -> Option<String> {
+    use std::os::unix::fs::MetadataExt;
+    let (found, metadata) = path.ancestors().find_map(|part| Some((part, part.metadata().ok()?)))?;
+    if metadata.uid() == uid {
+        return Some(format!(
+            "{} has mode {:o}; give its owner access with chmod",
+            found.display(),
+            metadata.mode() & 0o777
+        ));
+    }
+    // A mere ancestor may be a system directory, which must keep its owner.
+    let lock = path.with_file_name(crate::store::LOCK_FILE);
+    let own = if path == lock || lock.exists() { path.parent() } else { (found == path).then_some(path) };
+    let own = own.map_or("NODE_DIRECTORY".to_owned(), |own| super::program::quoted(&own.to_string_lossy()));
+    Some(format!(
+        "timed runs as {}, but {} belongs to {}: run it as that user, or use `sudo chown -R {uid} {own}`",
+        user(uid),
+        found.display(),
+        user(metadata.uid())
+    ))
+}
+
+#[cfg(unix)]
+fn user(uid: u32) -> String {
+    let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
+    let line = users.lines().find(|line| line.split(':').nth(2) == Some(&uid.to_string()));
+    line.and_then(|line| line.split(':').next()).map_or(format!("uid {uid}"), |name| format!("{name} (uid {uid})"))
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn chown_is_advised_for_the_data_directory_but_not_for_its_ancestors() {
+        let directory = tempfile::tempdir().unwrap();
+        let data = directory.path().join("my data");
+        let said = other_owner(&data, 54_321).unwrap();
+        assert!(said.starts_with("timed runs as uid 54321, but") && said.ends_with("NODE_DIRECTORY`"), "{said}");
+        std::fs::create_dir(&data).unwrap();
+        for path in [data.clone(), data.join("LOCK")] {
+            let said = other_owner(&path, 54_321).unwrap();
+            assert!(said.ends_with(&format!("chown -R 54321 '{}'`", data.display())), "{said}");
+        }
+    }
+}
