@@ -7,25 +7,29 @@ mod support;
 
 use std::time::Duration;
 use support::{all_gone, timed};
-use timecoin_testnet::chaos::{Options, run};
+use timecoin_testnet::chaos::{Drill, Options, run, run_with_drills};
 use timecoin_testnet::cluster::ClusterOptions;
 
 /// Longest that the whole test may take.
 const PATIENCE: Duration = Duration::from_secs(400);
 
-#[tokio::test(flavor = "multi_thread")]
-async fn nothing_is_lost_when_nodes_are_killed_paused_and_cut_off_under_load() {
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = ClusterOptions {
+fn cluster(directory: &std::path::Path) -> ClusterOptions {
+    ClusterOptions {
         nodes: 4,
-        directory: directory.path().to_owned(),
+        directory: directory.to_owned(),
         base_port: None,
         program: timed().to_owned(),
         block_time_ms: 300,
         epoch_blocks: 20,
         log_level: "info".into(),
         settings: vec!["rpc.unsafe_methods=true".into()],
-    };
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_lost_when_nodes_are_killed_paused_and_cut_off_under_load() {
+    let directory = tempfile::tempdir().unwrap();
+    let cluster = cluster(directory.path());
     let settle = Duration::from_secs(120);
     let options = Options { seconds: 25, kills: 6, rate: 15.0, double_spends: 0.1, seed: 5, settle };
     let run = tokio::time::timeout(PATIENCE, Box::pin(run(&cluster, &options)));
@@ -43,5 +47,22 @@ async fn nothing_is_lost_when_nodes_are_killed_paused_and_cut_off_under_load() {
         "one half of each pair, and all others\n{report}"
     );
     assert!(report.recovery.from_kill.count > 0 && report.recovery.stall.count == harm.storms, "{report}");
+    all_gone(directory.path());
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_lost_with_unwritable_logs_wrong_dates_and_joining_nodes() {
+    let directory = tempfile::tempdir().unwrap();
+    let cluster = ClusterOptions { block_time_ms: 100, epoch_blocks: 5, ..cluster(directory.path()) };
+    let settle = Duration::from_secs(120);
+    let options = Options { seconds: 30, kills: 1, rate: 10.0, double_spends: 0.1, seed: 5, settle };
+    let run = Box::pin(run_with_drills(&cluster, &options, &[Drill::Logs, Drill::Dates, Drill::Joins]));
+    let report = tokio::time::timeout(PATIENCE, run).await.expect("the run ends in time").unwrap();
+
+    assert_eq!(report.violations, [] as [String; 0], "{report}");
+    let (harm, payments) = (&report.harm, &report.payments);
+    assert!(harm.broken_logs > 0 && harm.wrong_dates > 0 && harm.joins > 0, "{report}");
+    assert_eq!(payments.committed, payments.planned - payments.pairs, "{report}");
     all_gone(directory.path());
 }

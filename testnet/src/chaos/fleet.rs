@@ -10,12 +10,15 @@ use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
+use tokio::process::Command;
 use tokio::sync::watch;
 
 /// Longest that a node that is back may take until it has all blocks that the others had.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 /// How often it is asked.
 const RECOVERY_PERIOD: Duration = Duration::from_millis(20);
+/// Time limit for the next block of a network that has a quorum.
+const BLOCK_TIMEOUT: Duration = Duration::from_secs(60);
 /// Longest that a question after a node's height may take; a paused one does not answer.
 const HEIGHT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longest that a node may take to end when the run is over.
@@ -99,6 +102,49 @@ impl Fleet {
         greatest_height(&self.doors).await
     }
 
+    /// Waits for the next block and returns the time that it took. `what` names it in the error.
+    pub async fn next_block(&self, what: &'static str) -> Result<Duration, Failure> {
+        let (begin, height) = (Instant::now(), self.height().await);
+        while self.height().await <= height {
+            if begin.elapsed() > BLOCK_TIMEOUT {
+                return Err(Failure::Timeout { what, seconds: BLOCK_TIMEOUT.as_secs() });
+            }
+            tokio::time::sleep(RECOVERY_PERIOD).await;
+        }
+        Ok(begin.elapsed())
+    }
+
+    /// Returns a connection to one of the nodes.
+    pub fn client(&self) -> Result<Arc<NodeClient>, Failure> {
+        clients(&self.doors)?.pop().ok_or(Failure::Timeout { what: "a node", seconds: 0 })
+    }
+
+    /// Returns the current epoch.
+    pub async fn epoch(&self) -> Result<u64, Failure> {
+        #[derive(serde::Deserialize)]
+        struct Info {
+            epoch: u64,
+        }
+        Ok(self.client()?.call::<Info>("getblockchaininfo", json!([])).await?.epoch)
+    }
+
+    /// Returns the listening addresses of all nodes.
+    pub fn addresses(&self) -> Vec<String> {
+        let shared = self.ships.first().map(|ship| ship.addresses.lock().unwrap_or_else(PoisonError::into_inner));
+        shared.map(|addresses| addresses.concat()).unwrap_or_default()
+    }
+
+    /// Stops a node cleanly and starts it again with a command that `adjust` has changed.
+    pub async fn restart(&mut self, node: usize, adjust: impl FnOnce(&mut Command)) -> Result<(), Failure> {
+        let Some(ship) = self.ships.get_mut(node) else { return Ok(()) };
+        ship.process.check_running()?;
+        ship.open_door(None);
+        if !ship.process.stop(STOP_GRACE).await {
+            return Err(ship.process.not_ready("has not stopped cleanly", STOP_GRACE));
+        }
+        ship.start(adjust).await
+    }
+
     /// Asks all nodes to end. Says whether all ended as asked.
     pub async fn stop(mut self) -> bool {
         let ends = self.ships.iter_mut().map(|ship| ship.process.stop(STOP_GRACE));
@@ -135,13 +181,13 @@ impl Ship {
                 self.kill(tally).await?;
                 tokio::time::sleep(away).await;
                 if let Some(again_ms) = again_ms {
-                    self.process = self.spawn()?;
+                    self.process = self.spawn(|_| {})?;
                     tokio::time::sleep(Duration::from_millis(again_ms)).await;
                     self.kill(tally).await?;
                     tally.again();
                 }
                 let returned = Instant::now();
-                self.start().await?;
+                self.start(|_| {}).await?;
                 returned
             }
             Kind::Pause => {
@@ -177,7 +223,7 @@ impl Ship {
         Ok(())
     }
 
-    fn spawn(&self) -> Result<NodeProcess, Failure> {
+    fn spawn(&self, adjust: impl FnOnce(&mut Command)) -> Result<NodeProcess, Failure> {
         let directory = &self.process.directory;
         let others: Vec<String> = {
             let all = self.addresses.lock().unwrap_or_else(PoisonError::into_inner);
@@ -185,14 +231,14 @@ impl Ship {
             others.flat_map(|(_, addresses)| addresses.iter().cloned()).collect()
         };
         let arguments = node_arguments(&self.options, directory, &others);
-        NodeProcess::spawn(self.process.number, directory, &self.options.program, &arguments)
+        NodeProcess::spawn_with(self.process.number, directory, &self.options.program, &arguments, adjust)
     }
 
     /// Ports are new at each start. Once nodes of a storm that came back at one moment were each told the old addresses of
     /// the others, and on a slow machine one was alone for ever: so whoever starts later knows where the earlier ones are.
-    async fn start(&mut self) -> Result<(), Failure> {
+    async fn start(&mut self, adjust: impl FnOnce(&mut Command)) -> Result<(), Failure> {
         let _turn = Arc::clone(&self.starting).lock_owned().await;
-        self.process = self.spawn()?;
+        self.process = self.spawn(adjust)?;
         let said = self.process.announced().await?;
         if let Some(own) = self.addresses.lock().unwrap_or_else(PoisonError::into_inner).get_mut(self.index) {
             *own = said.peers;

@@ -7,6 +7,8 @@
 //! end) → the checks of [`load`](crate::load) → `report`. [`run`](run()) puts it together.
 
 mod courier;
+mod dates;
+mod drills;
 mod faults;
 mod fleet;
 mod logs;
@@ -16,9 +18,10 @@ mod settle;
 mod traffic;
 mod witness;
 
+pub use drills::Drill;
 pub use faults::{Episode, Fault, Faults, Kind};
 pub use fleet::{Doors, greatest_height};
 pub use logs::complaints;
 pub use report::{Payments, Report};
-pub use run::{Options, run};
+pub use run::{Options, run, run_with_drills};
 pub use traffic::{Outcome, Traffic};

@@ -1,5 +1,6 @@
 //! What a run did to the network, and what came of it.
 
+use super::drills::Drill;
 use super::faults::Kind;
 use crate::load::Latency;
 use comfy_table::{Table, presets::UTF8_BORDERS_ONLY};
@@ -36,6 +37,12 @@ pub struct Harm {
     pub pauses: u64,
     /// Nodes cut off from the network for a while.
     pub cut_off: u64,
+    /// Drills with unwritable logs.
+    pub broken_logs: u64,
+    /// Drills with wrong dates.
+    pub wrong_dates: u64,
+    /// Nodes that joined by snapshot.
+    pub joins: u64,
 }
 
 impl Tally {
@@ -57,6 +64,15 @@ impl Tally {
 
     pub fn cut_off(&self) {
         self.counts().harm.cut_off += 1;
+    }
+
+    pub fn drill(&self, drill: Drill) {
+        let harm = &mut self.counts().harm;
+        match drill {
+            Drill::Logs => harm.broken_logs += 1,
+            Drill::Dates => harm.wrong_dates += 1,
+            Drill::Joins => harm.joins += 1,
+        }
     }
 
     /// An episode is over. `stall`: from the return of the last node of a storm to the next block.
@@ -172,7 +188,7 @@ impl fmt::Display for Report {
 }
 
 impl Report {
-    fn rows(&self) -> [(&'static str, String); 9] {
+    fn rows(&self) -> [(&'static str, String); 10] {
         let (harm, payments, recovery) = (&self.harm, &self.payments, &self.recovery);
         let times = |times: &Latency| {
             format!(
@@ -186,6 +202,7 @@ impl Report {
             ("episodes", format!("{} ({} of them stopped the network)", harm.episodes, harm.storms)),
             ("kills", format!("{} ({} right after a start)", harm.kills, harm.kills_again)),
             ("pauses, cuts", format!("{}, {}", harm.pauses, harm.cut_off)),
+            ("logs, dates, joins", format!("{}, {}, {}", harm.broken_logs, harm.wrong_dates, harm.joins)),
             (
                 "payments",
                 format!(

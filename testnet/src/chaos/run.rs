@@ -1,5 +1,6 @@
 //! One run from the first coin to the last check.
 
+use super::drills::Drill;
 use super::faults::Faults;
 use super::fleet::Fleet;
 use super::logs::complaints;
@@ -15,10 +16,6 @@ use std::time::{Duration, Instant};
 const CHAINED: f64 = 0.1;
 /// Number of keys that pay and are paid.
 const ACCOUNTS: usize = 100;
-/// Longest that a network may take to its next block when all nodes are back.
-const RESUME_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often it is looked whether there is one.
-const RESUME_PERIOD: Duration = Duration::from_millis(20);
 /// A run that needs more than so many times its seconds for its kills has failed.
 const SECONDS_FACTOR_MAX: u32 = 4;
 
@@ -45,10 +42,22 @@ pub struct Options {
 /// The run could not be made: a node did not come back, or ended by itself. What does not hold is in
 /// the report, not here.
 pub async fn run(cluster: &ClusterOptions, options: &Options) -> Result<Report, Failure> {
+    run_with_drills(cluster, options, &[]).await
+}
+
+/// Like [`run`], with one of `drills` in turn after each episode. Each runs at least once.
+///
+/// # Errors
+/// As [`run`], or the network did not get through a drill.
+pub async fn run_with_drills(cluster: &ClusterOptions, options: &Options, drills: &[Drill]) -> Result<Report, Failure> {
+    // Drills use short epochs, and the checks need all blocks: validators must not skip any.
+    let archive = (!drills.is_empty()).then(|| "node.archive=true".to_owned());
+    let settings = cluster.settings.iter().cloned().chain(archive).collect();
+    let cluster = &ClusterOptions { settings, ..cluster.clone() };
     let started = Cluster::start(cluster).await?;
     let endpoints = started.endpoints().clone();
     let fleet = Fleet::new(started, cluster).await?;
-    Box::pin(Run::new(fleet, &endpoints, *options).await?.finish()).await
+    Box::pin(Run::new(fleet, &endpoints, *options).await?.finish(cluster, drills)).await
 }
 
 struct Run {
@@ -76,9 +85,9 @@ impl Run {
         Ok(Self { options, fleet, tally: Tally::default(), traffic, nodes })
     }
 
-    async fn finish(mut self) -> Result<Report, Failure> {
+    async fn finish(mut self, cluster: &ClusterOptions, drills: &[Drill]) -> Result<Report, Failure> {
         let begin = Instant::now();
-        self.faults(begin).await?;
+        self.faults(begin, cluster, drills).await?;
         let seconds = begin.elapsed().as_secs_f64();
 
         let Outcome { payments, blocks, mut violations } = self.traffic.finish(self.options.settle).await?;
@@ -101,12 +110,13 @@ impl Run {
     }
 
     /// One episode after the other, until time and kills are enough.
-    async fn faults(&mut self, begin: Instant) -> Result<(), Failure> {
+    async fn faults(&mut self, begin: Instant, cluster: &ClusterOptions, drills: &[Drill]) -> Result<(), Failure> {
         let least = Duration::from_secs(self.options.seconds);
-        let most = least * SECONDS_FACTOR_MAX;
-        for episode in Faults::new(self.options.seed, self.nodes) {
+        let mut most = least * SECONDS_FACTOR_MAX;
+        let mut next_drills = drills.iter().cycle();
+        for (number, episode) in Faults::new(self.options.seed, self.nodes).enumerate() {
             let (passed, kills) = (begin.elapsed(), self.tally.harm().kills);
-            if passed >= least && kills >= self.options.kills {
+            if passed >= least && kills >= self.options.kills && number >= drills.len() {
                 break;
             }
             if passed > most {
@@ -116,6 +126,12 @@ impl Run {
             self.fleet.suffer(&episode.faults, &self.tally).await?;
             let stall = if episode.storm { Some(self.resumed().await?) } else { None };
             self.tally.episode(episode.storm, stall);
+            if let Some(drill) = next_drills.next() {
+                let started = Instant::now();
+                drill.run(&mut self.fleet, cluster, number / drills.len()).await?;
+                self.tally.drill(*drill);
+                most += started.elapsed();
+            }
         }
         // Also after the last episode, whatever it was.
         self.resumed().await.map(drop)
@@ -123,16 +139,6 @@ impl Run {
 
     /// Waits for the next block: the network goes on by itself.
     async fn resumed(&self) -> Result<Duration, Failure> {
-        let (begin, height) = (Instant::now(), self.fleet.height().await);
-        while self.fleet.height().await <= height {
-            if begin.elapsed() > RESUME_TIMEOUT {
-                return Err(Failure::Timeout {
-                    what: "a block after all nodes had come back",
-                    seconds: RESUME_TIMEOUT.as_secs(),
-                });
-            }
-            tokio::time::sleep(RESUME_PERIOD).await;
-        }
-        Ok(begin.elapsed())
+        self.fleet.next_block("a block after all nodes had come back").await
     }
 }

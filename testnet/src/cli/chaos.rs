@@ -2,7 +2,7 @@
 
 use super::up::{ClusterArgs, Home};
 use super::write_report;
-use crate::chaos::{Options, run};
+use crate::chaos::{Drill, Options, run_with_drills};
 use crate::cluster::ClusterOptions;
 use crate::failure::{Failure, Misuse};
 use crate::load::{PAYMENTS_MAX, RATE_MAX};
@@ -16,6 +16,7 @@ use timecoin_node::signals::StopSignals;
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "Examples:\n  \
     testnet chaos --seconds 60 --kills 10\n  \
+    testnet chaos --drills logs,dates,joins --block-time 200 --epoch-blocks 5\n  \
     testnet chaos --nodes 4 --seconds 600 --kills 100 --rate 50 --double-spends 0.05 --json chaos.json\n\n\
     Most episodes take away fewer nodes than a third, and the network goes on without them; some take away more, up\n\
     to all, and the network must stop and go on by itself. The seed decides which nodes, what happens to them and for\n\
@@ -32,6 +33,9 @@ pub struct ChaosArgs {
     /// Kills at least.
     #[arg(long, default_value_t = 1)]
     kills: u64,
+    /// Further scenarios, separated by commas; one runs after each episode.
+    #[arg(long, value_delimiter = ',')]
+    drills: Vec<Drill>,
     /// Transactions per second.
     #[arg(long, default_value_t = 20.0)]
     rate: f64,
@@ -60,7 +64,7 @@ impl ChaosArgs {
         let cluster = ClusterOptions { settings, ..self.cluster.options(home.path())? };
         eprintln!("{} nodes, {} s, seed {}", cluster.nodes, options.seconds, options.seed);
         let report = tokio::select! {
-            report = Box::pin(run(&cluster, &options)) => report,
+            report = Box::pin(run_with_drills(&cluster, &options, &self.drills)) => report,
             () = stop.requested() => return Err(Failure::Interrupted),
         };
         if report.as_ref().map_or(true, |report| !report.violations.is_empty()) {

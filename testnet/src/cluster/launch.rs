@@ -6,7 +6,7 @@ use crate::endpoints::{Account, Endpoints, NodeEndpoints};
 use crate::failure::{Failure, Misuse};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use timecoin_node::wallet::{Phrase, read_private};
+use timecoin_node::wallet::{Phrase, read_private_text};
 use tokio::process::Command;
 
 /// Most nodes of a cluster on one machine.
@@ -125,8 +125,8 @@ fn endpoints(
     nodes: &[NodeProcess],
     announcements: &[Announcement],
 ) -> Result<Endpoints, Failure> {
-    let words = read_private(&options.directory.join("mnemonic.txt"))?;
-    let phrase = Phrase::parse(&String::from_utf8_lossy(&words))?;
+    let words = read_private_text(&options.directory.join("mnemonic.txt"))?;
+    let phrase = Phrase::parse(&words)?;
     let unusable = |error: timecoin_protocol::hash::HexError| {
         Failure::io("understand the genesis hash in", &options.directory)(std::io::Error::other(error))
     };

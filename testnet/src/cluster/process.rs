@@ -76,6 +76,17 @@ impl NodeProcess {
     /// # Errors
     /// It cannot be started.
     pub fn spawn(number: usize, directory: &Path, program: &Path, arguments: &[OsString]) -> Result<Self, Failure> {
+        Self::spawn_with(number, directory, program, arguments, |_| {})
+    }
+
+    /// Like [`NodeProcess::spawn`], but lets `adjust` change the command first.
+    pub(crate) fn spawn_with(
+        number: usize,
+        directory: &Path,
+        program: &Path,
+        arguments: &[OsString],
+        adjust: impl FnOnce(&mut Command),
+    ) -> Result<Self, Failure> {
         let log = directory.join("node.log");
         let mut options = std::fs::OpenOptions::new();
         let file = options.create(true).append(true).open(&log).map_err(Failure::io("write", &log))?;
@@ -88,6 +99,7 @@ impl NodeProcess {
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("TIMED_")) {
             command.env_remove(name);
         }
+        adjust(&mut command);
         let mut child = command.spawn().map_err(Failure::io("start", program))?;
         let pid = child.id().unwrap_or_default();
         let lifeline = child.stdin.take();
