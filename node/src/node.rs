@@ -11,7 +11,7 @@ use crate::failure::{Failure, Reason};
 use crate::network::NetworkError;
 use crate::store::{DirectoryLock, StoreError};
 use crate::verify::lanes::Lanes;
-use crate::verify::{Checked, Job, Verifiers};
+use crate::verify::{DriverInput, Job, Verifiers};
 use crate::view::View;
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
@@ -273,7 +273,7 @@ struct Running {
     stop: CancellationToken,
     tasks: TaskTracker,
     jobs: Arc<Lanes<Job>>,
-    inputs: Arc<Lanes<Checked>>,
+    inputs: Arc<Lanes<DriverInput>>,
     verifiers: Option<Verifiers>,
     driver: Option<JoinHandle<()>>,
     swarm: Workers,

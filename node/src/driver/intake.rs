@@ -1,15 +1,16 @@
-//! Sorts what the swarm reports and what callers want: to the verifiers, to the driver, to the
-//! block server, to the directory. Nothing here waits, so the swarm calls it; what finds no room is dropped and counted.
+//! Routes swarm events and local calls to the verifiers, the driver, the block server or the
+//! directory. It runs in the swarm task and never blocks: messages for a full queue are dropped and
+//! counted.
 
 use super::blocks::BlockServer;
-use super::listeners::Listeners;
-use super::snapshots::SnapshotRequests;
+use super::recovery_quota::RecoveryQuota;
 use super::tags::{PeerTags, Waiting, request};
 use crate::bounds::LONE_BYTES_MAX;
 use crate::masternodes::Directory;
 use crate::network::{Command, Event, InboundId, OutboundId, RequestKind};
+use crate::sync::SnapshotRequests;
 use crate::verify::lanes::{Lane, Lanes};
-use crate::verify::{Checked, From, Job};
+use crate::verify::{DriverInput, Job, SourcePeer};
 use crate::view::{Call, SubmitError, View};
 use libp2p::PeerId;
 use std::sync::Arc;
@@ -20,40 +21,40 @@ use timecoin_protocol::wire::{Request, Response};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-/// Where events go.
+/// Routes incoming events to their queues.
 #[derive(Debug)]
 pub struct Intake {
-    /// Counters of what was dropped.
+    /// The view, used to count dropped messages.
     pub view: Arc<View>,
-    /// To the verifiers.
+    /// The verifiers' queue.
     pub jobs: Arc<Lanes<Job>>,
-    /// To the driver: what carries no signatures, and lone messages, which it checks itself.
-    pub driver: Arc<Lanes<Checked>>,
-    /// To the swarm.
+    /// The driver's queue, for unsigned messages and for lone messages that it verifies itself.
+    pub driver: Arc<Lanes<DriverInput>>,
+    /// Commands for the swarm.
     pub commands: mpsc::Sender<Command>,
-    /// Numbers of peers.
+    /// The engine's tags for peers.
     pub peers: Arc<PeerTags>,
     /// Connected peers.
     pub directory: Arc<Directory>,
-    /// Blocks for peers.
+    /// Serves blocks to peers.
     pub blocks: BlockServer,
     /// Requests for snapshots that wait for an answer.
     pub snapshots: Arc<SnapshotRequests>,
-    /// Who asked how often what is held of a validator's signatures.
-    pub listeners: Listeners,
-    /// Told when a peer becomes ready, so that this node announces itself to it.
+    /// Rate limit for signature recovery requests.
+    pub listeners: RecoveryQuota,
+    /// Notified when a peer becomes ready, so that this node announces itself to it.
     pub arrivals: watch::Sender<()>,
 }
 
 impl Intake {
-    /// Takes calls until told to stop.
+    /// Handles calls until stopped.
     pub async fn take_calls(self: Arc<Self>, mut calls: mpsc::Receiver<Call>, stop: CancellationToken) {
         while let Some(Some(call)) = stop.run_until_cancelled(calls.recv()).await {
             self.call(call);
         }
     }
 
-    /// Passes on one event.
+    /// Routes one event.
     pub fn event(&self, event: Event) {
         match event {
             Event::Gossip { id, peer, topic, bytes } => {
@@ -99,8 +100,8 @@ impl Intake {
         if bytes > LONE_BYTES_MAX {
             return self.jobs.try_push(lane, job, bytes).map_err(Box::new);
         }
-        match self.driver.hand_over(lane, Checked::Job(Box::new(job)), bytes) {
-            Err(Checked::Job(job)) => self.jobs.try_push(lane, *job, bytes).map_err(Box::new),
+        match self.driver.hand_over(lane, DriverInput::Job(Box::new(job)), bytes) {
+            Err(DriverInput::Job(job)) => self.jobs.try_push(lane, *job, bytes).map_err(Box::new),
             _ => Ok(()),
         }
     }
@@ -111,17 +112,17 @@ impl Intake {
             Ok(Request::Snapshot(request)) => return self.blocks.serve_snapshot(id, request),
             Ok(request) => request,
             Err(_) => {
-                self.command(Command::Penalize(peer, Offence::InvalidAnswer));
+                self.unreadable(peer);
                 return self.command(Command::Refuse(id));
             }
         };
         let asks_of_voter = matches!(&request, Request::Status(status) if status.voter.is_some());
         if asks_of_voter && !self.listeners.allow(peer, Instant::now()) {
             self.view.overload.requests.count();
-            return self.command(Command::Refuse(id)); // N-16
+            return self.command(Command::Refuse(id)); // over quota (N-16)
         }
         let input = Input::Asked(self.peers.of(peer).tag, Waiting::Peer(id).tag(), request);
-        if self.driver.try_push(Lane::Urgent, Checked::Input(input), body.len()).is_err() {
+        if self.driver.try_push(Lane::Urgent, DriverInput::Input(input), body.len()).is_err() {
             self.view.overload.requests.count();
             self.command(Command::Refuse(id));
         }
@@ -130,7 +131,7 @@ impl Intake {
     fn answered(&self, id: OutboundId, peer: PeerId, body: Vec<u8>) {
         let from = self.peers.of(peer);
         match request(id) {
-            // Opinions carry no signatures and cannot wait: straight to the driver.
+            // Opinions are unsigned and urgent, so they go straight to the driver.
             (id, Some(RequestKind::Query)) => self.opinions(id, from, &body),
             (id, Some(RequestKind::Snapshot)) => self.snapshots.answered(id, body),
             (request, Some(kind)) => {
@@ -143,21 +144,22 @@ impl Intake {
         }
     }
 
-    fn opinions(&self, id: RequestId, from: From, body: &[u8]) {
+    fn opinions(&self, id: RequestId, from: SourcePeer, body: &[u8]) {
         let answer = Response::decode(RequestKind::Query, body);
         let input = answer.map(|answer| Input::Answered(id, from.tag, Verified::by_own_hand(answer)));
         let input = input.unwrap_or_else(|_| {
-            self.command(Command::Penalize(from.peer, Offence::InvalidAnswer));
+            self.unreadable(from.peer);
             Input::Failed(id)
         });
-        if self.driver.try_push(Lane::Urgent, Checked::Input(input), body.len()).is_err() {
+        if self.driver.try_push(Lane::Urgent, DriverInput::Input(input), body.len()).is_err() {
             self.view.overload.answers.count();
         }
     }
 
-    /// Tells the engine that a request failed. If even this finds no room, the engine gives the request up after some seconds.
+    /// Tells the engine that a request failed. If the queue is full, the engine times the request
+    /// out instead.
     fn failed(&self, id: RequestId) {
-        if self.driver.try_push(Lane::Urgent, Checked::Input(Input::Failed(id)), 0).is_err() {
+        if self.driver.try_push(Lane::Urgent, DriverInput::Input(Input::Failed(id)), 0).is_err() {
             self.view.overload.answers.count();
         }
     }
@@ -167,8 +169,8 @@ impl Intake {
             Call::Submit(transaction, admission) => (transaction, admission, false),
             Call::Test(transaction, admission) => (transaction, admission, true),
             Call::Ask(question) => {
-                // Dropping the question tells the caller that there is no answer to be had now.
-                let _ = self.driver.try_push(Lane::Urgent, Checked::Question(question), 0);
+                // Dropping the question tells the caller that the node is busy.
+                let _ = self.driver.try_push(Lane::Urgent, DriverInput::Question(question), 0);
                 return;
             }
         };
@@ -176,6 +178,14 @@ impl Intake {
             && let Job::Local { admission, .. } = *job
         {
             let _ = admission.send(Err(SubmitError::Busy));
+        }
+    }
+
+    /// Penalizes a peer for a message that does not decode, unless it may follow later
+    /// rules (N-25).
+    fn unreadable(&self, peer: PeerId) {
+        if !self.view.peer_rules.may_be_newer(&peer) {
+            self.command(Command::Penalize(peer, Offence::InvalidAnswer));
         }
     }
 

@@ -1,69 +1,70 @@
-//! The driver: one thread that owns the engine, and what lies around it.
+//! The driver: the thread that owns the engine, with its input and output stages.
 //!
 //! ```text
-//! swarm ─► intake ─► verifiers ─► Lanes<Checked> ─► driver thread: step* ─ finish ─ commit ─ release ─► swarm
-//!            │  └── queries, status requests, ─────►      │                                        └► view
-//!            │      lone messages
-//!            ├─► block server (storage only)              └ consensus.rs          effects.rs, readers.rs
+//! swarm ─► intake ─► verifiers ─► Lanes<Checked> ─► driver thread ─┬► swarm (effects.rs)
+//!            │                      ▲               (consensus.rs) └► view (readers.rs)
+//!            ├── queries, status requests, lone messages
+//!            ├─► block server (storage only)
 //!            ├─► snapshots (a node that is far behind)
 //!            └─► validator discovery (masternodes)
 //! ```
 //!
-//! A turn takes the inputs that wait, up to a bound, and makes all that they changed durable with
-//! one commit; only then anything leaves (`SPEC.md` D-1). The thread waits for inputs and for the
-//! disk, and for nothing else.
+//! A turn steps through a bounded number of queued inputs, finishes, and persists their changes in
+//! one commit. Only then are its effects released (`SPEC.md` D-1). The thread blocks only on inputs
+//! and on the disk.
 
 pub mod consensus;
 pub mod effects;
 pub mod intake;
-pub mod snapshots;
 pub mod tags;
 
 pub mod blocks;
-mod level;
-mod listeners;
 mod outbox;
 mod readers;
 mod rebroadcast;
+mod recovery_quota;
 
-pub use level::Level;
-pub use listeners::Listeners;
+#[doc(hidden)]
+pub use crate::sync::{self as snapshots, Level};
 pub use outbox::Outbox;
 pub use readers::Readers;
 pub use rebroadcast::Rebroadcast;
+pub use recovery_quota::RecoveryQuota;
+#[doc(hidden)]
+pub use recovery_quota::RecoveryQuota as Listeners;
 
 use crate::bounds::{
     DRIVER_BULK_BYTES_MAX, DRIVER_INPUTS_MAX, DRIVER_URGENT_BYTES_MAX, TURN_BULK_BYTES_MAX, TURN_INPUTS_MAX,
 };
-use crate::clock::Clock;
+use crate::clock::{Clock, date};
 use crate::exit::Exit;
+use crate::sync::hold;
 use crate::verify::lanes::{Lanes, Limits, Portion, Taken};
-use crate::verify::{Checked, VerifierOutputs};
+use crate::verify::{DriverInput, VerifierOutputs};
 use crate::view::Question;
 use consensus::{Consensus, TurnError};
 use effects::EffectHandler;
 use std::cell::RefCell;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use timecoin_protocol::engine::{Effect, Event, Fork, Input, RequestId, Source, Time};
 use timecoin_protocol::wire::Response;
 
-/// The driver's queue, with its bounds.
+/// Creates the driver's bounded queue.
 #[must_use]
-pub fn queue() -> Arc<Lanes<Checked>> {
+pub fn queue() -> Arc<Lanes<DriverInput>> {
     Arc::new(Lanes::new(
         Limits { items: DRIVER_INPUTS_MAX, bytes: DRIVER_URGENT_BYTES_MAX },
         Limits { items: DRIVER_INPUTS_MAX, bytes: DRIVER_BULK_BYTES_MAX },
     ))
 }
 
-/// Why the driver stopped.
+/// The reason the driver stopped.
 #[derive(Debug, thiserror::Error)]
 pub enum DriverError {
-    /// Consensus cannot go on.
+    /// A fatal consensus error.
     #[error(transparent)]
     Turn(#[from] TurnError),
-    /// There are two histories (T-4).
+    /// A fork was detected (T-4).
     #[error(
         "there are two histories: block {} is {} here, and validators with more than two thirds of the voting weight signed \
          {}. A third of the weight signed both, or old keys forged one of them, so payments that are final here may not be \
@@ -76,7 +77,7 @@ pub enum DriverError {
 }
 
 impl DriverError {
-    /// Returns the exit code of the process: after a fork another start does not help.
+    /// Returns the process exit code. After a fork, restarting does not help.
     #[must_use]
     pub fn exit(&self) -> Exit {
         match self {
@@ -87,39 +88,57 @@ impl DriverError {
     }
 }
 
-/// The one owner of consensus. Runs on a thread of its own.
+/// The sole owner of the consensus state. Runs on its own thread.
 #[derive(Debug)]
 pub struct Driver {
     consensus: Consensus,
-    queue: Arc<Lanes<Checked>>,
+    queue: Arc<Lanes<DriverInput>>,
     /// Checks lone messages.
     verifier: Arc<VerifierOutputs>,
     handler: EffectHandler,
     clock: Clock,
     level: Level,
+    /// Whether the hold of the engine has been reported.
+    is_holding: bool,
     /// Requests that could not be sent; the next turn tells the engine.
     failed: Vec<RequestId>,
 }
 
 impl Driver {
-    /// A driver over restored consensus.
+    /// Creates a driver for restored consensus state.
     #[must_use]
     pub fn new(
         consensus: Consensus,
-        queue: Arc<Lanes<Checked>>,
+        queue: Arc<Lanes<DriverInput>>,
         verifier: Arc<VerifierOutputs>,
         handler: EffectHandler,
         clock: Clock,
     ) -> Self {
-        Self { consensus, queue, verifier, handler, clock, level: Level::default(), failed: Vec::new() }
+        Self {
+            consensus,
+            queue,
+            verifier,
+            handler,
+            clock,
+            level: Level::default(),
+            is_holding: false,
+            failed: Vec::new(),
+        }
     }
 
-    /// Takes turns until the queue is closed, then closes storage.
+    /// Runs turns until the queue closes, then closes the storage.
     ///
     /// # Errors
-    /// Storage failed, or there are two histories: nothing of the turn in progress left the node.
+    /// Storage failed or a fork was detected. No effect of the current turn was released.
     pub fn run(mut self) -> Result<(), DriverError> {
         let now = self.clock.now();
+        self.follow_date(now);
+        if let Some(block) = hold::saved(&self.handler.view) {
+            self.consensus.restore_hold(block)?;
+        }
+        if self.consensus.engine().hold().is_none() {
+            hold::forget(&self.handler.view);
+        }
         let effects = self.consensus.start(now)?;
         self.handle(now, effects)?;
         while let Some(items) = self.wait() {
@@ -128,8 +147,8 @@ impl Driver {
         Ok(self.consensus.close().map_err(TurnError::from)?)
     }
 
-    /// Waits for inputs or for a deadline; nothing once the queue is closed.
-    fn wait(&self) -> Option<Vec<Checked>> {
+    /// Waits for inputs or a deadline. Returns `None` once the queue is closed.
+    fn wait(&self) -> Option<Vec<DriverInput>> {
         let all =
             Portion { urgent: TURN_INPUTS_MAX, urgent_bytes: usize::MAX, bulk_bytes: TURN_BULK_BYTES_MAX, takers: 1 };
         let until = match self.deadline() {
@@ -147,8 +166,9 @@ impl Driver {
         [self.consensus.engine().deadline(), self.handler.deadline()].into_iter().flatten().min()
     }
 
-    fn turn(&mut self, items: Vec<Checked>) -> Result<(), DriverError> {
+    fn turn(&mut self, items: Vec<DriverInput>) -> Result<(), DriverError> {
         let now = self.clock.now();
+        self.follow_date(now);
         let mut inputs: Vec<Input> = self.failed.drain(..).map(Input::Failed).collect();
         let mut questions = Vec::new();
         for item in self.checked(items) {
@@ -156,7 +176,7 @@ impl Driver {
         }
         let is_due = self.deadline().is_some_and(|at| at <= now);
         if inputs.is_empty() && questions.is_empty() && !is_due {
-            return Ok(()); // nothing of a lone message was of use
+            return Ok(()); // a lone message yielded no input
         }
         let effects = self.consensus.turn(now, inputs)?;
         self.handle(now, effects)?;
@@ -164,12 +184,21 @@ impl Driver {
         Ok(())
     }
 
-    /// Checks lone messages, which nobody has checked yet.
-    fn checked(&self, items: Vec<Checked>) -> Vec<Checked> {
+    /// Passes a jump of the system's date on to the engine and to readers.
+    fn follow_date(&mut self, now: Time) {
+        if let Some(jump_ms) = self.clock.take_jump() {
+            tracing::warn!(jump_ms, "the clock was set, or the machine slept; following the new date");
+            self.consensus.set_date_offset(now, self.clock.date_offset_ms());
+            self.handler.readers.date_offset_ms = self.clock.date_offset_ms();
+        }
+    }
+
+    /// Verifies the lone messages that bypassed the verifier threads.
+    fn checked(&self, items: Vec<DriverInput>) -> Vec<DriverInput> {
         let checked = RefCell::new(Vec::with_capacity(items.len()));
         for item in items {
             match item {
-                Checked::Job(job) => {
+                DriverInput::Job(job) => {
                     self.verifier.check(vec![*job], &|_, result, _| checked.borrow_mut().push(result));
                 }
                 item => checked.borrow_mut().push(item),
@@ -178,19 +207,19 @@ impl Driver {
         checked.into_inner()
     }
 
-    fn input(&mut self, item: Checked, questions: &mut Vec<Question>) -> Option<Input> {
+    fn input(&mut self, item: DriverInput, questions: &mut Vec<Question>) -> Option<Input> {
         match item {
-            Checked::Input(input) => {
+            DriverInput::Input(input) => {
                 if let Input::Answered(_, peer, response) = &input
                     && let Response::Status(status) = &**response
                 {
                     self.level.note(*peer, status.tip, |peer| self.handler.peers.peer(peer).is_some());
-                    let height = self.level.height().unwrap_or_default();
-                    self.handler.view.peers_height.store(height.0, Ordering::Relaxed);
+                    self.level.publish(&self.handler.view, date().millis());
                 }
                 Some(input)
             }
-            Checked::Local { transaction, test_only, admission } => {
+            DriverInput::Local { .. } if self.is_holding => None,
+            DriverInput::Local { transaction, test_only, admission } => {
                 let tag = self.handler.callers.add(admission);
                 Some(if test_only {
                     Input::Test(tag, transaction)
@@ -198,8 +227,8 @@ impl Driver {
                     Input::Transactions(Source::Local(tag), vec![transaction])
                 })
             }
-            Checked::Job(_) => None, // checked by now
-            Checked::Question(question) => {
+            DriverInput::Job(_) => None, // already verified
+            DriverInput::Question(question) => {
                 questions.push(question);
                 None
             }
@@ -212,10 +241,14 @@ impl Driver {
         }
         self.handler.readers.refresh(now, &self.consensus, &self.level);
         self.failed = self.handler.perform(now, effects);
+        if let Some(held) = self.consensus.engine().hold().filter(|_| !self.is_holding) {
+            self.is_holding = true;
+            hold::begin(&self.handler.view, held).map_err(TurnError::from)?;
+        }
         Ok(())
     }
 
-    /// Answers questions. Whoever asked may have given up by now.
+    /// Answers questions. Their callers may have given up by now.
     fn answer(&self, questions: Vec<Question>) {
         let engine = self.consensus.engine();
         for question in questions {

@@ -1,39 +1,38 @@
-//! Keeps what readers see up to date: the pool, outcomes, numbers and news, in the order in which
-//! things happened, and only once they are durable.
+//! Updates the view's pool, outcomes, gauges and events, in order and only after the changes are
+//! durable.
 
 use super::consensus::Consensus;
-use super::level::Level;
 use crate::bounds::{GAUGES_INTERVAL_MS, OUTCOMES_MAX};
-use crate::clock::{ClockOffset, is_wrong};
+use crate::sync::Level;
 use crate::view::{News, Outcome, PoolEntry, View};
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use timecoin_protocol::engine::{Admitted, Event, Signing, Status, Time};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 
-/// The only writer of the view's pool, outcomes, state and numbers.
+/// The only writer of the view's pool, outcomes, state and gauges.
 #[derive(Debug)]
 pub struct Readers {
     view: Arc<View>,
-    /// Outcomes in the order in which they came, to forget the oldest.
+    /// Outcomes in arrival order, for evicting the oldest.
     finished: VecDeque<Txid>,
-    /// What became final by the last piece of news.
+    /// The transaction finalized by the last event.
     just_final: Option<(Txid, Outcome)>,
     gauges_at: Time,
-    clock: ClockOffset,
+    /// The date minus the time of the engine, in milliseconds.
+    pub(super) date_offset_ms: i64,
 }
 
 impl Readers {
-    /// Writes into `view`.
+    /// Creates the writer of `view`.
     #[must_use]
     pub fn new(view: Arc<View>) -> Self {
-        Self { view, finished: VecDeque::new(), just_final: None, gauges_at: Time(0), clock: ClockOffset::default() }
+        Self { view, finished: VecDeque::new(), just_final: None, gauges_at: Time(0), date_offset_ms: 0 }
     }
 
-    /// Shows where consensus stands. Called before the news of the same turn, so that whoever
-    /// hears of a block finds it.
+    /// Publishes the consensus state. Called before the turn's events, so that a block is readable
+    /// by the time it is announced.
     pub fn refresh(&mut self, now: Time, consensus: &Consensus, level: &Level) {
         let (shown, state) = (self.view.state.load(), consensus.engine().chain_state());
         let moved = shown.hash != state.hash;
@@ -42,43 +41,24 @@ impl Readers {
             self.view.participation.store(Arc::new(consensus.engine().participation()));
             self.view.accused.retain(|validator, _| state.is_accusable(validator));
             self.view.heard.retain(|validator, _| state.is_validator(validator));
-            if self.view.synced.load(Ordering::Relaxed) {
-                self.compare_clock(now, state.time_ms);
-            }
         }
         if moved || now >= self.gauges_at {
             self.gauges_at = now.plus_ms(GAUGES_INTERVAL_MS);
             self.view.gauges.store(Arc::new(consensus.engine().gauges()));
-            let alone = state.validators.len() == 1 && self.is_member(state.validators.members().first());
-            let is_synced = self.view.has_new_block(now.millis()) || level.is_level(state.height, alone);
-            self.view.synced.store(is_synced, Ordering::Relaxed);
+            level.publish(&self.view, self.date(now).millis());
         }
     }
 
-    /// Tells the operator when the clock of this machine is wrong: its blocks would be refused, or those of others.
-    fn compare_clock(&mut self, now: Time, block_ms: u64) {
-        let ahead_ms = self.clock.note(now, block_ms, self.view.genesis.params.block_interval_ms);
-        let was_wrong = is_wrong(self.view.clock_ahead_ms.swap(ahead_ms, Ordering::Relaxed));
-        match (was_wrong, is_wrong(ahead_ms)) {
-            (false, true) => tracing::warn!(
-                ahead_s = ahead_ms / 1_000,
-                "the clock of this machine differs from those of the validators; set it and restart the node, unless the machine is \
-                 overloaded and hears of blocks late"
-            ),
-            (true, false) => tracing::info!("the clock agrees with those of the validators"),
-            _ => {}
-        }
+    /// Converts a time of the engine to a date.
+    const fn date(&self, at: Time) -> Time {
+        Time(at.0.saturating_add_signed(self.date_offset_ms.saturating_mul(1_000)))
     }
 
-    fn is_member(&self, member: Option<&timecoin_protocol::validator::Validator>) -> bool {
-        member.is_some_and(|member| self.view.validator == Some(member.key))
-    }
-
-    /// Takes one piece of news.
+    /// Applies one event to the view.
     pub fn tell(&mut self, event: Event) {
         match event {
-            Event::Admitted { transaction, admitted, at } => self.admitted(transaction, admitted, at),
-            Event::Status { txid, status, at } => self.status(txid, status, at),
+            Event::Admitted { transaction, admitted, at } => self.admitted(transaction, admitted, self.date(at)),
+            Event::Status { txid, status, at } => self.status(txid, status, self.date(at)),
             Event::Block { block, delta } => {
                 tracing::debug!(
                     height = delta.state.height.0,
@@ -105,7 +85,7 @@ impl Readers {
         }
     }
 
-    /// Whether this validator signs: an operator must see it when it does not.
+    /// Reports a change of the signing state to the operator.
     fn signing(&mut self, signing: &Signing) {
         match (crate::signing::reason(signing), signing) {
             (Some(reason), Signing::Disabled(_)) => {
@@ -132,7 +112,8 @@ impl Readers {
     }
 
     fn status(&mut self, txid: Txid, status: Status, at: Time) {
-        // A block makes transactions final and committed at once, also such as were never in the pool.
+        // A block can finalize and commit a transaction at once, even one that was never in the
+        // pool.
         let just_final = self.just_final.take_if(|(other, _)| *other == txid).map(|(_, outcome)| outcome);
         let known = self.view.pool.get(&txid).map(|entry| entry.outcome()).or(just_final);
         let mut outcome = known.unwrap_or_else(|| Outcome::new(status.clone()));
@@ -148,7 +129,8 @@ impl Readers {
         }
         match &outcome.status {
             Status::Committed(_) | Status::Rejected(_) => {
-                // First there, then gone here: a reader finds it in one of them at any moment.
+                // Add the outcome before removing the pool entry, so that readers always find one
+                // of them.
                 self.finish(txid, outcome.clone());
                 self.view.pool.remove(&txid);
             }

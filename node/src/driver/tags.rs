@@ -1,17 +1,18 @@
-//! The engine's names for peers, requests, replies and gossip, and the network's.
+//! Converts between the engine's and the network's ids for peers, requests, replies and gossip.
 //!
-//! Only peers need a table. The others are numbers on both sides, so one is computed from the
-//! other and nothing has to be remembered, bounded or cleaned up.
+//! Only peers need a table. The other ids are numbers on both sides, so they are converted without
+//! any state.
 
 use crate::bounds::PEER_TAGS_MAX;
-use crate::network::{InboundId, OutboundId, RequestKind};
-use crate::verify::From;
+use crate::network::InboundId;
+pub use crate::network::{outbound, request};
+use crate::verify::SourcePeer;
 use libp2p::PeerId;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use timecoin_protocol::engine::{PeerTag, ReplyTag, RequestId};
+use timecoin_protocol::engine::{PeerTag, ReplyTag};
 
-/// The numbers of peers. A peer has the same one from its first message until it is gone.
+/// Maps peers to tags. A peer keeps its tag from its first message until it disconnects.
 #[derive(Debug)]
 pub struct PeerTags {
     table: Mutex<Table>,
@@ -37,12 +38,11 @@ impl PeerTags {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The peer by both names; a peer that has no number gets the next one, which may take away the
-    /// oldest number of all.
-    pub fn of(&self, peer: PeerId) -> From {
+    /// Returns a peer's id and tag. Assigning a new tag may evict the oldest one.
+    pub fn of(&self, peer: PeerId) -> SourcePeer {
         let mut table = self.table();
         if let Some(tag) = table.tags.get(&peer) {
-            return From { peer, tag: *tag };
+            return SourcePeer { peer, tag: *tag };
         }
         let tag = PeerTag(table.next);
         table.next = table.next.wrapping_add(1);
@@ -53,16 +53,16 @@ impl PeerTags {
         {
             table.tags.remove(&oldest);
         }
-        From { peer, tag }
+        SourcePeer { peer, tag }
     }
 
-    /// The peer with this number, unless it is gone.
+    /// Returns the peer with this tag, unless it has disconnected.
     #[must_use]
     pub fn peer(&self, tag: PeerTag) -> Option<PeerId> {
         self.table().peers.get(&tag).copied()
     }
 
-    /// Takes the number of a peer that is gone away.
+    /// Releases the tag of a disconnected peer.
     pub fn forget(&self, peer: &PeerId) {
         let mut table = self.table();
         if let Some(tag) = table.tags.remove(peer) {
@@ -71,24 +71,7 @@ impl PeerTags {
     }
 }
 
-/// Bits of an [`OutboundId`] that say what kind of request it names.
-const KIND_BITS: u32 = 3;
-
-/// The network's name of a request of the engine.
-#[must_use]
-pub const fn outbound(request: RequestId, kind: RequestKind) -> OutboundId {
-    OutboundId(request.0 << KIND_BITS | kind as u64)
-}
-
-/// The engine's name of a request, and its kind.
-#[must_use]
-pub fn request(id: OutboundId) -> (RequestId, Option<RequestKind>) {
-    let number = id.0 & ((1 << KIND_BITS) - 1);
-    let kind = usize::try_from(number).ok().and_then(|at| RequestKind::ALL.get(at)).copied();
-    (RequestId(id.0 >> KIND_BITS), kind)
-}
-
-/// Who waits for a reply of the engine.
+/// The recipient of a reply from the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Waiting {
     /// A peer's request.
@@ -98,7 +81,7 @@ pub enum Waiting {
 }
 
 impl Waiting {
-    /// The engine's name of it.
+    /// Converts to the engine's reply tag.
     #[must_use]
     pub const fn tag(self) -> ReplyTag {
         match self {
@@ -107,7 +90,7 @@ impl Waiting {
         }
     }
 
-    /// Who is meant by the engine's name.
+    /// Converts from the engine's reply tag.
     #[must_use]
     pub const fn of(tag: ReplyTag) -> Self {
         if tag.0 & 1 == 0 { Self::Peer(InboundId(tag.0 >> 1)) } else { Self::Local(tag.0 >> 1) }
@@ -117,6 +100,8 @@ impl Waiting {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::network::{OutboundId, RequestKind};
+    use timecoin_protocol::engine::RequestId;
 
     #[test]
     fn a_peer_keeps_its_number_until_it_is_gone() {
@@ -133,7 +118,7 @@ mod tests {
     #[test]
     fn the_oldest_number_makes_room() {
         let tags = PeerTags { table: Mutex::default(), max: 2 };
-        let froms: Vec<From> = (0..3).map(|_| tags.of(PeerId::random())).collect();
+        let froms: Vec<SourcePeer> = (0..3).map(|_| tags.of(PeerId::random())).collect();
         let known: Vec<bool> = froms.iter().map(|from| tags.peer(from.tag).is_some()).collect();
         assert_eq!(known, [false, true, true]);
     }

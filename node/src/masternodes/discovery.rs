@@ -1,12 +1,12 @@
-//! Keeps this node findable and connected: announces it, dials the nodes of validators that are
-//! not connected, remembers them in a file.
+//! Validator discovery: announces this node, dials unconnected validators, and saves their
+//! addresses to a file.
 
 use super::directory::Directory;
 use super::known_peers::{KnownPeer, KnownPeers};
 use crate::bounds::{
     ANNOUNCE_FIRST_MS, ANNOUNCE_MAX_MS, DIAL_FIRST_MS, DIAL_MAX_MS, DIAL_WITHOUT_QUORUM_MAX_MS, FOLLOWER_PATIENCE_MS,
 };
-use crate::clock::Clock;
+use crate::clock::{self, Clock, ValidatorDates, date};
 use crate::network::{Command, GossipId, is_loopback};
 use crate::view::{MasternodeEntry, View};
 use libp2p::multiaddr::Protocol;
@@ -15,28 +15,29 @@ use rand::seq::IndexedRandom;
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use timecoin_protocol::bounds::{ANNOUNCED_ADDRESS_BYTES_MAX, ANNOUNCED_ADDRESSES_MAX};
 use timecoin_protocol::codec::encode;
-use timecoin_protocol::engine::Time;
+use timecoin_protocol::engine::{Time, Verdict};
 use timecoin_protocol::keys::{SecretKey, Verified};
 use timecoin_protocol::wire::{Announcement, Topic};
 use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-/// How often due announcements and dials are looked for.
+/// Interval between checks for due announcements and dials.
 const TICK: Duration = Duration::from_millis(250);
-/// How often the list of peers is renewed, and the file of known peers if they changed.
+/// Interval between refreshes of the peer list and the known peers file.
 const REFRESH_MS: u64 = 1_000;
 
-/// Pauses between dials, before the first one.
+/// Initial backoff for dials.
 const DIALLING: Pauses = Pauses::new(DIAL_FIRST_MS, DIAL_MAX_MS);
 
-/// Pauses that double from `first_ms` to `max_ms`.
+/// Exponential backoff from `first_ms` to `max_ms`.
 #[derive(Clone, Copy, Debug)]
 struct Pauses {
-    /// When the pause in progress began.
+    /// Start of the current pause.
     since: Time,
     pause_ms: u64,
     first_ms: u64,
@@ -58,7 +59,7 @@ impl Pauses {
         due
     }
 
-    /// Begins again with the first pause, from now on.
+    /// Resets the backoff to its first pause.
     fn restart(&mut self, now: Time) {
         let left_ms = self.since.plus_ms(self.pause_ms).millis().saturating_sub(now.millis());
         self.since = now;
@@ -73,12 +74,15 @@ pub struct ValidatorDiscovery {
     directory: Arc<Directory>,
     commands: mpsc::Sender<Command>,
     clock: Clock,
+    dates: ValidatorDates,
+    /// Whether the log says that the clock is wrong.
+    is_clock_wrong: bool,
     key: Option<SecretKey>,
     external: Vec<Multiaddr>,
     file: KnownPeers,
     announcing: Pauses,
     dialling: HashMap<PeerId, Pauses>,
-    /// Pauses between dials of a node that does not vote.
+    /// Dial backoff for a node that does not vote.
     seeking: Pauses,
     refresh_at: Time,
     saved: Vec<KnownPeer>,
@@ -87,15 +91,15 @@ pub struct ValidatorDiscovery {
 /// Events that [`ValidatorDiscovery`] reacts to.
 #[derive(Debug)]
 pub struct DiscoveryEvents {
-    /// Checked announcements, each to get a verdict.
+    /// Verified announcements awaiting a verdict.
     pub announcements: mpsc::Receiver<(GossipId, Verified<Announcement>)>,
     /// A peer became ready, or an address was added.
     pub arrivals: watch::Receiver<()>,
 }
 
 impl ValidatorDiscovery {
-    /// Returns the discovery of the node that `directory` belongs to; `key` signs its announcements, `external` are the
-    /// addresses to announce instead of those listened on.
+    /// Creates the discovery task. `key` signs announcements, and `external` replaces the listening
+    /// addresses in them.
     #[must_use]
     pub fn new(
         directory: Arc<Directory>,
@@ -110,6 +114,8 @@ impl ValidatorDiscovery {
             directory,
             commands,
             clock,
+            dates: ValidatorDates::default(),
+            is_clock_wrong: false,
             key,
             external,
             file: KnownPeers::new(data_dir),
@@ -121,7 +127,7 @@ impl ValidatorDiscovery {
         }
     }
 
-    /// Works until told to stop.
+    /// Runs until stopped.
     pub async fn run(mut self, mut events: DiscoveryEvents, stop: CancellationToken) {
         self.dial_known().await;
         let mut tick = tokio::time::interval(TICK);
@@ -143,23 +149,47 @@ impl ValidatorDiscovery {
         self.save().await;
     }
 
-    fn judge(&self, id: GossipId, announcement: &Announcement) {
-        let verdict = self.directory.accept(announcement, self.clock.now().millis());
+    fn judge(&mut self, id: GossipId, announcement: &Announcement) {
+        let verdict = self.directory.accept(announcement, date().millis());
+        // Only an announcement that is not older than the known one shows its signer's clock.
+        let Announcement { validator, time_ms, .. } = *announcement;
+        let is_new = verdict == Verdict::Accept || time_ms > date().millis();
+        if is_new && self.view.state.load().is_validator(&validator) {
+            self.dates.note(validator, time_ms, self.clock.now());
+        }
         self.command(Command::Verdict(id, verdict));
     }
 
     async fn tick(&mut self) {
         let now = self.clock.now();
+        if self.clock.take_jump().is_some() {
+            self.announcing.restart(now);
+        }
         self.announce(now);
         self.dial_missing(now);
         if now >= self.refresh_at {
             self.refresh_at = now.plus_ms(REFRESH_MS);
             self.directory.renew_nodes();
+            self.compare_dates();
             self.save().await;
         }
     }
 
-    /// N-34: a node with a validator key says where it is, often at first and when peers come.
+    /// Publishes the offset of this machine's clock, and logs when it becomes wrong or right.
+    fn compare_dates(&mut self) {
+        let state = self.view.state.load();
+        let ahead_ms = self.dates.ahead_ms(self.clock.date_offset_ms(), &state.validators);
+        self.view.clock_ahead_ms.store(ahead_ms, Ordering::Relaxed);
+        let problem = clock::problem(ahead_ms, state.time_ms, date().millis());
+        match (std::mem::replace(&mut self.is_clock_wrong, problem.is_some()), problem) {
+            (false, Some(problem)) => tracing::warn!("the clock is {problem}"),
+            (true, None) => tracing::info!("the clock agrees with those of the validators"),
+            _ => {}
+        }
+    }
+
+    /// Announces this validator's addresses, more often after startup and when peers
+    /// connect (N-34).
     fn announce(&mut self, now: Time) {
         let Some(key) = &self.key else { return };
         if !self.announcing.is_due(now, ANNOUNCE_MAX_MS) {
@@ -167,9 +197,9 @@ impl ValidatorDiscovery {
         }
         let addresses = self.own_addresses();
         let bytes = addresses.iter().map(Multiaddr::to_vec).collect();
+        let now_ms = date().millis();
         let announcement =
-            Announcement::sign(self.view.peer_id.to_bytes(), bytes, now.millis(), key, &self.view.genesis_hash);
-        let now_ms = now.millis();
+            Announcement::sign(self.view.peer_id.to_bytes(), bytes, now_ms, key, &self.view.genesis_hash);
         let entry = MasternodeEntry { peer: self.view.peer_id, addresses, announced_ms: now_ms };
         self.view.masternodes.insert(key.public(), entry);
         self.command(Command::Publish(Topic::Masternodes, encode(&announcement)));
@@ -182,7 +212,8 @@ impl ValidatorDiscovery {
         announced(&self.view.listening.load())
     }
 
-    /// Dials nodes of validators (N-35): all that are missing if this node votes itself, else one at a time while it has no new blocks.
+    /// Dials validators (N-35). A validator dials all missing ones; a follower dials one at a time
+    /// while it gets no new blocks.
     fn dial_missing(&mut self, now: Time) {
         if self.key.is_none() {
             return self.dial_one(now);
@@ -201,11 +232,11 @@ impl ValidatorDiscovery {
         }
     }
 
-    /// Dials the node of some validator if this node has no new blocks: it may be surrounded by strangers that pass nothing on. Votes that arrive prove
-    /// nothing, since old ones can be sent again.
+    /// Dials one validator if no new blocks arrive, in case this node is eclipsed. Incoming votes
+    /// prove nothing, since old ones can be replayed.
     fn dial_one(&mut self, now: Time) {
         let has_just_started = now < self.view.started_at.plus_ms(FOLLOWER_PATIENCE_MS);
-        let is_late = !self.view.has_new_block(now.millis().saturating_sub(FOLLOWER_PATIENCE_MS));
+        let is_late = !self.view.has_new_block(date().millis().saturating_sub(FOLLOWER_PATIENCE_MS));
         if has_just_started || !is_late || self.directory.has_quorum() {
             self.seeking = DIALLING;
         } else if self.seeking.is_due(now, DIAL_MAX_MS)
@@ -215,7 +246,8 @@ impl ValidatorDiscovery {
         }
     }
 
-    /// Dials everybody in the file once; the network goes on by itself with those who answer.
+    /// Dials each peer in the known peers file once. The network layer maintains the connections
+    /// that succeed.
     async fn dial_known(&mut self) {
         let file = self.file.clone();
         let Ok(known) = tokio::task::spawn_blocking(move || file.read()).await else { return };
@@ -227,7 +259,8 @@ impl ValidatorDiscovery {
         self.saved = known;
     }
 
-    /// Writes the file if the nodes of validators changed; one that is forgotten by all stays until then.
+    /// Rewrites the known peers file if the validators' nodes changed. Stale entries stay until
+    /// then.
     async fn save(&mut self) {
         let (own, state) = (self.view.peer_id, self.view.state.load_full());
         let others = self.view.masternodes.iter().filter(|entry| entry.peer != own && state.is_validator(entry.key()));
@@ -251,8 +284,8 @@ impl ValidatorDiscovery {
     }
 }
 
-/// Addresses worth announcing: loopback ones only if there are no others, none that is too long,
-/// without the peer id, which the announcement names anyway.
+/// Returns the addresses to announce, without their peer id. Skips overlong ones, and loopback ones
+/// unless there are no others.
 fn announced(addresses: &[Multiaddr]) -> Vec<Multiaddr> {
     let plain = |address: &Multiaddr| -> Multiaddr {
         address.iter().filter(|part| !matches!(part, Protocol::P2p(_))).collect()

@@ -1,10 +1,9 @@
 //! Numbers that the node keeps anyway, read from the view each time somebody asks.
 
 use super::families::{Families, Family};
-use super::health::Report;
+use crate::health::Report;
 use crate::network::{Counters, PeerInfo};
 use crate::quorum::Heard;
-use crate::signing;
 use crate::view::View;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
@@ -113,7 +112,7 @@ impl Gauges {
     /// Whether this node's validator signs, and with what weight; nothing for a node without a validator key.
     fn encode_own(&self, families: &mut Families<'_>) -> Result<(), Error> {
         let Some(key) = self.view.validator else { return Ok(()) };
-        let state = signing::word(&self.view.gauges.load().signing);
+        let (state, _) = self.view.signing();
         let about = "1 for the signing state of this validator's key";
         let states = SIGNING.map(|word| (word.to_owned(), u64::from(word == state)));
         families.gauges(&Family::new("own_signing", about), "state", states)?;

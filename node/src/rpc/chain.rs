@@ -6,8 +6,9 @@ use super::error::{RpcError, code};
 use super::headers::not_here;
 use super::shape;
 use super::table::{Access, Answer, Handler, Method, optional, required};
-use crate::metrics::warnings;
+use crate::health::warnings;
 use crate::store::SnapshotSummary;
+use crate::sync::SyncState;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use timecoin_protocol::block::CommittedBlock;
@@ -16,14 +17,14 @@ use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::trust::Checkpoint;
 use timecoin_protocol::validator::Height;
 
-/// The methods of this subject.
+/// The methods in this module.
 pub const METHODS: &[Method] = &[
     Method {
         name: "getblockchaininfo",
         about: "The state of the chain: height, tip, epoch, supply, and whether this node is level with the network.",
         params: &[],
         result: "object: chain, name, genesis_hash, blocks, first_block (height of the first block that this node has), bestblockhash, time, \
-                 time_ms, checkpoint (the last block as other nodes take it in `network.checkpoints`), epoch, validators, utxo_set, txouts, supply, initialblockdownload, \
+                 time_ms, checkpoint (the last block as other nodes take it in `network.checkpoints`), epoch, validators, utxo_set, txouts, supply, initialblockdownload, sync (following, fetching_blocks, fetching_snapshot or holding), \
                  snapshot (if one is fetched: its height, parts, how many are fetched, bytes), warnings (list of texts: reasons why this \
                  node may not know the last blocks, as in /readyz; empty if all is well)",
         errors: &[],
@@ -135,6 +136,7 @@ fn chain_info(context: &Context, _: &Args) -> Answer {
         "txouts": state.utxo_count,
         "supply": state.supply,
         "initialblockdownload": !context.synced(),
+        "sync": SyncState::of(view).name(),
         "snapshot": context.view.fetching.load().as_deref(),
         "warnings": warnings(view),
     }))
@@ -176,7 +178,7 @@ fn txout_set_info(context: &Context, _: &Args) -> Answer {
     }))
 }
 
-/// A block that was asked for: genesis has a description in the place of a block.
+/// A requested block, or the genesis description at height 0.
 enum Found {
     Genesis,
     Block(Arc<CommittedBlock>),
@@ -241,14 +243,14 @@ fn block_header(context: &Context, args: &Args) -> Answer {
     }
 }
 
-/// Adds what depends on the rest of the chain.
+/// Adds the fields that depend on later blocks.
 fn placed(context: &Context, height: Height, mut shape: Value) -> Answer {
     let next = if height < context.view.state.load().height { hash_at(context, height.next())? } else { None };
     shape::extend(&mut shape, json!({"confirmations": context.confirmations(height.0), "nextblockhash": next}));
     Ok(shape)
 }
 
-/// Genesis is no block: it has outputs, but no header, proposer or commit.
+/// Describes genesis, which has outputs but no header, proposer or commit.
 fn genesis(context: &Context, verbosity: Verbosity) -> Answer {
     let genesis = &context.view.genesis;
     if verbosity == Verbosity(0) {

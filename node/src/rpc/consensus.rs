@@ -6,10 +6,13 @@ use super::context::Context;
 use super::error::RpcError;
 use super::standing::{Facts, Place, Standing, bonded};
 use super::table::{Access, Answer, Handler, Method};
+use crate::clock;
+use crate::sync::SyncState;
 use crate::view::MasternodeEntry;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::engine::{Participation, Signing};
 use timecoin_protocol::keys::PublicKey;
@@ -17,7 +20,7 @@ use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::{Lock, Output};
 use timecoin_protocol::validator::{Round, Validator, ValidatorSet};
 
-/// The methods of this subject.
+/// The methods in this module.
 pub const METHODS: &[Method] = &[
     Method {
         name: "masternodelist",
@@ -125,7 +128,8 @@ fn masternode_list(context: &Context, _: &Args) -> Answer {
     Ok(list.collect())
 }
 
-/// What a validator did twice, and the block that takes it the vote: none yet while there is only evidence.
+/// Describes a validator's offence and the block that removed its vote, if there is one
+/// yet.
 fn offender(context: &Context, state: &ChainState, key: &PublicKey) -> Value {
     if let Some(offender) = state.offenders.get(key) {
         return json!({ "kind": offender.kind, "height": offender.height });
@@ -134,7 +138,7 @@ fn offender(context: &Context, state: &ChainState, key: &PublicKey) -> Value {
     kind.map_or(Value::Null, |kind| json!({ "kind": kind, "height": null }))
 }
 
-/// Returns the blocks that a validator signed, out of those that this node saw since it started (S-15).
+/// Returns how many of the blocks observed since startup a validator signed (S-15).
 fn participation(seen: &Participation) -> Value {
     json!({
         "blocks": seen.blocks,
@@ -173,14 +177,23 @@ fn own_status(context: &Context, state: &ChainState, key: Option<PublicKey>) -> 
     let bond_free = key.and_then(|key| bond_free(context, state, &key).transpose()).transpose()?;
     let bond_changes = key.is_some_and(|key| bond_changes(context, state, &key));
     let params = &context.view.genesis.params;
+    let mut status = match SyncState::of(&context.view) {
+        holding @ SyncState::Holding(_) => format!("This node does not vote. It is {holding}."),
+        _ => Facts { key, state, params, synced, signing, bond_free, bond_changes }.sentence(),
+    };
+    let ahead_ms = context.view.clock_ahead_ms.load(Ordering::Relaxed);
+    if let Some(problem) = clock::problem(ahead_ms, state.time_ms, clock::date().millis()) {
+        status.push_str(&format!(" Its clock is {problem}."));
+    }
+    let (signing, signing_reason) = context.view.signing();
     Ok(json!({
         "validator": key,
         "active": false,
-        "status": Facts { key, state, params, synced, signing, bond_free, bond_changes }.sentence(),
+        "status": status,
         "synced": synced,
         "peer_id": context.view.peer_id.to_string(),
-        "signing": crate::signing::word(&signing),
-        "signing_reason": crate::signing::reason(&signing),
+        "signing": signing,
+        "signing_reason": signing_reason,
         "signing_after_epoch": suspension.map(|suspension| suspension.after_epoch),
         "signing_after_ms": suspension.map(|suspension| suspension.after_ms),
     }))
@@ -196,7 +209,7 @@ fn bond_changes(context: &Context, state: &ChainState, key: &PublicKey) -> bool 
     })
 }
 
-/// Returns the height from which the withdrawn bond of a validator that is leaving can be spent.
+/// Returns the first height at which a leaving validator's withdrawn bond can be spent.
 fn bond_free(context: &Context, state: &ChainState, key: &PublicKey) -> Result<Option<u64>, RpcError> {
     let is_leaving = Standing::of(key, state, &bonded(state)).is_some_and(|standing| standing.place == Place::Leaving);
     let sets = [Arc::clone(&state.validators), state.set_of_next_epoch()];
@@ -207,7 +220,7 @@ fn bond_free(context: &Context, state: &ChainState, key: &PublicKey) -> Result<O
     }
 }
 
-/// Whether `key` precommitted the last block; unknown if it had no vote then.
+/// Returns whether `key` precommitted the last block; unknown if it had no vote then.
 fn signed(last: &CommittedBlock, state: &ChainState, key: &PublicKey) -> Option<bool> {
     let index = state.signers.validators.index_of(key)?;
     Some(last.commit.signatures.iter().any(|signature| signature.validator == index))
@@ -217,7 +230,7 @@ fn consensus_info(context: &Context, _: &Args) -> Answer {
     let (state, gauges) = (context.view.state.load(), context.view.gauges.load());
     let params = &context.view.genesis.params;
     let height = state.height.next();
-    // The round is of the last turn; after a block that is not counted yet it starts anew.
+    // The gauges may lag by a block, in which case the round is 0.
     let round = Round(if gauges.height == state.height.0 { gauges.round } else { 0 });
     Ok(json!({
         "height": height,

@@ -1,12 +1,12 @@
 //! The server itself: help, description, uptime, stop.
 
 use super::args::Args;
-use super::context::{Context, now};
+use super::context::Context;
 use super::error::{RpcError, code};
 use super::table::{self, Access, Answer, Handler, Method, optional};
 use serde_json::json;
 
-/// The methods of this subject.
+/// The methods in this module.
 pub const METHODS: &[Method] = &[
     Method {
         name: "help",
@@ -50,7 +50,7 @@ pub const METHODS: &[Method] = &[
     },
 ];
 
-/// What a code means, in a few words.
+/// Returns a short description of an error code.
 #[must_use]
 pub const fn code_meaning(code: i32) -> &'static str {
     match code {
@@ -79,7 +79,7 @@ fn discover(_: &Context, _: &Args) -> Answer {
 }
 
 fn uptime(context: &Context, _: &Args) -> Answer {
-    Ok(json!(now().micros_since(context.view.started_at) / 1_000_000))
+    Ok(json!(context.view.uptime_ms() / 1_000))
 }
 
 fn stop(context: &Context, _: &Args) -> Answer {

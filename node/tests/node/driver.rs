@@ -1,5 +1,5 @@
-//! The driver with a real engine and real storage on a disk that can fail: nothing leaves before it
-//! is durable, and readers hear of things in order.
+//! Tests the driver with a real engine and storage on a failing disk. Nothing is sent before it is
+//! durable, and readers see events in order.
 
 use crate::disk::Disk;
 use libp2p::PeerId;
@@ -17,7 +17,7 @@ use timecoin_node::store::{Disks, Opened, Store};
 use timecoin_node::verify::cache::CheckedSignatures;
 use timecoin_node::verify::lanes::{Lane, Lanes};
 use timecoin_node::verify::seen::SeenVotes;
-use timecoin_node::verify::{Checked, VerifierOutputs};
+use timecoin_node::verify::{DriverInput, VerifierOutputs};
 use timecoin_node::view::{News, Question, SubmitError, View};
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
 use timecoin_protocol::engine::{Admitted, Config, Engine, Path, Status, Tuning};
@@ -31,7 +31,7 @@ use timecoin_protocol::wire::Topic;
 use timecoin_testkit::{bond, coin, devnet, genesis_output, spend};
 use tokio::sync::{broadcast, mpsc, oneshot};
 
-/// Longest that anything here is waited for; a busy machine is slow, not broken.
+/// Timeout for every wait, generous enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(120);
 const COIN: u64 = 1_000_000;
 
@@ -41,7 +41,7 @@ struct Solo {
     key: SecretKey,
     journal: Disk,
     view: Arc<View>,
-    queue: Arc<Lanes<Checked>>,
+    queue: Arc<Lanes<DriverInput>>,
     commands: mpsc::Receiver<Command>,
     driver: Option<Driver>,
 }
@@ -114,20 +114,20 @@ impl Solo {
         spend([(genesis_output(&hash, 1), COIN)], [output], "", &[&self.key], &hash)
     }
 
-    /// Submits the payment and asks for its certificate in the same breath.
+    /// Submits the payment and immediately asks for its certificate.
     fn submit(&self) -> (Txid, Answers) {
         let transaction = self.payment();
         let txid = transaction.txid();
         let (admission, admitted) = oneshot::channel();
         let (reply, certificate) = oneshot::channel();
         let transaction = Verified::by_own_hand(transaction);
-        self.queue.try_push(Lane::Bulk, Checked::Local { transaction, test_only: false, admission }, 300).unwrap();
-        self.queue.try_push(Lane::Urgent, Checked::Question(Question::Certificate(txid, reply)), 0).unwrap();
+        self.queue.try_push(Lane::Bulk, DriverInput::Local { transaction, test_only: false, admission }, 300).unwrap();
+        self.queue.try_push(Lane::Urgent, DriverInput::Question(Question::Certificate(txid, reply)), 0).unwrap();
         (txid, (admitted, certificate))
     }
 }
 
-/// Waits for the end of the driver.
+/// Waits for the driver to exit.
 fn ended(running: Running) -> Result<(), DriverError> {
     let deadline = Instant::now() + PATIENCE;
     while !running.is_finished() {
@@ -137,7 +137,7 @@ fn ended(running: Running) -> Result<(), DriverError> {
     running.join().unwrap()
 }
 
-/// Waits for an answer; none if nobody can give it any more.
+/// Waits for an answer. Returns `None` if the sender was dropped.
 fn answer<T>(answer: oneshot::Receiver<T>) -> Option<T> {
     soon("answer", answer).ok()
 }
@@ -148,7 +148,7 @@ fn soon<T>(what: &str, wait: impl Future<Output = T>) -> T {
     waited.unwrap_or_else(|_| panic!("no {what} within {PATIENCE:?}"))
 }
 
-/// All that was gossiped; waits until the driver has ended.
+/// Waits for the driver to exit, and returns the topics it published to.
 fn published(mut commands: mpsc::Receiver<Command>) -> Vec<Topic> {
     let mut topics = Vec::new();
     while let Some(command) = soon("command", commands.recv()) {

@@ -1,4 +1,5 @@
-//! Verifiers: what they let through, whom they blame, and that no flood of transactions delays a vote.
+//! Tests of the verifiers: what they accept, whom they penalize, and that transactions never delay
+//! votes.
 
 use crate::support::{Fixture, fixture, forged, own, stranger, transaction, validator};
 use libp2p::PeerId;
@@ -9,7 +10,7 @@ use timecoin_node::network::{Command, GossipId, Load, RequestKind};
 use timecoin_node::verify::cache::CheckedSignatures;
 use timecoin_node::verify::lanes::{Lane, Lanes, Limits, Portion, Taken};
 use timecoin_node::verify::seen::SeenVotes;
-use timecoin_node::verify::{self, Checked, From, Job, VerifierOutputs, Verifiers};
+use timecoin_node::verify::{self, DriverInput, Job, SourcePeer, VerifierOutputs, Verifiers};
 use timecoin_node::view::SubmitError;
 use timecoin_protocol::block::evidence::TwoBlockVotes;
 use timecoin_protocol::block::{BlockPhase, BlockVote, Evidence};
@@ -24,19 +25,19 @@ use timecoin_protocol::wire::{Announcement, Response, Topic, TransactionBatch, V
 use tokio::sync::{mpsc, oneshot};
 
 const PATIENCE: Duration = Duration::from_secs(120);
-/// Room for transactions on the way to the driver.
+/// Capacity of the driver's transaction lane.
 const BULK_MAX: usize = 2;
 
-/// Running verifiers, with both ends of everything.
+/// Running verifiers, with their input and output queues.
 struct Pool {
     fixture: Fixture,
     jobs: Arc<Lanes<Job>>,
-    driver: Arc<Lanes<Checked>>,
+    driver: Arc<Lanes<DriverInput>>,
     outputs: Arc<VerifierOutputs>,
     commands: mpsc::Receiver<Command>,
     announcements: mpsc::Receiver<(GossipId, Verified<Announcement>)>,
     verifiers: Option<Verifiers>,
-    from: From,
+    from: SourcePeer,
     waiting: Load,
 }
 
@@ -65,7 +66,7 @@ impl Pool {
             commands: command_sender,
         });
         let verifiers = Verifiers::start(Arc::clone(&jobs), &outputs, &driver, &Failure::default()).unwrap();
-        let from = From { peer: PeerId::random(), tag: PeerTag(1) };
+        let from = SourcePeer { peer: PeerId::random(), tag: PeerTag(1) };
         let (verifiers, waiting) = (Some(verifiers), Load::default());
         Self { fixture, jobs, driver, outputs, commands, announcements, verifiers, from, waiting }
     }
@@ -95,7 +96,7 @@ impl Pool {
         self.gossip_votes(vec![self.vote(epoch, key)]);
     }
 
-    /// Two prevotes of `key` in round `round` of height 1.
+    /// Returns two prevotes of `key` in round `round` of height 1.
     fn evidence(&self, round: u32, key: &SecretKey) -> Evidence {
         let genesis = &self.fixture.view.genesis_hash;
         let vote = |block| BlockVote::sign(Epoch(0), Height(1), Round(round), BlockPhase::Prevote, block, key, genesis);
@@ -111,8 +112,8 @@ impl Pool {
         Vote::Finality(Arc::new(VoteBatch::sign(Epoch(epoch), Phase::Prepare.votes(&[Txid([1; 32])]), key, genesis)))
     }
 
-    /// The next input of the driver; only from the urgent lane, if so wanted.
-    fn next(&self, urgent_only: bool) -> Checked {
+    /// Returns the driver's next input, optionally from the urgent lane only.
+    fn next(&self, urgent_only: bool) -> DriverInput {
         let portion = Portion { urgent: 1, urgent_bytes: 1, bulk_bytes: usize::from(!urgent_only), takers: 1 };
         match self.driver.take(&[portion], Some(Instant::now() + PATIENCE)) {
             Taken::Items(mut items) => items.remove(0),
@@ -131,7 +132,7 @@ impl Pool {
         }
     }
 
-    /// Waits until all votes are checked; then `count` of them are passed on.
+    /// Waits until all votes are verified, and asserts that `count` were relayed.
     async fn passes_on(&mut self, count: usize) {
         let checked = async {
             while self.waiting.amount() > 0 {
@@ -148,7 +149,7 @@ impl Pool {
         }
     }
 
-    /// The sender of a bundle is penalized, and nothing of the bundle is used.
+    /// Asserts that a bundle was discarded and its sender penalized.
     async fn blames_sender(&mut self) {
         match self.command().await {
             Command::Penalize(peer, Offence::InvalidVote) => assert_eq!(peer, self.from.peer),
@@ -157,7 +158,7 @@ impl Pool {
     }
 }
 
-/// it is passed on once for each offender; nobody is made to pass on what proves nothing, or accuses nobody.
+/// Evidence is relayed once per offender, and never if it is invalid or accuses no validator.
 #[tokio::test]
 async fn evidence_is_passed_on_once_for_each_validator_that_it_is_against() {
     let mut pool = Pool::start();
@@ -176,7 +177,7 @@ async fn evidence_is_passed_on_once_for_each_validator_that_it_is_against() {
         pool.gossip_evidence(pool.evidence(round, &validator(who)));
         pool.passes_on(count).await;
         if count > 0 {
-            assert!(matches!(pool.next(true), Checked::Input(Input::Votes(..))));
+            assert!(matches!(pool.next(true), DriverInput::Input(Input::Votes(..))));
         }
     }
     assert!(pool.commands.try_recv().is_err());
@@ -190,7 +191,7 @@ async fn a_batch_with_a_forged_signature_is_rejected_whole_and_a_good_one_awaits
     assert_eq!(pool.verdict().await, (1, Verdict::Reject));
     pool.gossip_transactions(2, vec![transaction(&view, "c"), transaction(&view, "d")]);
     match pool.next(false) {
-        Checked::Input(Input::Transactions(Source::Gossip(PeerTag(1), tag), transactions)) => {
+        DriverInput::Input(Input::Transactions(Source::Gossip(PeerTag(1), tag), transactions)) => {
             assert_eq!((tag.0, transactions.len()), (2, 2));
         }
         other => panic!("{other:?}"),
@@ -206,12 +207,12 @@ async fn a_validators_vote_is_passed_on_at_once_and_a_strangers_goes_nowhere() {
     pool.gossip_vote(0, &validator(0));
     pool.passes_on(1).await;
     match pool.next(true) {
-        Checked::Input(Input::Votes(PeerTag(1), votes)) => assert_eq!(*votes[0], pool.vote(0, &validator(0))),
+        DriverInput::Input(Input::Votes(PeerTag(1), votes)) => assert_eq!(*votes[0], pool.vote(0, &validator(0))),
         other => panic!("{other:?}"),
     }
 }
 
-/// N-36: each vote comes from several peers, with others around it.
+/// Each vote arrives from several peers, in different bundles (N-36).
 #[tokio::test]
 async fn of_a_bundle_only_what_is_new_is_handed_in_and_passed_on() {
     let mut pool = Pool::start();
@@ -228,9 +229,9 @@ async fn of_a_bundle_only_what_is_new_is_handed_in_and_passed_on() {
         if new.is_empty() {
             continue;
         }
-        // Before the next bundle, which another thread may hand in first.
+        // Take this before sending the next bundle, which another thread could deliver first.
         match pool.next(true) {
-            Checked::Input(Input::Votes(PeerTag(1), votes)) => {
+            DriverInput::Input(Input::Votes(PeerTag(1), votes)) => {
                 assert!(votes.iter().map(|vote| &**vote).eq(&new), "{votes:?}");
             }
             other => panic!("{other:?}"),
@@ -239,7 +240,8 @@ async fn of_a_bundle_only_what_is_new_is_handed_in_and_passed_on() {
     assert!(pool.commands.try_recv().is_err());
 }
 
-/// N-7, N-36: whoever passes a bundle on has checked what is in it. What was good in it is not lost: it comes from others.
+/// A relay must have verified its whole bundle (N-7, N-36). The valid votes still arrive from other
+/// peers.
 #[tokio::test]
 async fn a_bundle_with_a_forged_vote_is_rejected_whole_and_its_good_votes_are_new_when_they_come_again() {
     let mut pool = Pool::start();
@@ -250,19 +252,19 @@ async fn a_bundle_with_a_forged_vote_is_rejected_whole_and_its_good_votes_are_ne
     pool.blames_sender().await;
     pool.gossip_votes(vec![good]);
     pool.passes_on(1).await;
-    assert!(matches!(pool.next(true), Checked::Input(Input::Votes(_, votes)) if votes.len() == 1));
+    assert!(matches!(pool.next(true), DriverInput::Input(Input::Votes(_, votes)) if votes.len() == 1));
 }
 
 #[tokio::test]
 async fn a_vote_of_a_later_epoch_is_taken_if_it_is_the_own_keys_and_never_passed_on_d_17() {
     let mut pool = Pool::start();
-    // Anybody can sign any number of votes of an epoch whose validators nobody knows: not even a check is spent on them.
+    // Anyone can sign votes for an epoch with unknown validators, so they are not even verified.
     pool.gossip_vote(5, &stranger());
     pool.passes_on(0).await;
     pool.gossip_vote(5, &own());
     pool.passes_on(0).await;
     match pool.next(true) {
-        Checked::Input(Input::Votes(_, votes)) => assert_eq!(votes.len(), 1),
+        DriverInput::Input(Input::Votes(_, votes)) => assert_eq!(votes.len(), 1),
         other => panic!("no vote: {other:?}"),
     }
     assert!(pool.commands.try_recv().is_err());
@@ -296,7 +298,7 @@ async fn a_bad_answer_fails_its_request_and_penalizes_who_gave_it() {
     for (number, bytes) in [(1, vec![0xff; 9]), (2, forged)] {
         let request = RequestId(number);
         pool.put(Job::Answer { request, from: pool.from, kind: RequestKind::Transactions, bytes });
-        assert!(matches!(pool.next(true), Checked::Input(Input::Failed(id)) if id == request));
+        assert!(matches!(pool.next(true), DriverInput::Input(Input::Failed(id)) if id == request));
         match pool.command().await {
             Command::Penalize(peer, Offence::InvalidAnswer) => assert_eq!(peer, pool.from.peer),
             other => panic!("{other:?}"),
@@ -305,7 +307,7 @@ async fn a_bad_answer_fails_its_request_and_penalizes_who_gave_it() {
     let bytes = encode(&vec![transaction(&view, "a")]);
     pool.put(Job::Answer { request: RequestId(3), from: pool.from, kind: RequestKind::Transactions, bytes });
     match pool.next(true) {
-        Checked::Input(Input::Answered(RequestId(3), PeerTag(1), response)) => {
+        DriverInput::Input(Input::Answered(RequestId(3), PeerTag(1), response)) => {
             assert!(matches!(&*response, Response::Transactions(all) if all.len() == 1));
         }
         other => panic!("{other:?}"),
@@ -333,20 +335,20 @@ async fn a_signature_found_valid_is_remembered_and_not_checked_again() {
     pool.next(false);
     assert!(pool.outputs.signatures.contains(&checks[0]));
 
-    // Were it checked again, it would be found out.
+    // This forgery would be caught if it were verified again.
     let bad = forged(view, "b");
     checks.clear();
     bad.signature_checks(&view.genesis_hash, &mut checks);
     pool.outputs.signatures.insert(&checks[0]);
     pool.gossip_transactions(2, vec![bad]);
-    assert!(matches!(pool.next(false), Checked::Input(Input::Transactions(..))));
+    assert!(matches!(pool.next(false), DriverInput::Input(Input::Transactions(..))));
 }
 
 #[tokio::test]
 async fn a_flood_of_transactions_that_the_driver_does_not_take_delays_no_vote() {
     let mut pool = Pool::start();
     let view = Arc::clone(&pool.fixture.view);
-    // More than the driver has room for, so that every verifier that takes transactions is stuck.
+    // Overfill the driver's queue, so that every verifier that takes transactions blocks.
     for id in 0..200 {
         pool.gossip_transactions(id, vec![transaction(&view, &id.to_string())]);
     }
@@ -355,7 +357,7 @@ async fn a_flood_of_transactions_that_the_driver_does_not_take_delays_no_vote() 
         let batch = VoteBatch::sign(Epoch(0), Phase::Prepare.votes(&txids), &validator(0), &view.genesis_hash);
         pool.gossip_votes(vec![Vote::Finality(Arc::new(batch))]);
         pool.passes_on(1).await;
-        assert!(matches!(pool.next(true), Checked::Input(Input::Votes(..))));
+        assert!(matches!(pool.next(true), DriverInput::Input(Input::Votes(..))));
     }
 }
 
@@ -382,10 +384,31 @@ async fn announcements_go_to_the_directory_and_the_surplus_is_ignored() {
 
 #[test]
 fn only_what_anybody_can_send_any_amount_of_travels_in_bulk() {
-    let from = From { peer: PeerId::random(), tag: PeerTag(0) };
+    let from = SourcePeer { peer: PeerId::random(), tag: PeerTag(0) };
     let lane = |topic| Job::Gossip { id: GossipId(0), from, topic, bytes: Vec::new() }.lane();
     let topics = [Topic::Transactions, Topic::Blocks, Topic::Masternodes];
     assert_eq!(topics.map(lane), [Lane::Bulk, Lane::Urgent, Lane::Bulk]);
     let room = Load::default().room(1, 1).unwrap();
     assert_eq!(Job::Votes { from, bytes: Vec::new(), room }.lane(), Lane::Urgent);
+}
+
+#[tokio::test]
+async fn unknown_variants_are_forgiven_only_to_peers_that_list_later_rules_n_25() {
+    let mut pool = Pool::start();
+    let listed = [
+        ("/net/rules/1/a", Verdict::Reject),
+        ("/other/rules/200/a", Verdict::Reject),
+        ("/net/rules/200/a", Verdict::Ignore),
+    ];
+    for (name, expected) in listed {
+        pool.fixture.view.peer_rules.identified(pool.from.peer, "/net", &[libp2p::StreamProtocol::new(name)]);
+        pool.gossip(1, Topic::Transactions, vec![1, 0, 1, 0, 99]);
+        assert!(matches!(pool.command().await, Command::Verdict(_, verdict) if verdict == expected), "{name}");
+    }
+    pool.gossip_bundle(vec![1, 99]);
+    pool.put(Job::Answer { request: RequestId(1), from: pool.from, kind: RequestKind::Blocks, bytes: vec![1, 99] });
+    assert!(matches!(pool.next(true), DriverInput::Input(Input::Failed(RequestId(1)))));
+    pool.gossip_transactions(2, vec![forged(&pool.fixture.view, "")]);
+    let command = pool.command().await;
+    assert!(matches!(command, Command::Verdict(_, Verdict::Reject)), "only the bad signature counts: {command:?}");
 }

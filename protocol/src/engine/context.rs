@@ -1,4 +1,4 @@
-//! The surroundings of a step: everything that the parts of the engine share.
+//! State shared by the engine's components during a step.
 
 use super::api::{Effect, Event, Status, Time};
 use super::detector::Detector;
@@ -6,7 +6,7 @@ use super::forks::KnownBlocks;
 use super::peers::Peers;
 use super::recent::Recent;
 use super::signer::Signer;
-use super::{Kept, Ledger, Record, Tuning, Turn};
+use super::{Hold, Kept, Ledger, Record, Tuning, Turn};
 use crate::bounds::{RECENT_SPENDS_MAX, RECENT_TRANSACTIONS_MAX};
 use crate::genesis::{Genesis, Params};
 use crate::hash::{GenesisHash, Txid};
@@ -15,13 +15,18 @@ use crate::transaction::{OutPoint, Transaction, Utxo};
 use crate::validator::{Epoch, Height, ValidatorSet};
 use alloc::sync::Arc;
 
-/// The network and the tip of its chain. Only the engine itself changes it, when a block is decided.
+/// The network and the tip of its chain. Only the engine itself changes it, when a block is
+/// decided.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Chain {
     pub genesis: GenesisHash,
     pub params: Params,
     pub state: ChainState,
     pub known_blocks: KnownBlocks,
+    /// The decided block after the tip, if it breaks the known rules (N-24).
+    pub hold: Option<Hold>,
+    /// The date minus the time of the steps, in milliseconds.
+    pub date_offset_ms: i64,
     /// Spenders of outputs in recent blocks.
     recent_spends: Recent<OutPoint, Txid>,
     /// Heights of transactions in recent blocks.
@@ -35,12 +40,14 @@ impl Chain {
             params: genesis.params.clone(),
             known_blocks: KnownBlocks::new(&state),
             state,
+            hold: None,
+            date_offset_ms: 0,
             recent_spends: Recent::new(RECENT_SPENDS_MAX),
             recent_transactions: Recent::new(RECENT_TRANSACTIONS_MAX),
         }
     }
 
-    /// Puts a block on top.
+    /// Appends a block.
     pub fn push(&mut self, transactions: &[Transaction], delta: &BlockDelta) {
         self.state = delta.state.clone();
         self.known_blocks.note(&self.state);
@@ -90,8 +97,8 @@ impl Chain {
     }
 }
 
-/// When a step happens, the chain that it reads, and the services that it uses: signer, detector and peers. None of these
-/// calls back.
+/// The context of a step: the time, the chain, and the signer, detector and peer services. The
+/// services never call back.
 pub(super) struct StepContext<'a> {
     pub now: Time,
     pub chain: &'a Chain,
@@ -104,12 +111,18 @@ pub(super) struct StepContext<'a> {
 }
 
 impl StepContext<'_> {
-    /// Adds a record that is durable before any effect of the turn leaves (D-1).
+    /// Returns the date, in milliseconds since 1970 UTC. Unlike `now`, it can go back.
+    pub const fn date_ms(&self) -> u64 {
+        self.now.millis().saturating_add_signed(self.chain.date_offset_ms)
+    }
+
+    /// Adds a record to persist before any effect of the turn is released (D-1).
     pub fn record(&mut self, record: Record) {
         self.turn.record(record);
     }
 
-    /// Returns what was read from storage. If that failed the step fails as a whole, and `None` may mean anything.
+    /// Unwraps the result of a storage read. On error, returns `None` and makes the whole step
+    /// fail.
     pub fn read<T>(&mut self, read: Result<T, Unavailable>) -> Option<T> {
         self.turn.note(read)
     }

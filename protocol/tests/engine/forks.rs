@@ -1,8 +1,9 @@
-//! Two histories: what proves them, what does not, and what a checkpoint decides. Rules: T-2, T-4, D-11.
+//! Tests of fork detection (T-4), checkpoints (T-2) and ledger damage (D-11).
 
-use crate::support::{Node, coin, node_that, payment, requests, turn};
+use crate::support::{Node, coin, commit, node_that, payment, requests, turn};
 use std::sync::Arc;
-use timecoin_protocol::block::CommittedBlock;
+use timecoin_protocol::bitmap::Bitmap;
+use timecoin_protocol::block::{Block, CommittedBlock};
 use timecoin_protocol::engine::{Effect, Event, Fork, Input, Offence, PeerTag, Record, RequestId};
 use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::keys::Verified;
@@ -14,12 +15,12 @@ use timecoin_testkit::{Host, select};
 
 const PEER: PeerTag = PeerTag(7);
 
-/// Two nodes with the same key to which the other validators, all of them faulty, showed different blocks at height 1. None
-/// of the first heights is their turn.
+/// Returns two nodes with the same key that faulty validators led to different blocks at height 1.
+/// Neither proposes at the first heights.
 fn divided() -> (Node, Node) {
     let mut node = node_that(|me| (1..=4).all(|height| turn(height) != me));
     let mut other = Node::new(node.me);
-    other.pass_ms(1_500); // so its blocks are later ones
+    other.pass_ms(1_500); // gives its blocks later timestamps
     node.decide(&[], &[]);
     other.decide(&[], &[]);
     assert_ne!(tip(&node), tip(&other));
@@ -30,12 +31,12 @@ fn tip(node: &Node) -> BlockHash {
     node.engine.chain_state().hash
 }
 
-/// The last block that a node decided.
+/// Returns the last block that a node decided.
 fn last_block(node: &Node) -> CommittedBlock {
     select!(node.journal, Record::Block(block) => block.as_ref().clone()).pop().unwrap()
 }
 
-/// `PEER` answers the node's next question for the status.
+/// Answers the node's next status request as `PEER`.
 fn show_status(node: &mut Node, status: StatusResponse) -> Vec<Effect> {
     let asked = node.pass_ms(600);
     let is_status = |request: &Request| matches!(request, Request::Status(_));
@@ -62,7 +63,7 @@ fn is_penalized(effects: &[Effect]) -> bool {
     effects.iter().any(|effect| matches!(effect, Effect::Penalty(PEER, Offence::InvalidBlock)))
 }
 
-/// Shows the node the last block of the other one, as an answer to what it asks when it hears of it.
+/// Reports the other node's tip to `node`, and serves the block when it is requested.
 fn show_other(node: &mut Node, other: &mut Node) -> Vec<Effect> {
     let status = other.status(0);
     let (id, _) = asked_for_blocks(&show_status(node, status)).unwrap();
@@ -97,7 +98,8 @@ fn whoever_claims_another_block_without_a_commit_is_penalized_and_stops_nobody_t
     assert_eq!(forks(&node.turn(vec![Input::Failed(id)])), []);
 }
 
-/// A liar that claims another last block and answers no more would otherwise have the one request for blocks for ten seconds.
+/// Otherwise a liar that claims a different tip and goes silent would stall block requests for ten
+/// seconds.
 #[test]
 fn claims_of_another_last_block_keep_nobody_from_catching_up_t_4() {
     let (mut node, mut liar) = divided();
@@ -154,12 +156,12 @@ fn a_checkpoint_decides_which_history_is_right_t_4() {
 fn a_block_in_the_place_of_a_checkpoint_is_not_applied_t_2() {
     let (mut decided, mut other) = divided();
     let expected = Fork { height: Height(1), own: tip(&other), other: tip(&decided) };
-    // It comes from a peer.
+    // The block arrives from a peer.
     let mut node = Node::new(other.me);
     node.engine.set_checkpoints(vec![checkpoint(&other)]);
     assert_eq!(forks(&show_other(&mut node, &mut decided)), [expected]);
     assert_eq!(node.engine.chain_state().height, Height(0));
-    // The right one is applied.
+    // The correct block is applied.
     assert_eq!(forks(&show_other(&mut node, &mut other)), []);
     assert_eq!(tip(&node), tip(&other));
 }
@@ -180,7 +182,8 @@ fn an_own_decision_against_a_checkpoint_is_not_applied_t_2() {
     assert_eq!(node.engine.chain_state().height, Height(0));
 }
 
-/// A node with a damaged ledger once took every honest peer for a liar, banned them all, and said that it was catching up.
+/// Regression test: a node with a damaged ledger banned all honest peers and reported that it was
+/// catching up.
 #[test]
 fn a_decided_block_that_the_ledger_refuses_stops_the_node_and_blames_no_peer_d_11() {
     let mut other = node_that(|me| turn(1) != me);
@@ -200,9 +203,71 @@ fn a_decided_block_that_the_ledger_refuses_stops_the_node_and_blames_no_peer_d_1
     let mut damaged = Node::with_damaged_ledger(other.me, &coin(5));
     assert_eq!(show(&mut damaged, block.clone(), status.clone()).unwrap_err(), Unavailable);
 
-    // Somebody who sends other payments with the header of the block is to blame.
+    // A peer that sends other payments under the block's header is penalized.
     let mut forged = block;
     forged.block.transactions = vec![payment(5, "other")];
     let mut damaged = Node::with_damaged_ledger(other.me, &coin(5));
     assert!(is_penalized(&show(&mut damaged, forged, status).unwrap()));
+}
+
+/// Shows a node the first block of the network after `change`. Returns the node and its reaction.
+fn show_changed(change: impl Fn(&mut CommittedBlock, &[usize])) -> (Node, Vec<Effect>) {
+    let mut node = node_that(|me| turn(1) != me);
+    let mut other = Node::new(node.me);
+    other.decide(&[], &[]);
+    let mut block = last_block(&other);
+    block.commit = other.last_commit.clone().unwrap();
+    change(&mut block, &node.others());
+    let (id, _) = asked_for_blocks(&show_status(&mut node, other.status(0))).unwrap();
+    let effects = show_block(&mut node, id, block);
+    (node, effects)
+}
+
+fn under_later_rules(decided: &mut CommittedBlock, signers: &[usize]) {
+    let block = &mut decided.block;
+    block.coinbase.memo.push(2);
+    block.header.transactions_root = Block::transactions_root(&block.coinbase, &[]);
+    decided.commit = commit(Height(1), 0, block.header.hash(), signers);
+}
+
+/// A node took every honest peer for an offender after a change of the rules.
+#[test]
+fn a_decided_block_that_breaks_the_rules_makes_a_node_hold_n_24() {
+    let (mut node, effects) = show_changed(under_later_rules);
+    assert!(!is_penalized(&effects));
+    let hold = node.engine.hold().unwrap().clone();
+    assert!(hold.reason.contains("coinbase"), "{}", hold.reason);
+    for _ in 0..2 {
+        let mut effects = node.gossip(&[payment(0, "")]);
+        effects.extend(node.pass_ms(60_000));
+        assert!(matches!(effects[..], [Effect::Verdict(..)]), "it signs and asks nothing: {effects:?}");
+        assert_eq!(node.status(0).tip, Height(0), "it answers");
+        node.restart();
+        node.engine.restore_hold(Arc::clone(&hold.block)).unwrap();
+    }
+}
+
+#[test]
+fn less_than_a_quorum_cannot_make_a_node_hold_n_24() {
+    let forgeries: [fn(&mut CommittedBlock, &[usize]); 4] = [
+        |block, signers| under_later_rules(block, &signers[..2]),
+        |block, _| block.block.coinbase.memo.push(2),
+        |block, _| block.block.transactions.push(payment(0, "")),
+        |block, _| block.block.listed.push(Bitmap::default()),
+    ];
+    for forge in forgeries {
+        let (node, effects) = show_changed(forge);
+        assert!(is_penalized(&effects) && node.engine.hold().is_none());
+    }
+}
+
+#[test]
+fn a_program_that_accepts_the_block_of_an_earlier_hold_goes_on_n_24() {
+    let (mut ahead, _) = show_changed(|_, _| {});
+    let mut behind = Node::new(ahead.me);
+    let block = Arc::new(last_block(&ahead));
+    for node in [&mut behind, &mut ahead] {
+        node.engine.restore_hold(Arc::clone(&block)).unwrap();
+        assert_eq!(node.engine.hold(), None);
+    }
 }

@@ -1,13 +1,14 @@
-//! How a network begins (`SPEC.md` G-1…G-3).
+//! Tests of the genesis description (`SPEC.md` G-1…G-3).
 
 use crate::support::{BOND, Chain, bond, genesis, pay, unbonding, validator_key};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::bounds::{BOND_UNITS_MIN, DUST_UNITS};
+use timecoin_protocol::codec::{decode, encode};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::{GenesisError, genesis_state};
 use timecoin_protocol::validator::{Epoch, Height};
 
-/// G-1
+/// Covers the genesis hash (G-1).
 #[test]
 fn everything_in_the_description_changes_the_name_of_the_network() {
     let original = genesis();
@@ -20,7 +21,7 @@ fn everything_in_the_description_changes_the_name_of_the_network() {
     assert!(others.iter().all(|other| other.hash() != original.hash()));
 }
 
-/// G-2
+/// Covers the initial UTXO set (G-2).
 #[test]
 fn the_chain_begins_with_the_outputs_of_the_description() {
     let chain = Chain::new();
@@ -36,7 +37,7 @@ fn the_chain_begins_with_the_outputs_of_the_description() {
     assert_eq!(chain.state.validators.total().0, 6 * BOND);
 }
 
-/// G-3
+/// Covers genesis validity (G-3).
 #[test]
 fn a_genesis_beyond_the_range_of_amounts_is_refused() {
     let mut genesis = genesis();
@@ -44,7 +45,7 @@ fn a_genesis_beyond_the_range_of_amounts_is_refused() {
     assert_eq!(genesis_state(&genesis), Err(GenesisError::AmountOverflow));
 }
 
-/// G-3
+/// Covers genesis validity (G-3).
 #[test]
 fn a_genesis_with_dust_is_refused() {
     let mut genesis = genesis();
@@ -52,7 +53,7 @@ fn a_genesis_with_dust_is_refused() {
     assert_eq!(genesis_state(&genesis), Err(GenesisError::Dust { output: 1, found: DUST_UNITS - 1 }));
 }
 
-/// G-3
+/// Covers genesis validity (G-3).
 #[test]
 fn a_genesis_with_a_small_bond_is_refused() {
     let mut genesis = genesis();
@@ -61,7 +62,7 @@ fn a_genesis_with_a_small_bond_is_refused() {
     assert_eq!(genesis_state(&genesis), Err(error));
 }
 
-/// G-3
+/// Covers genesis validity (G-3).
 #[test]
 fn a_genesis_with_unbonding_money_is_refused() {
     let mut genesis = genesis();
@@ -69,7 +70,7 @@ fn a_genesis_with_unbonding_money_is_refused() {
     assert_eq!(genesis_state(&genesis), Err(GenesisError::Unbonding { output: 2 }));
 }
 
-/// G-3
+/// Covers genesis validity (G-3).
 #[test]
 fn a_network_for_everybody_needs_three_validators_and_a_devnet_one() {
     let with = |network: NetworkKind, validators: u8| {
@@ -87,4 +88,14 @@ fn a_network_for_everybody_needs_three_validators_and_a_devnet_one() {
     }
     assert_eq!(with(NetworkKind::Devnet, 0), few(NetworkKind::Devnet, 0, 1));
     assert_eq!(with(NetworkKind::Devnet, 1), Ok(1));
+}
+
+/// The validator set of such a network was stored, but did not decode, so no node started.
+#[test]
+fn bonds_can_hold_all_money_that_there_can_be_v_1() {
+    let mut genesis = genesis();
+    genesis.outputs = (0..3).map(|number| bond(0, validator_key(number).public(), u64::MAX / 3)).collect();
+    let state = genesis_state(&genesis).unwrap();
+    assert_eq!(state.validators.total().0, u64::MAX);
+    assert_eq!(decode(&encode(&state), usize::MAX), Ok(state));
 }

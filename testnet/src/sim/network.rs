@@ -1,4 +1,4 @@
-//! What happens to a message on its way.
+//! The simulated network: delay, loss, duplication and partitions.
 
 use super::chance::Chance;
 use super::regions::{Region, Regions};
@@ -6,22 +6,22 @@ use super::report::{Fault, Report};
 use super::scenario::NetworkFaults;
 use timecoin_protocol::engine::Time;
 
-/// How much later than others a message may come, in milliseconds, at most.
+/// Maximum extra delay of a late message, in milliseconds.
 const LATE_MS_MAX: u64 = 400;
 
-/// A cut of the network in two.
+/// A partition of the network into two sides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Cut {
     /// Bit i set: node i is on the other side.
     pub side: u64,
     /// Whether the other side still hears this one.
     pub one_way: bool,
-    /// If the cut comes and goes: how long it stays either way, in milliseconds.
+    /// For a flapping partition, the time between changes, in milliseconds.
     pub flap_ms: Option<u64>,
 }
 
 impl Cut {
-    /// Draws a cut.
+    /// Draws a random partition.
     pub fn draw(chance: &mut Chance) -> Self {
         let side = chance.bits();
         match chance.below(3) {
@@ -31,7 +31,7 @@ impl Cut {
         }
     }
 
-    /// Kind of the fault.
+    /// Returns the kind of the fault.
     pub const fn fault(&self) -> Fault {
         match (self.flap_ms, self.one_way) {
             (Some(_), _) => Fault::Flapping,
@@ -51,16 +51,16 @@ impl Cut {
 
 /// The network between the nodes.
 #[derive(Debug)]
-pub(super) struct Network {
+pub(super) struct FaultyLinks {
     faults: NetworkFaults,
     regions: Regions,
     places: Vec<Region>,
     pub cut: Option<Cut>,
-    /// Whether everything has healed: nothing is lost, late or doubled any more.
+    /// Whether all network faults have ended.
     pub healed: bool,
 }
 
-impl Network {
+impl FaultyLinks {
     pub fn new(faults: NetworkFaults, regions: Regions, nodes: usize, chance: &mut Chance) -> Self {
         let first = chance.index(regions.len());
         let places = (0..nodes)
@@ -69,7 +69,7 @@ impl Network {
         Self { faults, regions, places, cut: None, healed: false }
     }
 
-    /// Returns when a message sent now arrives: never, once, or twice.
+    /// Returns the zero, one or two arrival times of a message sent now.
     pub fn arrivals(
         &self,
         now: Time,
@@ -95,7 +95,7 @@ impl Network {
             report.fault(Fault::Late);
             delay_us += chance.below(LATE_MS_MAX * 1_000);
         }
-        Time(now.0 + delay_us)
+        Time(now.0 + delay_us).plus_ms(self.faults.delay_ms)
     }
 }
 

@@ -3,6 +3,7 @@
 use super::console::{end_line, redraw};
 use crate::cli::output::Output;
 use crate::rpc::{duration, percent};
+use crate::sync::SyncState;
 use crate::view::View;
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -20,7 +21,10 @@ pub async fn show(view: &View, output: Output) -> Infallible {
     loop {
         let now = ticks.tick().await.into_std();
         let (height, peers) = (view.state.load().height.0, view.peers_height.load(Ordering::Relaxed));
-        let text = if view.synced.load(Ordering::Relaxed) || peers <= height {
+        let state = SyncState::of(view);
+        let text = if matches!(state, SyncState::Holding(_)) {
+            state.to_string()
+        } else if state == SyncState::Following || peers <= height {
             if std::mem::take(&mut seen).is_empty() {
                 continue;
             }
@@ -30,9 +34,9 @@ pub async fn show(view: &View, output: Output) -> Infallible {
             while seen.front().is_some_and(|(at, _)| now.duration_since(*at) > RATE_WINDOW) {
                 seen.pop_front();
             }
-            match view.fetching.load().as_deref() {
-                Some(snapshot) => format!("fetching a snapshot, {} % is here", snapshot.percent()),
-                None => Progress { height, peers, rate: rate(&seen) }.text(),
+            match state {
+                SyncState::FetchingSnapshot(_) => state.to_string(),
+                _ => Progress { height, peers, rate: rate(&seen) }.text(),
             }
         };
         if output.is_live() {

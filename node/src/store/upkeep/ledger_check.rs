@@ -1,8 +1,9 @@
-//! Checks a ledger against the header of the block that it stands at, and its indexes against the blocks.
+//! Checks a ledger against its checkpoint's header, and its indexes against the blocks.
 
 use crate::store::block_file::BlockFile;
 use crate::store::open::block_gone;
 use crate::store::overlay::Overlay;
+use crate::store::reader::set_of;
 use crate::store::snapshot::Snapshot;
 use crate::store::tables::{self, OWNER_UTXOS, Rank, owner_key};
 use crate::store::{StoreError, StoreFile};
@@ -11,24 +12,10 @@ use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::ledger::{ChainState, genesis_state};
 use timecoin_protocol::snapshot::PartialUtxoSet;
-use timecoin_protocol::transaction::{OutPoint, Utxo};
+use timecoin_protocol::transaction::Utxo;
 
-/// Outputs that are hashed at once.
-const OUTPUTS_AT_ONCE: usize = 16_384;
-
-/// Reads a table of outputs, in any order.
-fn set_of<E>(mut outputs: impl Iterator<Item = Result<(OutPoint, Utxo), E>>) -> Result<PartialUtxoSet, E> {
-    let mut set = PartialUtxoSet::default();
-    loop {
-        let some: Vec<_> = outputs.by_ref().take(OUTPUTS_AT_ONCE).collect::<Result<_, _>>()?;
-        if some.is_empty() {
-            return Ok(set);
-        }
-        set.add_outputs(&some);
-    }
-}
-
-/// Checks the state and both tables of outputs against the header of the checkpoint's block, or against genesis.
+/// Checks the state and both tables of outputs against the header of the checkpoint's block, or
+/// against genesis.
 pub fn check_ledger(ledger: &Database, blocks: &BlockFile, genesis: &Genesis) -> Result<ChainState, StoreError> {
     let file = StoreFile::Ledger;
     let snapshot = file.tried(|| Snapshot::open(ledger))?;
@@ -61,7 +48,7 @@ pub fn check_ledger(ledger: &Database, blocks: &BlockFile, genesis: &Genesis) ->
     Ok(state.clone())
 }
 
-/// Reads the index by owner, without the rows under a wrong key.
+/// Reads the owner index, skipping rows with a wrong key.
 fn owned(ledger: &Database) -> Result<PartialUtxoSet, redb::Error> {
     let table = ledger.begin_read()?.open_table(OWNER_UTXOS)?;
     let rows = table.iter()?.map(|row| row.map_err(redb::Error::from));
@@ -76,7 +63,7 @@ fn owned(ledger: &Database) -> Result<PartialUtxoSet, redb::Error> {
     }))
 }
 
-/// Checks that the ledger finds a block and its transactions, also by the owners who are paid.
+/// Checks that a block and its transactions are indexed, including by recipient.
 pub fn check_indexes(ledger: &Overlay, block: &CommittedBlock) -> Result<(), StoreError> {
     let (file, header) = (StoreFile::Ledger, &block.block.header);
     let height = header.height;

@@ -81,7 +81,7 @@ async fn read(site: &Site, version: String) -> Result<Bytes> {
 /// Returns the failed health checks, except for the quorum, which has its own place on the page,
 /// and for peers, whose addresses are not published.
 fn problems(context: &Context) -> Vec<String> {
-    let warnings = crate::metrics::warnings(&context.view);
+    let warnings = crate::health::warnings(&context.view);
     let is_shown = |text: &&String| !text.starts_with("quorum:") && !text.starts_with("peers:");
     warnings.iter().filter(is_shown).map(|text| sentence(text)).collect()
 }

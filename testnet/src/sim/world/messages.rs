@@ -1,4 +1,4 @@
-//! Messages: gossip, requests and answers; what liars make of them.
+//! Delivers gossip, requests and responses, applying the liars' changes.
 
 use super::envelope::{Envelope, Message};
 use super::{Happening, World};
@@ -12,19 +12,19 @@ use timecoin_protocol::keys::Verified;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::wire::{Query, Request, Response, Vote};
 
-/// How late a liar sends what it says, in milliseconds, at most.
+/// Maximum delay that a liar adds to its messages, in milliseconds.
 const DAWDLE_MS_MAX: u64 = 1_500;
-/// After this long a request without an answer has failed.
+/// Request timeout, in milliseconds.
 const REQUEST_TIMEOUT_MS: u64 = 2_000;
 
-/// A request without an answer.
+/// An outgoing request in flight.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OnTheWay {
     serial: u64,
     to: Option<usize>,
 }
 
-/// Somebody waits for an answer.
+/// An incoming request awaiting its response.
 #[derive(Debug)]
 pub(super) struct Question {
     asker: usize,
@@ -50,6 +50,10 @@ impl World {
     }
 
     fn send_at(&mut self, leaves: Time, from: usize, to: usize, message: &Rc<Envelope>) {
+        let uses_mesh = matches!(message.message, Message::Proposal(_) | Message::Transactions(_));
+        if uses_mesh && self.scenario.network.silent_mesh {
+            return;
+        }
         let report = &mut self.checks.report;
         (report.messages, report.bytes) = (report.messages + 1, report.bytes + message.bytes);
         for at in self.network.arrivals(leaves, (from, to), &mut self.chance, report) {
@@ -111,7 +115,7 @@ impl World {
         }
     }
 
-    /// Returns when what a liar says leaves.
+    /// Returns the send time of a node's message, which a liar may delay.
     fn dawdle(&mut self, node: usize) -> Time {
         if !self.habits.get(&node).is_some_and(|habits| habits.dawdles) {
             return self.now;
@@ -155,6 +159,7 @@ impl World {
                 self.nodes.iter().position(|other| other.key().is_some_and(|own| own.public() == key))
             }
             Destination::Peer(peer) => usize::try_from(peer.0).ok(),
+            Destination::Any if self.scenario.network.silent_mesh && self.chance.below(2) == 0 => None,
             Destination::Any => {
                 let other = self.chance.index(self.nodes.len() - 1);
                 Some(if other >= node { other + 1 } else { other })
@@ -163,12 +168,13 @@ impl World {
         let process = (node, RequestId(0))..=(node, RequestId(u64::MAX));
         let on_the_way = self.open.range(process).filter(|(_, other)| other.to == peer).count();
         if on_the_way >= REQUESTS_PER_PEER_MAX {
-            self.receive(node, Input::Failed(id)); // N-14
+            self.receive(node, Input::Failed(id)); // too many requests in flight (N-14)
             return;
         }
         let serial = self.next_tag();
         self.open.insert((node, id), OnTheWay { serial, to: peer });
-        self.after_ms(REQUEST_TIMEOUT_MS, Happening::Unanswered { node, request: id, serial });
+        let timeout_ms = REQUEST_TIMEOUT_MS + 2 * self.scenario.network.delay_ms;
+        self.after_ms(timeout_ms, Happening::Unanswered { node, request: id, serial });
         if let Some(peer) = peer.filter(|peer| *peer != node && *peer < self.nodes.len()) {
             self.send(node, peer, &Envelope::new(Message::Asked(id, request), serial));
         }
@@ -230,8 +236,8 @@ impl World {
         Ok(())
     }
 
-    /// Returns the gossiped payments that a node hears of. A liar votes for both sides of double spends, and
-    /// may not hear at all.
+    /// Returns the gossiped payments that a node accepts. A liar may ignore them, or vote for both
+    /// sides of a double spend.
     fn hear(&mut self, node: usize, transactions: &[Arc<Transaction>]) -> Option<Vec<Verified<Transaction>>> {
         self.knowledge.hear(transactions.iter().map(Arc::as_ref));
         let mut heard: Vec<&Arc<Transaction>> = transactions.iter().collect();

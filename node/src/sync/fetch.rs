@@ -1,11 +1,12 @@
-//! Fetches the ledger after a recent block from several peers at once, so that a new node need not execute the whole chain.
+//! Fetches a snapshot of the ledger from several peers at once, so that a new node need not execute
+//! the whole chain.
 
 use super::SnapshotRequests;
 use super::parts::Missing;
 use crate::bounds::{
     SNAPSHOT_ATTEMPTS_MAX, SNAPSHOT_OFFERS_MAX, SNAPSHOT_PEERS_MAX, SNAPSHOT_PIECES_MAX, SNAPSHOT_SILENCE_MS_MAX,
 };
-use crate::clock::Clock;
+use crate::clock::{Clock, date};
 use crate::masternodes::Directory;
 use crate::network::Command;
 use crate::store::{KeptSnapshots, SnapshotError, SnapshotSummary, Trust};
@@ -14,6 +15,7 @@ use futures::future::join_all;
 use libp2p::PeerId;
 use rand::seq::SliceRandom;
 use std::collections::HashSet;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -31,41 +33,46 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-/// How often a node looks whether it is far behind, and for peers that it does not fetch from yet.
+/// Interval between checks whether this node is far behind, and for new peers to fetch from.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
-/// Pause after the first attempt that failed, which grows with each, and before a peer that refused counts as one that can be asked again.
+/// Retry delay, multiplied by the number of failed attempts. Also the delay before retrying a peer
+/// that refused.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// Time without a new block after which a node that is far behind takes a snapshot: longer than any request for blocks.
+/// Time without a new block after which a node that is far behind fetches a snapshot. Longer than
+/// any block request.
 pub const BLOCKLESS_MAX: Duration = Duration::from_secs(60);
-/// Time between two lines about the progress.
+/// Maximum time that a new node waits for a proven snapshot before it also asks for blocks.
+const OFFER_TIME: Duration = Duration::from_secs(3);
+/// Interval between progress messages.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
-/// Checked parts that wait to be written.
+/// Maximum number of verified parts waiting to be written.
 const PARTS_WAITING_MAX: usize = 2;
 
 /// Fetches a snapshot if this node is far behind.
 #[derive(Debug)]
 pub struct Fetcher {
-    /// Connected peers, and what readers see.
+    /// Connected peers and the view.
     pub directory: Arc<Directory>,
-    /// To ask peers.
+    /// Sends requests to peers.
     pub requests: Arc<SnapshotRequests>,
-    /// To the swarm.
+    /// Commands for the swarm.
     pub commands: mpsc::Sender<Command>,
     /// Blocks that are known to be on the chain (T-2).
     pub checkpoints: Vec<Checkpoint>,
-    /// The time.
+    /// The clock of the node.
     pub clock: Clock,
-    /// Time without a new block after which a node that is far behind takes a snapshot, whatever blocks it has: its peers do not have the next one any more.
+    /// Time without a new block after which any node that is far behind fetches a snapshot,
+    /// assuming that its peers have pruned the next block.
     pub blockless_max: Duration,
-    /// Cancelled once a snapshot is here that the node goes on from when it starts the next time.
+    /// Cancelled once a snapshot is ready for the node's next start.
     pub fetched: CancellationToken,
 }
 
-/// A snapshot that is on the way.
+/// A snapshot download in progress.
 #[derive(Debug)]
 struct Download {
     fetcher: Arc<Fetcher>,
-    /// Height at which this node gets no blocks, unless it is new.
+    /// Height at which this node is stuck, or `None` for a new node.
     stuck_at: Option<Height>,
     peers_max: usize,
     handover: Arc<Handover>,
@@ -75,69 +82,99 @@ struct Download {
 }
 
 impl Fetcher {
-    /// Fetches a snapshot when this node is far behind, if it is new or no peer gives it blocks. Ends after that, or when told to.
+    /// Fetches a snapshot when this node is far behind and is either new or stuck. Returns when
+    /// done or stopped.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let view = Arc::clone(self.view());
-        let fetch = async {
-            let (mut attempts, mut peers_max) = (0, SNAPSHOT_PEERS_MAX);
-            let mut last = (Height(0), Instant::now());
-            loop {
-                let height = view.state.load().height;
-                let is_new = attempts < SNAPSHOT_ATTEMPTS_MAX && height.0 < KeptSnapshots::distance(&view.genesis);
-                view.prefers_snapshot.store(is_new, Ordering::Relaxed);
-                if height != last.0 || !view.is_far_behind() {
-                    last = (height, Instant::now());
-                }
-                if !(is_new && view.is_far_behind() || last.1.elapsed() >= self.blockless_max) {
-                    sleep(if is_new { LOOK_INTERVAL } else { self.blockless_max / 5 }).await;
-                    continue;
-                }
-                let stuck_at = (!is_new).then_some(height);
-                if stuck_at.is_some() {
-                    tracing::warn!(%height, "no peer gives the next block; a snapshot will take the place of the blocks here");
-                }
-                match Arc::clone(&self).fetch(stuck_at, peers_max).await {
-                    Ok(Some(SnapshotSummary { block, outputs })) => {
-                        tracing::info!(height = %block.height, outputs, "the snapshot is complete");
-                        return self.fetched.cancel();
-                    }
-                    Ok(None) => {}
-                    Err(SnapshotError::Unneeded) => {
-                        tracing::info!("peers give blocks again; the snapshot is not needed")
-                    }
-                    Err(error) => {
-                        tracing::warn!(%error, "the snapshot is given up");
-                        // The line may be too slow for so many answers at once.
-                        peers_max = (peers_max / 2).max(1);
-                    }
-                }
-                view.fetching.store(None);
-                attempts = SNAPSHOT_ATTEMPTS_MAX.min(attempts + 1);
-                if is_new && attempts == SNAPSHOT_ATTEMPTS_MAX {
-                    tracing::info!("no snapshot can be had; fetching all blocks");
-                }
-                last.1 = Instant::now();
-                sleep(RETRY_PAUSE * attempts).await;
+        let view = self.view();
+        view.prefers_snapshot.store(self.has_few_blocks(), Ordering::Relaxed);
+        let work = async {
+            tokio::select! {
+                () = self.fetch_when_needed() => {}
+                never = self.limit_offer_time() => match never {},
             }
         };
-        stop.run_until_cancelled(fetch).await;
+        stop.run_until_cancelled(work).await;
         view.prefers_snapshot.store(false, Ordering::Relaxed);
+    }
+
+    /// Lets the engine ask for blocks if no snapshot is proven soon: heights are unsigned claims.
+    async fn limit_offer_time(&self) -> Infallible {
+        let view = self.view();
+        while self.has_few_blocks() && !view.is_far_behind() {
+            sleep(LOOK_INTERVAL).await;
+        }
+        sleep(OFFER_TIME).await;
+        if view.fetching.load().is_none() {
+            view.prefers_snapshot.store(false, Ordering::Relaxed);
+        }
+        std::future::pending().await
+    }
+
+    /// Returns once a snapshot is complete, or the node holds.
+    async fn fetch_when_needed(self: &Arc<Self>) {
+        let view = self.view();
+        let (mut attempts, mut peers_max) = (0, SNAPSHOT_PEERS_MAX);
+        let mut last = (Height(0), Instant::now());
+        let mut is_new = self.has_few_blocks();
+        while view.hold.load().is_none() {
+            let height = view.state.load().height;
+            is_new &= attempts < SNAPSHOT_ATTEMPTS_MAX && (self.has_few_blocks() || view.is_far_behind());
+            if height != last.0 || !view.is_far_behind() {
+                last = (height, Instant::now());
+            }
+            if !(is_new && view.is_far_behind() || last.1.elapsed() >= self.blockless_max) {
+                sleep(if is_new { LOOK_INTERVAL } else { self.blockless_max / 5 }).await;
+                continue;
+            }
+            let stuck_at = (!is_new).then_some(height);
+            if stuck_at.is_some() {
+                tracing::warn!(%height, "no peer has the next block; a snapshot will replace the local blocks");
+            }
+            match Arc::clone(self).fetch(stuck_at, peers_max).await {
+                Ok(Some(SnapshotSummary { block, outputs })) => {
+                    tracing::info!(height = %block.height, outputs, "the snapshot is complete");
+                    return self.fetched.cancel();
+                }
+                Ok(None) => {}
+                Err(SnapshotError::Unneeded) => tracing::info!("blocks arrive again; the snapshot is not needed"),
+                Err(error) => {
+                    tracing::warn!(%error, "snapshot download abandoned");
+                    view.prefers_snapshot.store(false, Ordering::Relaxed);
+                    // The link may be too slow for this many concurrent responses.
+                    peers_max = (peers_max / 2).max(1);
+                }
+            }
+            view.fetching.store(None);
+            attempts = SNAPSHOT_ATTEMPTS_MAX.min(attempts + 1);
+            if is_new && attempts == SNAPSHOT_ATTEMPTS_MAX {
+                tracing::info!("no snapshot is available; fetching all blocks");
+            }
+            last.1 = Instant::now();
+            sleep(RETRY_PAUSE * attempts).await;
+        }
+    }
+
+    /// Returns whether the own chain is too short to have a snapshot.
+    fn has_few_blocks(&self) -> bool {
+        self.view().state.load().height.0 < KeptSnapshots::distance(&self.view().genesis)
     }
 
     fn view(&self) -> &Arc<View> {
         self.directory.view()
     }
 
-    /// Returns the connected peers, in random order: nobody can choose an id to be asked first.
+    /// Returns the connected peers in random order, so that no choice of peer id gets priority.
     fn peers(&self) -> Vec<PeerId> {
         let mut peers = self.directory.peers();
         peers.shuffle(&mut rand::rng());
         peers
     }
 
-    /// Fetches the latest snapshot that peers offer; none if there is none that helps. Honest peers keep the latest ones, so only somebody else
-    /// would have the parts of an old one, and could take as long as he likes. A node that is stuck at a height needs
-    /// it only as long as it gets no block. At most `peers_max` peers are asked for parts at once.
+    /// Fetches the latest snapshot on offer from at most `peers_max` peers at once. Returns `None`
+    /// if no offer is useful.
+    ///
+    /// Honest peers keep only recent snapshots, so choosing an old one would let a dishonest peer
+    /// stall the download. A stuck node abandons the download if a block arrives.
     async fn fetch(
         self: Arc<Self>,
         stuck_at: Option<Height>,
@@ -146,7 +183,9 @@ impl Fetcher {
         let peers = self.peers().into_iter().take(SNAPSHOT_OFFERS_MAX);
         let offers: Vec<Handover> = join_all(peers.map(|peer| self.offer(peer))).await.into_iter().flatten().collect();
         let best = offers.into_iter().max_by_key(|offer| offer.block.block.header.height);
+        let best = best.filter(|offer| offer.block.block.header.height > self.view().state.load().height);
         let Some(handover) = best.map(Arc::new) else { return Ok(None) };
+        self.view().prefers_snapshot.store(stuck_at.is_none(), Ordering::Relaxed);
 
         let (checked, mut parts) = mpsc::channel(PARTS_WAITING_MAX);
         let (view, content) = (Arc::clone(self.view()), Arc::clone(&handover));
@@ -163,15 +202,18 @@ impl Fetcher {
         completed.and(made).map(Some)
     }
 
-    /// Returns what a peer offers, if that is ahead of this node, on the chain, and what other peers have as well.
+    /// Returns a peer's snapshot if it is ahead of this node, on the chain, and at a height that
+    /// other peers serve too.
     async fn offer(&self, peer: PeerId) -> Option<Handover> {
         let body = self.requests.ask(peer, SnapshotRequest::Latest).await?;
-        let (view, checkpoints, now_ms) =
-            (Arc::clone(self.view()), self.checkpoints.clone(), self.clock.now().millis());
+        let (view, checkpoints, now_ms) = (Arc::clone(self.view()), self.checkpoints.clone(), date().millis());
         let checked = spawn_blocking(move || {
             let Ok(Response::Snapshot(SnapshotPiece::Handover(handover))) =
                 Response::decode(RequestKind::Snapshot, &body)
             else {
+                if view.peer_rules.may_be_newer(&peer) {
+                    tracing::warn!(%peer, "cannot read the snapshot of a peer that lists newer rules; install a newer program if the network has changed them");
+                }
                 return None;
             };
             if !KeptSnapshots::is_due(&handover.block.block.header, handover.state.epoch_start) {
@@ -183,6 +225,12 @@ impl Fetcher {
             match trust.check(&handover, &view.genesis) {
                 Ok(block) if block.height > state.height => Some(*handover),
                 Ok(_) => None,
+                Err(SnapshotError::LaterRules(height)) => {
+                    let reason =
+                        format!("the snapshot of block {height} follows rules that this program does not know");
+                    super::hold::report(&view, reason);
+                    None
+                }
                 Err(error @ SnapshotError::Unknown(_)) => {
                     tracing::warn!(%error, "a snapshot cannot be taken");
                     None
@@ -235,13 +283,14 @@ impl Download {
             }
             tokio::select! {
                 Some(ended) = workers.join_next() => refused.extend(ended.ok().flatten()),
-                () = self.checked.closed() => return Ok(()), // The databases cannot be written; the writer says why.
+                () = self.checked.closed() => return Ok(()), // the writer failed and reports why
                 () = sleep(LOOK_INTERVAL) => {}
             }
         }
     }
 
-    /// Fetches parts from a peer until all are here. Returns the peer if it did not give one, and may later.
+    /// Fetches parts from a peer until none is missing. Returns the peer if a request failed but is
+    /// worth retrying.
     async fn fetch_from(self: Arc<Self>, peer: PeerId) -> Option<PeerId> {
         while let Some(part) = self.missing.begin() {
             let Some(outputs) = self.outputs(peer, part).await else {
@@ -252,7 +301,8 @@ impl Download {
             let handover = Arc::clone(&self.handover);
             match spawn_blocking(move || handover.check_part(part, outputs)).await {
                 Ok(Ok(checked)) => {
-                    // A part that still waited to be sent when the last one arrives would be lost.
+                    // Reserve first: a part still waiting to be sent when the last one arrives
+                    // would be lost.
                     let place = self.checked.reserve().await.ok()?;
                     if self.missing.arrived(part) {
                         place.send(checked);
@@ -270,7 +320,7 @@ impl Download {
         None
     }
 
-    /// Returns the outputs that a peer gives for a part, unchecked.
+    /// Fetches the unverified outputs of a part from a peer.
     async fn outputs(&self, peer: PeerId, part: u8) -> Option<Vec<(OutPoint, Utxo)>> {
         let height = self.handover.block.block.header.height;
         let mut outputs = Vec::new();
@@ -300,7 +350,8 @@ impl Download {
     }
 }
 
-/// Returns the most pieces that a part can have. All outputs of genesis have one txid, so they are in the same part.
+/// Returns the maximum number of pieces per part. All genesis outputs share a txid, so they are in
+/// one part.
 fn pieces_max(genesis: &Genesis) -> u32 {
     let of_genesis = genesis.outputs.len() / SNAPSHOT_PIECE_OUTPUTS;
     SNAPSHOT_PIECES_MAX.saturating_add(u32::try_from(of_genesis).unwrap_or(u32::MAX))
@@ -323,13 +374,14 @@ fn report(progress: &Fetching, elapsed: Duration) {
 
 #[cfg(test)]
 mod tests {
-    //! Rules: D-21.
+    //! Tests of fetching snapshots (D-21).
 
     use super::*;
     use timecoin_protocol::keys::PublicKey;
     use timecoin_testkit::{bond, devnet};
 
-    /// A new node once fetched the part with the outputs of genesis again and again, since it was longer than any part may be.
+    /// Regression test: the part with the genesis outputs exceeded the size limit, so a new node
+    /// fetched it forever.
     #[test]
     fn all_outputs_of_genesis_fit_into_one_part_d_21() {
         let pieces = usize::try_from(3 * SNAPSHOT_PIECES_MAX).unwrap();
