@@ -260,3 +260,16 @@ pub struct BlockInfo {
     /// Its transactions, the coinbase first.
     pub tx: Vec<Txid>,
 }
+
+/// One entry of `listunspent`. New programs use [`timecoin_client::account::coins`].
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct UnspentInfo {
+    /// Transaction that made the output.
+    pub txid: Txid,
+    /// Its position.
+    pub vout: u32,
+    /// Its units.
+    pub amount: u64,
+    /// Whether a plain payment may spend it now.
+    pub spendable: bool,
+}

@@ -405,3 +405,15 @@ impl Chain {
         Ok(replace_private(file, text.as_bytes())?)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stored_trust_file_is_read() {
+        let stored: Remembered = serde_json::from_str(include_str!("../tests/data/trust.json")).unwrap();
+        let latest: SignedHeader = from_hex(&stored.latest.unwrap()).unwrap();
+        latest.commit.verify(latest.header.epoch, &latest.next_validators, &stored.genesis).unwrap();
+    }
+}

@@ -20,7 +20,7 @@ const LOCK_INTERVAL: Duration = Duration::from_millis(3);
 
 /// The journal of one wallet on one network.
 #[derive(Debug)]
-pub(crate) struct Journal(PathBuf);
+pub(crate) struct Journal(pub(crate) PathBuf);
 
 /// A payment without a proven outcome.
 #[derive(Debug)]
@@ -69,13 +69,10 @@ pub(crate) fn defeats(winner: &TransactionBody, attempts: &[Transaction]) -> boo
 }
 
 impl Journal {
-    pub(crate) fn new(directory: PathBuf) -> Result<Self, Error> {
-        ["open", "done"].iter().try_for_each(|name| create_directory(&directory.join(name)))?;
-        Ok(Self(directory))
-    }
-
     /// Waits for the lock. Returns the open payments, and the lock, which must outlive their list.
     pub(crate) async fn lock(&self) -> Result<(File, Vec<Open>), Error> {
+        // Each time, because systems remove temporary directories that are idle.
+        ["open", "done"].iter().try_for_each(|name| create_directory(&self.0.join(name)))?;
         let lock = loop {
             match try_lock_directory(&self.0)? {
                 Some(lock) => break lock,
@@ -156,5 +153,29 @@ impl Open {
 
     fn sync_directory(&self) -> io::Result<()> {
         self.path.parent().map_or(Ok(()), sync_directory)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Order;
+    use crate::wallet::{create_private, parse_amount, read_address};
+
+    /// A version that no longer recognized these files would pay their orders again.
+    #[tokio::test]
+    async fn a_stored_journal_still_names_its_order() {
+        let (stored, copy) = (Path::new("tests/data"), tempfile::tempdir().unwrap());
+        for file in ["open", "done"].iter().flat_map(|name| files_in(&stored.join(name)).unwrap()) {
+            create_private(&copy.path().join(file.strip_prefix(stored).unwrap()), &std::fs::read(file).unwrap())
+                .unwrap();
+        }
+        let (to, _) = read_address("dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3").unwrap();
+        let order = Order::new(to, parse_amount("2").unwrap()).with_memo("order-17");
+        let journal = Journal(copy.path().to_owned());
+        let (_lock, open) = journal.lock().await.unwrap();
+        let attempt = &open[0].attempts[0];
+        assert!(open[0].is_for(&order.key()) && order.is_paid_by(&attempt.body) && journal.is_final(attempt.txid()));
+        assert_eq!(journal.payment_of(&order.key()).unwrap(), Some(attempt.txid()));
     }
 }

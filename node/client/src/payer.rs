@@ -62,7 +62,7 @@ impl Wallet {
     /// reservations and unfinished payments are forgotten when the wallet is dropped.
     ///
     /// # Errors
-    /// There is no key, or the directory cannot be created.
+    /// There is no key, or a temporary directory cannot be created.
     pub fn new(chain: Chain, keys: Vec<SecretKey>, state: Option<&Path>) -> Result<Self, Error> {
         let first = keys.first().ok_or_else(|| Error::input("the wallet has no keys"))?;
         let name = format!("{}-{}", chain.network().genesis_hash, Owner::from(&first.public()));
@@ -73,7 +73,7 @@ impl Wallet {
                 (temporary.path().to_owned(), Some(temporary))
             }
         };
-        Ok(Self { chain, keys, phrase: None, journal: Journal::new(directory)?, _temporary: temporary })
+        Ok(Self { chain, keys, phrase: None, journal: Journal(directory), _temporary: temporary })
     }
 
     /// Returns the wallet of a keystore. It also finds money on addresses that it does not list.
@@ -132,7 +132,7 @@ impl Wallet {
         // The search for further keys takes many calls, so plain payments try without it first.
         let mut is_searched = order.kind != Kind::Plain;
         let mut keys = if is_searched { self.keys().await? } else { self.keys.clone() };
-        let earlier = if order.is_once() && !order.again { self.find_on_chain(order, &keys).await? } else { None };
+        let mut earlier = self.find_on_chain(order, &keys).await?;
         loop {
             let error = match self.prepare(order, &keys, earlier).await {
                 Ok(Step::Finished(open, paid)) => return Ok(self.finish(order, open, paid)),
@@ -146,7 +146,12 @@ impl Wallet {
                             }
                             return Ok(self.finish(order, open, paid));
                         }
-                        Err(rejected @ Error::Rejected { .. }) => open.remove().map(|()| rejected)?,
+                        Err(rejected @ Error::Rejected { .. }) => {
+                            open.remove()?;
+                            // A copy of the wallet may have spent the coin on this very order.
+                            earlier = self.find_on_chain(order, &keys).await?;
+                            rejected
+                        }
                         Err(error) => return Err(error),
                     }
                 }
@@ -327,10 +332,13 @@ impl Wallet {
 
     /// Searches the chain for a payment of this order, which a copy of the wallet may have made.
     async fn find_on_chain(&self, order: &Order, keys: &[SecretKey]) -> Result<Option<Txid>, Error> {
+        if !order.is_once() || order.again || order.memo.is_empty() {
+            return Ok(None);
+        }
         let extent = Extent { count: SEARCHED_MAX, ..Extent::ALL };
         let own = listed(&self.chain, &owners_of(keys), extent).await?;
         let sent: BTreeSet<Txid> = own.iter().filter(|entry| entry.spent != Some(0)).map(|entry| entry.txid).collect();
-        let Some(payee) = order.outputs.first().filter(|_| !sent.is_empty() && !order.memo.is_empty()) else {
+        let Some(payee) = order.outputs.first().filter(|_| !sent.is_empty()) else {
             return Ok(None);
         };
         for entry in listed(&self.chain, &[*payee.lock.owner()], extent).await? {

@@ -1,7 +1,7 @@
 //! Requests, refunds and the export.
 
-use crate::net::{ANN, BOB, Net, SHOP, TIME, by};
-use crate::support::run;
+use crate::net::{ANN, BOB, Net, RICH, SHOP, TIME, by, until};
+use crate::support::{Port, Process, run};
 use serde_json::json;
 use std::time::UNIX_EPOCH;
 
@@ -89,4 +89,43 @@ fn the_command_that_receipt_prints_works_also_for_a_coinbase() {
         let verified = run(shell.args(["-c", printed.split('`').nth(1).unwrap()]).current_dir(&net.home)).first_line();
         assert!(verified.starts_with(start), "{verified}");
     }
+}
+
+#[test]
+fn bonds_stay_in_the_exported_balance_and_rewards_add_to_it() {
+    let net = Net::new();
+    net.cli(&format!("{} bond 1000 --validator-key net/node-2/validator.key", by(RICH))).ok();
+    net.cli(&format!("{} unbond", by(RICH))).ok();
+    let entries = net.cli(&format!("{} --json history", by(RICH))).json();
+    assert_eq!([&entries[0]["amount"], &entries[1]["amount"], &entries[1]["fee"]], [0, 0, 11_000]);
+    assert_eq!(entries[0]["balance"], 1_000_000_000 * TIME - 12_000);
+    let payout = timecoin_protocol::address::address_text(net.genesis.outputs[0].lock.owner(), net.genesis.network);
+    until("a reward", || net.money(&payout) > 0);
+    let rewards = net.cli(&format!("--json history {payout} --rewards")).json();
+    let first = rewards.as_array().unwrap().last().unwrap();
+    assert_eq!(first["balance"], 1_000_000 * TIME + first["received"].as_u64().unwrap());
+    assert_eq!(net.cli(&format!("--json history {payout}")).json(), json!([]));
+}
+
+#[test]
+fn a_node_without_old_blocks_serves_payments_and_an_export_that_says_so() {
+    let (net, port) = (Net::with(|genesis| genesis.params.epoch_blocks = 5), Port::reserve());
+    let shop = net.address(SHOP);
+    net.send(ANN, &shop, "5");
+    net.await_blocks(50);
+    let _late = Process::start(
+        net.timed(2).args(["--bootstrap", &net.peer]).env("TIMED_RPC__LISTEN", port.address().to_string()),
+    );
+    let there = format!("--json --rpc http://{} --cookie net/node-2/data/rpc.cookie", port.address());
+    until("it has joined", || {
+        let info = net.cli(&format!("{there} getblockchaininfo"));
+        info.code == 0 && info.json()["first_block"].as_u64() > Some(1) && info.json()["initialblockdownload"] == false
+    });
+    let mut watcher = Process::start(&mut net.command(&format!("{there} watch {shop} --progress p --exec true")));
+    until("the watcher has started", || net.path("p").exists());
+    net.send(ANN, &shop, &format!("2 {there}"));
+    assert!(watcher.line().unwrap().contains("\"amount\":200000000"));
+    let export = net.cli(&format!("{there} history {shop}"));
+    assert!(export.err.contains("archive node"), "{}", export.err);
+    assert_eq!((export.json().as_array().unwrap().len(), &export.json()[0]["balance"]), (1, &json!(7 * TIME)));
 }

@@ -318,13 +318,14 @@ def main(url, genesis_hash, *txids):
     genesis = read_genesis(Reader(bytes.fromhex(call(url, "getblock", 0, 0))))
     assert genesis["hash"] == genesis_hash, "the node is of another network"
     chain = Chain(genesis)
-    while entries := call(url, "getheaders", chain.height + 1):
+    tip = call(url, "getblockcount")  # On a busy machine, blocks come faster than they are checked.
+    while chain.height < tip and (entries := call(url, "getheaders", chain.height + 1)):
         for entry in entries:
             header, commit = (Reader(bytes.fromhex(entry[name])) for name in ["header", "commit"])
             header, commit = header.end(read_header(header)), commit.end(read_commit(commit))
             named = entry["next_validators"]
             chain.follow(header, commit, read_validators(Reader(bytes.fromhex(named))) if named else None)
-    told = call(url, "getvalidators")
+    told = call(url, "getvalidators", chain.height + 1)
     assert bytes.fromhex(told["hex"]) == encode_validators(chain.validators), "getvalidators names others"
     print(f"followed {genesis['name']} to block {chain.height}, epoch {chain.epoch}: {len(chain.validators)} validators")
     for txid in txids:

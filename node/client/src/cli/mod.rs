@@ -43,7 +43,7 @@ use timecoin_protocol::trust::Checkpoint;
         time-cli wallet create --network testnet       a new wallet; write its recovery phrase down\n  \
         time-cli send ttime1… 2.5                      pay, and wait until the payment is final\n  \
         time-cli --dev balance                         the accounts of `timed dev`\n  \
-        time-cli receipt TXID --output paid.txt        proof of a payment, which `time-cli verify paid.txt` checks\n  \
+        time-cli receipt TXID --output paid.txt        proof of a payment, for `time-cli verify`\n  \
         time-cli getblockcount                         any RPC method by its name\n  \
         time-cli rpc getblock 12 2                     the same, with parameters (JSON where it is JSON)\n  \
         time-cli rpc help getblock                     what the node says about a method\n\n\

@@ -175,6 +175,9 @@ fn read_amount(cell: &str, marks: &[char]) -> Result<Amount, String> {
             "{cell:?} is ambiguous: {one} or {other}; remove the thousands separator, or add a 0 to the decimals"
         )),
         [amount, ..] => Ok(amount),
+        [] if cell.contains("E+") || cell.contains("E-") => {
+            Err(format!("{cell:?} may be rounded; format the column as numbers, without exponents"))
+        }
         [] => Err(format!(
             "{cell:?} is not an amount: write a positive number of TIME with at most 8 decimals, like 12.50"
         )),
@@ -236,7 +239,7 @@ mod tests {
             ("@,1\n@,", 2, "exactly one amount"),
             ("@,-1", 1, "positive"),
             ("@,$5", 1, "not an amount"),
-            ("@,1E-05", 1, "not an amount"),
+            ("@,1E-05", 1, "exponents"),
             ("@,0", 1, "smallest amount"),
             ("@x,1", 1, "checksum"),
             ("Ann,1\n@,2", 1, "one TimeCoin address"),

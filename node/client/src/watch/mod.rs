@@ -1,6 +1,6 @@
 //! Reports each proven payment to an address at least once, across crashes of any party.
 //!
-//! Payments are reported one at a time, in order. One that the receiver refuses is set aside in a
+//! Payments are reported one at a time. One that the receiver refuses is set aside in a
 //! file of its own and retried with growing pauses, so it never holds up the others.
 
 mod deliver;
@@ -315,5 +315,19 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
             }
         }
         Ok(event.await)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stored_refused_payment_is_read() {
+        let stored: Refused = serde_json::from_str(include_str!("../../tests/data/refused.json")).unwrap();
+        assert_eq!(
+            (stored.payment.amount, stored.payment.reference.as_deref()),
+            (Amount(200_000_000), Some("order-17"))
+        );
     }
 }
