@@ -1,5 +1,5 @@
-//! What a network offers, as one JSON file: the one that `timed dev` writes, with process ids and
-//! directories added by `testnet up`.
+//! The endpoints file of a network. It has the format that `timed dev` writes, to which
+//! `testnet up` adds process ids and directories.
 
 use crate::failure::{Failure, Misuse};
 use serde::{Deserialize, Serialize};
@@ -9,27 +9,27 @@ use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::SecretKey;
 
-/// All that is needed to use a network.
+/// Everything a client needs to use a network.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Endpoints {
     /// Name of the network.
     pub network: String,
-    /// Its hash.
+    /// Its genesis hash.
     pub genesis_hash: GenesisHash,
-    /// Where its files are.
+    /// Its data directory.
     pub data_dir: PathBuf,
     /// Recovery phrase of the accounts.
     pub mnemonic: String,
     /// Funded addresses.
     pub accounts: Vec<Account>,
-    /// Nodes, from number 1.
+    /// The nodes, numbered from 1.
     pub nodes: Vec<NodeEndpoints>,
 }
 
 /// A funded address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Account {
-    /// Its text.
+    /// The address.
     pub address: String,
     /// Its secret key: 64 hexadecimal digits.
     pub private_key: String,
@@ -52,7 +52,7 @@ impl Account {
         keys.iter().map(account).collect()
     }
 
-    /// The secret key; `None` if the text is none.
+    /// Returns the secret key, or `None` if it is malformed.
     #[must_use]
     pub fn key(&self) -> Option<SecretKey> {
         let mut seed = [0; 32];
@@ -64,9 +64,9 @@ impl Account {
 /// One node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeEndpoints {
-    /// From 1.
+    /// Node number, starting at 1.
     pub number: usize,
-    /// In base58.
+    /// Peer id, in base58.
     pub peer_id: String,
     /// JSON-RPC over HTTP.
     pub rpc: Option<String>,
@@ -77,9 +77,9 @@ pub struct NodeEndpoints {
     /// The block explorer.
     #[serde(default)]
     pub web: Option<String>,
-    /// Where peers connect.
+    /// Listening addresses for peers.
     pub addresses: Vec<String>,
-    /// Its process, if it has one of its own.
+    /// Its process id, if it runs in its own process.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pid: Option<u32>,
     /// Its directory.
@@ -91,8 +91,8 @@ impl Endpoints {
     /// Reads the file.
     ///
     /// # Errors
-    /// The file cannot be read, is something else, or names no node with WebSocket RPC or no
-    /// account with a key.
+    /// The file cannot be read, is malformed, or names no node with WebSocket RPC or no account
+    /// with a key.
     pub fn read(file: &Path) -> Result<Self, Misuse> {
         let malformed = |reason: String| Misuse::Endpoints { file: file.to_owned(), reason };
         let text = std::fs::read_to_string(file).map_err(|error| malformed(error.to_string()))?;

@@ -1,4 +1,4 @@
-//! One node's JSON-RPC over one WebSocket: many calls may be on the way at once.
+//! A JSON-RPC client that multiplexes calls over one WebSocket.
 
 use jsonrpsee::core::JsonRawValue;
 use jsonrpsee::core::client::{ClientT, Error as ClientError, Subscription, SubscriptionClientT};
@@ -13,34 +13,34 @@ use timecoin_protocol::hash::Txid;
 
 /// Longest that a call waits on purpose.
 const WAIT_MAX: Duration = Duration::from_secs(30);
-/// Calls on the way on one connection; further ones wait.
+/// Maximum number of calls in flight per connection. Further ones wait.
 pub const CALLS_IN_FLIGHT_MAX: usize = 4_096;
 
-/// Why a call failed.
+/// An error from an RPC call.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
-    /// Nobody answers there, or no longer.
+    /// The node does not answer.
     #[error("no node answers at {url}: {why}")]
     Unreachable {
-        /// Whom.
+        /// URL of the node.
         url: String,
-        /// The reason of the transport.
+        /// The transport error.
         why: String,
     },
-    /// The node said no.
+    /// The node returned an error.
     #[error("{message} ({reason})")]
     Refused {
-        /// What was wrong, for people.
+        /// Human-readable message.
         message: String,
-        /// The same as a slug, for programs.
+        /// Machine-readable reason.
         reason: String,
     },
-    /// An answer that is not understood.
+    /// A malformed response.
     #[error("the answer to {method} is not understood: {why}")]
     Answer {
-        /// Which call.
+        /// The method called.
         method: &'static str,
-        /// What is wrong with it.
+        /// The parse error.
         why: String,
     },
 }
@@ -60,7 +60,7 @@ impl From<RpcFailure> for CallError {
 }
 
 impl CallError {
-    /// The reason as a slug.
+    /// Returns the reason as a slug.
     #[must_use]
     pub fn reason(&self) -> &str {
         match self {
@@ -111,7 +111,7 @@ impl NodeClient {
     /// Connects to `url`, which begins with `ws://`.
     ///
     /// # Errors
-    /// Nobody answers there.
+    /// The node does not answer.
     pub async fn connect(url: &str) -> Result<Self, CallError> {
         let node = Client::with_nodes([(url, None)], WAIT_MAX)?;
         // No pings: tests pause nodes and expect the connection to survive.
@@ -123,7 +123,7 @@ impl NodeClient {
         &self.node
     }
 
-    /// Where the node is.
+    /// Returns the node's URL.
     #[must_use]
     pub fn url(&self) -> &str {
         &self.url
@@ -170,14 +170,14 @@ impl NodeClient {
     }
 }
 
-/// Where a transaction stands at a node, as notifications and `gettransactionfinality` say it.
+/// A transaction's status, as returned by notifications and `gettransactionfinality`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Standing {
-    /// Which one.
+    /// The transaction.
     pub txid: Txid,
-    /// The word for it.
+    /// Its status.
     pub status: Word,
-    /// Why it was rejected.
+    /// The reason for a rejection.
     #[serde(default)]
     pub reason: Option<String>,
 }
@@ -186,13 +186,13 @@ pub struct Standing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Word {
-    /// Undecided, unopposed.
+    /// Undecided, without a conflict.
     Pending,
-    /// Undecided, opposed.
+    /// Undecided, with a conflict.
     Contested,
     /// A quorum is locked to it.
     Prepared,
-    /// Nobody can undo it.
+    /// Irreversible.
     Final,
     /// In a block.
     Committed,
@@ -201,14 +201,14 @@ pub enum Word {
 }
 
 impl Word {
-    /// Whether the receiver may rely on it.
+    /// Returns whether the receiver may rely on it.
     #[must_use]
     pub const fn is_final(self) -> bool {
         matches!(self, Self::Final | Self::Committed)
     }
 }
 
-/// What `getblockchaininfo` answers, as far as it is used here.
+/// The fields of `getblockchaininfo` that this crate uses.
 #[derive(Clone, Debug, Deserialize)]
 pub struct ChainInfo {
     /// Height of the last block.
@@ -217,7 +217,7 @@ pub struct ChainInfo {
     pub genesis_hash: String,
 }
 
-/// What `gettxoutsetinfo` answers.
+/// The result of `gettxoutsetinfo`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct OutputSet {
     /// Height of the last block.
@@ -226,27 +226,27 @@ pub struct OutputSet {
     pub bestblock: String,
     /// Commitment to all unspent outputs.
     pub utxo_set: String,
-    /// How many they are.
+    /// Number of unspent outputs.
     pub txouts: u64,
-    /// Their sum, in units.
+    /// Sum of the unspent outputs, in units.
     pub total_amount: u64,
-    /// Rewards that were earned and not paid yet, in units.
+    /// Unpaid rewards, in units.
     pub rewards_due: u64,
 }
 
-/// What `getmempoolinfo` answers, as far as it is used here.
+/// The fields of `getmempoolinfo` that this crate uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct PoolInfo {
-    /// Transactions that are in no block.
+    /// Transactions in the pool.
     pub size: u64,
-    /// Of these, final ones.
+    /// Final transactions in the pool.
     #[serde(rename = "final")]
     pub finished: u64,
-    /// Least fee rate of a payment that is sent now, in units for each byte.
+    /// Minimum fee rate for a payment sent now, in units per byte.
     pub minfee_per_byte: u64,
 }
 
-/// What `getblock` answers at verbosity 1, as far as it is used here.
+/// The fields of `getblock` (verbosity 1) that this crate uses.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct BlockInfo {
     /// Hash of the block.
@@ -268,7 +268,7 @@ pub struct UnspentInfo {
     pub txid: Txid,
     /// Its position.
     pub vout: u32,
-    /// Its units.
+    /// Its amount, in units.
     pub amount: u64,
     /// Whether a plain payment may spend it now.
     pub spendable: bool,

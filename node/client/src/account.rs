@@ -20,26 +20,26 @@ pub(crate) const GAP: usize = 20;
 const OUTPUTS_MAX: usize = 1_000_000;
 /// JSON-RPC's error code for unknown or malformed parameters.
 const INVALID_PARAMS: i32 = -32_602;
-/// Outputs asked for at once.
+/// Number of outputs requested per page.
 const PAGE_OUTPUTS: usize = 1_000;
 
 /// The network of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 pub struct Network {
-    /// Which kind.
+    /// Kind of network.
     #[serde(rename = "chain")]
     pub kind: NetworkKind,
-    /// Its name in signatures.
+    /// Genesis hash, which every signature covers.
     pub genesis_hash: GenesisHash,
     /// Height of the last block.
     pub blocks: u64,
-    /// `true` while the node fetches blocks that others have.
+    /// Whether the node is still catching up.
     #[serde(rename = "initialblockdownload")]
     pub is_behind: bool,
 }
 
 impl Network {
-    /// Warns that the node does not know all money yet.
+    /// Warns that balances may be incomplete if the node is catching up.
     pub fn warn_if_behind(&self, output: Output) {
         if self.is_behind {
             output.note(&format!(
@@ -55,7 +55,7 @@ pub async fn network(client: &Client) -> Result<Network, RpcFailure> {
     client.ask("getblockchaininfo", json!([])).await
 }
 
-/// How an output is locked.
+/// The lock of an output.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(tag = "type", rename_all = "lowercase")]
 pub enum LockShape {
@@ -63,19 +63,19 @@ pub enum LockShape {
     Address {},
     /// Bonded.
     Bond {
-        /// For whom.
+        /// The validator that the bond backs.
         validator: PublicKey,
     },
-    /// On its way back.
+    /// Withdrawn from a bond.
     Unbonding {},
 }
 
-/// An output that nobody has spent.
+/// An unspent output.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Unspent {
     txid: Txid,
     vout: u32,
-    /// How much.
+    /// The amount.
     pub amount: Amount,
     /// Its lock.
     pub lock: LockShape,
@@ -86,13 +86,13 @@ pub struct Unspent {
 }
 
 impl Unspent {
-    /// The input that spends it, with the amount that the node says it holds.
+    /// Returns the input that spends it, with the amount that the node says it holds.
     pub const fn input(&self) -> Input {
         Input { outpoint: OutPoint { txid: self.txid, index: self.vout }, amount: self.amount }
     }
 }
 
-/// All unspent outputs of an owner.
+/// Returns all unspent outputs of an owner.
 pub async fn unspent(client: &Client, owner: &Owner, network: NetworkKind) -> Result<Vec<Unspent>, RpcFailure> {
     let address = address_text(owner, network);
     let mut all: Vec<Unspent> = Vec::new();
@@ -108,7 +108,7 @@ pub async fn unspent(client: &Client, owner: &Owner, network: NetworkKind) -> Re
     }
 }
 
-/// What the owners of `keys` can spend.
+/// Returns the coins that `keys` can spend.
 pub async fn coins(client: &Client, keys: &[SecretKey], network: NetworkKind) -> Result<Vec<Coin>, RpcFailure> {
     let mut coins = Vec::new();
     for key in keys {
@@ -123,7 +123,7 @@ pub async fn coins(client: &Client, keys: &[SecretKey], network: NetworkKind) ->
     Ok(coins)
 }
 
-/// Returns the least fee rate that a payment needs now, in units for each byte (L-11).
+/// Returns the current minimum fee rate, in units per byte (L-11).
 pub async fn fee_rate(client: &Client) -> Result<u64, RpcFailure> {
     #[derive(Deserialize)]
     struct Fees {
@@ -133,7 +133,7 @@ pub async fn fee_rate(client: &Client) -> Result<u64, RpcFailure> {
     Ok(fees.minfee_per_byte)
 }
 
-/// Hands a transaction to a node.
+/// Submits a transaction to a node.
 pub async fn submit(client: &Client, transaction: &Transaction) -> Result<(), RpcFailure> {
     submit_with(client, transaction, None).await
 }
@@ -156,18 +156,18 @@ pub(crate) async fn submit_with(
     client.call(method, json!([bytes])).await.map(drop)
 }
 
-/// Where a transaction stands.
+/// The status of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Finality {
     /// `pending`, `contested`, `prepared`, `final`, `committed`, `rejected`.
     pub status: String,
-    /// Its block.
+    /// Height of its block.
     pub height: Option<u64>,
-    /// From admission to finality at the node, in milliseconds.
+    /// Time from admission to finality at the node, in milliseconds.
     pub finality_ms: Option<u64>,
-    /// Why it was rejected.
+    /// Machine-readable reason for a rejection.
     reason: Option<String>,
-    /// The same for people.
+    /// Human-readable reason for a rejection.
     reason_text: Option<String>,
 }
 
@@ -187,19 +187,19 @@ fn rejected(finality: Finality, txid: &Txid) -> Result<Finality, Error> {
     }
     let reason = finality.reason_text.unwrap_or_else(|| "no reason given".to_owned());
     match finality.reason.as_deref() {
-        // The node forgot the payment; others may not have.
+        // This node dropped the payment, but others may still have it.
         Some("evicted" | "expired") => Err(Error::NotFinal { txid: *txid, reason, was_accepted: true }),
         _ => Err(Error::Rejected { txid: *txid, reason }),
     }
 }
 
-/// Where a transaction stands now.
+/// Returns the current status of a transaction.
 pub async fn finality(client: &Client, txid: &Txid) -> Result<Finality, Error> {
     let finality = client.ask("gettransactionfinality", json!([txid])).await?;
     rejected(finality, txid)
 }
 
-/// Sums of units, as the node answers.
+/// Balances in units, as returned by the node.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Balance {
     pub(crate) spendable: u64,
@@ -208,9 +208,9 @@ pub(crate) struct Balance {
     pub(crate) pending: u64,
     pub(crate) bonded: u64,
     pub(crate) unbonding: u64,
-    /// Height of the first block that can spend all that is unbonding.
+    /// First height at which all unbonding outputs can be spent.
     pub(crate) unbonding_until: Option<u64>,
-    /// Earned by validators and not paid yet.
+    /// Unpaid validator rewards.
     pub(crate) rewards: u64,
     /// Height of the first block that can pay the rewards.
     pub(crate) rewards_from: Option<u64>,

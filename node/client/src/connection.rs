@@ -30,37 +30,37 @@ const CALLS_MAX: usize = 4_096;
 const NOTIFICATIONS_MAX: usize = 65_536;
 /// Maximum number of characters shown of an HTTP error page.
 const REASON_CHARS_MAX: usize = 300;
-/// Longest that a call may take beyond what it waits for on purpose.
+/// Timeout of a call, on top of any wait that the call requests.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// Largest answer, in bytes: the history or the outputs of a busy address.
+/// Maximum response size in bytes, enough for the history or outputs of a busy address.
 const ANSWER_BYTES_MAX: u32 = 64 * 1024 * 1024;
 
-/// Why a call failed.
+/// An error from an RPC call.
 #[derive(Debug, thiserror::Error)]
 pub enum RpcFailure {
-    /// Nobody answers there.
+    /// The node does not answer.
     #[error("no node answers at {url}: {why}")]
     Unreachable {
-        /// Whom.
+        /// URL of the node.
         url: String,
-        /// The reason of the transport.
+        /// The transport error.
         why: String,
     },
     /// The cookie file does not exist. A node writes it when it starts.
     #[error("there is no cookie file {}", .0.display())]
     NoCookie(PathBuf),
-    /// Not a URL.
+    /// The URL is invalid.
     #[error("\"{url}\" is not a URL like http://127.0.0.1:24101: {why}")]
     Url {
-        /// As given.
+        /// The URL as given.
         url: String,
-        /// Why not.
+        /// The parse error.
         why: String,
     },
     /// Wrong or missing cookie.
     #[error("the node at {url} refuses access (HTTP status {status})")]
     Access {
-        /// Whom.
+        /// URL of the node.
         url: String,
         /// HTTP status.
         status: u16,
@@ -68,31 +68,31 @@ pub enum RpcFailure {
     /// The cookie file is unreadable, or a node or proxy forbids access whatever the password.
     #[error("no access to the node at {url}: {why}")]
     Forbidden {
-        /// The node.
+        /// URL of the node.
         url: String,
         /// The cause, in the node's words if it gave any.
         why: String,
     },
-    /// The node said no.
+    /// The node returned an error.
     #[error(transparent)]
     Refused(#[from] Rejection),
     /// The answer is not what this program expects.
     #[error("the answer to {method} is not understood: {what} is missing or malformed")]
     Answer {
-        /// Which call.
+        /// The method called.
         method: &'static str,
-        /// Which field.
+        /// The unexpected field.
         what: &'static str,
     },
 }
 
-/// A node's refusal, in its own words.
+/// An error returned by the node.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[error("{message} (code {code})")]
 pub struct Rejection {
     /// JSON-RPC error code.
     pub code: i32,
-    /// What was wrong.
+    /// The error message.
     pub message: String,
     /// `reason`, `hint` and more.
     pub data: Value,
@@ -107,7 +107,7 @@ impl Rejection {
 }
 
 impl RpcFailure {
-    /// The exit code.
+    /// Returns the exit code.
     #[must_use]
     pub const fn exit(&self) -> Exit {
         match self {
@@ -117,7 +117,7 @@ impl RpcFailure {
         }
     }
 
-    /// What to do.
+    /// Returns advice for the user, if there is any.
     #[must_use]
     pub fn hint(&self) -> Option<String> {
         match self {
@@ -403,7 +403,7 @@ impl Client {
         opened.map_err(|error| node.unreachable(error))?.map_err(|error| self.failure(error))
     }
 
-    /// Returns the failure that an error of the transport or the node stands for.
+    /// Converts a transport or node error to a failure.
     #[must_use]
     pub fn failure(&self, error: ClientError) -> RpcFailure {
         let ClientError::Call(error) = error else { return self.node(self.turn()).unreachable(error) };
@@ -439,7 +439,7 @@ mod tests {
         assert!(Client::new("http://127.0.0.1:1", Some(&path)).is_ok());
     }
 
-    /// The message said that no node answers, though none was asked.
+    /// Regression test: the message used to blame an unreachable node, although none was contacted.
     #[test]
     fn a_missing_cookie_file_is_named() {
         let Err(Error::Rpc(failure)) = Client::new("http://127.0.0.1:1", Some(Path::new("/none/rpc.cookie"))) else {

@@ -25,7 +25,7 @@ pub enum Error {
         action: &'static str,
         /// The file.
         path: PathBuf,
-        /// The system's reason.
+        /// The OS error.
         source: std::io::Error,
     },
     /// The keystore cannot be opened or written.
@@ -43,7 +43,7 @@ pub enum Error {
     /// The node is faulty or lies: its proof does not hold.
     #[error("the node at {url} gave no valid proof: {why}")]
     Unproven {
-        /// The node.
+        /// URL of the node.
         url: String,
         /// The defect of the proof.
         why: String,
@@ -51,7 +51,7 @@ pub enum Error {
     /// The node is not on the network that was given or remembered.
     #[error("WRONG NETWORK: the node at {url} has the genesis hash {found}, not {expected}; it may be an impostor")]
     OtherNetwork {
-        /// The node.
+        /// URL of the node.
         url: String,
         /// The node's network.
         found: GenesisHash,

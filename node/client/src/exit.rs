@@ -1,25 +1,26 @@
-//! Exit codes of both programs: what a script may rely on.
+//! The stable exit codes of both programs.
 
-/// How a program ends.
+/// An exit status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Exit {
-    /// Everything was done.
+    /// Success.
     Ok = 0,
-    /// Something went wrong while it was done; trying again may help.
+    /// A runtime error; trying again may help.
     Runtime = 1,
-    /// The command line or the configuration is wrong, or the node needs a checkpoint; trying again does not help.
+    /// The command line or the configuration is wrong, or the node needs a checkpoint; trying again
+    /// does not help.
     Usage = 2,
     /// Another process uses the data directory, or a port.
     InUse = 3,
     /// The database is damaged or cannot be used.
     Database = 4,
-    /// The node that was to be asked does not answer.
+    /// The node does not answer.
     Unreachable = 5,
 }
 
 impl Exit {
-    /// The number that the process ends with.
+    /// Returns the numeric exit code.
     #[must_use]
     pub const fn code(self) -> u8 {
         self as u8

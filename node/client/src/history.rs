@@ -55,7 +55,7 @@ pub struct Entry {
     pub admitted_ms: Option<u64>,
     /// Sum paid to the addresses, with change and without bonds.
     pub received: u64,
-    /// Unknown if an output that it spends is not on the node.
+    /// Amount spent, or `None` if the node lacks one of the spent outputs.
     pub spent: Option<u64>,
     /// `true` for rewards.
     #[serde(default)]
@@ -168,7 +168,7 @@ pub(crate) async fn listed(chain: &Chain, owners: &[Owner], extent: Extent) -> R
     Ok(newest(merge(entries), extent.count))
 }
 
-/// One entry for each transaction: what all addresses of the wallet received and spent together.
+/// Merges entries by transaction, summing over the wallet's addresses.
 fn merge(entries: Vec<Entry>) -> Vec<Entry> {
     let mut merged: BTreeMap<Txid, Entry> = BTreeMap::new();
     for entry in entries {
@@ -184,7 +184,7 @@ fn merge(entries: Vec<Entry>) -> Vec<Entry> {
     merged.into_values().collect()
 }
 
-/// Returns the newest entries: those in no block by their arrival, then the others by their place in the chain.
+/// Returns the newest entries: pending ones by arrival time, then the rest by chain position.
 fn newest(mut entries: Vec<Entry>, limit: usize) -> Vec<Entry> {
     entries.sort_by_key(|entry| Reverse((entry.height.unwrap_or(u64::MAX), entry.position, entry.admitted_ms)));
     entries.truncate(limit);
@@ -379,7 +379,7 @@ mod tests {
         assert_eq!(merged.iter().map(net).collect::<Vec<_>>(), ["-2.00001"]);
     }
 
-    /// One such entry made the command fail on nodes that began with a snapshot, or removed old blocks.
+    /// Regression test: this failed on nodes that started from a snapshot or pruned old blocks.
     #[test]
     fn a_payment_whose_inputs_the_node_does_not_have_is_shown_without_its_amount() {
         let text = r#"{"txid": "TXID", "status": "committed", "received": 5, "spent": null, "net": null}"#;
@@ -394,7 +394,7 @@ mod tests {
         assert_eq!(sorted.iter().map(|entry| entry.height).collect::<Vec<_>>(), [None, Some(9)]);
     }
 
-    /// They were ordered by their hashes.
+    /// Regression test: pending payments used to be ordered by txid.
     #[test]
     fn of_payments_in_no_block_the_last_one_comes_first() {
         let pending = |txid, admitted_ms| Entry { admitted_ms: Some(admitted_ms), ..entry(txid, None, 1, 0) };

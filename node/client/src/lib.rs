@@ -1,9 +1,9 @@
 //! TimeCoin for wallets and shops: pay, get paid, and check proofs.
 //!
-//! A [`Client`] talks to nodes. A [`Chain`] on top of it believes only receipts that it has checked.
-//! A [`Wallet`] pays [`Order`]s through it; a [`watch::Watcher`], an [`Invoice`] and [`history`]
-//! report payments and need no key. [`wallet`] holds keys and builds transactions, without a node.
-//! [`cli`] is `time-cli`. Secret keys never leave the process.
+//! A [`Client`] talks to nodes. A [`Chain`] on top of it believes only receipts that it has
+//! checked. A [`Wallet`] pays [`Order`]s through it; a [`watch::Watcher`], an [`Invoice`] and
+//! [`history`] report payments and need no key. [`wallet`] holds keys and builds transactions,
+//! without a node. [`cli`] is `time-cli`. Secret keys never leave the process.
 //!
 //! Run an example with `cargo run -p timecoin-client --example NAME -- ARGUMENTS`.
 //!

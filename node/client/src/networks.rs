@@ -13,7 +13,7 @@ use timecoin_protocol::hash::GenesisHash;
 pub const PUBLIC_NETWORKS: &[(&str, &str)] = &[];
 /// Number of addresses that have money at the start of a development network.
 pub const FUNDED: u32 = 10;
-/// Bytes behind the recovery phrase that all development networks share unless told otherwise.
+/// Entropy of the default recovery phrase for development networks.
 pub const DEV_ENTROPY: &[u8; 16] = b"timecoin devnet!";
 
 /// The parts of a genesis file that concern a client.

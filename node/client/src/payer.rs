@@ -308,7 +308,8 @@ impl Wallet {
         Ok(chosen.map_err(BuildError::from)?)
     }
 
-    /// Signs the transaction. Change returns to an address that pays, so it never looks like income.
+    /// Signs the transaction. Change returns to an address that pays, so it never looks like
+    /// income.
     fn sign(&self, order: &Order, keys: &[SecretKey], selection: &Selection) -> Result<Transaction, BuildError> {
         let outputs: Vec<Output> = match order.kind {
             Kind::Everything => {

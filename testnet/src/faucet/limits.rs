@@ -1,20 +1,20 @@
-//! Limits: one payment in an interval for each address and each IP address.
+//! Rate limits: one payment per interval for each address and each IP address.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::{Duration, Instant};
 use timecoin_protocol::address::Owner;
 
-/// Maximum number of claims that are remembered. When it is reached nobody is paid until one of
-/// them is old enough to be forgotten: a flood of requests must not wipe out the limits.
+/// Maximum number of remembered claims. At this limit, payments stop until a claim expires, so that
+/// a flood of requests cannot evict the others.
 const CLAIMS_MAX: usize = 65_536;
 
-/// Something that is paid once in an interval.
+/// A key that is limited to one payment per interval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Claimant {
     /// A TimeCoin address.
     Owner(Owner),
-    /// An IPv4 address, or the first 48 bits of an IPv6 address: whoever has one line may have all addresses below them.
+    /// An IPv4 address, or an IPv6 /48 prefix, since one customer may control all of it.
     Line(IpAddr),
 }
 
@@ -30,7 +30,7 @@ impl Claimant {
     }
 }
 
-/// Why somebody is not paid now.
+/// The reason a claim is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The TimeCoin address was paid in this interval.
@@ -57,16 +57,16 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Returns limits of one payment in each interval.
+    /// Creates limits of one payment per `interval`.
     #[must_use]
     pub fn new(interval: Duration) -> Self {
         Self { interval, claims: HashMap::new() }
     }
 
-    /// Notes that `owner` is paid at the request of `ip`.
+    /// Records a payment to `owner` requested by `ip`.
     ///
     /// # Errors
-    /// One of them was paid less than an interval ago; then nothing is noted.
+    /// Either was paid within the interval. Nothing is recorded then.
     pub fn claim(&mut self, owner: Owner, ip: IpAddr, now: Instant) -> Result<(), Refusal> {
         let (address, line) = (Claimant::Owner(owner), Claimant::line(ip));
         if let Some(left) = self.left(&address, now) {

@@ -1,6 +1,6 @@
-//! A faucet: gives small amounts of test money to whoever asks for it on a web page.
+//! A faucet: a web page that gives out small amounts of test money.
 //!
-//! A request passes [`limits`] before [`payer`] pays it; [`page`] is the answer.
+//! A request is checked by [`limits`], paid by [`payer`], and answered by [`page`].
 
 pub mod limits;
 pub mod page;
@@ -23,7 +23,7 @@ use timecoin_protocol::address::parse_address;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 
-/// Largest request body, in bytes: one address.
+/// Maximum size of a request body, in bytes. It holds only an address.
 const REQUEST_BYTES_MAX: usize = 1_024;
 /// Maximum number of requests that wait for their payment; further ones are refused.
 const WAITING_MAX: usize = 64;
@@ -33,14 +33,14 @@ const WAITING_MAX: usize = 64;
 pub struct Faucet {
     payer: Payer,
     hours: u64,
-    /// Proxies whose `X-Forwarded-For` is believed.
+    /// Proxies whose `X-Forwarded-For` is trusted.
     proxies: Vec<IpAddr>,
     limits: Mutex<Limits>,
     waiting: Semaphore,
 }
 
 impl Faucet {
-    /// Returns a faucet that pays each address and each IP address once in this number of hours.
+    /// Creates a faucet that pays each address and IP address once every `hours` hours.
     #[must_use]
     pub fn new(payer: Payer, hours: u64, proxies: Vec<IpAddr>) -> Self {
         let limits = Mutex::new(Limits::new(Duration::from_secs(hours * 3_600)));
@@ -50,7 +50,7 @@ impl Faucet {
     /// Serves the page until `stop` resolves.
     ///
     /// # Errors
-    /// The system's reason.
+    /// An I/O error occurred.
     pub async fn serve(
         self,
         listener: TcpListener,
@@ -124,7 +124,7 @@ async fn claim(
     form: String,
 ) -> Response {
     let ip = client_ip(peer.ip(), &headers, &faucet.proxies);
-    // On a task of its own: a client that disconnects must not end a payment whose address counts as paid.
+    // Spawn a task, so that a disconnect cannot cancel a payment whose claim is already recorded.
     let claim = tokio::spawn({
         let faucet = Arc::clone(&faucet);
         async move { faucet.claim(&form, ip).await }
@@ -138,7 +138,7 @@ async fn claim(
     (status, [(CONTENT_TYPE, "text/plain; charset=utf-8")], format!("{answer}\n"))
 }
 
-/// Returns who sent a request: the last address on its way that is not one of the proxies.
+/// Returns the client's IP address: the last hop that is not a trusted proxy.
 fn client_ip(peer: IpAddr, headers: &HeaderMap, proxies: &[IpAddr]) -> IpAddr {
     let values = headers.get_all("x-forwarded-for").iter().filter_map(|value| value.to_str().ok());
     let way: Vec<&str> = values.flat_map(|value| value.split(',')).collect();

@@ -30,7 +30,7 @@ impl Page<'_> {
              <h1>TimeCoin faucet</h1>"
         );
         if let Some(answer) = answer {
-            // Writing into a text cannot fail.
+            // Writing to a string cannot fail.
             let _ = write!(html, "<p class=\"answer\" role=\"status\">{}</p>", escaped(answer));
         }
         let _ = write!(

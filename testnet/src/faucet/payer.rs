@@ -10,12 +10,12 @@ use timecoin_protocol::address::{NetworkKind, Owner};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 
-/// Longest that a payment may take to become final.
+/// Time to wait for a payment to become final.
 const FINAL_TIMEOUT: Duration = Duration::from_secs(20);
 /// Addresses of the recovery phrase whose money is given away.
 const ADDRESSES: std::ops::Range<u32> = 0..10;
 
-/// Which node the faucet pays through, and with which money.
+/// The faucet's node and source of funds.
 #[derive(Clone, Debug)]
 pub struct PayerOptions {
     /// URL of the node's JSON-RPC.
@@ -28,7 +28,7 @@ pub struct PayerOptions {
     pub amount: Amount,
 }
 
-/// Pays the faucet's money.
+/// Sends the faucet's payments.
 #[derive(Debug)]
 pub struct Payer {
     wallet: Wallet,
@@ -69,7 +69,8 @@ impl Payer {
         self.wallet.chain().address(&self.wallet.home())
     }
 
-    /// Pays `to`, and returns when the payment is final, or when that takes too long: it may still become final.
+    /// Pays `to` and waits for finality. A timeout is not an error, since the payment may still
+    /// become final.
     ///
     /// # Errors
     /// The faucet is empty, or the payment was refused. Asking again cannot pay twice.

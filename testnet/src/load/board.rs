@@ -1,5 +1,5 @@
-//! What happened to each payment of a run, and when. Written by many tasks, read at the end: times
-//! are atomics that are set once.
+//! The timeline of each payment in a run. Many tasks write it, using set-once atomics, and it is
+//! read at the end.
 
 use super::plan::Plan;
 use super::sign::Signed;
@@ -10,10 +10,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use timecoin_protocol::hash::Txid;
 
-/// Of so many payments one is watched at a second node.
+/// One in this many payments is also watched at a second node.
 const REMOTE_SAMPLE: usize = 16;
 
-/// A moment of a run in microseconds from its start; it is set once.
+/// A set-once timestamp, in microseconds since the start of the run.
 #[derive(Debug)]
 pub struct Moment(AtomicU64);
 
@@ -24,34 +24,34 @@ impl Moment {
         Self(AtomicU64::new(Self::UNSET))
     }
 
-    /// Sets it, unless it is set.
+    /// Sets the timestamp, unless it is already set.
     pub fn set(&self, at_us: u64) {
-        // The first one wins; who comes later has nothing to say.
+        // The first write wins.
         let _ = self.0.compare_exchange(Self::UNSET, at_us, Ordering::Relaxed, Ordering::Relaxed);
     }
 
-    /// It, if it has come.
+    /// Returns the timestamp, if set.
     pub fn at_us(&self) -> Option<u64> {
         Some(self.0.load(Ordering::Relaxed)).filter(|at_us| *at_us != Self::UNSET)
     }
 }
 
-/// What happened to one payment.
+/// The timeline of one payment.
 #[derive(Debug)]
 pub struct Record {
-    /// It was handed to the node's socket.
+    /// Time of sending.
     pub sent: Moment,
-    /// The node took it.
+    /// Time of acceptance by the node.
     pub accepted: Moment,
-    /// The node that it was sent to said that it is final.
+    /// Time at which the receiving node reported it final.
     pub finished: Moment,
-    /// The same of a second node, for some payments.
+    /// Time at which a second node reported it final, for sampled payments.
     pub remote: Moment,
-    /// It is in a block, by the node that it was sent to.
+    /// Time at which the receiving node reported it in a block.
     pub committed: Moment,
-    /// The node did not take it, or rejected it later: the reason.
+    /// The reason the node refused or later rejected it.
     pub refusal: OnceLock<String>,
-    /// The call failed, so that nobody knows whether the node took it.
+    /// The error of a failed call, after which the outcome is unknown.
     pub failure: OnceLock<CallError>,
 }
 
@@ -68,33 +68,33 @@ impl Record {
         }
     }
 
-    /// Whether something is still to come: it was accepted, but is neither in a block nor rejected.
+    /// Returns whether the payment was accepted, but is neither in a block nor rejected.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.accepted.at_us().is_some() && self.committed.at_us().is_none() && self.refusal.get().is_none()
     }
 }
 
-/// Everything that is known of a run while it lasts.
+/// The shared state of a run.
 #[derive(Debug)]
 pub struct Board {
-    /// What was planned.
+    /// The planned payments.
     pub plan: Plan,
-    /// One for each payment.
+    /// One record per payment.
     pub records: Vec<Record>,
     /// Ids of the payments.
     pub txids: Vec<Txid>,
-    /// Subscriptions that ended before the run did.
+    /// Number of subscriptions that ended early.
     pub gaps: AtomicU64,
     index_of: HashMap<Txid, usize>,
-    /// When each half of each pair became final at each node.
+    /// Finality time of each half of each double spend, at each node.
     halves: Vec<Moment>,
     nodes: usize,
     start: OnceLock<Instant>,
 }
 
 impl Board {
-    /// A board for payments that nobody has sent yet.
+    /// Creates a board on which no payment has been sent.
     #[must_use]
     pub fn new(plan: Plan, signed: &[Signed], nodes: usize) -> Self {
         let txids: Vec<Txid> = signed.iter().map(|one| one.txid).collect();
@@ -110,38 +110,38 @@ impl Board {
         }
     }
 
-    /// Begins now: moments count from here. The first call counts.
+    /// Starts the clock. Only the first call has an effect.
     pub fn begin(&self) {
         self.start.get_or_init(Instant::now);
     }
 
-    /// Microseconds since the start; 0 before it.
+    /// Returns the microseconds since the start; 0 before it.
     #[must_use]
     pub fn now_us(&self) -> u64 {
         self.start.get().map_or(0, |start| u64::try_from(start.elapsed().as_micros()).unwrap_or(u64::MAX))
     }
 
-    /// The moment on the clock.
+    /// Converts a timestamp to an `Instant`.
     #[must_use]
     pub fn instant(&self, at_us: u64) -> Instant {
         *self.start.get_or_init(Instant::now) + Duration::from_micros(at_us)
     }
 
-    /// When a half (0 or 1) of a pair became final at a node.
+    /// Returns the time at which a half (0 or 1) of a double spend became final at a node.
     #[must_use]
     pub fn half_final_us(&self, pair: usize, half: usize, node: usize) -> Option<u64> {
         self.halves.get((pair * 2 + half) * self.nodes + node).and_then(Moment::at_us)
     }
 
-    /// When the pair was settled: one half is final at every node. `None` while it is not.
+    /// Returns the time by which one half of a double spend was final at every node, if it is.
     #[must_use]
     pub fn settled_us(&self, pair: usize) -> Option<u64> {
         let final_us = |node| (0..2).filter_map(|half| self.half_final_us(pair, half, node)).min();
         (0..self.nodes).map(final_us).try_fold(0, |latest, at_us| Some(latest.max(at_us?)))
     }
 
-    /// The ids that are watched at a node: payments sent to it, a sample of those sent to the node
-    /// before, and all double spends.
+    /// Returns the txids watched at a node: its own payments, a sample of the previous node's, and
+    /// all double spends.
     #[must_use]
     pub fn watched_at(&self, node: usize) -> Vec<Txid> {
         let payments = self.plan.payments.iter().zip(&self.txids).enumerate();
@@ -151,14 +151,14 @@ impl Board {
         watched.map(|(_, (_, txid))| *txid).collect()
     }
 
-    /// The second node at which a payment is watched, if it is.
+    /// Returns the second node that watches a payment, if any.
     fn remote_of(&self, index: usize) -> Option<usize> {
         let payment = self.plan.payments.get(index)?;
         let sampled = self.nodes > 1 && payment.pair.is_none() && index.is_multiple_of(REMOTE_SAMPLE);
         sampled.then(|| (payment.node + 1) % self.nodes)
     }
 
-    /// Notes what a node says of a payment, at a moment.
+    /// Records a status that a node reported at `at_us`.
     pub fn note(&self, node: usize, standing: &Standing, at_us: u64) {
         let Some(index) = self.index_of.get(&standing.txid) else { return };
         let (Some(payment), Some(record)) = (self.plan.payments.get(*index), self.records.get(*index)) else { return };
@@ -181,14 +181,14 @@ impl Board {
         match standing.status {
             Word::Committed => record.committed.set(at_us),
             Word::Rejected => {
-                // A second reason adds nothing to the first.
+                // Keep only the first reason.
                 let _ = record.refusal.set(standing.reason.clone().unwrap_or_else(|| "rejected".to_owned()));
             }
             _ => {}
         }
     }
 
-    /// How many accepted payments are neither in a block nor rejected.
+    /// Returns the number of accepted payments that are neither in a block nor rejected.
     #[must_use]
     pub fn open(&self) -> usize {
         self.records.iter().filter(|record| record.is_open()).count()
@@ -201,7 +201,8 @@ pub(crate) mod tests {
     use crate::load::plan::{Payment, Source};
     use crate::rpc::Params;
 
-    /// A board of payments with the ids 0, 1, 2… at these nodes; `pairs` names both halves.
+    /// Returns a board on which payment `i` has id `i` and goes to node `at[i]`. `pairs` lists the
+    /// double spends.
     pub fn board(nodes: usize, at: &[usize], pairs: &[[usize; 2]]) -> Board {
         let pair_of = |index: usize| pairs.iter().position(|pair| pair.contains(&index));
         let payment = |(index, node): (usize, &usize)| Payment {
@@ -220,7 +221,7 @@ pub(crate) mod tests {
         Board::new(plan, &signed, nodes)
     }
 
-    /// The id of payment `index`.
+    /// Returns the id of payment `index`.
     pub fn txid(index: usize) -> Txid {
         Txid([index as u8; 32])
     }

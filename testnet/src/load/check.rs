@@ -1,30 +1,30 @@
-//! What must hold after a run. Pure: it judges what was gathered, and knows no node.
+//! The checks after a run, as pure functions of the gathered data.
 
 use crate::rpc::{OutputSet, Standing, Word};
 use std::collections::HashSet;
 use timecoin_protocol::hash::Txid;
 
-/// A double spend must be settled within this time, in milliseconds…
+/// Time within which a double spend should be settled, in milliseconds.
 pub const SETTLE_MS_MAX: u64 = 5_000;
-/// …in at least this share of cases.
+/// Minimum share of double spends that must be settled in time.
 pub const SETTLED_SHARE_MIN: f64 = 0.95;
-/// Violations of one kind that are listed one by one.
+/// Maximum number of violations listed per kind.
 const LISTED_MAX: usize = 20;
 
-/// Everything that is judged.
+/// The input of the checks.
 #[derive(Clone, Debug, Default)]
 pub struct Evidence {
     /// Every node's unspent outputs, at one height.
     pub outputs: Vec<OutputSet>,
     /// Every node's hash and commitment at the lowest of all tips.
     pub headers: Vec<(String, String)>,
-    /// Money that exists from the start, in units.
+    /// Initial supply, in units.
     pub genesis_units: u64,
     /// Maximum amount that a block mints, in units.
     pub reward_units: u64,
     /// Transactions in the blocks of the run.
     pub chain: HashSet<Txid>,
-    /// Payments that are halves of no double spend.
+    /// Payments that are not part of a double spend.
     pub payments: Vec<PaymentEvidence>,
     /// Double spends of which at least one half was accepted.
     pub pairs: Vec<PairEvidence>,
@@ -32,14 +32,14 @@ pub struct Evidence {
     pub pools: Vec<u64>,
 }
 
-/// A payment without rival.
+/// A payment without a conflict.
 #[derive(Clone, Copy, Debug)]
 pub struct PaymentEvidence {
-    /// Which one.
+    /// Its id.
     pub txid: Txid,
-    /// The node took it.
+    /// Whether the node accepted it.
     pub accepted: bool,
-    /// The node said that it is final.
+    /// Whether the node reported it final.
     pub was_final: bool,
 }
 
@@ -48,36 +48,36 @@ pub struct PaymentEvidence {
 pub struct PairEvidence {
     /// Both halves.
     pub txids: [Txid; 2],
-    /// Where both halves stand at each node now; `None`: unknown to it.
+    /// Current status of both halves at each node; `None` if unknown there.
     pub standings: Vec<[Option<Standing>; 2]>,
-    /// Each half: at which nodes it was ever said to be final.
+    /// For each half, whether any node ever reported it final.
     pub was_final: [bool; 2],
-    /// From sending to one half being final at every node.
+    /// Time from sending until one half was final at every node.
     pub settled_ms: Option<u64>,
 }
 
-/// Something that must not be.
+/// A failed check.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Violation {
-    /// Nodes disagree about the past.
+    /// Nodes have different blocks.
     #[error("nodes have different blocks, or different outputs, at one height: {0}")]
     Fork(String),
-    /// Nodes disagree about who owns what.
+    /// Nodes have different UTXO sets.
     #[error("at one height, nodes differ in their unspent outputs: {0}")]
     Outputs(String),
-    /// Money was made.
+    /// The supply is too large.
     #[error("node {node} has {found} units at height {height}; genesis and rewards make at most {most}")]
     Supply {
-        /// From 1.
+        /// Node number, starting at 1.
         node: usize,
-        /// Height of its tip.
+        /// Height of the node's tip.
         height: u64,
         /// Sum of its outputs.
         found: u64,
-        /// Genesis and all rewards together.
+        /// Initial supply plus all possible rewards.
         most: u128,
     },
-    /// A finished payment is gone.
+    /// A final payment is missing from the chain.
     #[error("payment {0} was final, but no block holds it")]
     FinalLost(Txid),
     /// An accepted payment did not become final.
@@ -86,13 +86,13 @@ pub enum Violation {
     /// Both halves of a double spend were final somewhere.
     #[error("both halves of a double spend were final: {} and {}", .0[0], .0[1])]
     BothFinal([Txid; 2]),
-    /// Neither half was.
+    /// Neither half of a double spend became final.
     #[error("neither half of a double spend became final: {} and {}", .0[0], .0[1])]
     NeitherFinal([Txid; 2]),
-    /// The half that is final somewhere is not everywhere, or the other one is not rejected.
+    /// The winning half is not final everywhere, or the losing half is not rejected.
     #[error("node {node} does not agree how the double spend {} or {} ended", txids[0], txids[1])]
     Disagreement {
-        /// From 1.
+        /// Node number, starting at 1.
         node: usize,
         /// Both halves.
         txids: [Txid; 2],
@@ -100,33 +100,33 @@ pub enum Violation {
     /// Too many double spends took too long.
     #[error("only {settled} of {pairs} double spends were settled within {SETTLE_MS_MAX} ms")]
     SlowSettling {
-        /// In time.
+        /// Double spends settled in time.
         settled: usize,
-        /// All.
+        /// Total number of double spends.
         pairs: usize,
     },
-    /// A pool keeps something.
+    /// A pool did not drain.
     #[error("the pool of node {node} still holds {size} transactions")]
     PoolNotEmpty {
-        /// From 1.
+        /// Node number, starting at 1.
         node: usize,
-        /// What it holds.
+        /// Number of transactions left.
         size: u64,
     },
-    /// More of the same kind.
+    /// The number of further violations of the same kind.
     #[error("and {0} more of this kind")]
     More(usize),
 }
 
 impl Violation {
-    /// Whether it only says that something took long, as it must at a rate that is too high.
+    /// Returns whether the violation is only about speed, as expected at an excessive rate.
     #[must_use]
     pub const fn is_slowness(&self) -> bool {
         matches!(self, Self::SlowSettling { .. })
     }
 }
 
-/// Everything that does not hold.
+/// Returns all violations.
 #[must_use]
 pub fn judge(evidence: &Evidence) -> Vec<Violation> {
     let mut violations = judge_outcome(evidence);
@@ -134,7 +134,7 @@ pub fn judge(evidence: &Evidence) -> Vec<Violation> {
     violations
 }
 
-/// Everything that does not hold, however long it took to come about.
+/// Returns all violations except those about speed.
 #[must_use]
 pub fn judge_outcome(evidence: &Evidence) -> Vec<Violation> {
     let kinds = [
@@ -167,7 +167,8 @@ fn agreement(evidence: &Evidence) -> Vec<Violation> {
 fn supply(evidence: &Evidence) -> Vec<Violation> {
     let checks = evidence.outputs.iter().zip(1..).map(|(outputs, node)| {
         let minted = u128::from(evidence.reward_units) * u128::from(outputs.height);
-        let most = u128::from(evidence.genesis_units) + minted; // less if precommits were missing (B-6)
+        // Less if precommits were missing (B-6).
+        let most = u128::from(evidence.genesis_units) + minted;
         let (height, found) = (outputs.height, outputs.total_amount.saturating_add(outputs.rewards_due));
         (u128::from(found) > most).then_some(Violation::Supply { node, height, found, most })
     });
@@ -239,7 +240,8 @@ mod tests {
         }
     }
 
-    /// Payment 1 and half 2 of the pair (2, 3) are in the chain, at two nodes.
+    /// Returns passing evidence from two nodes, with payment 1 and side 2 of the double spend
+    /// (2, 3) in the chain.
     fn good() -> Evidence {
         Evidence {
             outputs: vec![outputs(); 2],

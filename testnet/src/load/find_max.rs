@@ -1,4 +1,4 @@
-//! The highest rate that holds: doubles until one does not, then bisects.
+//! Finds the highest sustainable rate by doubling until one fails, then bisecting.
 
 use super::report::Report;
 use super::sample::PoolSample;
@@ -6,35 +6,36 @@ use super::stats::Latency;
 use crate::plot::{self, Line, Panel};
 use serde::Serialize;
 
-/// The search ends when the lowest rate that fails is at most this much above the highest that holds.
+/// The search ends when the lowest failing rate is within this factor of the highest passing one.
 const PRECISION: f64 = 1.1;
-/// Steps of one search at most.
+/// Maximum number of steps in a search.
 pub const STEPS_MAX: usize = 20;
-/// The pool may grow by this share of what is sent meanwhile.
+/// Maximum pool growth, as a share of the payments sent meanwhile.
 const GROWTH_SHARE_MAX: f64 = 0.1;
-/// The generator may be so late, in milliseconds at the 99th percentile; beyond it, it is the limit itself.
+/// Maximum 99th percentile of the generator's lateness, in milliseconds. Beyond this, the generator
+/// is the bottleneck.
 const LATENESS_P99_MS_MAX: f64 = 250.0;
 
-/// When a rate counts as held.
+/// The criteria for a sustainable rate.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Limits {
     /// Highest 99th percentile of finality, in milliseconds.
     pub p99_ms_max: f64,
 }
 
-/// Why a rate does not hold.
+/// A reason that a rate is not sustainable.
 #[derive(Clone, Debug, PartialEq, Serialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 pub enum Hold {
     /// Finality is too slow.
     #[error("finality p99 is {p99_ms:.0} ms, above {limit_ms:.0} ms")]
     Slow {
-        /// As measured.
+        /// The measured value.
         p99_ms: f64,
-        /// As allowed.
+        /// The limit.
         limit_ms: f64,
     },
-    /// Payments without rival were refused.
+    /// Payments without a conflict were refused.
     #[error("{0} payments without rival were refused")]
     Refused(u64),
     /// Calls failed.
@@ -46,9 +47,9 @@ pub enum Hold {
     /// The pool grows.
     #[error("the pool grows by {grown:.0} transactions while {sent:.0} are sent")]
     PoolGrows {
-        /// From the second third of the time to the last.
+        /// Growth from the middle third of the run to the last.
         grown: f64,
-        /// In a third of the time.
+        /// Payments sent in a third of the run.
         sent: f64,
     },
     /// The generator does not keep up: the result would say nothing about the nodes.
@@ -59,7 +60,7 @@ pub enum Hold {
     Checks(usize),
 }
 
-/// What keeps a rate from being held; empty if nothing does.
+/// Returns the reasons a rate is not sustainable, if any.
 #[must_use]
 pub fn holds(report: &Report, limits: Limits) -> Vec<Hold> {
     let (counts, latencies) = (&report.counts, &report.latencies);
@@ -82,8 +83,8 @@ pub fn holds(report: &Report, limits: Limits) -> Vec<Hold> {
     .collect()
 }
 
-/// The average pool must not grow from the second third of the time to the last one: it rises and
-/// falls with the blocks, and rises at first in any case.
+/// Compares the average pool size in the middle and last thirds of the run. Averaging smooths out
+/// blocks, and the first third is warm-up.
 fn growth(samples: &[PoolSample], rate: f64) -> Option<Hold> {
     let end_ms = samples.last()?.at_ms;
     let third_ms = end_ms as f64 / 3.0;
@@ -103,11 +104,11 @@ fn growth(samples: &[PoolSample], rate: f64) -> Option<Hold> {
 /// One rate that was tried.
 #[derive(Clone, Debug, Serialize)]
 pub struct Step {
-    /// In transactions per second.
+    /// The rate, in transactions per second.
     pub rate: f64,
-    /// What kept it from being held.
+    /// The reasons it was not sustainable.
     pub failed: Vec<Hold>,
-    /// What was measured.
+    /// The measurements.
     pub report: Report,
 }
 
@@ -133,7 +134,7 @@ pub fn svg(steps: &[Step]) -> String {
     }])
 }
 
-/// Where a search is.
+/// The state of a search.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Search {
     next: f64,
@@ -144,13 +145,13 @@ pub struct Search {
 }
 
 impl Search {
-    /// A search from `first` up to `highest`, in transactions per second.
+    /// Creates a search from `first` up to `highest`, in transactions per second.
     #[must_use]
     pub const fn new(first: f64, highest: f64) -> Self {
         Self { next: first, highest, steps: 0, held: None, failed: None }
     }
 
-    /// The rate to try next; `None` when the search is over.
+    /// Returns the rate to try next; `None` when the search is over.
     #[must_use]
     pub fn next_rate(&self) -> Option<f64> {
         let narrow = self.held.zip(self.failed).is_some_and(|(held, failed)| failed <= held * PRECISION);
@@ -159,13 +160,13 @@ impl Search {
         (!narrow && !top && !hopeless && self.steps < STEPS_MAX).then_some(self.next)
     }
 
-    /// Says how the rate tried last went.
+    /// Records whether the last rate was sustainable.
     pub fn tried(&mut self, held: bool) {
         self.steps += 1;
         let bound = if held { &mut self.held } else { &mut self.failed };
         *bound = Some(self.next);
         self.next = match (self.held, self.failed) {
-            // The geometric mean: rates are judged by ratio.
+            // Use the geometric mean, since precision is a ratio.
             (Some(held), Some(failed)) => (held * failed).sqrt(),
             (Some(held), None) => (held * 2.0).min(self.highest),
             (None, Some(failed)) => (failed / 2.0).max(1.0),
@@ -173,7 +174,7 @@ impl Search {
         };
     }
 
-    /// The highest rate that held.
+    /// Returns the highest sustainable rate found.
     #[must_use]
     pub const fn held(&self) -> Option<f64> {
         self.held

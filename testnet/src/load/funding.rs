@@ -1,5 +1,5 @@
-//! Splits the money of the funded accounts into one coin for each payment: two layers of
-//! transactions, all of them committed before a run begins.
+//! Splits the funded accounts' money into one coin per payment, using two layers of transactions
+//! that are committed before the run.
 
 use super::sign::COIN_UNITS;
 use crate::endpoints::Endpoints;
@@ -19,17 +19,18 @@ use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::ledger::priced_bytes;
 use timecoin_protocol::transaction::{Input, Lock, OutPoint, Output, Transaction, TransactionBody};
 
-/// Outputs that one transaction makes, its change apart.
+/// Number of outputs per funding transaction, excluding change.
 const FAN_OUT: usize = 250;
-/// Fee of every fan-out, in units at a fee rate of 1: enough for the largest transaction with as many outputs (L-5).
+/// Fee of every fan-out, in units at a fee rate of 1: enough for the largest transaction with as
+/// many outputs (L-5).
 const FAN_OUT_FEE_UNITS: u64 = priced_bytes(TRANSACTION_BYTES_MAX, FAN_OUT);
-/// Transactions on the way at once.
+/// Maximum number of funding transactions in flight.
 const AT_ONCE: usize = 32;
 /// Longest that a transaction may take to become final.
 const FINAL_TIMEOUT: Duration = Duration::from_secs(40);
-/// Longest that the pools may take to become empty.
+/// Time allowed for the pools to drain.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often they are looked at.
+/// Polling interval while the pools drain.
 const DRAIN_PERIOD: Duration = Duration::from_millis(100);
 
 const _: () = assert!(FAN_OUT < timecoin_protocol::bounds::OUTPUTS_MAX, "the change has room");
@@ -38,7 +39,7 @@ const _: () = assert!(FAN_OUT < timecoin_protocol::bounds::OUTPUTS_MAX, "the cha
 struct Purse {
     key: SecretKey,
     coin: Input,
-    /// The node that its transactions go to, so that each one finds its parent there.
+    /// The node that receives all its transactions, so that it always knows their parents.
     chain: Chain,
 }
 
@@ -56,7 +57,7 @@ impl Batch {
     }
 }
 
-/// Returns the least fee rate that a payment needs now (L-11).
+/// Returns the current minimum fee rate (L-11).
 ///
 /// # Errors
 /// The first node does not answer.
@@ -65,7 +66,8 @@ pub async fn fee_rate(clients: &[Arc<NodeClient>]) -> Result<u64, Failure> {
     Ok(account::fee_rate(client.node()).await.map_err(CallError::from)?)
 }
 
-/// Makes `count` coins for payments at `fee_rate`; coin `k` belongs to key `k % keys`. Returns when no pool holds anything.
+/// Makes `count` coins for payments at `fee_rate`; coin `k` belongs to key `k % keys`. Returns when
+/// all pools are empty.
 ///
 /// # Errors
 /// The funded accounts are too poor, or a node refuses or does not finish a transaction.
@@ -97,7 +99,7 @@ pub async fn fund(
     Ok(coins.collect())
 }
 
-/// The largest coin of each funded account.
+/// Returns the largest coin of each funded account.
 async fn purses(clients: &[Arc<NodeClient>], endpoints: &Endpoints) -> Result<Vec<Purse>, NodeFailure> {
     let trust = Trust { genesis: Some(endpoints.genesis_hash), ..Trust::default() };
     let mut purses = Vec::new();
@@ -115,7 +117,7 @@ async fn purses(clients: &[Arc<NodeClient>], endpoints: &Endpoints) -> Result<Ve
     Ok(purses)
 }
 
-/// Who makes which coins.
+/// Distributes the coins to create among the accounts.
 fn shares(count: usize, purses: usize) -> Result<Vec<Vec<Batch>>, Failure> {
     let mut shares = vec![Vec::new(); purses];
     let batches = (0..count).step_by(FAN_OUT).map(|first| Batch { first, count: FAN_OUT.min(count - first) });
@@ -126,7 +128,7 @@ fn shares(count: usize, purses: usize) -> Result<Vec<Vec<Batch>>, Failure> {
     Ok(shares)
 }
 
-/// Both layers of one account.
+/// Sends both layers of one account's funding transactions.
 async fn spread(
     purse: &Purse,
     share: &[Batch],
@@ -165,10 +167,10 @@ async fn finish(purse: &Purse, input: Input, outputs: Vec<Output>, genesis: &Gen
     Ok(purse.chain.send(&transaction, None, FINAL_TIMEOUT).await.map_err(NodeFailure::from)?.txid)
 }
 
-/// Waits until no pool holds anything.
+/// Waits until all pools are empty.
 ///
 /// # Errors
-/// A pool still does at the deadline.
+/// The deadline passed.
 pub async fn drained(clients: &[Arc<NodeClient>], deadline: Instant) -> Result<(), Failure> {
     let begin = Instant::now();
     for client in clients {

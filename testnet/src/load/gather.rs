@@ -1,4 +1,4 @@
-//! Asks every node for what [`check`](super::check) judges.
+//! Collects the data for [`check`](super::check) from every node.
 
 use super::board::Board;
 use super::check::{Evidence, PairEvidence, PaymentEvidence};
@@ -13,27 +13,27 @@ use std::time::{Duration, Instant};
 use timecoin_protocol::codec::decode;
 use timecoin_protocol::genesis::Genesis;
 
-/// Longest that the nodes may take to be at one height at one moment.
+/// Time allowed for all nodes to report the same height.
 const AGREE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How often they are asked.
+/// Polling interval while waiting for the same height.
 const AGREE_PERIOD: Duration = Duration::from_millis(20);
-/// Questions on the way at once.
+/// Maximum number of concurrent status queries.
 const QUESTIONS_AT_ONCE: usize = 128;
-/// Blocks on the way at once.
+/// Maximum number of concurrent block requests.
 const BLOCKS_AT_ONCE: usize = 4;
 /// Largest genesis description, in bytes.
 const GENESIS_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// What was found out after a run.
+/// The data collected after a run.
 #[derive(Clone, Debug)]
 pub struct Findings {
-    /// What is judged.
+    /// The input of the checks.
     pub evidence: Evidence,
-    /// Blocks of the run: payments in each one, and its bytes.
+    /// Payment count and size of each block of the run.
     pub blocks: Vec<(u64, u64)>,
 }
 
-/// Gathers it. `first_height` is that of the first block of the run.
+/// Collects the findings. `first_height` is the first block of the run.
 ///
 /// # Errors
 /// A node does not answer, or the nodes do not reach one height.
@@ -67,7 +67,7 @@ async fn genesis(clients: &[Arc<NodeClient>]) -> Result<Genesis, Failure> {
     decode(&bytes, GENESIS_BYTES_MAX).map_err(|error| malformed(&error.to_string()))
 }
 
-/// Asks until all nodes answer with the same height; blocks come all the time.
+/// Retries until all nodes report the same height, since new blocks keep arriving.
 async fn same_height(clients: &[Arc<NodeClient>]) -> Result<Vec<OutputSet>, Failure> {
     let deadline = Instant::now() + AGREE_TIMEOUT;
     loop {
@@ -88,7 +88,8 @@ async fn block(client: &NodeClient, height: u64) -> Result<BlockInfo, Failure> {
     Ok(client.call("getblock", json!([height, 1])).await?)
 }
 
-/// The blocks of the run from the first node: the others have the same if their last one is.
+/// Reads the run's blocks from the first node. Nodes that agree on the last block have the same
+/// ones.
 async fn chain(clients: &[Arc<NodeClient>], first: u64, last: u64) -> Result<Vec<BlockInfo>, Failure> {
     let Some(client) = clients.first() else { return Ok(Vec::new()) };
     let blocks = (first..=last).map(|height| block(client, height));
@@ -132,7 +133,8 @@ async fn pair_evidence(
     Ok(Some(PairEvidence { txids: [*a, *b], standings, was_final, settled_ms: settled_ms(board, pair, first) }))
 }
 
-/// From the intended moment of sending, so that a late generator does not flatter.
+/// Returns a double spend's settling time. It counts from the planned send time, so a late
+/// generator cannot improve it.
 pub fn settled_ms(board: &Board, pair: usize, first: usize) -> Option<u64> {
     let due_us = board.plan.payments.get(first)?.due_us;
     Some(board.settled_us(pair)?.saturating_sub(due_us) / 1_000)

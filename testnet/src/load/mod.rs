@@ -1,10 +1,9 @@
-//! Payment load against a network of real nodes, and what must hold afterwards.
+//! Payment load against real nodes, with checks afterwards.
 //!
-//! A run goes one way: `plan` (what is sent, when and where; the seed decides) → `funding` (one coin
-//! for each payment) → `sign` (everything, ahead) → `send` (an open loop) beside `watch` (what the
-//! nodes say) and `sample` (pools, processes), all of which write to the `board` → `gather` (asks
-//! every node) → `check` (judges) → `stats` and `report`. [`Run`] puts it together;
-//! [`find_max`] repeats it with other rates.
+//! The stages are `plan` (drawn from a seed) → `funding` (one coin per payment) → `sign` → `send`
+//! (an open loop) → `gather` → `check` → `stats` and `report`. During sending, `watch` records
+//! notifications on the `board`, and `sample` measures pools and processes. [`Run`] ties the stages
+//! together, and [`find_max`] repeats runs at different rates.
 
 pub(crate) mod board;
 pub(crate) mod check;

@@ -1,25 +1,24 @@
-//! What a run sends: when, to which node, spending what. The plan knows no key, coin or socket; the
-//! seed decides it.
+//! Plans each payment's time, node and input from a seed, without keys, coins or I/O.
 
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha12Rng;
 
-/// Payments of one run at most: each is signed ahead and kept in memory (about 1 kB).
+/// Maximum number of payments per run. Each is signed in advance and takes about 1 kB of memory.
 pub const PAYMENTS_MAX: usize = 500_000;
 /// Highest rate that may be asked for, in transactions per second.
 pub const RATE_MAX: u32 = 100_000;
-/// Payments in one chain of unconfirmed payments at most, below the pool's bound on ancestors.
+/// Maximum length of a chain of unconfirmed payments, below the pool's ancestor limit.
 pub const CHAIN_LENGTH_MAX: usize = 16;
-/// A chained payment follows its parent within this time, in microseconds: well before the next
-/// block, so that the parent is not committed, and often not final.
+/// Maximum delay between a chained payment and its parent, in microseconds. Short enough that the
+/// parent is not committed, and often not final.
 const CHAIN_WINDOW_US: u64 = 500_000;
 
-/// What a run is made of.
+/// The parameters of a run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Shape {
     /// Transactions per second, both halves of a double spend counted.
     pub rate: f64,
-    /// For how long, in seconds.
+    /// Duration, in seconds.
     pub seconds: u64,
     /// Number of nodes that payments are spread over.
     pub nodes: usize,
@@ -27,16 +26,16 @@ pub struct Shape {
     pub accounts: usize,
     /// Share of arrivals that are double spends.
     pub double_spends: f64,
-    /// Share of arrivals that spend the change of an earlier payment that is in no block yet.
+    /// Share of arrivals that spend the change of an earlier payment that is not yet in a block.
     pub chains: f64,
-    /// Source of all chance.
+    /// The random seed.
     pub seed: u64,
 }
 
-/// What a payment spends.
+/// The input of a payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// A coin of its own, by number.
+    /// A funded coin, by index.
     Coin(usize),
     /// The change of an earlier payment, by index.
     ChangeOf(usize),
@@ -45,32 +44,32 @@ pub enum Source {
 /// One payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Payment {
-    /// When it is to be sent, in microseconds from the start.
+    /// Planned send time, in microseconds from the start.
     pub due_us: u64,
-    /// To which node, from 0.
+    /// Index of the receiving node.
     pub node: usize,
-    /// What it spends.
+    /// Its input.
     pub source: Source,
-    /// Whose money it spends, and who gets the change.
+    /// The paying account, which also gets the change.
     pub payer: usize,
-    /// Whom it pays.
+    /// The receiving account.
     pub payee: usize,
-    /// Which double spend it is a half of.
+    /// Index of the double spend that it belongs to, if any.
     pub pair: Option<usize>,
 }
 
 /// All payments of a run, in order of time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// In order of `due_us`.
+    /// The payments, sorted by `due_us`.
     pub payments: Vec<Payment>,
-    /// How many coins they spend; coin `k` belongs to account `k % accounts`.
+    /// Number of coins spent. Coin `k` belongs to account `k % accounts`.
     pub coins: usize,
     /// Indices of both halves of each double spend.
     pub pairs: Vec<[usize; 2]>,
 }
 
-/// The newest payment at a node, if a chain may go on from it.
+/// The newest payment at a node that a chain can extend.
 #[derive(Clone, Copy)]
 struct Tip {
     index: usize,
@@ -85,8 +84,7 @@ struct Planner<'a> {
 }
 
 impl Plan {
-    /// Plans a run. Arrivals are a Poisson process, as those of payers who do not know of one
-    /// another are: gaps are independent and exponential.
+    /// Plans a run. Arrivals are a Poisson process, modelling independent payers.
     #[must_use]
     pub fn new(shape: &Shape) -> Self {
         let mut planner = Planner {
@@ -109,7 +107,7 @@ impl Plan {
         planner.plan
     }
 
-    /// How many payments spend an output of another one.
+    /// Returns the number of payments that spend another payment's output.
     #[must_use]
     pub fn chained(&self) -> usize {
         self.payments.iter().filter(|payment| matches!(payment.source, Source::ChangeOf(_))).count()
@@ -132,7 +130,7 @@ impl Planner<'_> {
         }
     }
 
-    /// Two payments of one coin to two nodes at one moment.
+    /// Plans two simultaneous spends of one coin, at two nodes.
     fn double_spend(&mut self, due_us: u64, node: usize) {
         let other = (node + 1 + self.below(self.shape.nodes.saturating_sub(1))) % self.shape.nodes.max(1);
         let (coin, payer) = self.coin();
@@ -143,8 +141,7 @@ impl Planner<'_> {
         }
     }
 
-    /// A payment with the change of the newest one at the same node: a wallet asks the node that
-    /// knows its last payment.
+    /// Plans a spend of the newest payment's change, at the same node, as a wallet would.
     fn chained(&mut self, due_us: u64, node: usize, tip: Tip) {
         let payer = self.plan.payments.get(tip.index).map_or(0, |parent| parent.payer);
         self.tips_set(node, tip.length + 1);
@@ -157,7 +154,7 @@ impl Planner<'_> {
         (tip.length < CHAIN_LENGTH_MAX && due_us - parent.due_us <= CHAIN_WINDOW_US).then_some(tip)
     }
 
-    /// The payment pushed next is the newest at its node.
+    /// Marks the next payment as the newest at its node.
     fn tips_set(&mut self, node: usize, length: usize) {
         let index = self.plan.payments.len();
         if let Some(tip) = self.tips.get_mut(node) {
@@ -176,7 +173,7 @@ impl Planner<'_> {
         self.plan.payments.push(Payment { due_us, node, source, payer, payee, pair });
     }
 
-    /// A number below `bound`; 0 if there is none.
+    /// Returns a random number below `bound`, or 0 if `bound` is 0.
     fn below(&mut self, bound: usize) -> usize {
         if bound <= 1 { 0 } else { self.rng.random_range(0..bound) }
     }

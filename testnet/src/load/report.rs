@@ -1,4 +1,4 @@
-//! What a run is reported as: one JSON object for programs, tables for people.
+//! The report of a run, as JSON or as tables.
 
 use super::check::Violation;
 use super::plan::Shape;
@@ -12,9 +12,9 @@ use std::fmt;
 /// Blocks of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Blocks {
-    /// How many.
+    /// Number of blocks.
     pub count: u64,
-    /// Payments in the average block.
+    /// Mean number of payments per block.
     pub transactions_mean: f64,
     /// Payments in the fullest block.
     pub transactions_max: u64,
@@ -23,7 +23,7 @@ pub struct Blocks {
 }
 
 impl Blocks {
-    /// From the payments and bytes of each.
+    /// Summarizes blocks given as (payments, bytes).
     #[must_use]
     pub fn of(blocks: &[(u64, u64)]) -> Self {
         let total: u64 = blocks.iter().map(|(transactions, _)| transactions).sum();
@@ -36,21 +36,21 @@ impl Blocks {
     }
 }
 
-/// The largest pool of all nodes.
+/// The size of the largest pool among the nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Pool {
-    /// When sending began.
+    /// Size at the start of sending.
     pub start: u64,
-    /// At most.
+    /// Peak size.
     pub max: u64,
-    /// When sending ended.
+    /// Size at the end of sending.
     pub end: u64,
-    /// Transactions in it that were not final, at most.
+    /// Peak number of non-final transactions.
     pub undecided_max: u64,
 }
 
 impl Pool {
-    /// From samples in order of time.
+    /// Summarizes samples given in time order.
     #[must_use]
     pub fn of(samples: &[PoolSample]) -> Self {
         Self {
@@ -62,22 +62,22 @@ impl Pool {
     }
 }
 
-/// A whole run.
+/// The report of a load run.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     /// Transactions per second that were planned.
     pub rate: f64,
     /// Seconds of sending.
     pub seconds: u64,
-    /// Nodes.
+    /// Number of nodes.
     pub nodes: usize,
-    /// Source of all chance.
+    /// The random seed.
     pub seed: u64,
-    /// How many payments came how far.
+    /// Number of payments that reached each stage.
     pub counts: Counts,
-    /// Payments per second that became final while payments were sent.
+    /// Payments finalized per second during sending.
     pub final_per_second: f64,
-    /// How long it took.
+    /// Latency distributions.
     pub latencies: Latencies,
     /// Double spends.
     pub double_spends: DoubleSpends,
@@ -87,13 +87,13 @@ pub struct Report {
     pub pool_samples: Vec<PoolSample>,
     /// Blocks from the first payment until the end.
     pub blocks: Blocks,
-    /// Processor and memory of each process while payments were sent.
+    /// CPU and memory use of each process during sending.
     pub processes: Vec<ProcessUsage>,
-    /// Subscriptions that broke off, so that some times are too long.
+    /// Number of interrupted subscriptions, which inflate some latencies.
     pub subscription_gaps: u64,
-    /// What does not hold; empty if all is well.
+    /// Violations found; empty on success.
     pub violations: Vec<String>,
-    /// How many of these no rate excuses.
+    /// Number of violations that are not merely about speed.
     pub broken: usize,
 }
 
@@ -104,12 +104,12 @@ pub struct Surroundings {
     pub samples: Samples,
     /// Payments and bytes of each block.
     pub blocks: Vec<(u64, u64)>,
-    /// What does not hold.
+    /// Violations found.
     pub violations: Vec<Violation>,
 }
 
 impl Report {
-    /// Puts the parts together.
+    /// Assembles a report.
     #[must_use]
     pub fn new(shape: &Shape, board: &super::board::Board, around: Surroundings) -> Self {
         Self {

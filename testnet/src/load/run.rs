@@ -1,4 +1,4 @@
-//! One run from the first coin to the last check.
+//! Runs a chaos test from funding to the final checks.
 
 use super::board::Board;
 use super::check::judge;
@@ -19,22 +19,22 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-/// How often it is looked whether everything is settled.
+/// Interval between checks whether all payments are settled.
 const SETTLE_PERIOD: Duration = Duration::from_millis(50);
-/// How long without any news before the nodes are asked directly.
+/// Time without notifications after which the nodes are polled.
 const SILENCE: Duration = Duration::from_secs(3);
 
-/// Two connections with each node: one to send on, so that answers do not queue behind news.
+/// Two connections per node, so that responses do not queue behind notifications.
 #[derive(Debug)]
 pub struct Connections {
-    /// For calls.
+    /// Connections for calls.
     pub calls: Vec<Arc<NodeClient>>,
-    /// For news.
+    /// Connections for subscriptions.
     pub news: Vec<Arc<NodeClient>>,
 }
 
 impl Connections {
-    /// Connects with every node.
+    /// Connects to every node.
     ///
     /// # Errors
     /// One does not answer, or belongs to another network.
@@ -52,11 +52,11 @@ impl Connections {
     }
 }
 
-/// Runs `shape` against a network: makes the coins, signs everything, sends it in time, waits until
-/// all is settled (at most `settle`), and checks.
+/// Runs `shape` against a network: funds, signs and sends the payments, waits up to `settle`, and
+/// checks the result.
 ///
 /// # Errors
-/// The run could not be made or judged. What does not hold is in the report, not here.
+/// The run could not be completed. Violations are in the report instead.
 pub async fn run(
     connections: &Connections,
     endpoints: &Endpoints,
@@ -68,7 +68,7 @@ pub async fn run(
     run.finish(settle).await
 }
 
-/// A run of which something else happens in between.
+/// A run split into stages, so that the caller can act between them.
 #[derive(Debug)]
 pub struct Run<'a> {
     connections: &'a Connections,
@@ -77,13 +77,13 @@ pub struct Run<'a> {
     signed: Vec<Signed>,
     board: Arc<Board>,
     first_height: u64,
-    /// Ends when it is dropped.
+    /// Subscription tasks, aborted on drop.
     _news: JoinSet<()>,
     samples: Samples,
 }
 
 impl<'a> Run<'a> {
-    /// Makes the coins and signs everything. The payments pay `fees` times the least fee.
+    /// Funds and signs all payments, at `fees` times the minimum fee.
     ///
     /// # Errors
     /// A node does not answer, or the funded accounts are too poor.
@@ -108,7 +108,7 @@ impl<'a> Run<'a> {
         Ok(Self { connections, endpoints, shape, signed, board, first_height, _news: news, samples })
     }
 
-    /// Sends everything in time, and returns when every call is answered.
+    /// Sends all payments on schedule, and returns when every call is answered.
     pub async fn send(&mut self) {
         let sampler = Sampler::start(self.connections.calls.clone(), self.endpoints);
         let mut senders = JoinSet::new();
@@ -120,10 +120,10 @@ impl<'a> Run<'a> {
         self.samples = sampler.finish().await;
     }
 
-    /// Waits until all is settled, at most for `settle`, and checks.
+    /// Waits up to `settle` for all payments to settle, then runs the checks.
     ///
     /// # Errors
-    /// A node does not answer. What does not hold is in the report, not here.
+    /// A node does not answer. Violations are in the report instead.
     pub async fn finish(self, settle: Duration) -> Result<Report, Failure> {
         let Self { connections, shape, board, first_height, samples, .. } = self;
         settled(connections, &board, settle).await?;
@@ -133,14 +133,14 @@ impl<'a> Run<'a> {
     }
 }
 
-/// The lowest tip: blocks above it may hold payments of the run.
+/// Returns the lowest tip: blocks above it may hold payments of the run.
 async fn height(clients: &[Arc<NodeClient>]) -> Result<u64, Failure> {
     let heights = clients.iter().map(|client| client.call::<u64>("getblockcount", json!([])));
     Ok(try_join_all(heights).await?.into_iter().min().unwrap_or_default())
 }
 
-/// Waits until every accepted payment is in a block or rejected and every pool is empty; after
-/// `settle` it gives up, and the checks will say what is missing.
+/// Waits until all accepted payments are in a block or rejected, and all pools are empty. Gives up
+/// after `settle`, leaving the checks to report the rest.
 async fn settled(connections: &Connections, board: &Board, settle: Duration) -> Result<(), Failure> {
     let deadline = Instant::now() + settle;
     let (mut open, mut changed) = (board.open(), Instant::now());
@@ -155,7 +155,7 @@ async fn settled(connections: &Connections, board: &Board, settle: Duration) -> 
         }
     }
     match funding::drained(&connections.calls, deadline).await {
-        // A pool that stays full is one of the things that the checks find.
+        // The checks below report a pool that does not drain.
         Err(Failure::Timeout { .. }) | Ok(()) => Ok(()),
         Err(failure) => Err(failure),
     }

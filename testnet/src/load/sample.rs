@@ -1,4 +1,4 @@
-//! Looks at the pools and the processes at regular times while a run lasts.
+//! Samples the pools and processes periodically during a run.
 
 use super::usage::{ProcessUsage, UsageMeter};
 use crate::endpoints::Endpoints;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-/// How often.
+/// Sampling interval.
 const PERIOD: Duration = Duration::from_millis(250);
 
 /// The largest pool of all nodes at one moment.
@@ -18,18 +18,18 @@ const PERIOD: Duration = Duration::from_millis(250);
 pub struct PoolSample {
     /// Milliseconds from the start of the run.
     pub at_ms: u64,
-    /// Transactions in no block.
+    /// Transactions in the pool.
     pub size: u64,
-    /// Of these, not final yet.
+    /// Transactions in the pool that are not final.
     pub undecided: u64,
 }
 
-/// What was seen.
+/// The samples of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Samples {
-    /// In order of time.
+    /// Pool samples, in time order.
     pub pools: Vec<PoolSample>,
-    /// Nodes whose process is known, then the generator.
+    /// Usage of each node with a known process, then of the generator.
     pub usages: Vec<ProcessUsage>,
 }
 
@@ -41,7 +41,7 @@ pub struct Sampler {
 }
 
 impl Sampler {
-    /// Begins.
+    /// Starts sampling.
     #[must_use]
     pub fn start(clients: Vec<Arc<NodeClient>>, endpoints: &Endpoints) -> Self {
         let nodes = endpoints.nodes.iter().filter_map(|node| Some((format!("node {}", node.number), node.pid?)));
@@ -50,9 +50,9 @@ impl Sampler {
         Self { stop, task: tokio::spawn(sample(clients, meter, stopped)) }
     }
 
-    /// Ends, and gives what was seen.
+    /// Stops sampling and returns the samples.
     pub async fn finish(self) -> Samples {
-        // If the task is gone already, its join says so below.
+        // If the task has already ended, the join below reports it.
         let _ = self.stop.send(());
         self.task.await.unwrap_or_default()
     }
@@ -83,7 +83,7 @@ async fn sample(
     }
 }
 
-/// The largest pool now; a node that does not answer is left out.
+/// Samples the largest pool, skipping nodes that do not answer.
 async fn pool(clients: &[Arc<NodeClient>]) -> PoolSample {
     let infos = join_all(clients.iter().map(|client| client.call::<PoolInfo>("getmempoolinfo", json!([])))).await;
     let infos: Vec<PoolInfo> = infos.into_iter().flatten().collect();

@@ -1,5 +1,5 @@
-//! Sends at the planned moments, whatever the answers do: an open loop. A payment that cannot leave
-//! in time is late by its own clock, never left out.
+//! Sends payments on schedule without waiting for responses (an open loop). A delayed payment
+//! counts as late and is never skipped.
 
 use super::board::Board;
 use super::plan::Source;
@@ -11,21 +11,21 @@ use serde::de::IgnoredAny;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Reason of a payment that was not sent because the one that it builds on was not accepted.
+/// Refusal reason for a payment that was skipped because its parent was not accepted.
 pub const PARENT_REFUSED: &str = "parent-not-accepted";
 
 /// One node's share of a run.
 pub struct Sender {
     client: Arc<NodeClient>,
     board: Arc<Board>,
-    /// Index and parameters, in order of time; taken when they are sent.
+    /// Index and parameters of the unsent payments, in time order.
     queue: std::iter::Peekable<std::vec::IntoIter<(usize, Params)>>,
-    /// Payments that are due and wait until the node has accepted what they build on.
+    /// Due payments waiting for their parent to be accepted.
     waiting: HashMap<usize, (usize, Params)>,
 }
 
 impl Sender {
-    /// The payments of a plan that go to `node`.
+    /// Creates the sender for the payments planned for `node`.
     pub fn new(client: Arc<NodeClient>, board: Arc<Board>, node: usize, signed: &[Signed]) -> Self {
         let payments = board.plan.payments.iter().zip(signed).enumerate();
         let own = payments.filter(|(_, (payment, _))| payment.node == node);
@@ -33,7 +33,7 @@ impl Sender {
         Self { client, board, queue: queue.into_iter().peekable(), waiting: HashMap::new() }
     }
 
-    /// Sends all of it, and returns when every call is answered.
+    /// Sends all payments, and returns when every call is answered.
     pub async fn run(mut self) {
         let mut in_flight = FuturesUnordered::new();
         loop {
@@ -58,7 +58,7 @@ impl Sender {
         self.board.instant(self.board.plan.payments.get(index).map_or(0, |payment| payment.due_us))
     }
 
-    /// The next payment that is due and may leave.
+    /// Returns the next payment that is due and ready to send.
     fn next_due(&mut self, in_flight: usize) -> Option<(usize, Params)> {
         if in_flight >= CALLS_IN_FLIGHT_MAX {
             return None;
@@ -115,7 +115,7 @@ impl Sender {
         async move { (index, client.call_prepared("sendrawtransaction", params).await) }
     }
 
-    /// Notes an answer; gives the payment that waited for it.
+    /// Records a response, and returns any payment that was waiting for it.
     fn answered(&mut self, index: usize, result: Result<IgnoredAny, CallError>) -> Option<(usize, Params)> {
         let record = self.board.records.get(index)?;
         match result {
@@ -128,7 +128,7 @@ impl Sender {
         if self.is_accepted(index) {
             return Some((child, params));
         }
-        // The whole chain behind it falls.
+        // Skip all its descendants.
         self.skip(child);
         while let Some((next, _)) = self.waiting.remove(&child) {
             self.skip(next);

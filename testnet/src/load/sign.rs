@@ -1,5 +1,5 @@
-//! Turns a plan into signed transactions, ready to send: all of it before the clock starts, so that
-//! the generator takes little from the nodes while it measures.
+//! Signs all transactions of a plan before the clock starts, so that the generator uses little CPU
+//! while measuring.
 
 use super::plan::{Payment, Plan, Source};
 use crate::failure::Failure;
@@ -16,13 +16,14 @@ use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::ledger::priced_bytes;
 use timecoin_protocol::transaction::{Input, Lock, OutPoint, Output, Transaction, TransactionBody};
 
-/// Money in each coin, in units at a fee rate of 1: enough for the longest chain. All amounts grow with the rate.
+/// Money in each coin, in units at a fee rate of 1: enough for the longest chain. All amounts grow
+/// with the rate.
 pub const COIN_UNITS: u64 = 1_000_000;
 /// Amount of each payment, in units at a fee rate of 1.
 const PAID_UNITS: u64 = 10_000;
-/// Fee of each payment, in units at a fee rate of 1: it is small, and has one output more than inputs (L-5).
+/// Fee of each payment, in units at a fee rate of 1: the minimum size plus one new output (L-5).
 const FEE_UNITS: u64 = priced_bytes(0, 1);
-/// The output of a payment that is its change.
+/// Index of a payment's change output.
 const CHANGE_INDEX: u32 = 1;
 
 const _: () = assert!(
@@ -39,16 +40,16 @@ pub struct Signed {
     pub params: Params,
 }
 
-/// The keys of a run: new ones for each seed.
+/// Derives a run's keys from its seed.
 #[must_use]
 pub fn account_keys(seed: u64, accounts: usize) -> Vec<SecretKey> {
-    // Another stream than the plan's, which begins with the same seed.
+    // Use a separate stream, since the plan has the same seed.
     let mut rng = ChaCha12Rng::seed_from_u64(seed);
     rng.set_stream(1);
     (0..accounts).map(|_| SecretKey::from_seed(&rng.random())).collect()
 }
 
-/// Builds and signs every payment of a plan with `coins`, which the plan counts from 0 and which were made for `fee_rate`.
+/// Builds and signs every payment of a plan, spending `coins` that were funded for `fee_rate`.
 ///
 /// # Errors
 /// There are fewer coins than the plan spends.
@@ -82,7 +83,8 @@ pub fn sign(
     })
 }
 
-/// Returns the bodies: a chained payment names its parent's id, which depends on no signature.
+/// Builds the unsigned bodies. Chained payments can name their parents, since txids do not depend
+/// on signatures.
 fn bodies(plan: &Plan, coins: &[Input], keys: &[SecretKey], fee_rate: u64) -> Result<Vec<TransactionBody>, Failure> {
     let (paid, fee) = (PAID_UNITS.saturating_mul(fee_rate), FEE_UNITS.saturating_mul(fee_rate));
     let owners: Vec<Owner> = keys.iter().map(|key| Owner::from(&key.public())).collect();
@@ -99,7 +101,8 @@ fn bodies(plan: &Plan, coins: &[Input], keys: &[SecretKey], fee_rate: u64) -> Re
         bodies.push(TransactionBody {
             inputs: vec![coin],
             outputs: vec![output(paid, owner(payment.payee)?), output(change, owner(payment.payer)?)],
-            // The halves of a pair may pay the same account; they must differ nevertheless.
+            // The memo keeps the halves of a double spend distinct even if they pay the same
+            // account.
             memo: (bodies.len() as u64).to_le_bytes().to_vec(),
             signers: keys.get(payment.payer).map(SecretKey::public).into_iter().collect(),
         });
@@ -123,7 +126,7 @@ fn signed(
     Ok(Signed { txid: transaction.txid(), params: send_params(&transaction)? })
 }
 
-/// The parameters with which `sendrawtransaction` sends a transaction.
+/// Returns the parameters with which `sendrawtransaction` sends a transaction.
 ///
 /// # Errors
 /// Never: hexadecimal digits in quotes are JSON.
@@ -149,7 +152,7 @@ mod tests {
     const GENESIS: GenesisHash = GenesisHash([9; 32]);
     const RATE: u64 = 4;
 
-    /// A network that asks for four times the lowest fee rate.
+    /// Returns a network that asks for four times the lowest fee rate.
     fn network() -> (Genesis, ChainState) {
         let genesis = devnet("load tests", 4, [bond(SecretKey::from_seed(&[1; 32]).public(), BOND_UNITS_MIN)]);
         let state = genesis_state(&genesis).unwrap();

@@ -1,5 +1,5 @@
-//! Numbers of a run, out of what the board holds. Latency counts from the planned moment of sending
-//! (no coordinated omission), and beside it from the actual one.
+//! Statistics of a run. Latency is measured from the planned send time, to avoid coordinated
+//! omission, and also from the actual one.
 
 use super::board::{Board, Record};
 use super::check::SETTLE_MS_MAX;
@@ -9,28 +9,28 @@ use hdrhistogram::Histogram;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// Longest latency that is told apart, in microseconds: ten minutes.
+/// Upper limit of the latency histogram, in microseconds: ten minutes.
 const LATENCY_US_MAX: u64 = 600_000_000;
 
 /// A distribution of times, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Latency {
-    /// How many were measured.
+    /// Number of samples.
     pub count: u64,
-    /// Half are below.
+    /// Median.
     pub p50_ms: f64,
-    /// 95 of 100 are below.
+    /// 95th percentile.
     pub p95_ms: f64,
-    /// 99 of 100 are below.
+    /// 99th percentile.
     pub p99_ms: f64,
-    /// The longest.
+    /// Maximum.
     pub max_ms: f64,
 }
 
 impl Latency {
-    /// The distribution of times in microseconds.
+    /// Computes the distribution of times given in microseconds.
     pub fn of(times_us: impl IntoIterator<Item = u64>) -> Self {
-        // Three digits; bounds that the library accepts.
+        // Three significant digits. These constant bounds are always valid.
         let Ok(mut histogram) = Histogram::<u64>::new_with_bounds(1, LATENCY_US_MAX, 3) else { return Self::default() };
         for time_us in times_us {
             histogram.saturating_record(time_us);
@@ -50,59 +50,59 @@ impl Latency {
     }
 }
 
-/// How long things took.
+/// The latency distributions of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Latencies {
-    /// From the planned moment of sending to finality at the node that was sent to.
+    /// Time from planned sending to finality at the receiving node.
     pub finality: Latency,
-    /// The same from the actual moment of sending.
+    /// Time from actual sending to finality at the receiving node.
     pub finality_from_send: Latency,
-    /// From the planned moment to finality at another node, of a sample.
+    /// Time from planned sending to finality at another node, for sampled payments.
     pub remote_finality: Latency,
-    /// From the actual moment to the node's answer.
+    /// Time from actual sending to the node's response.
     pub acceptance: Latency,
-    /// How late the generator sent.
+    /// Time from planned to actual sending.
     pub lateness: Latency,
 }
 
 /// Double spends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct DoubleSpends {
-    /// At least one half was accepted.
+    /// Pairs with at least one accepted half.
     pub pairs: u64,
-    /// One half became final at every node.
+    /// Pairs with one half final at every node.
     pub settled: u64,
-    /// Of these, within the time that the check allows.
+    /// Pairs settled within the time limit.
     pub settled_in_time: u64,
-    /// The others.
+    /// Pairs that were not settled.
     pub unsettled: u64,
-    /// From the planned moment of sending to finality of one half at every node.
+    /// Time from planned sending until one half was final at every node.
     pub settling: Latency,
 }
 
 /// Counts of payments; both halves of a double spend are counted.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Counts {
-    /// Handed to a node.
+    /// Sent to a node.
     pub sent: u64,
-    /// Taken by the node.
+    /// Accepted by the node.
     pub accepted: u64,
     /// Final.
     #[serde(rename = "final")]
     pub finished: u64,
     /// In a block.
     pub committed: u64,
-    /// Of those sent, spends of an output that was in no block.
+    /// Sent payments that spent an output not yet in a block.
     pub chained: u64,
-    /// Refused, or rejected later, by reason; losers of double spends are among them.
+    /// Refused or later rejected, by reason. Includes the losers of double spends.
     pub rejected: BTreeMap<String, u64>,
-    /// Of these, payments without rival.
+    /// Rejected payments that had no conflict.
     pub rejected_unopposed: u64,
     /// Calls that failed, by reason.
     pub failed: BTreeMap<String, u64>,
 }
 
-/// How long each step took.
+/// Returns the latency of each stage.
 #[must_use]
 pub fn latencies(board: &Board) -> Latencies {
     let entries = || board.plan.payments.iter().zip(&board.records);
@@ -122,7 +122,7 @@ pub fn latencies(board: &Board) -> Latencies {
     }
 }
 
-/// How many came how far.
+/// Returns the number of payments that reached each stage.
 #[must_use]
 pub fn counts(board: &Board) -> Counts {
     let mut counts = Counts::default();
@@ -144,7 +144,7 @@ pub fn counts(board: &Board) -> Counts {
     counts
 }
 
-/// How the double spends ended.
+/// Returns the outcomes of the double spends.
 #[must_use]
 pub fn double_spends(board: &Board) -> DoubleSpends {
     let accepted = |index: &usize| board.records.get(*index).is_some_and(|record| record.accepted.at_us().is_some());
@@ -161,7 +161,7 @@ pub fn double_spends(board: &Board) -> DoubleSpends {
     }
 }
 
-/// Payments that became final while payments were sent, in each second of that time.
+/// Returns the payments finalized per second during sending.
 #[must_use]
 pub fn final_per_second(board: &Board, seconds: u64) -> f64 {
     let end_us = seconds.saturating_mul(1_000_000);

@@ -1,9 +1,9 @@
-//! What processes cost: processor time and memory.
+//! CPU and memory use of processes.
 
 use serde::Serialize;
 use sysinfo::{Pid, Process, ProcessRefreshKind, ProcessesToUpdate, System};
 
-/// One process over a run.
+/// The resource use of one process during a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct ProcessUsage {
     /// "node 1", or "generator".
@@ -16,7 +16,7 @@ pub struct ProcessUsage {
     pub rss_bytes_max: u64,
 }
 
-/// Watches processes from its creation on.
+/// Measures processes, starting when it is created.
 #[derive(Debug)]
 pub struct UsageMeter {
     system: System,
@@ -25,7 +25,7 @@ pub struct UsageMeter {
 }
 
 impl UsageMeter {
-    /// Watches these processes; `None` where the system does not tell.
+    /// Starts measuring these processes. Returns `None` on unsupported systems.
     #[must_use]
     pub fn new(processes: impl IntoIterator<Item = (String, u32)>) -> Option<Self> {
         let usages: Vec<ProcessUsage> =
@@ -37,12 +37,12 @@ impl UsageMeter {
         Some(meter)
     }
 
-    /// Looks again.
+    /// Takes a sample.
     pub fn look(&mut self) {
         self.refresh();
         let mut usages = std::mem::take(&mut self.usages);
         for (usage, before) in usages.iter_mut().zip(&self.cpu_ms_before) {
-            // A process that has ended keeps what was seen of it.
+            // A process that has exited keeps its last values.
             if let Some(process) = self.process(usage.pid) {
                 usage.cpu_ms = process.accumulated_cpu_time().saturating_sub(*before);
                 usage.rss_bytes_max = usage.rss_bytes_max.max(process.memory());
@@ -51,7 +51,7 @@ impl UsageMeter {
         self.usages = usages;
     }
 
-    /// What was seen.
+    /// Returns the measurements.
     #[must_use]
     pub fn finish(mut self) -> Vec<ProcessUsage> {
         self.look();

@@ -1,5 +1,5 @@
-//! Listens to what nodes say of payments. The ids are known before anything is sent, so a node is
-//! asked for these only, and tells nothing else.
+//! Subscribes to payment statuses. The txids are known in advance, so each node reports only the
+//! relevant ones.
 
 use super::board::Board;
 use crate::failure::Failure;
@@ -13,11 +13,11 @@ use std::time::Duration;
 use timecoin_protocol::hash::Txid;
 use tokio::task::JoinSet;
 
-/// Ids in one subscription: as many as fit a request of 4 MiB.
+/// Number of txids per subscription, sized to fit a 4 MiB request.
 const TXIDS_PER_SUBSCRIPTION: usize = 40_000;
 /// Pause before a subscription that ended is opened again.
 const REOPEN_PAUSE: Duration = Duration::from_millis(100);
-/// Payments that one pass of [`catch_up`] asks for at once.
+/// Maximum number of concurrent queries in [`catch_up`].
 const QUESTIONS_AT_ONCE: usize = 256;
 
 /// Opens the subscriptions of one node and listens in the background; the tasks end when `tasks` is
@@ -48,7 +48,7 @@ async fn follow(
                 board.note(node, &standing, board.now_us());
             }
         }
-        // The node closes a subscription that falls behind. What was missed is asked for at the end.
+        // The node closes a lagging subscription. Missed statuses are polled at the end.
         board.gaps.fetch_add(1, Ordering::Relaxed);
         stream = loop {
             tokio::time::sleep(REOPEN_PAUSE).await;
@@ -59,8 +59,8 @@ async fn follow(
     }
 }
 
-/// Asks the nodes for payments that nothing was heard of; what they say is noted as of now, so a
-/// gap in the news can only make finality look slower.
+/// Polls the nodes for payments with missing notifications. Results get the current time, so a gap
+/// can only make finality look slower.
 pub async fn catch_up(clients: &[Arc<NodeClient>], board: &Board) -> Result<(), Failure> {
     let mut questions = Vec::new();
     for (index, (payment, record)) in board.plan.payments.iter().zip(&board.records).enumerate() {
@@ -86,7 +86,7 @@ pub async fn catch_up(clients: &[Arc<NodeClient>], board: &Board) -> Result<(), 
     Ok(())
 }
 
-/// Where a payment stands at a node; `None` if the node does not know it.
+/// Returns a payment's status at a node, or `None` if it is unknown there.
 pub async fn standing(client: &NodeClient, txid: &Txid) -> Result<Option<Standing>, Failure> {
     match client.call("gettransactionfinality", json!([txid])).await {
         Ok(standing) => Ok(Some(standing)),

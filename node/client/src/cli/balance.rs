@@ -13,7 +13,7 @@ use timecoin_protocol::amount::Amount;
 /// Arguments of `balance`.
 #[derive(Clone, Debug, Args)]
 pub struct BalanceArgs {
-    /// An address; without it, all addresses of the wallet together.
+    /// The address to show; by default, all addresses of the wallet.
     address: Option<String>,
 }
 

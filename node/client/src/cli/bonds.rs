@@ -1,4 +1,4 @@
-//! `time-cli bond` and `time-cli unbond`: becoming a validator and ceasing to be one.
+//! `time-cli bond` and `time-cli unbond`: joining and leaving the validator set.
 
 use super::NodeArgs;
 use super::send::{FeeArgs, amount, announce, report};
@@ -26,7 +26,7 @@ const PEER_ID_PREFIX: [u8; 6] = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20];
 pub struct BondArgs {
     /// At least 1000 TIME. The weight counts from the epoch after the next one.
     amount: String,
-    /// File of the validator's key (`timed keys`): it must sign for its bond.
+    /// Validator key file (see `timed keys`); the validator must sign for its bond.
     #[arg(long, value_name = "FILE")]
     validator_key: PathBuf,
     #[command(flatten)]
@@ -43,7 +43,7 @@ impl BondArgs {
         self.fee.pay(&wallet, Order::bond(validator, wallet.home(), amount), output).await.map(|_| Exit::Ok)
     }
 
-    /// Refuses the network key of the node that is asked: its file looks like that of the validator key.
+    /// Refuses the node's network key, whose file is easily mistaken for the validator key.
     async fn check_key(&self, validator: &SecretKey, chain: &Chain) -> Result<(), Error> {
         let info = chain.client().call("getnetworkinfo", json!([])).await?;
         let peer_id = bs58::encode([&PEER_ID_PREFIX[..], &validator.public().0].concat()).into_string();
@@ -61,7 +61,7 @@ impl BondArgs {
 /// Arguments of `unbond`.
 #[derive(Clone, Debug, Args)]
 pub struct UnbondArgs {
-    /// Only the bonds of this validator (its public key); else all bonds of the wallet.
+    /// Withdraw only the bonds for this validator public key, instead of all bonds of the wallet.
     #[arg(long, value_name = "KEY")]
     validator: Option<PublicKey>,
     #[command(flatten)]
@@ -69,7 +69,8 @@ pub struct UnbondArgs {
 }
 
 impl UnbondArgs {
-    /// Runs it: one transaction for each address that has bonds, and validator that it has them for, and more if they do not fit.
+    /// Runs the command. Sends one transaction per address and validator, or more if the bonds do
+    /// not fit.
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let wallet = source.open(node, output).await?;
         let (chain, FeeArgs { max_fee, wait, .. }) = (wallet.chain(), &self.fee);

@@ -15,7 +15,7 @@ const TABLE_ROWS: usize = 20;
 /// Arguments of `history`.
 #[derive(Clone, Debug, Args)]
 pub struct HistoryArgs {
-    /// An address; without it, all addresses of the wallet together.
+    /// The address to show; by default, all addresses of the wallet.
     address: Option<String>,
     /// Maximum number of payments [default: 20; with --csv or --json all, with balances].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_000))]

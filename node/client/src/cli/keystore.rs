@@ -12,14 +12,14 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use timecoin_protocol::address::NetworkKind;
 
-/// What to do with the wallet.
+/// Wallet subcommands.
 #[derive(Debug, Subcommand)]
 pub enum WalletCommand {
-    /// Make a new wallet and show its recovery phrase, once.
+    /// Create a wallet and show its recovery phrase once.
     Create(NewArgs),
     /// Make a wallet from a recovery phrase: typed at the terminal, or read from a file.
     Import(ImportArgs),
-    /// Show what the wallet is; with --phrase its recovery phrase.
+    /// Show the wallet's details, or its recovery phrase with --phrase.
     Show(ShowArgs),
     /// List all addresses.
     Addresses,
@@ -41,7 +41,7 @@ pub struct ImportArgs {
     /// File with the phrase [default: ask at the terminal].
     #[arg(long, value_name = "FILE")]
     phrase_file: Option<PathBuf>,
-    /// Number of addresses to begin with.
+    /// Initial number of addresses.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     addresses: u16,
 }
@@ -96,7 +96,7 @@ impl WalletCommand {
 }
 
 fn refuse_existing(file: &Path) -> Result<(), Error> {
-    // Before anybody types a passphrase for nothing; writing it refuses again.
+    // Fail before prompting for a passphrase. The write checks this again.
     if file.exists() {
         return Err(crate::wallet::PrivateFileError::Exists(file.to_owned()).into());
     }
@@ -148,7 +148,7 @@ fn import(args: &ImportArgs, source: &WalletSource, output: Output) -> Result<Ex
     Ok(Exit::Ok)
 }
 
-/// An existing keystore, still locked.
+/// Opens an existing keystore without unlocking it.
 fn open(source: &WalletSource) -> Result<(PathBuf, Keystore), Error> {
     let file = source.file()?;
     let keystore = Keystore::read(&file)?;
@@ -185,7 +185,8 @@ fn addresses(source: &WalletSource, output: Output) -> Result<Exit, Error> {
     Ok(Exit::Ok)
 }
 
-/// Waits until no other program has locked the folder of a file, and locks it. Returns `None` where the system cannot lock folders.
+/// Locks a file's directory, waiting if necessary. Returns `None` if the OS cannot lock
+/// directories.
 fn lock_folder(file: &Path) -> Option<File> {
     let folder =
         File::open(file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))).ok()?;
@@ -201,7 +202,7 @@ impl AddressArgs {
             Some(AddressCommand::New) => {
                 // Every child is hardened, so a new address needs the secret.
                 let (_, passphrase) = source.unlock(&keystore)?;
-                // Two commands at once would make the same address.
+                // Without the lock, concurrent commands would derive the same address.
                 let _lock = lock_folder(&link_target(&file));
                 let keystore = Keystore::read(&file)?;
                 let mut wallet = keystore.unlock(&passphrase)?;

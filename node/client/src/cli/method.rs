@@ -8,9 +8,10 @@ use clap::Args;
 use serde_json::Value;
 use std::time::Duration;
 
-/// Longest that a method may wait on purpose (`waittransactionfinality`).
+/// Maximum time that a method such as `waittransactionfinality` may block.
 const WAIT_MAX: Duration = Duration::from_secs(600);
-/// From so many hexadecimal digits on a parameter is a hash or bytes, even if all are decimal.
+/// A parameter with at least this many digits is treated as hexadecimal, even if all digits are
+/// decimal.
 const HEX_DIGITS_MIN: usize = 40;
 
 /// Arguments of `rpc`.
@@ -18,19 +19,20 @@ const HEX_DIGITS_MIN: usize = 40;
 pub struct RpcArgs {
     /// The method; `time-cli rpc help` lists them.
     method: String,
-    /// Parameters by position: JSON where it is JSON, else text. One object alone gives them by name.
+    /// Positional parameters, parsed as JSON if possible and as text otherwise. A single object
+    /// passes parameters by name.
     #[arg(allow_hyphen_values = true)]
     params: Vec<String>,
 }
 
 impl RpcArgs {
-    /// A method with its parameters, as typed.
+    /// Builds the arguments from a method name followed by its parameters.
     pub fn of_words(words: Vec<String>) -> Self {
         let mut words = words.into_iter();
         Self { method: words.next().unwrap_or_default(), params: words.collect() }
     }
 
-    /// Runs it. Texts are printed without quotes, everything else as JSON.
+    /// Runs the command. Prints strings without quotes, and everything else as JSON.
     pub async fn run(&self, node: &NodeArgs, output: Output) -> Result<Exit, Error> {
         let answer = node.waiting_client(WAIT_MAX)?.call(&self.method, self.parameters()).await?;
         output.result(&answer, || match &answer {

@@ -1,4 +1,4 @@
-//! The command line of `time-cli`: wallet, and every RPC method by its name.
+//! The `time-cli` command line: wallet commands and RPC methods.
 
 mod balance;
 mod bonds;
@@ -61,7 +61,7 @@ struct TimeCli {
     command: Command,
 }
 
-/// Which node is asked.
+/// Options for connecting to the node.
 #[derive(Clone, Debug, Args)]
 struct NodeArgs {
     /// URL of the node's JSON-RPC. Of several, separated by commas, the first that works is used.
@@ -91,7 +91,7 @@ impl NodeArgs {
         self.waiting_client(Duration::ZERO)
     }
 
-    /// A client for calls that wait up to `wait` on purpose.
+    /// Returns a client for calls that may block for up to `wait`.
     fn waiting_client(&self, wait: Duration) -> Result<Client, Error> {
         // A password or a path may contain commas too.
         let list = self.rpc.iter().map(|urls| clean_text(urls)).collect::<Vec<_>>().join(" ");
@@ -125,7 +125,7 @@ enum Command {
     Wallet(keystore::WalletCommand),
     /// Show the newest address, or make a new one.
     Address(keystore::AddressArgs),
-    /// Show the money of the wallet, or of any address.
+    /// Show the balance of the wallet or of any address.
     Balance(balance::BalanceArgs),
     /// Pay, and wait until the payment is final.
     Send(send::SendArgs),

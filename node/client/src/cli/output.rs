@@ -1,4 +1,4 @@
-//! Printing: text for people, colored on a terminal only, or one JSON value for programs.
+//! Command output: human-readable text (colored on a terminal), or one JSON value.
 
 use crate::exit::Exit;
 use anstyle::{AnsiColor, Style};
@@ -11,23 +11,23 @@ use std::time::Duration;
 
 /// Headings and prompts.
 pub const BOLD: Style = Style::new().bold();
-/// What went well.
+/// Success messages.
 pub const GOOD: Style = AnsiColor::Green.on_default().bold();
-/// What is dangerous.
+/// Warnings.
 pub const WARN: Style = AnsiColor::Yellow.on_default().bold();
-/// What went wrong.
+/// Errors.
 pub const BAD: Style = AnsiColor::Red.on_default().bold();
-/// What matters less.
+/// Secondary details.
 pub const DIM: Style = Style::new().dimmed();
 
-/// Text in a style; the style is dropped where the output is no terminal.
+/// Applies a style to text. The style is dropped if the output is not a terminal.
 pub fn styled(style: Style, text: &str) -> String {
     format!("{style}{text}{style:#}")
 }
 
-/// How often a line is redrawn on a terminal.
+/// Interval between redraws of the status line on a terminal.
 const REDRAW_PERIOD: Duration = Duration::from_millis(500);
-/// How often a new line is printed elsewhere.
+/// Interval between status lines when the output is not a terminal.
 const PRINT_PERIOD: Duration = Duration::from_secs(10);
 
 /// Set once a line could not be written to standard output.
@@ -59,7 +59,7 @@ pub fn checked(exit: Exit) -> Exit {
     if exit == Exit::Ok && IS_LOST.load(Ordering::Acquire) { Exit::Runtime } else { exit }
 }
 
-/// How a command prints.
+/// The output format of a command.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Output {
     /// JSON instead of text.
@@ -67,7 +67,7 @@ pub struct Output {
 }
 
 impl Output {
-    /// Prints one result: `value` for programs, `text` for people.
+    /// Prints one result: `value` in JSON mode, `text` otherwise.
     pub fn result(self, value: &Value, text: impl FnOnce() -> String) {
         print(&if self.json { value.to_string() } else { text() });
     }
@@ -81,17 +81,17 @@ impl Output {
         }
     }
 
-    /// Returns whether a line can be redrawn: text for people, on a terminal.
+    /// Returns whether lines can be redrawn, which requires text mode and a terminal.
     pub fn is_live(self) -> bool {
         !self.json && stdout().is_terminal()
     }
 
-    /// Returns how often to tell how something goes on: a line that is redrawn more often than a new one.
+    /// Returns the interval between progress updates, which is shorter if lines can be redrawn.
     pub fn update_period(self) -> Duration {
         if self.is_live() { REDRAW_PERIOD } else { PRINT_PERIOD }
     }
 
-    /// Prints a remark on standard error; programs are not told.
+    /// Prints a note on standard error, except in JSON mode.
     pub fn note(self, text: &str) {
         if !self.json {
             print_error(&format!("{} {text}", styled(WARN, "note:")));
@@ -103,14 +103,14 @@ impl Output {
         if self.json { print_error(&json!({"warning": text}).to_string()) } else { self.note(text) }
     }
 
-    /// Prints a detail on standard error, unless JSON is wanted.
+    /// Prints a detail on standard error, except in JSON mode.
     pub fn detail(self, text: &str) {
         if !self.json {
             print_error(&styled(DIM, text));
         }
     }
 
-    /// Prints on standard error what is about to happen: `value` for programs, `text` for people.
+    /// Announces the next action on standard error: `value` in JSON mode, `text` otherwise.
     pub fn announce(self, value: &Value, text: &str) {
         if self.json {
             print_error(&value.to_string());
@@ -132,7 +132,7 @@ impl Output {
     }
 }
 
-/// A table without rules: cells in columns, a heading above.
+/// Formats a borderless table with a heading.
 pub fn table(heading: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let mut table = comfy_table::Table::new();
     table.load_style(comfy_table::presets::NOTHING).set_header(heading);

@@ -1,9 +1,9 @@
-//! Names by which the reader of a message can call this project's programs.
+//! The commands that invoke this project's programs, for use in messages.
 
 use std::path::Path;
 
-/// Returns how `name` (`timed` or `time-cli`) is called from here: after a build its directory is not in PATH, and `cargo run`
-/// builds only the program that it runs.
+/// Returns the command that runs `name` (`timed` or `time-cli`) from here. The build directory is
+/// usually not in PATH, and `cargo run` builds only the program that it runs.
 pub fn program(name: &str) -> String {
     let found = std::env::current_exe().ok();
     let directory = found.as_deref().and_then(Path::parent).unwrap_or(Path::new(""));

@@ -31,7 +31,8 @@ pub struct ReceiptArgs {
     /// Write the receipt into a file.
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Show it as a QR code, without the description of the network: the reader needs its genesis file.
+    /// Show the receipt as a QR code. It omits the network description, so the reader needs the
+    /// genesis file.
     #[arg(long, conflicts_with = "output")]
     qr: bool,
     /// Begin the receipt at the checkpoint of this height instead of genesis.
@@ -75,7 +76,7 @@ pub fn qr_code(text: &str) -> Result<String, Error> {
     Ok(drawn(&code))
 }
 
-/// Returns a QR code as text: each character is two modules, one above the other, on a light border of four.
+/// Renders a QR code as text, with two stacked modules per character and a four-module quiet zone.
 fn drawn(code: &QrCode) -> String {
     const BORDER: i32 = 4;
     let is_light = |x, y| !code.get_module(x, y);
@@ -97,7 +98,7 @@ fn drawn(code: &QrCode) -> String {
 pub struct VerifyArgs {
     /// File with a receipt, or the receipt itself; - reads standard input.
     receipt: String,
-    /// A block that is known to be on the chain, as `getblockchaininfo` shows it; several if repeated.
+    /// A trusted block, as shown by `getblockchaininfo`; may be repeated.
     #[arg(long = "checkpoint", value_name = "HEIGHT:HASH:TIME_MS")]
     checkpoints: Vec<Checkpoint>,
 }
@@ -137,7 +138,8 @@ impl VerifyArgs {
         Ok(clean_text(&text).split_whitespace().collect())
     }
 
-    /// Returns the description of the network, if the reader has said that it is the right one, or it is public.
+    /// Returns the network's genesis description, if the user confirmed it or the network is
+    /// public.
     fn genesis_of(node: &NodeArgs, network: &ReceiptNetwork) -> Result<Genesis, Error> {
         let hash = network.hash();
         let (expected, file) = node.named_network()?;
@@ -163,7 +165,7 @@ impl VerifyArgs {
     }
 }
 
-/// Returns what is proved, in one sentence.
+/// Summarizes a verified receipt in one sentence.
 fn sentence(receipt: &Receipt, proven: &Proven, genesis: &Genesis) -> String {
     let payee = |Payee { amount, lock }: &Payee| {
         let what = match lock {

@@ -16,7 +16,7 @@ use timecoin_protocol::amount::Amount;
 /// Arguments of `request`.
 #[derive(Clone, Debug, Args)]
 pub struct RequestArgs {
-    /// The address that is to be paid.
+    /// The recipient's address.
     address: String,
     /// Amount to be paid; without it the payer chooses.
     #[arg(long, value_parser = amount)]
@@ -24,7 +24,7 @@ pub struct RequestArgs {
     /// Text that identifies the payment, such as an order number. It becomes the public memo.
     #[arg(long, default_value = "", hide_default_value = true, allow_hyphen_values = true, value_parser = free_text)]
     reference: String,
-    /// Text that the payer is shown, such as the name of a shop.
+    /// Text shown to the payer, such as the name of a shop.
     #[arg(long, default_value = "", hide_default_value = true, allow_hyphen_values = true, value_parser = free_text)]
     label: String,
     /// Lifetime of the request, such as 15m, 2h or 7d.

@@ -1,4 +1,4 @@
-//! Where the wallet's keys come from: the keystore, or for development a phrase or one key.
+//! Sources of wallet keys: the keystore or, for development, a phrase or a single key.
 
 use super::NodeArgs;
 use super::output::Output;
@@ -22,10 +22,10 @@ use zeroize::Zeroizing;
 
 /// File in the state directory with the wallet's present and future addresses.
 const AHEAD_FILE: &str = "addresses.json";
-/// Account of BIP-44 whose addresses a phrase stands for.
+/// The BIP-44 account used with a recovery phrase.
 const ACCOUNT: u32 = 0;
 
-/// Which wallet.
+/// Options that select the wallet.
 #[derive(Clone, Debug, Args)]
 pub struct WalletSource {
     /// The encrypted wallet [default: ~/.timecoin/wallet.json].
@@ -38,7 +38,7 @@ pub struct WalletSource {
     /// else ~/.timecoin/state].
     #[arg(long, value_name = "DIR", env = "TIME_CLI_STATE_DIR", global = true, help_heading = "Wallet")]
     state_dir: Option<PathBuf>,
-    /// The accounts of `timed dev` instead of a keystore: anyone can spend them.
+    /// Use the accounts of `timed dev` instead of a keystore; anyone can spend from them.
     #[arg(long, global = true, help_heading = "Development", conflicts_with_all = ["keystore", "mnemonic_file", "from_key"])]
     dev: bool,
     /// File with a recovery phrase instead of a keystore; its first ten addresses are used.
@@ -50,7 +50,7 @@ pub struct WalletSource {
 }
 
 impl WalletSource {
-    /// The keystore's file.
+    /// Returns the keystore's file.
     pub fn file(&self) -> Result<PathBuf, Error> {
         if !self.is_keystore() {
             return Err(Error::input(

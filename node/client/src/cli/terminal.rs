@@ -1,4 +1,4 @@
-//! Asking for secrets at a terminal, without showing what is typed. Never asks where there is none.
+//! Prompts for secrets without echo. Never prompts without a terminal.
 
 use crate::Error;
 use crate::text::{decode, read_bytes, read_text};
@@ -50,7 +50,7 @@ pub fn read_phrase(file: &Path) -> Result<Phrase, Error> {
     Ok(Phrase::parse(&Zeroizing::new(read_text(file).map_err(Error::io("read", file))?))?)
 }
 
-/// One line typed at the terminal without echo.
+/// Reads one line from the terminal without echo.
 fn secret_line(name: &str, flag: &str) -> Result<Zeroizing<String>, Error> {
     secret_lines(name, flag, |_| true)
 }

@@ -21,16 +21,18 @@ pub struct WatchArgs {
     /// FILE.state/refused.
     #[arg(long, value_name = "FILE")]
     progress: PathBuf,
-    /// Height of the first block whose payments are reported, when the file is new [default: the next block].
+    /// First block height to report, if the progress file is new [default: the next block].
     #[arg(long, value_name = "HEIGHT")]
     from: Option<u64>,
-    /// Send each payment to a URL as a webhook (standardwebhooks.com); any status of 200 to 299 accepts it.
+    /// Send each payment to a URL as a webhook (standardwebhooks.com); any status of 200 to 299
+    /// accepts it.
     #[arg(long, value_name = "URL", required_unless_present = "exec")]
     webhook: Option<String>,
     /// File with the secret that signs webhooks.
     #[arg(long, value_name = "FILE", requires = "webhook")]
     secret_file: Option<PathBuf>,
-    /// Start a program for each payment, which is on its standard input as one line of JSON; exit code 0 accepts it.
+    /// Run a program for each payment, passing one line of JSON on standard input; exit code 0
+    /// accepts the payment.
     #[arg(long, value_name = "PROGRAM [ARGUMENT]…", num_args = 1.., allow_hyphen_values = true, conflicts_with = "webhook")]
     exec: Option<Vec<String>>,
     /// Begin receipts at the checkpoint of this height instead of genesis.

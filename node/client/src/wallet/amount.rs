@@ -1,11 +1,11 @@
-//! Amounts as people type them: decimal TIME, exact to the unit, never through floating point.
+//! Parses and formats decimal TIME amounts exactly, without floating point.
 
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 
-/// Decimals of one TIME.
+/// Number of decimal places in a TIME amount.
 const DECIMALS: usize = 8;
 
-/// Why a text is not an amount.
+/// An error from parsing an amount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AmountError {
     /// Something other than digits, one point, and the suffix `u`.
@@ -19,7 +19,7 @@ pub enum AmountError {
     TooLarge,
 }
 
-/// Reads `12`, `1.5`, `0.00000001` (TIME) or `150000000u` (units).
+/// Parses `12`, `1.5`, `0.00000001` (TIME) or `150000000u` (units).
 ///
 /// # Errors
 /// [`AmountError`]; nothing is rounded.
@@ -44,7 +44,7 @@ fn digits(text: &str) -> Result<u64, AmountError> {
     text.parse().map_err(|_| AmountError::TooLarge)
 }
 
-/// The amount in TIME with as few decimals as are exact, and without the unit's name.
+/// Formats an amount in TIME, without trailing zeros or the unit's name.
 #[must_use]
 pub fn format_time(amount: Amount) -> String {
     let (whole, fraction) = (amount.units() / UNITS_PER_TIME, amount.units() % UNITS_PER_TIME);

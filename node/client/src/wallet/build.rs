@@ -10,10 +10,10 @@ use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::ledger::fee_at;
 use timecoin_protocol::transaction::{Input, Lock, Output, Transaction, TransactionBody};
 
-/// Why a transaction was not built.
+/// An error from building a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BuildError {
-    /// No coins for it.
+    /// Coin selection failed.
     #[error(transparent)]
     Coins(#[from] SelectionError),
     /// Less than the smallest output (L-4).
@@ -22,57 +22,57 @@ pub enum BuildError {
     /// Less than the smallest bond (L-8).
     #[error("{0} is below the smallest bond, {least}", least = Amount(BOND_UNITS_MIN))]
     BondTooSmall(Amount),
-    /// A longer memo than L-2 allows.
+    /// The memo is too long (L-2).
     #[error("the memo has {0} bytes; at most {MEMO_BYTES_MAX} fit")]
     MemoTooLong(usize),
-    /// A fee rate below any that the network takes (L-11).
+    /// The fee rate is below the network's floor (L-11).
     #[error("a fee rate is at least {FEE_RATE_MIN} unit for each byte, not {0}")]
     FeeRate(u64),
     /// A fee above the wallet's limit.
     #[error("nothing was signed: to pay {paid} would cost a fee of {fee}, and the limit is {max}")]
     FeeTooHigh {
-        /// The payment.
+        /// The amount paid.
         paid: Amount,
         /// Its fee.
         fee: Amount,
         /// The highest fee allowed.
         max: Amount,
     },
-    /// The key of an input is not at hand.
+    /// The wallet lacks the key for an input.
     #[error("the key of {0} is not in this wallet")]
     KeyMissing(Owner),
-    /// The fee of the withdrawal takes more than half of the least bond (L-8).
+    /// After the fee, the withdrawal is below the minimum unbonding amount (L-8).
     #[error("the fee would take most of the bond")]
     NothingLeft,
 }
 
-/// What to pay, to whom.
+/// A payment to build.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Payment {
-    /// Receiver.
+    /// The recipient.
     pub to: Owner,
-    /// How much.
+    /// The amount.
     pub amount: Amount,
-    /// A short note, public.
+    /// A short public note.
     pub memo: Vec<u8>,
 }
 
-/// What transactions are built with.
+/// The coins, keys and settings used to build transactions.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan<'a> {
     /// Spendable outputs.
     pub coins: &'a [Coin],
-    /// Keys at hand.
+    /// Available keys.
     pub keys: &'a [SecretKey],
-    /// Where change goes.
+    /// Recipient of the change.
     pub change: Owner,
-    /// Maximum fee of the transaction.
+    /// Fee rate and maximum fee.
     pub fees: Fees,
     /// The network.
     pub genesis: GenesisHash,
 }
 
-/// A signed payment, and what was chosen for it.
+/// Builds and signs a payment. Also returns the coin selection.
 ///
 /// # Errors
 /// [`BuildError`]
@@ -81,8 +81,8 @@ pub fn pay(plan: &Plan<'_>, payment: &Payment) -> Result<(Transaction, Selection
     plan.transaction(output, &payment.memo, None)
 }
 
-/// A signed bond of `amount` for `validator` (L-7, L-8): its key signs too, which proves that whoever
-/// bonds for it has it.
+/// Builds and signs a bond of `amount` (L-8). The `validator` key signs too, to show its
+/// consent (L-7).
 ///
 /// # Errors
 /// [`BuildError`]
@@ -103,7 +103,8 @@ impl Plan<'_> {
         memo: &[u8],
         validator: Option<&SecretKey>,
     ) -> Result<(Transaction, Selection), BuildError> {
-        // A validator that bonds its own money signs once for both; then the fee is a little high.
+        // If the validator bonds its own money, one signature serves both roles and the fee is
+        // slightly too high.
         let more_signers = usize::from(validator.is_some());
         let target = Target { outputs: std::slice::from_ref(&output), memo, more_signers, fee_rate: self.fees.rate };
         check_target(target)?;
@@ -136,8 +137,8 @@ impl Plan<'_> {
     }
 }
 
-/// A signed withdrawal of the bonds that one owner has for one validator (L-9): what is left after the fee can be spent once
-/// the unbonding time has passed.
+/// Builds and signs a withdrawal of one owner's bonds for one validator (L-9). The amount, minus
+/// the fee, is spendable after the unbonding time.
 ///
 /// # Errors
 /// [`BuildError`]
@@ -153,7 +154,7 @@ pub fn withdraw(
     let lock = Lock::Unbonding { validator, owner: Owner::from(&owner.public()) };
     let output = |amount| Output { amount, lock };
     let whole = TransactionBody { inputs: bonds, outputs: vec![output(sum)], memo: Vec::new(), signers: Vec::new() };
-    // The amount left is never longer in its encoding than the whole.
+    // Subtracting the fee never lengthens the amount's encoding.
     let bytes = signed_len(whole.clone(), 1);
     let fee = fee_at(fees.rate, bytes, whole.new_outputs());
     let left =
@@ -210,7 +211,7 @@ mod tests {
         Plan { coins, keys, change: Owner([8; 20]), fees: Fees::default(), genesis: GENESIS }
     }
 
-    /// The fee by the ledger's own rules, which must all hold, signatures included.
+    /// Validates a transaction with the ledger rules, including signatures, and returns its fee.
     fn fee_by_the_ledger(transaction: &Transaction, utxos: &[(OutPoint, Output)]) -> Amount {
         let verified = verify_all(vec![vec![transaction.clone()]], &GENESIS, &NoCache, &mut rand::rng());
         assert!(verified.iter().all(Option::is_some), "every signature is valid");
@@ -259,7 +260,7 @@ mod tests {
         assert_eq!(fee_by_the_ledger(&transaction, &utxos), Amount(2_000));
     }
 
-    /// Somebody types a fee for the whole transaction where the rate for each byte belongs.
+    /// Covers a user who enters a total fee as the rate per byte.
     #[test]
     fn a_fee_above_the_limit_is_refused_on_every_way_to_a_signature() {
         let (keys, validator) = ([key(1)], key(2));

@@ -1,9 +1,8 @@
-//! Choosing which coins pay for something.
+//! Coin selection.
 //!
-//! The smallest single coin that suffices is taken, so that large coins stay whole for other
-//! payments at the same time; if none does, the biggest ones first, which gives the fewest
-//! inputs. Change that would be dust, or would cost more than it is worth, is left to the fee. Coins of which a part burns
-//! come last.
+//! Picks the smallest single coin that suffices, leaving large coins free for concurrent payments.
+//! Otherwise picks the largest coins first, to minimize inputs. Change that is dust or uneconomical
+//! goes to the fee. Coins that would be partly burned come last.
 
 use std::cmp::Reverse;
 use timecoin_protocol::address::Owner;
@@ -17,66 +16,66 @@ use timecoin_protocol::transaction::{Input, Lock, OutPoint, Output, Transaction,
 /// An output that can be spent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Coin {
-    /// Which.
+    /// Its outpoint.
     pub outpoint: OutPoint,
-    /// How much.
+    /// Its amount.
     pub amount: Amount,
-    /// Part of the amount that is lost when the coin is spent, because its validator contradicted itself (L-12).
+    /// Amount burned when the coin is spent, because its validator equivocated (L-12).
     pub burns: Amount,
-    /// Who must sign.
+    /// The owner, who must sign.
     pub owner: Owner,
 }
 
 impl Coin {
-    /// The input that spends it.
+    /// Returns the input that spends this coin.
     pub(super) const fn input(&self) -> Input {
         Input { outpoint: self.outpoint, amount: self.amount }
     }
 
-    /// Returns what the coin can pay.
+    /// Returns the coin's value after burning.
     fn value(&self) -> Amount {
         self.amount.checked_sub(self.burns).unwrap_or_default()
     }
 }
 
-/// Returns the size of the transaction that `body` becomes when so many keys sign it, in bytes: keys and signatures have fixed sizes.
+/// Returns the size of `body` once signed by `signers` keys, in bytes.
 pub(super) fn signed_len(mut body: TransactionBody, signers: usize) -> usize {
     body.signers = vec![PublicKey([0; 32]); signers];
     encoded_len(&Transaction::new(body, vec![Signature([0; 64]); signers]))
 }
 
-/// Why no coins were chosen.
+/// An error from coin selection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SelectionError {
     /// Not enough money.
     #[error("not enough money: {needed} needed with fee, {available} available")]
     Insufficient {
-        /// Needed with the fee of spending all coins.
+        /// Amount needed, including the fee for spending all coins.
         needed: Amount,
-        /// Spendable.
+        /// Amount available.
         available: Amount,
     },
-    /// Enough money, but in too many pieces for one transaction.
+    /// Enough money, but in too many coins for one transaction.
     #[error("the money is in too many pieces for one transaction: send {possible} or less to yourself first")]
     TooManyPieces {
-        /// What the biggest coins that fit could pay.
+        /// The most that one transaction could pay.
         possible: Amount,
     },
-    /// Above the 64-bit range.
+    /// An amount overflows 64 bits.
     #[error("the amounts add up to more than there can be")]
     Overflow,
 }
 
-/// Coins that pay for outputs.
+/// The result of coin selection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Selection {
-    /// What is spent.
+    /// The coins to spend.
     pub coins: Vec<Coin>,
-    /// What comes back; nothing if that would be dust.
+    /// The change, or `None` if it would be dust.
     pub change: Option<Amount>,
-    /// What is paid for the transaction.
+    /// The fee.
     pub fee: Amount,
-    /// Its encoded size, in bytes.
+    /// Encoded size of the transaction, in bytes.
     pub bytes: usize,
 }
 
@@ -90,16 +89,16 @@ impl Selection {
     }
 }
 
-/// What is to be paid.
+/// The target of coin selection.
 #[derive(Clone, Copy, Debug)]
 pub struct Target<'a> {
     /// Outputs to pay for.
     pub outputs: &'a [Output],
     /// The memo.
     pub memo: &'a [u8],
-    /// Signatures needed besides those of the coins' owners (a bond has that of its validator).
+    /// Number of signers besides the coins' owners, such as a bond's validator.
     pub more_signers: usize,
-    /// Units for each byte that the transaction pays for (L-5).
+    /// Fee rate, in units per priced byte (L-5).
     pub fee_rate: u64,
 }
 
@@ -169,7 +168,7 @@ pub(crate) fn choose_with(
     }
     let least = fee_at(target.fee_rate, size(&sorted, target, false), new_outputs(&sorted, target, false));
     let needed = pay.checked_add(least).ok_or(SelectionError::Overflow)?;
-    // Too little, or the change does not fit.
+    // The coins are insufficient, or the change output does not fit.
     Err(too_many(&sorted, sorted.len(), least, available, needed))
 }
 
@@ -182,7 +181,7 @@ fn too_many(sorted: &[Coin], count: usize, fee: Amount, available: Amount, neede
     SelectionError::TooManyPieces { possible: sum.checked_sub(fee).unwrap_or_default() }
 }
 
-/// Whether these coins pay for it, and with what change.
+/// Returns the selection with its change and fee, if these coins suffice.
 fn settle(coins: &[Coin], target: Target<'_>, pay: Amount) -> Option<Selection> {
     let rest = Amount::checked_sum(coins.iter().map(Coin::value))?.checked_sub(pay)?;
     let with_change = size(coins, target, true);
@@ -190,7 +189,7 @@ fn settle(coins: &[Coin], target: Target<'_>, pay: Amount) -> Option<Selection> 
     let change = rest.checked_sub(fee_with_change).filter(|change| change.units() >= DUST_UNITS);
     if let Some(change) = change {
         if with_change > TRANSACTION_BYTES_MAX {
-            return None; // Without change, all of it would be paid as a fee.
+            return None; // dropping the change would pay all of it as a fee
         }
         let fee = rest.checked_sub(change)?;
         return Some(Selection { coins: coins.to_vec(), change: Some(change), fee, bytes: with_change });
@@ -206,7 +205,7 @@ fn new_outputs(coins: &[Coin], target: Target<'_>, change: bool) -> usize {
     (target.outputs.len() + usize::from(change)).saturating_sub(coins.len())
 }
 
-/// Returns the size of the signed transaction. The amount of the change is not known yet and is taken at its longest encoding.
+/// Returns the size of the signed transaction, assuming the longest encoding for the change amount.
 fn size(coins: &[Coin], target: Target<'_>, change: bool) -> usize {
     let mut outputs = target.outputs.to_vec();
     if change {
@@ -258,7 +257,7 @@ mod tests {
         assert_eq!((selection.change, selection.fee), (Some(Amount(546)), Amount(1_000)));
     }
 
-    /// L-12
+    /// A tenth of an offender's unbonding output is burned (L-12).
     #[test]
     fn a_coin_of_which_a_part_burns_pays_the_rest_and_comes_last() {
         let burning = Coin { burns: Amount(100_000), ..coin(0, 1_000_000, 1) };
@@ -276,7 +275,7 @@ mod tests {
         assert!(matches!(pay(&[], 1, 1), Err(SelectionError::Insufficient { .. })));
     }
 
-    /// The change was paid as a fee when there was no room for it.
+    /// Regression test: change that did not fit was paid as a fee.
     #[test]
     fn change_that_does_not_fit_is_not_given_away() {
         let coins: Vec<_> = (0..122).map(|at| coin(at, 1_000_000, u8::try_from(at).unwrap())).collect();

@@ -1,5 +1,5 @@
-//! Files with one ed25519 secret key: the 64 hexadecimal digits of its RFC 8032 seed. Validator
-//! keys and node keys are kept like this, readable by their owner only.
+//! Key files for validator and node keys. Each holds an RFC 8032 seed as 64 hexadecimal digits, and
+//! is readable only by its owner.
 
 use super::private_file::{PrivateFileError, create_private, read_private_text};
 use std::path::Path;

@@ -1,8 +1,8 @@
 //! The keystore: a recovery phrase encrypted under a passphrase.
 //!
-//! One JSON object: a header in the clear (version, network, addresses, how the key is
-//! stretched) and the phrase's entropy under ChaCha20-Poly1305 with a key by Argon2id. The header
-//! is authenticated with it, so a changed address or network is noticed when it is unlocked.
+//! The file is one JSON object. It has a plaintext header (version, network, addresses, key
+//! derivation parameters) and the phrase's entropy, encrypted with ChaCha20-Poly1305 under an
+//! Argon2id key. The header is authenticated, so unlocking detects a changed address or network.
 
 use super::phrase::Phrase;
 use super::private_file::{PrivateFileError, create_private, read_private_text, replace_private};
@@ -19,23 +19,23 @@ use zeroize::Zeroizing;
 const VERSION: u32 = 1;
 /// Account of BIP-44 that wallets use.
 const ACCOUNT: u32 = 0;
-/// Memory of a new keystore's Argon2id, in KiB.
+/// Argon2id memory for new keystores, in KiB.
 const MEMORY_KIB: u32 = 64 * 1024;
-/// Passes of a new keystore's Argon2id.
+/// Argon2id passes for new keystores.
 const PASSES: u32 = 3;
-/// Most memory that a keystore may ask for, in KiB: a file must not exhaust the machine.
+/// Maximum Argon2id memory, in KiB, so that a keystore file cannot exhaust the machine.
 const MEMORY_KIB_MAX: u32 = 1024 * 1024;
-/// Most passes that a keystore may ask for.
+/// Maximum number of Argon2id passes.
 const PASSES_MAX: u32 = 32;
-/// Most lanes that a keystore may ask for.
+/// Maximum number of Argon2id lanes.
 const LANES_MAX: u32 = 16;
-/// Most addresses of one wallet.
+/// Maximum number of addresses per wallet.
 pub const ADDRESSES_MAX: usize = 10_000;
 
-/// Why a keystore cannot be used.
+/// A keystore error.
 #[derive(Debug, thiserror::Error)]
 pub enum KeystoreError {
-    /// The file.
+    /// The file cannot be read or written.
     #[error(transparent)]
     File(#[from] PrivateFileError),
     /// Not a keystore.
@@ -44,7 +44,7 @@ pub enum KeystoreError {
     /// A newer format.
     #[error("the keystore has version {0}; this program reads version {VERSION}")]
     Version(u32),
-    /// Parameters outside of sane bounds.
+    /// The key derivation parameters are out of range.
     #[error("the keystore asks for more memory or time than is sensible ({memory_kib} KiB, {passes} passes)")]
     Cost {
         /// Memory, in KiB.
@@ -55,15 +55,15 @@ pub enum KeystoreError {
     /// It cannot be decrypted.
     #[error("wrong passphrase, or the keystore was changed or damaged")]
     Locked,
-    /// The cipher refused to encrypt.
+    /// Encryption failed.
     #[error("the keystore cannot be encrypted")]
     Cipher,
-    /// As many addresses as a wallet has.
+    /// The wallet has reached its address limit.
     #[error("the wallet has {ADDRESSES_MAX} addresses already")]
     TooManyAddresses,
 }
 
-/// How the key is stretched.
+/// Key derivation parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Stretching {
@@ -80,7 +80,7 @@ enum StretchingFunction {
     Argon2id,
 }
 
-/// What is authenticated in the clear.
+/// The authenticated plaintext part of a keystore.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Header {
@@ -98,7 +98,7 @@ enum CipherName {
     ChaCha20Poly1305,
 }
 
-/// A keystore as it is in its file.
+/// An encrypted keystore, as stored in its file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Keystore {
@@ -106,7 +106,7 @@ pub struct Keystore {
     ciphertext: String,
 }
 
-/// An open wallet.
+/// An unlocked wallet.
 #[derive(Debug)]
 pub struct UnlockedWallet {
     /// Its recovery phrase.
@@ -117,26 +117,26 @@ pub struct UnlockedWallet {
 }
 
 impl UnlockedWallet {
-    /// A wallet with its first address.
+    /// Creates a wallet with one address.
     #[must_use]
     pub fn new(phrase: Phrase, network: NetworkKind) -> Self {
         let keys = phrase.keys(network, ACCOUNT, 0..1);
         Self { phrase, network, keys }
     }
 
-    /// The keys of all addresses, oldest first.
+    /// Returns the keys of all addresses, oldest first.
     #[must_use]
     pub fn keys(&self) -> &[SecretKey] {
         &self.keys
     }
 
-    /// The texts of all addresses, oldest first.
+    /// Returns all addresses, oldest first.
     #[must_use]
     pub fn addresses(&self) -> Vec<String> {
         self.keys.iter().map(|key| address_text(&Owner::from(&key.public()), self.network)).collect()
     }
 
-    /// Adds addresses until there are `count`; fewer than there are changes nothing.
+    /// Adds addresses until there are at least `count`.
     ///
     /// # Errors
     /// More than [`ADDRESSES_MAX`].
@@ -149,10 +149,10 @@ impl UnlockedWallet {
         Ok(())
     }
 
-    /// Encrypts it under a passphrase, with fresh salt and nonce.
+    /// Encrypts the wallet under a passphrase, with a fresh salt and nonce.
     ///
     /// # Errors
-    /// The cipher refused.
+    /// Encryption failed.
     pub fn seal(&self, passphrase: &str) -> Result<Keystore, KeystoreError> {
         self.seal_at(passphrase, MEMORY_KIB, PASSES)
     }
@@ -222,7 +222,7 @@ impl Keystore {
         Ok(create_private(path, &serde_json::to_vec_pretty(self)?)?)
     }
 
-    /// Writes the keystore over the one that is there, whole or not at all.
+    /// Atomically replaces the keystore file.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -230,19 +230,19 @@ impl Keystore {
         Ok(replace_private(path, &serde_json::to_vec_pretty(self)?)?)
     }
 
-    /// Its network, as the file says.
+    /// Returns the network stated in the file.
     #[must_use]
     pub const fn network(&self) -> NetworkKind {
         self.header.network
     }
 
-    /// Its addresses, as the file says; what they are is certain only once it is unlocked.
+    /// Returns the addresses stated in the file, which are authenticated only on unlocking.
     #[must_use]
     pub fn addresses(&self) -> &[String] {
         &self.header.addresses
     }
 
-    /// Decrypts it.
+    /// Decrypts the keystore.
     ///
     /// # Errors
     /// [`KeystoreError::Locked`] if the passphrase is wrong or anything in the file was changed.
@@ -271,7 +271,7 @@ mod tests {
         wallet
     }
 
-    /// Cheap stretching: these tests are about the rest.
+    /// Uses cheap key derivation, which is not under test here.
     fn keystore() -> Keystore {
         wallet().seal_at("open sesame", 64, 1).unwrap()
     }

@@ -1,5 +1,5 @@
-//! The wallet without its command line: recovery phrases, derived keys, encrypted keystores, key
-//! files, amounts as people write them, payment requests, choosing coins, building and signing transactions.
+//! The wallet library: recovery phrases, key derivation, keystores, key files, amount parsing,
+//! payment requests, coin selection, and building and signing transactions.
 //!
 //! Nothing here talks to a node. Secrets are wiped from memory when they are dropped.
 

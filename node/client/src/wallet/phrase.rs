@@ -1,10 +1,9 @@
 //! Recovery phrases (BIP-39, English) and the keys derived from them (SLIP-0010, ed25519).
 //!
-//! ed25519 has hardened derivation only, so addresses cannot be derived from a public key:
-//! there are no watch-only wallets of this kind. The path is `m/44'/coin'/account'/0'/index'`.
-//! TimeCoin has no coin type registered in SLIP-44. On mainnet the wallet uses the bytes of
-//! "TIME" as a number, 1414090053, which nobody has registered either; elsewhere it uses 1,
-//! which SLIP-44 gives to the test networks of all coins.
+//! ed25519 supports only hardened derivation, so a watch-only wallet cannot derive addresses. The
+//! path is `m/44'/coin'/account'/0'/index'`. TimeCoin has no SLIP-44 coin type. Mainnet uses the
+//! unassigned number 1414090053 (the bytes of "TIME"); other networks use 1, the SLIP-44 type for
+//! all testnets.
 
 use bip39::{Language, Mnemonic};
 use std::fmt;
@@ -20,10 +19,10 @@ pub const COIN_TYPE_TEST: u32 = 1;
 const PURPOSE: u32 = 44;
 /// The chain of receiving addresses; change goes back to addresses of the same chain.
 const CHAIN: u32 = 0;
-/// Bytes of chance in a new phrase: 24 words.
+/// Entropy of a new phrase, in bytes (24 words).
 const ENTROPY_BYTES: usize = 32;
 
-/// Why a text is not a recovery phrase.
+/// An error from parsing a recovery phrase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PhraseError {
     /// Wrong words, number of words, or checksum.
@@ -61,19 +60,20 @@ impl fmt::Debug for Phrase {
 }
 
 impl Phrase {
-    /// A new phrase of 24 words, from the operating system's chance.
+    /// Generates a 24-word phrase from OS randomness.
     ///
     /// # Errors
-    /// Never for a full set of random bytes; the type is that of [`from_entropy`](Self::from_entropy).
+    /// Never for a full set of random bytes; the type is that of
+    /// [`from_entropy`](Self::from_entropy).
     pub fn generate() -> Result<Self, PhraseError> {
         let entropy = Zeroizing::new(rand::random::<[u8; ENTROPY_BYTES]>());
         Self::from_entropy(entropy.as_slice())
     }
 
-    /// The phrase for these bytes of chance: 16, 20, 24, 28 or 32.
+    /// Creates a phrase from 16, 20, 24, 28 or 32 bytes of entropy.
     ///
     /// # Errors
-    /// Another number of bytes.
+    /// Any other length.
     pub fn from_entropy(entropy: &[u8]) -> Result<Self, PhraseError> {
         Mnemonic::from_entropy_in(Language::English, entropy).map(Self).map_err(PhraseError::Malformed)
     }
@@ -100,19 +100,20 @@ impl Phrase {
         Mnemonic::parse_in_normalized(Language::English, &tidy).map(Self).map_err(PhraseError::Malformed)
     }
 
-    /// The words, separated by spaces.
+    /// Returns the words, separated by spaces.
     #[must_use]
     pub fn words(&self) -> Zeroizing<String> {
         Zeroizing::new(self.0.to_string())
     }
 
-    /// The bytes of chance behind the words.
+    /// Returns the phrase's entropy.
     #[must_use]
     pub fn entropy(&self) -> Zeroizing<Vec<u8>> {
         Zeroizing::new(self.0.to_entropy())
     }
 
-    /// The keys of an account with these indices, in order. The slow part of BIP-39 is done once.
+    /// Returns the keys of an account with these indices, in order. The slow part of BIP-39 is done
+    /// once.
     #[must_use]
     pub fn keys(&self, network: NetworkKind, account: u32, indices: std::ops::Range<u32>) -> Vec<SecretKey> {
         let seed = Zeroizing::new(self.0.to_seed_normalized(""));
@@ -133,7 +134,7 @@ const fn coin_type(network: NetworkKind) -> u32 {
     }
 }
 
-/// The derivation path as text.
+/// Returns the derivation path as text.
 #[must_use]
 pub fn path_text(network: NetworkKind, account: u32, index: u32) -> String {
     format!("m/{PURPOSE}'/{}'/{account}'/{CHAIN}'/{index}'", coin_type(network))

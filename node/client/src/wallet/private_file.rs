@@ -1,4 +1,4 @@
-//! Files that only their owner may read: mode 0600, written whole or not at all.
+//! Owner-only files (mode 0600), written atomically.
 
 use crate::text::{directory_error, read_from};
 use std::fs::File;
@@ -6,39 +6,39 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
 
-/// Why a private file cannot be used.
+/// An error from reading or writing a private file.
 #[derive(Debug, thiserror::Error)]
 pub enum PrivateFileError {
-    /// There is one already; nothing was changed.
+    /// The file already exists and was left unchanged.
     #[error("{} exists already and is not overwritten; move it away first", .0.display())]
     Exists(PathBuf),
-    /// There is none.
+    /// The file does not exist.
     #[error("{} does not exist", .0.display())]
     Missing(PathBuf),
-    /// Others may read it.
+    /// The file is readable by other users.
     #[error("{} is readable by others (mode {mode:o}); run `chmod 600 {}`", path.display(), path.display())]
     Open {
-        /// Which.
+        /// The file.
         path: PathBuf,
         /// Its permission bits.
         mode: u32,
     },
-    /// Not what it should hold.
+    /// The content is malformed.
     #[error("{} does not hold {expected}", path.display())]
     Malformed {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// What it should hold.
+        /// Description of the expected content.
         expected: &'static str,
     },
-    /// The system refused.
+    /// An I/O error.
     #[error("cannot {action} {}: {source}", path.display())]
     Io {
-        /// "read" or "write".
+        /// The failed operation: "read" or "write".
         action: &'static str,
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The OS error.
         source: io::Error,
     },
 }
@@ -47,10 +47,10 @@ fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Privat
     move |source| PrivateFileError::Io { action, path: path.to_owned(), source }
 }
 
-/// Writes a new file; makes its directory if need be. Never overwrites, not even in a race.
+/// Writes a new file, creating its directory if needed. Never overwrites, not even in a race.
 ///
 /// # Errors
-/// [`PrivateFileError`]: it exists, or the system refused.
+/// [`PrivateFileError`]: it exists, or an I/O error occurred.
 pub fn create_private(path: &Path, content: &[u8]) -> Result<(), PrivateFileError> {
     let target = &link_target(path);
     // A link into a missing directory may point to a disk that is not mounted.
@@ -66,10 +66,10 @@ pub fn create_private(path: &Path, content: &[u8]) -> Result<(), PrivateFileErro
     sync_directory(directory_of(path)).map_err(failed("write", path))
 }
 
-/// Writes a file in place of the one that is there; a crash leaves the old one or the new one.
+/// Atomically replaces a file: a crash leaves either the old or the new content.
 ///
 /// # Errors
-/// The system refused.
+/// An I/O error occurred.
 pub fn replace_private(path: &Path, content: &[u8]) -> Result<(), PrivateFileError> {
     let path = &link_target(path);
     let temporary = write_beside(path, content)?;
@@ -77,7 +77,7 @@ pub fn replace_private(path: &Path, content: &[u8]) -> Result<(), PrivateFileErr
     sync_directory(directory_of(path)).map_err(failed("write", path))
 }
 
-/// A durable temporary file in the directory of `path`; temporary files have mode 0600.
+/// Writes and syncs a temporary file with mode 0600 in the directory of `path`.
 fn write_beside(path: &Path, content: &[u8]) -> Result<tempfile::NamedTempFile, PrivateFileError> {
     let directory = directory_of(path);
     std::fs::create_dir_all(directory).map_err(failed("write", directory))?;
@@ -117,10 +117,10 @@ pub fn sync_directory(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
 
-/// Reads a private file, unless others may read it too.
+/// Reads a private file, refusing one that other users can read.
 ///
 /// # Errors
-/// [`PrivateFileError`]: missing, open to others, or the system refused.
+/// [`PrivateFileError`]: it is missing or readable by others, or an I/O error occurred.
 pub fn read_private(path: &Path) -> Result<Zeroizing<Vec<u8>>, PrivateFileError> {
     let mut content = Zeroizing::new(Vec::new());
     open(path)?.read_to_end(&mut content).map_err(failed("read", path))?;

@@ -1,6 +1,8 @@
-//! Requests for a payment, as a URI that fits a link or a QR code: `timecoin:ADDRESS?amount=1.5&reference=order-17&label=Tea%20shop`.
+//! Requests for a payment, as a URI that fits a link or a QR code:
+//! `timecoin:ADDRESS?amount=1.5&reference=order-17&label=Tea%20shop`.
 //!
-//! It follows BIP 321. The reference becomes the memo of the payment, so one address serves all customers.
+//! It follows BIP 321. The reference becomes the memo of the payment, so one address serves all
+//! customers.
 
 use super::{AmountError, format_time, parse_amount};
 use crate::text::clean_text;
@@ -11,9 +13,9 @@ use timecoin_protocol::address::{AddressError, NetworkKind, Owner, address_text,
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::{DUST_UNITS, MEMO_BYTES_MAX};
 
-/// Text before the colon.
+/// The URI scheme.
 const SCHEME: &str = "timecoin";
-/// Characters of a parameter that are written as `%` and two digits: all but letters, digits and those that RFC 3986 never reserves.
+/// Characters to percent-encode: all except the unreserved ones of RFC 3986.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// A request for a payment.
@@ -25,28 +27,28 @@ pub struct PaymentRequest {
     pub network: NetworkKind,
     /// The amount, unless the payer chooses it.
     pub amount: Option<Amount>,
-    /// Memo that the payment has to have; empty if any will do.
+    /// Required memo of the payment; empty to allow any.
     pub reference: String,
-    /// Name of the payee or of the goods, for the payer. It is no part of the payment.
+    /// Name of the payee or of the goods, for the payer. It is not part of the payment.
     pub label: String,
 }
 
-/// The reason why a text is no request for a payment.
+/// An error from parsing a payment request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
-    /// Another scheme, or none.
+    /// The scheme is wrong or missing.
     #[error("a payment request begins with {SCHEME}: and an address, as in {SCHEME}:dtime1…?amount=1.5")]
     Scheme,
-    /// The address.
+    /// Invalid address.
     #[error(transparent)]
     Address(#[from] AddressError),
-    /// The amount.
+    /// Invalid amount.
     #[error(transparent)]
     Amount(#[from] AmountError),
     /// A parameter occurs twice.
     #[error("the payment request has two values for \"{0}\"; ask for another one")]
     Twice(String),
-    /// A parameter that must be understood is not.
+    /// An unknown required parameter.
     #[error("the payment request needs \"{0}\", which this program does not know; pay with a newer one")]
     Unknown(String),
     /// The reference does not fit a memo.
@@ -58,7 +60,7 @@ pub enum RequestError {
         Amount(DUST_UNITS)
     )]
     TooSmall,
-    /// Bytes that are no text.
+    /// A parameter is not valid UTF-8.
     #[error("the payment request is damaged: \"{0}\" is not a text")]
     NotText(String),
 }

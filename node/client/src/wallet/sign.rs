@@ -1,4 +1,4 @@
-//! Signing: the one way from a body to a transaction for everything that the wallet builds, with the limit on its fee.
+//! Signs every transaction that the wallet builds, enforcing the fee limit.
 
 use super::build::BuildError;
 use super::coins::SelectionError;
@@ -26,20 +26,20 @@ pub fn fee_limit(bytes: usize, new_outputs: usize) -> Amount {
 /// The fees that a wallet pays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fees {
-    /// Units for each byte that a transaction pays for (L-5).
+    /// Fee rate, in units per priced byte (L-5).
     pub rate: u64,
-    /// Highest fee of a transaction; nothing with a higher one is signed.
+    /// Maximum fee. Transactions with a higher one are not signed.
     pub max: Amount,
 }
 
 impl Default for Fees {
-    /// The lowest rate that a network ever takes.
+    /// Uses the lowest rate that any network accepts.
     fn default() -> Self {
         Self { rate: FEE_RATE_MIN, max: FEE_MAX }
     }
 }
 
-/// Signs `body`, of which the first output is the payment.
+/// Signs `body`, whose first output is the payment.
 ///
 /// # Errors
 /// The fee is above the limit.

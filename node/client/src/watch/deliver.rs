@@ -1,4 +1,4 @@
-//! Handing payments over: webhooks as standardwebhooks.com describes them, and programs.
+//! Delivers payments to webhooks (following standardwebhooks.com) and to programs.
 
 use super::Declined;
 use crate::Error;
@@ -17,24 +17,24 @@ use tokio::process::Command;
 use ureq::Agent;
 use zeroize::Zeroizing;
 
-/// Longest that a receiver may take to accept a payment.
+/// Time allowed for a receiver to accept a payment.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Least length of the secret that signs webhooks: an empty one would let everybody sign.
+/// Minimum length of the webhook secret. With an empty secret, anyone could sign.
 const SECRET_BYTES_MIN: usize = 24;
 
 /// A receiver of payments.
 pub struct Receiver(Target);
 
 enum Target {
-    /// A URL, with the secret that signs what is sent there.
+    /// A URL, and the secret that signs requests to it.
     Webhook { agent: Agent, url: String, secret: Option<Zeroizing<Vec<u8>>> },
     /// A program with its arguments.
     Program { program: String, arguments: Vec<String> },
 }
 
 impl Receiver {
-    /// Returns the receiver behind a URL.
+    /// Creates a webhook receiver.
     pub fn webhook(url: &str, secret_file: Option<&Path>) -> Result<Self, Error> {
         if !["http://", "https://"].iter().any(|scheme| url.starts_with(scheme)) {
             return Err(Error::input("--webhook takes a URL that begins with https:// or http://"));
@@ -43,19 +43,19 @@ impl Receiver {
             Some(path) => Some(secret(path)?),
             None => None,
         };
-        // The request that follows a redirection may have no body.
+        // Do not follow redirects, which may drop the body.
         let config = Agent::config_builder().max_redirects(0).http_status_as_error(false);
         let agent = config.tls_config(tls_for(url)).timeout_global(Some(PATIENCE)).build().into();
         Ok(Self(Target::Webhook { agent, url: url.to_owned(), secret }))
     }
 
-    /// Returns the receiver that a command line starts.
+    /// Creates a receiver that runs a command.
     pub fn program(command: &[String]) -> Result<Self, Error> {
         let (program, arguments) = command.split_first().ok_or(Error::input("--exec takes a program"))?;
         Ok(Self(Target::Program { program: program.clone(), arguments: arguments.to_vec() }))
     }
 
-    /// Hands one payment over. Returns the reason if it is not accepted.
+    /// Delivers one payment. Returns the reason if the receiver rejects it.
     pub async fn deliver(&self, id: &str, payment: &Value) -> Result<(), Declined> {
         match &self.0 {
             Target::Webhook { agent, url, secret } => {
@@ -101,14 +101,14 @@ async fn run(program: &str, arguments: &[String], payment: &Value) -> Result<(),
     let started = command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::inherit()).kill_on_drop(true).spawn();
     let mut child = started.map_err(|error| Declined::Unavailable(format!("{program} does not start: {error}")))?;
     if let Some(mut input) = child.stdin.take() {
-        // A program that reads nothing may have ended already; its exit code counts.
+        // The program may exit without reading its input. Only its exit code matters.
         let _ = input.write_all(format!("{payment}\n").as_bytes()).await;
     }
     let status = child.wait().await.map_err(|error| Declined::Refused(error.to_string()))?;
     if status.success() { Ok(()) } else { Err(Declined::Refused(format!("{program} ended with {status}"))) }
 }
 
-/// Reads the secret of a webhook: `whsec_` and base64, as services show it.
+/// Reads a webhook secret in the usual format: `whsec_` followed by base64.
 fn secret(path: &Path) -> Result<Zeroizing<Vec<u8>>, Error> {
     let text = read_private_text(path)?;
     let secret = text
@@ -140,7 +140,8 @@ mod tests {
     use tokio::io::AsyncReadExt;
     use tokio::net::TcpListener;
 
-    /// A shop had moved to https: the request that followed had no body, was answered with 200, and the payment was never booked.
+    /// Regression test: after a redirect to https, the request had no body but got a 200, so the
+    /// payment was never booked.
     #[tokio::test]
     async fn a_redirection_accepts_nothing() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -28,7 +28,7 @@ use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// First time to wait after a failure, which doubles with each further one.
+/// Initial retry delay. Doubles with each failure.
 const RETRY_FIRST: Duration = Duration::from_millis(250);
 /// Longest delay before a node or a receiver that was unreachable is tried again.
 const RECONNECT_LONGEST: Duration = Duration::from_secs(5);
@@ -99,7 +99,7 @@ enum Notification {
         is_final: bool,
         height: Option<u64>,
     },
-    /// All below this height has been told.
+    /// All payments below this height have been sent.
     Next { next: u64 },
 }
 
@@ -197,7 +197,7 @@ impl Watcher {
     async fn next_block(&self, trust: &Trust, note: &mut impl FnMut(&str)) -> Result<u64, Error> {
         if network(&self.client).await?.is_behind {
             note("the node is catching up with the network; waiting for it");
-            // The node starts again when it has fetched a snapshot.
+            // The node restarts after fetching a snapshot.
             while !network(&self.client).await.is_ok_and(|network| !network.is_behind) {
                 sleep(RETRY_FIRST).await;
             }

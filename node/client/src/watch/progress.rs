@@ -7,23 +7,25 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use timecoin_protocol::hash::Txid;
 
-/// Blocks without a payment after which the file is written all the same: a node may remove old blocks.
+/// Number of blocks without a payment after which progress is saved anyway, since the node may
+/// prune old blocks.
 const QUIET_BLOCKS: u64 = 100;
 
-/// The place of a receiver of payments in the chain. It is on the disk before the next payment is reported.
+/// A receiver's position in the chain. It is saved before the next payment is reported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
     address: String,
     /// Height of the first block that may have something to report.
     from: u64,
-    /// Payments that were reported and may be told again: those in the block at that height or above, or in none yet.
+    /// Reported payments that the node may send again: those at or above `from`, or not yet in a
+    /// block.
     reported: BTreeMap<Txid, Option<u64>>,
     #[serde(skip)]
     path: PathBuf,
 }
 
 impl Progress {
-    /// Reads the file; none if it does not exist.
+    /// Reads the file; `None` if it does not exist.
     pub fn read(path: &Path, address: &str) -> Result<Option<Self>, Error> {
         let text = match read_private_text(path) {
             Ok(text) => text,
@@ -46,7 +48,7 @@ impl Progress {
         Ok(Some(Self { path: path.to_owned(), ..progress }))
     }
 
-    /// Makes the file.
+    /// Creates the file.
     pub fn create(path: &Path, address: &str, from: u64) -> Result<Self, Error> {
         let progress = Self { address: address.to_owned(), from, reported: BTreeMap::new(), path: path.to_owned() };
         create_private(path, &progress.text())?;
@@ -63,7 +65,7 @@ impl Progress {
         self.reported.contains_key(txid)
     }
 
-    /// Remembers where a payment stands. With `reported`, it was accepted.
+    /// Records a payment's height. `reported` means that the receiver accepted it.
     pub fn advance(&mut self, txid: Txid, height: Option<u64>, reported: bool) -> Result<(), Error> {
         let before = (self.from, self.reported.len());
         if reported || self.is_reported(&txid) {
@@ -76,8 +78,8 @@ impl Progress {
         Ok(())
     }
 
-    /// Returns whether a quiet stretch up to a height is worth recording. That happens at least once
-    /// per epoch, which also keeps the trusted validators current.
+    /// Returns whether a quiet stretch up to a height is worth recording. That happens at least
+    /// once per epoch, which also keeps the trusted validators current.
     pub fn is_due(&self, height: u64, epoch_blocks: u64) -> bool {
         height >= self.from.saturating_add(QUIET_BLOCKS.min(epoch_blocks))
     }
