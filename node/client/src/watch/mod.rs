@@ -107,7 +107,6 @@ enum Notification {
 #[derive(Serialize, Deserialize)]
 struct Refused {
     reason: String,
-    tries: u32,
     payment: Incoming,
 }
 
@@ -116,8 +115,8 @@ struct Delivery<R, N> {
     receive: R,
     note: N,
     directory: PathBuf,
-    /// Files of refused payments, by the time of their next try.
-    due: BTreeSet<(Instant, PathBuf)>,
+    /// Files of refused payments, by the time of their next try, with the tries since the start.
+    due: BTreeSet<(Instant, PathBuf, u32)>,
 }
 
 fn delay(failures: u32, longest: Duration) -> Duration {
@@ -166,7 +165,7 @@ impl Watcher {
         note(&format!("reporting payments to {} from block {} on", self.address, progress.from()));
         let files = files_in(&directory)?.into_iter().filter(|file| file.extension().is_some_and(|end| end == "json"));
         let mut delivery =
-            Delivery { receive, note, due: files.map(|file| (Instant::now(), file)).collect(), directory };
+            Delivery { receive, note, due: files.map(|file| (Instant::now(), file, 0)).collect(), directory };
         loop {
             let (before, started, turn) = (progress.clone(), Instant::now(), self.client.turn());
             match self.follow(&trust, &mut progress, &mut delivery).await {
@@ -289,9 +288,9 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
                     (self.note)(&format!(
                         "{txid} was not accepted: {reason}; next try in {seconds:.1} s, kept in {place}"
                     ));
-                    let refused = Refused { reason, tries: tries.saturating_add(1), payment };
+                    let refused = Refused { reason, payment };
                     replace_private(&file, json!(refused).to_string().as_bytes())?;
-                    self.due.insert((Instant::now() + pause, file));
+                    self.due.insert((Instant::now() + pause, file, tries.saturating_add(1)));
                     return Ok(());
                 }
             }
@@ -301,7 +300,7 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
     /// Retries refused payments while waiting for `event`, which takes precedence.
     async fn retry_until<T>(&mut self, event: impl Future<Output = T>) -> Result<T, Error> {
         let mut event = std::pin::pin!(event);
-        while let Some((due, path)) = self.due.first().cloned() {
+        while let Some((due, path, tries)) = self.due.first().cloned() {
             tokio::select! {
                 biased;
                 value = &mut event => return Ok(value),
@@ -311,7 +310,7 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
             if path.exists() {
                 let refused: Refused = serde_json::from_str(&read_private_text(&path)?)
                     .map_err(|_| PrivateFileError::Malformed { path, expected: "a refused payment" })?;
-                self.deliver(refused.payment, refused.tries).await?;
+                self.deliver(refused.payment, tries).await?;
             }
         }
         Ok(event.await)
