@@ -72,6 +72,7 @@ impl Report {
         checks.extend(view.chain.dir().and_then(free_bytes).map(disk));
         checks.extend(identity(view));
         checks.extend(Facts::of(view).checks());
+        checks.extend(rules(view));
         checks.extend(signing(view));
         Self(checks)
     }
@@ -177,8 +178,15 @@ fn signing(view: &View) -> Option<Check> {
 
 /// Returns warnings about this node's connection to the network. Does not read the database.
 pub fn warnings(view: &View) -> Vec<String> {
-    let checks = Facts::of(view).checks().into_iter().filter(|check| check.outcome != CheckStatus::Passed);
+    let checks =
+        Facts::of(view).checks().into_iter().chain(rules(view)).filter(|check| check.outcome != CheckStatus::Passed);
     checks.map(|check| format!("{}: {}", check.name, check.text)).collect()
+}
+
+/// Warns of a coming change of the rules that this node is not ready for (U-4).
+fn rules(view: &View) -> Option<Check> {
+    let text = crate::upgrade::warning(view.upgrade.load().as_deref()?)?;
+    Some(Check { name: "rules", outcome: CheckStatus::Degraded, text })
 }
 
 impl Facts {

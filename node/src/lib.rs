@@ -11,7 +11,7 @@
 //!
 //! Modules, each depending only on those above it: [`bounds`], [`exit`], [`failure`],
 //! [`disk_space`], [`open_files`], [`http_server`], [`priority`], [`signals`], [`clock`],
-//! [`signing`], [`config`], [`wallet`], [`store`], [`network`], [`view`], [`quorum`],
+//! [`signing`], [`config`], [`wallet`], [`store`], [`network`], [`view`], [`quorum`], `upgrade`,
 //! [`masternodes`], [`sync`], `health`, [`verify`], [`driver`], [`metrics`], [`rpc`], [`web`],
 //! [`node`], [`cli`].
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
@@ -37,6 +37,7 @@ pub mod signals;
 pub mod signing;
 pub mod store;
 pub mod sync;
+mod upgrade;
 pub mod verify;
 pub mod view;
 pub mod web;

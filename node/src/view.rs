@@ -10,6 +10,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use dashmap::DashMap;
 use jsonrpsee::core::JsonRawValue;
 use libp2p::{Multiaddr, PeerId};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -22,7 +23,7 @@ use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::{BlockDelta, ChainState};
 use timecoin_protocol::transaction::Transaction;
-use timecoin_protocol::validator::Height;
+use timecoin_protocol::validator::{Height, Weight};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 /// A node counts as in sync if its last block is at most this many block intervals old.
@@ -213,6 +214,23 @@ impl Fetching {
     }
 }
 
+/// A coming change of the rules (U-4).
+#[derive(Clone, Debug, serde::Serialize)]
+pub(crate) struct Upgrade {
+    /// Number of the rule set.
+    pub(crate) set: u32,
+    /// Whether this node is ready for it.
+    pub(crate) known: bool,
+    /// Date at which this node noticed it, in milliseconds since 1970 UTC.
+    pub(crate) since_ms: u64,
+    /// Earliest date of the change, in milliseconds since 1970 UTC.
+    pub(crate) first_date_ms: u64,
+    /// Connected validators that list the set.
+    pub(crate) ready: BTreeSet<PublicKey>,
+    pub(crate) ready_weight: Weight,
+    pub(crate) total_weight: Weight,
+}
+
 /// The node's state, shared with readers.
 #[derive(Debug)]
 pub struct View {
@@ -236,7 +254,9 @@ pub struct View {
     pub prefers_snapshot: AtomicBool,
     /// The reason why this node holds, if it does (N-24).
     pub(crate) hold: ArcSwapOption<String>,
-    /// Peers that may follow later rules (N-25).
+    /// The coming change of the rules, refreshed each second.
+    pub(crate) upgrade: ArcSwapOption<Upgrade>,
+    /// The rule sets of this node and its peers (U-4).
     pub peer_rules: Arc<PeerRules>,
     /// The pool, by txid.
     pub pool: DashMap<Txid, PoolEntry>,
@@ -302,6 +322,7 @@ impl View {
             fetching: ArcSwapOption::empty(),
             prefers_snapshot: AtomicBool::new(false),
             hold: ArcSwapOption::empty(),
+            upgrade: ArcSwapOption::empty(),
             peer_rules: Arc::default(),
             clock: Clock::start(),
             genesis,

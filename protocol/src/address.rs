@@ -24,7 +24,16 @@ impl From<&PublicKey> for Owner {
 
 /// The kind of network an address belongs to, which determines its prefix.
 #[derive(
-    Clone, Copy, Debug, PartialEq, Eq, crate::codec::Encode, crate::codec::Decode, serde::Serialize, serde::Deserialize,
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    Hash,
+    crate::codec::Encode,
+    crate::codec::Decode,
+    serde::Serialize,
+    serde::Deserialize,
 )]
 #[serde(rename_all = "lowercase")]
 pub enum NetworkKind {

@@ -2,6 +2,8 @@
 //!
 //! The code that enforces a limit describes what happens when it is reached. Ledger limits are
 //! consensus rules (`SPEC.md` L-*). The others only bound what a peer can make a node store.
+//!
+//! The ledger's constants here are those of rule set 1. [`crate::rules`] has the later ones.
 
 /// Largest encoded transaction, in bytes (L-2).
 pub const TRANSACTION_BYTES_MAX: usize = 16 * 1024;

@@ -11,8 +11,8 @@
 //!
 //! Modules, each depending only on those above it: [`bounds`], [`mutation`], [`codec`], [`bitmap`],
 //! [`hash`], [`keys`], [`amount`], [`address`], [`transaction`], [`validator`], [`finality`],
-//! [`block`], [`genesis`], [`ledger`], [`trust`], [`receipt`], [`snapshot`], [`wire`], [`snow`],
-//! [`bft`], [`engine`].
+//! [`block`], [`genesis`], [`rules`], [`ledger`], [`trust`], [`receipt`], [`snapshot`], [`wire`],
+//! [`snow`], [`bft`], [`engine`].
 #![no_std]
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
 
@@ -33,6 +33,7 @@ pub mod keys;
 pub mod ledger;
 pub mod mutation;
 pub mod receipt;
+pub mod rules;
 pub mod snapshot;
 pub mod snow;
 pub mod transaction;

@@ -82,6 +82,12 @@ mutations! {
     PrevoteAgainstCommit,
     /// B-11: blocks may contain uncertified transactions during sealing.
     UncertifiedWhileSealing,
+    /// U-5: a change of the rules is proposed and prevoted without enough ready validators.
+    ChangeWithoutSupport,
+    /// U-3: the old rules stay in force after a change.
+    OldRulesAfterChange,
+    /// N-24: a node that holds goes on signing.
+    SigningOnHold,
 }
 
 #[cfg(all(feature = "mutations", not(debug_assertions)))]

@@ -8,6 +8,7 @@ use crate::genesis::Genesis;
 use crate::hash::{Domain, GenesisHash, Hash, hash_of};
 use crate::keys::{SignatureCheck, Signed};
 use crate::ledger::{CarriedState, ChainState, UtxoSetHash};
+use crate::rules::RuleSet;
 use crate::transaction::{Lock, OutPoint, Utxo};
 use crate::trust::{SignedHeader, TrustError, TrustedSet};
 use crate::validator::ValidatorSet;
@@ -141,8 +142,7 @@ impl Handover {
     /// Returns whether the block was made under later rules, which mark their coinbase memo (N-25).
     #[must_use]
     pub fn has_later_rules(&self) -> bool {
-        let block = &self.block.block;
-        block.coinbase.memo != block.header.height.0.to_le_bytes()
+        RuleSet::after(&self.block.block.coinbase).is_none()
     }
 
     /// Returns headers that lead from the genesis validators to the blocks after this one.
@@ -235,6 +235,7 @@ impl Handover {
             fee_rate: state.fee_rate,
             epoch_bytes: state.epoch_bytes,
             supply: Amount::default(),
+            rules: RuleSet::after(&committed.block.coinbase).ok_or(HandoverError::Header("a known rule set"))?,
         };
         let supply = set.units.saturating_add(u128::from(after.rewards_due().units()));
         // No valid chain overflows (L-3).

@@ -51,6 +51,8 @@ fn nothing_is_violated_under_faults() {
     let faults = [
         Fault::Lost,
         Fault::Twice,
+        Fault::Upgraded,
+        Fault::RulesChanged,
         Fault::Late,
         Fault::Partition,
         Fault::OneWay,

@@ -3,10 +3,13 @@
 
 use crate::bounds::{COMPACT_BLOCKS, COMPACT_BYTES};
 use crate::store::{JournalFile, LedgerStore, StoreError, SyncTimes};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::engine::{Effect, Engine, Input, Record, Time, Turn};
+use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::Unavailable;
+use timecoin_protocol::rules::RuleSet;
 
 /// A fatal consensus error.
 #[derive(Debug, thiserror::Error)]
@@ -60,6 +63,11 @@ impl Consensus {
     /// Storage failed.
     pub fn restore_hold(&mut self, block: Arc<CommittedBlock>) -> Result<(), TurnError> {
         self.engine.restore_hold(block).map_err(|error| reason(&self.engine, error))
+    }
+
+    /// Sets the latest rule set that each validator claims to know (U-4).
+    pub fn set_ready(&mut self, ready: BTreeMap<PublicKey, RuleSet>) {
+        self.engine.set_ready(ready);
     }
 
     /// Corrects the date; see [`Engine::set_date_offset`].

@@ -240,6 +240,9 @@ impl Driver {
             return Err(DriverError::Fork(fork));
         }
         self.handler.readers.refresh(now, &self.consensus, &self.level);
+        if effects.iter().any(|effect| matches!(effect, Effect::Event(Event::Block { .. }))) {
+            self.consensus.set_ready(crate::upgrade::ready(&self.handler.view));
+        }
         self.failed = self.handler.perform(now, effects);
         if let Some(held) = self.consensus.engine().hold().filter(|_| !self.is_holding) {
             self.is_holding = true;

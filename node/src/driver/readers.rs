@@ -36,6 +36,9 @@ impl Readers {
     pub fn refresh(&mut self, now: Time, consensus: &Consensus, level: &Level) {
         let (shown, state) = (self.view.state.load(), consensus.engine().chain_state());
         let moved = shown.hash != state.hash;
+        if shown.rules != state.rules {
+            tracing::info!(rule_set = %state.rules, height = %state.height, "the network changed its rules");
+        }
         if moved {
             self.view.state.store(Arc::new(state.clone()));
             self.view.participation.store(Arc::new(consensus.engine().participation()));

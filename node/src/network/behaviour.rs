@@ -14,7 +14,6 @@ use libp2p::swarm::NetworkBehaviour;
 use libp2p::{Multiaddr, PeerId, identify, kad, ping};
 use libp2p_allow_block_list as block_list;
 use std::time::Duration;
-use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::wire::Topic;
 
 /// Requests and responses of all kinds.
@@ -37,13 +36,12 @@ pub(super) struct Behaviour {
 impl Behaviour {
     /// Sets up the protocols from `config`.
     pub(super) fn new(config: &NetworkConfig) -> Result<Self, NetworkError> {
-        let genesis = &config.genesis_hash;
         Ok(Self {
             gate: Gate::new(*config.active.borrow()),
             blocked: block_list::Behaviour::default(),
             gossip: gossip(config, Channel::Main)?,
             votes: gossip(config, Channel::Votes)?,
-            requests: requests(genesis),
+            requests: requests(config),
             kademlia: kademlia(config),
             identify: identify(config),
             ping: ping::Behaviour::new(
@@ -73,11 +71,15 @@ impl Behaviour {
 
 /// Sets up one protocol for all requests, since libp2p polls every protocol on any activity of a
 /// connection.
-fn requests(genesis: &GenesisHash) -> Requests {
+fn requests(config: &NetworkConfig) -> Requests {
+    let genesis = &config.genesis_hash;
+    // identify lists every inbound protocol, so the names of rule sets are aliases here (U-4).
+    let rules =
+        config.peer_rules.protocols(&network_name(genesis)).into_iter().map(|name| (name, ProtocolSupport::Inbound));
     let config = request_response::Config::default()
         .with_request_timeout(Duration::from_millis(REQUEST_TIMEOUT_MS))
         .with_max_concurrent_streams(REQUEST_STREAMS_MAX);
-    Requests::new([(request_protocol(genesis), ProtocolSupport::Full)], config)
+    Requests::new([(request_protocol(genesis), ProtocolSupport::Full)].into_iter().chain(rules), config)
 }
 
 /// Sets up Kademlia for peer discovery only. It stores no records, and its table holds only
@@ -110,6 +112,7 @@ fn identify(config: &NetworkConfig) -> identify::Behaviour {
 mod tests {
     use super::*;
     use libp2p::identity::Keypair;
+    use timecoin_protocol::hash::GenesisHash;
 
     /// The routing table kept every address that a peer ever claimed, and the node dialled them
     /// all.

@@ -170,9 +170,7 @@ impl Task {
             self.manager.discovery.resolved(&address, peer);
         }
         let now = Instant::now();
-        if !self.manager.peers.contains(&peer) {
-            self.manager.rules.connected(peer);
-        }
+        self.manager.rules.connected(peer);
         self.manager.peers.connected(peer, endpoint, now);
         self.prune(now);
     }

@@ -42,6 +42,7 @@ pub use bundle::Bundle;
 pub use config::{NetworkConfig, NetworkError};
 pub use counters::Counters;
 pub use names::network_name;
+pub(crate) use peer_rules::Listing;
 pub use peer_rules::PeerRules;
 pub(crate) use quota::Bucket;
 pub use relay::RelayNeeds;

@@ -66,6 +66,7 @@ pub(super) async fn start(options: NodeOptions, open_rpc: bool) -> Result<Node, 
         clock.now(),
         calls_sender,
     ));
+    view.peer_rules.set_own(&options.genesis, options.tuning.rules_max);
     view.participation.store(Arc::new(consensus.engine().participation()));
     let mut core = Core {
         directory: Arc::new(Directory::new(Arc::clone(&view))),

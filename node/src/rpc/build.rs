@@ -5,7 +5,7 @@ use super::context::Context;
 use super::error::RpcError;
 use serde_json::{Map, Value};
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::bounds::{INPUTS_MAX, MEMO_BYTES_MAX, OUTPUTS_MAX};
+use timecoin_protocol::bounds::{INPUTS_MAX, OUTPUTS_MAX};
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::transaction::{Input, Lock, OutPoint, Output, TransactionBody};
 
@@ -23,7 +23,8 @@ pub fn body(args: &Args, context: &Context) -> Result<TransactionBody, RpcError>
     if outputs.len() > OUTPUTS_MAX {
         return Err(RpcError::out_of_range("outputs", &format!("up to {OUTPUTS_MAX} outputs")));
     }
-    Ok(TransactionBody { inputs, outputs, memo: memo(args.value("memo"))?, signers: signers(args)? })
+    let memo = memo(args.value("memo"), context.view.state.load().rules.limits().memo_bytes_max)?;
+    Ok(TransactionBody { inputs, outputs, memo, signers: signers(args)? })
 }
 
 /// Returns the signers' keys, sorted (L-6).
@@ -129,7 +130,7 @@ fn long_output(fields: &Map<String, Value>, context: &Context) -> Result<Output,
     Ok(Output { amount, lock })
 }
 
-fn memo(value: Option<&Value>) -> Result<Vec<u8>, RpcError> {
+fn memo(value: Option<&Value>, bytes_max: usize) -> Result<Vec<u8>, RpcError> {
     let memo = match value {
         None => Vec::new(),
         Some(Value::String(text)) => text.clone().into_bytes(),
@@ -138,8 +139,8 @@ fn memo(value: Option<&Value>) -> Result<Vec<u8>, RpcError> {
             bytes.ok_or_else(|| RpcError::bad_parameter("memo", "a text or {\"hex\": bytes}", &describe(other)))?
         }
     };
-    if memo.len() > MEMO_BYTES_MAX {
-        return Err(RpcError::out_of_range("memo", &format!("up to {MEMO_BYTES_MAX} bytes")));
+    if memo.len() > bytes_max {
+        return Err(RpcError::out_of_range("memo", &format!("up to {bytes_max} bytes")));
     }
     Ok(memo)
 }

@@ -24,7 +24,7 @@ pub const METHODS: &[Method] = &[
         about: "The state of the chain: height, tip, epoch, supply, and whether this node is level with the network.",
         params: &[],
         result: "object: chain, name, genesis_hash, blocks, first_block (height of the first block that this node has), bestblockhash, time, \
-                 time_ms, checkpoint (the last block as other nodes take it in `network.checkpoints`), epoch, validators, utxo_set, txouts, supply, initialblockdownload, sync (following, fetching_blocks, fetching_snapshot or holding), \
+                 time_ms, checkpoint (the last block as other nodes take it in `network.checkpoints`), epoch, validators, utxo_set, txouts, supply, initialblockdownload, sync (following, fetching_blocks, fetching_snapshot or holding), rules (set, limits and prices of the next block), upgrade (a coming rule set or null: set, known, since_ms, first_date_ms, ready, ready_weight, total_weight), \
                  snapshot (if one is fetched: its height, parts, how many are fetched, bytes), warnings (list of texts: reasons why this \
                  node may not know the last blocks, as in /readyz; empty if all is well)",
         errors: &[],
@@ -138,6 +138,8 @@ fn chain_info(context: &Context, _: &Args) -> Answer {
         "initialblockdownload": !context.synced(),
         "sync": SyncState::of(view).name(),
         "snapshot": context.view.fetching.load().as_deref(),
+        "rules": state.rules.with(&view.genesis.params),
+        "upgrade": view.upgrade.load().as_deref(),
         "warnings": warnings(view),
     }))
 }

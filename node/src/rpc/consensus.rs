@@ -185,6 +185,9 @@ fn own_status(context: &Context, state: &ChainState, key: Option<PublicKey>) -> 
     if let Some(problem) = clock::problem(ahead_ms, state.time_ms, clock::date().millis()) {
         status.push_str(&format!(" Its clock is {problem}."));
     }
+    if let Some(warning) = context.view.upgrade.load().as_deref().and_then(crate::upgrade::warning) {
+        status.push_str(&format!(" Warning: {warning}."));
+    }
     let (signing, signing_reason) = context.view.signing();
     Ok(json!({
         "validator": key,

@@ -80,7 +80,11 @@ pub const METHODS: &[Method] = &[
                 "array",
                 "public keys in hexadecimal: of each owner of an input once, and of the validator of a bond",
             ),
-            optional("memo", "string|object", "a note of up to 80 bytes: a text, or {\"hex\": bytes}"),
+            optional(
+                "memo",
+                "string|object",
+                "a note of up to 80 bytes (256 from rule set 2 on): a text, or {\"hex\": bytes}",
+            ),
         ],
         result: "text: canonical bytes in hexadecimal; they end with 64 zero bytes in the place of each signature, in ascending order of the \
                  keys",

@@ -70,16 +70,14 @@ impl BlockFile {
     pub fn write<'a>(&self, blocks: impl Iterator<Item = &'a Arc<CommittedBlock>>) -> Result<(), StoreError> {
         StoreFile::Blocks.tried(|| -> Result<(), redb::Error> {
             let transaction = durable_write(&self.database)?;
-            let mut table = transaction.open_table(BLOCKS)?;
             let mut first = true;
             for block in blocks {
                 if std::mem::take(&mut first) {
                     let height = block.block.header.height.0.to_le_bytes();
                     transaction.open_table(META)?.insert(META_BATCH, height.as_slice())?;
                 }
-                table.insert(block.block.header.height.0, encode(&**block).as_slice())?;
+                super::schema::write_block(&transaction, block)?;
             }
-            drop(table);
             transaction.commit()?;
             Ok(())
         })

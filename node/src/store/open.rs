@@ -165,6 +165,11 @@ impl Files {
         let first = StoreFile::Ledger.tried(|| base.first_block())?;
         let blocks = Arc::new(BlockFile::new(self.blocks, first, tip));
         let mut last_commit = commit_of(&blocks, &state)?;
+        if last_commit.is_some()
+            && let Some(block) = blocks.block(state.height)?
+        {
+            state.rules = schema::rules_after(&block)?;
+        }
         let published = Arc::new(Published::new(self.ledger, base));
         let checkpoints = checkpoints(&published)?;
         let mut ledger = LedgerStore::new(Arc::clone(&published), Arc::clone(&blocks), checkpoints, self.lock.clone());

@@ -4,13 +4,18 @@
 //! here. A ledger without a step is rebuilt from the blocks, but that is impossible on nodes that
 //! lack early blocks, so they need a step too.
 
-use super::tables::{BLOCKS, BLOCKS_VERSION, JOURNAL_VERSION, LEDGER_VERSION, META, META_GENESIS, META_SCHEMA};
+use super::tables::{
+    BLOCKS, BLOCKS_VERSION, BLOCKS_VERSION_RULES_1, JOURNAL_VERSION, LEDGER_VERSION, META, META_GENESIS, META_SCHEMA,
+};
 use super::{StoreError, StoreFile, checkpoint, durable_write};
 use redb::{Database, ReadableDatabase, TableError, WriteTransaction};
 use std::cmp::Ordering;
+use timecoin_protocol::block::CommittedBlock;
+use timecoin_protocol::codec::encode;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::ledger::ChainState;
+use timecoin_protocol::rules::RuleSet;
 
 /// Migrates a database from one layout to the next.
 type Step = fn(&WriteTransaction) -> Result<(), redb::Error>;
@@ -42,6 +47,11 @@ impl StoreFile {
         }
     }
 
+    /// Returns the version of a new file.
+    const fn first_version(self) -> u32 {
+        if matches!(self, Self::Blocks) { BLOCKS_VERSION_RULES_1 } else { self.version() }
+    }
+
     /// Returns the error about a file of another version.
     pub(super) const fn other_version(self, found: u32) -> StoreError {
         StoreError::OtherVersion { file: self, found, supported: self.version() }
@@ -71,14 +81,15 @@ fn update_by(steps: &Steps, file: StoreFile, database: &Database, network: Genes
 
 /// Returns whether an earlier version can be migrated to the current one.
 pub fn can_update(file: StoreFile, version: u32) -> bool {
-    (version..file.version()).all(|version| STEPS.iter().any(|(of, from, _)| (*of, *from) == (file, version)))
+    (version..file.first_version()).all(|version| STEPS.iter().any(|(of, from, _)| (*of, *from) == (file, version)))
 }
 
 /// Returns the layout of a database, which must belong to this network and not have a later
 /// version.
 pub fn layout_of(file: StoreFile, database: &Database, network: GenesisHash) -> Result<Layout, StoreError> {
     let Some((version, found)) = network_of(file, database)? else { return Ok(Layout::None) };
-    match version.cmp(&file.version()) {
+    let is_first = version == file.first_version();
+    match if is_first { Ordering::Equal } else { version.cmp(&file.version()) } {
         Ordering::Equal if found == network => Ok(Layout::Current),
         Ordering::Equal => Err(StoreError::OtherGenesis { file, found, expected: network }),
         // The hash of a genesis description can differ between versions as well.
@@ -110,9 +121,23 @@ fn read_network(database: &Database) -> Result<Option<[Vec<u8>; 2]>, redb::Error
 
 /// Writes a database's network and layout version.
 pub fn write_network(transaction: &WriteTransaction, file: StoreFile, network: GenesisHash) -> Result<(), redb::Error> {
-    write_version(transaction, file.version())?;
+    write_version(transaction, file.first_version())?;
     transaction.open_table(META)?.insert(META_GENESIS, network.0.as_slice())?;
     Ok(())
+}
+
+/// Stores a block, and raises the file's version if older programs cannot judge it (U-7).
+pub fn write_block(transaction: &WriteTransaction, block: &CommittedBlock) -> Result<(), redb::Error> {
+    transaction.open_table(BLOCKS)?.insert(block.block.header.height.0, encode(block).as_slice())?;
+    if RuleSet::after(&block.block.coinbase) > Some(RuleSet::FIRST) {
+        write_version(transaction, BLOCKS_VERSION)?;
+    }
+    Ok(())
+}
+
+/// Returns the rules after a stored block.
+pub fn rules_after(block: &CommittedBlock) -> Result<RuleSet, StoreError> {
+    RuleSet::after(&block.block.coinbase).ok_or(StoreFile::Blocks.other_version(BLOCKS_VERSION + 1))
 }
 
 fn write_version(transaction: &WriteTransaction, version: u32) -> Result<(), redb::Error> {
@@ -176,31 +201,31 @@ mod tests {
     #[test]
     fn blocks_of_earlier_versions_go_through_all_steps_in_order() {
         let steps: &Steps = &[
-            (StoreFile::Blocks, BLOCKS_VERSION - 1, |transaction| append(transaction, b'2')),
-            (StoreFile::Ledger, BLOCKS_VERSION - 2, |transaction| append(transaction, b'?')),
-            (StoreFile::Blocks, BLOCKS_VERSION - 2, |transaction| append(transaction, b'1')),
+            (StoreFile::Blocks, BLOCKS_VERSION_RULES_1 - 1, |transaction| append(transaction, b'2')),
+            (StoreFile::Ledger, BLOCKS_VERSION_RULES_1 - 2, |transaction| append(transaction, b'?')),
+            (StoreFile::Blocks, BLOCKS_VERSION_RULES_1 - 2, |transaction| append(transaction, b'1')),
         ];
-        let database = blocks(BLOCKS_VERSION - 2);
+        let database = blocks(BLOCKS_VERSION_RULES_1 - 2);
         for _ in 0..2 {
             assert_eq!(update_by(steps, StoreFile::Blocks, &database, NETWORK).unwrap(), Layout::Current);
             assert_eq!(row(&database), b"old12");
         }
-        let older = blocks(BLOCKS_VERSION - 3);
+        let older = blocks(BLOCKS_VERSION_RULES_1 - 3);
         let found = update_by(steps, StoreFile::Blocks, &older, NETWORK).unwrap();
-        assert_eq!((found, row(&older)), (Layout::Earlier(BLOCKS_VERSION - 3), b"old".to_vec()));
+        assert_eq!((found, row(&older)), (Layout::Earlier(BLOCKS_VERSION_RULES_1 - 3), b"old".to_vec()));
     }
 
     #[test]
     fn a_step_that_fails_leaves_the_earlier_version() {
-        let steps: &Steps = &[(StoreFile::Blocks, BLOCKS_VERSION - 1, |transaction| {
+        let steps: &Steps = &[(StoreFile::Blocks, BLOCKS_VERSION_RULES_1 - 1, |transaction| {
             append(transaction, b'1')?;
             Err(redb::Error::Corrupted("half way".to_owned()))
         })];
-        let database = blocks(BLOCKS_VERSION - 1);
+        let database = blocks(BLOCKS_VERSION_RULES_1 - 1);
         let error = update_by(steps, StoreFile::Blocks, &database, NETWORK).unwrap_err();
         assert!(error.to_string().contains("half way"), "{error}");
         assert_eq!(row(&database), b"old");
-        assert_eq!(network_of(StoreFile::Blocks, &database).unwrap(), Some((BLOCKS_VERSION - 1, NETWORK)));
+        assert_eq!(network_of(StoreFile::Blocks, &database).unwrap(), Some((BLOCKS_VERSION_RULES_1 - 1, NETWORK)));
     }
 
     #[test]
@@ -209,7 +234,7 @@ mod tests {
         let error = refused(BLOCKS_VERSION + 1, NETWORK);
         assert!(matches!(error, StoreError::OtherVersion { found, .. } if found == BLOCKS_VERSION + 1), "{error}");
         let other = GenesisHash([8; 32]);
-        assert!(matches!(refused(BLOCKS_VERSION, other), StoreError::OtherGenesis { found: NETWORK, .. }));
-        assert!(matches!(refused(BLOCKS_VERSION - 1, other), StoreError::OtherVersion { .. }));
+        assert!(matches!(refused(BLOCKS_VERSION_RULES_1, other), StoreError::OtherGenesis { found: NETWORK, .. }));
+        assert!(matches!(refused(BLOCKS_VERSION_RULES_1 - 1, other), StoreError::OtherVersion { .. }));
     }
 }

@@ -14,7 +14,10 @@ use timecoin_protocol::transaction::{OutPoint, Utxo};
 use timecoin_protocol::validator::Height;
 
 /// Layout version of `blocks.redb`. Raising it requires a migration step in `schema.rs`.
-pub const BLOCKS_VERSION: u32 = 9;
+pub const BLOCKS_VERSION: u32 = 10;
+/// Version of `blocks.redb` until its first block under rule set 2. The layout is the same; the
+/// number lets older programs open the file for as long as they can judge it (U-7).
+pub const BLOCKS_VERSION_RULES_1: u32 = 9;
 /// Layout version of `ledger.redb`. An older ledger is rebuilt from the blocks; nodes that lack
 /// early blocks need a migration step in `schema.rs`.
 pub const LEDGER_VERSION: u32 = 10;

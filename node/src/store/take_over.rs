@@ -203,7 +203,7 @@ fn make(
 fn write_block(database: &Database, genesis: &Genesis, block: &CommittedBlock) -> Result<(), redb::Error> {
     let transaction = durable_write(database)?;
     write_network(&transaction, StoreFile::Blocks, genesis.hash())?;
-    transaction.open_table(BLOCKS)?.insert(block.block.header.height.0, encode(block).as_slice())?;
+    super::schema::write_block(&transaction, block)?;
     transaction.commit()?;
     Ok(())
 }

@@ -13,6 +13,7 @@ use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::bounds::RESPONSE_BYTES_MAX;
 use timecoin_protocol::codec::{decode, encode};
 use timecoin_protocol::engine::Hold;
+use timecoin_protocol::rules::RuleSet;
 
 fn file(view: &View) -> Option<PathBuf> {
     Some(view.chain.dir()?.join("held.block"))
@@ -38,7 +39,11 @@ pub(crate) fn begin(view: &View, hold: &Hold) -> Result<(), StoreError> {
         tracing::warn!(%error, "cannot save the held block; the next start fetches it again");
     }
     let height = hold.block.block.header.height;
-    report(view, format!("the network decided block {height} under rules that this program does not know"));
+    let rules = match RuleSet::after(&hold.block.block.coinbase).filter(|rules| *rules > view.state.load().rules) {
+        Some(rules) => format!("rule set {rules}, which consensus.rules_max or this program does not accept"),
+        None => "rules that this program does not know".to_owned(),
+    };
+    report(view, format!("the network decided block {height} under {rules}"));
     tracing::info!(%height, reason = hold.reason, "the held block breaks a known rule");
     Ok(())
 }

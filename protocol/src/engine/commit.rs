@@ -10,7 +10,7 @@ impl<L: Ledger> Engine<L> {
     /// Runs queued block tasks, applying each decided block and continuing with the next height.
     pub(super) fn run(&mut self, now: Time, turn: &mut Turn) {
         self.tell_news(now);
-        while self.chain.hold.is_none() {
+        while !self.chain.is_holding() {
             let (payments, blocks, mut cx) = self.parts(now, turn);
             let Some(decided) = blocks.run(payments, &mut cx) else { return };
             self.commit(decided, now, turn);

@@ -3,6 +3,7 @@
 use crate::genesis::Genesis;
 use crate::hash::BlockHash;
 use crate::keys::SecretKey;
+use crate::rules::RuleSet;
 use crate::snow::Sampling;
 use alloc::sync::Arc;
 
@@ -21,6 +22,8 @@ pub struct Tuning {
     pub propose_timeout_ms: u64,
     /// First timeout of the prevote and precommit steps, in milliseconds.
     pub vote_timeout_ms: u64,
+    /// Latest rule set that this node changes to. It holds at a change to a later one (U-5).
+    pub rules_max: RuleSet,
 }
 
 impl Default for Tuning {
@@ -32,6 +35,7 @@ impl Default for Tuning {
             sampling: Sampling::default(),
             propose_timeout_ms: 1_000,
             vote_timeout_ms: 500,
+            rules_max: RuleSet::NEWEST,
         }
     }
 }

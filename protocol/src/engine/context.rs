@@ -7,12 +7,17 @@ use super::peers::Peers;
 use super::recent::Recent;
 use super::signer::Signer;
 use super::{Hold, Kept, Ledger, Record, Tuning, Turn};
+use crate::address::NetworkKind;
 use crate::bounds::{RECENT_SPENDS_MAX, RECENT_TRANSACTIONS_MAX};
 use crate::genesis::{Genesis, Params};
 use crate::hash::{GenesisHash, Txid};
+use crate::keys::PublicKey;
 use crate::ledger::{BlockDelta, ChainState, Unavailable};
-use crate::transaction::{OutPoint, Transaction, Utxo};
+use crate::mutation::{Mutation, is_broken};
+use crate::rules::RuleSet;
+use crate::transaction::{OutPoint, Transaction, TransactionBody, Utxo};
 use crate::validator::{Epoch, Height, ValidatorSet};
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 
 /// The network and the tip of its chain. Only the engine itself changes it, when a block is
@@ -20,7 +25,10 @@ use alloc::sync::Arc;
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Chain {
     pub genesis: GenesisHash,
+    pub network: NetworkKind,
     pub params: Params,
+    /// The latest rule set that each validator claims to know (U-4).
+    pub ready: BTreeMap<PublicKey, RuleSet>,
     pub state: ChainState,
     pub known_blocks: KnownBlocks,
     /// The decided block after the tip, if it breaks the known rules (N-24).
@@ -37,7 +45,9 @@ impl Chain {
     pub fn new(genesis: &Genesis, state: ChainState) -> Self {
         Self {
             genesis: genesis.hash(),
+            network: genesis.network,
             params: genesis.params.clone(),
+            ready: BTreeMap::new(),
             known_blocks: KnownBlocks::new(&state),
             state,
             hold: None,
@@ -82,6 +92,16 @@ impl Chain {
     /// Returns the transaction that spent an output in a recent block.
     pub fn recent_spender(&self, outpoint: &OutPoint) -> Option<Txid> {
         self.recent_spends.get(outpoint).copied()
+    }
+
+    /// Returns whether the engine has stopped at a block with unknown rules (N-24).
+    pub fn is_holding(&self) -> bool {
+        self.hold.is_some() && !is_broken(Mutation::SigningOnHold)
+    }
+
+    /// Returns whether the block with this coinbase changes to known rules after `rules_max`.
+    pub fn exceeds(&self, rules_max: RuleSet, coinbase: &TransactionBody) -> bool {
+        RuleSet::after(coinbase) > Some(rules_max.max(self.state.rules))
     }
 
     pub fn kept(&self) -> [Kept; 3] {

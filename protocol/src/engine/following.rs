@@ -77,6 +77,10 @@ impl<L: Ledger> Engine<L> {
     /// Returns the effect of the next block, whose commit is valid, or `None` if it breaks a rule.
     fn judge_decided(&mut self, block: &Arc<CommittedBlock>) -> Result<Option<BlockDelta>, Unavailable> {
         match apply_block(&self.chain.state, &self.chain.params, &self.ledger, &block.block)? {
+            Ok(delta) if self.chain.exceeds(self.tuning.rules_max, &block.block.coinbase) => {
+                let reason = alloc::format!("rule set {} is above the configured `rules_max`", delta.state.rules);
+                self.chain.hold = Some(Hold { block: Arc::clone(block), reason });
+            }
             Ok(delta) => return Ok(Some(delta)),
             // The quorum did not sign this content, so the peer is at fault.
             Err(error) if error.blames_lists() || !block.block.matches_header() => {}

@@ -44,8 +44,11 @@ use crate::block::Commit;
 use crate::codec::{Encode, encoded_len};
 use crate::finality::Certificate;
 use crate::hash::Txid;
+use crate::keys::PublicKey;
 use crate::ledger::{ChainState, Unavailable};
+use crate::rules::RuleSet;
 use crate::validator::ValidatorSet;
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use blocks::Blocks;
@@ -105,10 +108,10 @@ impl<L: Ledger> Engine<L> {
         match input {
             // A node that holds only answers requests (N-24).
             Input::Asked(peer, tag, ask) => self.on_asked(peer, tag, ask, now, turn),
-            Input::Transactions(Source::Gossip(_, tag), _) if cx.chain.hold.is_some() => {
+            Input::Transactions(Source::Gossip(_, tag), _) if cx.chain.is_holding() => {
                 cx.effect(Effect::Verdict(tag, Verdict::Ignore));
             }
-            _ if cx.chain.hold.is_some() => {}
+            _ if cx.chain.is_holding() => {}
             Input::Transactions(source, transactions) => {
                 transactions.iter().for_each(|transaction| blocks.on_body(transaction, now));
                 payments.on_transactions(source, transactions, &mut cx);
@@ -131,7 +134,7 @@ impl<L: Ledger> Engine<L> {
     /// Storage failed; the node must stop without committing the turn.
     pub fn finish(&mut self, now: Time, turn: &mut Turn) -> Result<(), Unavailable> {
         self.take_given_blocks(now, turn);
-        if self.chain.hold.is_none() {
+        if !self.chain.is_holding() {
             self.run_timers(now, turn);
         }
         let (payments, _, mut cx) = self.parts(now, turn);
@@ -172,6 +175,11 @@ impl<L: Ledger> Engine<L> {
         self.request_status(now, turn);
     }
 
+    /// Sets the latest rule set that each validator claims to know (U-4).
+    pub fn set_ready(&mut self, ready: BTreeMap<PublicKey, RuleSet>) {
+        self.chain.ready = ready;
+    }
+
     /// Sets the date to `offset_ms` after the time of the steps, because the system's date was set
     /// or the machine slept. Block times follow the date (B-12); timeouts do not.
     pub fn set_date_offset(&mut self, now: Time, offset_ms: i64) {
@@ -193,7 +201,7 @@ impl<L: Ledger> Engine<L> {
             self.signer.deadline(),
             Some(self.next_status),
         ];
-        deadlines.into_iter().flatten().min().filter(|_| self.chain.hold.is_none())
+        deadlines.into_iter().flatten().min().filter(|_| !self.chain.is_holding())
     }
 
     /// Returns numbers for gauges and status lines.

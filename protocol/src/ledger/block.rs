@@ -4,11 +4,12 @@ use super::closing::{check_closing, choose_evidence, close};
 use super::execution::{Effect, Execution, Stop};
 use super::{BlockDelta, BlockError, ChainState, Unavailable, UtxoSet, coinbase};
 use crate::block::{Block, Closing, Commit, Evidence, Header};
-use crate::bounds::BLOCK_TRANSACTIONS_MAX;
 use crate::finality::Seal;
 use crate::genesis::Params;
 use crate::hash::{Hash, MerkleRoot};
 use crate::keys::PublicKey;
+use crate::mutation::{Mutation, is_broken};
+use crate::rules::RuleSet;
 use crate::transaction::{Transaction, TransactionBody};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -53,6 +54,23 @@ pub fn build_block(
     proposer: PublicKey,
     parts: BlockParts<'_>,
 ) -> Result<(Block, BlockDelta), Unavailable> {
+    build_block_with_rules(state, params, utxos, time_ms, proposer, parts, state.rules)
+}
+
+/// Builds a block like [`build_block`]. If it closes the epoch and `wanted` is the next rule set,
+/// it changes the rules (U-3).
+///
+/// # Errors
+/// Storage failed.
+pub fn build_block_with_rules(
+    state: &ChainState,
+    params: &Params,
+    utxos: &impl UtxoSet,
+    time_ms: u64,
+    proposer: PublicKey,
+    parts: BlockParts<'_>,
+    wanted: RuleSet,
+) -> Result<(Block, BlockDelta), Unavailable> {
     let BlockParts { parent_commit, transactions, seals, evidence } = parts;
     let mut execution = Execution::new(utxos, state, params, transactions.len());
     let mut included = Vec::new();
@@ -68,7 +86,7 @@ pub fn build_block(
     if closing.closes() {
         closing.evidence = choose_evidence(state, evidence.iter().map(Arc::as_ref));
     }
-    let settled = settle(execution, state, params, parent_commit.as_ref(), &closing);
+    let settled = settle(execution, state, params, parent_commit.as_ref(), &closing, Some(wanted));
     let header = Header {
         parent: state.hash,
         height: state.height.next(),
@@ -112,7 +130,7 @@ fn apply(
 ) -> Result<BlockDelta, Stop<BlockError>> {
     check_header(state, params, block)?;
     check_parent_commit(state, block)?;
-    if block.transactions.len() > BLOCK_TRANSACTIONS_MAX {
+    if block.transactions.len() > state.rules.limits().block_transactions_max {
         // Block size limit (B-4).
         return Err(BlockError::TooManyTransactions(block.transactions.len()).into());
     }
@@ -122,7 +140,8 @@ fn apply(
     }
     check_closing(state, params, &execution.effect.txids, (&block.closing, &block.listed))
         .map_err(BlockError::Closing)?;
-    let settled = settle(execution, state, params, block.parent_commit.as_ref(), &block.closing);
+    let settled =
+        settle(execution, state, params, block.parent_commit.as_ref(), &block.closing, RuleSet::after(&block.coinbase));
     check_settled(block, &settled)?;
     Ok(delta(&block.header, settled))
 }
@@ -183,11 +202,16 @@ fn settle<U: UtxoSet>(
     params: &Params,
     parent_commit: Option<&Commit>,
     closing: &Closing,
+    wanted: Option<RuleSet>,
 ) -> Settled {
-    let reward = coinbase(state, params, parent_commit, execution.effect.fees, closing.closes());
+    // Only a closing block changes the rules, and by one step (U-3).
+    let rules = wanted.filter(|_| closing.closes() && wanted == state.rules.next()).unwrap_or(state.rules);
+    let mut reward = coinbase(state, params, parent_commit, execution.effect.fees, closing.closes());
+    reward.coinbase.memo = rules.coinbase_memo(state.height.next());
     let effect = execution.finish(reward.coinbase.txid(), &reward.coinbase.outputs);
     let transactions_root = Block::transactions_root(&reward.coinbase, &effect.txids);
-    let next = state.advance(params, &effect, closing, &reward);
+    let rules = if is_broken(Mutation::OldRulesAfterChange) { state.rules } else { rules };
+    let next = ChainState { rules, ..state.advance(params, &effect, closing, &reward) };
     Settled { coinbase: reward.coinbase, effect, transactions_root, next }
 }
 

@@ -4,7 +4,6 @@ use super::ChainState;
 use crate::address::Owner;
 use crate::amount::Amount;
 use crate::block::Commit;
-use crate::bounds::DUST_UNITS;
 use crate::genesis::Params;
 use crate::hash::Txid;
 use crate::transaction::{Input, Lock, OutPoint, Output, TransactionBody};
@@ -45,7 +44,8 @@ pub fn coinbase(
     fees: Amount,
     closes: bool,
 ) -> BlockReward {
-    let minted_max = params.block_reward_units.min(u64::MAX - state.supply.units());
+    let rules = state.rules.with(params);
+    let minted_max = rules.params.block_reward_units.min(u64::MAX - state.supply.units());
     // `fees` are part of the supply, so these sums cannot overflow.
     let pot = minted_max.saturating_add(fees.units());
     let mut supply = state.supply.units().saturating_sub(fees.units());
@@ -56,18 +56,18 @@ pub fn coinbase(
         // Rewards that are due are part of the supply, too.
         *reward = Amount(reward.units().saturating_add(part));
     }
-    let outputs = if closes { pay(Arc::make_mut(&mut due)) } else { Vec::new() };
-    let memo = state.height.next().0.to_le_bytes().to_vec();
+    let outputs = if closes { pay(Arc::make_mut(&mut due), rules.limits.dust_units) } else { Vec::new() };
+    let memo = state.rules.coinbase_memo(state.height.next());
     let coinbase = TransactionBody { inputs: vec![COINBASE_INPUT], outputs, memo, signers: Vec::new() };
     BlockReward { coinbase, due, supply: Amount(supply) }
 }
 
 /// Removes the rewards that reach the dust limit (L-4) from `due`, and returns the outputs that pay
 /// them.
-fn pay(due: &mut Rewards) -> Vec<Output> {
+fn pay(due: &mut Rewards, dust_units: u64) -> Vec<Output> {
     let mut outputs = Vec::with_capacity(due.len());
     due.retain(|owner, amount| {
-        let is_dust = amount.units() < DUST_UNITS;
+        let is_dust = amount.units() < dust_units;
         if !is_dust {
             outputs.push(Output { amount: *amount, lock: Lock::Address(*owner) });
         }

@@ -7,6 +7,7 @@ use crate::bounds::{
 };
 use crate::hash::{BlockHash, Hash, MerkleRoot, Txid};
 use crate::keys::PublicKey;
+use crate::rules::RuleSet;
 use crate::transaction::OutPoint;
 use crate::validator::{Epoch, Height};
 
@@ -20,7 +21,7 @@ pub enum TransactionError {
     #[error("{0} outputs; there must be 1 to {OUTPUTS_MAX}")]
     OutputCount(usize),
     /// L-2: the memo is too long.
-    #[error("the memo has {0} bytes, at most {MEMO_BYTES_MAX} are allowed")]
+    #[error("the memo has {0} bytes, at most {MEMO_BYTES_MAX} are allowed, or {max} under the newest rules", max = RuleSet::NEWEST.limits().memo_bytes_max)]
     MemoTooLong(usize),
     /// L-2: the encoded transaction is too long.
     #[error("the transaction has {0} bytes, at most {TRANSACTION_BYTES_MAX} are allowed; spend fewer outputs at once")]
@@ -183,6 +184,12 @@ impl BlockError {
 }
 
 impl TransactionError {
+    /// Returns whether later rules allow this, so that the sender may only be ahead (U-6).
+    #[must_use]
+    pub const fn may_be_valid_later(&self) -> bool {
+        matches!(self, Self::MemoTooLong(bytes) if *bytes <= RuleSet::NEWEST.limits().memo_bytes_max)
+    }
+
     /// Returns a stable, machine-readable name for the error.
     #[must_use]
     pub const fn code(&self) -> &'static str {

@@ -3,7 +3,7 @@
 use super::transfer::{form, spend};
 use super::{BlockError, ChainState, TransactionError, Transfer, Unavailable, UtxoSet};
 use crate::amount::Amount;
-use crate::bounds::{BLOCK_BYTES_MAX, BLOCK_TRANSACTIONS_MAX};
+use crate::bounds::BLOCK_TRANSACTIONS_MAX;
 use crate::genesis::Params;
 use crate::hash::Txid;
 use crate::transaction::{OutPoint, Output, Transaction, Utxo};
@@ -89,7 +89,7 @@ impl<'a, U: UtxoSet> Execution<'a, U> {
             utxos,
             state,
             height: state.height.next(),
-            unbonding_blocks: params.unbonding_blocks,
+            unbonding_blocks: state.rules.with(params).params.unbonding_blocks,
             touched: HashMap::with_capacity(expected.min(BLOCK_TRANSACTIONS_MAX).saturating_mul(3)),
             effect: Effect::default(),
         }
@@ -97,14 +97,14 @@ impl<'a, U: UtxoSet> Execution<'a, U> {
 
     /// Returns whether no further transfer is allowed (B-4).
     pub(super) const fn is_full(&self) -> bool {
-        self.effect.txids.len() >= BLOCK_TRANSACTIONS_MAX
+        self.effect.txids.len() >= self.state.rules.limits().block_transactions_max
     }
 
     /// Appends a transfer, or changes nothing if it breaks a rule or does not fit.
     pub(super) fn append(&mut self, transaction: &Transaction) -> Result<(), Stop<BlockError>> {
         let form = form(transaction, self.state).map_err(|error| self.blame(transaction, error))?;
         let total = self.effect.bytes.saturating_add(form.bytes);
-        if total > BLOCK_BYTES_MAX {
+        if total > self.state.rules.limits().block_bytes_max {
             return Err(BlockError::TooManyBytes(total).into()); // block size limit (B-4)
         }
         let checked = spend(transaction, form, self.height, self.unbonding_blocks, |outpoint| self.find(outpoint));

@@ -2,17 +2,14 @@
 
 use super::{ChainState, TransactionError};
 use crate::amount::{Amount, UNITS_PER_TIME};
-use crate::bounds::{
-    BURN_DIVISOR, BUSY_BLOCK_BYTES, CALM_BLOCK_BYTES, FEE_RATE_MIN, PRICED_BYTES_MIN, PRICED_BYTES_PER_NEW_OUTPUT,
-};
+use crate::rules::{Limits, RuleSet};
 use crate::transaction::{Lock, OutPoint, TransactionBody};
 
 /// Returns a transaction's priced size in bytes: its encoded size, plus a surcharge for each output
 /// in excess of the inputs (L-5).
 #[must_use]
 pub const fn priced_bytes(bytes: usize, new_outputs: usize) -> u64 {
-    let own = if bytes as u64 > PRICED_BYTES_MIN { bytes as u64 } else { PRICED_BYTES_MIN };
-    own.saturating_add((new_outputs as u64).saturating_mul(PRICED_BYTES_PER_NEW_OUTPUT))
+    RuleSet::FIRST.limits().priced_bytes(bytes, new_outputs)
 }
 
 /// Returns the fee of a transaction of `bytes` bytes that has `new_outputs` more outputs than
@@ -55,7 +52,7 @@ pub(crate) fn check_fee(body: &TransactionBody, bytes: usize, state: &ChainState
     let left = inputs.checked_sub(outputs).ok_or(TransactionError::OutputsAboveInputs { inputs, outputs })?;
     let burned = burned_by(body, state);
     let (rate, new_outputs) = (state.fee_rate, body.new_outputs());
-    let needed = fee_at(rate, bytes, new_outputs);
+    let needed = Amount(state.rules.limits().priced_bytes(bytes, new_outputs).saturating_mul(rate));
     match left.checked_sub(burned) {
         Some(fee) if fee >= needed => Ok(Surplus { fee, burned }),
         _ if burned > Amount(0) => Err(TransactionError::Unburned { left, burned, fee: needed }),
@@ -80,21 +77,30 @@ impl ChainState {
         let Some(output) = self.bonds.get(outpoint).map(|utxo| utxo.output) else { return Amount(0) };
         match output.lock {
             Lock::Unbonding { validator, .. } if self.offenders.contains_key(&validator) => {
-                Amount(output.amount.units().div_ceil(BURN_DIVISOR))
+                Amount(output.amount.units().div_ceil(self.rules.limits().burn_divisor))
             }
             Lock::Address(_) | Lock::Bond { .. } | Lock::Unbonding { .. } => Amount(0),
         }
     }
 }
 
-/// Returns the minimum fee rate after an epoch with `bytes` bytes of transfers in `blocks`
-/// blocks (L-11).
-pub(super) fn next_fee_rate(rate: u64, bytes: u64, blocks: u64) -> u64 {
-    if bytes > blocks.saturating_mul(BUSY_BLOCK_BYTES) {
-        rate.saturating_mul(2)
-    } else if bytes < blocks.saturating_mul(CALM_BLOCK_BYTES) {
-        (rate / 2).max(FEE_RATE_MIN)
-    } else {
-        rate
+impl Limits {
+    /// Returns the size that a transaction pays for under these rules, in bytes (L-5).
+    #[must_use]
+    pub const fn priced_bytes(&self, bytes: usize, new_outputs: usize) -> u64 {
+        let own = if bytes as u64 > self.priced_bytes_min { bytes as u64 } else { self.priced_bytes_min };
+        own.saturating_add((new_outputs as u64).saturating_mul(self.priced_bytes_per_new_output))
+    }
+
+    /// Returns the minimum fee rate after an epoch with `bytes` bytes of transfers in `blocks`
+    /// blocks (L-11).
+    pub(super) fn next_fee_rate(&self, rate: u64, bytes: u64, blocks: u64) -> u64 {
+        if bytes > blocks.saturating_mul(self.busy_block_bytes) {
+            rate.saturating_mul(2)
+        } else if bytes < blocks.saturating_mul(self.calm_block_bytes) {
+            (rate / 2).max(self.fee_rate_min)
+        } else {
+            rate
+        }
     }
 }

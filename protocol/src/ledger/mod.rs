@@ -16,7 +16,7 @@ mod state;
 mod transfer;
 
 pub use crate::genesis::GenesisError;
-pub use block::{BlockParts, apply_block, build_block};
+pub use block::{BlockParts, apply_block, build_block, build_block_with_rules};
 pub use bonds::validators_from_bonds;
 pub use closing::{ClosingError, lists_of};
 pub use coinbase::{BlockReward, COINBASE_INPUT, Rewards, coinbase};

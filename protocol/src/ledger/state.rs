@@ -2,7 +2,6 @@
 
 use super::coinbase::{BlockReward, Rewards};
 use super::execution::Effect;
-use super::fee::next_fee_rate;
 use super::{UtxoSetHash, closing, validators_from_bonds};
 use crate::amount::Amount;
 use crate::block::{Closing, EvidenceKind};
@@ -11,6 +10,7 @@ use crate::codec::{Decode, Encode};
 use crate::genesis::{Genesis, GenesisError, Params};
 use crate::hash::{BlockHash, Domain, Hash, Txid, hash_of};
 use crate::keys::PublicKey;
+use crate::rules::RuleSet;
 use crate::transaction::{Lock, OutPoint, Utxo};
 use crate::validator::{Epoch, Height, Round, Turns, Validator, ValidatorSet};
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -62,7 +62,25 @@ pub struct ChainState {
     pub epoch_bytes: u64,
     /// Total supply: unspent outputs plus unpaid rewards.
     pub supply: Amount,
+    /// Rule set of the next height. It is not encoded, since the last block names it (U-3): after
+    /// decoding, set it with [`RuleSet::after`].
+    pub rules: RuleSet,
 }
+
+/// Keeps [`ChainState::rules`] out of the stored state, whose bytes are the same under all rules.
+impl Encode for RuleSet {
+    fn encode<E: bincode::enc::Encoder>(&self, _: &mut E) -> Result<(), bincode::error::EncodeError> {
+        Ok(())
+    }
+}
+
+impl<C> Decode<C> for RuleSet {
+    fn decode<D: bincode::de::Decoder<Context = C>>(_: &mut D) -> Result<Self, bincode::error::DecodeError> {
+        Ok(Self::FIRST)
+    }
+}
+
+bincode::impl_borrow_decode!(RuleSet);
 
 /// The part of [`ChainState`] that cannot be derived from the UTXO set or the header (B-8).
 /// Together, the three let a node continue from a block.
@@ -138,7 +156,7 @@ impl ChainState {
     /// block may come early, and the block after it then waits correspondingly longer.
     #[must_use]
     pub fn next_due_ms(&self, params: &Params) -> u64 {
-        self.time_ms.max(self.due_ms).saturating_add(params.block_interval_ms)
+        self.time_ms.max(self.due_ms).saturating_add(self.rules.with(params).params.block_interval_ms)
     }
 
     /// Returns the earliest time that the next block may have (B-5).
@@ -162,7 +180,11 @@ impl ChainState {
 
     /// Returns the next epoch's minimum fee rate if this epoch ends with the block at `last`.
     fn fee_rate_after(&self, last: Height) -> u64 {
-        next_fee_rate(self.fee_rate, self.epoch_bytes, last.next().0.saturating_sub(self.epoch_start.0))
+        self.rules.limits().next_fee_rate(
+            self.fee_rate,
+            self.epoch_bytes,
+            last.next().0.saturating_sub(self.epoch_start.0),
+        )
     }
 
     /// Returns the sum of the unpaid rewards.
@@ -175,7 +197,7 @@ impl ChainState {
     /// Returns the height of the block after which validators seal this epoch (E-3).
     #[must_use]
     pub const fn sealed_from(&self, params: &Params) -> Height {
-        Height(self.epoch_start.0.saturating_add(params.epoch_blocks).saturating_sub(2))
+        Height(self.epoch_start.0.saturating_add(self.rules.with(params).params.epoch_blocks).saturating_sub(2))
     }
 
     /// Returns whether the next block may close the epoch: Prepare and Commit votes in it have
@@ -329,5 +351,6 @@ pub fn genesis_state(genesis: &Genesis) -> Result<ChainState, GenesisError> {
         fee_rate: FEE_RATE_MIN,
         epoch_bytes: 0,
         supply,
+        rules: RuleSet::FIRST,
     })
 }

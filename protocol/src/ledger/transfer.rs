@@ -11,12 +11,10 @@ use super::fee::{Surplus, check_fee};
 use super::{ChainState, TransactionError, Unavailable};
 use crate::address::Owner;
 use crate::amount::Amount;
-use crate::bounds::{
-    BOND_UNITS_MIN, DUST_UNITS, INPUTS_MAX, MEMO_BYTES_MAX, OUTPUTS_MAX, TRANSACTION_BYTES_MAX, UNBONDING_UNITS_MIN,
-};
 use crate::genesis::Params;
 use crate::hash::Txid;
 use crate::keys::PublicKey;
+use crate::rules::Limits;
 use crate::transaction::{Input, Lock, OutPoint, Output, Transaction, TransactionBody, Utxo};
 use crate::validator::Height;
 use alloc::vec::Vec;
@@ -59,6 +57,7 @@ pub fn check_transfer(
     params: &Params,
     utxo: impl FnMut(&OutPoint) -> Result<Option<Utxo>, Unavailable>,
 ) -> Result<Result<Transfer, TransactionError>, Unavailable> {
+    let params = state.rules.with(params).params;
     let checked = form(transaction, state)
         .map_err(Stop::Rule)
         .and_then(|form| spend(transaction, form, state.height.next(), params.unbonding_blocks, utxo));
@@ -69,10 +68,11 @@ pub fn check_transfer(
 /// order (L-6), bonds (L-7, L-8) and burning (L-12).
 pub(super) fn form(transaction: &Transaction, state: &ChainState) -> Result<Form, TransactionError> {
     let body = &transaction.body;
-    let bytes = check_size(transaction)?;
+    let limits = state.rules.limits();
+    let bytes = check_size(transaction, limits)?;
     check_inputs(body)?;
     check_order(&body.signers)?;
-    body.outputs.iter().enumerate().try_for_each(|(at, output)| check_output(at, output, &body.signers))?;
+    body.outputs.iter().enumerate().try_for_each(|(at, output)| check_output(at, output, &body.signers, limits))?;
     Ok(Form { bytes, surplus: check_fee(body, bytes, state)? })
 }
 
@@ -100,19 +100,19 @@ pub(super) fn spend(
 }
 
 /// Checks the size limits (L-2) and returns the encoded size.
-fn check_size(transaction: &Transaction) -> Result<usize, TransactionError> {
+fn check_size(transaction: &Transaction, limits: &Limits) -> Result<usize, TransactionError> {
     let TransactionBody { inputs, outputs, memo, .. } = &transaction.body;
-    if inputs.is_empty() || inputs.len() > INPUTS_MAX {
+    if inputs.is_empty() || inputs.len() > limits.inputs_max {
         return Err(TransactionError::InputCount(inputs.len()));
     }
-    if outputs.is_empty() || outputs.len() > OUTPUTS_MAX {
+    if outputs.is_empty() || outputs.len() > limits.outputs_max {
         return Err(TransactionError::OutputCount(outputs.len()));
     }
-    if memo.len() > MEMO_BYTES_MAX {
+    if memo.len() > limits.memo_bytes_max {
         return Err(TransactionError::MemoTooLong(memo.len()));
     }
     let bytes = transaction.encoded_len();
-    if bytes > TRANSACTION_BYTES_MAX { Err(TransactionError::TooLong(bytes)) } else { Ok(bytes) }
+    if bytes > limits.transaction_bytes_max { Err(TransactionError::TooLong(bytes)) } else { Ok(bytes) }
 }
 
 /// Rejects duplicate inputs and the coinbase input (L-2).
@@ -138,15 +138,15 @@ fn check_order(signers: &[PublicKey]) -> Result<(), TransactionError> {
     misplaced.map_or(Ok(()), |key| Err(TransactionError::SignerOrder(key)))
 }
 
-fn check_output(at: usize, output: &Output, signers: &[PublicKey]) -> Result<(), TransactionError> {
+fn check_output(at: usize, output: &Output, signers: &[PublicKey], limits: &Limits) -> Result<(), TransactionError> {
     let units = output.amount.units();
-    if units < DUST_UNITS {
+    if units < limits.dust_units {
         return Err(TransactionError::Dust { output: at, found: units }); // no dust (L-4)
     }
     let (validator, least) = match output.lock {
         Lock::Address(_) => return Ok(()),
-        Lock::Unbonding { .. } => (None, UNBONDING_UNITS_MIN),
-        Lock::Bond { validator, .. } => (Some(validator), BOND_UNITS_MIN),
+        Lock::Unbonding { .. } => (None, limits.unbonding_units_min),
+        Lock::Bond { validator, .. } => (Some(validator), limits.bond_units_min),
     };
     if units < least {
         // Minimum bond (L-8).

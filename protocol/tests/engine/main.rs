@@ -13,4 +13,5 @@ mod proposals;
 mod restart;
 mod rounds;
 mod support;
+mod upgrades;
 mod votes;

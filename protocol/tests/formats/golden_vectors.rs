@@ -16,18 +16,20 @@ use timecoin_protocol::finality::Phase;
 use timecoin_protocol::hash::Domain;
 use timecoin_protocol::hash::{Txid, merkle_path, merkle_root, signing_digest};
 use timecoin_protocol::keys::{Signed, verify};
+use timecoin_protocol::rules::Rules;
 use timecoin_protocol::transaction::spend_digest;
 use timecoin_protocol::validator::{Height, Round, Turns};
 
-/// Compares with the file, or writes it if the environment says so.
+/// Compares with the file. New vectors are added to it if the environment says so; existing ones
+/// are never rewritten.
 pub fn check_against(file: &str, found: &Map<String, Value>) {
     let path: PathBuf = [env!("CARGO_MANIFEST_DIR"), "tests", "vectors", file].iter().collect();
-    if std::env::var_os("TIMECOIN_WRITE_VECTORS").is_some() {
-        std::fs::write(&path, serde_json::to_string_pretty(found).unwrap() + "\n").unwrap();
-        return;
+    let text = std::fs::read_to_string(&path).unwrap_or_else(|_| "{}".to_owned());
+    let mut expected: Map<String, Value> = serde_json::from_str(&text).unwrap();
+    if std::env::var_os("TIMECOIN_WRITE_VECTORS").is_some() && found.len() > expected.len() {
+        expected = found.clone().into_iter().chain(expected).collect();
+        std::fs::write(&path, serde_json::to_string_pretty(&expected).unwrap() + "\n").unwrap();
     }
-    let text = std::fs::read_to_string(&path).unwrap();
-    let expected: Map<String, Value> = serde_json::from_str(&text).unwrap();
     for (name, value) in found {
         assert_eq!(expected.get(name), Some(value), "{name} in {file}");
     }
@@ -155,4 +157,34 @@ fn the_samples_are_valid_proofs() {
     assert!(crate::samples::compact_block().matches_header());
     let closing = crate::samples::closing().0;
     assert_eq!(closing.verify_except(block.header.epoch, &validators, &GENESIS, |_| false), Ok(()));
+}
+
+/// Released programs depend on each vector, so a digest of each is kept apart from it.
+#[test]
+fn vectors_are_added_and_never_rewritten_u_2() {
+    let mut digests = Map::new();
+    for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors")).unwrap() {
+        let path = entry.unwrap().path();
+        let (file, text) = (path.file_name().unwrap().to_str().unwrap(), std::fs::read_to_string(&path).unwrap());
+        let whole = |_| Map::from_iter([(String::new(), json!(text))]);
+        for (name, value) in serde_json::from_str(&text).unwrap_or_else(whole).iter().filter(|_| file != "digests.json")
+        {
+            digests.insert(format!("{file}/{name}"), json!(blake3::hash(value.to_string().as_bytes()).to_hex()[..16]));
+        }
+    }
+    check_against("digests.json", &digests);
+}
+
+#[test]
+fn released_rule_sets_are_never_edited_u_1() {
+    let genesis = timecoin_testkit::devnet("rules", 60, []);
+    let describe = |rules: Rules| {
+        let dates =
+            [NetworkKind::Devnet, NetworkKind::Testnet, NetworkKind::Mainnet].map(|kind| rules.set.first_date_ms(kind));
+        (
+            rules.set.to_string(),
+            json!({"fingerprint": format!("{:016x}", rules.fingerprint()), "first_dates_ms": dates}),
+        )
+    };
+    check_against("rules.json", &(1..).map_while(|number| Rules::of(number, &genesis)).map(describe).collect());
 }

@@ -12,6 +12,7 @@ mod parts;
 mod properties;
 mod receipts;
 mod rewards;
+mod rules;
 mod support;
 mod transactions;
 mod trust;

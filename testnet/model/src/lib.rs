@@ -14,4 +14,5 @@ pub mod compose;
 pub mod paying;
 pub mod print;
 pub mod product;
+pub mod upgrading;
 pub mod walk;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use timecoin_model::agreement::{Agreeing, Bounds};
 use timecoin_model::check::{Limits, Outcome, check, check_composed};
 use timecoin_model::paying::{self, Begin, Paying};
+use timecoin_model::upgrading::Upgrading;
 use timecoin_model::walk::walk;
 
 /// Visits every state of small networks of TimeCoin's state machines.
@@ -69,6 +70,12 @@ enum What {
         #[arg(long)]
         walk: Option<u64>,
     },
+    /// Checks the end of an epoch at which the rules may change.
+    Upgrade {
+        /// Give the turn to propose to the faulty validator.
+        #[arg(long)]
+        faulty_proposes: bool,
+    },
 }
 
 fn main() -> ExitCode {
@@ -79,6 +86,7 @@ fn main() -> ExitCode {
             let Ok(weights) = weights.try_into() else { return ExitCode::FAILURE };
             check(Agreeing::new(Bounds { weights, byzantine_turn, rounds, crashes, noise }), limits)
         }
+        What::Upgrade { faulty_proposes } => check(Upgrading::new(faulty_proposes), limits),
         What::Payments { begin, payments, blocks, rounds, crashes, noise, exact, walk: seed } => {
             let paying = Paying::new(paying::Bounds { begin, payments, blocks, rounds, crashes, noise, exact });
             match seed {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use timecoin_model::agreement::{Agreeing, Bounds};
 use timecoin_model::check::{Limits, Outcome, check, check_composed};
 use timecoin_model::paying::{self, Begin, Paying};
+use timecoin_model::upgrading::Upgrading;
 use timecoin_model::walk::walk;
 use timecoin_protocol::mutation::Mutation;
 
@@ -41,6 +42,8 @@ enum Look {
     Paying(paying::Bounds),
     /// Compositional search of the payment model.
     Composed(paying::Bounds),
+    /// All states of a change of the rules.
+    Upgrading,
 }
 
 impl Look {
@@ -49,6 +52,7 @@ impl Look {
             Self::Everywhere(bounds) => check(Agreeing::new(bounds), LIMITS),
             Self::Walking(bounds) => walk(Agreeing::new(bounds), SEED, LIMITS),
             Self::Paying(bounds) => check(Paying::new(bounds), LIMITS),
+            Self::Upgrading => check(Upgrading::new(false), LIMITS),
             Self::Composed(bounds) => check_composed(Paying::new(bounds), LIMITS),
         }
     }
@@ -57,6 +61,7 @@ impl Look {
         match self {
             Self::Everywhere(_) => "`model agreement`".to_owned(),
             Self::Walking(_) => "`model agreement`, random walk".to_owned(),
+            Self::Upgrading => "`model upgrade`".to_owned(),
             Self::Composed(_) => "`model payments`, all states".to_owned(),
             Self::Paying(bounds) if bounds.begin == Begin::Genesis => "`model payments`".to_owned(),
             Self::Paying(bounds) => {
@@ -97,6 +102,9 @@ const fn look(mutation: Mutation) -> (&'static str, Look) {
         Mutation::CommitDespitePromise => ("B-11", Look::Composed(ONE_BLOCK)),
         Mutation::PrevoteAgainstCommit => ("B-11", Look::Composed(ONE_BLOCK)),
         Mutation::UncertifiedWhileSealing => ("B-11", Look::Paying(PRECOMMITTED)),
+        Mutation::ChangeWithoutSupport => ("U-5", Look::Upgrading),
+        Mutation::OldRulesAfterChange => ("U-3", Look::Upgrading),
+        Mutation::SigningOnHold => ("N-24", Look::Upgrading),
         Mutation::ProofWithoutQuorum => ("R-16", Look::Walking(Bounds { byzantine_turn: 1, rounds: 1, ..ONE_ROUND })),
     }
 }

@@ -10,7 +10,8 @@ use timecoin_protocol::bounds::REQUEST_BLOCKS_MAX;
 use timecoin_protocol::engine::{Config, Effect, Engine, Input, Past, Record, Signing, Time, Tuning};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{BlockHash, Txid};
-use timecoin_protocol::keys::SecretKey;
+use timecoin_protocol::keys::{PublicKey, SecretKey};
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::OutPoint;
 use timecoin_protocol::validator::{Epoch, Height, Round};
 use timecoin_protocol::wire::BlocksRequest;
@@ -144,6 +145,23 @@ impl Node {
             left: None,
             tidied_at: 0,
             tidied: 0,
+        }
+    }
+
+    /// Returns the latest rule set of the installed program.
+    pub const fn program(&self) -> RuleSet {
+        self.config.tuning.rules_max
+    }
+
+    /// Installs a program for the next start.
+    pub const fn install(&mut self, rules_max: RuleSet) {
+        self.config.tuning.rules_max = rules_max;
+    }
+
+    /// Passes on the rule sets that the validators list.
+    pub fn set_ready(&mut self, ready: BTreeMap<PublicKey, RuleSet>) {
+        if let Some(life) = &mut self.life {
+            life.consensus.set_ready(ready);
         }
     }
 

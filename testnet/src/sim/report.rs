@@ -62,6 +62,12 @@ pub enum Fault {
     Compaction,
     /// A checkpoint was made.
     Checkpoint,
+    /// A node got the new program.
+    Upgraded,
+    /// A node got the new program only after it had stopped at the change of the rules.
+    UpgradedOnHold,
+    /// The network changed its rules.
+    RulesChanged,
 }
 
 impl Fault {
@@ -89,6 +95,9 @@ impl Fault {
             Self::Lie => "lies of validators",
             Self::Compaction => "logs compacted",
             Self::Checkpoint => "checkpoints",
+            Self::Upgraded => "nodes upgraded",
+            Self::UpgradedOnHold => "nodes upgraded while holding",
+            Self::RulesChanged => "changes of the rules",
         }
     }
 }

@@ -35,6 +35,9 @@ pub struct Scenario {
     /// Start delay of one non-essential validator, in milliseconds, which forces it to fetch many
     /// blocks.
     pub late_start_ms: u64,
+    /// Time within which nodes with the old program upgrade, in milliseconds. With 0, no node lists
+    /// its rules and they do not change.
+    pub upgrade_ms: u64,
     /// Duration of faults and new payments, in milliseconds. Everything heals afterwards.
     pub faulty_ms: u64,
     /// Time allowed for settling after the faults, in milliseconds.
@@ -133,6 +136,7 @@ impl Scenario {
             late_half_ms: 0,
             chain_max: 0,
             late_start_ms: 0,
+            upgrade_ms: 0,
             faulty_ms: 4_000,
             settle_ms: 20_000,
         }
@@ -188,6 +192,7 @@ impl Scenario {
             late_half_ms: 2_000 * epoch_blocks,
             chain_max: 4,
             late_start_ms: one_of([0, 0, 0, 20_000], pick(19, 4)),
+            upgrade_ms: one_of([0, 4_000, 12_000, 24_000], pick(20, 4)),
             faulty_ms: 8_000,
             settle_ms: 60_000,
         }

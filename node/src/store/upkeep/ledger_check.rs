@@ -21,6 +21,7 @@ pub fn check_ledger(ledger: &Database, blocks: &BlockFile, genesis: &Genesis) ->
     let snapshot = file.tried(|| Snapshot::open(ledger))?;
     let state = snapshot.state();
     let fault = |what: &str| file.corrupt(format!("{what} after block {} is not what its header names", state.height));
+    let mut rules = state.rules;
     if state.height.0 == 0 {
         if *state != genesis_state(genesis)? {
             return Err(file.corrupt("it does not begin with genesis"));
@@ -28,6 +29,7 @@ pub fn check_ledger(ledger: &Database, blocks: &BlockFile, genesis: &Genesis) ->
     } else {
         let block = blocks.block(state.height)?.filter(|block| block.block.header.hash() == state.hash);
         let block = block.ok_or_else(|| block_gone(state))?;
+        rules = crate::store::schema::rules_after(&block)?;
         let header = &block.block.header;
         let is_named = state.carried().hash() == header.state
             && state.validators.hash() == header.next_validators
@@ -45,7 +47,7 @@ pub fn check_ledger(ledger: &Database, blocks: &BlockFile, genesis: &Genesis) ->
     if !file.tried(|| owned(ledger))?.is_of(state) {
         return Err(file.corrupt("the index of outputs by owner does not have the unspent outputs"));
     }
-    Ok(state.clone())
+    Ok(ChainState { rules, ..state.clone() })
 }
 
 /// Reads the owner index, skipping rows with a wrong key.

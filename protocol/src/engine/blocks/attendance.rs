@@ -58,6 +58,13 @@ impl Attendance {
         self.conduct.get(key).is_some_and(|conduct| conduct.missed_turn)
     }
 
+    /// Returns whether this node saw the last `blocks` commits, at most 128, and none of them has
+    /// the validator's precommit.
+    pub fn was_absent(&self, key: &PublicKey, blocks: u64) -> bool {
+        let absent = self.conduct.get(key).map_or(0, |conduct| conduct.signed.trailing_zeros().min(conduct.blocks));
+        u64::from(absent) >= blocks.min(PARTICIPATION_BLOCKS.into())
+    }
+
     /// Returns one entry for each validator, in order of the set.
     pub fn report(&self, validators: &ValidatorSet) -> Vec<Participation> {
         let entry = |key: PublicKey| {

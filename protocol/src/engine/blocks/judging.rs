@@ -13,6 +13,7 @@ use crate::hash::Txid;
 use crate::keys::{PublicKey, Signature, SignatureCheck};
 use crate::ledger::apply_block;
 use crate::mutation::{Mutation, is_broken};
+use crate::rules::RuleSet;
 use crate::transaction::Transaction;
 use crate::validator::Round;
 use alloc::collections::BTreeSet;
@@ -101,7 +102,7 @@ impl Blocks {
             return Some(true);
         }
         let compact = &candidate.proposal.block;
-        if compact.txids.len() > BLOCK_TRANSACTIONS_MAX {
+        if compact.txids.len() > BLOCK_TRANSACTIONS_MAX || cx.chain.exceeds(cx.tuning.rules_max, &compact.coinbase) {
             return Some(false);
         }
         let transactions = self.bodies_for(candidate, payments, cx)?;
@@ -188,6 +189,10 @@ impl Blocks {
         }
         if proposal.valid_round.is_none() && proposal.block.header.proposer != proposal.proposer {
             return Acceptance::Lacks(Vec::new()); // a new block names its own proposer (B-10)
+        }
+        let rules = RuleSet::after(&proposal.block.coinbase);
+        if rules != Some(cx.chain.state.rules) && rules != Some(self.wanted_rules(proposal.round, cx)) {
+            return Acceptance::Lacks(Vec::new()); // too few validators are ready for the change (U-5)
         }
         let uncertified: Vec<Txid> =
             proposal.block.txids.iter().filter(|txid| !payments.has_certificate(txid)).copied().collect();

@@ -21,6 +21,7 @@ mod proposals;
 mod restore;
 mod rounds;
 mod sealing;
+mod upgrading;
 mod votes;
 
 pub use attendance::Participation;

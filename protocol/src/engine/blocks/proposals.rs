@@ -12,7 +12,7 @@ use crate::engine::payments::{Entry, Payments, Stage};
 use crate::engine::peers::Purpose;
 use crate::hash::{BlockHash, Txid};
 use crate::keys::PublicKey;
-use crate::ledger::{BlockParts, build_block};
+use crate::ledger::{BlockParts, build_block_with_rules};
 use crate::transaction::Transaction;
 use crate::validator::Round;
 use crate::wire::Request;
@@ -66,7 +66,7 @@ impl Blocks {
             seals.sort_by_key(|seal| accused.contains(&seal.voter));
         }
         let transactions = block_candidates(round, payments, cx);
-        let built = build_block(
+        let built = build_block_with_rules(
             &cx.chain.state,
             &cx.chain.params,
             &cx.ledger,
@@ -78,6 +78,7 @@ impl Blocks {
                 seals: &seals,
                 evidence: &cx.detector.for_block(),
             },
+            self.wanted_rules(round, cx),
         );
         let (block, delta) = cx.read(built)?;
         self.keep_bodies(&delta.txids, payments);

@@ -77,7 +77,7 @@ impl StepContext<'_> {
     /// Returns this node's position among the validators, if it may sign (D-15, D-18).
     pub fn signing_index(&self) -> Option<ValidatorIndex> {
         let is_enabled = self.signer.suspension.is_none() && self.signer.recovery.is_none();
-        self.own_index().filter(|_| is_enabled && self.chain.hold.is_none())
+        self.own_index().filter(|_| is_enabled && !self.chain.is_holding())
     }
 
     /// Returns whether this node has stopped casting Prepare and Commit votes in this

@@ -7,7 +7,7 @@ mod nodes;
 mod votes;
 
 use super::node::Node;
-use super::report::{Invariant, Report, Violation};
+use super::report::{Fault, Invariant, Report, Violation};
 use super::scenario::Scenario;
 use super::workload::Workload;
 use evidence::Accusations;
@@ -20,6 +20,7 @@ use timecoin_protocol::engine::{Event, Path, RejectReason, Status, Time};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{BlockHash, Txid};
 use timecoin_protocol::ledger::BlockDelta;
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{Lock, OutPoint, Transaction, Utxo};
 use timecoin_protocol::validator::Height;
 use votes::Said;
@@ -35,6 +36,8 @@ pub(super) struct Checks {
     winners: BTreeMap<OutPoint, Txid>,
     finals: BTreeSet<Txid>,
     blocks: BTreeMap<Height, BlockHash>,
+    /// Height of the first known block after which the new rules hold.
+    changed_at: Option<Height>,
     said: Said,
     accusations: Accusations,
     members: Members,
@@ -62,6 +65,7 @@ impl Checks {
             winners: BTreeMap::new(),
             finals: BTreeSet::new(),
             blocks: BTreeMap::new(),
+            changed_at: None,
             said: Said::default(),
             accusations: Accusations::new(scenario, genesis.hash()),
             members: Members::new(&workload.moves),
@@ -137,6 +141,7 @@ impl Checks {
                 self.has_block(node, block)?;
                 self.offenders(node, &delta.state)?;
                 self.supply(delta)?;
+                self.rules(node, block, delta)?;
                 self.validators_after(block, &delta.state)
             }
             Event::Epoch { epoch, .. } => {
@@ -170,6 +175,20 @@ impl Checks {
             ));
         }
         self.report.burned += if is_first { burned } else { 0 };
+        Ok(())
+    }
+
+    /// Checks that a node follows the rules that the block names, and that a change is final (U-3).
+    fn rules(&mut self, node: usize, block: &CommittedBlock, delta: &BlockDelta) -> Checked {
+        let (height, rules) = (delta.state.height, delta.state.rules);
+        if rules > RuleSet::FIRST && self.changed_at.is_none() {
+            self.changed_at = Some(height);
+            self.report.fault(Fault::RulesChanged);
+        }
+        let went_back = rules == RuleSet::FIRST && self.changed_at.is_some_and(|changed_at| changed_at <= height);
+        if went_back || RuleSet::after(&block.block.coinbase) != Some(rules) {
+            return Err(format!("node {node} follows rule set {rules} after block {height}"));
+        }
         Ok(())
     }
 

@@ -289,6 +289,7 @@ impl World {
             Ok((effects, history)) => {
                 self.trace.note(self.now, (index, syncs), || format!("n{index} runs, at {}", history.height));
                 self.end_turn(index, syncs, effects);
+                self.identify();
                 self.plan_quick_stop(index);
                 if self.is_honest(index) {
                     if history.lacks_what_was_left {

@@ -5,6 +5,7 @@ mod faults;
 mod messages;
 mod plan;
 mod turns;
+mod upgrades;
 
 use super::byzantine::{Habits, Knowledge, Liar};
 use super::chance::Chance;
@@ -62,6 +63,7 @@ enum Happening {
     Mend,
     Start(usize),
     DiskAgain(usize),
+    Upgrade(usize),
     HealAll,
 }
 
@@ -141,6 +143,7 @@ impl World {
             self.after_ms(WARM_UP_MS + at_ms, Happening::Submit(index));
         }
         self.plan_faults();
+        self.plan_upgrades();
         self.after_ms(WARM_UP_MS + self.scenario.faulty_ms, Happening::HealAll);
         let late = self.scenario.spare().first().copied();
         for node in 0..self.nodes.len() - self.scenario.network.absent {
@@ -207,6 +210,7 @@ impl World {
             Happening::Cut(cut) => self.cut(cut),
             Happening::Mend => self.mend(),
             Happening::DiskAgain(node) => self.disk_again(node),
+            Happening::Upgrade(node) => self.upgrade(node),
             Happening::HealAll => self.heal_all(),
         }
         Ok(())

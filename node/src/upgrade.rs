@@ -1,0 +1,99 @@
+//! Readiness of the validators for later rule sets (`SPEC.md` U-4): the engine's input for its
+//! vote, and the operator's notice. `node/UPGRADES.md` is the manual.
+
+use crate::network::Listing;
+use crate::view::{Upgrade, View};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+use timecoin_protocol::keys::PublicKey;
+use timecoin_protocol::rules::RuleSet;
+use timecoin_protocol::validator::Weight;
+
+/// Maximum number of validators that a warning names.
+const NAMES_MAX: usize = 5;
+/// Last date that can be printed, at the end of the year 9999, in milliseconds since 1970 UTC.
+const DATE_MS_MAX: u64 = 253_402_300_799_000;
+
+/// Returns the sets that a validator's node lists, newest first; none unless it is connected.
+fn listed_by(view: &View, validator: &PublicKey) -> Vec<Listing> {
+    if view.validator == Some(*validator) {
+        return view.peer_rules.own().to_vec();
+    }
+    view.masternodes.get(validator).map(|node| view.peer_rules.of(&node.peer)).unwrap_or_default()
+}
+
+/// Returns the latest set that each validator of this epoch and the next lists exactly as this node.
+pub(crate) fn ready(view: &View) -> BTreeMap<PublicKey, RuleSet> {
+    let state = view.state.load();
+    let latest = |key: PublicKey| {
+        let shared = listed_by(view, &key).into_iter().find(|listing| view.peer_rules.own().contains(listing))?;
+        Some((key, RuleSet::new(shared.number)?))
+    };
+    state
+        .validators
+        .members()
+        .iter()
+        .chain(state.next_validators.members())
+        .filter_map(|member| latest(member.key))
+        .collect()
+}
+
+/// Publishes the coming change of the rules, and logs a new warning.
+pub(crate) fn refresh(view: &View, date_ms: u64) {
+    let before = view.upgrade.load_full();
+    let mut upgrade = coming(view, date_ms);
+    if let Some(upgrade) = &mut upgrade {
+        match before.filter(|before| (before.set, before.known) == (upgrade.set, upgrade.known)) {
+            Some(before) => upgrade.since_ms = before.since_ms,
+            None => warning(upgrade).into_iter().for_each(|text| tracing::warn!("{text}")),
+        }
+    }
+    view.upgrade.store(upgrade.map(Arc::new));
+}
+
+/// Returns the first unknown set that a third of the weight lists, or else the next known one.
+fn coming(view: &View, since_ms: u64) -> Option<Upgrade> {
+    let state = view.state.load();
+    let validators = &state.validators;
+    let mut listers: BTreeMap<Listing, BTreeSet<PublicKey>> =
+        view.peer_rules.own().iter().map(|listing| (*listing, BTreeSet::new())).collect();
+    for member in validators.members() {
+        for listing in listed_by(view, &member.key) {
+            listers.entry(listing).or_default().insert(member.key);
+        }
+    }
+    let later = listers.into_iter().filter(|(listing, _)| listing.number > state.rules.number());
+    let upgrades = later.map(|(listing, ready)| Upgrade {
+        set: listing.number,
+        known: view.peer_rules.own().contains(&listing),
+        since_ms,
+        first_date_ms: listing.date_ms,
+        ready_weight: Weight(ready.iter().map(|key| validators.weight_of(key).0).sum()),
+        total_weight: validators.total(),
+        ready,
+    });
+    let is_serious = |upgrade: &Upgrade| u128::from(upgrade.ready_weight.0) * 3 >= u128::from(upgrade.total_weight.0);
+    upgrades.filter(|upgrade| upgrade.known || is_serious(upgrade)).min_by_key(|upgrade| (upgrade.known, upgrade.set))
+}
+
+/// Returns the warning for the operator, unless this node is ready for the change.
+pub(crate) fn warning(upgrade: &Upgrade) -> Option<String> {
+    let Upgrade { set, known: false, ready, .. } = upgrade else { return None };
+    let date = |ms: u64| httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(ms.min(DATE_MS_MAX)));
+    let percent = u128::from(upgrade.ready_weight.0) * 100 / u128::from(upgrade.total_weight.0.max(1));
+    let mut names: Vec<String> = ready.iter().take(NAMES_MAX).map(|key| format!("{:.12}", key.to_string())).collect();
+    names.extend((ready.len() > NAMES_MAX).then(|| format!("{} more", ready.len() - NAMES_MAX)));
+    let remedy = match RuleSet::new(*set) {
+        Some(_) => "Remove consensus.rules_max if it is set, or install the program that they run,".to_owned(),
+        None => format!("Install a newer program, with rule set {set},"),
+    };
+    let is_due = upgrade.first_date_ms <= upgrade.since_ms;
+    let deadline = if is_due { "now".to_owned() } else { format!("before {}", date(upgrade.first_date_ms)) };
+    Some(format!(
+        "{percent} % of the voting weight is ready for rule set {set}, and this node is not (seen since {}; ready: {}). \
+         {remedy} {deadline}; otherwise this node holds when the rules change",
+        date(upgrade.since_ms),
+        names.join(", "),
+    ))
+}

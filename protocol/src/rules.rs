@@ -1,0 +1,163 @@
+//! Rule sets: everything that nodes must agree on and that a running network can change
+//! (`SPEC.md` U-1 to U-3).
+//!
+//! Each set is the one before it plus one change. Released sets are never edited, because old
+//! blocks are judged by the rules of their time; a test holds the fingerprint of each.
+
+use crate::address::NetworkKind;
+use crate::bounds;
+use crate::codec::{Encode, encode};
+use crate::genesis::{Genesis, Params};
+use crate::transaction::TransactionBody;
+use crate::validator::Height;
+use alloc::vec::Vec;
+use core::fmt;
+
+/// Number of a rule set that this program knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize)]
+pub struct RuleSet(u32);
+
+/// Limits and prices of the ledger. Each field starts as the constant of its name in [`bounds`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, serde::Serialize)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "documented in `bounds`")]
+pub struct Limits {
+    pub transaction_bytes_max: usize,
+    pub inputs_max: usize,
+    pub outputs_max: usize,
+    pub memo_bytes_max: usize,
+    pub dust_units: u64,
+    pub priced_bytes_min: u64,
+    pub priced_bytes_per_new_output: u64,
+    pub fee_rate_min: u64,
+    pub busy_block_bytes: u64,
+    pub calm_block_bytes: u64,
+    pub bond_units_min: u64,
+    pub unbonding_units_min: u64,
+    pub burn_divisor: u64,
+    pub block_transactions_max: usize,
+    pub block_bytes_max: usize,
+}
+
+const LIMITS_1: Limits = Limits {
+    transaction_bytes_max: bounds::TRANSACTION_BYTES_MAX,
+    inputs_max: bounds::INPUTS_MAX,
+    outputs_max: bounds::OUTPUTS_MAX,
+    memo_bytes_max: bounds::MEMO_BYTES_MAX,
+    dust_units: bounds::DUST_UNITS,
+    priced_bytes_min: bounds::PRICED_BYTES_MIN,
+    priced_bytes_per_new_output: bounds::PRICED_BYTES_PER_NEW_OUTPUT,
+    fee_rate_min: bounds::FEE_RATE_MIN,
+    busy_block_bytes: bounds::BUSY_BLOCK_BYTES,
+    calm_block_bytes: bounds::CALM_BLOCK_BYTES,
+    bond_units_min: bounds::BOND_UNITS_MIN,
+    unbonding_units_min: bounds::UNBONDING_UNITS_MIN,
+    burn_divisor: bounds::BURN_DIVISOR,
+    block_transactions_max: bounds::BLOCK_TRANSACTIONS_MAX,
+    block_bytes_max: bounds::BLOCK_BYTES_MAX,
+};
+
+/// Set 2: a memo holds the 140 characters of a bank transfer's remittance text.
+const LIMITS_2: Limits = Limits { memo_bytes_max: 256, ..LIMITS_1 };
+
+impl RuleSet {
+    /// The rules of every network's first epoch.
+    pub const FIRST: Self = Self(1);
+    /// The latest rules that this program knows.
+    pub const NEWEST: Self = Self(2);
+
+    /// Returns the set with this number, if this program knows it.
+    #[must_use]
+    pub fn new(number: u32) -> Option<Self> {
+        (Self::FIRST.0..=Self::NEWEST.0).contains(&number).then_some(Self(number))
+    }
+
+    /// Returns the number, from 1.
+    #[must_use]
+    pub const fn number(self) -> u32 {
+        self.0
+    }
+
+    /// Returns the following set, if this program knows one.
+    #[must_use]
+    pub fn next(self) -> Option<Self> {
+        Self::new(self.0 + 1)
+    }
+
+    /// Returns the limits and prices of the set.
+    #[must_use]
+    pub const fn limits(self) -> &'static Limits {
+        match self.0 {
+            1 => &LIMITS_1,
+            _ => &LIMITS_2,
+        }
+    }
+
+    /// Returns the date from which validators vote for the set, in milliseconds since 1970 UTC.
+    #[must_use]
+    pub const fn first_date_ms(self, network: NetworkKind) -> u64 {
+        match (self.0, network) {
+            (1, _) | (_, NetworkKind::Devnet) => 0,
+            (_, NetworkKind::Testnet) => 1_799_668_800_000, // 2027-01-11 12:00
+            (_, NetworkKind::Mainnet) => 1_801_483_200_000, // 2027-02-01 12:00
+        }
+    }
+
+    /// Returns the rules of the set on a network with these genesis parameters.
+    #[must_use]
+    pub const fn with(self, genesis: &Params) -> Rules {
+        Rules { set: self, params: Params { ..*genesis }, limits: self.limits() }
+    }
+
+    /// Returns the rules after the block with this coinbase, if this program knows them (U-3).
+    #[must_use]
+    pub fn after(coinbase: &TransactionBody) -> Option<Self> {
+        match coinbase.memo.get(size_of::<Height>()..).unwrap_or_default() {
+            [] => Some(Self::FIRST),
+            mark => Self::new(u32::from_le_bytes(mark.try_into().ok()?)),
+        }
+    }
+
+    /// Returns the coinbase memo of a block after which this set holds (U-3).
+    pub(crate) fn coinbase_memo(self, height: Height) -> Vec<u8> {
+        let mark = (self != Self::FIRST).then(|| self.0.to_le_bytes());
+        height.0.to_le_bytes().into_iter().chain(mark.into_iter().flatten()).collect()
+    }
+}
+
+impl fmt::Display for RuleSet {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// The rules of one epoch.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
+#[non_exhaustive]
+pub struct Rules {
+    /// Number of the set.
+    pub set: RuleSet,
+    /// Block interval, reward, and the lengths of epochs and unbonding. No set has changed them
+    /// since genesis yet.
+    #[serde(flatten)]
+    pub params: Params,
+    /// Limits and prices.
+    #[serde(flatten)]
+    pub limits: &'static Limits,
+}
+
+impl Rules {
+    /// Returns rule set `number` of a network, if this program knows it.
+    #[must_use]
+    pub fn of(number: u32, genesis: &Genesis) -> Option<Self> {
+        Some(RuleSet::new(number)?.with(&genesis.params))
+    }
+
+    /// Returns a short hash, by which programs notice that they mean different rules (U-4).
+    #[must_use]
+    pub fn fingerprint(&self) -> u64 {
+        let [a, b, c, d, e, f, g, h, ..] =
+            blake3::derive_key("timecoin 1 rules", &encode(&(self.set.0, &self.params, self.limits)));
+        u64::from_be_bytes([a, b, c, d, e, f, g, h])
+    }
+}
