@@ -128,3 +128,11 @@ groups:
         annotations:
           summary: The validator {{ $labels.name }} is not voting
           description: The log of the watching node has the reason under this name. Check the validator's node, or tell its operator.
+
+      - alert: UpgradeNeeded
+        expr: timecoin_upgrade_needed == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is not ready for the next rules of the network"
+          description: Its /healthz?verbose names the rule set and the date. Install a newer program before then, or the node holds.

@@ -162,3 +162,12 @@ tests:
     promql_expr_test:
       - { expr: 'count by (alertname, name) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [] }
       - { expr: 'count by (alertname, name) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: [{ labels: '{alertname="WatchedValidatorDown", name="bad"}', value: 1 }] }
+
+  - name: UpgradeNeeded
+    interval: 30s
+    input_series:
+      - { series: 'timecoin_upgrade_needed{instance="bad"}', values: '0x10 1x30' }
+      - { series: 'timecoin_upgrade_needed{instance="good"}', values: '0x40' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [] }
+      - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: [{ labels: '{alertname="UpgradeNeeded", instance="bad"}', value: 1 }] }

@@ -101,6 +101,7 @@ pub const KEYS: &[Key] = &[
     number("consensus.vote_interval_ms", 1, 1_000),
     number("consensus.propose_timeout_ms", 50, 60_000),
     number("consensus.vote_timeout_ms", 50, 60_000),
+    number("consensus.rules_max", 0, 1_000_000),
     number("mempool.transactions_max", 100, 10_000_000),
     number("mempool.bytes_max", 1_000_000, 64_000_000_000),
     text("log.level"),

@@ -12,6 +12,7 @@ use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use timecoin_protocol::engine::Tuning;
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::trust::Checkpoint;
 
 /// A configuration that was judged in every respect that needs no file and no network.
@@ -273,6 +274,7 @@ impl Judge<'_> {
             vote_interval_ms: section.vote_interval_ms,
             propose_timeout_ms: section.propose_timeout_ms,
             vote_timeout_ms: section.vote_timeout_ms,
+            rules_max: RuleSet::new(section.rules_max).unwrap_or(RuleSet::NEWEST),
             ..Tuning::default()
         }
     }

@@ -172,6 +172,8 @@ pub struct ConsensusSection {
     pub propose_timeout_ms: u64,
     /// First timeout of the prevote and precommit steps, in milliseconds.
     pub vote_timeout_ms: u64,
+    /// Latest rule set that the node changes to; 0 for the newest one.
+    pub rules_max: u32,
 }
 
 impl Default for ConsensusSection {
@@ -181,6 +183,7 @@ impl Default for ConsensusSection {
             vote_interval_ms: tuning.vote_interval_ms,
             propose_timeout_ms: tuning.propose_timeout_ms,
             vote_timeout_ms: tuning.vote_timeout_ms,
+            rules_max: 0,
         }
     }
 }

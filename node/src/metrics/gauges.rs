@@ -37,7 +37,7 @@ impl Gauges {
     }
 
     /// The chain and the pool: metrics with a single number.
-    fn numbers(&self) -> [(Family, u64); 15] {
+    fn numbers(&self) -> [(Family, u64); 17] {
         let (view, state, gauges) = (&self.view, self.view.state.load(), self.view.gauges.load());
         let heard = Heard::of(view);
         let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
@@ -58,6 +58,16 @@ impl Gauges {
                     .map_or(0, |snapshot| count(snapshot.parts.saturating_sub(snapshot.fetched))),
             ),
             (Family::new("epoch", "Epoch of the next block"), state.epoch.0),
+            (Family::new("rule_set", "Rule set of the next block"), state.rules.number().into()),
+            (
+                Family::new(
+                    "upgrade_needed",
+                    "1 if this node holds, or a third of the weight is ready for rules that it is not ready for",
+                ),
+                u64::from(
+                    view.hold.load().is_some() || view.upgrade.load().as_ref().is_some_and(|upgrade| !upgrade.known),
+                ),
+            ),
             (Family::new("validators", "Validators of the epoch"), count(state.validators.len())),
             (Family::new("voting_weight_units", "Voting weight of all validators"), heard.total.0),
             (

@@ -9,7 +9,6 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use timecoin_protocol::block::CommittedBlock;
-use timecoin_protocol::codec::encode;
 use timecoin_protocol::validator::Height;
 
 /// The block table, with a cache of decoded blocks.

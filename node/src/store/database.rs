@@ -1,6 +1,6 @@
 //! A database wrapper that catches redb's panics on damaged pages.
 
-use super::history_files::sync_directory;
+use super::history_files::sync_parent;
 use super::{StoreError, StoreFile};
 use crate::bounds::{BLOCKS_CACHE_BYTES, LEDGER_CACHE_BYTES};
 use redb::{Builder, Database, StorageBackend};
@@ -38,7 +38,7 @@ impl DatabaseFile {
             }
             drop(Self::of(file, |builder| builder.create(&part))?);
             std::fs::rename(&part, path).map_err(failed)?;
-            sync_directory(path)?;
+            sync_parent(path)?;
         }
         Self::of(file, |builder| builder.create(path))
     }

@@ -5,7 +5,7 @@ use super::journal::{Exported, JournalHead, Owner, StoredJournal};
 use super::{StoreError, StoreFile};
 use crate::wallet::{PrivateFileError, read_private};
 use redb::StorageBackend;
-use std::fs::{File, OpenOptions, TryLockError};
+use std::fs::{OpenOptions, TryLockError};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use timecoin_protocol::engine::{Cause, Suspension};
@@ -100,7 +100,7 @@ pub fn export_history(at: &HistoryAt, to: &Path) -> Result<HistoryHead, StoreErr
         file.persist(&part).map_err(|error| error.error)
     });
     written.map_err(|source| failed("write", &part, source))?;
-    sync_directory(&part)?;
+    sync_parent(&part)?;
     read_exported(&part)?;
     history.update(HistoryHead { is_retired: true, ..head.clone() })?;
     name_export(&part, to, head)
@@ -108,7 +108,7 @@ pub fn export_history(at: &HistoryAt, to: &Path) -> Result<HistoryHead, StoreErr
 
 fn name_export(part: &Path, to: &Path, head: HistoryHead) -> Result<HistoryHead, StoreError> {
     std::fs::rename(part, to).map_err(|source| failed("give its name to", part, source))?;
-    sync_directory(to)?;
+    sync_parent(to)?;
     Ok(head)
 }
 
@@ -133,7 +133,7 @@ pub fn import_history(at: &HistoryAt, genesis: GenesisHash, from: &Path) -> Resu
         return Err(StoreError::HistoryFurther { path: at.path.clone() });
     }
     history.import(exported)?;
-    sync_directory(&at.path)?;
+    sync_parent(&at.path)?;
     std::fs::remove_file(from).map_err(|source| failed("remove, after it was imported,", from, source))?;
     Ok(head)
 }
@@ -176,7 +176,7 @@ pub(super) fn create_file(path: &Path, key: PublicKey, doubt: Option<Cause>) -> 
         std::io::ErrorKind::AlreadyExists => StoreError::HistoryExists { path: path.to_owned() },
         _ => making(error.error),
     })?;
-    sync_directory(path)
+    sync_parent(path)
 }
 
 /// Resets a history to an empty one for `key`.
@@ -203,9 +203,9 @@ fn directory_of(path: &Path) -> &Path {
 }
 
 /// Syncs a new file's directory, so that its name survives a power failure.
-pub(super) fn sync_directory(path: &Path) -> Result<(), StoreError> {
+pub(super) fn sync_parent(path: &Path) -> Result<(), StoreError> {
     let directory = directory_of(path);
-    let synced = File::open(directory).and_then(|directory| directory.sync_all());
+    let synced = crate::wallet::sync_directory(directory);
     synced.map_err(|source| failed("sync the directory", directory, source))
 }
 

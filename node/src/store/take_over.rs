@@ -5,7 +5,7 @@ use super::directory::DirectoryLock;
 use super::kept_snapshots::{FOLDER, SUFFIX_UNFINISHED};
 use super::schema::write_network;
 use super::snapshot_file::{SnapshotError, SnapshotFile, Summary};
-use super::tables::{BLOCKS, META, META_BEGIN, META_PATH};
+use super::tables::{META, META_BEGIN, META_PATH};
 use super::{StoreError, StoreFile, block_file, checkpoint, durable_write};
 use redb::Database;
 use std::io;

@@ -9,6 +9,7 @@ mod model;
 mod power_loss;
 mod pruning;
 mod rebuild;
+mod released;
 mod support;
 mod upkeep;
 mod versions;

@@ -46,7 +46,7 @@ pub enum Message {
 pub struct Local {
     host: Host<MemoryLedger>,
     facts: Facts,
-    /// Hash of the engine, the journal and the facts.
+    /// Hash of the engine and the facts, which include all that it signed.
     print: u128,
 }
 
@@ -170,7 +170,11 @@ impl Upgrading {
         // A validator that has closed the epoch makes no further move, so its engine does not matter.
         next.print = match next.closed() {
             Some(closed) => print((closed, &next.facts)),
-            None => print((&next.host.engine, &next.host.journal, &next.facts)),
+            None => {
+                let mut engine = next.host.engine.clone();
+                engine.forget_voters();
+                print((engine, &next.facts))
+            }
         };
         next
     }

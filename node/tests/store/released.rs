@@ -1,0 +1,44 @@
+//! Files that released programs wrote open in every later program. The archives are never rewritten.
+
+use std::path::Path;
+use timecoin_node::config::GenesisFile;
+use timecoin_node::driver::consensus::Consensus;
+use timecoin_node::store::{HistoryAt, Store, Trust, import_snapshot};
+use timecoin_node::wallet::read_key;
+use timecoin_protocol::engine::{Config, Engine, Tuning};
+
+/// Four validators at height 40 (blocks 9, ledger 10, journal 9). Node 4 was killed.
+const NETWORK_0_1_0: &[u8] = include_bytes!("../data/network-0.1.0.tar.zst");
+
+fn unpack(archive: &[u8], dir: &Path) {
+    tar::Archive::new(ruzstd::decoding::StreamingDecoder::new(archive).unwrap()).unpack(dir).unwrap();
+}
+
+#[test]
+fn histories_databases_and_snapshots_of_0_1_0_open_whole() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack(NETWORK_0_1_0, dir.path());
+    let genesis = std::sync::Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
+    for number in 1..=4 {
+        let home = dir.path().join(format!("net/node-{number}"));
+        let key = read_key(&home.join("validator.key")).unwrap();
+        let history = HistoryAt { path: home.join("validator.key.history"), key: key.public() };
+        let opened = Store::open_with(&home.join("data"), &genesis, Some(&history)).unwrap();
+        assert!(opened.past.doubt.is_none() && opened.past.voted.is_some(), "node {number}: {:?}", opened.past);
+        let config = Config {
+            genesis: genesis.clone(),
+            key: Some(key),
+            tuning: Tuning::default(),
+            past: opened.past,
+            seed: [0; 32],
+        };
+        let engine = Engine::new(config, opened.state, opened.last_commit, opened.ledger);
+        let consensus = Consensus::restore(engine, opened.journal, opened.records).unwrap();
+        let state = consensus.engine().chain_state();
+        assert_eq!(state.hash.to_string(), "af1b36519ab918f39652f585d087ea9be0e418fe6a5bf1e56dec67e57b98f112");
+        assert_eq!((state.height.0, state.utxo_count, state.supply.0), (40, 86, 1_004_397_500_000_000));
+    }
+    let trust = Trust { block: None, checkpoints: &[], known: None, now_ms: 0 };
+    let imported = import_snapshot(&dir.path().join("new"), &genesis, &dir.path().join("chain-37.snapshot"), trust);
+    assert_eq!(imported.unwrap().block.height.0, 37);
+}
