@@ -9,7 +9,6 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use timecoin_protocol::block::CommittedBlock;
-use timecoin_protocol::codec::encode;
 use timecoin_protocol::validator::Height;
 
 /// The block table, with a cache of decoded blocks.
@@ -70,16 +69,14 @@ impl BlockFile {
     pub fn write<'a>(&self, blocks: impl Iterator<Item = &'a Arc<CommittedBlock>>) -> Result<(), StoreError> {
         StoreFile::Blocks.tried(|| -> Result<(), redb::Error> {
             let transaction = durable_write(&self.database)?;
-            let mut table = transaction.open_table(BLOCKS)?;
             let mut first = true;
             for block in blocks {
                 if std::mem::take(&mut first) {
                     let height = block.block.header.height.0.to_le_bytes();
                     transaction.open_table(META)?.insert(META_BATCH, height.as_slice())?;
                 }
-                table.insert(block.block.header.height.0, encode(&**block).as_slice())?;
+                super::schema::write_block(&transaction, block)?;
             }
-            drop(table);
             transaction.commit()?;
             Ok(())
         })

@@ -5,7 +5,7 @@ use super::directory::DirectoryLock;
 use super::kept_snapshots::{FOLDER, SUFFIX_UNFINISHED};
 use super::schema::write_network;
 use super::snapshot_file::{SnapshotError, SnapshotFile, Summary};
-use super::tables::{BLOCKS, META, META_BEGIN, META_PATH};
+use super::tables::{META, META_BEGIN, META_PATH};
 use super::{StoreError, StoreFile, block_file, checkpoint, durable_write};
 use redb::Database;
 use std::io;
@@ -203,7 +203,7 @@ fn make(
 fn write_block(database: &Database, genesis: &Genesis, block: &CommittedBlock) -> Result<(), redb::Error> {
     let transaction = durable_write(database)?;
     write_network(&transaction, StoreFile::Blocks, genesis.hash())?;
-    transaction.open_table(BLOCKS)?.insert(block.block.header.height.0, encode(block).as_slice())?;
+    super::schema::write_block(&transaction, block)?;
     transaction.commit()?;
     Ok(())
 }
