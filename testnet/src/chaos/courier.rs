@@ -120,7 +120,9 @@ async fn send(client: &NodeClient, params: Params) -> Answer {
             // It came with another courier, or with gossip, and is in a block by now.
             "committed" => Answer::Taken,
             "missing-input" => Answer::NotNow { coin_unknown: true },
-            "busy" | "pool-full" | "chain-too-long" | "syncing" | "stopping" => Answer::NotNow { coin_unknown: false },
+            "busy" | "pool-full" | "chain-too-long" | "syncing" | "stopping" | "holding" => {
+                Answer::NotNow { coin_unknown: false }
+            }
             _ => Answer::Never(reason),
         },
         Err(_) => Answer::NotNow { coin_unknown: false },

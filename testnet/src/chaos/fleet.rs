@@ -134,6 +134,18 @@ impl Fleet {
         shared.map(|addresses| addresses.concat()).unwrap_or_default()
     }
 
+    /// Restarts a node with the program and settings of `options`, and waits until it has caught up.
+    pub async fn install(&mut self, node: usize, options: &ClusterOptions) -> Result<(), Failure> {
+        if let Some(ship) = self.ships.get_mut(node) {
+            ship.options = options.clone();
+        }
+        self.restart(node, |_| {}).await?;
+        match self.ships.get_mut(node) {
+            Some(ship) => ship.level().await,
+            None => Ok(()),
+        }
+    }
+
     /// Stops a node cleanly and starts it again with a command that `adjust` has changed.
     pub async fn restart(&mut self, node: usize, adjust: impl FnOnce(&mut Command)) -> Result<(), Failure> {
         let Some(ship) = self.ships.get_mut(node) else { return Ok(()) };

@@ -20,7 +20,7 @@ mod witness;
 
 pub use drills::Drill;
 pub use faults::{Episode, Fault, Faults, Kind};
-pub use fleet::{Doors, greatest_height};
+pub use fleet::{Doors, Fleet, greatest_height};
 pub use logs::complaints;
 pub use report::{Payments, Report};
 pub use run::{Options, run, run_with_drills};

@@ -62,6 +62,12 @@ impl Traffic {
         Ok(Self { doors, board, couriers, sending, witnesses, first_height })
     }
 
+    /// Returns the records of the payments.
+    #[must_use]
+    pub fn board(&self) -> Arc<Board> {
+        Arc::clone(&self.board)
+    }
+
     /// Sends no payment that is not on its way yet.
     pub fn stop(&self) {
         self.couriers.stop();

@@ -54,7 +54,8 @@ impl Blocks {
             Err(at) if vote.block == Some(commit.block) => {
                 commit.signatures.insert(at, CommitSignature { validator: index, signature: vote.signature });
             }
-            Ok(at) if let Some(entry) = commit.signatures.get(at) => {
+            Ok(at) => {
+                let Some(entry) = commit.signatures.get(at) else { return };
                 let counted = BlockVote { block: Some(commit.block), signature: entry.signature, ..*vote };
                 cx.compare_block_votes(&counted, vote);
             }
