@@ -62,7 +62,7 @@ impl<L: Ledger> Engine<L> {
             cx.signer.end_epoch();
             cx.resume_signing_if_due(block.block.header.time_ms);
         }
-        payments.on_block(transactions, &delta.txids, ended, &mut cx);
+        payments.on_block(transactions, &mut cx);
         cx.effect(Effect::Event(Event::Round { height: cx.chain.next_height(), round: Round(0) }));
         blocks.begin_height(&mut cx);
     }

@@ -48,7 +48,7 @@ impl<L: Ledger> Engine<L> {
         let (payments, blocks, mut cx) = self.parts(now, turn);
         let Some(purpose) = cx.peers.take(id) else { return };
         match (purpose, response.into_inner()) {
-            (Purpose::Poll, Response::Query(answer)) => payments.on_poll_answer(id, peer, &answer, &mut cx),
+            (Purpose::Poll, Response::Query(answer)) => payments.on_poll_answer(id, Some((peer, answer)), &mut cx),
             (Purpose::Bodies(asked), Response::Transactions(bodies)) => {
                 on_bodies(peer, &asked, bodies, payments, blocks, &mut cx);
             }
@@ -179,7 +179,7 @@ fn on_bodies(
 /// due.
 fn on_unanswered(id: RequestId, purpose: &Purpose, payments: &mut Payments, cx: &mut StepContext<'_>) {
     match purpose {
-        Purpose::Poll => payments.on_poll_failure(id, cx),
+        Purpose::Poll => payments.on_poll_answer(id, None, cx),
         Purpose::Blocks(_) => cx.on_no_blocks(id),
         Purpose::OwnSignatures(validator) => cx.signer.ask_again(*validator, cx.now),
         Purpose::Certificates | Purpose::Bodies(_) | Purpose::Status => {}

@@ -54,7 +54,7 @@ use alloc::vec::Vec;
 use blocks::Blocks;
 use context::{Chain, StepContext};
 use detector::Detector;
-use payments::{Payments, Stage};
+use payments::Payments;
 use peers::Peers;
 use signer::Signer;
 
@@ -138,9 +138,7 @@ impl<L: Ledger> Engine<L> {
             self.run_timers(now, turn);
         }
         let (payments, _, mut cx) = self.parts(now, turn);
-        payments.publish(&mut cx);
-        payments.record_deferred(&mut cx);
-        payments.trim_early();
+        payments.end_turn(&mut cx);
         turn.check()
     }
 
@@ -192,11 +190,9 @@ impl<L: Ledger> Engine<L> {
     pub fn deadline(&self) -> Option<Time> {
         let is_sealing = self.signer.is_sealing(&self.chain);
         let awaited_until = self.peers.votes_awaited_until().unwrap_or_default();
-        let lost_votes = self.payments.lost_votes_deadline().map(|at| at.max(awaited_until));
         let deadlines = [
             self.blocks.deadline(is_sealing),
-            self.payments.deadline(),
-            lost_votes,
+            self.payments.deadline(awaited_until),
             self.peers.deadline(self.chain.next_height()),
             self.signer.deadline(),
             Some(self.next_status),
@@ -211,10 +207,10 @@ impl<L: Ledger> Engine<L> {
         Gauges {
             pool_transactions: pool.len(),
             pool_bytes: pool.bytes(),
-            pool_final: pool.at_stage(Stage::Final),
+            pool_final: pool.finals(),
             pool_contested: pool.contested(),
             vote_rate: self.payments.vote_rate(&self.chain, &self.tuning),
-            orphans: self.payments.orphans(),
+            orphans: pool.orphans(),
             polls: self.payments.polls(),
             height: self.chain.state.height.0,
             tip: Some(self.chain.state.hash),

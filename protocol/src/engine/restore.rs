@@ -24,23 +24,15 @@ impl<L: Ledger> Engine<L> {
         let (present, next_height) = (cx.chain.state.epoch, cx.chain.next_height());
         match record {
             Record::Transaction(transaction) => {
-                let txid = transaction.txid();
-                if !payments.restore_transaction(&txid, &transaction, &mut cx) {
-                    blocks.restore_body(txid, transaction);
+                if !payments.restore_transaction(&transaction, &mut cx) {
+                    blocks.restore_body(transaction.txid(), transaction);
                 }
             }
             Record::Evidence(evidence) => _ = cx.detector.hold(evidence, &cx.chain.state),
             Record::Suspension(suspension) => cx.signer.restore_suspension(suspension),
             // Records of past epochs have no effect (E-7).
-            Record::Votes(batch) if batch.epoch == present => payments.restore_votes(&batch, &mut cx),
             Record::Sealed(seal) if seal.epoch == present => blocks.restore_seal(seal, &mut cx),
-            Record::Locked { epoch, locks } if epoch == present => payments.restore_locks(locks),
-            Record::Committing { epoch, payments: voted } if epoch == present => {
-                payments.restore_commits(voted, &mut cx);
-            }
-            Record::Forgone { epoch, txids } if epoch == present => payments.restore_forgone(txids),
             // Records of decided heights have no effect either.
-            Record::Promised(height, spends) if height == next_height => payments.restore_promises(spends),
             Record::Proposal(proposal) if proposal.block.header.height == next_height => {
                 blocks.restore_proposal(proposal, payments);
             }
@@ -49,7 +41,7 @@ impl<L: Ledger> Engine<L> {
                 blocks.restore_proof(round, block, proof);
             }
             Record::Round(height, round) if height == next_height => blocks.restore_round(round),
-            _ => {}
+            other => payments.restore(other, &mut cx),
         }
         turn.check()
     }

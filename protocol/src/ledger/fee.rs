@@ -1,5 +1,7 @@
 //! Fees of transfers, and the burning of bonds (`SPEC.md` L-5, L-11, L-12).
 
+pub(crate) mod policy;
+
 use super::{ChainState, TransactionError};
 use crate::amount::{Amount, UNITS_PER_TIME};
 use crate::rules::{Limits, RuleSet};
@@ -46,7 +48,7 @@ pub(crate) struct Surplus {
 
 /// Checks the fee of a transaction of `bytes` bytes in the block after `state` (L-3, L-5, L-12).
 /// The result is constant within an epoch.
-pub(crate) fn check_fee(body: &TransactionBody, bytes: usize, state: &ChainState) -> Result<Surplus, TransactionError> {
+pub(super) fn check_fee(body: &TransactionBody, bytes: usize, state: &ChainState) -> Result<Surplus, TransactionError> {
     let inputs = body.input_sum().ok_or(TransactionError::AmountOverflow)?;
     let outputs = body.output_sum().ok_or(TransactionError::AmountOverflow)?;
     let left = inputs.checked_sub(outputs).ok_or(TransactionError::OutputsAboveInputs { inputs, outputs })?;

@@ -21,10 +21,11 @@ pub use bonds::validators_from_bonds;
 pub use closing::{ClosingError, lists_of};
 pub use coinbase::{BlockReward, COINBASE_INPUT, Rewards, coinbase};
 pub use error::{BlockError, TransactionError};
-pub(crate) use fee::check_fee;
+pub(crate) use fee::policy;
 pub use fee::{fee_at, fee_ceiling, fee_rate_milli, priced_bytes};
 pub use multiset::UtxoSetHash;
 pub use state::{BlockDelta, CarriedState, ChainState, Offender, Signers, genesis_state};
+pub(crate) use transfer::form;
 pub use transfer::{Transfer, check_transfer};
 
 use crate::transaction::{OutPoint, Utxo};

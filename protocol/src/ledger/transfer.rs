@@ -36,7 +36,7 @@ pub struct Transfer {
 
 /// Size and fee of a transaction that passed [`form`].
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Form {
+pub(crate) struct Form {
     /// Encoded size, in bytes.
     pub(super) bytes: usize,
     /// Inputs minus outputs, by the amounts that the inputs state.
@@ -66,7 +66,7 @@ pub fn check_transfer(
 
 /// Checks the rules that need no UTXO set: form (L-2), sums (L-3), dust (L-4), fee (L-5), signer
 /// order (L-6), bonds (L-7, L-8) and burning (L-12).
-pub(super) fn form(transaction: &Transaction, state: &ChainState) -> Result<Form, TransactionError> {
+pub(crate) fn form(transaction: &Transaction, state: &ChainState) -> Result<Form, TransactionError> {
     let body = &transaction.body;
     let limits = state.rules.limits();
     let bytes = check_size(transaction, limits)?;

@@ -57,9 +57,8 @@ impl Blocks {
         if valid && undecided && !acceptable {
             match self.acceptance(proposal, payments, cx) {
                 Acceptance::Now(uncertified) => {
-                    let bodies: Vec<_> =
-                        uncertified.iter().filter_map(|txid| Some((*txid, self.body_of(txid, payments)?))).collect();
-                    payments.promise(bodies.iter().map(|(txid, body)| (*txid, body.as_ref())), cx);
+                    let bodies: Vec<_> = uncertified.iter().filter_map(|txid| self.body_of(txid, payments)).collect();
+                    payments.promise(bodies.iter().map(Arc::as_ref), cx);
                     acceptable = true;
                 }
                 Acceptance::Lacks(txids) => {
@@ -199,7 +198,7 @@ impl Blocks {
         let first = proposal.round == Round(0) || is_broken(Mutation::UncertifiedInLaterRounds);
         let early = !cx.is_sealing() || is_broken(Mutation::UncertifiedWhileSealing);
         let may_settle = |txid: &Txid| {
-            self.body_of(txid, payments).is_some_and(|transaction| payments.may_settle_by_block(txid, &transaction))
+            self.body_of(txid, payments).is_some_and(|transaction| payments.may_settle_by_block(&transaction))
         };
         if uncertified.is_empty() || (first && early && uncertified.iter().all(may_settle)) {
             Acceptance::Now(uncertified)

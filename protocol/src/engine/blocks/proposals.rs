@@ -232,7 +232,7 @@ fn is_offerable(txid: &Txid, entry: &Entry, payments: &Payments, cx: &StepContex
     let pool = payments.pool();
     // Ignore conflicts that wait for a parent, since they cannot be proposed.
     let is_ready = |other: &Txid| pool.get(other).is_some_and(|other| other.stage != Stage::Waiting);
-    let mut conflicts = pool.conflicts(txid, &entry.transaction);
+    let mut conflicts = pool.conflicts(&entry.transaction);
     conflicts.retain(is_ready);
     let weight = payments.prepared_weight(txid);
     let has_waited = entry.admitted_at.plus_ms(FALLBACK_MS) <= cx.now;
@@ -240,5 +240,5 @@ fn is_offerable(txid: &Txid, entry: &Entry, payments: &Payments, cx: &StepContex
         return false;
     }
     let rank = |txid: &Txid| (payments.prepared_weight(txid), pool.is_preferred(txid), Reverse(*txid));
-    conflicts.iter().all(|other| rank(txid) > rank(other)) && payments.may_settle_by_block(txid, &entry.transaction)
+    conflicts.iter().all(|other| rank(txid) > rank(other)) && payments.may_settle_by_block(&entry.transaction)
 }

@@ -1,190 +1,167 @@
-//! Own Prepare and Commit votes (`SPEC.md` F-1, F-4, F-6…F-8, P-6): locks, what may be voted for,
-//! and batches.
+//! Casts this validator's Prepare and Commit votes (`SPEC.md` F-1, F-4, F-6, F-7), and keeps them
+//! consistent with its block votes (B-11) and its seal (E-4).
 
-use super::Payments;
-use super::commits::Spends;
-use super::pool::{Entry, Stage};
+use super::{Payments, Stage};
 use crate::bounds::{CLOSING_LISTED_BYTES_MAX, SEAL_TXIDS_MAX, VOTES_PER_BATCH_MAX};
 use crate::engine::context::{Chain, StepContext};
-use crate::engine::{Record, Time, Tuning};
+use crate::engine::{Record, Time, Tuning, earlier};
 use crate::finality::Phase;
 use crate::hash::Txid;
+use crate::ledger::policy;
 use crate::mutation::{Mutation, is_broken};
 use crate::transaction::{OutPoint, Transaction};
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
-use alloc::vec;
 use alloc::vec::Vec;
 
-/// Minimum time between two batches of votes for each validator, in milliseconds: each batch costs
-/// every other node one signature check.
+/// Minimum interval between batches per validator, in milliseconds. Each batch costs every other
+/// node a signature check.
 const VOTE_INTERVAL_MS_PER_VALIDATOR: u64 = 1;
-
-/// Validators for each millisecond of that time in a set so large that it is above `vote_interval`:
-/// all of them together send at most 10,000 batches of each phase in a second.
+/// Validators per millisecond of interval in large sets, which then send at most 10,000 batches per
+/// phase and second.
 const VALIDATORS_PER_VOTE_INTERVAL_MS: u64 = 10;
 
-/// Doublings of the fee rate that a vote asks for while the last quarter of the room for voted
-/// payments fills (P-6).
-const VOTE_RATE_DOUBLINGS: u64 = 10;
-
-/// Own votes of one phase that wait to leave (F-6).
+/// Our votes that wait for the next batch.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Outgoing {
+    prepare: Paced,
+    commit: Paced,
+    /// Whether a Commit vote waits for the next block, for room (F-4) or a promise's end (B-11).
+    pub commits_wait: bool,
+}
+
+impl Outgoing {
+    pub fn deadline(&self) -> Option<Time> {
+        let due = |votes: &Paced| (!votes.txids.is_empty()).then(|| votes.sent_at.plus_ms(votes.interval_ms));
+        earlier(due(&self.prepare), due(&self.commit))
+    }
+
+    pub fn clear(&mut self) {
+        self.prepare.txids.clear();
+        self.commit.txids.clear();
+    }
+}
+
+/// Queued votes of one phase.
+#[derive(Clone, Debug, Default, Hash)]
+struct Paced {
     txids: Vec<Txid>,
-    /// Time of the last batch.
     sent_at: Time,
     interval_ms: u64,
 }
 
-impl Outgoing {
-    pub fn push(&mut self, txid: Txid) {
-        self.txids.push(txid);
-    }
-
-    pub fn clear(&mut self) {
-        self.txids.clear();
-    }
-
-    pub fn txids(&self) -> &[Txid] {
-        &self.txids
-    }
-
-    pub fn deadline(&self) -> Option<Time> {
-        (!self.txids.is_empty()).then(|| self.sent_at.plus_ms(self.interval_ms))
-    }
-
-    /// Takes the votes. The time until the next ones leave grows when there are many, and falls
-    /// when there are few, between `least` and `most` milliseconds.
-    fn take(&mut self, now: Time, (least, most): (u64, u64)) -> Vec<Txid> {
-        if self.txids.is_empty() {
-            return Vec::new();
-        }
+impl Paced {
+    /// Takes the votes, and adapts the interval to their number and the size of the set (F-6).
+    fn take(&mut self, cx: &StepContext<'_>) -> Vec<Txid> {
+        let members = u64::try_from(cx.chain.validators().len()).unwrap_or(u64::MAX);
+        let (usual, large) = (cx.tuning.vote_interval_ms, members / VALIDATORS_PER_VOTE_INTERVAL_MS);
+        let least = members.saturating_mul(VOTE_INTERVAL_MS_PER_VALIDATOR).min(usual.max(large));
+        let most = usual.max(large.saturating_mul(2));
         let before = self.interval_ms.max(least);
         self.interval_ms = match self.txids.len() {
-            0..=4 => (before / 2).max(least),
+            0 => return Vec::new(),
+            1..=4 => (before / 2).max(least),
             5..=15 => before,
             _ => (before * 2).clamp(1, most.max(1)),
         };
-        self.sent_at = now;
+        self.sent_at = cx.now;
         core::mem::take(&mut self.txids)
     }
 }
 
 impl Payments {
-    /// Returns the transaction that an input of `transaction` is locked to, if it is another
-    /// one (F-1).
-    pub(super) fn locked_conflict(&self, transaction: &Transaction, txid: &Txid) -> Option<Txid> {
-        if is_broken(Mutation::VoteAgainstLock) {
-            return None;
-        }
-        let locks = self.voting.locks();
-        transaction.body.outpoints().find_map(|input| locks.get(input).filter(|other| *other != txid).copied())
-    }
-
-    /// Records the body of a payment that this node votes for, and before it those of its parents
-    /// that are in no block: after a restart it enters the pool after them.
+    /// Records the body of a payment after those of its ancestors, so a restart can admit it.
     pub fn record_body(&mut self, txid: &Txid, cx: &mut StepContext<'_>) {
-        let mut open = vec![*txid];
-        let mut family = BTreeMap::new();
-        while let Some(member) = open.pop() {
-            if let Some(entry) = self.pool.get(&member).filter(|entry| !entry.recorded)
-                && family.insert(entry.sequence, member).is_none()
-            {
-                open.extend(entry.parents.iter().copied());
-            }
-        }
-        // In the order in which they entered the pool, parents are before children.
-        for member in family.values() {
-            if let Some(entry) = self.pool.get_mut(member) {
+        for member in self.pool.family(txid, |entry| (!entry.recorded).then_some(&entry.parents)) {
+            self.pool.edit(&member, |entry| {
                 entry.recorded = true;
                 cx.record(Record::Transaction(Arc::clone(&entry.transaction)));
-            }
+            });
         }
     }
 
-    /// Locks the inputs of an undecided payment to it, durably, and votes Prepare (F-1), if nothing
-    /// speaks against it.
+    /// Durably locks the inputs of an open payment and queues a Prepare vote, if the rules allow.
     pub(super) fn vote_prepare(&mut self, txid: &Txid, cx: &mut StepContext<'_>) {
         let Some(entry) = self.pool.get(txid).filter(|entry| entry.stage == Stage::Open) else { return };
-        let transaction = Arc::clone(&entry.transaction);
-        if !cx.may_vote() || !self.has_room_for_vote(entry, cx) || self.locked_conflict(&transaction, txid).is_some() {
-            // The epoch is being sealed (E-4), the pool is nearly full (P-6), or an input is
-            // locked (F-1).
+        let pays = policy::buys_vote(entry.rate_milli(), self.vote_rate(cx.chain, cx.tuning));
+        if !cx.may_vote() || !pays || self.pool.locked_conflict(&entry.transaction).is_some() {
+            return; // the epoch is sealed (E-4), room is short (P-6), or an input is locked (F-1)
+        }
+        let mut locks: Vec<_> = spends(&entry.transaction).collect();
+        self.record_body(txid, cx);
+        locks.retain(|lock| self.pool.lock(lock));
+        if !locks.is_empty() && !is_broken(Mutation::LockNotDurable) {
+            cx.record(Record::Locked { epoch: self.epoch, locks });
+        }
+        self.pool.prefer(txid);
+        self.pool.advance(txid, Stage::Accepted);
+        self.outgoing.prepare.txids.push(*txid);
+        self.remind_voter(*txid, cx.now);
+    }
+
+    /// Returns the fee rate that one more vote requires, or `None` if there is no room (P-6).
+    pub fn vote_rate(&self, chain: &Chain, tuning: &Tuning) -> Option<u64> {
+        let (voted, bytes) = self.pool.voted();
+        // Honest validators together certify at most three times this number, and their lists must
+        // fit a closing block (E-5).
+        let listed = CLOSING_LISTED_BYTES_MAX / chain.validators().len().max(1) * 8 / 3;
+        let room = [(voted, tuning.pool_transactions_max.min(listed)), (bytes, tuning.pool_bytes_max)];
+        policy::vote_rate(chain.state.fee_rate, room)
+    }
+
+    /// Queues the Commit vote for a payment with a prepare certificate, unless it was cast.
+    pub(super) fn queue_commit(&mut self, txid: &Txid, cx: &mut StepContext<'_>) {
+        let Some(own) = cx.own_index() else { return };
+        if !cx.may_vote() || self.pool.tally(txid).is_some_and(|tally| tally.has_voted(Phase::Commit, own)) {
+            return;
+        }
+        if self.pool.listed_len() + self.outgoing.commit.txids.len() >= SEAL_TXIDS_MAX {
+            self.outgoing.commits_wait = true;
             return;
         }
         self.record_body(txid, cx);
-        let is_free = |input: &&OutPoint| !self.voting.locks().contains_key(input);
-        let locks: Vec<_> = transaction.body.outpoints().filter(is_free).map(|input| (*input, *txid)).collect();
-        locks.iter().for_each(|(outpoint, txid)| self.voting.lock(*outpoint, *txid));
-        if !locks.is_empty() && !is_broken(Mutation::LockNotDurable) {
-            cx.record(Record::Locked { epoch: cx.chain.state.epoch, locks });
+        self.outgoing.commit.txids.push(*txid);
+        self.remind_voter(*txid, cx.now);
+    }
+
+    /// Queues all missing Commit votes. A finality certificate alone does not justify one (F-4).
+    pub fn queue_commits(&mut self, cx: &mut StepContext<'_>) {
+        let queued: BTreeSet<Txid> = self.outgoing.commit.txids.iter().copied().collect();
+        for txid in self.pool.select(|txid, _| !queued.contains(txid) && self.is_certified(txid, Phase::Prepare)) {
+            self.queue_commit(&txid, cx);
         }
-        self.pool.prefer(txid); // prefer the transaction we voted for (S-10)
-        self.pool.set_stage(txid, Stage::Accepted);
-        self.voting.prepare.push(*txid);
-        self.lost_votes.watch(*txid, cx);
     }
 
-    /// Returns whether a payment pays enough for one more vote (P-6).
-    fn has_room_for_vote(&self, entry: &Entry, cx: &StepContext<'_>) -> bool {
-        let rate = self.vote_rate(cx.chain, cx.tuning);
-        rate.is_some_and(|rate| entry.rate_milli() >= rate.saturating_mul(1_000))
-    }
-
-    /// Returns the fee rate that one more vote asks for (P-6), or `None` if there is no room for
-    /// any: voted payments are never dropped from the pool, so while the last quarter of their room
-    /// fills, the rate doubles again and again.
-    pub fn vote_rate(&self, chain: &Chain, tuning: &Tuning) -> Option<u64> {
-        let (voted, bytes) = self.pool.voted();
-        // Honest validators together certify three times this at most, and the lists must fit a
-        // closing block (E-5).
-        let listed = CLOSING_LISTED_BYTES_MAX / chain.validators().len().max(1) * 8 / 3;
-        let by_count = filled_permille(voted, tuning.pool_transactions_max.min(listed));
-        let filled = by_count.max(filled_permille(bytes, tuning.pool_bytes_max));
-        let doublings = filled.saturating_sub(750) * VOTE_RATE_DOUBLINGS / 250;
-        (filled < 1_000).then(|| chain.state.fee_rate.saturating_mul(1 << doublings))
-    }
-
-    /// Returns the payments, out of `txids`, that this validator may vote Commit for now, each with
-    /// its inputs: none that conflicts with an earlier one of the epoch (F-7), or with a block that
-    /// it prevoted at this height (B-11).
-    fn committable(&mut self, txids: &[Txid]) -> Vec<Spends> {
-        let mut payments = Vec::with_capacity(txids.len());
-        for txid in txids {
-            let Some(transaction) = self.pool.get(txid).map(|entry| Arc::clone(&entry.transaction)) else { continue };
-            if self.commits.has_conflict(txid, &transaction) {
-                continue;
-            }
-            if self.promises.exclude(txid, &transaction) && !is_broken(Mutation::CommitDespitePromise) {
-                self.voting.commits_wait = true;
-                continue;
-            }
-            let spends: Spends = (*txid, transaction.body.outpoints().copied().collect());
-            self.commits.add(spends.clone(), true);
-            payments.push(spends);
+    /// Claims the inputs of a payment for a Commit vote and returns them, unless an earlier Commit
+    /// vote (F-7) or a promise (B-11) forbids it.
+    fn claim_commit(&mut self, txid: Txid) -> Option<(Txid, Vec<OutPoint>)> {
+        let transaction = &self.pool.get(&txid)?.transaction;
+        if self.pool.committed_conflicts(transaction).next().is_some() {
+            return None;
         }
-        payments
+        if self.pool.breaks_promise(transaction) && !is_broken(Mutation::CommitDespitePromise) {
+            self.outgoing.commits_wait = true;
+            return None;
+        }
+        let inputs: Vec<_> = transaction.body.outpoints().copied().collect();
+        self.pool.commit(txid, inputs.clone(), true);
+        Some((txid, inputs))
     }
 
-    /// Signs and sends the votes that wait, once those of either phase are due (F-6).
+    /// Signs and sends the queued votes once those of either phase are due (F-6).
     pub fn flush_votes(&mut self, cx: &mut StepContext<'_>) {
         if !cx.may_vote() {
-            return self.voting.clear_queues(); // sealed (E-4), or signing is disabled (D-15)
+            return self.outgoing.clear(); // the epoch is sealed (E-4), or signing is disabled (D-15)
         }
-        let pace = vote_pace(cx);
-        // Counting an own Prepare may complete a certificate and so queue a Commit: if it is due,
-        // it leaves in the same turn.
-        while self.voting.deadline().is_some_and(|at| at <= cx.now) {
-            let mut prepare = self.voting.prepare.take(cx.now, pace);
-            // Payments in blocks need no more votes.
-            prepare.retain(|txid| self.pool.contains(txid));
-            let commit = self.voting.commit.take(cx.now, pace);
-            let payments = self.committable(&commit);
-            let mut votes = Phase::Prepare.votes(&prepare);
+        // Our own Prepare vote may complete a certificate and queue a Commit vote that is due.
+        while self.outgoing.deadline().is_some_and(|at| at <= cx.now) {
+            let mut votes = Phase::Prepare.votes(&self.outgoing.prepare.take(cx));
+            votes.retain(|(_, txid)| self.pool.contains(txid));
+            let queued = self.outgoing.commit.take(cx);
+            let payments: Vec<_> = queued.into_iter().filter_map(|txid| self.claim_commit(txid)).collect();
             votes.extend(payments.iter().map(|(txid, _)| (Phase::Commit, *txid)));
             if !payments.is_empty() {
-                cx.record(Record::Committing { epoch: cx.chain.state.epoch, payments });
+                cx.record(Record::Committing { epoch: self.epoch, payments });
             }
             for chunk in votes.chunks(VOTES_PER_BATCH_MAX) {
                 if let Some(batch) = cx.vote_for_payments(chunk.to_vec()) {
@@ -194,51 +171,30 @@ impl Payments {
         }
     }
 
-    /// Queues the Commit vote for a transaction that has a prepare certificate, unless it was cast.
-    pub(super) fn queue_commit(&mut self, txid: &Txid, cx: &mut StepContext<'_>) {
-        let Some(own) = cx.own_index() else { return };
-        if !cx.may_vote() || self.voting.tally(txid).is_some_and(|tally| tally.has_voted(Phase::Commit, own)) {
-            return;
-        }
-        if self.commits.open().len() + self.voting.commit.txids().len() >= SEAL_TXIDS_MAX {
-            self.voting.commits_wait = true; // F-4: until blocks have taken some
-            return;
-        }
-        self.record_body(txid, cx);
-        self.voting.commit.push(*txid);
-        self.lost_votes.watch(*txid, cx);
+    /// Returns the payments that our seal lists (E-4).
+    pub fn seal_list(&self) -> Vec<Txid> {
+        self.pool.listed().into_iter().skip(usize::from(is_broken(Mutation::SealOmitsCommit))).collect()
     }
 
-    /// Queues the Commit votes for all transactions with a prepare certificate that were not cast.
-    /// One that is final by Commit votes alone has no certificate that a Commit may rest on (F-4).
-    pub fn queue_commits(&mut self, cx: &mut StepContext<'_>) {
-        let queued: BTreeSet<Txid> = self.voting.commit.txids().iter().copied().collect();
-        let is_due = |txid: &&Txid| !queued.contains(txid) && self.voting.is_certified(txid, Phase::Prepare);
-        let waiting: Vec<Txid> = self.pool.in_order().map(|(txid, _)| txid).filter(is_due).copied().collect();
-        waiting.iter().for_each(|txid| self.queue_commit(txid, cx));
+    /// Returns whether a block may have an uncertified transaction: no conflicting payment that
+    /// could still enter a block has our Commit vote or a certificate (B-11).
+    pub fn may_settle_by_block(&self, transaction: &Transaction) -> bool {
+        let is_opposed = self.pool.committed_conflicts(transaction).any(|other| self.pool.is_listed(&other))
+            || self.pool.conflicts(transaction).iter().any(|other| self.has_certificate(other));
+        !is_opposed || is_broken(Mutation::PrevoteAgainstCommit)
     }
 
-    /// Queues the Commit votes that were held back until a block was applied: for lack of
-    /// room (F-4) or by a promise (B-11).
-    pub(super) fn queue_commits_that_waited(&mut self, cx: &mut StepContext<'_>) {
-        if core::mem::take(&mut self.voting.commits_wait) {
-            self.queue_commits(cx);
+    /// Durably promises to cast no conflicting Commit vote until this height is decided (B-11).
+    pub fn promise<'a>(&mut self, transactions: impl Iterator<Item = &'a Transaction>, cx: &mut StepContext<'_>) {
+        let promised: Vec<_> = transactions.flat_map(spends).collect();
+        if !promised.is_empty() && cx.signing_index().is_some() {
+            self.pool.promise(&promised);
+            cx.record(Record::Promised(cx.chain.next_height(), promised));
         }
     }
 }
 
-/// Returns the shortest and the longest time between two batches with votes of a phase, in
-/// milliseconds (F-6).
-fn vote_pace(cx: &StepContext<'_>) -> (u64, u64) {
-    let members = u64::try_from(cx.chain.validators().len()).unwrap_or(u64::MAX);
-    let usual = cx.tuning.vote_interval_ms;
-    let large = members / VALIDATORS_PER_VOTE_INTERVAL_MS;
-    let least = members.saturating_mul(VOTE_INTERVAL_MS_PER_VALIDATOR).min(usual.max(large));
-    (least, usual.max(large.saturating_mul(2)))
-}
-
-/// Returns how many thousandths of `most` are used.
-fn filled_permille(used: usize, most: usize) -> u64 {
-    let filled = used.saturating_mul(1_000).checked_div(most).unwrap_or(1_000);
-    u64::try_from(filled).unwrap_or(u64::MAX)
+/// Pairs each input of a transaction with its txid.
+fn spends(transaction: &Transaction) -> impl Iterator<Item = (OutPoint, Txid)> {
+    transaction.body.outpoints().map(|input| (*input, transaction.txid()))
 }

@@ -1,179 +1,137 @@
-//! Payments that are in no block yet (`SPEC.md` P, S, F): the pool, polls about conflicts, votes
-//! and certificates.
+//! Payments that are in no block yet (`SPEC.md` P, S, F).
 //!
-//! In the order of a payment's life: [`admission`] takes it into the [`pool`], [`polls`] decides
-//! between conflicting ones, [`casting`] locks inputs and votes, [`voting`] counts votes,
-//! [`settling`] ends it. [`commits`] remembers what own Commit votes and promises exclude,
-//! [`conflicts`] notices validators that vote for both sides, [`watch`] asks for lost votes, and
-//! [`restore`] brings all of it back after a restart.
+//! The [`pool`] holds the data: one row for each payment and one for each coin. The other modules
+//! hold the rules, in the order of a payment's life: [`admission`] lets it in, [`polls`] chooses
+//! between conflicting payments, [`casting`] locks inputs and votes, [`voting`] counts votes, and
+//! [`settling`] removes it. [`conflicts`] detects double votes, and [`restore`] replays the journal.
 
 mod admission;
 mod casting;
-mod commits;
 mod conflicts;
-mod early_votes;
-mod orphans;
 mod polls;
 mod pool;
 mod restore;
 mod settling;
 mod voting;
-mod watch;
 
 pub(super) use admission::Way;
 pub(super) use pool::{Entry, Pool, Stage};
 
-use super::api::{Effect, Support, Time};
-use super::context::StepContext;
-use super::{Kept, Tuning, earlier};
-use crate::finality::{Certificate, Phase, VoteBatch};
+use super::api::{Support, Time};
+use super::{Kept, Tuning};
+use crate::bounds::POLLS_MAX;
+use crate::finality::{Certificate, Phase, Tally, VoteBatch};
 use crate::hash::Txid;
 use crate::ledger::ChainState;
 use crate::transaction::Transaction;
-use crate::validator::{ValidatorIndex, Weight};
+use crate::validator::{Epoch, ValidatorSet, Weight};
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use commits::{OwnCommits, Promises};
-use conflicts::Watched;
-use orphans::Orphans;
+use casting::Outgoing;
 use polls::Polls;
-use voting::Voting;
-use watch::LostVotes;
+use voting::Batches;
 
-/// Votes that are looked at for one answer to a peer that asks for certificates.
+/// Maximum number of votes visited to answer one request for certificates.
 const VOTES_VISITED_MAX: usize = 16_384;
 
-/// All payments that are in no block yet, and the votes for them.
+/// All payments that are in no block yet, and the messages about them that are under way.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Payments {
+    epoch: Epoch,
+    validators: Arc<ValidatorSet>,
     pool: Pool,
-    orphans: Orphans,
     polls: Polls,
-    voting: Voting,
-    commits: OwnCommits,
-    promises: Promises,
-    conflicts: Watched,
-    lost_votes: LostVotes,
-    /// Transactions of own users to gossip at the end of the turn.
+    batches: Batches,
+    outgoing: Outgoing,
+    /// Times at which to request the votes for payments that are not final by then (F-6).
+    reminders: BTreeSet<(Time, Txid)>,
+    /// Transactions of local users, gossiped at the end of the turn.
     outbox: Vec<Arc<Transaction>>,
-    /// Whether a certificate or a body arrived that blocks may wait for.
+    /// Whether a certificate or a body has arrived that a proposal may be waiting for.
     has_news: bool,
 }
 
 impl Payments {
     pub fn new(state: &ChainState, seed: [u8; 32]) -> Self {
         Self {
+            epoch: state.epoch,
+            validators: Arc::clone(&state.validators),
             pool: Pool::default(),
-            orphans: Orphans::default(),
             polls: Polls::new(seed),
-            voting: Voting::new(state.epoch, &state.validators),
-            commits: OwnCommits::default(),
-            promises: Promises::default(),
-            conflicts: Watched::default(),
-            lost_votes: LostVotes::default(),
+            batches: Batches::default(),
+            outgoing: Outgoing::default(),
+            reminders: BTreeSet::new(),
             outbox: Vec::new(),
             has_news: false,
         }
     }
 
-    /// Returns the transactions that are in no block yet.
     pub const fn pool(&self) -> &Pool {
         &self.pool
     }
 
-    pub fn orphans(&self) -> usize {
-        self.orphans.len()
-    }
-
-    pub fn polls(&self) -> usize {
-        self.polls.len()
-    }
-
-    /// Returns whether a certificate or a body has arrived since the last call that blocks may wait
-    /// for.
+    /// Returns whether a certificate or a body has arrived since the last call.
     pub const fn take_news(&mut self) -> bool {
         core::mem::replace(&mut self.has_news, false)
     }
 
-    /// Returns when something is due, except for asking for lost votes.
-    pub fn deadline(&self) -> Option<Time> {
-        earlier(earlier(self.polls.deadline(), self.voting.deadline()), self.orphans.deadline())
-    }
-
-    /// Returns when lost votes are to be asked for.
-    pub fn lost_votes_deadline(&self) -> Option<Time> {
-        self.lost_votes.deadline()
+    /// Returns the time of the next task. Lost votes are not requested before `awaited_until`.
+    pub fn deadline(&self, awaited_until: Time) -> Option<Time> {
+        let reminder = self.reminders.first().map(|(at, _)| awaited_until.max(*at));
+        let orphan = self.pool.oldest_orphan().map(|(_, at)| at);
+        [self.pool.next_due(), self.polls.deadline(), self.outgoing.deadline(), reminder, orphan]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     pub fn kept(&self, tuning: &Tuning) -> impl Iterator<Item = Kept> {
-        let pool = [
-            Kept::new("transactions in the pool", self.pool.len(), tuning.pool_transactions_max),
-            Kept::new("bytes in the pool", self.pool.bytes(), tuning.pool_bytes_max),
-            self.polls.kept(),
-            self.orphans.kept(),
-            self.commits.kept(),
-            self.conflicts.kept(),
-        ];
-        pool.into_iter().chain(self.voting.kept())
+        let polls = Kept::new("polls on the way", self.polls(), POLLS_MAX);
+        self.pool.kept(tuning).into_iter().chain([polls]).chain(self.batches.kept())
     }
 
-    /// Returns whether a certificate of either phase is at hand. One of Commit votes is proof that
-    /// honest validators hold one of Prepare votes (F-4).
+    fn is_certified(&self, txid: &Txid, phase: Phase) -> bool {
+        self.pool.tally(txid).is_some_and(|tally| self.validators.is_quorum(tally.weight(phase)))
+    }
+
+    /// Returns whether a payment has a certificate of either phase. A finality certificate proves
+    /// that honest validators hold a prepare certificate (F-4).
     pub fn has_certificate(&self, txid: &Txid) -> bool {
-        self.voting.is_certified(txid, Phase::Prepare) || self.voting.is_certified(txid, Phase::Commit)
+        self.is_certified(txid, Phase::Prepare) || self.is_certified(txid, Phase::Commit)
     }
 
-    /// Returns the weight of the Prepare votes for a transaction.
     pub fn prepared_weight(&self, txid: &Txid) -> Weight {
-        self.voting.tally(txid).map_or(Weight(0), |tally| tally.weight(Phase::Prepare))
+        self.pool.tally(txid).map_or(Weight(0), |tally| tally.weight(Phase::Prepare))
     }
 
-    /// Returns the proof that a transaction is final, if this node has one (F-5).
+    /// Returns the proof that a payment is final, if this node has one (F-5).
     pub fn certificate(&self, txid: &Txid) -> Option<Certificate> {
-        self.voting.certificate(txid)
+        self.pool.tally(txid)?.certificate(txid, self.epoch, &self.validators)
     }
 
-    /// Returns the voters for a transaction, and the parent that it waits for.
+    /// Returns the voters for a payment, and the parent that it waits for.
     pub fn support(&self, txid: &Txid) -> Support {
-        let voters = |phase| {
-            let batches = self.voting.tally(txid).into_iter().flat_map(move |tally| tally.batches(phase));
-            batches.map(|batch| batch.voter).collect()
-        };
-        Support {
-            prepared: voters(Phase::Prepare),
-            committed: voters(Phase::Commit),
-            missing_parent: self.orphans.parent_of(txid),
-        }
+        let tally = self.pool.tally(txid);
+        let voters = |phase| tally.iter().flat_map(|tally| tally.batches(phase)).map(|batch| batch.voter).collect();
+        let missing_parent = self.pool.missing_parent(txid);
+        Support { prepared: voters(Phase::Prepare), committed: voters(Phase::Commit), missing_parent }
     }
 
-    /// Returns the vote batches that cover any of `txids`, each once, for a peer: it may name a
-    /// transaction again and again.
+    /// Returns the batches with votes for `txids`, at a bounded cost even if txids repeat.
     pub fn batches_for_peer(&self, txids: &[Txid]) -> Vec<Arc<VoteBatch>> {
-        self.voting.batches_of(txids, VOTES_VISITED_MAX)
+        self.batches_of(txids.iter(), VOTES_VISITED_MAX)
     }
 
-    /// Keeps the votes for transactions without whose certificates a block cannot be judged, until
-    /// the next one is decided.
+    /// Returns the distinct batches behind the first `votes_max` votes for `txids`.
+    fn batches_of<'a>(&self, txids: impl Iterator<Item = &'a Txid>, votes_max: usize) -> Vec<Arc<VoteBatch>> {
+        let mut found = BTreeSet::new();
+        let batches = txids.filter_map(|txid| self.pool.tally(txid)).flat_map(Tally::all_batches);
+        batches.take(votes_max).filter(|batch| found.insert(Arc::as_ptr(batch))).cloned().collect()
+    }
+
+    /// Keeps the votes for payments whose certificates a proposal needs, until the next block.
     pub fn need_certificates(&mut self, txids: &[Txid]) {
-        self.voting.need(txids);
-    }
-
-    /// Forgets who voted; see [`Engine::forget_voters`](crate::engine::Engine::forget_voters).
-    pub fn forget_voters(&mut self) {
-        self.lost_votes = LostVotes::default();
-        self.voting.forget_voters();
-    }
-
-    /// Returns the newest vote batches of a validator that still matter, newest first, as many as
-    /// fit (N-6).
-    pub fn newest_of(&self, voter: ValidatorIndex) -> Vec<Arc<VoteBatch>> {
-        self.voting.newest_of(voter)
-    }
-
-    /// Gossips the new transactions of own users.
-    pub fn publish(&mut self, cx: &mut StepContext<'_>) {
-        if !self.outbox.is_empty() {
-            cx.effect(Effect::PublishTransactions(core::mem::take(&mut self.outbox)));
-        }
+        self.pool.need(txids);
     }
 }

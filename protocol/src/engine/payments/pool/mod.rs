@@ -1,0 +1,280 @@
+//! The table of payments and the table of coins ([`rows`]). All other fields index or count them.
+//!
+//! This file handles admitted payments (`SPEC.md` P-1 to P-6), [`claims`] our locks, Commit votes
+//! and promises, and [`outside`] the bounded memory of payments that are not admitted.
+
+mod claims;
+mod outside;
+mod rows;
+mod table;
+#[cfg(test)]
+mod tests;
+
+pub(in crate::engine) use rows::{Entry, Stage, Worth};
+
+use crate::bounds::{EARLY_TALLIES_MAX, EARLY_VOTES_MAX, LOSERS_MAX, OPPOSED_MAX, ORPHANS_MAX, SEAL_TXIDS_MAX};
+use crate::engine::{Kept, Time, Tuning};
+use crate::hash::Txid;
+use crate::ledger::HEIGHT_UNCOMMITTED;
+use crate::transaction::{OutPoint, Transaction, Utxo};
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+use outside::Strays;
+use rows::{Coin, Payment};
+use table::{Queue, Table};
+
+/// Everything known about payments that are in no block.
+#[derive(Clone, Debug, Default, Hash)]
+pub(in crate::engine) struct Pool {
+    payments: Table<Txid, Payment>,
+    coins: Table<OutPoint, Coin>,
+    admitted: Queue,
+    totals: Totals,
+    due: BTreeSet<(Time, Txid)>,
+    orphans: Queue,
+    /// Pairs of an unknown parent and an orphan that waits for it.
+    awaited: BTreeSet<(Txid, Txid)>,
+    strays: Strays,
+    losers: Queue,
+    watched: Queue,
+    /// Number of payments that our seal would list.
+    listed: usize,
+    /// Number of coins with more than one spender.
+    contested: usize,
+}
+
+/// Sums over all entries, and their order of eviction.
+#[derive(Clone, Debug, Default, Hash)]
+struct Totals {
+    bytes: usize,
+    voted: usize,
+    voted_bytes: usize,
+    finals: usize,
+    evictable: BTreeMap<(Worth, Reverse<u64>), Txid>,
+}
+
+impl Totals {
+    /// Adds an entry if `is_added`, and subtracts it otherwise.
+    fn count(&mut self, entry: &Entry, is_added: bool) {
+        let apply = |total: &mut usize, amount| *total = if is_added { *total + amount } else { *total - amount };
+        apply(&mut self.bytes, entry.transaction.encoded_len());
+        apply(&mut self.finals, usize::from(entry.stage == Stage::Final));
+        if entry.stage >= Stage::Accepted {
+            apply(&mut self.voted, 1);
+            apply(&mut self.voted_bytes, entry.transaction.encoded_len());
+        } else if entry.children.is_empty() {
+            let key = ((entry.stage == Stage::Open, entry.rate_milli()), Reverse(entry.number));
+            _ = if is_added {
+                self.evictable.insert(key, entry.transaction.txid())
+            } else {
+                self.evictable.remove(&key)
+            };
+        }
+    }
+}
+
+impl Pool {
+    pub fn len(&self) -> usize {
+        self.admitted.txids.len()
+    }
+
+    pub const fn bytes(&self) -> usize {
+        self.totals.bytes
+    }
+
+    pub const fn finals(&self) -> usize {
+        self.totals.finals
+    }
+
+    pub const fn contested(&self) -> usize {
+        self.contested
+    }
+
+    /// Returns the number and the bytes of payments that this node or a quorum voted for.
+    pub const fn voted(&self) -> (usize, usize) {
+        (self.totals.voted, self.totals.voted_bytes)
+    }
+
+    pub fn kept(&self, tuning: &Tuning) -> [Kept; 8] {
+        let strays = self.strays.queue.txids.len();
+        [
+            Kept::new("transactions in the pool", self.len(), tuning.pool_transactions_max),
+            Kept::new("bytes in the pool", self.bytes(), tuning.pool_bytes_max),
+            Kept::new("transactions that wait for a parent", self.orphans(), ORPHANS_MAX),
+            Kept::new("own Commit votes for what is in no block", self.listed, SEAL_TXIDS_MAX),
+            Kept::new("payments with a conflict that are watched", self.watched.txids.len(), OPPOSED_MAX),
+            Kept::new("transactions with votes that are not in the pool", strays, EARLY_TALLIES_MAX),
+            Kept::new("votes in batches that these keep", self.strays.votes, EARLY_VOTES_MAX),
+            Kept::new("remembered losers of conflicts", self.losers.txids.len(), LOSERS_MAX),
+        ]
+    }
+
+    pub fn get(&self, txid: &Txid) -> Option<&Entry> {
+        self.payments.get(txid)?.entry.as_ref()
+    }
+
+    pub fn contains(&self, txid: &Txid) -> bool {
+        self.get(txid).is_some()
+    }
+
+    /// Returns whether all `parents` are final or in a block (F-8).
+    pub fn are_final(&self, parents: &BTreeSet<Txid>) -> bool {
+        parents.iter().filter_map(|parent| self.get(parent)).all(|parent| parent.stage == Stage::Final)
+    }
+
+    /// Returns the entries in order of admission.
+    pub fn in_order(&self) -> impl Iterator<Item = (&Txid, &Entry)> {
+        self.admitted.txids.values().filter_map(|txid| Some((txid, self.get(txid)?)))
+    }
+
+    /// Returns the txids of the entries that pass `test`, in order of admission.
+    pub fn select(&self, test: impl Fn(&Txid, &Entry) -> bool) -> Vec<Txid> {
+        self.in_order().filter(|(txid, entry)| test(txid, entry)).map(|(txid, _)| *txid).collect()
+    }
+
+    /// Returns the payments without votes or children, in order of eviction (P-5).
+    pub fn cheapest_first(&self) -> impl Iterator<Item = (Worth, Txid)> {
+        self.totals.evictable.iter().map(|((worth, _), txid)| (*worth, *txid))
+    }
+
+    /// Returns `txid` and all entries reached through `links`, in order of admission. Entries for
+    /// which `links` returns `None` are left out.
+    pub fn family(&self, txid: &Txid, links: fn(&Entry) -> Option<&BTreeSet<Txid>>) -> Vec<Txid> {
+        let (mut members, mut todo) = (BTreeMap::new(), Vec::from([*txid]));
+        while let Some(next) = todo.pop() {
+            if let Some(entry) = self.get(&next)
+                && let Some(linked) = links(entry)
+                && members.insert(entry.number, next).is_none()
+            {
+                todo.extend(linked);
+            }
+        }
+        members.into_values().collect()
+    }
+
+    /// Returns an output of an admitted payment.
+    pub fn output(&self, outpoint: &OutPoint) -> Option<Utxo> {
+        let outputs = &self.get(&outpoint.txid)?.transaction.body.outputs;
+        let output = *outputs.get(usize::try_from(outpoint.index).ok()?)?;
+        Some(Utxo { output, height: HEIGHT_UNCOMMITTED, coinbase: false })
+    }
+
+    /// Returns the admitted spenders of an output, the preferred one first.
+    pub fn spenders(&self, outpoint: &OutPoint) -> &[Txid] {
+        self.coins.get(outpoint).map_or(&[], |coin| &coin.spenders)
+    }
+
+    /// Returns the other payments that have a claim of one kind on an input of `transaction`.
+    fn claimants<'a, I: IntoIterator<Item = &'a Txid>>(
+        &'a self,
+        transaction: &Transaction,
+        claim: fn(&'a Coin) -> I,
+    ) -> impl Iterator<Item = Txid> {
+        let coins = transaction.body.outpoints().filter_map(|input| self.coins.get(input));
+        coins.flat_map(claim).copied().filter(|other| *other != transaction.txid())
+    }
+
+    /// Returns the other admitted payments that spend an input of `transaction`.
+    pub fn conflicts(&self, transaction: &Transaction) -> BTreeSet<Txid> {
+        self.claimants(transaction, |coin| &coin.spenders).collect()
+    }
+
+    /// Returns a payment that is preferred over `txid` on one of its inputs (S-11).
+    pub fn preferred_conflict(&self, txid: &Txid) -> Option<Txid> {
+        self.claimants(&self.get(txid)?.transaction, |coin| coin.spenders.first()).next()
+    }
+
+    pub fn is_preferred(&self, txid: &Txid) -> bool {
+        self.preferred_conflict(txid).is_none()
+    }
+
+    /// Makes `txid` the preferred spender of each of its inputs (S-11).
+    pub fn prefer(&mut self, txid: &Txid) {
+        let Some(Payment { entry: Some(entry), .. }) = self.payments.get(txid) else { return };
+        for input in entry.transaction.body.outpoints() {
+            self.coins.update(input, |coin| coin.spenders.sort_by_key(|other| other != txid));
+        }
+    }
+
+    /// Admits a payment and assigns its number.
+    pub fn insert(&mut self, mut entry: Entry) {
+        let txid = entry.transaction.txid();
+        entry.number = self.admitted.push(txid);
+        for input in entry.transaction.body.outpoints() {
+            self.coins.update(input, |coin| {
+                coin.spenders.push(txid);
+                self.contested += usize::from(coin.spenders.len() == 2);
+            });
+        }
+        for parent in &entry.parents {
+            self.edit(parent, |parent| parent.children.insert(txid));
+        }
+        self.totals.count(&entry, true);
+        self.payments.update(&txid, |payment| {
+            self.strays.remove(payment);
+            payment.entry = Some(entry);
+        });
+    }
+
+    /// Changes the entry of `txid`, if there is one, and keeps the totals right.
+    pub fn edit<T>(&mut self, txid: &Txid, change: impl FnOnce(&mut Entry) -> T) -> Option<T> {
+        self.payments.update(txid, |payment| {
+            let entry = payment.entry.as_mut()?;
+            self.totals.count(entry, false);
+            let result = change(entry);
+            self.totals.count(entry, true);
+            Some(result)
+        })
+    }
+
+    /// Raises an admitted payment to `stage`. Returns whether it was at a lower one.
+    pub fn advance(&mut self, txid: &Txid, stage: Stage) -> bool {
+        self.edit(txid, |entry| (entry.stage < stage).then(|| entry.stage = stage)).flatten().is_some()
+    }
+
+    /// Makes a payment undecided for a new epoch (E-7). It keeps its time of admission, because an
+    /// epoch may be shorter than the wait for a block (B-10).
+    pub fn reopen(&mut self, txid: &Txid) {
+        self.edit(txid, |entry| {
+            entry.stage = if entry.parents.is_empty() { Stage::Open } else { Stage::Waiting };
+            (entry.snowball, entry.is_polled, entry.recorded) = (None, false, false);
+        });
+    }
+
+    /// Removes the entry of a payment. Its children, votes and claims stay.
+    fn remove(&mut self, txid: &Txid) -> Option<Entry> {
+        let entry = self.payments.update(txid, |payment| payment.entry.take())?;
+        self.admitted.txids.remove(&entry.number);
+        self.totals.count(&entry, false);
+        for input in entry.transaction.body.outpoints() {
+            self.coins.update(input, |coin| {
+                self.contested -= usize::from(coin.spenders.len() == 2);
+                coin.spenders.retain(|other| other != txid);
+            });
+        }
+        for relative in entry.parents.iter().chain(&entry.children) {
+            self.edit(relative, |relative| relative.children.remove(txid) || relative.parents.remove(txid));
+        }
+        Some(entry)
+    }
+
+    /// Sets the time at which to vote for a payment or poll about it, replacing any other.
+    pub fn schedule(&mut self, txid: Txid, at: Time) {
+        if let Some(before) = self.payments.update(&txid, |payment| payment.due.replace(at)) {
+            self.due.remove(&(before, txid));
+        }
+        self.due.insert((at, txid));
+    }
+
+    pub fn next_due(&self) -> Option<Time> {
+        self.due.first().map(|(at, _)| *at)
+    }
+
+    pub fn take_due(&mut self, now: Time) -> Option<Txid> {
+        self.next_due().filter(|at| *at <= now)?;
+        let (_, txid) = self.due.pop_first()?;
+        self.payments.update(&txid, |payment| payment.due = None);
+        Some(txid)
+    }
+}
