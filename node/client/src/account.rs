@@ -1,7 +1,7 @@
 //! Typed calls to a node. Their answers are the node's word; [`Chain`] checks proofs.
 
 use crate::cli::output::Output;
-use crate::wallet::{Coin, fee_limit};
+use crate::wallet::{Coin, Limits, fee_limit};
 use crate::{Chain, Error};
 use crate::{Client, RpcFailure};
 use serde::{Deserialize, Serialize};
@@ -257,4 +257,13 @@ pub(crate) async fn used_count(chain: &Chain, owners: &[Owner]) -> Result<usize,
         }
     }
     Ok(0)
+}
+
+/// Returns the limits of the network's present rules.
+pub(crate) async fn limits(client: &Client) -> Result<Limits, RpcFailure> {
+    #[derive(Deserialize)]
+    struct Info {
+        rules: Option<Limits>,
+    }
+    Ok(client.ask::<Info>("getblockchaininfo", json!([])).await?.rules.unwrap_or(Limits::FIRST))
 }

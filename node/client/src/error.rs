@@ -34,6 +34,9 @@ pub enum Error {
     /// The wallet cannot make this payment. Nothing was sent.
     #[error(transparent)]
     Build(#[from] BuildError),
+    /// The order breaks a limit of the network's present rules. Nothing was sent.
+    #[error("{0}")]
+    Limit(String),
     /// A receipt that the caller supplied proves nothing.
     #[error(transparent)]
     Receipt(#[from] ReceiptError),

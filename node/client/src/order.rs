@@ -1,6 +1,6 @@
 //! Orders: the payees, memo and limits of a payment, before any coin is chosen.
 
-use crate::wallet::{Payment, Target};
+use crate::wallet::{Limits, Payment, Target};
 use sha2::{Digest, Sha256};
 use std::time::Duration;
 use timecoin_protocol::address::Owner;
@@ -20,7 +20,7 @@ pub struct Order {
     pub(crate) kind: Kind,
     /// Key of the validator that must sign a bond.
     pub(crate) validator: Option<SecretKey>,
-    /// A public note of at most 80 bytes.
+    /// A public note of at most 80 bytes, or 256 from rule set 2 on.
     pub memo: Vec<u8>,
     /// Fee rate in units per byte. The default is the least that the node asks for.
     pub fee_rate: Option<u64>,
@@ -96,8 +96,8 @@ impl Order {
         Self { memo: memo.into(), ..self }
     }
 
-    pub(crate) fn target(&self, fee_rate: u64) -> Target<'_> {
-        Target { outputs: &self.outputs, memo: &self.memo, more_signers: self.validator.iter().len(), fee_rate }
+    pub(crate) fn target(&self, fee_rate: u64, limits: Limits) -> Target<'_> {
+        Target { outputs: &self.outputs, memo: &self.memo, more_signers: self.validator.iter().len(), fee_rate, limits }
     }
 
     pub(crate) const fn is_once(&self) -> bool {

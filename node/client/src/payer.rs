@@ -1,6 +1,6 @@
 //! A wallet that pays: reserves coins, signs, sends, and never pays a retry twice.
 
-use crate::account::{GAP, balance, coins, fee_rate, used_count};
+use crate::account::{GAP, balance, coins, fee_rate, limits, used_count};
 use crate::history::{Extent, listed, paid_to, payers};
 use crate::journal::{Journal, Open, defeats};
 use crate::order::Kind;
@@ -293,11 +293,23 @@ impl Wallet {
 
     /// Chooses coins, beginning with `first`.
     async fn select(&self, order: &Order, first: Option<Coin>, free: &[Coin]) -> Result<Selection, Error> {
-        let target = order.target(match order.fee_rate {
-            Some(rate) => rate,
-            None => fee_rate(self.chain.client()).await?,
-        });
-        check_target(target)?;
+        let (rate, limits) = tokio::try_join!(fee_rate(self.chain.client()), limits(self.chain.client()))?;
+        let target = order.target(order.fee_rate.unwrap_or(rate), limits);
+        // The messages of these errors name the limits of the first rule set.
+        check_target(target).map_err(|error| {
+            Error::Limit(match error {
+                BuildError::Dust(amount) => {
+                    format!("{amount} is below the smallest amount that can be sent, {}", Amount(limits.dust_units))
+                }
+                BuildError::BondTooSmall(amount) => {
+                    format!("{amount} is below the smallest bond, {}", Amount(limits.bond_units_min))
+                }
+                BuildError::MemoTooLong(bytes) => {
+                    format!("the memo has {bytes} bytes; at most {} fit", limits.memo_bytes_max)
+                }
+                other => other.to_string(),
+            })
+        })?;
         if !(1..=PAYEES_MAX).contains(&order.outputs.len()) {
             return Err(Error::input(format!("a payment has 1 to {PAYEES_MAX} payees")));
         }

@@ -214,3 +214,20 @@ fn a_payment_whose_output_is_lost_ends_with_0() {
     let export = net.command(&format!("{} history --csv", by(ANN))).stdout(full()).output().unwrap();
     assert_eq!(export.status.code(), Some(1), "a lost export is a failure");
 }
+
+#[test]
+fn the_wallet_keeps_to_the_limits_that_the_node_names() {
+    let net = Net::new();
+    until("rule set 2", || net.call("getblockchaininfo", json!([]))["rules"]["memo_bytes_max"] == 256);
+    let line = format!("{} pay timecoin:{}?amount=1&reference={}", by(ANN), net.address(SHOP), "x".repeat(256));
+    let stricter = json!({"memo_bytes_max": 256, "dust_units": 2 * TIME, "bond_units_min": 1});
+    for (rules, reason) in [(Value::Null, "at most 80 fit"), (stricter, "can be sent, 2.0")] {
+        let url = liar(&net, move |_, honest| {
+            let mut answer = honest();
+            answer.pointer_mut("/result/rules").into_iter().for_each(|named| *named = rules.clone());
+            answer
+        });
+        net.cli(&format!("{line} --rpc {url}")).fails_with(reason);
+    }
+    net.cli(&line).ok();
+}

@@ -106,7 +106,7 @@ pub struct SendArgs {
     /// Decimal TIME (1.5), whole units with a u (150000000u), or `all`.
     #[arg(allow_negative_numbers = true)]
     amount: String,
-    /// A short public note, at most 80 bytes.
+    /// A short public note, at most 80 bytes (256 from rule set 2 on).
     #[arg(long, default_value = "", hide_default_value = true, allow_hyphen_values = true, value_parser = free_text)]
     memo: String,
     #[command(flatten)]
@@ -147,7 +147,7 @@ impl SendArgs {
 pub struct SendManyArgs {
     /// CSV file with an address and an amount in TIME in each row; at most 255 payees.
     file: PathBuf,
-    /// A short public note for all payees, at most 80 bytes.
+    /// A short public note for all payees, at most 80 bytes (256 from rule set 2 on).
     #[arg(long, default_value = "", hide_default_value = true, allow_hyphen_values = true, value_parser = free_text)]
     memo: String,
     /// Pay without asking for confirmation.

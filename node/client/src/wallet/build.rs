@@ -1,6 +1,6 @@
 //! Building and signing transactions: payments, bonds, withdrawals of bonds.
 
-use super::coins::{Coin, Selection, SelectionError, Target, choose, signed_len};
+use super::coins::{Coin, Limits, Selection, SelectionError, Target, choose, signed_len};
 use super::sign::{Fees, sign};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -106,7 +106,13 @@ impl Plan<'_> {
         // If the validator bonds its own money, one signature serves both roles and the fee is
         // slightly too high.
         let more_signers = usize::from(validator.is_some());
-        let target = Target { outputs: std::slice::from_ref(&output), memo, more_signers, fee_rate: self.fees.rate };
+        let target = Target {
+            outputs: std::slice::from_ref(&output),
+            memo,
+            more_signers,
+            fee_rate: self.fees.rate,
+            limits: Limits::FIRST,
+        };
         check_target(target)?;
         let selection = choose(self.coins, target)?;
         Ok((self.sign(&selection, vec![output], memo, validator)?, selection))
@@ -166,12 +172,14 @@ pub fn withdraw(
 pub(crate) fn check_target(target: Target<'_>) -> Result<(), BuildError> {
     for &Output { amount, lock } in target.outputs {
         match lock {
-            Lock::Bond { .. } if amount.units() < BOND_UNITS_MIN => return Err(BuildError::BondTooSmall(amount)),
-            _ if amount.units() < DUST_UNITS => return Err(BuildError::Dust(amount)),
+            Lock::Bond { .. } if amount.units() < target.limits.bond_units_min => {
+                return Err(BuildError::BondTooSmall(amount));
+            }
+            _ if amount.units() < target.limits.dust_units => return Err(BuildError::Dust(amount)),
             _ => {}
         }
     }
-    if target.memo.len() > MEMO_BYTES_MAX {
+    if target.memo.len() > target.limits.memo_bytes_max {
         return Err(BuildError::MemoTooLong(target.memo.len()));
     }
     check_rate(target.fee_rate)

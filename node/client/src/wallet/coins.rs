@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::bounds::{DUST_UNITS, INPUTS_MAX, TRANSACTION_BYTES_MAX};
+use timecoin_protocol::bounds::{BOND_UNITS_MIN, DUST_UNITS, INPUTS_MAX, MEMO_BYTES_MAX, TRANSACTION_BYTES_MAX};
 use timecoin_protocol::codec::encoded_len;
 use timecoin_protocol::keys::{PublicKey, Signature};
 use timecoin_protocol::ledger::fee_at;
@@ -100,6 +100,22 @@ pub struct Target<'a> {
     pub more_signers: usize,
     /// Fee rate, in units per priced byte (L-5).
     pub fee_rate: u64,
+    /// The network's present limits.
+    pub limits: Limits,
+}
+
+/// The limits of a network that concern a wallet, from `rules` in `getblockchaininfo`.
+#[derive(Clone, Copy, Debug, serde::Deserialize)]
+pub struct Limits {
+    pub memo_bytes_max: usize,
+    pub dust_units: u64,
+    pub bond_units_min: u64,
+}
+
+impl Limits {
+    /// The limits of the first rule set, and of nodes that name none.
+    pub const FIRST: Self =
+        Self { memo_bytes_max: MEMO_BYTES_MAX, dust_units: DUST_UNITS, bond_units_min: BOND_UNITS_MIN };
 }
 
 /// Chooses coins for `target`.
@@ -130,7 +146,7 @@ pub(crate) fn choose_all(
     let bytes = size(&coins, target, false);
     let fee = fee_at(target.fee_rate, bytes, 0);
     let available = Amount::checked_sum(coins.iter().map(Coin::value)).ok_or(SelectionError::Overflow)?;
-    let needed = fee.checked_add(Amount(DUST_UNITS)).ok_or(SelectionError::Overflow)?;
+    let needed = fee.checked_add(Amount(target.limits.dust_units)).ok_or(SelectionError::Overflow)?;
     if available < needed {
         return Err(SelectionError::Insufficient { needed, available });
     }
@@ -186,7 +202,7 @@ fn settle(coins: &[Coin], target: Target<'_>, pay: Amount) -> Option<Selection> 
     let rest = Amount::checked_sum(coins.iter().map(Coin::value))?.checked_sub(pay)?;
     let with_change = size(coins, target, true);
     let fee_with_change = fee_at(target.fee_rate, with_change, new_outputs(coins, target, true));
-    let change = rest.checked_sub(fee_with_change).filter(|change| change.units() >= DUST_UNITS);
+    let change = rest.checked_sub(fee_with_change).filter(|change| change.units() >= target.limits.dust_units);
     if let Some(change) = change {
         if with_change > TRANSACTION_BYTES_MAX {
             return None; // dropping the change would pay all of it as a fee
@@ -232,7 +248,7 @@ mod tests {
 
     fn pay(coins: &[Coin], units: u64, fee_rate: u64) -> Result<Selection, SelectionError> {
         let outputs = [Output { amount: Amount(units), lock: Lock::Address(Owner([1; 20])) }];
-        choose(coins, Target { outputs: &outputs, memo: b"", more_signers: 0, fee_rate })
+        choose(coins, Target { outputs: &outputs, memo: b"", more_signers: 0, fee_rate, limits: Limits::FIRST })
     }
 
     #[test]

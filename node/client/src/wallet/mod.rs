@@ -30,7 +30,7 @@ pub use request::{PaymentRequest, RequestError};
 pub use sign::{FEE_MAX, Fees, fee_limit};
 
 pub(crate) use build::check_target;
-pub(crate) use coins::{Target, choose_all, choose_with};
+pub(crate) use coins::{Limits, Target, choose_all, choose_with};
 pub(crate) use keystore::ADDRESSES_MAX;
 pub(crate) use private_file::link_target;
 pub(crate) use request::link_parameters;

@@ -11,8 +11,11 @@ use std::fmt;
 use std::str::FromStr;
 use timecoin_protocol::address::{AddressError, NetworkKind, Owner, address_text, parse_any_address};
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::bounds::{DUST_UNITS, MEMO_BYTES_MAX};
+use timecoin_protocol::bounds::DUST_UNITS;
+use timecoin_protocol::rules::RuleSet;
 
+/// Longest reference that any known rules allow. The wallet checks the present ones when it pays.
+const MEMO_BYTES_MAX: usize = RuleSet::NEWEST.limits().memo_bytes_max;
 /// The URI scheme.
 const SCHEME: &str = "timecoin";
 /// Characters to percent-encode: all except the unreserved ones of RFC 3986.
@@ -167,7 +170,7 @@ mod tests {
     fn what_a_payer_could_misunderstand_is_refused() {
         assert_eq!(read("?amount=1&amount=2"), Err(RequestError::Twice("amount".to_owned())));
         assert_eq!(read("?req-expires=1"), Err(RequestError::Unknown("req-expires".to_owned())));
-        assert_eq!(read(&format!("?reference={}", "x".repeat(81))), Err(RequestError::TooLong(81)));
+        assert_eq!(read(&format!("?reference={}", "x".repeat(257))), Err(RequestError::TooLong(257)));
         assert_eq!(read("?label=%ff"), Err(RequestError::NotText("%ff".to_owned())));
         assert!(matches!(read("?amount=-1"), Err(RequestError::Amount(_))));
         assert!(matches!(read("x"), Err(RequestError::Address(_))));
