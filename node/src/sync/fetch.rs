@@ -5,6 +5,7 @@ use super::SnapshotRequests;
 use super::parts::Missing;
 use crate::bounds::{
     SNAPSHOT_ATTEMPTS_MAX, SNAPSHOT_OFFERS_MAX, SNAPSHOT_PEERS_MAX, SNAPSHOT_PIECES_MAX, SNAPSHOT_SILENCE_MS_MAX,
+    SNAPSHOTS_KEPT,
 };
 use crate::clock::{Clock, date};
 use crate::masternodes::Directory;
@@ -17,9 +18,9 @@ use rand::seq::SliceRandom;
 use std::collections::HashSet;
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
-use timecoin_protocol::bounds::SNAPSHOT_PIECE_OUTPUTS;
+use timecoin_protocol::bounds::{SNAPSHOT_EPOCHS, SNAPSHOT_PIECE_OUTPUTS};
 use timecoin_protocol::engine::Offence;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::Hash;
@@ -78,6 +79,8 @@ struct Download {
     handover: Arc<Handover>,
     missing: Missing,
     bytes: AtomicU64,
+    /// Whether peers have deleted this snapshot in favor of newer ones.
+    is_replaced: AtomicBool,
     checked: mpsc::Sender<CheckedPart>,
 }
 
@@ -195,8 +198,17 @@ impl Fetcher {
         });
         let has_outputs = |(first, hash): &(u8, &Hash)| (**hash != Hash([0; 32])).then_some(*first);
         let missing = Missing::new((0..=u8::MAX).zip(handover.parts.iter()).filter_map(|part| has_outputs(&part)));
-        let bytes = AtomicU64::new(0);
-        let download = Download { fetcher: Arc::clone(&self), stuck_at, peers_max, handover, missing, bytes, checked };
+        let (bytes, is_replaced) = Default::default();
+        let download = Download {
+            fetcher: Arc::clone(&self),
+            stuck_at,
+            peers_max,
+            handover,
+            missing,
+            bytes,
+            is_replaced,
+            checked,
+        };
         let completed = Arc::new(download).run().await;
         let made = making.await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
         completed.and(made).map(Some)
@@ -264,7 +276,9 @@ impl Download {
             }
             if missing < progress.1 {
                 progress = (Instant::now(), missing);
-            } else if progress.0.elapsed() >= Duration::from_millis(SNAPSHOT_SILENCE_MS_MAX) {
+            } else if self.is_replaced.load(Ordering::Relaxed)
+                || progress.0.elapsed() >= Duration::from_millis(SNAPSHOT_SILENCE_MS_MAX)
+            {
                 return Err(SnapshotError::Incomplete);
             }
             if reported.elapsed() >= REPORT_INTERVAL {
@@ -295,6 +309,7 @@ impl Download {
         while let Some(part) = self.missing.begin() {
             let Some(outputs) = self.outputs(peer, part).await else {
                 self.missing.give_up(part);
+                self.check_replaced(peer).await;
                 sleep(RETRY_PAUSE).await;
                 return Some(peer);
             };
@@ -318,6 +333,20 @@ impl Download {
             }
         }
         None
+    }
+
+    /// Asks a peer that refused a part whether newer snapshots have replaced this one. Only a
+    /// proven offer counts, so a dishonest peer cannot end the download.
+    async fn check_replaced(&self, peer: PeerId) {
+        let (view, header) = (self.fetcher.view(), &self.handover.block.block.header);
+        let epochs = SNAPSHOT_EPOCHS * SNAPSHOTS_KEPT as u64;
+        let claimed_age = view.peers_height.load(Ordering::Relaxed).saturating_sub(header.height.0);
+        if claimed_age >= KeptSnapshots::distance(&view.genesis)
+            && let Some(offer) = self.fetcher.offer(peer).await
+            && offer.block.block.header.epoch.0.saturating_sub(header.epoch.0) >= epochs
+        {
+            self.is_replaced.store(true, Ordering::Relaxed);
+        }
     }
 
     /// Fetches the unverified outputs of a part from a peer.

@@ -24,7 +24,7 @@ impl Network {
     pub fn new(validators: u8) -> Self {
         let network = Self(tempfile::tempdir().unwrap());
         let init =
-            format!("init --output net --block-time 100 --epoch-blocks {EPOCH_BLOCKS} --validators {validators}");
+            format!("init --output net --block-time 200 --epoch-blocks {EPOCH_BLOCKS} --validators {validators}");
         assert_eq!(run(command(TIMED).args(init.split(' ')).current_dir(&network.0)).code, 0);
         // The genesis file names fixed ports, which tests must not dial.
         let path = network.path("genesis.toml");

@@ -134,6 +134,35 @@ async fn an_unproven_height_does_not_keep_a_new_node_from_asking_for_blocks_d_21
     within("requests for blocks", async || (!view.prefers_snapshot.load(Ordering::Relaxed)).then_some(())).await;
 }
 
+/// A node kept asking for a snapshot that its peers had deleted, for a minute at each attempt.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_snapshot_that_peers_have_replaced_is_abandoned_at_once_d_21() {
+    let mut cluster = cluster().await;
+    let served = Arc::clone(&cluster.node(0).view);
+    let newcomer = fixture_of(Arc::clone(&cluster.genesis));
+    let (fetcher, mut sent) = far_behind(&newcomer.view, BLOCKLESS_MAX);
+    let (requests, fetched) = (Arc::clone(&fetcher.requests), fetcher.fetched.clone());
+    tokio::spawn(Arc::new(fetcher).run(CancellationToken::new()));
+    let mut refusals = 0;
+    while let Some(Some(Command::Request { id, body, .. })) = fetched.run_until_cancelled(sent.recv()).await {
+        let asked: SnapshotRequest = decode(&body, REQUEST_BYTES_MAX).unwrap();
+        if refusals == 0 && !matches!(asked, SnapshotRequest::Latest) {
+            within("its deletion", async || served.snapshots.answer(asked).is_none().then_some(())).await;
+        }
+        match served.snapshots.answer(asked) {
+            Some(answer) => requests.answered(request(id).0, answer),
+            None => {
+                refusals += 1;
+                assert!(refusals < 5, "it keeps asking for a deleted snapshot");
+                requests.failed(request(id).0);
+            }
+        }
+    }
+    assert!(fetched.is_cancelled() && refusals > 0);
+    drop(served);
+    cluster.stop_all().await;
+}
+
 /// The behaviour of a serving peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Conduct {
