@@ -10,7 +10,7 @@
 //! thread.
 //!
 //! Modules, each depending only on those above it: [`bounds`], [`exit`], [`failure`],
-//! [`disk_space`], [`open_files`], [`http_server`], [`priority`], [`signals`], [`clock`],
+//! [`disk_space`], [`open_files`], [`http_server`], [`priority`], [`signals`], [`version`], [`clock`],
 //! [`signing`], [`config`], [`wallet`], [`store`], [`network`], [`view`], [`quorum`], `upgrade`,
 //! [`masternodes`], [`sync`], `health`, [`verify`], [`driver`], [`metrics`], [`rpc`], [`web`],
 //! [`node`], [`cli`].
@@ -39,6 +39,7 @@ pub mod store;
 pub mod sync;
 mod upgrade;
 pub mod verify;
+pub mod version;
 pub mod view;
 pub mod web;
 

@@ -13,7 +13,7 @@ pub const METHODS: &[Method] = &[
         name: "getnetworkinfo",
         about: "This node on the network.",
         params: &[],
-        result: "object: version, subversion, network, genesis_hash, peer_id, localaddresses, networkactive, \
+        result: "object: version, subversion, commit, network, genesis_hash, peer_id, localaddresses, networkactive, \
                  connections, connections_in, connections_out, bootstrap (list of objects: address, connected, error (why \
                  the last attempt failed; else null)), minfee, minfee_per_byte, minfee_per_new_output",
         errors: &[],
@@ -52,6 +52,7 @@ fn network_info(context: &Context, _: &Args) -> Answer {
     let mut fields = json!({
         "version": env!("CARGO_PKG_VERSION"),
         "subversion": concat!("/timed:", env!("CARGO_PKG_VERSION"), "/"),
+        "commit": crate::version::commit(),
         "network": view.network(),
         "genesis_hash": view.genesis_hash,
         "peer_id": view.peer_id.to_string(),

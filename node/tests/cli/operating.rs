@@ -205,6 +205,17 @@ fn a_hangup_stops_a_node_cleanly_unless_it_runs_under_nohup() {
 }
 
 #[test]
+fn version_log_and_rpc_name_the_same_commit() {
+    let version = run(command(TIMED).arg("--version")).out;
+    let commit = version.strip_prefix(concat!("timed ", env!("CARGO_PKG_VERSION"), "\ncommit ")).unwrap().trim();
+    let network = Network::new(1);
+    let node = Node::start(network.timed("node-1").arg("--set=rpc.cookie_file="));
+    network.await_log("node-1", &format!("commit=\"{commit}\""));
+    let ask = ["--json", "--rpc", node.ready["rpc"].as_str().unwrap(), "getnetworkinfo"];
+    assert_eq!(run(command(env!("CARGO_BIN_EXE_time-cli")).args(ask)).json()["commit"], commit);
+}
+
+#[test]
 fn ipv4_and_ipv6_share_a_port() {
     if TcpListener::bind("[::1]:0").is_err() {
         return eprintln!("skipped: no IPv6");

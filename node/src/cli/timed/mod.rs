@@ -35,6 +35,7 @@ use std::process::ExitCode;
 #[command(
     name = "timed",
     version,
+    long_version = crate::version::LONG.as_str(),
     about = "The TimeCoin node: payments that are final in well under a second",
     after_help = "Examples:\n  \
         timed dev                              a network of four validators on this machine\n  \

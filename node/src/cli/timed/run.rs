@@ -59,7 +59,7 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
     let watched = Arc::new(config.watch.clone());
     let mut options = options(config, network)?;
     let data_dir = std::path::absolute(&options.data_dir).unwrap_or_else(|_| options.data_dir.clone());
-    tracing::info!(version = env!("CARGO_PKG_VERSION"), ?data_dir, "starting");
+    tracing::info!(version = env!("CARGO_PKG_VERSION"), commit = crate::version::commit(), ?data_dir, "starting");
     let mut node = tokio::select! {
         node = Box::pin(Node::start(options.clone())) => node?,
         () = signals.requested() => return Ok(Exit::Ok),
