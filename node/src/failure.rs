@@ -42,7 +42,7 @@ impl Failure {
         });
         // Log last: a broken log may be the reason.
         if is_first {
-            tracing::error!(reason = text, "the node cannot go on");
+            tracing::error!(reason = text, "the node must stop");
         }
     }
 

@@ -129,13 +129,13 @@ pub enum StartError {
     Genesis(#[from] timecoin_protocol::ledger::GenesisError),
     /// The journal does not lead to a state to start from.
     #[error(
-        "the node cannot go on where it stopped: ledger.redb does not fit the blocks or the journal ({0}); run `timed db repair`"
+        "the node cannot resume: ledger.redb does not match the blocks or the journal ({0}); run `timed db repair`"
     )]
     Restore(Unavailable),
     /// The chain has another block than a checkpoint says (T-2).
     #[error(
         "block {} in the data directory is {found}, but the checkpoint {checkpoint} in network.checkpoints or in the \
-         genesis file names another: one of them is of a forged history. Ask operators whom you trust; if the checkpoint is \
+         genesis file names another: one of them belongs to a forged history. Ask operators whom you trust; if the checkpoint is \
          right, delete the data directory (never the vote history) and start again, else correct it",
         .checkpoint.height
     )]
@@ -149,7 +149,7 @@ pub enum StartError {
     #[error(
         "the last block here, {}, is {hours} hours old. Its validators can be trusted for {hours_max} hours; after that, old \
          keys could lead this node to a forged history. Add a newer checkpoint to network.checkpoints: \
-         `time-cli getblockchaininfo` at a node that you trust shows one. If the whole network stood still since, and its \
+         `time-cli getblockchaininfo` at a node that you trust shows one. If the whole network has been stopped since, and its \
          operators agree on the last block, add {tip}",
         .tip.height
     )]
@@ -162,7 +162,7 @@ pub enum StartError {
         hours_max: u64,
     },
     /// The system starts no more threads.
-    #[error("a thread cannot be started: {0}")]
+    #[error("cannot start a thread: {0}")]
     Thread(std::io::Error),
     /// The network layer could not be set up.
     #[error("the network cannot be set up: {0}")]

@@ -92,7 +92,7 @@ pub enum Failure {
         reason: String,
     },
     /// Tasks did not end in time.
-    #[error("the node did not stop cleanly within {seconds} s; what was committed is safe")]
+    #[error("the node did not stop cleanly within {seconds} s; committed data is safe")]
     Unclean {
         /// How long.
         seconds: u64,
@@ -106,7 +106,7 @@ pub enum Failure {
         source: std::io::Error,
     },
     /// Threads or signals cannot be had.
-    #[error("the system refused: {0}")]
+    #[error("system error: {0}")]
     Runtime(std::io::Error),
 }
 
@@ -117,7 +117,7 @@ pub enum Misuse {
     #[error("--set takes SECTION.KEY=VALUE, not \"{0}\"")]
     Setting(String),
     /// Something that is fixed by the chain that exists already.
-    #[error("{flag} is {wanted}, but the network in {} has {found}; leave the flag away, or use another directory", directory.display())]
+    #[error("{flag} is {wanted}, but the network in {} has {found}; omit the flag, or use another directory", directory.display())]
     Fixed {
         /// Which flag.
         flag: &'static str,
@@ -129,12 +129,12 @@ pub enum Misuse {
         directory: PathBuf,
     },
     /// A new recovery phrase for a network that has another one.
-    #[error("--mnemonic differs from the recovery phrase of the network in {}; leave it away", .0.display())]
+    #[error("--mnemonic differs from the recovery phrase of the network in {}; omit it", .0.display())]
     OtherPhrase(PathBuf),
     /// A directory for `timed init` that holds files, but nothing that is complete.
     #[error(
         "{} is not empty, and holds no complete node or network; nothing was changed: choose a new directory, or delete \
-         this one if nobody needs its keys",
+         this one if its keys are not needed",
         .0.display()
     )]
     Incomplete(PathBuf),
@@ -147,7 +147,7 @@ pub enum Misuse {
         reason: String,
     },
     /// A directory whose node belongs to another network than the genesis file that was given.
-    #[error("{} holds a node of another network than the one of --genesis; choose another directory", .0.display())]
+    #[error("{} holds a node of a different network than --genesis; choose another directory", .0.display())]
     OtherGenesis(PathBuf),
     /// A directory that is somebody else's.
     #[error("{} holds files but no network of `timed dev`; choose a new or an empty directory", .0.display())]
@@ -162,11 +162,11 @@ pub enum Misuse {
     #[error("this node cannot be declared: {0}")]
     Declaration(DeclarationError),
     /// Not a host.
-    #[error("--host takes an IP address or a host name, not \"{0}\"; the port is that of network.listen")]
+    #[error("--host takes an IP address or a host name, not \"{0}\"; the port comes from network.listen")]
     Host(String),
     /// Others could not know the port, or not use it.
     #[error(
-        "network.listen has no TCP address with a fixed port for the kind of address that --host has, so others could not \
+        "network.listen has no TCP address with a fixed port for the IP version of --host, so others could not \
          find this node; add one, such as /ip6/::/tcp/24100"
     )]
     NoPort,
@@ -179,21 +179,21 @@ pub enum Misuse {
     NotVouched,
     /// Damage that only fetching repairs.
     #[error(
-        "the damaged files cannot be made anew from the others, and nothing was changed. With --delete-blocks, blocks.redb and ledger.redb are deleted and the \
-         node begins anew from its peers, with a recent snapshot unless node.archive is set; keys and the vote history stay as they are. `timed db verify` says what is damaged"
+        "the damaged files cannot be rebuilt from the others, and nothing was changed. With --delete-blocks, blocks.redb and ledger.redb are deleted and the \
+         node syncs again from its peers, with a recent snapshot unless node.archive is set; keys and the vote history stay as they are. `timed db verify` says what is damaged"
     )]
     BlocksDamaged,
     /// A health URL of another form.
     #[error("\"{0}\" is not a URL like http://127.0.0.1:24102/readyz (plain http)")]
     HealthUrl(String),
     /// The node serves no health.
-    #[error("metrics are off in this configuration, so there is no health to ask for; set metrics.enabled")]
+    #[error("metrics are off in this configuration, so health cannot be checked; set metrics.enabled")]
     MetricsOff,
     /// The node serves no RPC.
     #[error("JSON-RPC is off in this configuration, so the node cannot be asked; set rpc.enabled")]
     RpcOff,
     /// Ports beyond the last one.
-    #[error("the ports for {nodes} nodes from {base_port} on go beyond 65535; choose a lower --base-port")]
+    #[error("the ports for {nodes} nodes starting at {base_port} exceed 65535; choose a lower --base-port")]
     Ports {
         /// Nodes.
         nodes: usize,
@@ -202,7 +202,7 @@ pub enum Misuse {
     },
     /// A file that exists and differs from the one to write.
     #[error(
-        "{} exists already and is not overwritten, though its content would differ; move it away first, or name another \
+        "{} already exists with different content; move it away first, or name another \
          file with --output",
         .0.display()
     )]

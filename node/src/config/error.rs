@@ -198,7 +198,7 @@ pub enum ConfigError {
     #[error("{}", lines(.0))]
     Problems(Vec<Problem>),
     /// The layers do not fit together.
-    #[error("the configuration cannot be put together: {0}")]
+    #[error("cannot merge the configuration: {0}")]
     Merge(#[from] config::ConfigError),
     /// No public network has this name.
     #[error("there is no public network \"{name}\": {}", advice(.known))]
@@ -210,7 +210,7 @@ pub enum ConfigError {
     },
     /// The genesis file is missing.
     #[error(
-        "the genesis file {} does not exist; get it from whoever runs the network and set node.genesis \
+        "the genesis file {} does not exist; get it from the network's operators and set node.genesis \
          (or --genesis), or start a local network with `timed dev`",
         .0.display()
     )]

@@ -23,8 +23,8 @@ impl Kind {
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
-            Self::Text => "a text in quotes",
-            Self::List => "a list of texts",
+            Self::Text => "a string in quotes",
+            Self::List => "a list of strings",
             Self::Switch => "true or false",
             Self::Number { .. } => "a whole number",
         }

@@ -238,7 +238,7 @@ impl Task {
             // The network has it already: another node published the same content.
             Ok(_) | Err(PublishError::Duplicate) => {}
             Err(error) => {
-                tracing::debug!(?topic, %error, "published to nobody");
+                tracing::debug!(?topic, %error, "no peer received the message");
                 self.counters.publish_failed.inc();
             }
         }

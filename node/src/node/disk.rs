@@ -36,7 +36,7 @@ where
             Ok(Ok(spaces)) => {
                 let is_low = spaces.contains(&DiskSpace::Low);
                 if is_low && !was_low {
-                    tracing::warn!("the disk is nearly full; make room, or the node will stop");
+                    tracing::warn!("the disk is nearly full; free some space, or the node will stop");
                 }
                 was_low = is_low;
             }

@@ -233,7 +233,7 @@ impl Core {
         });
         self.start_snapshots(snapshots, commands.clone());
         let watch = disk::watch(places(&self.options), self.failure.clone(), self.running.stop.clone());
-        self.spawn("the watch on the disk", watch);
+        self.spawn("the disk monitor", watch);
         let discovery = ValidatorDiscovery::new(
             Arc::clone(&self.directory),
             commands,
@@ -257,7 +257,7 @@ impl Core {
     /// Starts what makes snapshots for others, and what fetches one.
     fn start_snapshots(&self, requests: Arc<SnapshotRequests>, commands: mpsc::Sender<network::Command>) {
         let stop = self.running.stop.clone();
-        self.spawn("the keeper of snapshots", keep(Arc::clone(&self.view), self.options.keep_epochs, stop.clone()));
+        self.spawn("the snapshot writer", keep(Arc::clone(&self.view), self.options.keep_epochs, stop.clone()));
         if self.options.archive {
             let first = self.view.chain.first_block();
             if first.0 > 1 {
@@ -275,7 +275,7 @@ impl Core {
             blockless_max: BLOCKLESS_MAX,
             fetched: self.fetched.clone(),
         };
-        self.spawn("the fetcher of snapshots", Arc::new(fetcher).run(stop));
+        self.spawn("the snapshot fetcher", Arc::new(fetcher).run(stop));
     }
 
     fn start_driver(
@@ -367,6 +367,6 @@ async fn swarm_ended(task: tokio::task::JoinHandle<()>, stop: CancellationToken,
     match task.await {
         Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
         _ if stop.is_cancelled() => {}
-        _ => failure.report("the network task ended by itself".to_owned()),
+        _ => failure.report("the network task ended unexpectedly".to_owned()),
     }
 }

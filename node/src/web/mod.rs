@@ -118,8 +118,8 @@ fn html(status: StatusCode, text: Bytes) -> Response {
 
 /// Returns the answer when the node itself is at fault.
 fn failed(error: &dyn std::error::Error) -> Response {
-    tracing::error!(%error, "a web page cannot be made");
-    (StatusCode::INTERNAL_SERVER_ERROR, "This page cannot be made; the log of the node says why.\n").into_response()
+    tracing::error!(%error, "cannot render a web page");
+    (StatusCode::INTERNAL_SERVER_ERROR, "This page cannot be shown; see the node's log.\n").into_response()
 }
 
 impl IntoResponse for RpcError {

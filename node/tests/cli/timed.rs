@@ -60,7 +60,7 @@ fn a_missing_genesis_file_is_mentioned_by_check_and_fatal_to_run() {
     std::fs::write(&file, "[node]\ngenesis = \"not-there.toml\"\n").unwrap();
     let checked = timed(&["config", "check", text(&file)]);
     assert_eq!(checked.code, 0, "{}", checked.err);
-    assert!(checked.err.contains("not-there.toml does not exist; get it from whoever runs the network"));
+    assert!(checked.err.contains("not-there.toml does not exist; get it from the network's operators"));
     assert_eq!(timed(&["config", "check", "--files", text(&file)]).code, 2);
     let ran = timed(&["--config", text(&file)]);
     assert_eq!(ran.code, 2);

@@ -78,11 +78,11 @@ async fn what_does_not_exist_gets_a_page_that_helps() {
     for (path, said) in [
         ("/nowhere".to_owned(), "There is no such page"),
         ("/block/9".to_owned(), "The last block is 0."),
-        ("/block/x".to_owned(), "This is no block"),
+        ("/block/x".to_owned(), "This is not a block"),
         (format!("/block/{unknown}"), "This node has no block with this hash."),
         (format!("/payment/{unknown}"), "This node does not know it."),
         ("/payment/12".to_owned(), "A txid has 64 hexadecimal digits."),
-        (format!("/address/{near}"), "This is no address of this network"),
+        (format!("/address/{near}"), "This is not an address of this network"),
         ("/validators?page=9".to_owned(), "There is no such page"),
         ("/search?q=".to_owned(), "The field was empty"),
         (format!("/search?q={unknown}"), "No payment, block or validator"),

@@ -198,7 +198,7 @@ impl Ship {
                 tokio::time::sleep(away).await;
                 let returned = Instant::now();
                 if !self.process.resume() {
-                    return Err(self.process.not_ready("cannot go on after a pause", Duration::ZERO));
+                    return Err(self.process.not_ready("cannot resume after a pause", Duration::ZERO));
                 }
                 returned
             }
@@ -281,7 +281,7 @@ impl Ship {
         };
         match tokio::time::timeout(RECOVERY_TIMEOUT, level).await {
             Ok(outcome) => Ok(outcome?),
-            Err(_) => Err(self.process.not_ready("is back, but not level with the others,", RECOVERY_TIMEOUT)),
+            Err(_) => Err(self.process.not_ready("is back, but has not caught up", RECOVERY_TIMEOUT)),
         }
     }
 }

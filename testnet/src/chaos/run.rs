@@ -95,7 +95,7 @@ impl Run {
             violations.extend(complaints(node, log)?);
         }
         let clean = self.fleet.stop().await;
-        violations.extend((!clean).then(|| "a node did not end as asked".to_owned()));
+        violations.extend((!clean).then(|| "a node did not stop cleanly".to_owned()));
         Ok(Report {
             nodes: self.nodes,
             seconds,
@@ -120,7 +120,7 @@ impl Run {
                 break;
             }
             if passed > most {
-                return Err(Failure::Timeout { what: "the kills that were asked for", seconds: most.as_secs() });
+                return Err(Failure::Timeout { what: "the requested kills", seconds: most.as_secs() });
             }
             tokio::time::sleep(Duration::from_millis(episode.peace_ms)).await;
             self.fleet.suffer(&episode.faults, &self.tally).await?;

@@ -117,7 +117,7 @@ impl NodeProcess {
         let mut output = BufReader::new(stdout);
         let mut line = String::new();
         match tokio::time::timeout(ANNOUNCE_TIMEOUT, output.read_line(&mut line)).await {
-            Err(_) => return Err(self.not_ready("has not said where it listens", ANNOUNCE_TIMEOUT)),
+            Err(_) => return Err(self.not_ready("has not printed its addresses", ANNOUNCE_TIMEOUT)),
             Ok(Err(source)) => return Err(Failure::io("read the output of", &self.directory)(source)),
             Ok(Ok(0)) => return Err(self.ended().await),
             Ok(Ok(_)) => {}

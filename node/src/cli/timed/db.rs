@@ -101,7 +101,7 @@ fn stats(at: &At, output: Output) -> Result<Exit, Failure> {
             Some((first, last)) => format!("blocks {first} to {last}"),
             None => "no blocks".to_owned(),
         };
-        let checkpoint = checkpoint.map(|height| format!("; the ledger is that after block {height}"));
+        let checkpoint = checkpoint.map(|height| format!("; the ledger is at block {height}"));
         let rows = files.iter().flat_map(|file| {
             let version = file.version.map(|version| format!(", layout {version}")).unwrap_or_default();
             let whole = vec![format!("{}{version}", file.path.display()), String::new(), size(file.bytes)];
@@ -152,7 +152,7 @@ fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
         let end = match (done.is_empty(), left.is_empty()) {
             (true, true) => styled(GOOD, "all files are in order; nothing was changed"),
             (false, true) => styled(GOOD, "the node can start"),
-            (_, false) => "this needs a person".to_owned(),
+            (_, false) => "manual action is needed".to_owned(),
         };
         done.iter().cloned().chain(fault_lines(&left)).chain([end]).collect::<Vec<_>>().join("\n")
     });
@@ -163,16 +163,13 @@ fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
 fn described(remedy: Remedy) -> (String, String) {
     let [doing, done] = match remedy {
         Remedy::FindFreePages(file) => {
-            return (
-                format!("{file}: looking for free pages"),
-                format!("{file}: its list of free pages was made anew"),
-            );
+            return (format!("{file}: looking for free pages"), format!("{file}: its list of free pages was rebuilt"));
         }
         Remedy::DeleteJournal => ["deleting journal.log", "journal.log was deleted; the next start begins a new one"],
-        Remedy::RebuildLedger => ["making ledger.redb anew", "ledger.redb was made anew from the blocks"],
+        Remedy::RebuildLedger => ["rebuilding ledger.redb", "ledger.redb was rebuilt from the blocks"],
         Remedy::DeleteBlocks => [
             "deleting ledger.redb and blocks.redb",
-            "ledger.redb and blocks.redb were deleted; at the next start the node begins anew from its peers",
+            "ledger.redb and blocks.redb were deleted; at the next start the node syncs again from its peers",
         ],
     };
     (doing.to_owned(), done.to_owned())
@@ -182,7 +179,7 @@ fn compact(at: &At, output: Output) -> Result<Exit, Failure> {
     let (_, upkeep) = at.open()?;
     let mut sizes = Vec::new();
     for file in [StoreFile::Blocks, StoreFile::Ledger] {
-        output.detail(&format!("{file}: moving its pages together"));
+        output.detail(&format!("{file}: compacting"));
         sizes.extend(upkeep.compact(file)?.map(|(before, after)| (file, before, after)));
     }
     let value =

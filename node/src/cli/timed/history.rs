@@ -21,8 +21,8 @@ use timecoin_protocol::engine::Cause;
     timed history show --config my-node/config.toml\n  \
     timed history export --config old/config.toml moved.history     on the old machine\n  \
     timed history import --config new/config.toml moved.history     on the new one\n\n\
-    What to back up: the key. Never copy the history, and never restore it from a backup: a validator that forgot votes\n\
-    could contradict them and be punished. A history that is lost costs no more than the wait for a new epoch.")]
+    Back up the key only. Never copy the history, and never restore it from a backup: a validator that forgot votes\n\
+    could contradict them and be punished. A lost history only means waiting for a new epoch.")]
 pub enum HistoryCommand {
     /// Show its key, the last votes in it, and whether signing is enabled.
     Show(At),

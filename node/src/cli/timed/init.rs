@@ -209,7 +209,7 @@ fn report_node(config: &Path, keys: &NodeKeys, created: bool, output: Output) ->
     output.result(&value, || {
         if !created {
             return format!(
-                "{} belongs to a complete node, so ports and bootstrap addresses are those in its files; nothing was changed",
+                "{} already belongs to a complete node, which keeps its ports and bootstrap addresses; nothing was changed",
                 config.display()
             );
         }
@@ -245,7 +245,7 @@ fn report_network(directory: &Path, devnet: &Devnet, created: Option<Option<u16>
         lines.push(format!("Recovery phrase of their keys: {}", phrase_file(directory).display()));
         lines.push(styled(WARN, "This is a development network: its money is worth nothing."));
         lines.push(String::new());
-        lines.push(styled(BOLD, "Start the nodes, each in a terminal of its own:"));
+        lines.push(styled(BOLD, "Start the nodes, each in its own terminal:"));
         lines.extend(configs.iter().map(|config| format!("  {}", start_command(config))));
         if let (Some(port), Some(address)) = (rpc_port, addresses.last()) {
             lines.push(String::new());

@@ -178,6 +178,6 @@ fn announce(node: &Node, data_dir: &Path, output: Output) {
 #[cfg(unix)]
 fn tell_systemd(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
-        tracing::warn!(%error, "systemd cannot be told the state of this service");
+        tracing::warn!(%error, "cannot notify systemd");
     }
 }

@@ -17,9 +17,9 @@ use timecoin_protocol::hash::BlockHash;
 #[command(after_help = "Examples:\n  \
     timed snapshot export --config my-node/config.toml chain.snapshot\n  \
     timed snapshot import --config new-node/config.toml --block HASH chain.snapshot\n\n\
-    A running node writes one with `time-cli exportsnapshot`. It may come from anybody: all of it is checked against the block.\n\
-    Whether that is on the chain, the first validators show in a young network; later --block or a checkpoint does.\n\
-    A node that was made from one has no older blocks, and knows no older transactions.")]
+    A running node writes one with `time-cli exportsnapshot`. Its source need not be trusted: it is checked against its block.\n\
+    In a young network the first validators prove that block; later, give --block or a checkpoint.\n\
+    A node started from a snapshot has no older blocks or transactions.")]
 pub enum SnapshotCommand {
     /// Write all unspent outputs, as of the last block, into a file.
     Export(Export),
@@ -73,7 +73,7 @@ impl SnapshotCommand {
                 let checkpoints = [config.checkpoints, network.checkpoints].concat();
                 let trust = Trust { block: *block, checkpoints: &checkpoints, known: None, now_ms };
                 let summary = import_snapshot(&config.data_dir, &network.genesis, file, trust)?;
-                ("imported", summary, format!("the node goes on after block {} when it starts", summary.block.height))
+                ("imported", summary, format!("the node continues after block {} when it starts", summary.block.height))
             }
         };
         let SnapshotSummary { block, outputs } = summary;

@@ -71,7 +71,7 @@ pub async fn show(
                 None => site.missing("There is no such block", "This node has no block with this hash.", &text),
             });
         }
-        _ => return Ok(site.missing("This is no block", hint, &text)),
+        _ => return Ok(site.missing("This is not a block", hint, &text)),
     };
     let tip = site.context.view.state.load().height;
     if height > tip {

@@ -96,7 +96,7 @@ impl Site {
 
     /// Returns the page in place of one for an address that cannot be read.
     fn no_address(&self, address: &str, error: &AddressError) -> Response {
-        self.missing("This is no address of this network", &format!("{error}."), address)
+        self.missing("This is not an address of this network", &format!("{error}."), address)
     }
 
     /// Returns the page in place of something that does not exist, with what there is to find.

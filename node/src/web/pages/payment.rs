@@ -85,7 +85,7 @@ struct Made {
 
 pub async fn show(State(site): State<Arc<Site>>, Path(text): Path<String>, headers: HeaderMap) -> Result<Response> {
     let Ok(txid) = text.parse::<Txid>() else {
-        return Ok(site.missing("This is no payment", "A txid has 64 hexadecimal digits.", &text));
+        return Ok(site.missing("This is not a payment", "A txid has 64 hexadecimal digits.", &text));
     };
     if txid.0 == site.context.view.genesis_hash.0 {
         return Ok(Redirect::to("/block/0").into_response());

@@ -38,7 +38,7 @@ impl Site {
 /// Returns the receipt of a payment as a file.
 pub async fn download(State(site): State<Arc<Site>>, Path(txid): Path<String>) -> Result<Response> {
     let Some(Issued { receipt, .. }) = site.receipt(&txid).await? else {
-        let text = "Only a final payment has one. The page of the payment says where it stands.";
+        let text = "Only a final payment has one. The payment's page shows its status.";
         return Ok(site.missing("There is no such receipt", text, &txid));
     };
     let name = format!("attachment; filename=\"payment-{}.txt\"", txid.get(..8).unwrap_or_default());

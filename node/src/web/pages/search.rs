@@ -43,7 +43,7 @@ pub async fn show(State(site): State<Arc<Site>>, RawQuery(query): RawQuery) -> R
     }
     let said = match parse_address(&text, site.context.network()) {
         Err(error) if text.contains('1') && text.len() > 30 => format!("This looks like an address, but {error}."),
-        _ => "This is neither a height nor an id nor an address.".to_owned(),
+        _ => "This is not a height, an id or an address.".to_owned(),
     };
     Ok(site.missing("Nothing found", &said, &text))
 }

@@ -20,7 +20,9 @@ pub enum DeclarationError {
     #[error("not a declaration of `timed genesis join`: {0}")]
     Malformed(String),
     /// Changed after it was signed, or not signed with the key that it names.
-    #[error("the signature does not match: the file was changed after `timed genesis join` wrote it; get it anew")]
+    #[error(
+        "the signature does not match: the file was changed after `timed genesis join` wrote it; ask for a new copy"
+    )]
     Signature,
     /// The payout address.
     #[error("payout: {0}")]
@@ -32,7 +34,7 @@ pub enum DeclarationError {
     #[error("node: {0} can be reached on its own machine only; declare its public IP address or host name")]
     Local(Multiaddr),
     /// Dated in the future: it would put the beginning of the network there.
-    #[error("it is dated {0} s ahead of this machine's clock; set the clocks of both machines right")]
+    #[error("it is dated {0} s ahead of this machine's clock; check the clocks of both machines")]
     Future(u64),
 }
 

@@ -38,7 +38,7 @@ const NAME_CHARS_MAX: usize = 32;
     1. Each makes a node and declares it. The declaration holds no secret: send it to the others.\n       \
        timed init --dir my-node\n       \
        timed genesis join --config my-node/config.toml --network riverside --payout ttime1… --host node.example.org\n  \
-    2. Everybody, or one for all, makes the genesis file from all declarations. It is the same for everybody:\n       \
+    2. Any of them builds the genesis file from all declarations. The result is always the same:\n       \
        timed genesis build riverside-*.toml\n  \
     3. Each puts it beside the configuration of the node and starts the node:\n       \
        cp genesis.toml my-node/ && timed --config my-node/config.toml")]
@@ -230,7 +230,7 @@ impl BuildArgs {
             let heading = styled(BOLD, &format!("Network {} ({:?}), {} TIME", genesis.name, genesis.network, format_time(supply)));
             let validators = table(&["VALIDATOR", "PAYOUT", "NODE"], rows);
             format!(
-                "{heading}\n\n{validators}\n\n{} has the hash {hash}.\nEverybody who builds it from the same declarations \
+                "{heading}\n\n{validators}\n\n{} has the hash {hash}.\nEvery build from the same declarations \
                  with the same flags gets this hash.\nPut it beside the configuration of each node, then start the nodes: \
                  timed --config my-node/config.toml",
                 self.output.display()
