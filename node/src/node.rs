@@ -1,5 +1,5 @@
-//! One running node: opens storage, starts network, verifiers, driver, RPC and metrics in the
-//! right order, and stops them in the reverse one.
+//! A running node. Opens storage, starts the network, verifiers, driver, RPC and metrics, and stops
+//! them in reverse order.
 
 mod disk;
 mod start;
@@ -31,16 +31,17 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use workers::Workers;
 
-/// What a node is started with.
+/// Options for starting a node.
 #[derive(Clone, Debug)]
 pub struct NodeOptions {
     /// The network.
     pub genesis: Arc<Genesis>,
-    /// Where its files are.
+    /// The data directory.
     pub data_dir: PathBuf,
-    /// The validator key; none for a node that only follows.
+    /// The validator key; `None` for a node that only follows.
     pub validator_key: Option<SecretKey>,
-    /// File of its vote history, beside the key and not in the data directory; of no use without a key.
+    /// Vote history file, kept beside the key and outside the data directory. Unused without a
+    /// validator key.
     pub history_file: PathBuf,
     /// The key behind the peer id.
     pub node_key: libp2p::identity::Keypair,
@@ -52,22 +53,23 @@ pub struct NodeOptions {
     pub external: Vec<Multiaddr>,
     /// Blocks that are known to be on the chain (T-2).
     pub checkpoints: Vec<Checkpoint>,
-    /// Whether it must have all blocks, and so never begins with a snapshot (D-21).
+    /// Whether to fetch all blocks instead of starting from a snapshot (D-21).
     pub archive: bool,
-    /// Epochs whose blocks it keeps, 12 at least; none: it removes no blocks (D-24).
+    /// Number of epochs of blocks to keep, at least 12. `None` disables pruning (D-24).
     pub keep_epochs: Option<u64>,
-    /// JSON-RPC; none switches it off.
+    /// JSON-RPC options, or `None` to disable it.
     pub rpc: Option<crate::rpc::RpcOptions>,
-    /// Where `/metrics`, `/livez` and `/readyz` are served; none switches them off.
+    /// Address for `/metrics`, `/livez` and `/readyz`, or `None` to disable them.
     pub metrics: Option<SocketAddr>,
-    /// The block explorer; none switches it off.
+    /// Block explorer options, or `None` to disable it.
     pub web: Option<crate::web::WebOptions>,
-    /// Own choices of the engine.
+    /// The engine's local timeouts and limits.
     pub tuning: Tuning,
 }
 
 impl NodeOptions {
-    /// Returns the options of a node that only follows a network on this machine, at a port that the system chooses, without RPC, metrics and web pages.
+    /// Returns options for a local follower on an OS-assigned port, without RPC, metrics or
+    /// explorer.
     #[must_use]
     pub fn local(genesis: Arc<Genesis>, data_dir: PathBuf, node_key: libp2p::identity::Keypair) -> Self {
         Self {
@@ -89,7 +91,7 @@ impl NodeOptions {
         }
     }
 
-    /// Takes the ports that the system chose for `node`, so that the next one listens where this one did.
+    /// Copies the ports of `node`, so that a restarted node listens on the same ones.
     pub fn listen_as(&mut self, node: &Node) {
         if self
             .listen
@@ -108,31 +110,31 @@ impl NodeOptions {
     }
 }
 
-/// Why a node did not start.
+/// An error from starting a node.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// Storage.
+    /// Storage failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// An address cannot be listened on.
+    /// An address cannot be bound.
     #[error("cannot listen on {address} for {purpose}: {source}")]
     Listen {
         /// The address.
         address: String,
         /// Purpose of the address: "peers", "RPC", "metrics" or "the block explorer".
         purpose: &'static str,
-        /// The system's reason.
+        /// The OS error.
         source: std::io::Error,
     },
     /// The genesis description is unusable.
     #[error("the genesis description is unusable: {0}")]
     Genesis(#[from] timecoin_protocol::ledger::GenesisError),
-    /// The journal does not lead to a state to start from.
+    /// The journal cannot be replayed.
     #[error(
         "the node cannot resume: ledger.redb does not match the blocks or the journal ({0}); run `timed db repair`"
     )]
     Restore(Unavailable),
-    /// The chain has another block than a checkpoint says (T-2).
+    /// The stored chain contradicts a checkpoint (T-2).
     #[error(
         "block {} in the data directory is {found}, but the checkpoint {checkpoint} in network.checkpoints or in the \
          genesis file names another: one of them belongs to a forged history. Ask operators whom you trust; if the checkpoint is \
@@ -142,7 +144,7 @@ pub enum StartError {
     OtherHistory {
         /// The checkpoint.
         checkpoint: Checkpoint,
-        /// The block that is there.
+        /// The stored block.
         found: BlockHash,
     },
     /// The chain is so old that its validators may have their money back (T-3).
@@ -154,14 +156,14 @@ pub enum StartError {
         .tip.height
     )]
     Outdated {
-        /// The last block, as a checkpoint of this moment.
+        /// The last block, as a checkpoint dated now.
         tip: Checkpoint,
         /// Age of the last block, in hours.
         hours: u64,
-        /// How long its validators are trusted, in hours.
+        /// The trust period, in hours.
         hours_max: u64,
     },
-    /// The system starts no more threads.
+    /// A thread could not be spawned.
     #[error("cannot start a thread: {0}")]
     Thread(std::io::Error),
     /// The network layer could not be set up.
@@ -189,19 +191,19 @@ impl From<NetworkError> for StartError {
     }
 }
 
-/// A running node. Dropping it without [`stop`](Self::stop) tells its tasks and threads to end, and
-/// waits for none of them.
+/// A running node. Dropping it without [`stop`](Self::stop) signals its tasks and threads to end,
+/// but does not wait for them.
 #[derive(Debug)]
 pub struct Node {
-    /// What readers see.
+    /// The node's state, for readers.
     pub view: Arc<View>,
-    /// Where peers can connect: listening addresses with `/p2p/<peer id>`.
+    /// Listening addresses for peers, ending in `/p2p/<peer id>`.
     pub addresses: Vec<Multiaddr>,
-    /// Where RPC listens.
+    /// Address of the RPC server.
     pub rpc: Option<SocketAddr>,
-    /// Where metrics are served.
+    /// Address of the metrics server.
     pub metrics: Option<SocketAddr>,
-    /// Where the block explorer is served.
+    /// Address of the block explorer.
     pub web: Option<SocketAddr>,
     failure: Failure,
     stop_requests: CancellationToken,
@@ -210,7 +212,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts a node; returns once it listens everywhere it was told to.
+    /// Starts a node, and returns once it listens on all configured addresses.
     ///
     /// # Errors
     /// [`StartError`]; whatever was started is stopped again.
@@ -224,24 +226,26 @@ impl Node {
         Box::pin(start::start(options, true)).await
     }
 
-    /// Resolves when the node cannot go on (storage failed, a part of it panicked, or there are two histories); says why.
+    /// Resolves with the reason when the node fails: a storage error, a panic or a fork.
     pub async fn failed(&self) -> Reason {
         self.failure.reported().await
     }
 
-    /// Resolves when somebody asked the node to stop over RPC.
+    /// Resolves when a stop is requested over RPC.
     pub async fn stop_requested(&self) {
         self.stop_requests.cancelled().await;
     }
 
-    /// Resolves when a snapshot was fetched: started again, the node goes on from there (D-21).
+    /// Resolves when a snapshot has been fetched. The node continues from it after a
+    /// restart (D-21).
     pub async fn snapshot_fetched(&self) {
         self.fetched.cancelled().await;
     }
 
-    /// Stops everything cleanly: no new work, the turn in progress is committed, files and sockets are closed.
-    /// Returns whether all tasks ended within `grace` and nothing holds the files any more, so that
-    /// the directory can be opened again at once. (Clones of [`view`](Self::view) hold them.)
+    /// Stops everything cleanly: no new work, the turn in progress is committed, files and sockets
+    /// are closed. Returns whether all tasks ended within `grace` and nothing holds the files any
+    /// more, so that the directory can be opened again at once. (Clones of [`view`](Self::view)
+    /// hold them.)
     pub async fn stop(self, grace: Duration) -> bool {
         let deadline = Instant::now() + grace;
         let dir = self.view.chain.dir().map(Path::to_owned);
@@ -256,7 +260,7 @@ impl Node {
     }
 }
 
-/// Waits until the files in `dir` are closed: a task that has just ended drops what it held a moment later.
+/// Waits until the files in `dir` are closed, which happens shortly after their tasks end.
 async fn released(dir: &Path, deadline: Instant) -> bool {
     while matches!(DirectoryLock::acquire(dir), Err(StoreError::InUse { .. })) {
         if Instant::now() >= deadline {
@@ -267,7 +271,7 @@ async fn released(dir: &Path, deadline: Instant) -> bool {
     true
 }
 
-/// Tasks, threads and queues of a node, and how they end.
+/// The tasks, threads and queues of a node.
 #[derive(Debug)]
 struct Running {
     stop: CancellationToken,
@@ -281,16 +285,16 @@ struct Running {
 }
 
 impl Running {
-    /// Ends what serves others first, then what feeds the driver, then the driver; says whether
-    /// all of it ended before `deadline`.
+    /// Stops the servers, then the driver's inputs, then the driver. Returns whether all stopped
+    /// before `deadline`.
     async fn end(mut self, deadline: Instant) -> bool {
         self.stop.cancel();
         self.tasks.close();
-        // A client that takes no answer must not take the time in which the driver closes its files.
+        // A stalled client must not use up the time that the driver needs to close its files.
         let now = Instant::now();
         let half = now + deadline.saturating_duration_since(now) / 2;
         let tasks = timeout_at(half, self.tasks.wait()).await;
-        // The driver ends after the turn in progress; verifiers that wait for it wait no more.
+        // Closing the queue ends the driver after its current turn, and unblocks the verifiers.
         self.inputs.close();
         let (verifiers, driver) = (self.verifiers.take(), self.driver.take());
         let threads = tokio::task::spawn_blocking(move || {

@@ -1,5 +1,4 @@
-//! Real processes that are killed, paused and cut off: a slice of what `testnet chaos` does for
-//! minutes.
+//! A short version of `testnet chaos`, which kills, pauses and disconnects real processes.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 #![cfg(unix)]
 
@@ -10,7 +9,7 @@ use support::{all_gone, timed};
 use timecoin_testnet::chaos::{Drill, Options, run, run_with_drills};
 use timecoin_testnet::cluster::ClusterOptions;
 
-/// Longest that the whole test may take.
+/// Timeout of the whole test.
 const PATIENCE: Duration = Duration::from_secs(400);
 
 fn cluster(directory: &std::path::Path) -> ClusterOptions {

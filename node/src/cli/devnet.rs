@@ -1,4 +1,4 @@
-//! Networks of one's own: keys, funded addresses and genesis for `timed dev` and for
+//! Private networks: keys, funded addresses and genesis for `timed dev` and for
 //! `timed init --validators`.
 //!
 //! A directory holds `genesis.toml`, `mnemonic.txt` and, for each node from 1, `node-K/` with
@@ -24,16 +24,16 @@ use timecoin_protocol::transaction::{Lock, Output};
 pub const FUNDS: Amount = Amount(1_000_000 * UNITS_PER_TIME);
 /// Bond of each validator.
 const BOND: Amount = Amount(10_000 * UNITS_PER_TIME);
-/// Minted by each block.
+/// Reward minted by each block.
 const REWARD: Amount = Amount(100 * UNITS_PER_TIME);
-/// Blocks of an epoch unless told otherwise.
+/// Default number of blocks per epoch.
 pub const EPOCH_BLOCKS: u64 = 60;
 /// Account of the funded addresses.
 pub const ACCOUNT_FUNDED: u32 = 0;
 /// Account of the addresses that rewards are paid to.
 const ACCOUNT_PAYOUT: u32 = 1;
 
-/// The recovery phrase of development networks. Everybody knows it: never use it for real money.
+/// Returns the recovery phrase of development networks. It is public: never use it for real money.
 ///
 /// # Errors
 /// Never; the type is that of [`Phrase::from_entropy`].
@@ -41,17 +41,17 @@ pub fn dev_phrase() -> Result<Phrase, Failure> {
     Ok(Phrase::from_entropy(DEV_ENTROPY)?)
 }
 
-/// The genesis file of a directory.
+/// Returns the genesis file of a directory.
 pub fn genesis_file(directory: &Path) -> PathBuf {
     directory.join("genesis.toml")
 }
 
-/// The file with the recovery phrase of the funded addresses.
+/// Returns the file with the recovery phrase of the funded addresses.
 pub fn phrase_file(directory: &Path) -> PathBuf {
     directory.join("mnemonic.txt")
 }
 
-/// The directory of node `number`, from 1.
+/// Returns the directory of node `number`, from 1.
 pub fn node_directory(directory: &Path, number: usize) -> PathBuf {
     directory.join(format!("node-{number}"))
 }
@@ -82,7 +82,7 @@ pub fn create_directory(directory: &Path, fill: impl FnOnce(&Path) -> Result<(),
         std::fs::remove_dir(directory).map_err(irreplaceable)?;
     }
     std::fs::rename(unfinished.path(), directory).map_err(failed)?;
-    // The temporary name is free again: there is nothing to remove.
+    // The temporary directory was renamed, so there is nothing to clean up.
     let _ = unfinished.keep();
     std::fs::File::open(parent).and_then(|parent| parent.sync_all()).map_err(failed)
 }
@@ -90,20 +90,20 @@ pub fn create_directory(directory: &Path, fill: impl FnOnce(&Path) -> Result<(),
 /// The keys of one node.
 #[derive(Clone, Debug)]
 pub struct NodeKeys {
-    /// Behind the peer id.
+    /// The network key, which determines the peer id.
     pub node: SecretKey,
-    /// The one that votes.
+    /// The key that votes.
     pub validator: SecretKey,
 }
 
-/// A key from the operating system's chance.
+/// Generates a random key.
 pub fn random_key() -> SecretKey {
     let seed = zeroize::Zeroizing::new(rand::random::<[u8; 32]>());
     SecretKey::from_seed(&seed)
 }
 
-/// Writes a key that has just been made, and the whole vote history that belongs to it (D-16): beside it, if no other
-/// place is named. In this order: a history without its key vouches for nothing.
+/// Writes a new key and its complete vote history (D-16), by default side by side. The key is
+/// written first, since a history without its key proves nothing.
 pub fn create_validator_key(file: &Path, history: Option<&Path>, key: &SecretKey) -> Result<(), Failure> {
     create_key(file, key)?;
     let path = history.map_or_else(|| history_beside(file), Path::to_owned);
@@ -111,7 +111,7 @@ pub fn create_validator_key(file: &Path, history: Option<&Path>, key: &SecretKey
 }
 
 impl NodeKeys {
-    /// New keys.
+    /// Generates new keys.
     pub fn generate() -> Self {
         Self { node: random_key(), validator: random_key() }
     }
@@ -124,34 +124,34 @@ impl NodeKeys {
         })
     }
 
-    /// Writes them into a node's directory; never over others.
+    /// Writes the keys to a node's directory. Never overwrites existing ones.
     pub fn create(&self, directory: &Path) -> Result<(), Failure> {
         create_key(&directory.join("node.key"), &self.node)?;
         create_validator_key(&directory.join("validator.key"), None, &self.validator)
     }
 }
 
-/// A libp2p key pair of a key.
+/// Converts a key to a libp2p key pair.
 pub fn keypair(key: &SecretKey) -> Result<libp2p::identity::Keypair, Failure> {
     libp2p::identity::Keypair::ed25519_from_bytes(key.seed())
         .map_err(|error| Failure::Runtime(std::io::Error::other(error)))
 }
 
-/// A network that is to be founded.
+/// The keys and genesis of a new network.
 #[derive(Clone, Debug)]
 pub struct Devnet {
-    /// Behind the funded addresses.
+    /// Recovery phrase of the funded addresses.
     pub phrase: Phrase,
     /// Keys of the nodes; all of them validate with equal weight.
     pub nodes: Vec<NodeKeys>,
     /// The network.
     pub genesis: Genesis,
-    /// Peers to join through, if their addresses are known ahead.
+    /// Bootstrap peers, if their addresses are known in advance.
     pub bootstrap: Vec<Multiaddr>,
 }
 
 impl Devnet {
-    /// A network of `validators` nodes.
+    /// Creates a network of `validators` nodes.
     pub fn found(name: &str, phrase: Phrase, validators: usize, block_interval_ms: u64, epoch_blocks: u64) -> Self {
         let nodes: Vec<NodeKeys> = (0..validators).map(|_| NodeKeys::generate()).collect();
         let count = u32::try_from(validators).unwrap_or(u32::MAX);
@@ -232,7 +232,8 @@ impl Devnet {
     }
 }
 
-/// Writes a genesis file; never over another one. Everybody may read it, unlike keys: it is passed on.
+/// Writes a genesis file without overwriting an existing one. Unlike keys, it is world-readable,
+/// since it is meant to be shared.
 pub fn write_genesis(path: &Path, file: &GenesisFile) -> Result<(), Failure> {
     create_private(path, file.to_toml()?.as_bytes())?;
     #[cfg(unix)]
@@ -244,17 +245,17 @@ pub fn write_genesis(path: &Path, file: &GenesisFile) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The keys of the funded addresses.
+/// Returns the keys of the funded addresses.
 pub fn funded_keys(phrase: &Phrase) -> Vec<SecretKey> {
     phrase.keys(NetworkKind::Devnet, ACCOUNT_FUNDED, 0..FUNDED)
 }
 
-/// The address of a key on a development network.
+/// Returns the address of a key on a development network.
 pub fn dev_address(key: &SecretKey) -> String {
     address_text(&Owner::from(&key.public()), NetworkKind::Devnet)
 }
 
-/// Milliseconds since 1970 UTC.
+/// Returns the milliseconds since 1970 UTC.
 pub fn now_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)

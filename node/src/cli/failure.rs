@@ -1,4 +1,5 @@
-//! Why a command failed: one line that says what was wrong and what to do, and an exit code.
+//! Command errors. Each has an exit code, and a one-line message that says what went wrong and what
+//! to do.
 
 use super::client::RpcFailure;
 use super::timed::{DeclarationError, Problems};
@@ -15,40 +16,40 @@ use timecoin_protocol::address::AddressError;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::receipt::ReceiptError;
 
-/// Why a command failed.
+/// An error from a command.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    /// The configuration.
+    /// The configuration is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// The node did not start.
     #[error(transparent)]
     Start(#[from] StartError),
-    /// The vote history.
+    /// The storage or the vote history failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// A snapshot that was not written or taken.
+    /// A snapshot could not be exported or imported.
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
-    /// Declarations that make no network.
+    /// The declarations do not form a valid network.
     #[error(transparent)]
     Launch(#[from] Problems),
-    /// The node could not go on.
+    /// The node had to stop.
     #[error("the node stopped: {}", .0.text)]
     Stopped(Reason),
-    /// A file with a secret.
+    /// A secret file could not be used.
     #[error(transparent)]
     File(#[from] PrivateFileError),
     /// An error of the wallet library.
     #[error(transparent)]
     Client(ClientError),
-    /// The transaction.
+    /// The transaction could not be built.
     #[error(transparent)]
     Build(#[from] BuildError),
-    /// The node that was asked.
+    /// An RPC call failed.
     #[error(transparent)]
     Rpc(#[from] RpcFailure),
-    /// A payment that was sent, as far as is known, and whose finality was not seen.
+    /// A payment was probably sent, but was not seen to become final.
     #[error(
         "{txid} may still become final, so do not pay a second time: {reason}; `time-cli gettransactionfinality {txid}` says how it \
          stands"
@@ -59,143 +60,144 @@ pub enum Failure {
         /// The node's answer, or why there was none.
         reason: String,
     },
-    /// The command line.
+    /// Incorrect use of the command line.
     #[error(transparent)]
     Usage(#[from] Misuse),
-    /// A file without secrets.
+    /// An I/O error on a file without secrets.
     #[error("cannot {action} {}: {source}", path.display())]
     Io {
-        /// "read", "write", "create".
+        /// The failed operation: "read", "write" or "create".
         action: &'static str,
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// The system's reason.
+        /// The OS error.
         source: std::io::Error,
     },
     /// A genesis description that cannot be written as TOML.
     #[error("the genesis description cannot be written: {0}")]
     GenesisText(#[from] toml::ser::Error),
-    /// The answer that was awaited did not come in time.
+    /// A wait timed out.
     #[error("{what} did not happen within {seconds} s")]
     Timeout {
-        /// What was awaited.
+        /// Description of the awaited event.
         what: &'static str,
-        /// How long.
+        /// The timeout, in seconds.
         seconds: u64,
     },
     /// A payment that will never be final.
     #[error("the payment {txid} was rejected: {reason}")]
     Rejected {
-        /// Which.
+        /// The payment.
         txid: String,
-        /// Why.
+        /// The reason for the rejection.
         reason: String,
     },
     /// Tasks did not end in time.
     #[error("the node did not stop cleanly within {seconds} s; committed data is safe")]
     Unclean {
-        /// How long.
+        /// The timeout, in seconds.
         seconds: u64,
     },
-    /// The address to ask for health does not answer.
+    /// The health endpoint does not answer.
     #[error("{url} does not answer: {source}")]
     Unreachable {
-        /// Whom.
+        /// URL of the endpoint.
         url: String,
-        /// The system's reason.
+        /// The OS error.
         source: std::io::Error,
     },
-    /// Threads or signals cannot be had.
+    /// Threads or signal handlers could not be set up.
     #[error("system error: {0}")]
     Runtime(std::io::Error),
 }
 
-/// What is wrong with a command line beyond its grammar.
+/// A usage error that the argument parser cannot detect.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Misuse {
     /// A setting without a value.
     #[error("--set takes SECTION.KEY=VALUE, not \"{0}\"")]
     Setting(String),
-    /// Something that is fixed by the chain that exists already.
+    /// A flag contradicts the existing chain.
     #[error("{flag} is {wanted}, but the network in {} has {found}; omit the flag, or use another directory", directory.display())]
     Fixed {
-        /// Which flag.
+        /// The flag.
         flag: &'static str,
-        /// As given.
+        /// The requested value.
         wanted: u64,
-        /// As it is.
+        /// The chain's value.
         found: u64,
-        /// Where.
+        /// The chain's directory.
         directory: PathBuf,
     },
-    /// A new recovery phrase for a network that has another one.
+    /// The recovery phrase differs from that of the existing network.
     #[error("--mnemonic differs from the recovery phrase of the network in {}; omit it", .0.display())]
     OtherPhrase(PathBuf),
-    /// A directory for `timed init` that holds files, but nothing that is complete.
+    /// The directory for `timed init` holds files, but no complete node or network.
     #[error(
         "{} is not empty, and holds no complete node or network; nothing was changed: choose a new directory, or delete \
          this one if its keys are not needed",
         .0.display()
     )]
     Incomplete(PathBuf),
-    /// An empty directory that `timed init` cannot replace by a complete one, such as a mount point.
+    /// An empty directory that `timed init` cannot replace by a complete one, such as a mount
+    /// point.
     #[error("{} cannot be replaced ({reason}); name a new directory in it: {}", directory.display(), directory.join("node").display())]
     Irreplaceable {
         /// The directory.
         directory: PathBuf,
-        /// The system's reason.
+        /// The OS error.
         reason: String,
     },
-    /// A directory whose node belongs to another network than the genesis file that was given.
+    /// The directory's node does not belong to the network of the given genesis file.
     #[error("{} holds a node of a different network than --genesis; choose another directory", .0.display())]
     OtherGenesis(PathBuf),
-    /// A directory that is somebody else's.
+    /// The directory contains unrelated files.
     #[error("{} holds files but no network of `timed dev`; choose a new or an empty directory", .0.display())]
     Foreign(PathBuf),
-    /// A key that is not there yet.
+    /// The key file does not exist.
     #[error("{} does not exist; --generate creates keys", .0.display())]
     NoKey(PathBuf),
-    /// A history without a key.
+    /// A vote history command was used without a validator key.
     #[error("this configuration names no validator key; set validator.key_file")]
     NoValidator,
-    /// A declaration that nobody would accept.
+    /// Invalid declaration.
     #[error("this node cannot be declared: {0}")]
     Declaration(DeclarationError),
-    /// Not a host.
+    /// Invalid host name or address.
     #[error("--host takes an IP address or a host name, not \"{0}\"; the port comes from network.listen")]
     Host(String),
-    /// Others could not know the port, or not use it.
+    /// There is no fixed port that other nodes could dial.
     #[error(
         "network.listen has no TCP address with a fixed port for the IP version of --host, so others could not \
          find this node; add one, such as /ip6/::/tcp/24100"
     )]
     NoPort,
-    /// A history that nobody vouches for.
+    /// A new vote history was requested without `--never-signed`.
     #[error(
         "nothing is created without --never-signed: with it you vouch that this key never signed anything in this \
          network, or that nothing it signed is still in play. Without it, start the node: it makes a history by itself \
          and waits for an epoch in which the key cannot have voted"
     )]
     NotVouched,
-    /// Damage that only fetching repairs.
+    /// The damage can be repaired only by fetching the chain again.
     #[error(
         "the damaged files cannot be rebuilt from the others, and nothing was changed. With --delete-blocks, blocks.redb and ledger.redb are deleted and the \
          node syncs again from its peers, with a recent snapshot unless node.archive is set; keys and the vote history stay as they are. `timed db verify` says what is damaged"
     )]
     BlocksDamaged,
-    /// A health URL of another form.
+    /// A malformed health URL.
     #[error("\"{0}\" is not a URL like http://127.0.0.1:24102/readyz (plain http)")]
     HealthUrl(String),
-    /// The node serves no health.
+    /// The node's metrics and health server is disabled.
     #[error("metrics are off in this configuration, so health cannot be checked; set metrics.enabled")]
     MetricsOff,
-    /// The node serves no RPC.
+    /// The node's RPC server is disabled.
     #[error("JSON-RPC is off in this configuration, so the node cannot be asked; set rpc.enabled")]
     RpcOff,
-    /// Ports beyond the last one.
+    /// The nodes would need ports above 65535.
     #[error("the ports for {nodes} nodes starting at {base_port} exceed 65535; choose a lower --base-port")]
     Ports {
-        /// Nodes.
+        /// Number of nodes.
         nodes: usize,
         /// First port.
         base_port: u16,
@@ -207,10 +209,10 @@ pub enum Misuse {
         .0.display()
     )]
     OtherContent(PathBuf),
-    /// A log level that is none.
+    /// Invalid log level.
     #[error("--log-level: {0}")]
     LogLevel(crate::config::Fault),
-    /// Something that the grammar of the command line cannot say.
+    /// Any other usage error.
     #[error("{0}")]
     Other(&'static str),
 }
@@ -240,7 +242,7 @@ macro_rules! client_errors {
 client_errors!(AddressError, AmountError, KeystoreError, PhraseError, ReceiptError, RequestError);
 
 impl Failure {
-    /// The exit code.
+    /// Returns the exit code.
     #[must_use]
     pub fn exit(&self) -> Exit {
         match self {
@@ -264,7 +266,7 @@ impl Failure {
         }
     }
 
-    /// What to do, where the message does not say it.
+    /// Returns advice for the user, unless the message already has it.
     #[must_use]
     pub fn hint(&self) -> Option<String> {
         match self {
@@ -281,7 +283,7 @@ impl Failure {
     }
 }
 
-/// What changes an address that is listened on.
+/// Returns the setting that changes a listening address.
 fn knob(purpose: &str) -> &'static str {
     match purpose {
         "RPC" => "rpc.listen (--rpc-listen; with `timed dev`: --rpc-port)",

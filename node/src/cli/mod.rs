@@ -22,7 +22,7 @@ use output::Output;
 use std::process::ExitCode;
 use timecoin_client::cli::{completions, output, program};
 
-/// Runs a command on a runtime of its own, prints why it failed, and gives the exit code.
+/// Runs a command on a new runtime, prints any error, and returns the exit code.
 fn run_to_exit(output: Output, command: impl Future<Output = Result<Exit, Failure>>) -> ExitCode {
     hide_caught_panics();
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
@@ -30,7 +30,7 @@ fn run_to_exit(output: Output, command: impl Future<Output = Result<Exit, Failur
         Err(source) => return fail(output, &Failure::Runtime(source)),
     };
     let result = runtime.block_on(command);
-    // Whatever still runs (a blocking read, say) must not keep the process alive.
+    // Leftover tasks, such as a blocking read, must not keep the process alive.
     runtime.shutdown_background();
     match result {
         Ok(exit) => output::checked(exit).into(),
@@ -38,7 +38,7 @@ fn run_to_exit(output: Output, command: impl Future<Output = Result<Exit, Failur
     }
 }
 
-/// Keeps panics of the database about damaged pages from being printed: they become errors that say what to do.
+/// Silences database panics about damaged pages. They are caught and reported as errors instead.
 fn hide_caught_panics() {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

@@ -1,21 +1,21 @@
-//! What can be wrong with a configuration, and how it is told.
+//! Configuration errors and their messages.
 
 use crate::bounds::EPOCHS_KEPT_MIN;
 use std::fmt;
 use std::path::PathBuf;
 use timecoin_protocol::trust::CheckpointError;
 
-/// Where a value comes from; later ones win.
+/// The source of a value. Later variants override earlier ones.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 #[serde(tag = "from", rename_all = "lowercase")]
 pub enum Origin {
     /// Built in.
     Default,
-    /// A line of the configuration file, from 1.
+    /// A line of the configuration file.
     File {
         /// The file.
         path: PathBuf,
-        /// The line.
+        /// Line number, starting at 1.
         line: usize,
     },
     /// An environment variable.
@@ -25,7 +25,7 @@ pub enum Origin {
     },
     /// A flag of the command line.
     Flag {
-        /// As it is typed.
+        /// The flag as typed.
         flag: String,
     },
 }
@@ -41,53 +41,53 @@ impl fmt::Display for Origin {
     }
 }
 
-/// One thing that is wrong.
+/// A single configuration problem.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
     /// No such key.
     #[error("{origin}: unknown key {key}{}", did_you_mean(*.near))]
     UnknownKey {
-        /// Where.
+        /// Source of the setting.
         origin: Origin,
-        /// As written.
+        /// The key as written.
         key: String,
-        /// What it was probably meant to be.
+        /// The most similar known key.
         near: Option<&'static str>,
     },
     /// The value is of the wrong kind.
     #[error("{origin}: {key} must be {expected}, not {found}")]
     WrongKind {
-        /// Where.
+        /// Source of the setting.
         origin: Origin,
-        /// Which key.
+        /// The key.
         key: &'static str,
-        /// What it takes.
+        /// The expected kind of value.
         expected: &'static str,
-        /// What it was given.
+        /// The value found.
         found: String,
     },
     /// The number is out of bounds.
     #[error("{origin}: {key} must be from {min} to {max}, not {found}")]
     OutOfRange {
-        /// Where.
+        /// Source of the setting.
         origin: Origin,
-        /// Which key.
+        /// The key.
         key: &'static str,
-        /// Least.
+        /// Minimum value.
         min: u64,
-        /// Greatest.
+        /// Maximum value.
         max: u64,
-        /// What it was given.
+        /// The value found.
         found: u64,
     },
     /// The value cannot be used.
     #[error("{origin}: {key}: {why}")]
     Unusable {
-        /// Where.
+        /// Source of the setting.
         origin: Origin,
-        /// Which key.
+        /// The key.
         key: &'static str,
-        /// What is wrong with it.
+        /// The reason.
         why: Fault,
     },
 }
@@ -96,7 +96,7 @@ fn did_you_mean(near: Option<&str>) -> String {
     near.map_or_else(String::new, |near| format!("; did you mean {near}?"))
 }
 
-/// What is wrong with a value of the right kind.
+/// The reason a well-typed value is unusable.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
     /// Not a multiaddr.
@@ -111,9 +111,9 @@ pub enum Fault {
     /// Not a checkpoint.
     #[error("\"{text}\": {why}")]
     Checkpoint {
-        /// As given.
+        /// The text as given.
         text: String,
-        /// What is wrong with it.
+        /// The parse error.
         why: CheckpointError,
     },
     /// Not an address with a port.
@@ -156,13 +156,13 @@ pub enum Fault {
     /// A file name is needed.
     #[error("must not be empty")]
     Empty,
-    /// Blocks that other nodes need would not be kept.
+    /// Pruning would remove blocks that other nodes need.
     #[error("{0} is too few: other nodes need the last {EPOCHS_KEPT_MIN} epochs to join; 0 keeps all blocks")]
     TooFewEpochs(u64),
-    /// Blocks would be fetched to be removed.
+    /// Archive mode is combined with pruning.
     #[error("node.archive asks for all blocks: set it to false, or this to 0, which keeps all")]
     RemovesArchive,
-    /// The vote history in the place of the key.
+    /// The vote history has the same path as the key.
     #[error("is the file of the validator key; the vote history needs one of its own")]
     KeyFile,
     /// Not a log filter.
@@ -173,31 +173,31 @@ pub enum Fault {
     LogFormat(String),
 }
 
-/// Why there is no configuration.
+/// An error from loading the configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// The file cannot be read.
     #[error("cannot read the configuration file {}: {source}", path.display())]
     Unreadable {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// The system's reason.
+        /// The OS error.
         source: std::io::Error,
     },
     /// The file is not TOML.
     #[error("{}:{line}: not valid TOML: {message}", path.display())]
     Syntax {
-        /// Which file.
+        /// The file.
         path: PathBuf,
-        /// Line, from 1.
+        /// Line number, starting at 1.
         line: usize,
-        /// The parser's reason.
+        /// The parser's message.
         message: String,
     },
     /// Keys or values are wrong; all of them are listed.
     #[error("{}", lines(.0))]
     Problems(Vec<Problem>),
-    /// The layers do not fit together.
+    /// The layers could not be merged.
     #[error("cannot merge the configuration: {0}")]
     Merge(#[from] config::ConfigError),
     /// No public network has this name.
@@ -218,17 +218,17 @@ pub enum ConfigError {
     /// The genesis file cannot be read.
     #[error("cannot read the genesis file {}: {source}", path.display())]
     GenesisUnreadable {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// The system's reason.
+        /// The OS error.
         source: std::io::Error,
     },
     /// The genesis file is not a genesis description.
     #[error("{} is not a genesis file: {message}", path.display())]
     GenesisMalformed {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// The parser's reason.
+        /// The parser's message.
         message: String,
     },
 }

@@ -1,5 +1,5 @@
-//! Genesis files: the protocol's genesis description, peers to join the network through, and checkpoints. TOML,
-//! or JSON if the name ends in `.json`.
+//! Genesis files: the protocol's genesis description, peers to join the network through, and
+//! checkpoints. TOML, or JSON if the name ends in `.json`.
 
 use super::error::{ConfigError, Fault};
 use super::parse::{checkpoint, peer_address};
@@ -17,10 +17,10 @@ use timecoin_protocol::trust::Checkpoint;
 pub struct GenesisFile {
     /// Defines the network; its hash is the network's identity.
     pub genesis: Genesis,
-    /// Peers to join through, each ending in `/p2p/<peer id>`. They are not part of the genesis
-    /// hash, so a file may be given newer ones at any time.
+    /// Bootstrap peers, each ending in `/p2p/<peer id>`. They are not part of the genesis hash, so
+    /// they can be updated at any time.
     pub bootstrap: Vec<Multiaddr>,
-    /// Blocks that are known to be on the chain (T-2); not part of the genesis hash either.
+    /// Blocks known to be on the chain (T-2). Not part of the genesis hash.
     pub checkpoints: Vec<Checkpoint>,
 }
 
@@ -57,7 +57,7 @@ impl GenesisFile {
     /// Parses the TOML text of a genesis file.
     ///
     /// # Errors
-    /// The parser's reason, or that of the first unusable bootstrap address or checkpoint.
+    /// Invalid TOML, or an invalid bootstrap address or checkpoint.
     pub fn from_toml(text: &str) -> Result<Self, String> {
         let fields = toml::from_str(text).map_err(|error| error.to_string().trim_end().to_owned())?;
         Self::from_fields(fields)

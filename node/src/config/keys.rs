@@ -1,25 +1,25 @@
-//! Every configuration key: its name, what values it takes, and how a mistyped one is recognized.
+//! All configuration keys and their types, with suggestions for misspelled names.
 
-/// What values a key takes.
+/// The type of a key's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A text.
+    /// A string.
     Text,
-    /// A list of texts; separated by commas in the environment and in flags.
+    /// A list of strings, comma-separated in the environment and in flags.
     List,
     /// `true` or `false`.
     Switch,
-    /// A whole number within bounds, both included.
+    /// An integer in an inclusive range.
     Number {
-        /// Least.
+        /// Minimum value.
         min: u64,
-        /// Greatest.
+        /// Maximum value.
         max: u64,
     },
 }
 
 impl Kind {
-    /// What a value of this kind is called in messages.
+    /// Returns the name of this type, for messages.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -36,7 +36,7 @@ impl Kind {
 pub struct Key {
     /// `section.key`.
     pub name: &'static str,
-    /// Its values.
+    /// The type of its value.
     pub kind: Kind,
 }
 
@@ -46,14 +46,15 @@ impl Key {
         ["_file", "_dir", ".genesis"].iter().any(|end| self.name.ends_with(end))
     }
 
-    /// The environment variable that sets it: `TIMED_SECTION__KEY`.
+    /// Returns the environment variable that sets it: `TIMED_SECTION__KEY`.
     #[must_use]
     pub fn variable(&self) -> String {
         format!("{ENVIRONMENT_PREFIX}{}", self.name.replace('.', "__").to_uppercase())
     }
 }
 
-/// Environment variables that begin like this are configuration, and nothing else may be.
+/// Prefix of configuration variables in the environment. Unknown variables with this prefix are
+/// errors.
 pub const ENVIRONMENT_PREFIX: &str = "TIMED_";
 
 const fn text(name: &'static str) -> Key {
@@ -108,19 +109,20 @@ pub const KEYS: &[Key] = &[
     text("log.format"),
 ];
 
-/// The key of this name.
+/// Returns the key of this name.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static Key> {
     KEYS.iter().find(|key| key.name == name)
 }
 
-/// Length above which a name is not taken for a misspelling, in bytes.
+/// Maximum length of a name that gets spelling suggestions, in bytes.
 const MISSPELLED_BYTES_MAX: usize = 128;
 
-/// Below this similarity (0 to 1) a name is not taken for a mistyped other one.
+/// Minimum similarity (0 to 1) for a spelling suggestion.
 const SIMILARITY_MIN: f64 = 0.75;
 
-/// The key that `name` was probably meant to be: a near spelling, or the same key in another section.
+/// Returns the key that `name` was probably meant to be: a near spelling, or the same key in
+/// another section.
 #[must_use]
 pub fn nearest(name: &str) -> Option<&'static str> {
     let last = name.rsplit('.').next().unwrap_or(name);
@@ -132,10 +134,11 @@ pub fn nearest(name: &str) -> Option<&'static str> {
     nearest_of(name, KEYS.iter().map(|key| key.name))
 }
 
-/// Returns the candidate that `name` is most likely a misspelling of. All candidates are in lower case.
+/// Returns the candidate that `name` is most likely a misspelling of. All candidates are in lower
+/// case.
 ///
-/// The comparison takes time quadratic in the length of `name`, which may come from a stranger: nothing is suggested for
-/// long names.
+/// The comparison takes time quadratic in the length of `name`, which may be untrusted, so nothing
+/// is suggested for long names.
 #[must_use]
 pub fn nearest_of<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     if name.len() > MISSPELLED_BYTES_MAX {
@@ -167,7 +170,8 @@ mod tests {
         assert_eq!(nearest("zzz.qqq"), None);
     }
 
-    /// Four RPC requests with method names of 4 MB once stalled a node for seconds, its health checks included.
+    /// Regression test: four RPC requests with 4 MB method names stalled a node and its health
+    /// checks for seconds.
     #[test]
     fn nothing_is_suggested_for_a_long_name() {
         let long = "network.listen".repeat(20);

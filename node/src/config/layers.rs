@@ -1,5 +1,5 @@
-//! The layers of a configuration: file, environment, flags. Each is read into entries whose keys
-//! exist and whose values have the right kind and range; whatever has not is a [`Problem`].
+//! The configuration layers: file, environment and flags. Each is parsed into entries with known
+//! keys and well-typed values in range. Anything else is a [`Problem`].
 
 use super::error::{ConfigError, Origin, Problem};
 use super::keys::{ENVIRONMENT_PREFIX, Key, Kind, find, nearest};
@@ -11,11 +11,11 @@ use toml::de::{DeTable, DeValue};
 /// A value of a known key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
-    /// A text.
+    /// A string.
     Text(String),
     /// A list.
     List(Vec<String>),
-    /// A switch.
+    /// A boolean.
     Switch(bool),
     /// A number.
     Number(u64),
@@ -39,7 +39,7 @@ pub struct Entry {
     pub key: &'static Key,
     /// Its value.
     pub value: Value,
-    /// Where it was set.
+    /// Source of the value.
     pub origin: Origin,
 }
 
@@ -54,7 +54,7 @@ pub struct Override {
     pub flag: String,
 }
 
-/// What a layer holds, and what is wrong with it.
+/// The entries and problems of one layer.
 #[derive(Debug, Default)]
 pub(super) struct Layer {
     pub entries: Vec<Entry>,
@@ -123,7 +123,7 @@ fn line_of(text: &str, offset: usize) -> usize {
     text.bytes().take(offset).filter(|byte| *byte == b'\n').count().saturating_add(1)
 }
 
-/// Reads the variables that begin with `TIMED_`; others are none of our business.
+/// Reads the variables that begin with `TIMED_` and ignores all others.
 pub(super) fn environment(variables: impl IntoIterator<Item = (String, String)>) -> Layer {
     let mut layer = Layer::default();
     for (variable, text) in variables {
@@ -148,7 +148,7 @@ pub(super) fn flags(overrides: &[Override]) -> Layer {
     layer
 }
 
-/// The value that a text stands for, or how to describe what it is instead.
+/// Parses a value, or returns a description of what was found instead.
 fn value_of_text(key: &Key, written: &str) -> Result<Value, String> {
     let text = clean_text(written);
     let wrong = || format!("\"{text}\"");

@@ -1,5 +1,4 @@
-//! Puts the layers together: defaults, then file, environment, flags; the last one that sets a
-//! key wins.
+//! Merges the layers: defaults, file, environment, flags. The last one to set a key wins.
 
 use super::error::{ConfigError, Origin};
 use super::keys::{KEYS, Key};
@@ -9,7 +8,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use timecoin_client::text::read_text;
 
-/// Where configuration is read from.
+/// The sources of the configuration.
 #[derive(Clone, Debug, Default)]
 pub struct Sources {
     /// The configuration file, if there is one.
@@ -27,24 +26,24 @@ pub fn process_environment() -> Vec<(String, String)> {
     std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect()
 }
 
-/// The configuration in force, and where each value came from.
+/// The effective configuration, with the source of each value.
 #[derive(Clone, Debug)]
 pub struct Effective {
     /// The values.
     pub settings: Settings,
-    /// The directory that relative paths of the file start from.
+    /// Base directory for relative paths in the file.
     pub directory: PathBuf,
     origins: BTreeMap<&'static str, Origin>,
 }
 
 impl Effective {
-    /// Where the value of a key came from.
+    /// Returns the source of a key's value.
     #[must_use]
     pub fn origin(&self, key: &str) -> Origin {
         self.origins.get(key).cloned().unwrap_or(Origin::Default)
     }
 
-    /// Every key with its value, as JSON, and its origin, in the order of the default file.
+    /// Returns every key with its value, as JSON, and its origin, in the order of the default file.
     #[must_use]
     pub fn values(&self) -> Vec<(&'static Key, serde_json::Value, Origin)> {
         let all = serde_json::to_value(&self.settings).unwrap_or_default();

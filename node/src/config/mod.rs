@@ -1,8 +1,8 @@
 //! Configuration: TOML file < environment (`TIMED_SECTION__KEY`) < flags.
 //!
-//! Sources are read into layers of known keys, put together into [`Settings`] with the
-//! origin of each value, and judged into a [`NodeConfig`]. Unknown keys are errors, never ignored.
-//! No key holds a secret: keys and cookies are named by their files.
+//! Sources are parsed into layers, merged into [`Settings`] with the origin of each value, and
+//! validated into a [`NodeConfig`]. Unknown keys are errors. No setting holds a secret: keys and
+//! cookies are referenced by file name.
 
 mod error;
 mod genesis;

@@ -35,7 +35,7 @@ mod tests {
     use super::*;
     use std::path::Path;
 
-    /// A definition as `timed genesis build` writes it, of a network that ran in a test.
+    /// A test network's genesis file, as written by `timed genesis build`.
     const RIVERSIDE: &str = include_str!("../../tests/data/riverside.toml");
 
     #[test]

@@ -1,5 +1,5 @@
-//! From settings to what a node is started with: every address parsed, every path resolved, every
-//! relation between values checked. All problems are reported at once.
+//! Validates settings: parses addresses, resolves paths and checks relations between values.
+//! Reports all problems at once.
 
 use super::error::{ConfigError, Fault, Origin, Problem};
 use super::load::Effective;
@@ -15,7 +15,7 @@ use timecoin_protocol::engine::Tuning;
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::trust::Checkpoint;
 
-/// A configuration that was judged in every respect that needs no file and no network.
+/// A configuration validated as far as possible without file or network access.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
     /// Directory of the database.
@@ -24,13 +24,13 @@ pub struct NodeConfig {
     pub genesis: PathBuf,
     /// File of the key behind the peer id.
     pub node_key_file: PathBuf,
-    /// File of the validator key; none for a node that only follows.
+    /// File of the validator key; `None` for a node that only follows.
     pub validator_key_file: Option<PathBuf>,
     /// File of its vote history, if there is a validator key.
     pub history_file: Option<PathBuf>,
-    /// Whether all blocks are fetched, from the first on.
+    /// Whether to fetch all blocks from genesis on.
     pub archive: bool,
-    /// Epochs whose blocks are kept; none: all.
+    /// Number of epochs of blocks to keep, or `None` for all.
     pub keep_epochs: Option<u64>,
     /// Addresses to listen on.
     pub listen: Vec<Multiaddr>,
@@ -40,21 +40,21 @@ pub struct NodeConfig {
     pub external: Vec<Multiaddr>,
     /// Blocks that are known to be on the chain.
     pub checkpoints: Vec<Checkpoint>,
-    /// JSON-RPC, unless it is off.
+    /// JSON-RPC settings, if enabled.
     pub rpc: Option<RpcConfig>,
-    /// Where metrics are served, unless they are off.
+    /// Address of the metrics server, if enabled.
     pub metrics: Option<SocketAddr>,
     /// Validators that metrics and log report on.
     pub watch: Vec<WatchedValidator>,
-    /// The block explorer, unless it is off.
+    /// Block explorer settings, if enabled.
     pub web: Option<WebConfig>,
-    /// Own choices of the engine.
+    /// The engine's local timeouts and limits.
     pub tuning: Tuning,
-    /// The log.
+    /// Logging settings.
     pub log: LogConfig,
 }
 
-/// The vote history of a key where nothing else is said: beside it, under its name with `.history` added.
+/// Returns the default path of a vote history: the key file's path plus `.history`.
 #[must_use]
 pub fn history_beside(key_file: &Path) -> PathBuf {
     let mut name = key_file.as_os_str().to_owned();
@@ -62,33 +62,33 @@ pub fn history_beside(key_file: &Path) -> PathBuf {
     PathBuf::from(name)
 }
 
-/// How JSON-RPC is served.
+/// Settings of the JSON-RPC server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RpcConfig {
-    /// Address.
+    /// Listening address.
     pub listen: SocketAddr,
-    /// Cookie file; none serves without authentication.
+    /// Cookie file, or `None` to disable authentication.
     pub cookie: Option<PathBuf>,
     /// Whether methods that change the node are allowed.
     pub unsafe_methods: bool,
-    /// Further host names.
+    /// Additional allowed host names.
     pub allowed_hosts: Vec<String>,
     /// Origins of web pages that may read, without a password.
     pub allowed_origins: Vec<String>,
-    /// Whether these pages may also send signed payments.
+    /// Whether the allowed origins may also send signed payments.
     pub origins_may_send: bool,
 }
 
-/// How the block explorer is served.
+/// Settings of the block explorer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WebConfig {
-    /// Address.
+    /// Listening address.
     pub listen: SocketAddr,
-    /// Further host names.
+    /// Additional allowed host names.
     pub allowed_hosts: Vec<String>,
 }
 
-/// What the log says and in which form.
+/// Log filter and format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogConfig {
     /// Directives of tracing's `EnvFilter`.
@@ -98,7 +98,7 @@ pub struct LogConfig {
 }
 
 impl LogConfig {
-    /// A log of what `filter` lets pass.
+    /// Creates log settings with the given filter.
     ///
     /// # Errors
     /// [`Fault::LogLevel`]: not a level or filter.
@@ -117,7 +117,7 @@ struct Judge<'a> {
     problems: Vec<Problem>,
 }
 
-/// Judges the settings.
+/// Validates the settings.
 ///
 /// # Errors
 /// [`ConfigError::Problems`] with everything that is wrong.
@@ -178,7 +178,8 @@ impl Judge<'_> {
         (epochs > 0).then_some(epochs)
     }
 
-    /// Relative paths of the file start where the file is, others in the working directory.
+    /// Resolves a path: relative to the configuration file if set there, and to the working
+    /// directory otherwise.
     fn path(&mut self, key: &'static str, text: &str) -> PathBuf {
         let base = match self.effective.origin(key) {
             Origin::Default | Origin::File { .. } => &self.effective.directory,
@@ -291,7 +292,8 @@ impl Judge<'_> {
     }
 }
 
-/// Whether every directive is one: `EnvFilter` alone takes a mistyped level for the name of a module.
+/// Returns whether all directives are valid. `EnvFilter` alone would take a misspelled level for a
+/// module name.
 fn is_filter(text: &str) -> bool {
     let is_level = |level: &str| matches!(level, "off" | "error" | "warn" | "info" | "debug" | "trace");
     let is_directive = |directive: &str| match directive.rsplit_once('=') {

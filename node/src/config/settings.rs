@@ -1,6 +1,6 @@
-//! The configuration as it is written: one struct for each section of the file.
+//! The raw configuration, with one struct per section of the file.
 //!
-//! A key that no source sets has the value of `Default`. The values here are not judged yet; [`NodeConfig`](super::NodeConfig) is.
+//! Unset keys take their `Default` value. [`NodeConfig`](super::NodeConfig) is the validated form.
 
 use serde::{Deserialize, Serialize};
 use timecoin_protocol::engine::Tuning;
@@ -39,9 +39,9 @@ pub struct NodeSection {
     pub genesis: String,
     /// File of the key behind the peer id.
     pub key_file: String,
-    /// Whether all blocks are fetched, from the first on.
+    /// Whether to fetch all blocks from genesis on.
     pub archive: bool,
-    /// Epochs whose blocks are kept; 0: all.
+    /// Number of epochs of blocks to keep; 0 keeps all.
     pub keep_epochs: u64,
 }
 
@@ -57,7 +57,7 @@ impl Default for NodeSection {
     }
 }
 
-/// Peers.
+/// Peer-to-peer settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct NetworkSection {
@@ -88,7 +88,7 @@ impl Default for NetworkSection {
 pub struct ValidatorSection {
     /// File of the key that votes; empty for a node that only follows.
     pub key_file: String,
-    /// File of its vote history; empty for that beside the key.
+    /// Vote history file; empty to keep it beside the key.
     pub history_file: String,
 }
 
@@ -96,7 +96,7 @@ pub struct ValidatorSection {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RpcSection {
-    /// Whether it is served.
+    /// Whether the server is enabled.
     pub enabled: bool,
     /// Address and port.
     pub listen: String,
@@ -104,11 +104,11 @@ pub struct RpcSection {
     pub cookie_file: String,
     /// Whether methods that change the node are allowed.
     pub unsafe_methods: bool,
-    /// Further host names that clients may call it by.
+    /// Additional host names that clients may use.
     pub allowed_hosts: Vec<String>,
     /// Origins of web pages that may read, without a password.
     pub allowed_origins: Vec<String>,
-    /// Whether these pages may also send signed payments.
+    /// Whether the allowed origins may also send signed payments.
     pub origins_may_send: bool,
 }
 
@@ -130,7 +130,7 @@ impl Default for RpcSection {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct MetricsSection {
-    /// Whether they are served.
+    /// Whether the server is enabled.
     pub enabled: bool,
     /// Address and port.
     pub listen: String,
@@ -148,11 +148,11 @@ impl Default for MetricsSection {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct WebSection {
-    /// Whether it is served.
+    /// Whether the server is enabled.
     pub enabled: bool,
     /// Address and port.
     pub listen: String,
-    /// Further host names that browsers may call it by.
+    /// Additional host names that browsers may use.
     pub allowed_hosts: Vec<String>,
 }
 
@@ -162,11 +162,11 @@ impl Default for WebSection {
     }
 }
 
-/// This node's own choices in voting; none affects safety.
+/// Local voting settings. None of them affects safety.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ConsensusSection {
-    /// Longest that votes wait for company, in milliseconds.
+    /// Maximum batching delay for votes, in milliseconds.
     pub vote_interval_ms: u64,
     /// First timeout of the propose step, in milliseconds.
     pub propose_timeout_ms: u64,
@@ -192,9 +192,9 @@ impl Default for ConsensusSection {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct MempoolSection {
-    /// Most payments.
+    /// Maximum number of payments.
     pub transactions_max: u64,
-    /// Most bytes of them.
+    /// Maximum total size, in bytes.
     pub bytes_max: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Counters and histograms of what happened, fed by the news of the node.
+//! Counters and histograms fed by the node's events.
 
 use super::own::OwnValidator;
 use crate::rpc::{fallback_name, path_name, reject_kind};
@@ -13,12 +13,12 @@ use timecoin_protocol::ledger::BlockDelta;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 
-/// Upper bounds of the buckets of latencies, in seconds: 1 ms to 10 s.
+/// Upper bounds of the latency buckets, in seconds: 1 ms to 10 s.
 const LATENCY_SECONDS: [f64; 13] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
-/// Upper bounds of the buckets of the time between blocks, in seconds.
+/// Upper bounds of the block interval buckets, in seconds.
 const INTERVAL_SECONDS: [f64; 10] = [0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 45.0, 60.0, 120.0];
-/// Ways to finality, reasons for the slow way, and reasons for a rejection. All are shown from the start, so that the first
-/// event is seen as a rise from 0.
+/// Label values for finality paths, fallback reasons and rejection reasons. All are exported from
+/// startup, so that the first event shows as a rise from 0.
 const PATHS: [&str; 2] = ["votes", "block"];
 const FALLBACKS: [&str; 4] = ["certified", "contested", "silent", "unseen"];
 const REJECTIONS: [&str; 5] = ["conflict", "ancestor", "evicted", "expired", "invalid"];
@@ -34,7 +34,7 @@ fn labelled(label: &'static str, values: &[&str]) -> Labelled {
     family
 }
 
-/// Counters and histograms that the news feed.
+/// Counters and histograms fed by events.
 #[derive(Debug)]
 pub struct Events {
     admitted: Counter,
@@ -50,7 +50,7 @@ pub struct Events {
 }
 
 impl Events {
-    /// Registers all of them; the next block's interval counts from `last_block_ms`.
+    /// Registers the metrics. The next block's interval is measured from `last_block_ms`.
     pub fn register(registry: &mut Registry, last_block_ms: u64, own: Option<OwnValidator>) -> Self {
         let events = Self {
             admitted: Counter::default(),
@@ -94,7 +94,7 @@ impl Events {
         );
     }
 
-    /// Counts the news of `view` until it is gone.
+    /// Counts the events of `view` until it is dropped.
     pub async fn count(mut self, mut news: Receiver<News>, view: Weak<View>) {
         loop {
             match news.recv().await {
@@ -223,7 +223,7 @@ mod tests {
         assert!(text(&registry).contains("transactions_rejected_total{reason=\"conflict\"} 1"));
     }
 
-    /// Without them a dashboard shows nothing where nothing happened, and misses the first event.
+    /// Without initial zeros, a dashboard shows no data and misses the first event.
     #[test]
     fn every_reason_is_shown_before_it_happens_under_the_name_that_it_has_then() {
         let mut registry = Registry::default();

@@ -1,11 +1,11 @@
-//! The two text formats of `/metrics`, and which of them a client wants.
+//! The two text formats of `/metrics`, and content negotiation between them.
 
 use std::fmt::Write as _;
 
 /// A text format of metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// Prometheus text, version 0.0.4: what every tool reads.
+    /// Prometheus text, version 0.0.4, which every tool reads.
     Prometheus,
     /// OpenMetrics 1.0.
     OpenMetrics,
@@ -26,7 +26,7 @@ impl Format {
         }
     }
 
-    /// Returns OpenMetrics text in this format.
+    /// Converts OpenMetrics text to this format.
     pub fn text(self, open_metrics: String) -> String {
         match self {
             Self::Prometheus => prometheus_text(&open_metrics),
@@ -35,7 +35,8 @@ impl Format {
     }
 }
 
-/// Returns the highest quality that an `Accept` header gives to a media type; 0 if it does not name it.
+/// Returns the highest quality that an `Accept` header gives to a media type; 0 if it does not name
+/// it.
 fn quality(accept: &str, media_type: &str) -> f64 {
     let of = |range: &str| {
         let mut parts = range.split(';').map(str::trim);
@@ -45,8 +46,8 @@ fn quality(accept: &str, media_type: &str) -> f64 {
     accept.split(',').filter_map(of).fold(0.0, f64::max)
 }
 
-/// Translates OpenMetrics text. In the older format the names of counters and of information end with their suffix in the
-/// comments too, there are no lines for units, and nothing marks the end.
+/// Converts OpenMetrics to Prometheus text, which keeps counter and info suffixes in comments and
+/// has no unit lines or end marker.
 fn prometheus_text(open_metrics: &str) -> String {
     let mut text = String::with_capacity(open_metrics.len());
     let mut help = None;

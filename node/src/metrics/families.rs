@@ -1,4 +1,4 @@
-//! Metrics whose values are read when somebody asks, written one family at a time.
+//! Encodes metrics that are read at scrape time, one family at a time.
 
 use prometheus_client::encoding::{DescriptorEncoder, EncodeCounterValue, EncodeGaugeValue, EncodeMetric};
 use prometheus_client::metrics::MetricType;
@@ -16,12 +16,12 @@ pub struct Family {
 }
 
 impl Family {
-    /// A metric that counts things, or whose unit is part of its name.
+    /// Creates a metric that counts things, or whose unit is part of its name.
     pub const fn new(name: &'static str, about: &'static str) -> Self {
         Self { name, about, unit: None }
     }
 
-    /// A metric in a base unit, which is added to its name.
+    /// Creates a metric in a base unit, which is added to its name.
     pub const fn with_unit(name: &'static str, about: &'static str, unit: Unit) -> Self {
         Self { name, about, unit: Some(unit) }
     }
@@ -39,7 +39,7 @@ impl Families<'_> {
         value.map_or(Ok(()), |value| ConstGauge::new(value).encode(metric))
     }
 
-    /// Writes a gauge with one value for each value of a label.
+    /// Writes a gauge with one sample per label value.
     pub fn gauges<V: EncodeGaugeValue>(
         &mut self,
         family: &Family,
@@ -61,7 +61,7 @@ impl Families<'_> {
         ConstCounter::new(value).encode(metric)
     }
 
-    /// Writes a counter with one value for each value of a label.
+    /// Writes a counter with one sample per label value.
     pub fn counters(
         &mut self,
         family: &Family,

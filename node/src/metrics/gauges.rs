@@ -1,4 +1,4 @@
-//! Numbers that the node keeps anyway, read from the view each time somebody asks.
+//! Gauges read from the view on each scrape.
 
 use super::families::{Families, Family};
 use crate::health::Report;
@@ -15,15 +15,16 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use timecoin_protocol::engine::Participation;
 
-/// Longest version of a peer that is shown, in characters.
+/// Maximum length of an exported peer version, in characters.
 const VERSION_CHARS_MAX: usize = 24;
-/// Maximum number of peer versions that are told apart. Peers choose them, and each is a time series.
+/// Maximum number of distinct peer versions exported. Peers control the value, and each is a time
+/// series.
 const VERSIONS_MAX: usize = 8;
 
 /// The signing states of a validator key, as `signing::word` names them.
 const SIGNING: [&str; 3] = ["enabled", "recovering", "disabled"];
 
-/// The node's numbers.
+/// The node's gauges.
 #[derive(Debug)]
 pub struct Gauges {
     view: Arc<View>,
@@ -31,12 +32,12 @@ pub struct Gauges {
 }
 
 impl Gauges {
-    /// Gauges over a view, and over what the swarm dropped.
+    /// Creates gauges for a view and the swarm's drop counters.
     pub const fn new(view: Arc<View>, network: Counters) -> Self {
         Self { view, network }
     }
 
-    /// The chain and the pool: metrics with a single number.
+    /// Returns the unlabelled chain and pool metrics.
     fn numbers(&self) -> [(Family, u64); 17] {
         let (view, state, gauges) = (&self.view, self.view.state.load(), self.view.gauges.load());
         let heard = Heard::of(view);
@@ -106,7 +107,7 @@ impl Gauges {
         ]
     }
 
-    /// Counts of messages dropped because a queue was full, by kind.
+    /// Returns the counts of messages dropped because a queue was full, by kind.
     fn dropped(&self) -> [(&'static str, u64); 6] {
         let (node, swarm) = (&self.view.overload, &self.network);
         [
@@ -119,7 +120,7 @@ impl Gauges {
         ]
     }
 
-    /// Whether this node's validator signs, and with what weight; nothing for a node without a validator key.
+    /// Writes the signing state and weight of this node's validator, if it has a key.
     fn encode_own(&self, families: &mut Families<'_>) -> Result<(), Error> {
         let Some(key) = self.view.validator else { return Ok(()) };
         let (state, _) = self.view.signing();
@@ -159,7 +160,8 @@ impl Gauges {
     }
 }
 
-/// Returns how many peers name each version. Peers can name anything: the rest after the most common ones is `other`.
+/// Returns the number of peers per version. All but the most common versions are grouped as
+/// `other`.
 fn versions(peers: &[PeerInfo]) -> Vec<(String, u64)> {
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
     for peer in peers {
@@ -180,7 +182,7 @@ fn median<T: Copy + Ord>(mut values: Vec<T>) -> Option<T> {
     values.get(values.len() / 2).copied()
 }
 
-/// Returns the share of blocks that a validator signed; none before a block was seen.
+/// Returns the share of blocks that a validator signed; `None` before a block was seen.
 pub(super) fn signed_share(seen: &Participation) -> Option<f64> {
     (seen.blocks > 0).then(|| f64::from(seen.signed) / f64::from(seen.blocks))
 }
@@ -222,7 +224,8 @@ mod tests {
     use super::*;
     use timecoin_protocol::keys::PublicKey;
 
-    /// A validator of which no block was seen yet once had a share of 0: as if it never signed.
+    /// Regression test: a validator with no observed blocks showed a share of 0, as if it never
+    /// signed.
     #[test]
     fn nothing_is_shown_of_validators_that_were_not_seen_yet() {
         let unseen = Participation { key: PublicKey([1; 32]), blocks: 0, signed: 0 };
@@ -230,7 +233,7 @@ mod tests {
         assert_eq!(signed_share(&Participation { blocks: 4, signed: 3, ..unseen }), Some(0.75));
     }
 
-    /// Each version is a time series for ever, and a peer can name a new one with each connection.
+    /// Each version is a permanent time series, and a peer can report a new one on each connection.
     #[test]
     fn peers_cannot_make_the_number_of_versions_grow() {
         let peer = |agent: String| PeerInfo {

@@ -1,7 +1,7 @@
 //! Prometheus metrics and health over HTTP.
 //!
-//! Numbers that the node keeps anyway are read when somebody asks ([`gauges`], [`process`]); what happens between two looks is
-//! counted from the news ([`events`], [`own`]). Nothing here can make consensus wait.
+//! Existing values are read at scrape time ([`gauges`], [`process`]). Activity between scrapes is
+//! counted from events ([`events`], [`own`]). Nothing here can block consensus.
 
 mod events;
 mod exposition;
@@ -40,8 +40,8 @@ const TEXT: &str = "text/plain; charset=utf-8";
 /// Number of lines of output that this process could not write.
 pub(crate) static LOG_LINES_DROPPED: AtomicU64 = AtomicU64::new(0);
 
-/// Registers the metrics of a node in `registry`: what `view` shows, what the swarm dropped, and its databases. Must be called
-/// within a tokio runtime: a task counts the news until the view is gone.
+/// Registers the metrics of the view, the swarm and the databases. Must be called within a tokio
+/// runtime, since it spawns a task that counts events until the view is dropped.
 pub fn register(registry: &mut Registry, view: &Arc<View>, network: Counters, databases: Databases) {
     let process = registry.sub_registry_with_prefix("process");
     process.register_collector(Box::new(ProcessFigures::new(view.started_at)));
@@ -60,14 +60,14 @@ pub fn register(registry: &mut Registry, view: &Arc<View>, network: Counters, da
     tokio::spawn(events.count(view.subscribe(), Arc::downgrade(view)));
 }
 
-/// What the handlers need.
+/// State shared by the handlers.
 #[derive(Debug)]
 struct Shared {
     registry: Registry,
     view: Arc<View>,
 }
 
-/// Serves `/metrics`, `/livez`, `/readyz` and `/healthz` until `stop`; gives the real address.
+/// Serves `/metrics`, `/livez`, `/readyz` and `/healthz` until `stop`. Returns the bound address.
 ///
 /// # Errors
 /// The address cannot be listened on.
@@ -95,10 +95,10 @@ fn text(status: StatusCode, body: String) -> Response {
     (status, [(CONTENT_TYPE, TEXT)], body)
 }
 
-/// The metrics, in the format that the client prefers.
+/// Returns the metrics, in the format that the client prefers.
 async fn metrics(State(shared): State<Arc<Shared>>, headers: HeaderMap) -> Response {
     let format = Format::wanted(headers.get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default());
-    // Some of them are read from the disk.
+    // Some metrics are read from disk.
     let encoded = tokio::task::spawn_blocking(move || {
         let mut body = String::new();
         prometheus_client::encoding::text::encode(&mut body, &shared.registry).map(|()| format.text(body))
@@ -109,18 +109,18 @@ async fn metrics(State(shared): State<Arc<Shared>>, headers: HeaderMap) -> Respo
     }
 }
 
-/// The process works: it answers. Nothing else is a reason to kill it.
+/// Liveness probe: succeeds whenever the process can answer.
 async fn livez() -> Response {
     text(StatusCode::OK, "ok\n".to_owned())
 }
 
-/// Whether clients should be sent here.
+/// Readiness probe: reports whether clients should use this node.
 async fn readyz(State(shared): State<Arc<Shared>>) -> Response {
     let report = report(shared).await;
     text(report.status(), report.summary())
 }
 
-/// The same judgement as `/readyz`; with `?verbose`, one line for each check.
+/// Like `/readyz`. With `?verbose`, prints one line per check.
 async fn healthz(State(shared): State<Arc<Shared>>, RawQuery(query): RawQuery) -> Response {
     let verbose = query.is_some_and(|query| query.split('&').any(|part| part == "verbose" || part == "verbose=true"));
     let report = report(shared).await;

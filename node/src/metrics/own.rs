@@ -1,4 +1,5 @@
-//! Counters of this node's validator from the blocks of the chain: blocks signed, proposals made, rewards earned.
+//! Counters of this node's validator from the blocks of the chain: blocks signed, proposals made,
+//! rewards earned.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -18,9 +19,9 @@ type Results = Family<[(&'static str, &'static str); 1], Counter>;
 #[derive(Debug)]
 pub struct OwnValidator {
     key: PublicKey,
-    /// The validators that decided the block before the next one.
+    /// The validators that decided the last block.
     deciders: Arc<ValidatorSet>,
-    /// Determines who proposes the next block.
+    /// Proposer schedule of the next block.
     turns: Turns,
     signed: Counter,
     missed: Counter,
@@ -32,7 +33,7 @@ pub struct OwnValidator {
 }
 
 impl OwnValidator {
-    /// Registers the counters of the validator `key`; the next block follows on `state`.
+    /// Registers the counters of the validator `key`, starting after `state`.
     pub fn register(registry: &mut Registry, key: PublicKey, state: &ChainState) -> Self {
         let (blocks, proposals, rewards) = (Results::default(), Results::default(), Counter::default());
         let about = "Blocks that this validator signed in time to be rewarded, and those that it missed";
@@ -55,7 +56,7 @@ impl OwnValidator {
         }
     }
 
-    /// Counts what a block says of the validator; `state` is the chain after it.
+    /// Updates the counters from a block. `state` is the chain state after it.
     pub fn observe(&mut self, block: &CommittedBlock, state: &ChainState) {
         self.observe_parent_commit(block, &state.rewards);
         self.observe_proposers(block, &state.signers.validators);
@@ -64,7 +65,7 @@ impl OwnValidator {
         self.turns = state.turns(state.height.next());
     }
 
-    /// The precommits for the last block, and who shares its reward (B-6).
+    /// Counts the validator's precommit and reward for the previous block (B-6).
     fn observe_parent_commit(&self, block: &CommittedBlock, due: &Rewards) {
         let Some(index) = self.deciders.index_of(&self.key) else { return };
         if let Some(commit) = &block.block.parent_commit {
@@ -78,7 +79,8 @@ impl OwnValidator {
         self.rewards.inc_by(of(due).saturating_add(paid).saturating_sub(of(&self.due)));
     }
 
-    /// Counts the validator's turns to propose at this height (V-3). Only the last round led to a block.
+    /// Counts the validator's turns to propose at this height (V-3). Only the last round led to a
+    /// block.
     fn observe_proposers(&self, block: &CommittedBlock, validators: &ValidatorSet) {
         let last = block.commit.round;
         for round in (0..=last.0).take(ROUNDS_MAX as usize).map(Round) {

@@ -1,4 +1,4 @@
-//! The process and its files, under the names that dashboards for any program expect.
+//! Process and file metrics, under their standard Prometheus names.
 
 use super::families::{Families, Family};
 use crate::disk_space::free_bytes;
@@ -21,7 +21,7 @@ pub struct ProcessFigures {
 }
 
 impl ProcessFigures {
-    /// Figures of a process that started at `started_at`.
+    /// Creates the collector for a process that started at `started_at`.
     pub const fn new(started_at: Time) -> Self {
         Self { started_at }
     }
@@ -54,9 +54,9 @@ impl Collector for ProcessFigures {
 /// The databases of a node.
 #[derive(Clone, Debug)]
 pub struct Databases {
-    /// Their names in metrics, and their files.
+    /// Metric label and path of each database file.
     pub files: Vec<(&'static str, PathBuf)>,
-    /// How long it takes until votes are on the disk.
+    /// Time taken to sync votes to disk.
     pub syncs: Arc<SyncTimes>,
 }
 
@@ -65,7 +65,7 @@ const DISK_FREE: Family =
     Family::with_unit("disk_free", "Room that is left on the disk with the data directory", Unit::Bytes);
 
 impl Databases {
-    /// Returns the room on the disk that the first file is on.
+    /// Returns the free space on the first file's disk.
     fn free_bytes(&self) -> Option<u64> {
         self.files.first().and_then(|(_, path)| free_bytes(path))
     }

@@ -9,12 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Returns an error if the disk that one of the files or directories is on has no room for a node to run.
+/// Returns an error if any of these paths is on a disk that is too full to run a node.
 pub(super) fn check(places: &[PathBuf]) -> Result<(), StoreError> {
     places.iter().try_for_each(|place| look(place, free_bytes(place)).map(drop))
 }
 
-/// Looks at the disks again and again, and reports a failure when one is nearly full, so that the node stops cleanly.
+/// Checks the disks periodically, and reports a failure when one is nearly full, so that the node
+/// stops cleanly.
 pub(super) async fn watch(places: Vec<PathBuf>, failure: Failure, stop: CancellationToken) {
     let look_at_all = move || places.iter().map(|place| look(place, free_bytes(place))).collect();
     watch_by(look_at_all, Duration::from_millis(DISK_CHECK_INTERVAL_MS), failure, stop).await;
@@ -46,7 +47,7 @@ where
     }
 }
 
-/// Judges the room on the disk with `place`. A system that does not say has enough.
+/// Classifies the free space on the disk of `place`. An unknown amount counts as enough.
 fn look(place: &Path, free_bytes: Option<u64>) -> Result<DiskSpace, StoreError> {
     let free_bytes = free_bytes.unwrap_or(u64::MAX);
     match DiskSpace::of(free_bytes) {
@@ -74,7 +75,7 @@ mod tests {
         assert!(error.to_string().contains("make room"), "{error}");
     }
 
-    /// D-23. A full disk once stopped a node in the middle of a write.
+    /// Regression test: a full disk stopped a node in the middle of a write (D-23).
     #[tokio::test]
     async fn a_node_stops_when_a_disk_fills_up_while_it_runs_d_23() {
         let (failure, free_bytes) = (Failure::default(), AtomicU64::new(DISK_FREE_BYTES_WARNED + 1));

@@ -1,4 +1,4 @@
-//! Puts the parts of a node together.
+//! Assembles and starts the components of a node.
 
 use super::{Node, NodeOptions, Running, StartError, Workers, disk, trust};
 use crate::bounds::{ANNOUNCEMENTS_PENDING_MAX, CALLS_MAX};
@@ -39,7 +39,7 @@ use tokio_util::task::TaskTracker;
 /// Time limit for stopping a node whose servers did not start.
 const UNDO_GRACE: Duration = Duration::from_secs(10);
 
-/// What all parts share.
+/// State shared by all components.
 struct Core {
     options: NodeOptions,
     clock: Clock,
@@ -90,7 +90,7 @@ pub(super) async fn start(options: NodeOptions, open_rpc: bool) -> Result<Node, 
     let config = core.network_config();
     let listen = async {
         let mut registry = Registry::default();
-        // The swarm is made in there, and is too large for a future that holds it.
+        // Boxed because the future holds the swarm, which is large.
         let network = Box::pin(network::listen(config, &mut registry)).await;
         network.map(|network| (Box::new(network), registry))
     };
@@ -123,7 +123,7 @@ pub(super) async fn start(options: NodeOptions, open_rpc: bool) -> Result<Node, 
     Ok(node)
 }
 
-/// Opens storage and brings consensus to where it was, on a thread that may block.
+/// Opens storage and restores consensus on a blocking thread.
 async fn open(options: &NodeOptions, now: Time) -> Result<(Consensus, Arc<ChainReader>), StartError> {
     let history =
         options.validator_key.as_ref().map(|key| HistoryAt { path: options.history_file.clone(), key: key.public() });
@@ -154,7 +154,7 @@ async fn open(options: &NodeOptions, now: Time) -> Result<(Consensus, Arc<ChainR
     opened.await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
 }
 
-/// Returns where a node writes.
+/// Returns the paths that a node writes to.
 fn places(options: &NodeOptions) -> Vec<PathBuf> {
     let history = options.validator_key.as_ref().map(|_| options.history_file.clone());
     std::iter::once(options.data_dir.clone()).chain(history).collect()
@@ -171,7 +171,7 @@ fn databases(options: &NodeOptions, syncs: Arc<SyncTimes>) -> Databases {
     Databases { files, syncs }
 }
 
-/// Addresses as others need them, with the peer id at the end.
+/// Appends the peer id to each listening address.
 fn named(listening: &[Multiaddr], peer: PeerId) -> Vec<Multiaddr> {
     let name = |address: &Multiaddr| match address.iter().last() {
         Some(Protocol::P2p(_)) => address.clone(),
@@ -254,7 +254,7 @@ impl Core {
         Ok(())
     }
 
-    /// Starts what makes snapshots for others, and what fetches one.
+    /// Starts the tasks that write and fetch snapshots.
     fn start_snapshots(&self, requests: Arc<SnapshotRequests>, commands: mpsc::Sender<network::Command>) {
         let stop = self.running.stop.clone();
         self.spawn("the snapshot writer", keep(Arc::clone(&self.view), self.options.keep_epochs, stop.clone()));
@@ -304,7 +304,7 @@ impl Core {
                     failure.report_as(error.exit(), error.to_string());
                 }
             });
-            // Nobody takes inputs any more: whoever waits for room or for an answer is let go.
+            // The driver is gone, so unblock everything that waits on its queue.
             inputs.close();
         };
         let thread = std::thread::Builder::new().name("driver".to_owned()).spawn(work).map_err(StartError::Thread)?;
@@ -362,7 +362,7 @@ impl Core {
     }
 }
 
-/// Ends with the swarm task; reports it if nobody asked it to end.
+/// Waits for the swarm task, and reports a failure if it ends unexpectedly.
 async fn swarm_ended(task: tokio::task::JoinHandle<()>, stop: CancellationToken, failure: Failure) {
     match task.await {
         Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),

@@ -1,4 +1,4 @@
-//! Whether the chain in the data directory can be trusted (`SPEC.md` T-2, T-3), judged before the node starts.
+//! Checks at startup that the stored chain can be trusted (`SPEC.md` T-2, T-3).
 
 use super::StartError;
 use crate::store::ChainReader;
@@ -8,7 +8,7 @@ use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::trust::{Checkpoint, TrustedSet, trust_period_ms};
 use timecoin_protocol::validator::Height;
 
-/// Compares the chain with the checkpoints, and its age with the time for which validators are trusted.
+/// Checks the chain against the checkpoints, and its age against the trust period.
 pub(super) fn check(
     chain: &ChainReader,
     state: &ChainState,
@@ -34,7 +34,8 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Returns whether nothing shows that the validators after the last block can still be trusted (T-3).
+/// Returns whether the last block and all checkpoints from there on are older than the trust
+/// period (T-3).
 fn is_outdated(state: &ChainState, genesis: &Genesis, checkpoints: &[Checkpoint], now_ms: u64) -> bool {
     let ahead = checkpoints.iter().filter(|checkpoint| checkpoint.height >= state.height);
     let known_ms = ahead.map(|checkpoint| checkpoint.time_ms).fold(state.time_ms, u64::max);
@@ -44,7 +45,7 @@ fn is_outdated(state: &ChainState, genesis: &Genesis, checkpoints: &[Checkpoint]
 
 #[cfg(test)]
 mod tests {
-    //! Rules: T-3.
+    //! Tests of starting after a long time offline (T-3).
 
     use super::*;
     use timecoin_protocol::hash::BlockHash;
@@ -53,7 +54,7 @@ mod tests {
     use timecoin_testkit::{bond, devnet};
 
     const BEGIN_MS: u64 = 1_700_000_000_000;
-    /// Of 100 blocks of unbonding, two epochs of 10 may have passed when a set is used.
+    /// The trust period: 100 blocks of unbonding minus two epochs of 10.
     const PERIOD_MS: u64 = 80 * 1_000;
 
     fn genesis(network: NetworkKind) -> Genesis {
@@ -65,7 +66,7 @@ mod tests {
 
     fn is_outdated_after(network: NetworkKind, age_ms: u64, checkpoints: &[Checkpoint]) -> bool {
         let genesis = genesis(network);
-        // A block in the place of genesis: its height and time are what counts.
+        // Fake a later block. Only its height and time matter.
         let state = ChainState { height: Height(50), ..genesis_state(&genesis).unwrap() };
         is_outdated(&state, &genesis, checkpoints, BEGIN_MS + age_ms)
     }

@@ -1,4 +1,4 @@
-//! The data directory: whose it is, and that only one node uses it (`SPEC.md` D-8).
+//! Identifies and locks the data directory (`SPEC.md` D-8).
 
 use super::{StoreError, StoreFile};
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 pub const LOCK_FILE: &str = "LOCK";
 const LOCK_TEXT: &[u8] = b"A running TimeCoin node locks this file. It marks the directory: leave it here.\n";
 
-/// Folder that a new disk has.
+/// A directory found on freshly formatted disks.
 const NEW_DISK: &str = "lost+found";
 
-/// Files that may be in a directory before the first start: keys, vote histories, settings, the genesis
-/// description, the RPC cookie and logs, as `timed` and an operator put them there.
+/// Suffixes of files allowed in a directory before the first start: keys, vote histories, settings,
+/// genesis, the RPC cookie and logs.
 const EARLY_SUFFIXES: [&str; 7] = ["key", "history", "toml", "json", "cookie", "log", "env"];
 
 /// A data directory that belongs to this process until the value is dropped, or the process dies.
@@ -79,7 +79,7 @@ fn create(dir: &Path) -> std::io::Result<()> {
     builder.create(dir)
 }
 
-/// The first name, by order, of what an operator or `timed` did not put there.
+/// Returns the first unexpected file name, in sorted order.
 fn foreign_file(dir: &Path) -> std::io::Result<Option<String>> {
     let mut foreign = Vec::new();
     for entry in std::fs::read_dir(dir)? {

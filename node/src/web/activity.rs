@@ -1,4 +1,4 @@
-//! The last minutes, for the overview: payments that became final, and the time that this took.
+//! Recent final payments and their finality times, for the overview page.
 
 use super::bounds::{BEAT_MS, BEAT_MS_PER_BROWSER, RECALLED_BLOCKS_MAX, RECENT_PAYMENTS_MAX, SPAN_SAMPLES_MAX};
 use crate::view::{News, Outcome, View};
@@ -18,26 +18,26 @@ use tokio_util::sync::CancellationToken;
 
 /// Length of a span of the plot, in microseconds.
 pub const SPAN_MICROS: u64 = 5_000_000;
-/// Spans of the plot: five minutes.
+/// Number of spans in the plot, covering five minutes.
 pub const SPANS: usize = 60;
 
 /// A recent final payment.
 #[derive(Clone, Debug)]
 pub struct FinalPayment {
-    /// Position among all of them, from 1.
+    /// Sequence number, starting at 1.
     pub number: u64,
     /// Its id.
     pub txid: Txid,
-    /// The payment; `None` if it became final by a block that is not here yet.
+    /// The payment; `None` until the block that finalized it has been seen.
     pub transaction: Option<Arc<Transaction>>,
     /// Time from its arrival to its finality, in microseconds; `None` if it came with its block.
     pub micros: Option<u64>,
 }
 
-/// Finality times within some seconds.
+/// The finality times in one time span.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Span {
-    /// Position in time: the microseconds since 1970 divided by [`SPAN_MICROS`].
+    /// Index of the span: microseconds since 1970, divided by [`SPAN_MICROS`].
     pub number: u64,
     /// Number of payments that became final.
     pub payments: u64,
@@ -78,7 +78,7 @@ impl Memory {
         if span.micros.len() < SPAN_SAMPLES_MAX {
             return span.micros.push(micros);
         }
-        // Each of the payments so far is in the sample with the same probability.
+        // Reservoir sampling: each payment is equally likely to be in the sample.
         let place = usize::try_from(rand::random_range(0..span.payments)).unwrap_or(usize::MAX);
         if let Some(sample) = span.micros.get_mut(place) {
             *sample = micros;
@@ -94,7 +94,7 @@ impl Memory {
     }
 }
 
-/// The last minutes, and a beat whenever something has changed.
+/// Recent activity, with a notification on each change.
 #[derive(Debug)]
 pub struct Activity {
     memory: Mutex<Memory>,
@@ -108,7 +108,7 @@ impl Default for Activity {
 }
 
 impl Activity {
-    /// Beats from now on: something became final or a block was committed. Many changes at once are one beat.
+    /// Subscribes to notifications of final payments and new blocks. Rapid changes are coalesced.
     pub fn beats(&self) -> watch::Receiver<u64> {
         self.beats.subscribe()
     }
@@ -123,7 +123,7 @@ impl Activity {
         self.memory().payments.iter().take(limit).cloned().collect()
     }
 
-    /// Returns the number of the last payment to `owner`; 0 if none is remembered.
+    /// Returns the sequence number of the last payment to `owner`, or 0 if none is remembered.
     pub fn last_to(&self, owner: &Owner) -> u64 {
         let memory = self.memory();
         let pays = |payment: &&FinalPayment| {
@@ -139,7 +139,7 @@ impl Activity {
         self.memory().spans.iter().filter(|span| span.number >= first).cloned().collect()
     }
 
-    /// Returns the time until the next beat.
+    /// Returns the delay before the next notification.
     fn pause(&self) -> Duration {
         let browsers = u64::try_from(self.beats.receiver_count()).unwrap_or(u64::MAX);
         Duration::from_millis(browsers.saturating_mul(BEAT_MS_PER_BROWSER).max(BEAT_MS))
@@ -149,7 +149,7 @@ impl Activity {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Listens to the news until `stop`.
+    /// Processes events until `stop`.
     pub async fn follow(self: Arc<Self>, view: Weak<View>, mut news: Receiver<News>, stop: CancellationToken) {
         let Some(reader) = view.upgrade() else { return };
         let stored = tokio::task::spawn_blocking(move || stored_payments(&reader)).await;
@@ -178,7 +178,7 @@ impl Activity {
                     self.memory().note(txid, transaction, at, admitted_at);
                 }
                 Ok(News::Block(block, delta)) => self.memory().complete(&delta.txids, &block.block.transactions),
-                // Payments that were lost are missing on the overview, and nowhere else.
+                // Missed events affect only the overview.
                 Err(RecvError::Lagged(_)) => {}
                 Ok(_) => continue,
                 Err(RecvError::Closed) => return,
@@ -196,7 +196,7 @@ fn stored_payments(view: &View) -> Vec<Transaction> {
     payments.take(RECENT_PAYMENTS_MAX).collect()
 }
 
-/// Returns the value that `percent` of the finality times do not exceed.
+/// Returns the given percentile of the finality times.
 pub fn quantile(micros: &mut [u64], percent: usize) -> Option<u64> {
     micros.sort_unstable();
     let place = (micros.len() * percent).div_ceil(100).saturating_sub(1);

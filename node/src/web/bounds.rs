@@ -1,32 +1,35 @@
-//! Every bound of the block explorer, with its unit in its name, and what happens when it is reached.
+//! All limits of the block explorer, with units in their names, and what happens when each is
+//! reached.
 
-/// Pages that read the database at once; further ones wait their turn. Readers of RPC are counted apart, so that visitors do not
-/// keep wallets waiting.
+/// Maximum number of concurrent database reads for pages; others wait. RPC has a separate limit, so
+/// that visitors do not delay wallets.
 pub const STORAGE_READS_MAX: usize = 4;
-/// Requests that wait until their page changes. The next one is told to come back later.
+/// Maximum number of concurrent long polls. Further ones are told to retry later.
 pub const WAITING_MAX: usize = 512;
-/// Longest that such a request waits, in milliseconds. Proxies close connections that are silent for a minute.
+/// Timeout of a long poll, in milliseconds. Proxies close connections that are silent for a minute.
 pub const WAIT_MS_MAX: u64 = 25_000;
-/// Least time between two changes of a page that browsers hear of, in milliseconds.
+/// Minimum interval between page updates, in milliseconds.
 pub const BEAT_MS: u64 = 50;
-/// Addition to that time for each browser that waits, in milliseconds: all of them together get 500 pages a second at most.
+/// Extra interval per waiting browser, in milliseconds. Limits updates to 500 pages per second in
+/// total.
 pub const BEAT_MS_PER_BROWSER: u64 = 2;
-/// Transactions on a page of a block or an address.
+/// Number of transactions per block or address page.
 pub const PAGE_TRANSACTIONS_MAX: usize = 50;
-/// Inputs, and likewise outputs, on a payment's page. The rest is counted.
+/// Maximum number of inputs, and of outputs, listed on a payment's page. The rest are only counted.
 pub const PAGE_OUTPUTS_MAX: usize = 50;
-/// Validators or peers on one page.
+/// Number of validators or peers per page.
 pub const PAGE_MEMBERS_MAX: usize = 100;
-/// Outputs that are read for the balance of an address, the largest first. Of an address with more, the page says so.
+/// Maximum number of outputs summed for a balance, largest first. The page notes if there are more.
 pub const BALANCE_OUTPUTS_MAX: usize = 10_000;
-/// Outputs that are looked up for the history of an address, where several owners signed one payment. What such a payment took from
-/// the address is left out after that.
+/// Maximum number of output lookups per history page, for payments with several signers. Beyond
+/// this, their spent amounts are omitted.
 pub const HISTORY_OUTPUTS_MAX: usize = 200;
-/// Largest version of a QR code: 117 modules on each side. Longer payment requests are refused; their page would have more than 50 kB.
+/// Largest version of a QR code: 117 modules on each side. Longer payment requests are refused;
+/// their page would have more than 50 kB.
 pub const QR_CODE_VERSION_MAX: u8 = 25;
-/// Payments that became final last and that are remembered for the overview.
+/// Number of recent final payments remembered for the overview.
 pub const RECENT_PAYMENTS_MAX: usize = 64;
-/// Finality times that are remembered for each span of the plot. Of more payments they are a random sample.
+/// Maximum number of finality times kept per span of the plot, sampled at random.
 pub const SPAN_SAMPLES_MAX: usize = 256;
 /// Blocks that are searched at the start for payments to show on the overview.
 pub const RECALLED_BLOCKS_MAX: usize = 4_096;

@@ -1,5 +1,5 @@
-//! Pages that follow what happens. Each has a version, and a browser that knows it is answered once there is a newer one: the script of
-//! the pages (`assets/live.js`) asks again and again.
+//! Live page updates by long polling. The page script (`assets/live.js`) sends the version it has,
+//! and is answered once there is a newer one.
 
 use super::Site;
 use super::bounds::WAIT_MS_MAX;
@@ -10,12 +10,12 @@ use timecoin_protocol::engine::Status;
 use timecoin_protocol::hash::Txid;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// Header in which a browser names the version that it has.
+/// Request header that carries the browser's page version.
 const NEWER_THAN: &str = "newer-than";
 
-/// How often it is looked whether a page has changed without news: silent validators make none.
+/// Interval between checks for changes that cause no event, such as a validator falling silent.
 const LOOK_PERIOD: Duration = Duration::from_secs(1);
-/// Age at which a page is newer although nothing has happened, in seconds.
+/// Age at which a page is refreshed even without changes, in seconds.
 const AGE_SECONDS_MAX: u64 = 5;
 
 /// The part of the node that a page shows.
@@ -23,7 +23,7 @@ const AGE_SECONDS_MAX: u64 = 5;
 pub enum Subject {
     /// Payments that become final, and blocks.
     Everything,
-    /// Blocks and what changes about as often.
+    /// Blocks, and data that changes about as often.
     Blocks,
     /// One payment.
     Payment(Txid),
@@ -32,7 +32,7 @@ pub enum Subject {
 }
 
 impl Site {
-    /// Returns the present version of a page. Pages of an earlier run of the node have others.
+    /// Returns a page's current version, which differs between runs of the node.
     pub fn version(&self, subject: &Subject) -> String {
         let view = &self.context.view;
         let height = view.state.load().height;
@@ -51,10 +51,10 @@ impl Site {
         format!("{:x}-{height}-{age}-{number}", view.started_at.0)
     }
 
-    /// Waits until a page is newer than the version that the browser has, if it asks for that.
+    /// Waits until the page is newer than the browser's version, if it sent one.
     ///
     /// # Errors
-    /// The answer in place of the page: nothing has changed, or too many wait.
+    /// The status to return instead of the page: nothing changed, or too many requests are waiting.
     pub async fn changed(&self, subject: &Subject, headers: &HeaderMap) -> Result<(), StatusCode> {
         let Some(known) = headers.get(NEWER_THAN).and_then(|version| version.to_str().ok()) else { return Ok(()) };
         let _place = self.waiting.try_acquire().map_err(|_| StatusCode::SERVICE_UNAVAILABLE)?;

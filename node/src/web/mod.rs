@@ -1,8 +1,9 @@
-//! The block explorer: pages for people, made by the node itself. They only read, and need neither a script nor a password.
+//! The block explorer: read-only web pages that need neither scripts nor a password.
 //!
-//! A request passes the guard (`Host` against DNS rebinding, as for RPC), finds its page in [`pages`], and is answered from
-//! [`View`] and storage with the helpers of [`rpc`](crate::rpc). The work that a stranger can cause is bounded ([`bounds`]): lists are
-//! cut into pages, few requests read the database at once, and all of it runs on threads that stand back behind consensus.
+//! A request passes the `Host` check against DNS rebinding, is routed by [`pages`], and is answered
+//! from the [`View`] and storage with the helpers of [`rpc`](crate::rpc). The work a visitor can
+//! cause is limited ([`bounds`]): lists are paginated, few requests read the database at once, and
+//! everything runs on low-priority threads.
 
 mod activity;
 mod bounds;
@@ -32,7 +33,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Semaphore};
 use tokio_util::sync::CancellationToken;
 
-/// How the block explorer is served.
+/// Options of the block explorer.
 #[derive(Clone, Debug)]
 pub struct WebOptions {
     /// Address; port 0 lets the system choose.
@@ -41,11 +42,11 @@ pub struct WebOptions {
     pub allowed_hosts: Vec<String>,
 }
 
-/// Security policy of every page. Nothing but files of the node is loaded, and nobody embeds its pages.
+/// Content security policy: pages load only the node's own files and cannot be embedded.
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; \
                       base-uri 'none'; frame-ancestors 'none'";
 
-/// Headers of every answer, unless a page has its own.
+/// Default response headers.
 const HEADERS: [(HeaderName, &str); 4] = [
     (CONTENT_SECURITY_POLICY, POLICY),
     (X_CONTENT_TYPE_OPTIONS, "nosniff"),
@@ -63,7 +64,7 @@ struct Site {
     overview: Mutex<(String, Bytes)>,
 }
 
-/// Serves the pages until `stop`; returns the real address.
+/// Serves the pages until `stop`; returns the bound address.
 ///
 /// # Errors
 /// The address cannot be listened on.
@@ -85,7 +86,7 @@ pub async fn serve(
     Ok(address)
 }
 
-/// Lets in who calls the node by one of its names, and adds the headers of every answer.
+/// Checks the `Host` header and adds the default response headers.
 async fn guard(State(gate): State<Arc<Gate>>, request: Request, next: Next) -> Response {
     let mut response = match gate.admit(request.headers(), request.uri().host()) {
         Ok(_) => next.run(request).await,
@@ -97,14 +98,14 @@ async fn guard(State(gate): State<Arc<Gate>>, request: Request, next: Next) -> R
     response
 }
 
-/// A file that pages need, part of the program.
+/// Serves a static file embedded in the program.
 fn file(kind: &'static str, content: &'static [u8]) -> axum::routing::MethodRouter<Arc<Site>> {
-    // The address of a file changes with its content.
+    // Cache forever, since a file's URL changes with its content.
     let headers = [(CONTENT_TYPE, kind), (CACHE_CONTROL, "public, max-age=31536000, immutable")];
     get(move || async move { (headers, content) })
 }
 
-/// Returns the answer with a page.
+/// Renders a page as a response.
 fn page(status: StatusCode, template: &impl Template) -> Response {
     match template.render() {
         Ok(text) => html(status, text.into()),
@@ -116,7 +117,7 @@ fn html(status: StatusCode, text: Bytes) -> Response {
     (status, [(CONTENT_TYPE, "text/html; charset=utf-8")], text).into_response()
 }
 
-/// Returns the answer when the node itself is at fault.
+/// Returns the response for an internal error.
 fn failed(error: &dyn std::error::Error) -> Response {
     tracing::error!(%error, "cannot render a web page");
     (StatusCode::INTERNAL_SERVER_ERROR, "This page cannot be shown; see the node's log.\n").into_response()

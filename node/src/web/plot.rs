@@ -15,15 +15,15 @@ const HEIGHT: u64 = 100;
 pub struct Plot {
     /// Number of payments.
     pub payments: u64,
-    /// The time that half of the payments needed at most.
+    /// Median finality time.
     pub half: String,
-    /// The time that 95 of 100 payments needed at most.
+    /// 95th percentile of the finality time.
     pub slow: String,
     /// The time at the upper edge.
     pub top: String,
     /// SVG path of the bars up to the median of each span.
     pub half_bars: String,
-    /// SVG path of the bars up to the time of its slow payments.
+    /// SVG path of the bars up to the 95th percentile of each span.
     pub slow_bars: String,
 }
 
@@ -37,7 +37,7 @@ impl Plot {
             .iter_mut()
             .filter_map(|span| Some((span.number, quantile(&mut span.micros, 50)?, quantile(&mut span.micros, 95)?)))
             .collect();
-        // A few slow payments do not press all others to the ground: their bars end at the edge.
+        // Clip outliers, so that they do not flatten the other bars.
         let top = round_up(slow);
         let mut plot = Self {
             payments: spans.iter().map(|span| span.payments).sum(),
@@ -50,7 +50,7 @@ impl Plot {
         for (number, half, slow) in bars {
             let left = number.saturating_sub(first) * SPAN_WIDTH + 2;
             for (path, micros) in [(&mut plot.half_bars, half), (&mut plot.slow_bars, slow)] {
-                // Even the fastest payment leaves a mark.
+                // Keep even the shortest bar visible.
                 let height = (micros * HEIGHT / top).clamp(2, HEIGHT);
                 let _ = write!(path, "M{left} {HEIGHT}v-{height}h{}v{height}z", SPAN_WIDTH - 4);
             }
@@ -59,7 +59,7 @@ impl Plot {
     }
 }
 
-/// Returns the next 1, 2 or 5 times a power of ten, and 1 ms at least.
+/// Rounds up to 1, 2 or 5 times a power of ten, and to at least 1 ms.
 fn round_up(micros: u64) -> u64 {
     let steps = (3..18).flat_map(|power| [1, 2, 5].map(|digit| digit * 10_u64.pow(power)));
     steps.into_iter().find(|step| *step >= micros).unwrap_or(u64::MAX)

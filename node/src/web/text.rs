@@ -1,11 +1,11 @@
-//! Amounts, times and hashes as people read them.
+//! Human-readable formatting of amounts, times and hashes.
 
 use crate::wallet::format_time;
 use std::fmt;
 use std::time::{Duration, UNIX_EPOCH};
 use timecoin_protocol::amount::Amount;
 
-/// Latest moment that can be written, in milliseconds since 1970 UTC: the end of the year 9999.
+/// Latest time that can be formatted, in milliseconds since 1970 UTC: the end of the year 9999.
 const MOMENT_MS_MAX: u64 = 253_402_300_799_000;
 
 /// An amount in TIME, with commas between thousands.
@@ -21,7 +21,7 @@ impl fmt::Display for Money {
     }
 }
 
-/// Puts a comma before each group of three digits but the first.
+/// Inserts thousands separators.
 fn grouped(digits: &str) -> String {
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);
     for (at, digit) in digits.chars().enumerate() {
@@ -33,22 +33,22 @@ fn grouped(digits: &str) -> String {
     text
 }
 
-/// A number with commas between thousands.
+/// Formats a number with thousands separators.
 pub fn count(number: impl TryInto<u64>) -> String {
     grouped(&number.try_into().unwrap_or(u64::MAX).to_string())
 }
 
-/// A moment in UTC, in milliseconds since 1970: `20 Dec 2026 01:31:05`.
+/// Milliseconds since 1970 UTC, displayed as `20 Dec 2026 01:31:05`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Moment(pub u64);
 
 impl Moment {
-    /// Returns the time of the day alone.
+    /// Returns only the time of day.
     pub fn clock(self) -> String {
         self.part(17, 25)
     }
 
-    /// Returns a part of the moment as HTTP writes it: `Sun, 20 Dec 2026 01:31:05 GMT`.
+    /// Returns a slice of the HTTP date format: `Sun, 20 Dec 2026 01:31:05 GMT`.
     fn part(self, from: usize, to: usize) -> String {
         let text = httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(self.0.min(MOMENT_MS_MAX)));
         text.get(from..to).unwrap_or_default().to_owned()
@@ -71,9 +71,9 @@ impl Id {
         Self(id.to_string())
     }
 
-    /// Returns the beginning and the end, by which people tell ids apart.
+    /// Abbreviates the id to its start and end.
     pub fn short(&self) -> String {
-        // Addresses and peer ids begin alike.
+        // Show more of addresses and peer ids, which share a prefix.
         let (head, tail) = if self.0.len() == 64 { (8, 6) } else { (12, 5) };
         match (self.0.get(..head), self.0.len().checked_sub(tail).and_then(|from| self.0.get(from..))) {
             (Some(start), Some(end)) if self.0.len() > head + tail => format!("{start}…{end}"),
@@ -88,7 +88,7 @@ impl fmt::Display for Id {
     }
 }
 
-/// Returns a text as a sentence: with a capital letter and a full stop.
+/// Capitalizes a text and adds a full stop.
 pub fn sentence(text: &str) -> String {
     let mut letters = text.chars();
     let first: String = letters.next().into_iter().flat_map(char::to_uppercase).collect();

@@ -1,4 +1,4 @@
-//! `timed db`: a node whose database is damaged, and how it comes back (`SPEC.md` D-22).
+//! `timed db`: detecting and repairing a damaged database (`SPEC.md` D-22).
 #![cfg(unix)]
 
 use crate::support::{Process, Ran, command, run, text};
@@ -28,7 +28,7 @@ impl Node {
         self.directory.join(name)
     }
 
-    /// Runs the node until `is_done` says so of the URL of its RPC, and stops it.
+    /// Runs the node until `is_done` returns true for its RPC URL, then stops it.
     fn run_until(&self, is_done: impl Fn(&str) -> bool) {
         let mut timed = command(env!("CARGO_BIN_EXE_timed"));
         timed.args(["--json", "run", "--config", text(&self.file("config.toml")), "--log-level", "error"]);
@@ -44,7 +44,7 @@ impl Node {
         assert_eq!(process.wait().code(), Some(0));
     }
 
-    /// Runs until there is a block above `height`, and gives the last one.
+    /// Runs until the tip is above `height`, and returns the tip.
     fn run_beyond(&self, height: u64) -> u64 {
         let cookie = self.file("data/rpc.cookie");
         self.run_until(|rpc| {
@@ -62,7 +62,7 @@ impl Node {
         run(command(env!("CARGO_BIN_EXE_timed")).args(fixed).args(rest))
     }
 
-    /// Overwrites all of a database but its first page.
+    /// Overwrites a database except for its first page.
     fn damage(&self, name: &str) {
         let path = self.file("data").join(name);
         let mut bytes = std::fs::read(&path).unwrap();
@@ -70,7 +70,7 @@ impl Node {
         std::fs::write(path, bytes).unwrap();
     }
 
-    /// The node does not start, and says what to do in one sentence.
+    /// Asserts that the node refuses to start, with a one-sentence remedy.
     fn assert_refused(&self, file: &str, remedy: &str) {
         let config = self.file("config.toml");
         let ran = run(command(env!("CARGO_BIN_EXE_timed")).args(["--json", "run", "--config", text(&config)]));
@@ -117,7 +117,7 @@ fn a_damaged_database_is_repaired_and_the_vote_history_stays_d_22() {
     assert_eq!(node.db(&["repair", "--delete-blocks"]).code, 0);
     assert!(!node.file("data/blocks.redb").exists());
     assert!(std::fs::read(node.file("validator.key.history")).unwrap() == history, "not even a repair touches it");
-    // Its only validator must not decide other blocks in the place of those that are gone (D-16).
+    // The only validator must not replace the lost blocks with different ones (D-16).
     node.run_until(|_| true);
     let config = node.file("config.toml");
     let show = ["--json", "history", "show", "--config", text(&config)];

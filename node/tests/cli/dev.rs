@@ -1,4 +1,4 @@
-//! `timed dev`: one command, a whole network, and every line that it prints to copy works.
+//! `timed dev`: starts a whole network, and every example command that it prints works.
 #![cfg(unix)]
 
 use crate::operating::http;
@@ -24,7 +24,7 @@ impl Dev {
         Self(Process::start(timed.args(["--json", "dev", "--block-time", "200"]).args(arguments)))
     }
 
-    /// The next event of this name.
+    /// Returns the next event of this name.
     pub fn event(&mut self, name: &str) -> Value {
         loop {
             let line = self.0.line().expect("timed ended early");
@@ -35,7 +35,7 @@ impl Dev {
         }
     }
 
-    /// SIGTERM; gives the exit code and how long it took.
+    /// Sends SIGTERM. Returns the exit code and the time taken to stop.
     pub fn stop(mut self) -> (i32, Duration) {
         let asked = Instant::now();
         self.0.signal("-TERM");
@@ -43,7 +43,7 @@ impl Dev {
     }
 }
 
-/// What a printed `time-cli` line does.
+/// Runs a printed `time-cli` command.
 fn printed(line: &str, more: &[&str]) -> crate::support::Ran {
     let words: Vec<&str> = line.split(' ').map(|word| word.trim_matches('\'')).collect();
     assert!(words[0].ends_with("time-cli"), "{line}");

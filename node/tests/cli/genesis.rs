@@ -1,4 +1,5 @@
-//! `timed genesis`: operators launch a network together, and a node joins it with the genesis file alone.
+//! `timed genesis`: operators launch a network together, and a node joins it with the genesis file
+//! alone.
 #![cfg(unix)]
 
 use crate::support::{Port, Process, Ran, command, run, text};
@@ -102,7 +103,7 @@ fn operators_launch_a_network_from_their_declarations_and_another_node_joins_it(
             operator.start()
         })
         .collect();
-    // No node has a quorum alone, and none was told where the others are but by the genesis file.
+    // No node is a quorum alone, so they must find each other through the genesis file.
     nodes[0].wait_for_height(2);
 
     let follower = path("follower");

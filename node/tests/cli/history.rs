@@ -1,4 +1,4 @@
-//! `timed history`: what it says, what it refuses, and how it ends (`SPEC.md` D-14, D-16, D-19).
+//! `timed history`: output, refusals and exit codes (`SPEC.md` D-14, D-16, D-19).
 
 use crate::support::{Ran, command, run, text};
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ fn timed(arguments: &[&str]) -> Ran {
     run(command(env!("CARGO_BIN_EXE_timed")).args(arguments))
 }
 
-/// A new network of so many nodes; gives their directories.
+/// Creates a network and returns its node directories.
 fn network(nodes: usize) -> (TempDir, Vec<PathBuf>) {
     let directory = tempfile::tempdir().unwrap();
     let output = directory.path().join("devnet");
@@ -42,7 +42,7 @@ fn whoever_makes_a_key_makes_its_whole_history_d_16() {
     let key = single.path().join("other.key");
     assert_eq!(timed(&["keys", "--validator-key", text(&key), "--generate"]).code, 0);
     assert!(single.path().join("other.key.history").exists());
-    // For a key that exists it makes none: the key may have signed.
+    // An existing key gets no new history, since it may have signed.
     std::fs::remove_file(single.path().join("other.key.history")).unwrap();
     assert_eq!(timed(&["keys", "--validator-key", text(&key), "--generate"]).code, 0);
     assert!(!single.path().join("other.key.history").exists());
@@ -66,7 +66,7 @@ fn a_history_moves_from_one_machine_to_another_and_ends_on_the_first_d_19() {
     assert_eq!(again.code, 2, "{}", again.err);
     assert_eq!(history(old, &["create", "--never-signed"]).code, 2, "what was exported may have voted");
 
-    // The new machine has the key, the genesis file and the configuration, and not the history.
+    // The new machine has the key, the genesis file and the configuration, but not the history.
     std::fs::create_dir(&new).unwrap();
     for name in ["config.toml", "genesis.toml", "validator.key", "node.key"] {
         std::fs::copy(old.join(name), new.join(name)).unwrap();

@@ -1,4 +1,4 @@
-//! `timed init`: what it creates, and that it never touches what is there.
+//! `timed init`: the files it creates, and that it never overwrites any.
 
 use crate::support::{Process, command, text};
 use crate::timed::{private, timed};
@@ -106,14 +106,14 @@ fn a_directory_with_something_else_is_refused_with_the_difference() {
     assert_eq!(files(directory.path()), before);
 }
 
-/// A part of a network could neither be started nor created again, since keys are never overwritten.
+/// A partial network could be neither started nor recreated, since keys are never overwritten.
 #[test]
 fn init_that_is_killed_leaves_a_complete_network_or_none() {
     let directory = tempfile::tempdir().unwrap();
     let output = directory.path().join("devnet");
     let arguments = ["init", "--validators", "100", "--output", text(&output)];
     let mut init = Process::start(command(env!("CARGO_BIN_EXE_timed")).args(arguments));
-    // It has begun to write.
+    // Wait until it starts writing.
     while std::fs::read_dir(directory.path()).unwrap().next().is_none() {
         std::thread::yield_now();
     }

@@ -1,4 +1,4 @@
-//! The programs, as people run them.
+//! End-to-end tests of the command lines.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod db;

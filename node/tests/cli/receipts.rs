@@ -1,4 +1,4 @@
-//! Payments that prove themselves, checked without a node, and by a client in another language.
+//! Receipts, verified offline and by a client in another language.
 #![cfg(unix)]
 
 use crate::dev::Dev;
@@ -22,7 +22,7 @@ fn a_receipt_is_checked_without_a_node_and_by_a_client_written_from_the_document
         assert_eq!(sent.code, 0, "{}", sent.err);
         sent.json()["txid"].as_str().unwrap().to_owned()
     };
-    dev.event("payment"); // It spends coins of the same accounts.
+    dev.event("payment"); // the demo payment spends from the same accounts
     let first = pay();
     while time_cli(&["--rpc", rpc, "getblockcount"]).out.trim().parse::<u64>().unwrap() < 20 {
         dev.event("status");

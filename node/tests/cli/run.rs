@@ -96,7 +96,8 @@ fn a_node_ends_with_whoever_holds_the_other_end_of_its_standard_input() {
     assert_eq!(alone.signal_and_wait("-TERM").0, 0);
 }
 
-/// N-19. Each connection is an open file, and 1,024 of them, the usual limit, are fewer than a node among many validators needs.
+/// Each connection takes a file descriptor, and the usual limit of 1,024 is too low for many
+/// validators (N-19).
 #[cfg(target_os = "linux")]
 #[test]
 fn a_node_may_open_as_many_files_as_the_system_allows() {

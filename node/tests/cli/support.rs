@@ -1,4 +1,4 @@
-//! Running the two programs and looking at what they say.
+//! Helpers that run the two programs and capture their output.
 #![allow(dead_code, unused_imports, reason = "each test binary uses its own part")]
 
 #[path = "../process_support/mod.rs"]
@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use tokio::net::TcpSocket;
 
-/// What a program did.
+/// The result of running a program.
 pub struct Ran {
     /// Exit code.
     pub code: i32,
@@ -27,7 +27,7 @@ impl Ran {
     }
 }
 
-/// A program without configuration in its environment and without a terminal.
+/// Returns a command with no terminal and no configuration in its environment.
 pub fn command(program: &str) -> Command {
     let mut command = Command::new(program);
     for (name, _) in std::env::vars_os() {
@@ -40,7 +40,7 @@ pub fn command(program: &str) -> Command {
     command
 }
 
-/// Runs a command to its end.
+/// Runs a command to completion.
 pub fn run(command: &mut Command) -> Ran {
     let Output { status, stdout, stderr } = process_support::output(command);
     Ran {
@@ -50,17 +50,17 @@ pub fn run(command: &mut Command) -> Ran {
     }
 }
 
-/// A path as an argument.
+/// Returns a path as an argument.
 pub fn text(path: &Path) -> &str {
     path.to_str().unwrap()
 }
 
-/// A free TCP port of 127.0.0.1. While this is held, the system gives the port to nobody who asks for any, and a node
-/// that asks for this one gets it.
+/// A reserved TCP port on 127.0.0.1. While it is held, the OS does not assign it elsewhere, but a
+/// node can bind it explicitly.
 pub struct Port(TcpSocket);
 
 impl Port {
-    /// Reserves one.
+    /// Reserves a free port.
     pub fn reserve() -> Self {
         let socket = TcpSocket::new_v4().unwrap();
         socket.set_reuseaddr(true).unwrap();
@@ -68,12 +68,12 @@ impl Port {
         Self(socket)
     }
 
-    /// The address with the port.
+    /// Returns the address with the port.
     pub fn address(&self) -> SocketAddr {
         self.0.local_addr().unwrap()
     }
 
-    /// The same as a multiaddr.
+    /// Returns the address as a multiaddr.
     pub fn listen(&self) -> String {
         format!("/ip4/127.0.0.1/tcp/{}", self.address().port())
     }

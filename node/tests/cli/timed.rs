@@ -1,10 +1,10 @@
-//! The command line of `timed`: what it says and how it ends.
+//! The output and exit codes of `timed`.
 
 use crate::support::{command, run, text};
 use std::io::{Read, Write};
 use std::path::Path;
 
-/// Runs `timed` to its end.
+/// Runs `timed` to completion.
 pub fn timed(arguments: &[&str]) -> crate::support::Ran {
     run(command(env!("CARGO_BIN_EXE_timed")).args(arguments))
 }
@@ -119,7 +119,7 @@ fn keys_are_generated_once_and_shown_without_their_secret() {
     private(&file);
 }
 
-/// Answers one HTTP request with a status line; gives the URL.
+/// Starts a server that answers one HTTP request with `status`. Returns its URL.
 fn health_server(status: &'static str) -> String {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/readyz", listener.local_addr().unwrap());

@@ -1,9 +1,9 @@
-//! Runs the commands of `node/VALIDATORS.md` as they stand there, against real nodes.
+//! Runs the commands in `node/VALIDATORS.md` verbatim against real nodes.
 //!
-//! A `sh` block is run, except that one with nothing but `timed --config FILE` is "a terminal of its own": the node
-//! goes on. A `text` block is what the last command prints; `…` stands for anything. Commands that only show something
-//! are repeated until they print it. Comments in the page do what the text asks of the reader: `<!-- stop DIR -->` is
-//! Ctrl-C, `<!-- fund -->` is the payment of somebody else.
+//! Each `sh` block is run; one with only `timed --config FILE` starts a node in the background. A
+//! `text` block is the expected output of the last command, with `…` as a wildcard. Read-only
+//! commands are repeated until they match. HTML comments stand for manual steps:
+//! `<!-- stop DIR -->` is Ctrl-C, and `<!-- fund -->` is an incoming payment.
 #![cfg(unix)]
 
 use crate::support::{Port, Process, Ran, command, run, text};
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use timecoin_node::config::GenesisFile;
 
 const PAGE: &str = include_str!("../../VALIDATORS.md");
-/// Longest that a command may take to show what the page says: two epochs, or the unbonding time.
+/// Time allowed for the expected output to appear: two epochs, or the unbonding time.
 const PATIENCE: Duration = Duration::from_secs(120);
 /// Commands that change nothing, and may be repeated.
 const SHOWING: [&str; 3] = ["timed validator status", "timed healthcheck", "time-cli balance"];
@@ -55,7 +55,7 @@ fn steps(page: &str) -> Vec<Step> {
     steps
 }
 
-/// Returns `true` if a text fits a pattern, in which `…` stands for anything within a line.
+/// Returns whether `text` matches `pattern`, in which `…` is a wildcard within a line.
 fn matches(pattern: &str, text: &str) -> bool {
     let mut parts = pattern.split('…');
     let Some(mut rest) = parts.next().and_then(|first| text.strip_prefix(first)) else { return false };
@@ -90,7 +90,7 @@ impl Founder {
     }
 }
 
-/// The reader of the page: a directory, an environment, terminals.
+/// A simulated reader of the page, with a directory, an environment and terminals.
 struct Reader {
     home: PathBuf,
     environment: BTreeMap<String, String>,
@@ -99,7 +99,7 @@ struct Reader {
 }
 
 impl Reader {
-    /// The programs are in the path, and their ports are free ones instead of the usual ones.
+    /// Puts the programs on the PATH, and replaces their default ports with free ones.
     fn new(home: PathBuf) -> Self {
         let ports = [(); 4].map(|()| Port::reserve());
         let programs = Path::new(env!("CARGO_BIN_EXE_timed")).parent().unwrap();
@@ -132,7 +132,8 @@ impl Reader {
         let exports = script.lines().filter_map(|line| line.strip_prefix("export ")?.split_once('='));
         self.environment.extend(exports.map(|(name, value)| (name.to_owned(), value.to_owned())));
         let ran = run(&mut self.shell(script));
-        // `timed healthcheck` ends with 1 as long as the node is not ready; `expect` waits for what it should say.
+        // `timed healthcheck` exits with 1 until the node is ready; `expect` waits for the right
+        // output.
         assert!(ran.code == 0 || is_showing(script), "{script}\n{}{}", ran.out, ran.err);
         ran
     }

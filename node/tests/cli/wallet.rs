@@ -1,4 +1,4 @@
-//! The command line of `time-cli`, as far as it needs no node.
+//! The `time-cli` commands that need no node.
 
 use crate::support::{command, run, text};
 
@@ -6,7 +6,7 @@ fn time_cli(arguments: &[&str]) -> crate::support::Ran {
     run(command(env!("CARGO_BIN_EXE_time-cli")).args(arguments))
 }
 
-/// A directory with a passphrase file, and the arguments that name it and a keystore.
+/// Returns a directory with a passphrase file, and the arguments for it and a keystore.
 fn wallet() -> (tempfile::TempDir, Vec<String>) {
     let directory = tempfile::tempdir().unwrap();
     let (passphrase, keystore) = (directory.path().join("passphrase"), directory.path().join("wallet.json"));

@@ -1,4 +1,4 @@
-//! `time-cli watch` is killed again and again, and each payment is booked once.
+//! `time-cli watch` books each payment once, even when it is killed repeatedly.
 #![cfg(unix)]
 
 use crate::dev::Dev;
@@ -13,7 +13,7 @@ use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::transaction::{OutPoint, Transaction};
 use timecoin_testkit::{coin, spend};
 
-/// Payments that are sent at once: as many as one transaction can make coins for.
+/// Number of payments per batch, limited by the outputs of one funding transaction.
 const BATCH: u32 = 200;
 /// Amount of each payment.
 const PAID: u64 = 1_000;
@@ -67,7 +67,8 @@ fn pay(url: &str, genesis: &GenesisHash, from: &Account, to: &Account) -> Vec<St
     payments.iter().map(|payment| payment.txid().to_string()).collect()
 }
 
-/// Starts `watch`, whose receiver appends each payment to a file and now and then fails after that.
+/// Starts `watch` with a receiver that appends each payment to a file, and sometimes fails
+/// afterwards.
 fn watch(url: &str, address: &str, directory: &Path) -> Process {
     let book = r#"cat >> booked; test $(($(date +%N | sed 's/^0*//' ) % 10)) != 7"#;
     let mut watch = command(env!("CARGO_BIN_EXE_time-cli"));
@@ -75,10 +76,10 @@ fn watch(url: &str, address: &str, directory: &Path) -> Process {
     Process::start(watch.current_dir(directory))
 }
 
-/// The ids in the book: all of them, and how often lines were written.
+/// Returns the distinct booked ids, and the number of lines written.
 fn booked(directory: &Path) -> (BTreeSet<String>, usize) {
     let text = std::fs::read_to_string(directory.join("booked")).unwrap_or_default();
-    // A line that was cut off when the receiver was killed comes again.
+    // Skip lines truncated by a kill, since they are delivered again.
     let read = |line: &str| Some(serde_json::from_str::<Value>(line).ok()?["id"].as_str()?.to_owned());
     let ids: Vec<String> = text.lines().filter_map(read).collect();
     let count = ids.len();
@@ -97,7 +98,7 @@ fn each_payment_is_booked_once(batches: u32, kills: u32) {
         sent.extend(pay(url, &genesis, &from, &to).iter().map(|txid| format!("{txid}-{}", to.address)));
         for kill in 0..kills / batches {
             let watching = watch(url, &to.address, directory.path());
-            // At moments that differ from one to the next, of which some are before it has connected.
+            // Vary the time of the kill, so that some come before it has connected.
             let life = Duration::from_millis(u64::from((batch * 7 + kill) * 37 % 400));
             std::thread::sleep(life);
             watching.signal("-KILL");

@@ -1,7 +1,8 @@
-//! The pages in a real browser: they fit a telephone, cause no complaint, and show a payment at once. Left out where Chromium is not
-//! installed.
+//! Tests the pages in a real browser: they fit a phone screen, log no errors, and show new payments
+//! at once. Skipped if Chromium is not installed.
 //!
-//! `TIMECOIN_WRITE_SCREENSHOTS=DIRECTORY cargo test --workspace --test web browser` writes pictures of the pages.
+//! `TIMECOIN_WRITE_SCREENSHOTS=DIRECTORY cargo test --workspace --test web browser` writes pictures
+//! of the pages.
 #![cfg(unix)]
 
 use crate::process_support::{Process, output};
@@ -13,26 +14,26 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-/// Longest that the browser may take for anything; a busy machine is slow, not broken.
+/// Timeout for every browser action, generous enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Width of a small telephone, in pixels.
+/// Width of a small phone screen, in pixels.
 const NARROW: u32 = 360;
 
-/// A browser that is told what to do over its standard input (the DevTools protocol).
+/// A browser controlled over a pipe with the DevTools protocol.
 struct Browser {
     process: Child,
     input: ChildStdin,
     messages: Receiver<Value>,
     session: Option<String>,
     calls: u64,
-    /// Errors in the console, and what the content security policy refused.
+    /// Console errors and content security policy violations.
     complaints: Vec<String>,
     loaded: u64,
     _home: tempfile::TempDir,
 }
 
 impl Browser {
-    /// Starts one; `None` if it is not installed.
+    /// Starts a browser, or returns `None` if it is not installed.
     fn start() -> Option<Self> {
         let version = Command::new("chromium").arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
         if !version.is_ok_and(|status| status.success()) {
@@ -40,7 +41,7 @@ impl Browser {
             return None;
         }
         let home = tempfile::tempdir().unwrap();
-        // It listens at descriptor 3 and answers at 4.
+        // Chromium reads from descriptor 3 and writes to 4.
         let line = "exec chromium --headless=new --no-sandbox --disable-gpu --no-first-run --disable-background-networking \
                     --disable-component-update --disable-sync --hide-scrollbars --host-resolver-rules='MAP * ~NOTFOUND, EXCLUDE 127.0.0.1' \
                     --user-data-dir=\"$0\" --remote-debugging-pipe 3<&0 4>&1 2>/dev/null";
@@ -83,7 +84,7 @@ impl Browser {
         }
     }
 
-    /// Returns the next message, and takes note of what it says.
+    /// Returns the next message, recording any errors in it.
     fn next(&mut self, awaited: &str) -> Value {
         let message = self.messages.recv_timeout(PATIENCE).unwrap_or_else(|error| panic!("{awaited}: {error}"));
         let params = &message["params"];
@@ -97,7 +98,7 @@ impl Browser {
         message
     }
 
-    /// Opens a page and waits until all of it is there.
+    /// Opens a page and waits until it has loaded.
     fn open(&mut self, url: &str) {
         let before = self.loaded;
         self.call("Page.navigate", json!({"url": url}));
@@ -114,7 +115,7 @@ impl Browser {
         self.call("Emulation.setEmulatedMedia", features);
     }
 
-    /// Returns the value of an expression, or what its promise becomes.
+    /// Evaluates an expression, awaiting it if it is a promise.
     fn evaluate(&mut self, expression: &str) -> Value {
         let params = json!({"expression": expression, "awaitPromise": true, "returnByValue": true});
         let result = self.call("Runtime.evaluate", params);
@@ -130,13 +131,13 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // Its own processes end with it.
+        // Its child processes exit with it.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
 }
 
-/// Names what reaches beyond the right edge.
+/// A script that lists the elements that overflow the right edge.
 const TOO_WIDE: &str = "[...document.querySelectorAll('body *')].filter((part) => !part.matches('.skip, .hidden') && \
     part.getBoundingClientRect().right > innerWidth + 0.5).map((part) => part.outerHTML.slice(0, 200))";
 
@@ -144,7 +145,7 @@ const TOO_WIDE: &str = "[...document.querySelectorAll('body *')].filter((part) =
 const SHOWN: &str = "new Promise((resolve) => new MutationObserver(() => resolve(Date.now())).observe(\
     document.getElementById('payments'), {childList: true, subtree: true}))";
 
-/// An address whose money nobody spends.
+/// An address that only receives.
 const PAYEE: &str = "dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3";
 
 /// A development network with some payments.
@@ -183,7 +184,7 @@ impl Dev {
         serde_json::from_slice(&ran.stdout).unwrap()
     }
 
-    /// Makes payments now and then, so that the plot is full.
+    /// Sends occasional payments to fill the plot.
     fn pay_for(&self, time: Duration) {
         let (begin, mut number) = (Instant::now(), 0_u64);
         while begin.elapsed() < time {
@@ -246,16 +247,17 @@ fn pages_fit_a_telephone_and_show_a_payment_at_once() {
             }
         }
     }
-    // That a page is not found is what the last one is for.
+    // The last page is meant to be not found.
     browser.complaints.retain(|complaint| !complaint.contains("/search"));
     assert!(browser.complaints.is_empty(), "{:#?}", browser.complaints);
 }
 
-/// Resolves with the time after which the page had checked its receipt, in milliseconds since it was opened.
+/// A script that resolves with the milliseconds from page load to receipt verification.
 const CHECKED: &str = "new Promise((resolve) => { const look = () => { const after = document.documentElement.dataset.checkedAfter; \
     after ? resolve(Number(after)) : setTimeout(look, 2); }; look(); })";
 
-/// Changes every 13th character of the receipt, and returns how many of these texts were taken for a payment.
+/// A script that corrupts every 13th character of the receipt in turn, and counts the texts that
+/// are still accepted.
 const DAMAGED: &str = "(() => { const field = document.getElementById('receipt'), text = field.value; let taken = 0; \
     for (let at = 0; at < text.length; at += 13) { \
     field.value = text.slice(0, at) + String.fromCharCode(text.charCodeAt(at) ^ 1) + text.slice(at + 1); \

@@ -1,4 +1,4 @@
-//! Why a payment is not final: the same on its page and over RPC.
+//! The payment page and RPC give the same reasons for a delay.
 
 use crate::site::Site;
 use crate::support::{COIN_UNITS, FEE_UNITS, Node, call};
@@ -71,7 +71,7 @@ async fn a_payment_whose_parent_is_unknown_waits_for_it() {
 #[tokio::test]
 async fn without_a_quorum_the_missing_validators_are_named() {
     let mut node = Node::new();
-    // The only validator is another node, which nobody has heard of.
+    // Make the only validator another, unreachable node.
     Arc::get_mut(&mut node.view).unwrap().validator = None;
     let site = Site::with(node, Support::default()).await;
     let txid = site.node.admit(&site.payment(0), Status::Pending);

@@ -1,4 +1,4 @@
-//! The block explorer: its pages, what they explain, and how they look in a browser.
+//! Tests of the block explorer's pages, explanations and appearance.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic, missing_docs)]
 
 mod browser;

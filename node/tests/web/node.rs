@@ -33,14 +33,15 @@ async fn a_node_serves_pages_without_rpc_and_stops_cleanly_while_somebody_watche
     browser.write_all(ask(&[&format!("Newer-Than: {version}")]).as_bytes()).await.unwrap();
     options.listen_as(&node);
     assert!(node.stop(PATIENCE).await, "nothing holds the files any more");
-    // The system may answer a request that nobody has read with a reset: the connection is closed all the same.
+    // An unread request may cause a reset, which also counts as closed.
     let closed = tokio::time::timeout(PATIENCE, browser.read_to_end(&mut Vec::new())).await;
     assert!(closed.is_ok(), "the connection is still open");
 
     let begin = Instant::now();
     let again = loop {
         match Box::pin(Node::start(options.clone())).await {
-            // A test beside this one starts a browser: until that process runs its program, it has a copy of every open file, the lock among them.
+            // A concurrent test may be spawning a browser, which holds a copy of the lock until it
+            // execs.
             Err(StartError::Store(StoreError::InUse { .. })) if begin.elapsed() < PATIENCE => {}
             started => break started.unwrap(),
         }

@@ -1,4 +1,4 @@
-//! Every page opens, leads only to pages that exist, and gives strangers nothing to break.
+//! Every page opens, has no broken links, and withstands hostile input.
 
 use crate::site::{PATIENCE, Site, check, get_with, visit_all};
 use crate::support::http::{request, send};
@@ -18,7 +18,7 @@ async fn every_link_leads_to_a_small_page_with_strict_headers() {
     let waiting = site.node.admit(&waiting, Status::Pending);
     site.node.set_status(waiting, Status::Final(Path::Votes));
     let pages = tokio::time::timeout(PATIENCE, async {
-        // The overview hears of the payment by the news.
+        // The overview learns of the payment through an event.
         while !site.get("/").await.body.contains(&waiting.to_string()) {
             tokio::task::yield_now().await;
         }

@@ -20,7 +20,7 @@ pub struct Site {
 }
 
 impl Site {
-    /// A site whose node answers that it has seen `support` for any payment.
+    /// Creates a site whose node reports `support` for every payment.
     pub async fn new(support: Support) -> Self {
         Self::with(Node::new(), support).await
     }
@@ -34,7 +34,7 @@ impl Site {
         Self { node, address }
     }
 
-    /// A payment of 400,000 units from key 2 to key 3.
+    /// Returns a payment of 400,000 units from key 2 to key 3.
     pub fn payment(&self, coin: u32) -> Transaction {
         let change = COIN_UNITS - 400_000 - FEE_UNITS;
         self.node.payment(2, &[self.node.coin(coin)], &[(3, 400_000), (2, change)])
@@ -63,7 +63,7 @@ pub async fn get_with(address: SocketAddr, path: &str, headers: &[&str]) -> Resp
     send(address, &request("GET", path, &address.to_string(), headers, "")).await
 }
 
-/// Opens every page that links lead to, from the overview on, and checks each. Returns the pages by their paths.
+/// Crawls and checks every page reachable from the overview. Returns the pages by path.
 pub async fn visit_all(address: SocketAddr) -> BTreeMap<String, Response> {
     let mut open = BTreeSet::from(["/".to_owned()]);
     let mut seen = BTreeMap::new();
@@ -80,7 +80,8 @@ pub async fn visit_all(address: SocketAddr) -> BTreeMap<String, Response> {
     seen
 }
 
-/// Returns the addresses of texts that a page names; all of them are of this site, but for those that wallets open.
+/// Returns the URLs of the text resources that a page links to. All links must be local, except
+/// payment URIs.
 fn links(html: &str) -> Vec<String> {
     let after = html.split([' ', '\n']).filter_map(|word| {
         let (name, rest) = word.split_once("=\"")?;
@@ -92,7 +93,7 @@ fn links(html: &str) -> Vec<String> {
     links
 }
 
-/// Checks what holds for every answer, and for every page.
+/// Checks the properties common to all responses and pages.
 pub fn check(path: &str, response: &Response) {
     let header = |name: &str| response.header(name).unwrap_or_else(|| panic!("{path} lacks {name}"));
     let policy = header("content-security-policy");
@@ -110,7 +111,7 @@ pub fn check(path: &str, response: &Response) {
         for part in ["<main ", "<h1", "<title>", "name=\"viewport\"", "role=\"search\""] {
             assert!(html.contains(part), "{path} lacks {part}");
         }
-        // The policy would refuse them.
+        // The content security policy would block these.
         for part in [" style=", "<style", " onclick=", "<script>", "javascript:"] {
             assert!(!html.contains(part), "{path} has {part}");
         }

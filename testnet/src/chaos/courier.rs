@@ -1,6 +1,5 @@
-//! Brings payments to nodes that may be gone: like a wallet that wants to be paid out, a courier
-//! asks the next node when one does not answer, and tries until a node takes the payment or says
-//! why it never will.
+//! Delivers payments to nodes that may be down. Like a wallet, a courier tries one node after
+//! another until the payment is accepted or permanently refused.
 
 use super::fleet::Doors;
 use crate::load::board::Board;
@@ -13,29 +12,29 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-/// Longest that a node may take to answer before the next one is asked.
+/// Time to wait for a node before trying the next.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pause before another attempt.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Payments on the way at once; further ones wait.
+/// Maximum number of concurrent deliveries.
 const COURIERS_MAX: usize = 2_048;
-/// How often nodes may not know a coin before it counts as spent by somebody else: a node that has
-/// just come back may not know the newest payments.
+/// Number of "unknown input" errors after which a coin counts as spent elsewhere. A node that has
+/// just restarted may lack the newest payments.
 const UNKNOWN_COIN_MAX: u32 = 50;
 
-/// What the couriers do and count.
+/// Shared state and counters of the couriers.
 #[derive(Debug)]
 pub struct Couriers {
     board: Arc<Board>,
     doors: Doors,
     params: Vec<Params>,
-    /// Attempts beyond the first of each payment.
+    /// Total number of retries.
     again: AtomicU64,
-    /// No further payment leaves.
+    /// Whether to stop sending new payments.
     stopped: AtomicBool,
 }
 
-/// What a node's answer means.
+/// The outcome of one delivery attempt.
 enum Answer {
     Taken,
     Never(String),
@@ -48,17 +47,17 @@ impl Couriers {
         Arc::new(Self { board, doors, params, again: AtomicU64::new(0), stopped: AtomicBool::new(false) })
     }
 
-    /// How often a payment had to be sent again.
+    /// Returns the total number of retries.
     pub fn again(&self) -> u64 {
         self.again.load(Ordering::Relaxed)
     }
 
-    /// Leaves out all payments that have not been sent yet.
+    /// Cancels all payments that have not been sent yet.
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Relaxed);
     }
 
-    /// Sends everything at its planned moment, and returns when each payment was taken or refused.
+    /// Sends each payment on schedule, and returns once all are accepted or refused.
     pub async fn run(self: Arc<Self>) {
         let (mut couriers, slots) = (JoinSet::new(), Arc::new(Semaphore::new(COURIERS_MAX)));
         for (index, payment) in self.board.plan.payments.iter().enumerate() {
@@ -77,7 +76,7 @@ impl Couriers {
         while couriers.join_next().await.is_some() {}
     }
 
-    /// Brings one payment to a node, the planned one first; it is taken or refused when this returns.
+    /// Delivers one payment, trying its planned node first, until it is accepted or refused.
     pub async fn deliver(&self, index: usize) {
         let (Some(payment), Some(record)) = (self.board.plan.payments.get(index), self.board.records.get(index)) else {
             return;
@@ -91,7 +90,7 @@ impl Couriers {
             }
             match self.offer(index, payment.node + attempt).await {
                 Answer::Taken => return record.accepted.set(self.board.now_us()),
-                // Set once: the first reason stays.
+                // Keep only the first reason.
                 Answer::Never(reason) => return drop(record.refusal.set(reason)),
                 Answer::NotNow { coin_unknown } => unknown += u32::from(coin_unknown),
             }
@@ -117,7 +116,7 @@ async fn send(client: &NodeClient, params: Params) -> Answer {
     match client.call_prepared::<IgnoredAny>("sendrawtransaction", params).await {
         Ok(_) => Answer::Taken,
         Err(CallError::Refused { reason, .. }) => match reason.as_str() {
-            // It came with another courier, or with gossip, and is in a block by now.
+            // Another courier or gossip delivered it, and it is already in a block.
             "committed" => Answer::Taken,
             "missing-input" => Answer::NotNow { coin_unknown: true },
             "busy" | "pool-full" | "chain-too-long" | "syncing" | "stopping" => Answer::NotNow { coin_unknown: false },

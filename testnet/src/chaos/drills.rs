@@ -78,7 +78,8 @@ async fn logs(fleet: &mut Fleet, victims: &[usize]) -> Result<(), Failure> {
     blocks(fleet, "a block after the logs were restored").await
 }
 
-/// Starts validators with a wrong date and corrects it; then does the opposite shift while they run.
+/// Starts validators with a wrong date and corrects it; then does the opposite shift while they
+/// run.
 async fn dates(fleet: &mut Fleet, victims: &[usize], seconds: i64) -> Result<(), Failure> {
     let shift = DateShift::build().await?;
     shift.set(seconds)?;

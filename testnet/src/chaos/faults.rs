@@ -1,33 +1,33 @@
-//! What goes wrong, in order; the seed alone decides it. When it happens depends also on how long
-//! the nodes take to recover: the next episode waits for that.
+//! The sequence of faults, determined by the seed. Timing also depends on recovery, since each
+//! episode waits for the previous one.
 
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha12Rng;
 use serde::Serialize;
 
-/// Peace before an episode, in milliseconds.
+/// Quiet time before an episode, in milliseconds.
 const PEACE_MS: std::ops::RangeInclusive<u64> = 200..=1_200;
-/// How long a node stays away, in milliseconds.
+/// Downtime of a node, in milliseconds.
 const AWAY_MS: std::ops::RangeInclusive<u64> = 50..=2_500;
-/// How long after its start a node is killed a second time, in milliseconds: while it reads its
-/// files, catches up, or has just begun to vote.
+/// Delay from a restart to a second kill, in milliseconds. It hits the node while it loads, catches
+/// up or starts to vote.
 const AGAIN_MS: std::ops::RangeInclusive<u64> = 0..=1_000;
-/// Of a hundred episodes, so many take away more nodes than the network can do without.
+/// Percentage of episodes that take down enough nodes to halt the network.
 const STORMS_OF_100: u64 = 12;
-/// Of a hundred faults, so many are kills…
+/// Percentage of faults that are kills.
 const KILLS_OF_100: u64 = 70;
-/// …and so many pauses; the others cut the node off.
+/// Percentage of faults that are pauses. The remaining faults disconnect the node.
 const PAUSES_OF_100: u64 = 15;
-/// Of a hundred kills, so many strike again as soon as the node is back.
+/// Percentage of kills that are repeated right after the restart.
 const AGAIN_OF_100: u64 = 25;
 
-/// What happens to a node.
+/// The kind of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
-    /// SIGKILL, then a start in the same directory.
+    /// SIGKILL, then a restart in the same directory.
     Kill {
-        /// Killed again so many milliseconds after that start, and started once more.
+        /// Milliseconds after the restart at which the node is killed and restarted again.
         again_ms: Option<u64>,
     },
     /// SIGSTOP, then SIGCONT.
@@ -36,29 +36,29 @@ pub enum Kind {
     CutOff,
 }
 
-/// One thing that goes wrong.
+/// A fault on one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Fault {
-    /// Which node, from 0.
+    /// Index of the node.
     pub node: usize,
-    /// What happens to it.
+    /// The kind of fault.
     pub kind: Kind,
-    /// How long it is away, in milliseconds.
+    /// Downtime, in milliseconds.
     pub away_ms: u64,
 }
 
-/// Things that go wrong at the same time.
+/// A group of simultaneous faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Episode {
-    /// Peace before, in milliseconds.
+    /// Quiet time beforehand, in milliseconds.
     pub peace_ms: u64,
-    /// Each at another node.
+    /// The faults, each on a different node.
     pub faults: Vec<Fault>,
-    /// Whether the network cannot go on without the nodes that are away.
+    /// Whether the faults halt the network.
     pub storm: bool,
 }
 
-/// Endless episodes.
+/// An endless sequence of episodes.
 #[derive(Debug)]
 pub struct Faults {
     nodes: usize,
@@ -66,16 +66,16 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// The episodes of a seed for so many nodes of equal weight.
+    /// Creates the episodes of a seed for `nodes` equally weighted nodes.
     #[must_use]
     pub fn new(seed: u64, nodes: usize) -> Self {
-        // Another stream than those of the load, which may begin with the same seed.
+        // Use a separate stream, since the load may have the same seed.
         let mut rng = ChaCha12Rng::seed_from_u64(seed);
         rng.set_stream(2);
         Self { nodes, rng }
     }
 
-    /// How many nodes the network can do without: fewer than a third.
+    /// Returns the number of nodes that may fail without halting the network: fewer than a third.
     #[must_use]
     pub const fn dispensable(&self) -> usize {
         self.nodes.saturating_sub(1) / 3
@@ -98,7 +98,7 @@ impl Faults {
         Fault { node, kind, away_ms: self.rng.random_range(AWAY_MS) }
     }
 
-    /// `count` different nodes.
+    /// Picks `count` distinct nodes.
     fn victims(&mut self, count: usize) -> Vec<usize> {
         let mut nodes: Vec<usize> = (0..self.nodes).collect();
         for at in 0..count.min(nodes.len()) {

@@ -13,18 +13,18 @@ use std::time::{Duration, Instant};
 use tokio::process::Command;
 use tokio::sync::watch;
 
-/// Longest that a node that is back may take until it has all blocks that the others had.
+/// Time allowed for a restored node to catch up.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
-/// How often it is asked.
+/// Polling interval during recovery.
 const RECOVERY_PERIOD: Duration = Duration::from_millis(20);
 /// Time limit for the next block of a network that has a quorum.
 const BLOCK_TIMEOUT: Duration = Duration::from_secs(60);
-/// Longest that a question after a node's height may take; a paused one does not answer.
+/// Timeout of a height query. A paused node never answers.
 const HEIGHT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Longest that a node may take to end when the run is over.
+/// Time allowed for a node to stop after the run.
 const STOP_GRACE: Duration = Duration::from_secs(10);
 
-/// Where each node's RPC is at the moment; nowhere while the node is down.
+/// The current RPC client of each node, or `None` while it is down.
 pub type Doors = Arc<Vec<watch::Sender<Option<Arc<NodeClient>>>>>;
 
 /// All nodes of a run. Dropping it kills them.
@@ -40,9 +40,9 @@ struct Ship {
     index: usize,
     process: NodeProcess,
     options: ClusterOptions,
-    /// Where each node was last heard to listen.
+    /// The last known listening addresses of each node.
     addresses: Arc<Mutex<Vec<Vec<String>>>>,
-    /// Held by a node that starts, until it has said where it listens.
+    /// Held by a starting node until it has reported its addresses.
     starting: Arc<tokio::sync::Mutex<()>>,
     doors: Doors,
 }
@@ -71,21 +71,20 @@ impl Fleet {
         Ok(Self { ships: processes.into_iter().enumerate().map(ship).collect(), doors })
     }
 
-    /// Where the nodes are.
+    /// Returns the nodes' RPC clients.
     pub fn doors(&self) -> Doors {
         Arc::clone(&self.doors)
     }
 
-    /// Where their logs are.
+    /// Returns the paths of the nodes' logs.
     pub fn logs(&self) -> Vec<PathBuf> {
         self.ships.iter().map(|ship| ship.process.log().to_owned()).collect()
     }
 
-    /// Lets faults happen, at the same time, and waits until all nodes are back and level with the
-    /// others.
+    /// Injects simultaneous faults, and waits until all nodes are back and in sync.
     ///
     /// # Errors
-    /// A node does not come back, or ends by itself.
+    /// A node does not recover, or exits unexpectedly.
     pub async fn suffer(&mut self, faults: &[Fault], tally: &Tally) -> Result<(), Failure> {
         let work = self.ships.iter_mut().filter_map(|ship| {
             let fault = faults.iter().find(|fault| fault.node == ship.index)?;
@@ -97,7 +96,7 @@ impl Fleet {
         self.ships.iter_mut().try_for_each(|ship| ship.process.check_running())
     }
 
-    /// The greatest height that any node answers with.
+    /// Returns the greatest height that any node reports.
     pub async fn height(&self) -> u64 {
         greatest_height(&self.doors).await
     }
@@ -145,7 +144,7 @@ impl Fleet {
         ship.start(adjust).await
     }
 
-    /// Asks all nodes to end. Says whether all ended as asked.
+    /// Stops all nodes. Returns whether they all stopped cleanly.
     pub async fn stop(mut self) -> bool {
         let ends = self.ships.iter_mut().map(|ship| ship.process.stop(STOP_GRACE));
         join_all(ends).await.into_iter().all(|clean| clean)
@@ -162,7 +161,7 @@ pub fn clients(doors: &Doors) -> Result<Vec<Arc<NodeClient>>, Failure> {
     all.ok_or(Failure::Timeout { what: "every node up", seconds: 0 })
 }
 
-/// Returns the greatest height that any node answers with; 0 if none does.
+/// Returns the greatest height that any node reports, or 0 if none answers.
 pub async fn greatest_height(doors: &Doors) -> u64 {
     let clients: Vec<_> = doors.iter().filter_map(|door| door.borrow().clone()).collect();
     let ask = clients.iter().map(|client| async {
@@ -234,8 +233,8 @@ impl Ship {
         NodeProcess::spawn_with(self.process.number, directory, &self.options.program, &arguments, adjust)
     }
 
-    /// Ports are new at each start. Once nodes of a storm that came back at one moment were each told the old addresses of
-    /// the others, and on a slow machine one was alone for ever: so whoever starts later knows where the earlier ones are.
+    /// Starts the node. Ports change on every start, so nodes start one at a time and learn the new
+    /// addresses of earlier ones. With only stale addresses, a node could stay isolated forever.
     async fn start(&mut self, adjust: impl FnOnce(&mut Command)) -> Result<(), Failure> {
         let _turn = Arc::clone(&self.starting).lock_owned().await;
         self.process = self.spawn(adjust)?;
@@ -264,8 +263,8 @@ impl Ship {
         Ok(self.client()?.call::<bool>("setnetworkactive", json!([state])).await.map(drop)?)
     }
 
-    /// Waits until this node has a peer, if there are others, and all blocks that any node had when
-    /// it came back.
+    /// Waits until this node has a peer (unless it is the only node) and all blocks that existed
+    /// when it came back.
     async fn level(&self) -> Result<(), Failure> {
         let target = greatest_height(&self.doors).await;
         let others = self.doors.len().saturating_sub(1).min(1);

@@ -1,24 +1,24 @@
-//! What no node may write into its log, however it is treated.
+//! Scans node logs for messages that no fault should cause.
 
 use crate::failure::Failure;
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 
-/// Signs of a node that is wrong, not only treated badly.
+/// Log patterns that indicate a bug.
 const SIGNS: [&str; 4] = ["ERROR", "panicked", "equivocat", "contradict"];
-/// Lines that are shown of one log.
+/// Maximum number of lines reported per log.
 const SHOWN_MAX: usize = 5;
-/// Characters of a line that are shown.
+/// Maximum number of characters reported per line.
 const SHOWN_CHARS_MAX: usize = 300;
 
-/// The lines of a log that must not be there.
+/// Returns the offending lines of a log.
 ///
 /// # Errors
 /// The log cannot be read.
 pub fn complaints(node: usize, log: &Path) -> Result<Vec<String>, Failure> {
     let file = std::fs::File::open(log).map_err(Failure::io("read", log))?;
     let mut found = Vec::new();
-    // A killed node may leave half a character behind: lines are bytes here.
+    // Read bytes, since a killed node may leave a partial UTF-8 character.
     for line in BufReader::new(file).split(b'\n') {
         let line = line.map_err(Failure::io("read", log))?;
         let line = String::from_utf8_lossy(&line);

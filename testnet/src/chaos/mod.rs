@@ -1,10 +1,9 @@
-//! A network of real nodes that are killed, paused and cut off under load, and what must hold
-//! afterwards.
+//! Kills, pauses and disconnects real nodes under load, then checks that nothing was lost.
 //!
-//! `faults` (what goes wrong, and for how long; the seed decides) → `fleet` (does it to processes)
-//! beside `traffic`: `courier` (brings every payment to some node, however often it takes) and `witness` (what
-//! nodes say is final, also those that are killed right after) → `settle` (every payment reaches its
-//! end) → the checks of [`load`](crate::load) → `report`. [`run`](run()) puts it together.
+//! `faults` draws the faults from a seed, and `fleet` injects them. Meanwhile `traffic` runs a
+//! `courier` that retries each payment and a `witness` that records every claim of finality. Then
+//! `settle` waits for all payments, the checks of [`load`](crate::load) run, and `report`
+//! summarizes. [`run`](run()) ties these together.
 
 mod courier;
 mod dates;

@@ -1,4 +1,4 @@
-//! What a run did to the network, and what came of it.
+//! The faults and results of a chaos run.
 
 use super::drills::Drill;
 use super::faults::Kind;
@@ -9,7 +9,7 @@ use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// What was done so far, counted by all nodes at once.
+/// Counters shared by all nodes' tasks.
 #[derive(Debug, Default)]
 pub struct Tally(Mutex<Counts>);
 
@@ -22,16 +22,16 @@ struct Counts {
     stalls_us: Vec<u64>,
 }
 
-/// What was done to the nodes.
+/// Counts of injected faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Harm {
-    /// Times that something went wrong, at one node or at several.
+    /// Number of episodes, each affecting one or more nodes.
     pub episodes: u64,
-    /// Of these, such that the network could not go on.
+    /// Episodes that halted the network.
     pub storms: u64,
     /// Processes killed with SIGKILL.
     pub kills: u64,
-    /// Of these, such that struck a node that had just been started again.
+    /// Kills of a node that had just restarted.
     pub kills_again: u64,
     /// Processes stopped with SIGSTOP for a while.
     pub pauses: u64,
@@ -75,7 +75,8 @@ impl Tally {
         }
     }
 
-    /// An episode is over. `stall`: from the return of the last node of a storm to the next block.
+    /// Records a finished episode. For a storm, `stall` is the time from the last node's return to
+    /// the next block.
     pub fn episode(&self, storm: bool, stall: Option<Duration>) {
         let mut counts = self.counts();
         counts.harm.episodes += 1;
@@ -83,8 +84,7 @@ impl Tally {
         counts.stalls_us.extend(stall.map(micros));
     }
 
-    /// A node is level with the others again: so long after it was struck, and after it was let
-    /// back.
+    /// Records a node's recovery time, measured from the fault and from its end.
     pub fn recovered(&self, kind: Kind, from_strike: Duration, from_return: Duration) {
         let mut counts = self.counts();
         match kind {
@@ -96,12 +96,12 @@ impl Tally {
         }
     }
 
-    /// What was done so far.
+    /// Returns the fault counts so far.
     pub fn harm(&self) -> Harm {
         self.counts().harm
     }
 
-    /// How long recovery took.
+    /// Returns the recovery times.
     pub fn recovery(&self) -> Recovery {
         let counts = self.counts().clone();
         Recovery {
@@ -117,58 +117,58 @@ fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// How long it took until nodes were level with the others again: all blocks, and a peer.
+/// Times until nodes had a peer and all blocks again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Recovery {
-    /// From the kill, with the time that the node was left dead.
+    /// Measured from the kill, including the downtime.
     pub from_kill: Latency,
-    /// From the last start of a killed node.
+    /// Measured from a killed node's last restart.
     pub from_start: Latency,
-    /// From the end of a pause or a cut.
+    /// Measured from the end of a pause or disconnection.
     pub from_return: Latency,
-    /// From the end of an episode that stopped the network to its next block.
+    /// Time from the end of a network halt to the next block.
     pub stall: Latency,
 }
 
 /// Results of the payments.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Payments {
-    /// All that were to be sent.
+    /// Payments planned.
     pub planned: u64,
-    /// Taken by some node.
+    /// Payments accepted by some node.
     pub accepted: u64,
-    /// In a block at the end.
+    /// Payments in a block at the end.
     pub committed: u64,
-    /// Never taken, because the rival had won already.
+    /// Payments refused because a conflicting one had already won.
     pub refused: u64,
     /// Double spends.
     pub pairs: u64,
-    /// Attempts beyond the first of each payment.
+    /// Total number of retries.
     pub sent_again: u64,
-    /// Taken by a node that forgot them when it was killed, and sent once more after the faults.
+    /// Payments lost by a killed node and resent after the faults.
     pub forgotten: u64,
 }
 
-/// A run.
+/// The report of a chaos run.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
-    /// Nodes.
+    /// Number of nodes.
     pub nodes: usize,
-    /// How long faults and load lasted, in seconds.
+    /// Duration of faults and load, in seconds.
     pub seconds: f64,
     /// Payments per second that were planned.
     pub rate: f64,
-    /// Source of all chance.
+    /// The random seed.
     pub seed: u64,
-    /// What was done to the nodes.
+    /// Counts of injected faults.
     pub harm: Harm,
-    /// How long recovery took.
+    /// Recovery times.
     pub recovery: Recovery,
     /// Results of the payments.
     pub payments: Payments,
     /// Blocks of the run.
     pub blocks: u64,
-    /// What does not hold; empty if all is well.
+    /// Violations found; empty on success.
     pub violations: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! One run from the first coin to the last check.
+//! Runs a chaos test from funding to the final checks.
 
 use super::drills::Drill;
 use super::faults::Faults;
@@ -12,35 +12,34 @@ use crate::failure::Failure;
 use crate::load::Shape;
 use std::time::{Duration, Instant};
 
-/// Share of payments that spend an output that is in no block yet.
+/// Share of payments that spend an output that is not yet in a block.
 const CHAINED: f64 = 0.1;
 /// Number of keys that pay and are paid.
 const ACCOUNTS: usize = 100;
-/// A run that needs more than so many times its seconds for its kills has failed.
+/// A run fails if reaching its kill count takes more than this multiple of its planned duration.
 const SECONDS_FACTOR_MAX: u32 = 4;
 
-/// What a run is made of.
+/// Options of a chaos run.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Options {
-    /// For how long payments are sent; faults happen at least as long.
+    /// Duration of the load, in seconds. Faults last at least as long.
     pub seconds: u64,
-    /// Kills at least; the faults go on until there were so many.
+    /// Minimum number of kills. Faults continue until it is reached.
     pub kills: u64,
     /// Transactions per second.
     pub rate: f64,
     /// Share of arrivals that are double spends.
     pub double_spends: f64,
-    /// Source of all chance: faults and load.
+    /// Random seed for faults and load.
     pub seed: u64,
-    /// Longest that everything may take to settle after the last fault.
+    /// Time allowed for payments to settle after the last fault.
     pub settle: Duration,
 }
 
-/// Starts a network with `cluster`, treats it badly, and checks what it says afterwards.
+/// Starts a network from `cluster`, injects faults, and checks the result.
 ///
 /// # Errors
-/// The run could not be made: a node did not come back, or ended by itself. What does not hold is in
-/// the report, not here.
+/// A node did not recover, or exited unexpectedly. Violations are in the report instead.
 pub async fn run(cluster: &ClusterOptions, options: &Options) -> Result<Report, Failure> {
     run_with_drills(cluster, options, &[]).await
 }
@@ -109,7 +108,7 @@ impl Run {
         })
     }
 
-    /// One episode after the other, until time and kills are enough.
+    /// Runs episodes until both the duration and the kill count are reached.
     async fn faults(&mut self, begin: Instant, cluster: &ClusterOptions, drills: &[Drill]) -> Result<(), Failure> {
         let least = Duration::from_secs(self.options.seconds);
         let mut most = least * SECONDS_FACTOR_MAX;
@@ -133,11 +132,11 @@ impl Run {
                 most += started.elapsed();
             }
         }
-        // Also after the last episode, whatever it was.
+        // The network must also resume after the last episode, of any kind.
         self.resumed().await.map(drop)
     }
 
-    /// Waits for the next block: the network goes on by itself.
+    /// Waits for the next block, which shows that the network has resumed.
     async fn resumed(&self) -> Result<Duration, Failure> {
         self.fleet.next_block("a block after all nodes had come back").await
     }

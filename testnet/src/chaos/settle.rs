@@ -1,4 +1,4 @@
-//! After the last fault: every payment that a node has taken reaches its end.
+//! Waits after the last fault until every accepted payment is settled.
 
 use super::courier::Couriers;
 use crate::failure::Failure;
@@ -12,24 +12,22 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use timecoin_protocol::hash::Txid;
 
-/// How often it is looked what is missing.
+/// Interval between checks for unsettled payments.
 const PERIOD: Duration = Duration::from_millis(200);
-/// How long payments that are missing are waited for before the nodes are asked whether they know
-/// them at all.
+/// Time to wait for unsettled payments before checking whether any node still knows them.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// Blocks, and questions, on the way at once.
+/// Maximum number of concurrent requests.
 const AT_ONCE: usize = 16;
 
-/// What the chain holds so far.
+/// The part of the chain read so far.
 #[derive(Debug)]
 struct Chain {
     next: u64,
     txids: HashSet<Txid>,
 }
 
-/// Waits until each payment that was taken is in a block, or its rival is; after `deadline` it
-/// returns, and the checks say what is missing. A payment that no node knows any more is sent
-/// again: its node was killed before it could tell anybody. Gives how many these were.
+/// Waits until each accepted payment or its conflicting one is in a block, or until `deadline`.
+/// Resends payments whose node was killed before gossiping them, and returns their number.
 ///
 /// # Errors
 /// A node does not answer.
@@ -54,7 +52,7 @@ pub async fn settle(
             for index in unknown(clients, board, &open).await? {
                 lost += 1;
                 let delivery = couriers.deliver(index);
-                // The loop's own deadline is the limit of all attempts.
+                // The overall deadline also bounds the retries.
                 let _ = tokio::time::timeout_at(deadline.into(), delivery).await;
             }
         }
@@ -71,7 +69,7 @@ fn is_open(board: &Board, chain: &Chain, index: usize) -> bool {
     record.accepted.at_us().is_some() && !in_chain(index) && !rival.is_some_and(|rival| in_chain(*rival))
 }
 
-/// Those that no node knows.
+/// Returns the payments that no node knows.
 async fn unknown(clients: &[Arc<NodeClient>], board: &Board, open: &[usize]) -> Result<Vec<usize>, Failure> {
     let questions = open.iter().map(|index| async move {
         let Some(txid) = board.txids.get(*index) else { return Ok(None) };
@@ -87,7 +85,7 @@ async fn unknown(clients: &[Arc<NodeClient>], board: &Board, open: &[usize]) -> 
 }
 
 impl Chain {
-    /// Reads the blocks that have come since the last time, from the first node.
+    /// Reads new blocks from the first node.
     async fn read_on(&mut self, clients: &[Arc<NodeClient>]) -> Result<(), Failure> {
         let Some(client) = clients.first() else { return Ok(()) };
         let tip: u64 = client.call("getblockcount", json!([])).await?;

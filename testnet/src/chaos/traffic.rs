@@ -1,4 +1,4 @@
-//! Payments that go on while nodes fail, and the checks of what became of them.
+//! Sends payments while nodes fail, and checks their outcomes.
 
 use super::courier::Couriers;
 use super::fleet::{Doors, clients, greatest_height};
@@ -24,7 +24,7 @@ pub struct Traffic {
     board: Arc<Board>,
     couriers: Arc<Couriers>,
     sending: JoinHandle<()>,
-    /// Ends when it is dropped.
+    /// Witness tasks, aborted on drop.
     witnesses: JoinSet<()>,
     first_height: u64,
 }
@@ -36,13 +36,13 @@ pub struct Outcome {
     pub payments: Payments,
     /// Blocks since the first payment.
     pub blocks: u64,
-    /// Everything that does not hold: lost payments, double spends, disagreement of nodes, a wrong
-    /// supply.
+    /// Violations: lost payments, double spends, disagreement between nodes, or a wrong supply.
     pub violations: Vec<String>,
 }
 
 impl Traffic {
-    /// Makes the coins, signs all payments of `shape`, and begins to send them. All nodes must be up.
+    /// Makes the coins, signs all payments of `shape`, and begins to send them. All nodes must be
+    /// up.
     ///
     /// # Errors
     /// A node does not answer, or the funded accounts are too poor.
@@ -62,16 +62,16 @@ impl Traffic {
         Ok(Self { doors, board, couriers, sending, witnesses, first_height })
     }
 
-    /// Sends no payment that is not on its way yet.
+    /// Cancels the payments that have not been sent yet.
     pub fn stop(&self) {
         self.couriers.stop();
     }
 
-    /// Waits until every payment that was sent has reached its end, at most for `settle`, and checks all nodes,
-    /// which must be up again.
+    /// Waits up to `settle` for all sent payments to settle, then checks all nodes, which must be
+    /// up.
     ///
     /// # Errors
-    /// A node does not answer. What does not hold is in the outcome, not here.
+    /// A node does not answer. Violations are in the outcome instead.
     pub async fn finish(self, settle: Duration) -> Result<Outcome, Failure> {
         let Self { doors, board, couriers, sending, witnesses, first_height } = self;
         let deadline = Instant::now() + settle;
@@ -79,7 +79,7 @@ impl Traffic {
         let clients = clients(&doors)?;
         let forgotten = settle::settle(&clients, &couriers, &board, first_height, deadline).await?;
         match funding::drained(&clients, deadline).await {
-            // A pool that stays full is one of the things that the checks find.
+            // The checks below report a pool that does not drain.
             Err(Failure::Timeout { .. }) | Ok(()) => {}
             Err(failure) => return Err(failure),
         }
@@ -110,7 +110,7 @@ fn payments(board: &Board, evidence: &Evidence, sent_again: u64, forgotten: u64)
     }
 }
 
-/// Returns a complaint for each payment without a rival that a node refused.
+/// Returns a violation for each refused payment that had no conflict.
 fn undelivered(board: &Board) -> Vec<String> {
     let all = board.plan.payments.iter().zip(&board.records).zip(&board.txids);
     let unopposed = all.filter(|((payment, _), _)| payment.pair.is_none());
@@ -121,7 +121,7 @@ fn undelivered(board: &Board) -> Vec<String> {
     refused.collect()
 }
 
-/// Waits for the couriers, and ends them at the deadline. Returns whether they had finished.
+/// Waits for the couriers, and aborts them at the deadline. Returns whether they had finished.
 async fn ended(mut sending: JoinHandle<()>, deadline: Instant) -> bool {
     let finished = matches!(tokio::time::timeout_at(deadline.into(), &mut sending).await, Ok(Ok(())));
     sending.abort();

@@ -1,5 +1,5 @@
-//! Listens to what every node says of payments, whenever it is up: what a node has once called
-//! final must hold, also if the node is killed in the same moment.
+//! Records each node's finality notifications. A payment reported final must stay final, even if
+//! the node is killed at that moment.
 
 use super::fleet::Doors;
 use crate::load::board::Board;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// Ids in one subscription: as many as fit a request of 4 MiB.
+/// Number of txids per subscription, sized to fit a 4 MiB request.
 const TXIDS_PER_SUBSCRIPTION: usize = 40_000;
 /// Pause before a node is asked again.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -29,7 +29,7 @@ async fn follow(doors: Doors, node: usize, board: Arc<Board>) {
     let Some(door) = doors.get(node) else { return };
     let mut door = door.subscribe();
     loop {
-        // The end of all doors is the end of the run.
+        // The channel closes when the run ends.
         let Ok(client) = door.wait_for(Option::is_some).await.map(|client| client.clone()) else { return };
         if let Some(client) = client
             && let Some(streams) = subscribe(&client, &board).await

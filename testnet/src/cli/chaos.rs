@@ -27,10 +27,10 @@ pub struct ChaosArgs {
     /// Directory of the network, which is kept; a temporary one if not given.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// Seconds of load; nodes are treated badly at least as long.
+    /// Duration of the load, in seconds; faults last at least as long.
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     seconds: u64,
-    /// Kills at least.
+    /// Minimum number of kills.
     #[arg(long, default_value_t = 1)]
     kills: u64,
     /// Further scenarios, separated by commas; one runs after each episode.
@@ -42,24 +42,24 @@ pub struct ChaosArgs {
     /// Share of arrivals that are double spends, from 0 to 1.
     #[arg(long, value_name = "SHARE", default_value_t = 0.05)]
     double_spends: f64,
-    /// Decides faults and load; by chance if not given.
+    /// Seed for faults and load; random by default.
     #[arg(long)]
     seed: Option<u64>,
-    /// Longest that everything may take to settle after the last fault, in seconds.
+    /// Time allowed for payments to settle after the last fault, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..=3_600))]
     settle: u64,
-    /// Where the report is written as JSON; "-" is standard output, in place of the table.
+    /// Write the report as JSON to this file; "-" prints it instead of the table.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
 }
 
 impl ChaosArgs {
-    /// Runs it.
+    /// Runs the command.
     pub async fn run(&self) -> Result<Exit, Failure> {
         let options = self.options()?;
         let mut stop = StopSignals::listen().map_err(Failure::Runtime)?;
         let home = Home::new(self.dir.as_deref())?;
-        // Such as `setnetworkactive`, which cuts a node off.
+        // Needed for `setnetworkactive`, which disconnects a node.
         let settings = vec!["rpc.unsafe_methods=true".to_owned()];
         let cluster = ClusterOptions { settings, ..self.cluster.options(home.path())? };
         eprintln!("{} nodes, {} s, seed {}", cluster.nodes, options.seconds, options.seed);
@@ -83,7 +83,7 @@ impl ChaosArgs {
             return Err(Misuse::Rate(RATE_MAX));
         }
         let wanted = (self.rate * self.seconds as f64) as u64;
-        // Chance may plan a few more than that.
+        // Leave a margin, since the number of arrivals is random.
         if wanted > PAYMENTS_MAX as u64 * 9 / 10 {
             return Err(Misuse::TooManyPayments { wanted, most: PAYMENTS_MAX });
         }

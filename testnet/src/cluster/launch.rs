@@ -1,4 +1,4 @@
-//! From a number of nodes to running processes: `timed init`, then one `timed run` for each node.
+//! Launches a cluster: `timed init`, then one `timed run` per node.
 
 use super::ClusterOptions;
 use super::process::{Announcement, NodeProcess};
@@ -9,13 +9,13 @@ use std::path::{Path, PathBuf};
 use timecoin_node::wallet::{Phrase, read_private_text};
 use tokio::process::Command;
 
-/// Most nodes of a cluster on one machine.
+/// Maximum number of nodes in a cluster.
 pub const NODES_MAX: u8 = 32;
 
-/// The node's program: the one that was named, or the one beside this program.
+/// Returns the node executable: the named one, or the one beside this program.
 ///
 /// # Errors
-/// There is none.
+/// It does not exist.
 pub fn node_program(named: Option<&Path>) -> Result<PathBuf, Failure> {
     let path = match named {
         Some(path) => path.to_owned(),
@@ -27,7 +27,7 @@ pub fn node_program(named: Option<&Path>) -> Result<PathBuf, Failure> {
     if path.is_file() { Ok(path) } else { Err(Misuse::NoNodeProgram(path).into()) }
 }
 
-/// Founds the network if its directory is empty, and starts every node. If one fails, all that
+/// Creates the network if its directory is empty, and starts every node. If one fails, all that
 /// were started are killed.
 pub(super) async fn launch(options: &ClusterOptions) -> Result<(Vec<NodeProcess>, Endpoints), Failure> {
     if options.directory.join("genesis.toml").exists() {
@@ -49,7 +49,7 @@ pub(super) async fn launch(options: &ClusterOptions) -> Result<(Vec<NodeProcess>
     Ok((nodes, endpoints))
 }
 
-/// Starts one more node of a network, which does not vote and may have at most `files` open.
+/// Starts an additional follower node with an open-file limit of `files`.
 pub(super) async fn follow(
     options: &ClusterOptions,
     endpoints: &Endpoints,
@@ -61,7 +61,7 @@ pub(super) async fn follow(
     let config = directory.join("config.toml");
     std::fs::write(&config, "[node]\ngenesis = \"../genesis.toml\"\n").map_err(Failure::io("write", &config))?;
     let peers: Vec<String> = endpoints.nodes.iter().flat_map(|node| node.addresses.clone()).collect();
-    // The shell sets the limit, and becomes the node.
+    // The shell sets the limit, then execs the node.
     let limit = format!("ulimit -n {files}; exec \"$0\" \"$@\"");
     let mut arguments: Vec<OsString> = vec!["-c".into(), limit.into(), options.program.clone().into()];
     let options = ClusterOptions { base_port: None, ..options.clone() };
@@ -94,13 +94,13 @@ async fn found(options: &ClusterOptions) -> Result<(), Failure> {
     Err(Failure::Init { status: output.status.to_string(), message })
 }
 
-/// The arguments of `timed` for one node, which joins through the peers at these addresses.
+/// Returns the arguments of `timed` for one node, which joins through the peers at these addresses.
 #[must_use]
 pub fn node_arguments(options: &ClusterOptions, directory: &Path, peers: &[String]) -> Vec<OsString> {
-    // A program that is killed stops nobody; its end of each node's standard input closes all the same.
+    // If this process is killed, the nodes still stop, because their standard input closes.
     let mut arguments: Vec<OsString> = ["run", "--json", "--stop-with-stdin", "--config"].map(OsString::from).into();
     arguments.push(directory.join("config.toml").into());
-    // Loopback only and worthless money: no cookie, so that a plain curl line works.
+    // No cookie, so that plain curl works. The money is worthless and RPC is loopback only.
     arguments.extend(["--set", "rpc.cookie_file=", "--log-level", &options.log_level].map(OsString::from));
     arguments.extend(options.settings.iter().flat_map(|setting| ["--set", setting]).map(OsString::from));
     if options.base_port.is_some() {

@@ -1,4 +1,4 @@
-//! Networks of real nodes on loopback, each a process of its own that ends with this one.
+//! Networks of real nodes on loopback. Each node is a child process that exits with this one.
 
 mod launch;
 mod process;
@@ -14,31 +14,31 @@ use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// Longest that the nodes may take to find one another and make a block.
+/// Time allowed for the nodes to connect and produce a block.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often it is looked whether they have.
+/// Interval between readiness checks.
 const READY_PERIOD: Duration = Duration::from_millis(50);
-/// Longest that a node may take to end when asked to; then it is killed.
+/// Time allowed for a node to stop before it is killed.
 const STOP_GRACE: Duration = Duration::from_secs(5);
 
-/// What a cluster is made of.
+/// Options of a cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterOptions {
     /// Number of nodes; all of them validate.
     pub nodes: usize,
-    /// Directory of the network; a network that is there already goes on.
+    /// Directory of the network. An existing network is resumed.
     pub directory: PathBuf,
-    /// First port; none lets the system choose all of them.
+    /// First port, or `None` to let the OS choose all ports.
     pub base_port: Option<u16>,
-    /// The node's program.
+    /// The node executable.
     pub program: PathBuf,
-    /// Least time between blocks of a new network, in milliseconds.
+    /// Minimum time between blocks in a new network, in milliseconds.
     pub block_time_ms: u64,
-    /// Blocks of an epoch of a new network.
+    /// Blocks per epoch in a new network.
     pub epoch_blocks: u64,
     /// Log level of the nodes.
     pub log_level: String,
-    /// Configuration of the nodes beyond that, each KEY=VALUE.
+    /// Additional node settings, as KEY=VALUE.
     pub settings: Vec<String>,
 }
 
@@ -50,11 +50,11 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Founds the network if need be, starts its nodes, and waits until all of them are connected
-    /// with one another and have a block.
+    /// Creates the network if needed, starts its nodes, and waits until all are connected and have
+    /// a block.
     ///
     /// # Errors
-    /// A node ends early or does not become ready; its last words are in the error.
+    /// A node exits or does not become ready. The error includes the end of its log.
     pub async fn start(options: &ClusterOptions) -> Result<Self, Failure> {
         let (nodes, endpoints) = launch::launch(options).await?;
         let mut cluster = Self { nodes, endpoints };
@@ -67,17 +67,17 @@ impl Cluster {
         }
     }
 
-    /// Where its nodes are.
+    /// Returns the nodes' endpoints.
     #[must_use]
     pub const fn endpoints(&self) -> &Endpoints {
         &self.endpoints
     }
 
-    /// Starts one more node, which follows and does not vote, and waits until it is level with the others. It may have at most `files` open. Only on
-    /// Unix. The system chooses its ports.
+    /// Starts a follower on OS-assigned ports with an open-file limit of `files`, and waits until
+    /// it is in sync. Unix only.
     ///
     /// # Errors
-    /// It ends early or does not become ready; its last words are in the error.
+    /// It exits or does not become ready. The error includes the end of its log.
     pub async fn add_follower(&mut self, options: &ClusterOptions, files: u32) -> Result<(), Failure> {
         let (node, endpoints) = launch::follow(options, &self.endpoints, files).await?;
         self.nodes.push(node);
@@ -85,7 +85,7 @@ impl Cluster {
         self.ready().await
     }
 
-    /// Its nodes and where they are, for whoever wants to rule over them. Dropping a node kills it.
+    /// Hands the node processes and their endpoints to the caller. Dropping a node kills it.
     #[must_use]
     pub fn into_nodes(self) -> (Vec<NodeProcess>, Endpoints) {
         (self.nodes, self.endpoints)
@@ -111,26 +111,26 @@ impl Cluster {
         self.check_running()
     }
 
-    /// Fails if a node has ended.
+    /// Checks that all nodes are running.
     ///
     /// # Errors
-    /// A node has ended; its last words.
+    /// A node has exited. The error includes the end of its log.
     pub fn check_running(&mut self) -> Result<(), Failure> {
         self.nodes.iter_mut().try_for_each(NodeProcess::check_running)
     }
 
-    /// Resolves when a node ends by itself.
+    /// Resolves when a node exits unexpectedly.
     pub async fn ended(&mut self) -> Failure {
         select_all(self.nodes.iter_mut().map(|node| Box::pin(node.ended()))).await.0
     }
 
-    /// Asks all nodes to end, and kills those that do not. Says whether all ended as asked.
+    /// Stops all nodes, killing any that do not exit. Returns whether they all stopped cleanly.
     pub async fn stop(mut self) -> bool {
         join_all(self.nodes.iter_mut().map(|node| node.stop(STOP_GRACE))).await.into_iter().all(|clean| clean)
     }
 }
 
-/// What a node still has to do before it is ready.
+/// Returns the first readiness condition that a node does not meet.
 async fn missing(client: &NodeClient, others: usize) -> Result<Option<&'static str>, Failure> {
     let peers: Vec<Value> = client.call("getpeerinfo", json!([])).await?;
     if peers.len() < others {

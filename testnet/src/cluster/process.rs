@@ -1,4 +1,4 @@
-//! One node's process: started, read until it says where it listens, watched, stopped.
+//! Starts, monitors and stops one node process.
 
 use crate::failure::Failure;
 use serde::Deserialize;
@@ -11,23 +11,23 @@ use sysinfo::{Pid, ProcessesToUpdate, Signal, System};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
 
-/// Longest that a node may take to say where it listens.
+/// Time allowed for a node to report its addresses.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Lines of a node's log that are shown when it fails.
+/// Number of log lines shown when a node fails.
 const TAIL_LINES: usize = 12;
-/// Bytes from the end of the log among which these lines are looked for.
+/// Number of bytes read from the end of a log to find its last lines.
 const TAIL_BYTES: u64 = 8 * 1024;
 
-/// What a node says of itself when it is up: the line that `timed run --json` prints.
+/// The startup line that `timed run --json` prints.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Announcement {
     /// Name of the network.
     pub network: String,
-    /// Its hash.
+    /// Its genesis hash.
     pub genesis_hash: String,
-    /// In base58.
+    /// Peer id, in base58.
     pub peer_id: String,
-    /// Where peers connect.
+    /// Listening addresses for peers.
     pub peers: Vec<String>,
     /// JSON-RPC over HTTP.
     pub rpc: Option<String>,
@@ -41,25 +41,25 @@ pub struct Announcement {
 /// A running node. Dropping it kills the process.
 #[derive(Debug)]
 pub struct NodeProcess {
-    /// From 1.
+    /// Node number, starting at 1.
     pub number: usize,
     /// Its directory.
     pub directory: PathBuf,
-    /// Its process.
+    /// Its process id.
     pub pid: u32,
     log: PathBuf,
     child: Child,
-    /// Closed when this process ends, however it ends: then the node ends too. Out of reach of
-    /// [`Child::wait`], which closes what it finds.
+    /// The node's standard input. It closes when this process dies, which stops the node. Held
+    /// separately because [`Child::wait`] would close it.
     _lifeline: Option<ChildStdin>,
 }
 
 impl NodeProcess {
-    /// Starts `program` with `arguments` in the node's directory, and waits until it says where it
-    /// listens. Its log goes to `node.log` there.
+    /// Starts `program` in the node's directory, logging to `node.log`, and waits until it reports
+    /// its addresses.
     ///
     /// # Errors
-    /// It cannot be started, ends, or says nothing.
+    /// It cannot be started, exits, or stays silent.
     pub async fn start(
         number: usize,
         directory: &Path,
@@ -71,7 +71,7 @@ impl NodeProcess {
         Ok((node, announcement))
     }
 
-    /// Starts the process, as [`NodeProcess::start`] does, and waits for nothing.
+    /// Like [`NodeProcess::start`], but does not wait.
     ///
     /// # Errors
     /// It cannot be started.
@@ -92,10 +92,11 @@ impl NodeProcess {
         let file = options.create(true).append(true).open(&log).map_err(Failure::io("write", &log))?;
         let mut command = Command::new(program);
         command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(file).kill_on_drop(true);
-        // A group of its own: Ctrl-C reaches this process only, which then stops the nodes in order.
+        // Use a separate process group, so that Ctrl-C reaches only this process, which stops the
+        // nodes in order.
         #[cfg(unix)]
         command.process_group(0);
-        // What configures a node of the user's must not configure these.
+        // Do not inherit the user's node configuration.
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("TIMED_")) {
             command.env_remove(name);
         }
@@ -106,10 +107,10 @@ impl NodeProcess {
         Ok(Self { number, directory: directory.to_owned(), pid, log, child, _lifeline: lifeline })
     }
 
-    /// Waits until it says where it listens.
+    /// Waits until the node reports its addresses.
     ///
     /// # Errors
-    /// It ends, or says nothing.
+    /// It exits or stays silent.
     pub async fn announced(&mut self) -> Result<Announcement, Failure> {
         let Some(stdout) = self.child.stdout.take() else {
             return Err(self.not_ready("has no output", Duration::ZERO));
@@ -124,15 +125,15 @@ impl NodeProcess {
         }
         let announcement = serde_json::from_str(&line)
             .map_err(|error| Failure::io("understand the output of", &self.directory)(error.into()))?;
-        // Read on, so that the node never waits for room in the pipe; ends with the process.
+        // Keep draining the pipe until the process exits, so that the node never blocks on it.
         tokio::spawn(async move { tokio::io::copy(&mut output, &mut tokio::io::sink()).await });
         Ok(announcement)
     }
 
-    /// Fails if the process has ended.
+    /// Checks that the process is running.
     ///
     /// # Errors
-    /// Its last words.
+    /// It has exited. The error includes the end of its log.
     pub fn check_running(&mut self) -> Result<(), Failure> {
         match self.child.try_wait() {
             Ok(None) => Ok(()),
@@ -147,46 +148,46 @@ impl NodeProcess {
         self.exited(status.map_or_else(|error| error.to_string(), |status| status.to_string()))
     }
 
-    /// Asks the process to end (SIGTERM), waits for it, and kills it if it does not. Says whether it
-    /// ended as asked.
+    /// Sends SIGTERM and waits, killing the process after `grace`. Returns whether it stopped
+    /// cleanly.
     pub async fn stop(&mut self, grace: Duration) -> bool {
-        // A process that was waited for has no id any more: its number may be somebody else's.
+        // A reaped process has no id, and its old one may have been reused.
         let Some(pid) = self.child.id() else { return true };
         if send(pid, Signal::Term)
             && let Ok(Ok(status)) = tokio::time::timeout(grace, self.child.wait()).await
         {
             return status.success();
         }
-        // Nothing is left to do about a process that cannot even be killed.
+        // Nothing more can be done if the kill fails.
         let _ = self.child.kill().await;
         false
     }
 
-    /// Kills the process (SIGKILL) and waits until the system has cleared it away.
+    /// Kills the process (SIGKILL) and reaps it.
     ///
     /// # Errors
-    /// The system refuses.
+    /// An I/O error occurred.
     pub async fn kill(&mut self) -> Result<(), Failure> {
         self.child.kill().await.map_err(Failure::io("kill the process of", &self.directory))
     }
 
-    /// Stops the process where it is (SIGSTOP), until [`NodeProcess::resume`]. Says whether it could.
+    /// Pauses the process (SIGSTOP) until [`NodeProcess::resume`]. Returns whether that succeeded.
     pub fn pause(&self) -> bool {
         self.child.id().is_some_and(|pid| send(pid, Signal::Stop))
     }
 
-    /// Lets a paused process go on (SIGCONT). Says whether it could.
+    /// Resumes a paused process (SIGCONT). Returns whether that succeeded.
     pub fn resume(&self) -> bool {
         self.child.id().is_some_and(|pid| send(pid, Signal::Continue))
     }
 
-    /// Where its log is.
+    /// Returns the path of the node's log.
     #[must_use]
     pub fn log(&self) -> &Path {
         &self.log
     }
 
-    /// The failure of a node that runs but is not ready.
+    /// Returns the failure of a node that runs but is not ready.
     #[must_use]
     pub fn not_ready(&self, what: &'static str, waited: Duration) -> Failure {
         let (number, log, tail) = (self.number, self.log.clone(), tail(&self.log));
@@ -198,7 +199,7 @@ impl NodeProcess {
     }
 }
 
-/// Sends a signal to a process that was started here and not waited for.
+/// Sends a signal to a child process that has not been reaped.
 fn send(pid: u32, signal: Signal) -> bool {
     let pid = Pid::from_u32(pid);
     let Ok(mut system) = System::new() else { return false };
@@ -206,7 +207,7 @@ fn send(pid: u32, signal: Signal) -> bool {
     system.process(pid).and_then(|process| process.kill_with(signal)).unwrap_or(false)
 }
 
-/// The last lines of a log.
+/// Returns the last lines of a log.
 fn tail(log: &Path) -> String {
     let read = || -> std::io::Result<Vec<u8>> {
         let mut file = std::fs::File::open(log)?;
@@ -288,7 +289,7 @@ mod tests {
         };
         beats_on(0).await;
         assert!(node.pause());
-        // What it had begun when the signal came may still be written.
+        // A write in progress may still complete after the signal.
         tokio::time::sleep(Duration::from_millis(50)).await;
         let paused = beats();
         tokio::time::sleep(Duration::from_millis(200)).await;
@@ -301,7 +302,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_that_is_watched_keeps_its_standard_input() {
-        // Waiting for a child closes its input, which would end the node that is waited for.
+        // `Child::wait` closes the child's standard input, which would stop the node.
         let (_directory, started) = start(&format!("echo '{HELLO}'; read line; exit 7")).await;
         let (mut node, _) = started.unwrap();
         let ended = tokio::time::timeout(Duration::from_millis(300), node.ended()).await;

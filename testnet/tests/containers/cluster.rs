@@ -1,4 +1,4 @@
-//! The cluster of `docker/cluster.yaml`, under a name and an address of its own.
+//! The cluster of `docker/cluster.yaml`, with a unique name and address.
 
 use crate::engine::{Engine, run};
 use crate::support::PATIENCE;
@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 /// Nodes of the cluster: the validators, then a follower.
 pub const SERVICES: [&str; 5] = ["node-1", "node-2", "node-3", "node-4", "follower"];
-/// How often it is looked whether something has come about.
+/// Polling interval.
 pub const PERIOD: Duration = Duration::from_millis(100);
 
 /// Containers, volumes and an image, all of which are removed when this is dropped.
@@ -38,7 +38,7 @@ impl<'a> Cluster<'a> {
         Self {
             engine,
             project,
-            // Loopback has 16 million addresses: published ports meet nobody else's at a random one.
+            // Use a random one of the 16 million loopback addresses, to avoid port conflicts.
             address: format!("127.{}.{}.{}", id[0], id[1], id[2].clamp(2, 250)),
             directory: tempfile::tempdir().unwrap(),
             doors: Arc::new(doors),
@@ -77,7 +77,7 @@ impl<'a> Cluster<'a> {
         run(Command::new("docker").args(["ps", "--quiet", &filter])).lines().map(str::to_owned).collect()
     }
 
-    /// Returns the id of a service's container. Compose would tell too, but takes ten times as long.
+    /// Returns the id of a service's container. Asking Compose would take ten times as long.
     fn container(&self, service: &str) -> String {
         let labels = [("project", self.project.as_str()), ("service", service)];
         let filters = labels.map(|(name, value)| format!("--filter=label=com.docker.compose.{name}={value}"));
@@ -100,7 +100,7 @@ impl<'a> Cluster<'a> {
         std::fs::read_to_string(&to).map_err(|error| error.to_string())
     }
 
-    /// Waits until a node is healthy and answers, and opens its door.
+    /// Waits until a node is healthy, and stores a connection to it.
     pub async fn open(&self, service: &str) {
         let index = SERVICES.iter().position(|name| *name == service).unwrap();
         let deadline = Instant::now() + PATIENCE;
@@ -114,7 +114,7 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// The password is new at each start, and the port may be.
+    /// Connects with the current password and port, which may change on each start.
     async fn connect(&self, service: &str) -> Result<NodeClient, String> {
         let health = self.inspect(service, "{{.State.Health.Status}}");
         if health != "healthy" {
@@ -127,7 +127,7 @@ impl<'a> Cluster<'a> {
         NodeClient::connect(&url).await.map_err(|error| error.to_string())
     }
 
-    /// Takes the connection with a node away, before the node goes.
+    /// Drops the connection to a node before it is stopped.
     pub fn close(&self, service: &str) {
         let index = SERVICES.iter().position(|name| *name == service).unwrap();
         self.doors[index].send_replace(None);
@@ -153,7 +153,7 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// Returns what the load needs to know: the network, and accounts with money.
+    /// Returns the network and funded accounts for the load.
     pub async fn endpoints(&self) -> Endpoints {
         let info: ChainInfo = self.client("node-1").call("getblockchaininfo", json!([])).await.unwrap();
         let words = self.copy("node-1", "/keys/cluster/mnemonic.txt").unwrap();
@@ -168,7 +168,7 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// Returns lines of the nodes' logs that must not be there.
+    /// Returns the log lines that indicate bugs.
     pub fn complaints(&self) -> Vec<String> {
         let all = SERVICES.iter().zip(1..).flat_map(|(service, number)| {
             let log = self.directory.path().join("log");

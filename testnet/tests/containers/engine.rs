@@ -4,7 +4,7 @@ use crate::support::output;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// A container engine that answers, and the programs that talk to it.
+/// A working container engine and its client programs.
 pub struct Engine {
     /// A client that builds with BuildKit: not every `docker` in the search path does.
     builder: PathBuf,
@@ -22,7 +22,7 @@ impl Engine {
         if !succeeds(Command::new("docker").arg("info")) {
             return Err("no container engine answers (`docker info`)".to_owned());
         }
-        // To kill the process of a container and to drop its packets.
+        // These are needed to kill a container's process and drop its packets.
         for program in ["nsenter", "iptables"] {
             if !succeeds(Command::new(program).arg("--version")) {
                 return Err(format!("there is no {program}"));
@@ -55,13 +55,13 @@ impl Engine {
         run(build.arg(repository.join("docker/Dockerfile")).arg(context.path()));
     }
 
-    /// Returns a command that is to be completed with arguments of Compose.
+    /// Returns a Compose command without arguments.
     pub fn compose(&self) -> Command {
         command(&self.compose)
     }
 }
 
-/// Whether this client has BuildKit built in, as those before version 23 do.
+/// Returns whether this client has BuildKit built in, as those before version 23 do.
 fn has_buildkit(client: &Path) -> bool {
     let version = Command::new(client).args(["version", "--format", "{{.Client.Version}}"]).output();
     let text = version.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();

@@ -1,5 +1,5 @@
-//! The shipped Compose file on a real container engine: a cluster that goes on while its nodes are
-//! killed, cut off and restarted. Skipped where there is no engine.
+//! Runs the shipped Compose file while killing, disconnecting and restarting its nodes. Skipped if
+//! there is no container engine.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 #![cfg(target_os = "linux")]
 
@@ -18,11 +18,11 @@ use timecoin_testnet::chaos::{Traffic, greatest_height};
 use timecoin_testnet::load::Shape;
 use timecoin_testnet::rpc::Standing;
 
-/// Limit of the whole test.
+/// Timeout of the whole test.
 const PATIENCE: Duration = Duration::from_secs(420);
-/// Packets of a node are dropped until the others are so many blocks ahead.
+/// Number of blocks that a node misses while its packets are dropped.
 const BLOCKS_MISSED: u64 = 4;
-/// Payments that are planned ahead suffice for so long; the test stops them when it has seen enough.
+/// Duration of the planned load, in seconds. The test stops it early.
 const TRAFFIC_SECONDS: u64 = 400;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -128,7 +128,7 @@ async fn scenario(cluster: &Cluster<'_>) {
     a_node_without_packets_falls_behind_and_catches_up(cluster, "node-4").await;
     for service in SERVICES {
         cluster.close(service);
-        // As an upgrade does. A follower begins anew.
+        // Recreate the containers, as an upgrade does. The follower starts from scratch.
         let recreate = ["up", "--detach", "--no-deps", "--force-recreate"];
         match service {
             "follower" => cluster.compose(&[&recreate[..], &["--scale", "follower=1", service]].concat()),
@@ -148,7 +148,7 @@ async fn scenario(cluster: &Cluster<'_>) {
     eprintln!("{:.1} s in all: {outcome:?}", begin.elapsed().as_secs_f32());
 }
 
-/// With the command of `docker/README.md`.
+/// Uses the command from `docker/README.md`.
 async fn a_payment_through_one_node_is_final_at_another(cluster: &Cluster<'_>) {
     let to = &cluster.endpoints().await.accounts[1].address;
     let wallet = ["--mnemonic-file", "/keys/cluster/mnemonic.txt"];
@@ -162,7 +162,7 @@ async fn a_payment_through_one_node_is_final_at_another(cluster: &Cluster<'_>) {
 
 async fn a_killed_node_comes_back_by_itself(cluster: &Cluster<'_>, service: &str) {
     cluster.close(service);
-    // `docker kill` would count as the operator's wish, which the restart policy respects.
+    // `docker kill` counts as a manual stop, which disables the restart policy.
     run(Command::new("kill").args(["-KILL", &cluster.inspect(service, "{{.State.Pid}}")]));
     while cluster.inspect(service, "{{.RestartCount}}") == "0" {
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -173,7 +173,7 @@ async fn a_killed_node_comes_back_by_itself(cluster: &Cluster<'_>, service: &str
 
 async fn a_node_without_packets_falls_behind_and_catches_up(cluster: &Cluster<'_>, service: &str) {
     let pid = cluster.inspect(service, "{{.State.Pid}}");
-    // The host, through which the test asks the node, is the gateway.
+    // The test reaches the node through the host, which is its gateway.
     let gateway = cluster.inspect(service, "{{range .NetworkSettings.Networks}}{{.Gateway}}{{end}}");
     let rule = |action: &str, direction: [&str; 3]| {
         let mut command = Command::new("nsenter");

@@ -10,12 +10,12 @@ fn read(name: &str) -> String {
     read_to_string(directory().join(name)).unwrap()
 }
 
-/// The file with all alerts.
+/// Returns the file with all alerts.
 pub fn rules() -> String {
     read("alerts.yml")
 }
 
-/// The names of all alerts.
+/// Returns the names of all alerts.
 pub fn names() -> Vec<String> {
     rules().lines().filter_map(|line| line.trim().strip_prefix("- alert: ").map(str::to_owned)).collect()
 }

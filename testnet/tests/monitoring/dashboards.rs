@@ -1,5 +1,5 @@
-//! Makes Grafana's JSON from the short descriptions in `docker/monitoring/dashboards`. What differs from panel to panel is
-//! there; what all of them have in common is here.
+//! Generates Grafana's JSON from the short panel descriptions in `docker/monitoring/dashboards`.
+//! Settings common to all panels are here.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -7,22 +7,22 @@ use std::collections::BTreeMap;
 use std::fs::read_to_string;
 use std::path::{Path, PathBuf};
 
-/// The dashboards, by the names of their files.
+/// File names of the dashboards.
 pub const NAMES: [&str; 2] = ["network", "my-node"];
 /// Columns of Grafana's grid.
 const COLUMNS: usize = 24;
 
-/// Finds the nodes to choose from.
+/// The query that lists the selectable nodes.
 pub const NODES_QUERY: &str = "label_values(timecoin_build_info, instance)";
 
-/// A dashboard as it is described.
+/// The description of a dashboard.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Dashboard {
     uid: String,
     title: String,
     about: String,
-    /// Whether it shows one node, which is chosen at its top.
+    /// Whether it shows a single node, selected at the top.
     #[serde(default)]
     node: bool,
     pub rows: Vec<Row>,
@@ -33,7 +33,7 @@ pub struct Dashboard {
 #[serde(deny_unknown_fields)]
 pub struct Row {
     title: String,
-    /// In units of Grafana's grid.
+    /// Height in Grafana grid units.
     height: usize,
     pub panels: Vec<Panel>,
 }
@@ -62,9 +62,9 @@ pub struct Panel {
     max: Option<f64>,
     /// PromQL and legend of each query.
     pub queries: Vec<(String, String)>,
-    /// From which value on which color is shown.
+    /// Color thresholds.
     steps: Option<Vec<(String, f64)>>,
-    /// Words in the place of numbers.
+    /// Labels that replace numeric values.
     #[serde(default)]
     words: BTreeMap<String, String>,
     /// Text in place of a missing value.
@@ -76,7 +76,7 @@ pub struct Panel {
     colors: BTreeMap<String, String>,
 }
 
-/// The directory with everything for monitoring.
+/// Returns the directory with everything for monitoring.
 pub fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../docker/monitoring")
 }
@@ -89,7 +89,7 @@ pub fn read(name: &str) -> Dashboard {
 }
 
 impl Dashboard {
-    /// The dashboard as Grafana wants it.
+    /// Returns the dashboard in Grafana's format.
     fn model(&self) -> Value {
         let (mut panels, mut id, mut y) = (Vec::new(), 0, 0);
         let mut next = || {
@@ -204,7 +204,7 @@ impl Panel {
         defaults
     }
 
-    /// The first step holds for everything below the second one.
+    /// Returns the thresholds. The first applies to all values below the second.
     fn thresholds(&self) -> Vec<Value> {
         let steps = self.steps.iter().flatten().enumerate();
         let step = |(at, (color, from)): (usize, &(String, f64))| {
@@ -239,7 +239,7 @@ impl Panel {
         self.colors.iter().map(color).collect()
     }
 
-    /// The key of a validator has 64 digits; its first ones tell it apart.
+    /// Returns transformations that shorten 64-digit validator keys to their first digits.
     fn transformations(&self) -> Vec<Value> {
         let has_keys = self.queries.iter().any(|(_, legend)| legend == "{{validator}}");
         let options = json!({ "regex": "^([0-9a-f]{8})[0-9a-f]{56}$", "renamePattern": "$1…" });
@@ -266,7 +266,7 @@ impl Panel {
     }
 }
 
-/// Dashboards are made anew with `TIMECOIN_WRITE_DASHBOARDS=1`.
+/// `TIMECOIN_WRITE_DASHBOARDS=1` regenerates the dashboards.
 #[test]
 fn the_dashboards_are_those_that_are_described() {
     for name in NAMES {

@@ -1,5 +1,5 @@
-//! The classic fault of dashboards is a panel that has been empty for a year. Here a cluster works, Prometheus watches it, and
-//! every query of every panel has to return numbers.
+//! Guards against empty panels: Prometheus scrapes a cluster under load, and every panel's queries
+//! must return data.
 
 use crate::dashboards::{NAMES, NODES_QUERY, read};
 use crate::prometheus::{Prometheus, has_prometheus, metrics};
@@ -13,7 +13,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use timecoin_testnet::cluster::{Cluster, ClusterOptions};
 use timecoin_testnet::load::{Connections, Shape, run};
 
-/// How long payments go on, in seconds: long enough for all rates, and for a few epochs.
+/// Duration of the load in seconds, long enough for all rates and a few epochs.
 const LOAD_SECONDS: u64 = 20;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -48,7 +48,7 @@ async fn no_panel_is_empty_and_no_alert_is_about_a_metric_that_does_not_exist() 
     assert!(cluster.stop().await, "every node ends as asked");
 }
 
-/// A metric that no panel and no alert reads costs each scrape of each node, for ever.
+/// An unused metric still costs every scrape of every node.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_metric_is_shown_by_a_panel_or_read_by_an_alert() {
     let directory = tempfile::tempdir().unwrap();
@@ -82,14 +82,14 @@ async fn start_cluster(nodes: usize, directory: &Path) -> Cluster {
     Cluster::start(&options).await.unwrap()
 }
 
-/// Where a query is from, and the query.
+/// The source of a query, and its text.
 type Query = (String, String);
 
 fn describe((place, query): &Query) -> String {
     format!("{place}: {query}\n")
 }
 
-/// All queries of the dashboards, as Grafana sends them.
+/// Returns all queries of the dashboards, as Grafana sends them.
 fn dashboard_queries() -> Vec<Query> {
     let panels = NAMES.iter().flat_map(|name| read(name).rows.into_iter().flat_map(|row| row.panels));
     let queries = panels.flat_map(|panel| {
@@ -100,7 +100,7 @@ fn dashboard_queries() -> Vec<Query> {
     queries.map(|(place, query)| (place, variables(query))).collect()
 }
 
-/// The expressions of all alerts, as Prometheus has understood them.
+/// Returns the expressions of all alerts, as parsed by Prometheus.
 fn alert_queries(prometheus: &Prometheus) -> Vec<Query> {
     let groups = prometheus.ask("rules", &[]);
     let rules = groups["groups"].as_array().unwrap().iter().flat_map(|group| group["rules"].as_array().unwrap());
@@ -115,7 +115,7 @@ fn alert_queries(prometheus: &Prometheus) -> Vec<Query> {
     queries
 }
 
-/// Whether a query returns a number for any moment of the last seconds.
+/// Returns whether a query has any value in the last few seconds.
 fn has_data(prometheus: &Prometheus, query: &str) -> bool {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
     let (start, end) = ((now - LOAD_SECONDS).to_string(), now.to_string());
@@ -125,14 +125,14 @@ fn has_data(prometheus: &Prometheus, query: &str) -> bool {
     points.filter_map(|point| point[1].as_str()).any(|value| value != "NaN")
 }
 
-/// The names of metrics in a query.
+/// Returns the names of metrics in a query.
 fn names(query: &str) -> BTreeSet<String> {
     let words = query.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
     let prefixes = ["timecoin_", "process_", "libp2p_"];
     words.filter(|word| prefixes.iter().any(|prefix| word.starts_with(prefix))).map(str::to_owned).collect()
 }
 
-/// `promtool` knows the conventions for names and units.
+/// Checks metric names and units with `promtool`.
 fn check_names(shown: &str) {
     let mut promtool = Command::new("promtool");
     let mut promtool =

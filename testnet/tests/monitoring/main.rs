@@ -1,4 +1,5 @@
-//! Dashboards and alerts: that they are what they are described as, and that a real Prometheus finds everything that they ask for.
+//! Checks that dashboards and alerts match their descriptions, and that their queries work in a
+//! real Prometheus.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod alerts;

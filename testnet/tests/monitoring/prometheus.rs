@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use timecoin_testnet::endpoints::Endpoints;
 
-/// Whether Prometheus and its tool are installed. Says so if not: what needs them is left out.
+/// Returns whether Prometheus and `promtool` are installed, printing a skip notice if not.
 pub fn has_prometheus() -> bool {
     let runs = |program| {
         let mut command = Command::new(program);
@@ -34,7 +34,7 @@ pub struct Prometheus {
 }
 
 impl Prometheus {
-    /// Starts a Prometheus that asks each node once a second and evaluates all alerts.
+    /// Starts a Prometheus that scrapes each node once a second and evaluates all alerts.
     pub fn start(home: &Path, endpoints: &Endpoints) -> Self {
         let mut settings = "global: { scrape_interval: 1s, evaluation_interval: 1s }\n".to_owned();
         let alerts = directory().join("alerts.yml").canonicalize().unwrap();
@@ -45,7 +45,7 @@ impl Prometheus {
             settings += &format!("      - {{ targets: ['{target}'], labels: {{ instance: node-{} }} }}\n", node.number);
         }
         std::fs::write(home.join("prometheus.yml"), settings).unwrap();
-        // It chooses a port and says on standard error which.
+        // Prometheus picks a port and prints it on standard error.
         let line = "exec prometheus --config.file=prometheus.yml --storage.tsdb.path=data --web.listen-address=127.0.0.1:0 2>&1";
         let mut process = Process::start(Command::new("sh").arg("-c").arg(line).current_dir(home));
         let mut said = String::new();
@@ -60,7 +60,7 @@ impl Prometheus {
         Self { address, _process: process }
     }
 
-    /// Asks its API, and returns the data of the answer.
+    /// Calls the API and returns the response's data.
     pub fn ask(&self, path: &str, parameters: &[(&str, &str)]) -> Value {
         let parameters = parameters.iter().map(|(name, value)| format!("{name}={}", escaped(value)));
         let path = format!("/api/v1/{path}?{}", parameters.collect::<Vec<_>>().join("&"));
@@ -70,17 +70,17 @@ impl Prometheus {
     }
 }
 
-/// Host and port of a URL.
+/// Returns the host and port of a URL.
 fn host(url: &str) -> &str {
     url.trim_start_matches("http://").split('/').next().unwrap()
 }
 
-/// The metrics of a node, as a browser gets them.
+/// Returns the metrics of a node, as a browser gets them.
 pub fn metrics(url: &str) -> String {
     get(host(url), "/metrics")
 }
 
-/// One request of HTTP/1.0, which ends with the connection.
+/// Sends one HTTP/1.0 request and reads until the connection closes.
 fn get(host: &str, path: &str) -> String {
     let mut stream = TcpStream::connect(host).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();

@@ -1,4 +1,4 @@
-//! What `timed dev` prints once the network is there.
+//! The banner that `timed dev` prints once the network is up.
 
 use super::endpoints::{Endpoints, NodeEndpoints};
 use crate::cli::devnet::{Devnet, FUNDS, dev_phrase, phrase_file};
@@ -10,7 +10,7 @@ use crate::wallet::format_time;
 use serde_json::json;
 use std::path::Path;
 
-/// Prints accounts, endpoints, and lines to copy.
+/// Prints accounts, endpoints and example commands.
 pub fn print(endpoints: &Endpoints, devnet: &Devnet, file: &Path, output: Output) -> Result<(), Failure> {
     let commands = Commands::new(endpoints, devnet)?;
     let value = json!({
@@ -29,7 +29,7 @@ pub fn print(endpoints: &Endpoints, devnet: &Devnet, file: &Path, output: Output
     Ok(())
 }
 
-/// Lines that work as they are printed.
+/// Example commands that can be pasted unchanged.
 struct Commands {
     curl: String,
     send: String,

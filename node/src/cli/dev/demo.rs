@@ -1,4 +1,4 @@
-//! One real payment over RPC, to show that the network works and how fast.
+//! Makes one real payment over RPC to demonstrate the network and its speed.
 
 use crate::cli::account::finality;
 use crate::cli::client::Client;
@@ -13,12 +13,12 @@ use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::hash::Txid;
 
-/// Longest that the payment may take, to be final and again to be in a block.
+/// Timeout for the payment to become final, and again for it to reach a block.
 pub const WAIT: Duration = Duration::from_secs(30);
-/// How often it is looked whether a block holds it.
+/// Interval between checks whether the payment is in a block.
 const BLOCK_PERIOD: Duration = Duration::from_millis(50);
 
-/// A payment that was made.
+/// A completed demo payment.
 #[derive(Clone, Debug)]
 pub struct Demonstration {
     txid: Txid,
@@ -55,7 +55,7 @@ async fn block_of(client: &Client, txid: &Txid) -> Result<u64, Failure> {
 }
 
 impl Demonstration {
-    /// Prints it.
+    /// Prints the payment and its timing.
     pub fn print(&self, output: Output) {
         let millis = u64::try_from(self.final_in.as_millis()).unwrap_or(u64::MAX);
         let value = json!({"event": "payment", "txid": self.txid, "final_in_ms": millis, "block": self.height});

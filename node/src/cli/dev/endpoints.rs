@@ -1,4 +1,4 @@
-//! What a development network offers, as one JSON file for programs.
+//! The endpoints and accounts of a development network, as a JSON file.
 
 use super::network::RunningNetwork;
 use crate::cli::devnet::{Devnet, FUNDS, dev_address, funded_keys};
@@ -12,40 +12,40 @@ use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
 
-/// All that is needed to use the network.
+/// Everything a client needs to use the network.
 #[derive(Clone, Debug, Serialize)]
 pub struct Endpoints {
     /// Name of the network.
     pub network: String,
-    /// Its hash.
+    /// Its genesis hash.
     pub genesis_hash: GenesisHash,
-    /// Where its files are.
+    /// Its data directory.
     pub data_dir: PathBuf,
     /// Recovery phrase of the accounts.
     pub mnemonic: String,
     /// Funded addresses.
     pub accounts: Vec<Account>,
-    /// Nodes, from number 1.
+    /// The nodes, numbered from 1.
     pub nodes: Vec<NodeEndpoints>,
 }
 
 /// A funded address.
 #[derive(Clone, Debug, Serialize)]
 pub struct Account {
-    /// Its text.
+    /// The address.
     pub address: String,
     /// Its secret key: 64 hexadecimal digits.
     pub private_key: String,
-    /// Money at the start of the chain, in units.
+    /// Balance at genesis, in units.
     pub genesis_amount: Amount,
 }
 
 /// One node.
 #[derive(Clone, Debug, Serialize)]
 pub struct NodeEndpoints {
-    /// From 1.
+    /// Node number, starting at 1.
     pub number: usize,
-    /// In base58.
+    /// Peer id, in base58.
     pub peer_id: String,
     /// The key that votes.
     pub validator_key: Option<PublicKey>,
@@ -55,16 +55,16 @@ pub struct NodeEndpoints {
     pub ws: Option<String>,
     /// Prometheus metrics.
     pub metrics: Option<String>,
-    /// Readiness.
+    /// The readiness probe.
     pub ready: Option<String>,
     /// The block explorer.
     pub web: Option<String>,
-    /// Where peers connect.
+    /// Listening addresses for peers.
     pub addresses: Vec<String>,
 }
 
 impl Endpoints {
-    /// Gathers them.
+    /// Collects the endpoints of a running network.
     pub fn new(home: &Path, devnet: &Devnet, network: &RunningNetwork) -> Self {
         Self {
             network: devnet.genesis.name.clone(),
@@ -76,7 +76,7 @@ impl Endpoints {
         }
     }
 
-    /// Writes them; the file holds keys, so it is private.
+    /// Writes the endpoints to a file, which is private because it contains keys.
     pub fn write(&self, file: &Path) -> Result<(), Failure> {
         let text = serde_json::to_vec_pretty(self).map_err(|error| Failure::Io {
             action: "write",
@@ -86,7 +86,7 @@ impl Endpoints {
         Ok(replace_private(file, &text)?)
     }
 
-    /// The URL of node 1's JSON-RPC.
+    /// Returns the URL of node 1's JSON-RPC.
     pub fn rpc(&self) -> Result<String, Failure> {
         let first = self.nodes.first().and_then(|node| node.rpc.clone());
         Ok(first.ok_or(Misuse::Other("node 1 serves no JSON-RPC"))?)

@@ -1,4 +1,4 @@
-//! `timed dev`: a whole network in one process, with money to play with.
+//! `timed dev`: a whole network in one process, with funded test accounts.
 //!
 //! Every validator has a swarm, a database and keys of its own, and talks to the others over
 //! loopback TCP and QUIC, exactly as separate processes would.
@@ -27,13 +27,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use timecoin_protocol::bounds::EPOCH_BLOCKS_MIN;
 
-/// Longest that the nodes may take to stop.
+/// Time allowed for the nodes to stop.
 const STOP_GRACE: Duration = Duration::from_millis(1_800);
 /// Maximum time that the banner waits for the demonstration payment to become final.
 const DEMO_HEAD_START: Duration = Duration::from_secs(3);
-/// Least time between blocks unless told otherwise, in milliseconds.
+/// Default block interval, in milliseconds.
 const BLOCK_TIME_MS: u64 = 1_000;
-/// Validators unless told otherwise.
+/// Default number of validators.
 const VALIDATORS: u8 = 4;
 
 /// Arguments of `dev`.
@@ -46,13 +46,14 @@ pub struct DevArgs {
     /// Number of validators [default: 4].
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=32))]
     validators: Option<u8>,
-    /// Least time between blocks, in milliseconds [default: 1000].
+    /// Minimum time between blocks, in milliseconds [default: 1000].
     #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(50..=600_000))]
     block_time: Option<u64>,
-    /// Blocks of an epoch: validators that bond vote from the epoch after the next on [default: 60].
+    /// Blocks per epoch; a new validator votes two epochs after it bonds [default: 60].
     #[arg(long, value_name = "BLOCKS", value_parser = clap::value_parser!(u64).range(EPOCH_BLOCKS_MIN..=1_000_000))]
     epoch_blocks: Option<u64>,
-    /// Keep keys and chain here, and continue if there is a chain; else all is gone at the end.
+    /// Keep keys and chain in this directory, and resume an existing chain; without it, everything
+    /// is deleted on exit.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// Recovery phrase of the funded addresses, in place of the well-known one.
@@ -60,15 +61,15 @@ pub struct DevArgs {
     mnemonic: Option<String>,
     #[command(flatten)]
     servers: servers::Servers,
-    /// Where all of this is written as JSON; in the data directory unless given.
+    /// JSON file to write endpoints and accounts to; in the data directory by default.
     #[arg(long, value_name = "FILE")]
     endpoints: Option<PathBuf>,
-    /// error, warn, info, debug, trace, or a filter; on standard error.
+    /// Log level (error, warn, info, debug, trace) or filter; logs go to standard error.
     #[arg(long, value_name = "LEVEL", default_value = "error")]
     log_level: String,
 }
 
-/// Where the network lives; a temporary directory is removed when this is dropped.
+/// The network's directory. A temporary one is removed on drop.
 enum Home {
     Kept(PathBuf),
     Temporary(tempfile::TempDir),
@@ -84,7 +85,7 @@ impl Home {
 }
 
 impl DevArgs {
-    /// Runs it.
+    /// Runs the command.
     pub async fn run(&self, output: Output) -> Result<Exit, Failure> {
         logging::start(&LogConfig::new(&self.log_level, output.json).map_err(Misuse::LogLevel)?)?;
         crate::open_files::allow_many();
@@ -111,8 +112,7 @@ impl DevArgs {
         }
     }
 
-    /// Everything from the first peer to the end; ends by itself only if something fails or somebody
-    /// stops a node over RPC.
+    /// Runs the network until something fails or a node is stopped over RPC.
     async fn serve(
         &self,
         home: &Home,
@@ -182,7 +182,7 @@ impl DevArgs {
         Ok(devnet)
     }
 
-    /// What the genesis fixes cannot be changed by a flag later.
+    /// Refuses flags that contradict the existing genesis.
     fn check_unchanged(&self, home: &Path, devnet: &Devnet, phrase: Option<&Phrase>) -> Result<(), Misuse> {
         devnet.check_flags(home, self.validators, self.block_time, self.epoch_blocks)?;
         match phrase {
@@ -192,7 +192,7 @@ impl DevArgs {
     }
 }
 
-/// A directory with somebody's files in it is not filled with keys and databases.
+/// Refuses a directory that contains unrelated files.
 fn refuse_foreign(home: &Path) -> Result<(), Failure> {
     let failed = |source| Failure::Io { action: "read", path: home.to_owned(), source };
     let visible = |name: std::ffi::OsString| !name.to_string_lossy().starts_with('.');

@@ -1,4 +1,4 @@
-//! The nodes of a development network: started, joined, stopped together.
+//! Starts, connects and stops the nodes of a development network.
 
 use super::servers::{Ports, Servers, preferred_ports, save_ports};
 use crate::cli::devnet::{Devnet, NodeKeys, keypair, node_directory};
@@ -14,17 +14,17 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use timecoin_protocol::genesis::Genesis;
 
-/// Longest that the nodes may take to find one another.
+/// Time allowed for the nodes to find one another.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often it is looked whether they have.
+/// Interval between readiness checks.
 const READY_PERIOD: Duration = Duration::from_millis(20);
-/// Where each node listens: ports are the system's choice.
+/// Listening addresses of each node. The OS chooses the ports.
 const LISTEN: [&str; 2] = ["/ip4/127.0.0.1/tcp/0", "/ip4/127.0.0.1/udp/0/quic-v1"];
 
 /// Nodes of one network in this process.
 #[derive(Debug)]
 pub struct RunningNetwork {
-    /// In order of their numbers, from 1.
+    /// The nodes, in order, starting with node 1.
     pub nodes: Vec<Node>,
 }
 
@@ -55,7 +55,7 @@ impl RunningNetwork {
         Ok(network)
     }
 
-    /// Waits until every node is connected with every other one and level with them.
+    /// Waits until all nodes are connected to one another and in sync.
     pub async fn ready(&self) -> Result<(), Failure> {
         let others = self.nodes.len().saturating_sub(1);
         let is_ready = |node: &Node| {
@@ -85,7 +85,7 @@ impl RunningNetwork {
         select_all(ends).await.0
     }
 
-    /// Stops all nodes at once; says whether all of them stopped cleanly.
+    /// Stops all nodes concurrently. Returns whether they all stopped cleanly.
     pub async fn stop(self, grace: Duration) -> bool {
         join_all(self.nodes.into_iter().map(|node| node.stop(grace))).await.into_iter().all(|clean| clean)
     }

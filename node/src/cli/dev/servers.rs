@@ -22,7 +22,8 @@ pub struct Servers {
     /// Address of RPC, metrics and pages; 0.0.0.0 in a container. They ask for no password.
     #[arg(long, value_name = "IP", default_value = "127.0.0.1")]
     host: IpAddr,
-    /// Port of node 1's JSON-RPC; 0 lets the system choose [default: as last time or 24101, if free].
+    /// Port of node 1's JSON-RPC; 0 lets the system choose [default: as last time or 24101, if
+    /// free].
     #[arg(long, value_name = "PORT")]
     rpc_port: Option<u16>,
     /// Port of node 1's metrics and health [default: as last time or 24102, if free].
@@ -31,7 +32,8 @@ pub struct Servers {
     /// Port of node 1's block explorer [default: as last time or 24103, if free].
     #[arg(long, value_name = "PORT")]
     web_port: Option<u16>,
-    /// Let web pages of this origin read and send payments, e.g. http://localhost:5173; may be repeated.
+    /// Let web pages of this origin read and send payments, e.g. http://localhost:5173; may be
+    /// repeated.
     #[arg(long, value_name = "ORIGIN", value_parser = |text: &str| web_origin(text.trim_end_matches('/')))]
     allow_origin: Vec<String>,
     /// Answer requests for this host name, e.g. the name of the container; may be repeated.

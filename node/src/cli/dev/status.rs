@@ -1,4 +1,4 @@
-//! What the network does, as it goes: one line that is redrawn on a terminal, a line every 10 s elsewhere.
+//! The network's status line: redrawn on a terminal, printed every 10 s otherwise.
 
 use super::network::RunningNetwork;
 use crate::cli::output::Output;
@@ -13,17 +13,17 @@ use timecoin_protocol::engine::Status;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 
-/// Blocks of this last while count for payments per second.
+/// Window over which payments per second are measured.
 const RATE_WINDOW: Duration = Duration::from_secs(10);
-/// Payments of which the median finality is taken.
+/// Number of payments used for the median finality time.
 const SAMPLES_MAX: usize = 1_000;
 
-/// What was seen lately.
+/// Recent blocks and finality times.
 #[derive(Debug, Default)]
 struct Recent {
-    /// When blocks came, and how many payments each held.
+    /// Arrival time and payment count of each block.
     blocks: VecDeque<(Instant, usize)>,
-    /// From admission to finality, in microseconds.
+    /// Times from admission to finality, in microseconds.
     finality_us: VecDeque<u64>,
 }
 
@@ -44,7 +44,7 @@ impl Recent {
         }
     }
 
-    /// Payments per second in blocks, over the window that ends now.
+    /// Returns the payments per second in blocks, over the window that ends now.
     fn rate(&mut self, now: Instant) -> f64 {
         while self.blocks.front().is_some_and(|(at, _)| now.duration_since(*at) > RATE_WINDOW) {
             self.blocks.pop_front();
@@ -61,7 +61,7 @@ impl Recent {
     }
 }
 
-/// One line.
+/// The values of one status line.
 #[derive(Debug)]
 struct Snapshot {
     height: u64,
@@ -97,7 +97,7 @@ impl Snapshot {
     }
 }
 
-/// What node 1 sees from now on.
+/// Watches the events of node 1.
 #[derive(Debug)]
 pub struct Watch<'a> {
     node: &'a Node,
@@ -106,7 +106,7 @@ pub struct Watch<'a> {
 }
 
 impl<'a> Watch<'a> {
-    /// Begins to watch; `None` if there is no node.
+    /// Starts watching. Returns `None` if there are no nodes.
     pub fn new(network: &'a RunningNetwork) -> Option<Self> {
         let node = network.nodes.first()?;
         Some(Self { node, news: node.view.subscribe(), recent: Recent::default() })
@@ -122,12 +122,12 @@ impl<'a> Watch<'a> {
         }
     }
 
-    /// Shows it, for as long as this is polled.
+    /// Shows the status line for as long as the future is polled.
     pub async fn show(mut self, output: Output) -> Infallible {
         let mut ticks = tokio::time::interval(output.update_period());
         loop {
             tokio::select! {
-                // What has happened counts before it is shown.
+                // Process pending events before drawing.
                 biased;
                 () = next(&mut self.news, &mut self.recent) => {}
                 _ = ticks.tick() => {
@@ -146,7 +146,7 @@ impl<'a> Watch<'a> {
 async fn next(news: &mut Receiver<News>, recent: &mut Recent) {
     match news.recv().await {
         Ok(news) => recent.note(&news),
-        // Figures of what was missed are lost; the next ones are right again.
+        // Missed events skew the figures only briefly.
         Err(RecvError::Lagged(_)) => {}
         Err(RecvError::Closed) => std::future::pending().await,
     }

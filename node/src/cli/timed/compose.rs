@@ -1,10 +1,10 @@
-//! `timed init --compose`: the Compose file of a development network with any number of validators.
-//! `docker/cluster.yaml` is the one with four, and the template of all others.
+//! `timed init --compose`: generates the Compose file for a development network of any size, using
+//! the four-validator `docker/cluster.yaml` as a template.
 
 use super::init::VALIDATORS;
 
 const CLUSTER: &str = include_str!("../../../../docker/cluster.yaml");
-/// Published port of the first validator's RPC in [`CLUSTER`]; that of its pages is two above.
+/// Published RPC port of the first validator in [`CLUSTER`]. Its web port is two higher.
 const FIRST_PORT: u16 = 24_121;
 /// Distance between the published ports of two validators.
 const PORT_STEP: u16 = 10;

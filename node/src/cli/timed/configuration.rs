@@ -12,15 +12,15 @@ use serde_json::{Value, json};
 use std::path::PathBuf;
 use timecoin_protocol::ledger::genesis_state;
 
-/// What to do with configuration.
+/// Configuration subcommands.
 #[derive(Debug, Subcommand)]
 pub enum ConfigCommand {
-    /// Find everything that is wrong with a configuration file.
+    /// Report all errors in a configuration file.
     ///
-    /// The environment is left out of account. Files that the configuration names and that exist
-    /// are checked too; missing ones are only mentioned, unless --files is given.
+    /// The environment is ignored. Files named in the configuration are checked too; missing ones
+    /// are errors only with --files.
     Check(CheckArgs),
-    /// Show the values in force and where each one came from: default, file, environment or flag.
+    /// Show the effective values and the source of each: default, file, environment or flag.
     Show(Box<NodeFlags>),
     /// Print the commented default file.
     Default,
@@ -31,13 +31,13 @@ pub enum ConfigCommand {
 pub struct CheckArgs {
     /// The configuration file.
     file: PathBuf,
-    /// A missing genesis file or validator key is an error.
+    /// Treat a missing genesis file or validator key as an error.
     #[arg(long)]
     files: bool,
 }
 
 impl ConfigCommand {
-    /// Runs it.
+    /// Runs the command.
     pub fn run(&self, output: Output) -> Result<Exit, Failure> {
         match self {
             Self::Check(args) => args.run(output),

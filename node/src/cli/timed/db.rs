@@ -1,4 +1,4 @@
-//! `timed db`: the files of a node that does not run (`SPEC.md` D-22).
+//! `timed db`: maintenance of a stopped node's files (`SPEC.md` D-22).
 
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{BAD, GOOD, Output, styled, table};
@@ -10,7 +10,7 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 
-/// Commands about the database. The node must not run: its directory is locked.
+/// Database commands. Stop the node first, since it locks its directory.
 #[derive(Clone, Debug, Subcommand)]
 #[command(after_help = "Examples:\n  \
     timed db stats --config my-node/config.toml\n  \
@@ -18,13 +18,13 @@ use std::path::PathBuf;
     timed db repair --config my-node/config.toml\n\n\
     None of these commands changes the vote history of a validator.")]
 pub enum DbCommand {
-    /// Show what is stored, and how much room each table takes.
+    /// Show what is stored, and the size of each table.
     Stats(At),
-    /// Check all files without changing them: exit code 0 if they are in order, 4 if one is damaged.
+    /// Check all files without changing them: exit code 0 if they are intact, 4 if one is damaged.
     Verify(Verify),
-    /// Check all files, and make anew what is damaged.
+    /// Check all files, and rebuild damaged ones.
     Repair(Repair),
-    /// Give room back to the system that the database does not need any more.
+    /// Return unused disk space to the system.
     Compact(At),
 }
 
@@ -41,7 +41,8 @@ pub struct At {
 pub struct Verify {
     #[command(flatten)]
     at: At,
-    /// Check the signatures of all payments and blocks as well, not only those of the last block. Takes much longer.
+    /// Check the signatures of all payments and blocks as well, not only those of the last block.
+    /// Takes much longer.
     #[arg(long)]
     signatures: bool,
 }
@@ -51,7 +52,8 @@ pub struct Verify {
 pub struct Repair {
     #[command(flatten)]
     at: At,
-    /// If the blocks are damaged, delete them: the node fetches them again, so other nodes must have them.
+    /// If the blocks are damaged, delete them: the node fetches them again, so other nodes must
+    /// have them.
     #[arg(long)]
     delete_blocks: bool,
 }
@@ -66,7 +68,7 @@ impl At {
 }
 
 impl DbCommand {
-    /// Runs it.
+    /// Runs the command.
     pub fn run(&self, output: Output) -> Result<Exit, Failure> {
         match self {
             Self::Stats(at) => stats(at, output),
@@ -159,7 +161,7 @@ fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
     Ok(left.first().map_or(Exit::Ok, StoreError::exit))
 }
 
-/// Returns what is about to happen, and the same when it is done.
+/// Returns the messages to print before and after a repair.
 fn described(remedy: Remedy) -> (String, String) {
     let [doing, done] = match remedy {
         Remedy::FindFreePages(file) => {
@@ -199,7 +201,7 @@ fn fault_lines(faults: &[StoreError]) -> impl Iterator<Item = String> {
     faults.iter().map(|fault| format!("{} {fault}", styled(BAD, "error:")))
 }
 
-/// Returns a size for people.
+/// Formats a human-readable size.
 fn size(bytes: u64) -> String {
     match bytes {
         0..10_000 => format!("{bytes} B"),

@@ -5,14 +5,14 @@ use crate::config::{Effective, NodeConfig, Override, Sources, load, parse, proce
 use clap::Args;
 use std::path::PathBuf;
 
-/// A configuration file and flags for single keys. Flags win over the environment
-/// (`TIMED_SECTION__KEY`), which wins over the file.
+/// A configuration file and flags for single keys. Flags override the environment
+/// (`TIMED_SECTION__KEY`), which overrides the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 pub struct NodeFlags {
     /// Configuration file (see `timed config default`).
     #[arg(long, value_name = "FILE", help_heading = "Configuration")]
     config: Option<PathBuf>,
-    /// Any configuration key; may be repeated.
+    /// Set any configuration key; may be repeated.
     #[arg(long, value_name = "SECTION.KEY=VALUE", help_heading = "Configuration")]
     set: Vec<String>,
     /// Directory of the database [node.data_dir].
@@ -21,10 +21,10 @@ pub struct NodeFlags {
     /// Genesis file of the network [node.genesis].
     #[arg(long, value_name = "FILE", help_heading = "Node")]
     genesis: Option<String>,
-    /// File of the validator key; none: the node only follows [validator.key_file].
+    /// Validator key file; without one the node only follows [validator.key_file].
     #[arg(long, value_name = "FILE", help_heading = "Node")]
     validator_key: Option<String>,
-    /// File of the validator's vote history; none: beside the key [validator.history_file].
+    /// Vote history file; beside the key by default [validator.history_file].
     #[arg(long, value_name = "FILE", help_heading = "Node")]
     history_file: Option<String>,
     /// Multiaddr to listen on; may be repeated [network.listen].
@@ -36,37 +36,37 @@ pub struct NodeFlags {
     /// Multiaddr to announce; may be repeated [network.external].
     #[arg(long, value_name = "MULTIADDR", help_heading = "Network")]
     external: Vec<String>,
-    /// Address of JSON-RPC [rpc.listen].
+    /// Listening address for JSON-RPC [rpc.listen].
     #[arg(long, value_name = "IP:PORT", help_heading = "Services")]
     rpc_listen: Option<String>,
-    /// No JSON-RPC [rpc.enabled].
+    /// Disable JSON-RPC [rpc.enabled].
     #[arg(long, help_heading = "Services", conflicts_with = "rpc_listen")]
     no_rpc: bool,
-    /// Address of metrics and health [metrics.listen].
+    /// Listening address for metrics and health [metrics.listen].
     #[arg(long, value_name = "IP:PORT", help_heading = "Services")]
     metrics_listen: Option<String>,
-    /// No metrics [metrics.enabled].
+    /// Disable metrics [metrics.enabled].
     #[arg(long, help_heading = "Services", conflicts_with = "metrics_listen")]
     no_metrics: bool,
-    /// Address of the block explorer [web.listen].
+    /// Listening address for the block explorer [web.listen].
     #[arg(long, value_name = "IP:PORT", help_heading = "Services")]
     web_listen: Option<String>,
-    /// No block explorer [web.enabled].
+    /// Disable the block explorer [web.enabled].
     #[arg(long, help_heading = "Services", conflicts_with = "web_listen")]
     no_web: bool,
-    /// Log what the node does in detail, as --log-level info,timecoin_node=debug does.
+    /// Log in detail; same as --log-level info,timecoin_node=debug.
     #[arg(long, short, help_heading = "Output", conflicts_with = "log_level")]
     verbose: bool,
-    /// error, warn, info, debug, trace, or a filter [log.level].
+    /// Log level (error, warn, info, debug, trace) or filter [log.level].
     #[arg(long, value_name = "LEVEL", help_heading = "Output")]
     log_level: Option<String>,
-    /// text or json [log.format].
+    /// Log format: text or json [log.format].
     #[arg(long, value_name = "FORMAT", help_heading = "Output")]
     log_format: Option<String>,
 }
 
 impl NodeFlags {
-    /// No flags but that of the configuration file.
+    /// Returns flags that set only the configuration file.
     pub fn of_file(config: Option<PathBuf>) -> Self {
         Self { config, ..Self::default() }
     }
@@ -76,7 +76,7 @@ impl NodeFlags {
         Ok(parse(&Self::of_file(config.cloned()).load()?)?)
     }
 
-    /// Reads the configuration file and the environment, and puts the flags on top.
+    /// Reads the configuration file and the environment, then applies the flags.
     pub fn load(&self) -> Result<Effective, Failure> {
         let sources =
             Sources { file: self.config.clone(), environment: process_environment(), flags: self.overrides()? };

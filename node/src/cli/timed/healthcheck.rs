@@ -13,25 +13,25 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Largest answer that is read, in bytes.
+/// Maximum response size, in bytes.
 const ANSWER_BYTES_MAX: u64 = 64 * 1024;
 
 /// Arguments of `healthcheck`.
 #[derive(Clone, Debug, Args)]
 pub struct HealthcheckArgs {
-    /// What to ask; without it metrics.listen of the configuration is asked for /readyz.
+    /// URL to check; by default, /readyz at the configured metrics.listen.
     #[arg(long, value_name = "URL")]
     url: Option<String>,
     /// Configuration file of the node.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Longest to wait, in seconds.
+    /// Timeout, in seconds.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=600))]
     timeout: u64,
 }
 
 impl HealthcheckArgs {
-    /// Runs it.
+    /// Runs the command.
     pub async fn run(&self, output: Output) -> Result<Exit, Failure> {
         let url = self.target()?;
         let (host, path) = split(&url)?;
@@ -57,7 +57,7 @@ impl HealthcheckArgs {
     }
 }
 
-/// Host with port, and path, of an `http://` URL.
+/// Splits an `http://` URL into host (with port) and path.
 fn split(url: &str) -> Result<(&str, &str), Misuse> {
     let malformed = || Misuse::HealthUrl(url.to_owned());
     let rest = url.strip_prefix("http://").ok_or_else(malformed)?;
@@ -69,7 +69,7 @@ fn split(url: &str) -> Result<(&str, &str), Misuse> {
     Ok((host, if path.is_empty() { "/readyz" } else { path }))
 }
 
-/// One request of HTTP/1.0, which ends with the connection.
+/// Sends one HTTP/1.0 request and reads until the connection closes.
 async fn ask(host: &str, path: &str) -> Result<(u16, String), Error> {
     let mut stream = TcpStream::connect(host).await?;
     stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: {host}\r\nConnection: close\r\n\r\n").as_bytes()).await?;

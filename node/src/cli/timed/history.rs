@@ -15,7 +15,7 @@ use serde_json::json;
 use std::path::PathBuf;
 use timecoin_protocol::engine::Cause;
 
-/// Commands about the vote history. The node must not run: the file is locked.
+/// Vote history commands. Stop the node first, since it locks the file.
 #[derive(Clone, Debug, Subcommand)]
 #[command(after_help = "Examples:\n  \
     timed history show --config my-node/config.toml\n  \
@@ -24,17 +24,17 @@ use timecoin_protocol::engine::Cause;
     Back up the key only. Never copy the history, and never restore it from a backup: a validator that forgot votes\n\
     could contradict them and be punished. A lost history only means waiting for a new epoch.")]
 pub enum HistoryCommand {
-    /// Show its key, the last votes in it, and whether signing is enabled.
+    /// Show the history's key, its last votes, and whether signing is enabled.
     Show(At),
-    /// Write it into a file for another machine, and end this one for good.
+    /// Export the history for another machine, and retire this copy permanently.
     Export(Portable),
-    /// Take up an exported one; the file is removed. Never goes backwards.
+    /// Import an exported history and delete the file. Never replaces a newer history.
     Import(Portable),
-    /// Make a new one for a key that exists; only with an assurance that you must be able to give.
+    /// Create a new history for an existing key; requires --never-signed.
     Create(Create),
 }
 
-/// Which history.
+/// Selects the vote history.
 #[derive(Clone, Debug, Args)]
 pub struct At {
     /// Configuration file of the node.
@@ -57,8 +57,8 @@ pub struct Portable {
 pub struct Create {
     #[command(flatten)]
     at: At,
-    /// I vouch: this key never signed anything in this network, or nothing that it signed is still in play. If that is
-    /// wrong, the validator may contradict itself and be punished.
+    /// Confirm that this key never signed anything on this network, or that nothing it signed still
+    /// counts. If that is wrong, the validator may contradict itself and be punished.
     #[arg(long)]
     never_signed: bool,
 }
@@ -75,7 +75,7 @@ impl At {
 }
 
 impl HistoryCommand {
-    /// Runs it.
+    /// Runs the command.
     pub fn run(&self, output: Output) -> Result<Exit, Failure> {
         match self {
             Self::Show(at) => show(at, output),

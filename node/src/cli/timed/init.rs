@@ -1,5 +1,5 @@
-//! `timed init`: the directory of one node, or of all nodes of a new development network.
-//! Keys that exist are never overwritten.
+//! `timed init`: creates the directory of one node, or of a whole development network. Never
+//! overwrites existing keys.
 
 use super::compose;
 use super::new_config::{NodePlan, write_config};
@@ -23,11 +23,11 @@ use std::path::{Path, PathBuf};
 use timecoin_protocol::bounds::EPOCH_BLOCKS_MIN;
 use timecoin_protocol::ledger::genesis_state;
 
-/// Number of validators of a new network unless told otherwise.
+/// Default number of validators in a new network.
 pub(super) const VALIDATORS: u8 = 4;
-/// Minimum time between blocks of a new network unless told otherwise, in milliseconds.
+/// Default block interval of a new network, in milliseconds.
 const BLOCK_TIME_MS: u64 = 1_000;
-/// Maximum number of nodes of a new network through which the others join.
+/// Maximum number of bootstrap nodes in a new network.
 const BOOTSTRAP_MAX: usize = 8;
 /// The configuration that the service of the Debian package runs.
 const SERVICE_CONFIG: &str = "/var/lib/timecoin/node/config.toml";
@@ -48,10 +48,11 @@ pub struct InitArgs {
     /// Genesis file of the network, copied into the directory.
     #[arg(long, value_name = "FILE", help_heading = "One node", requires = "dir")]
     genesis: Option<PathBuf>,
-    /// The public network that one node joins, instead of a genesis file; of a new network: devnet.
+    /// Public network to join instead of using a genesis file; for a new network, devnet.
     #[arg(long, value_name = "NAME", conflicts_with = "genesis")]
     network: Option<String>,
-    /// Peer to join through, ending in /p2p/PEER_ID; may be repeated. Those in the genesis file need not be named.
+    /// Peer to join through, ending in /p2p/PEER_ID; may be repeated. Those in the genesis file
+    /// need not be named.
     #[arg(long, value_name = "MULTIADDR", help_heading = "One node", requires = "genesis", value_parser = peer_address)]
     bootstrap: Vec<Multiaddr>,
     /// Directory for a new development network: genesis, funded addresses, and node-1 to node-N.
@@ -64,26 +65,26 @@ pub struct InitArgs {
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=100), conflicts_with = "dir",
           help_heading = "A new development network")]
     validators: Option<u8>,
-    /// First port; then follow one each for RPC, metrics and the block explorer. Of a new network node K begins at base +
-    /// 10 (K - 1) [default: 24100; of several nodes on one machine 24120].
+    /// First port; RPC, metrics and the block explorer use the next three. In a new network, node K
+    /// starts at base + 10 (K - 1) [default: 24100, or 24120 for several nodes on one machine].
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_532))]
     base_port: Option<u16>,
-    /// Each node runs on a machine or in a container of its own, which the others reach as node-1, node-2
-    /// and so on. All nodes use the same ports.
+    /// Run each node on its own machine or container, reachable as node-1, node-2 and so on. All
+    /// nodes use the same ports.
     #[arg(long, help_heading = "A new development network", requires = "output")]
     separate_hosts: bool,
     /// Minimum time between blocks, in milliseconds [default: 1000].
     #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(100..=3_600_000),
           conflicts_with = "dir", help_heading = "A new development network")]
     block_time: Option<u64>,
-    /// Blocks of an epoch: validators that bond vote from the epoch after the next on [default: 60].
+    /// Blocks per epoch; a new validator votes two epochs after it bonds [default: 60].
     #[arg(long, value_name = "BLOCKS", value_parser = clap::value_parser!(u64).range(EPOCH_BLOCKS_MIN..=1_000_000),
           conflicts_with = "dir", help_heading = "A new development network")]
     epoch_blocks: Option<u64>,
 }
 
 impl InitArgs {
-    /// Runs it.
+    /// Runs the command.
     pub fn run(&self, output: Output) -> Result<Exit, Failure> {
         if self.dir.is_none() && self.network.as_ref().is_some_and(|name| name != "devnet") {
             return Err(Misuse::Other("new networks are development networks: use --network devnet").into());
@@ -180,7 +181,7 @@ impl InitArgs {
         (0..u16::from(validators))
             .map(|at| {
                 let offset = if self.separate_hosts { 0 } else { at * 10 };
-                // Three more ports follow the first one of each node.
+                // Each node needs three more ports after its first.
                 let port = self.base_port().checked_add(offset)?;
                 port.checked_add(3).map(|_| port)
             })
@@ -188,7 +189,8 @@ impl InitArgs {
             .ok_or_else(too_high)
     }
 
-    /// Returns the multiaddrs of the first nodes, through which all nodes join. A node does not dial itself.
+    /// Returns the multiaddrs of the first nodes, through which all nodes join. A node does not
+    /// dial itself.
     fn addresses(&self, devnet: &Devnet, ports: &[u16]) -> Result<Vec<Multiaddr>, Failure> {
         let nodes = (1..).zip(&devnet.nodes).zip(ports).take(BOOTSTRAP_MAX);
         let addresses = nodes.map(|((number, keys), port)| {
@@ -222,7 +224,8 @@ fn report_node(config: &Path, keys: &NodeKeys, created: bool, output: Output) ->
     Ok(())
 }
 
-/// Reports a network. `created` has the RPC port of its first node if the network is new, unless that port is on another machine.
+/// Prints a summary of a network. For a new network, `created` holds the first node's RPC port,
+/// unless that node is on another machine.
 fn report_network(directory: &Path, devnet: &Devnet, created: Option<Option<u16>>, output: Output) {
     let configs: Vec<PathBuf> =
         (1..=devnet.nodes.len()).map(|number| node_directory(directory, number).join("config.toml")).collect();

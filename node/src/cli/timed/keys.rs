@@ -1,4 +1,4 @@
-//! `timed keys`: the public parts of a node's keys; creates them if asked to.
+//! `timed keys`: shows a node's public keys, and optionally generates them.
 
 use super::flags::NodeFlags;
 use crate::cli::devnet::{create_validator_key, keypair, random_key};
@@ -17,10 +17,10 @@ pub struct KeysArgs {
     /// Configuration file that names the key files.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// File of the validator key, if it is not that of the configuration.
+    /// Validator key file, instead of the configured one.
     #[arg(long, value_name = "FILE")]
     validator_key: Option<PathBuf>,
-    /// File of the node key, if it is not that of the configuration.
+    /// Node key file, instead of the configured one.
     #[arg(long, value_name = "FILE")]
     node_key: Option<PathBuf>,
     /// Create keys that do not exist yet. Existing ones are never touched.
@@ -28,7 +28,7 @@ pub struct KeysArgs {
     generate: bool,
 }
 
-/// Where keys are.
+/// Paths of the key files.
 struct KeyFiles {
     node: Option<PathBuf>,
     validator: Option<PathBuf>,
@@ -37,7 +37,7 @@ struct KeyFiles {
 }
 
 impl KeysArgs {
-    /// Runs it.
+    /// Runs the command.
     pub fn run(&self, output: Output) -> Result<Exit, Failure> {
         let KeyFiles { node: node_file, validator: validator_file, history: history_file } = self.files()?;
         let node = node_file.as_deref().map(|file| self.key(file, create_node_key)).transpose()?;
@@ -60,7 +60,7 @@ impl KeysArgs {
         Ok(Exit::Ok)
     }
 
-    /// Flags, else configuration.
+    /// Returns the paths from the flags, falling back to the configuration.
     fn files(&self) -> Result<KeyFiles, Failure> {
         let (node, validator) = (self.node_key.clone(), self.validator_key.clone());
         if self.config.is_none() && (node.is_some() || validator.is_some()) {

@@ -58,7 +58,7 @@ struct Timed {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a whole network on this machine, with money to play with.
+    /// Run a whole network on this machine, with funded test accounts.
     Dev(Box<DevArgs>),
     /// Create the directory of a node, or of all nodes of a new development network.
     Init(Box<init::InitArgs>),
@@ -75,23 +75,24 @@ enum Command {
     /// Show, export, import or create the vote history of a validator.
     #[command(subcommand)]
     History(history::HistoryCommand),
-    /// Take the ledger of a node into a file, and start another one from it.
+    /// Export a node's ledger to a file, or start a new node from one.
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotCommand),
-    /// Check, repair or compact the database of a node that does not run.
+    /// Check, repair or compact the database of a stopped node.
     #[command(subcommand)]
     Db(db::DbCommand),
     /// Check, show or print configuration.
     #[command(subcommand)]
     Config(configuration::ConfigCommand),
-    /// Ask a node on this machine whether it is ready: exit code 0 if it is, 1 if not, 5 if it does not answer.
+    /// Ask a node on this machine whether it is ready: exit code 0 if it is, 1 if not, 5 if it does
+    /// not answer.
     Healthcheck(healthcheck::HealthcheckArgs),
     /// Print a completion script for a shell.
     Completions(Completions),
 }
 
-/// Returns where this machine reaches a service that listens on `listen`: a service that listens everywhere
-/// listens on loopback too.
+/// Returns the local address of a service that listens on `listen`: loopback, if it listens on all
+/// interfaces.
 pub(super) fn own_address(listen: SocketAddr) -> SocketAddr {
     let ip = match listen.ip() {
         ip if !ip.is_unspecified() => ip,
@@ -106,7 +107,7 @@ pub(super) fn own_address(listen: SocketAddr) -> SocketAddr {
 pub fn main() -> ExitCode {
     let line = timecoin_client::cli::parse::<Timed>();
     if line.command.is_some() && line.run != run::RunArgs::default() {
-        // They would be ignored; a mistake in silence is the worst kind.
+        // Refuse these flags instead of silently ignoring them.
         let text = "flags of `run` go after `run`, those of another command after that command";
         Timed::command().error(ErrorKind::ArgumentConflict, text).exit();
     }

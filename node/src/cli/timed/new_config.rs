@@ -20,7 +20,7 @@ pub fn write_config(directory: &Path, plan: &NodePlan) -> Result<(), Failure> {
 
 fn config_text(plan: &NodePlan) -> String {
     let NodePlan { listen_ip, port } = plan;
-    // All others are for this machine only, unless the operator opens them.
+    // The other services listen on loopback unless the operator changes that.
     let service = |offset: u16| SocketAddr::new(Ipv4Addr::LOCALHOST.into(), port.saturating_add(offset));
     format!(
         "# A TimeCoin node. Keys that are not here have their defaults: `timed config default` lists all.\n\

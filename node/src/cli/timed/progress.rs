@@ -1,4 +1,4 @@
-//! How far a node is that catches up with the network: one line that is redrawn on a terminal, a line of the log every 10 s elsewhere.
+//! Catch-up progress: a redrawn line on a terminal, or a log line every 10 s otherwise.
 
 use super::console::{end_line, redraw};
 use crate::cli::output::Output;
@@ -10,10 +10,10 @@ use std::convert::Infallible;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// Blocks of this last while count for the rate.
+/// Window over which blocks per second are measured.
 const RATE_WINDOW: Duration = Duration::from_secs(30);
 
-/// Shows how far the node is until it is level with the network, and again if it falls behind.
+/// Shows progress whenever the node is behind the network.
 pub async fn show(view: &View, output: Output) -> Infallible {
     let period = output.update_period();
     let mut ticks = tokio::time::interval_at(tokio::time::Instant::now() + period, period);
@@ -50,7 +50,7 @@ pub async fn show(view: &View, output: Output) -> Infallible {
     }
 }
 
-/// Returns the blocks per second between the first and the last moment at which heights were seen, if these are two.
+/// Returns blocks per second between the first and last sample, or `None` with fewer than two.
 fn rate(seen: &VecDeque<(Instant, u64)>) -> Option<f64> {
     let ((from, first), (to, last)) = (seen.front()?, seen.back()?);
     let blocks = f64::from(u32::try_from(last.saturating_sub(*first)).unwrap_or(u32::MAX));
@@ -58,12 +58,12 @@ fn rate(seen: &VecDeque<(Instant, u64)>) -> Option<f64> {
     (seconds > 0.0).then(|| blocks / seconds)
 }
 
-/// How far a node is.
+/// The progress of a node that is catching up.
 #[derive(Clone, Copy, Debug)]
 struct Progress {
     /// Height of its last block.
     height: u64,
-    /// Height that half of its peers claim, greater than the own one.
+    /// Median height claimed by peers, which is above ours.
     peers: u64,
     /// Blocks per second, once two heights were seen.
     rate: Option<f64>,
@@ -77,7 +77,7 @@ impl Progress {
         if let Some(rate) = rate {
             text.push_str(&format!(", {rate:.0} blocks/s"));
             let missing = f64::from(u32::try_from(peers - height).unwrap_or(u32::MAX));
-            // Without a block there is no telling when the last one comes.
+            // At a rate of zero, the remaining time is unknown.
             if let Ok(remaining) = Duration::try_from_secs_f64((missing / rate).ceil()) {
                 text.push_str(&format!(
                     ", {} left",

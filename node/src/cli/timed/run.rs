@@ -1,4 +1,4 @@
-//! `timed run`: one node until it is told to stop.
+//! `timed run`: runs one node until it is told to stop.
 
 use super::console::{self, end_line};
 use super::flags::NodeFlags;
@@ -22,10 +22,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use timecoin_protocol::keys::SecretKey;
 
-/// Longest that a node may take to stop.
+/// Time allowed for the node to stop.
 const STOP_GRACE: Duration = Duration::from_secs(2);
 
-/// Longest that it may take to stop before it goes on from a snapshot.
+/// Time allowed for the node to stop before it restarts from a snapshot.
 const RESTART_GRACE: Duration = Duration::from_secs(30);
 
 /// Arguments of `run`.
@@ -33,11 +33,11 @@ const RESTART_GRACE: Duration = Duration::from_secs(30);
 pub struct RunArgs {
     #[command(flatten)]
     node: NodeFlags,
-    /// A public network, instead of a genesis file; its definition is part of this program.
+    /// Join a built-in public network instead of using a genesis file.
     #[arg(long, value_name = "NAME", help_heading = "Node", conflicts_with = "genesis")]
     network: Option<String>,
-    /// Stop when standard input is closed: the node ends with the program that started it, even if
-    /// that one is killed.
+    /// Stop when standard input closes, so that the node exits even if its parent process is
+    /// killed.
     #[arg(long)]
     stop_with_stdin: bool,
 }
@@ -100,7 +100,7 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
             None if clean => Ok(Exit::Ok),
             None => Err(Failure::Unclean { seconds: STOP_GRACE.as_secs() }),
         },
-        // A second signal says that the wait is too long; what was committed is safe.
+        // A second signal exits at once. Committed data is safe.
         () = signals.requested() => Ok(Exit::Runtime),
     }
 }
@@ -133,7 +133,8 @@ fn rpc_options(config: RpcConfig) -> RpcOptions {
     RpcOptions { listen, cookie, unsafe_methods, allowed_hosts, pages }
 }
 
-/// The key behind the peer id; it holds no money and no vote, so the first start may make one.
+/// Reads the network key, creating it if needed. This is safe because it holds no money and no
+/// vote.
 fn node_key(file: &Path) -> Result<SecretKey, Failure> {
     match read_key(file) {
         Err(PrivateFileError::Missing(_)) => {

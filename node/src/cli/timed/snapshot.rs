@@ -12,7 +12,7 @@ use serde_json::json;
 use std::path::PathBuf;
 use timecoin_protocol::hash::BlockHash;
 
-/// Commands about snapshots. The node must not run: its directory is locked.
+/// Snapshot commands. Stop the node first, since it locks its directory.
 #[derive(Clone, Debug, Subcommand)]
 #[command(after_help = "Examples:\n  \
     timed snapshot export --config my-node/config.toml chain.snapshot\n  \
@@ -23,7 +23,7 @@ use timecoin_protocol::hash::BlockHash;
 pub enum SnapshotCommand {
     /// Write all unspent outputs, as of the last block, into a file.
     Export(Export),
-    /// Make the data directory of a new node from such a file.
+    /// Create the data directory of a new node from a snapshot file.
     Import(Import),
 }
 
@@ -44,7 +44,8 @@ pub struct Import {
     /// Configuration file of the new node.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Hash of the snapshot's block, from a node that you trust; not needed if network.checkpoints has it.
+    /// Hash of the snapshot's block, from a node that you trust; not needed if network.checkpoints
+    /// has it.
     #[arg(long, value_name = "HASH")]
     block: Option<BlockHash>,
     /// The snapshot.
@@ -53,7 +54,7 @@ pub struct Import {
 }
 
 impl SnapshotCommand {
-    /// Runs it.
+    /// Runs the command.
     pub fn run(&self, output: Output) -> Result<Exit, Failure> {
         let (event, summary, text) = match self {
             Self::Export(Export { config, file }) => {

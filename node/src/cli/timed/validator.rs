@@ -1,4 +1,4 @@
-//! `timed validator`: this node as a validator.
+//! `timed validator`: the status of this node's validator.
 
 use super::flags::NodeFlags;
 use crate::cli::client::Client;
@@ -12,7 +12,7 @@ use std::path::PathBuf;
 /// Commands about the validator of a running node.
 #[derive(Clone, Debug, Subcommand)]
 pub enum ValidatorCommand {
-    /// Say whether the running node votes, and if not, why not and what to do next.
+    /// Show whether the running node votes, and if not, why not and what to do next.
     Status(StatusArgs),
 }
 
@@ -25,12 +25,12 @@ pub struct StatusArgs {
 }
 
 impl ValidatorCommand {
-    /// Runs it.
+    /// Runs the command.
     pub async fn run(&self, output: Output) -> Result<Exit, Failure> {
         let Self::Status(StatusArgs { config }) = self;
         let rpc = NodeFlags::read(config.as_ref())?.rpc.ok_or(Misuse::RpcOff)?;
         let url = format!("http://{}", super::own_address(rpc.listen));
-        // A node that does not run has no cookie: then the call says so.
+        // A stopped node has no cookie. Let the call report that it is not running.
         let cookie = rpc.cookie.filter(|file| file.exists());
         let status = Client::new(&url, cookie.as_deref())?.call("masternodestatus", json!([])).await?;
         output.result(&status, || status.get("status").and_then(Value::as_str).unwrap_or_default().to_owned());

@@ -28,7 +28,7 @@ struct Address {
     entries: Vec<Payment>,
     is_first: bool,
     next: Option<String>,
-    /// Height of the first block that this node has, if others have earlier ones.
+    /// Height of the first stored block, if this node lacks earlier ones.
     first_block: Option<Height>,
 }
 
@@ -41,7 +41,7 @@ struct Part {
 #[derive(Debug)]
 struct Payment {
     txid: Id,
-    /// Where it stands, unless it is a payment that is final.
+    /// Its status, omitted for a final payment.
     status: Option<String>,
     time: Moment,
     sign: &'static str,
@@ -70,7 +70,7 @@ pub async fn show(
     Ok(page(StatusCode::OK, &read.await?))
 }
 
-/// Reads a place in the history, such as `12-3`: height and position in the block.
+/// Parses a history cursor such as `12-3` (height and position in the block).
 fn place_of(text: &str) -> Option<(Height, u32)> {
     let (height, position) = text.split_once('-')?;
     Some((Height(height.parse().ok()?), position.parse().ok()?))

@@ -23,13 +23,13 @@ struct Block {
     height: u64,
     hash: Id,
     time: Moment,
-    /// Money that the network began with, if this is genesis.
+    /// The initial supply, if this is genesis.
     genesis: Option<String>,
     previous: Option<u64>,
     next: Option<u64>,
     total: String,
     payments: Vec<Payment>,
-    /// Position of the first payment on the page before this one.
+    /// Position of the first payment on the previous page.
     before: Option<usize>,
     /// Position of the first payment on the next page.
     after: Option<usize>,
@@ -46,7 +46,7 @@ struct Payment {
 #[derive(Debug)]
 struct Facts {
     proposer: Id,
-    /// Whether the proposer has a vote now, and so a place on the page of validators.
+    /// Whether the proposer is a current validator, and so listed on the validators page.
     is_member: bool,
     signatures: usize,
     round: u32,
@@ -133,7 +133,7 @@ fn block(frame: Frame, found: &CommittedBlock, tip: Height, from: usize, is_memb
     }
 }
 
-/// Genesis is no block: it has money, but no payments, proposer or signatures.
+/// Describes genesis, which has a supply but no payments, proposer or signatures.
 fn genesis(site: &Site, tip: Height) -> Block {
     let view = &site.context.view;
     let outputs = &view.genesis.outputs;

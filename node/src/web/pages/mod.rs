@@ -1,4 +1,4 @@
-//! The pages, one file for each. A handler reads what its template shows.
+//! The pages, one per file. Each handler reads the data for its template.
 
 mod address;
 mod block;
@@ -26,19 +26,19 @@ const STYLE: &[u8] = include_bytes!("../assets/style.css");
 const LIVE: &[u8] = include_bytes!("../assets/live.js");
 const RECEIPT: &[u8] = include_bytes!("../assets/receipt.js");
 const ICON: &[u8] = include_bytes!("../assets/icon.svg");
-/// The module that checks receipts, and the way to call it.
+/// The WebAssembly module that verifies receipts.
 const VERIFIER: &[u8] = include_bytes!("../../../../protocol/verifier/verifier.wasm");
 const VERIFIER_SCRIPT: &[u8] = include_bytes!("../../../../protocol/verifier/verifier.mjs");
-/// Programs that follow links would read the whole chain.
+/// Keeps crawlers out, since they would read the whole chain.
 const ROBOTS: &[u8] = b"User-agent: *\nDisallow: /\n";
 
-/// Part of the addresses of files, so that browsers keep a file until it changes.
+/// Cache-busting part of the static files' URLs.
 static FILES: LazyLock<String> = LazyLock::new(|| {
     let files = [STYLE, LIVE, RECEIPT, ICON, VERIFIER, VERIFIER_SCRIPT].concat();
     blake3::hash(&files).to_hex().chars().take(8).collect()
 });
 
-/// Returns the address of each page.
+/// Returns the routes of all pages.
 pub fn router(site: Arc<Site>) -> Router {
     Router::new()
         .route("/", get(overview::show))
@@ -67,9 +67,9 @@ pub fn router(site: Arc<Site>) -> Router {
 struct Frame {
     network: String,
     files: &'static str,
-    /// Place in the navigation.
+    /// The active navigation entry.
     place: &'static str,
-    /// Version of a page that follows what happens.
+    /// Version of a live page.
     version: Option<String>,
     /// Text in the search field.
     search: String,
@@ -94,12 +94,12 @@ impl Site {
         Frame { version: Some(version), ..self.frame(place) }
     }
 
-    /// Returns the page in place of one for an address that cannot be read.
+    /// Returns the error page for an invalid address.
     fn no_address(&self, address: &str, error: &AddressError) -> Response {
         self.missing("This is not an address of this network", &format!("{error}."), address)
     }
 
-    /// Returns the page in place of something that does not exist, with what there is to find.
+    /// Returns the "not found" page, with search hints.
     fn missing(&self, title: &str, text: &str, search: &str) -> Response {
         let frame = Frame { search: search.to_owned(), ..self.frame("") };
         page(StatusCode::NOT_FOUND, &Missing { frame, title, text, prefix: self.context.network().prefix() })
@@ -110,7 +110,7 @@ async fn unknown(State(site): State<Arc<Site>>) -> Response {
     site.missing("There is no such page", "The address may be incomplete.", "")
 }
 
-/// Returns a value of a query, decoded.
+/// Returns a decoded query parameter.
 fn parameter(query: Option<&str>, name: &str) -> Option<String> {
     let mut pairs = form_urlencoded::parse(query.unwrap_or_default().as_bytes());
     pairs.find_map(|(key, value)| (key == name).then(|| value.into_owned()))

@@ -1,5 +1,5 @@
-//! The page of the network: this node and its peers. Their addresses are not shown: whoever runs a public page would publish where
-//! people live.
+//! The network page: this node and its peers. Peer addresses are omitted, since a public page would
+//! reveal where people live.
 
 use super::Frame;
 use crate::network::PeerInfo;
@@ -16,9 +16,9 @@ use axum::response::{Response, Result};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Longest name of a program that is shown, in characters: peers choose it.
+/// Maximum displayed length of a peer's user agent, in characters.
 const AGENT_LENGTH_MAX: usize = 40;
-/// Versions that are shown.
+/// Maximum number of versions shown.
 const VERSIONS_MAX: usize = 20;
 
 const OWN_AGENT: &str = concat!("timed/", env!("CARGO_PKG_VERSION"));

@@ -1,4 +1,4 @@
-//! The overview: how fast payments are, the latest ones, the latest blocks, and how much of the voting weight is heard.
+//! The overview page: finality times, recent payments and blocks, and the online voting weight.
 
 use super::{Frame, paid};
 use crate::quorum::Heard;
@@ -16,7 +16,7 @@ use axum::response::{Response, Result};
 use std::sync::Arc;
 use timecoin_protocol::validator::Height;
 
-/// Payments, and likewise blocks, on the page.
+/// Number of payments, and of blocks, on the page.
 const LATEST: usize = 10;
 
 #[derive(Debug, Template)]
@@ -44,7 +44,7 @@ struct Block {
     payments: String,
 }
 
-/// How much of the voting weight is heard from.
+/// The voting weight that is online.
 #[derive(Debug)]
 struct Quorum {
     share: String,
@@ -57,9 +57,9 @@ struct Quorum {
 pub async fn show(State(site): State<Arc<Site>>, headers: HeaderMap) -> Result<Response> {
     let subject = Subject::Everything;
     site.changed(&subject, &headers).await?;
-    // Made once for all who wait for it.
+    // Render once for all waiting browsers.
     let mut latest = site.overview.lock().await;
-    // Before anything is read: what comes meanwhile makes a newer version.
+    // Take the version first, so that later changes produce a newer one.
     let version = site.version(&subject);
     if latest.0 != version {
         *latest = (version.clone(), read(&site, version).await?);

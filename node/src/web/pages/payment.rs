@@ -1,4 +1,4 @@
-//! The page of a payment: its way to finality, why it is not final, and who pays whom.
+//! The page of a payment: its progress, causes of delay, inputs and outputs.
 
 use super::{Frame, outputs, paid};
 use crate::rpc::{Cause, Context, Progress, RpcError, Step, memo_text};
@@ -16,7 +16,7 @@ use timecoin_protocol::engine::Status;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::{Input, Lock, Output, Transaction};
 
-/// Missing validators that are named.
+/// Maximum number of missing validators listed.
 const NAMED_MAX: usize = 10;
 
 #[derive(Debug, Template)]
@@ -48,9 +48,9 @@ struct Stage {
 struct Obstacle {
     text: String,
     hint: String,
-    /// Another payment that has a page.
+    /// A related payment that has a page.
     link: Option<Id>,
-    /// Another payment that this node does not know.
+    /// A related payment that this node does not know.
     unknown: Option<Id>,
     validators: Vec<Id>,
     more: usize,
@@ -112,7 +112,7 @@ pub async fn show(State(site): State<Arc<Site>>, Path(text): Path<String>, heade
             frame,
             title,
             txid: Id::new(txid),
-            // Why it is not final follows below.
+            // Any causes of delay are listed separately.
             verdict: if progress.causes.is_empty() { progress.summary() } else { progress.verdict() },
             is_final: matches!(progress.outcome.status, Status::Final(_) | Status::Committed(_)),
             is_rejected,
@@ -174,7 +174,7 @@ fn find(context: &Context, txid: &Txid) -> std::result::Result<Option<Found>, Rp
         },
     };
     let body = &transaction.body;
-    // Rewards come out of nowhere: their one input names no output.
+    // A coinbase's input refers to no output.
     let inputs = if is_reward { Vec::new() } else { inputs(context, &transaction)? };
     let shown = Body {
         more_inputs: if is_reward { 0 } else { body.inputs.len().saturating_sub(PAGE_OUTPUTS_MAX) },
@@ -197,7 +197,7 @@ fn find(context: &Context, txid: &Txid) -> std::result::Result<Option<Found>, Rp
 }
 
 fn inputs(context: &Context, transaction: &Transaction) -> std::result::Result<Vec<Spent>, RpcError> {
-    // Each owner of an input has signed (L-6): one that signed alone owns all of them.
+    // Every input's owner signs (L-6), so a sole signer owns all inputs.
     let alone = match transaction.body.signers.as_slice() {
         [signer] => Some(Owner::from(signer)),
         _ => None,

@@ -1,4 +1,4 @@
-//! Receipts: to download, and to be checked in the reader's own browser.
+//! Receipt download, and verification in the browser.
 
 use super::{Frame, parameter};
 use crate::rpc::{Issued, receipt};
@@ -13,7 +13,8 @@ use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;
 
-/// Largest genesis description that is part of the page, in bytes. With it, receipts are checked that do not describe their network.
+/// Maximum size of a genesis description embedded in the page, in bytes. It is needed for receipts
+/// that do not include one.
 const DESCRIPTION_BYTES_MAX: usize = 8 * 1024;
 
 #[derive(Debug, Template)]
@@ -23,12 +24,12 @@ struct Check {
     /// Genesis description or hash, in hexadecimal.
     genesis: String,
     receipt: String,
-    /// A block that the reader trusts; none if genesis is enough (T-1).
+    /// A block that the reader trusts; `None` if genesis is enough (T-1).
     checkpoint: Option<String>,
 }
 
 impl Site {
-    /// Returns a payment's receipt; none if the payment is not final.
+    /// Returns a payment's receipt; `None` if the payment is not final.
     async fn receipt(&self, txid: &str) -> Result<Option<Issued>> {
         let Ok(txid) = txid.parse::<Txid>() else { return Ok(None) };
         Ok(receipt(&self.context, txid, true, None).await?)
@@ -46,7 +47,7 @@ pub async fn download(State(site): State<Arc<Site>>, Path(txid): Path<String>) -
     Ok((headers, receipt.text() + "\n").into_response())
 }
 
-/// Returns the page that checks receipts, with that of a payment if one is named.
+/// Returns the receipt verification page, prefilled if a payment is named.
 pub async fn check(State(site): State<Arc<Site>>, RawQuery(query): RawQuery) -> Result<Response> {
     let found = match parameter(query.as_deref(), "payment") {
         Some(txid) => site.receipt(&txid).await?,
@@ -63,7 +64,7 @@ pub async fn check(State(site): State<Arc<Site>>, RawQuery(query): RawQuery) -> 
     } else {
         view.genesis_hash.to_string()
     };
-    // Allows WebAssembly, and still no other script than the node's own.
+    // Allow WebAssembly, but still only the node's own scripts.
     let policy = POLICY.replace("script-src 'self'", "script-src 'self' 'wasm-unsafe-eval'");
     let page = page(StatusCode::OK, &Check { frame: site.frame("receipt"), genesis, receipt, checkpoint });
     Ok(([(CONTENT_SECURITY_POLICY, policy)], page).into_response())

@@ -19,14 +19,14 @@ use timecoin_protocol::address::{Owner, parse_address};
 struct Request {
     frame: Frame,
     address: Id,
-    /// Text of the fields, as it was sent.
+    /// The form's text, as submitted.
     amount: String,
     reference: String,
     label: String,
     made: Result<Made, String>,
 }
 
-/// A request that wallets understand.
+/// A valid payment request.
 #[derive(Debug)]
 struct Made {
     amount: Option<Money>,
@@ -41,7 +41,7 @@ struct Picture {
     path: String,
 }
 
-/// The reason why there is no such request.
+/// The reason a request could not be created.
 #[derive(Debug, thiserror::Error)]
 enum Problem {
     #[error(transparent)]

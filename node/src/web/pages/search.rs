@@ -1,4 +1,4 @@
-//! The search field: leads to the page of whatever has this name.
+//! Search: redirects to the page of the matching item.
 
 use super::block::height_of;
 use super::parameter;
@@ -11,7 +11,7 @@ use timecoin_protocol::address::parse_address;
 use timecoin_protocol::hash::{BlockHash, Txid};
 use timecoin_protocol::keys::PublicKey;
 
-/// Longest text that is looked at, in bytes; ids are shorter.
+/// Maximum length of a search text, in bytes. All ids are shorter.
 const TEXT_BYTES_MAX: usize = 200;
 
 pub async fn show(State(site): State<Arc<Site>>, RawQuery(query): RawQuery) -> Result<Response> {
@@ -48,7 +48,7 @@ pub async fn show(State(site): State<Arc<Site>>, RawQuery(query): RawQuery) -> R
     Ok(site.missing("Nothing found", &said, &text))
 }
 
-/// Returns the address of the page of a payment, block or validator.
+/// Returns the URL of the payment, block or validator with this id.
 fn place_of(context: &Context, id: Txid) -> std::result::Result<Option<String>, RpcError> {
     if let Some(height) = height_of(context, &BlockHash(id.0))? {
         return Ok(Some(format!("/block/{height}")));

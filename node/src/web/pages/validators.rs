@@ -52,7 +52,7 @@ pub async fn show(State(site): State<Arc<Site>>, RawQuery(query): RawQuery, head
     Ok(page(StatusCode::OK, &Validators { frame, members, number, more }))
 }
 
-/// Returns the validators of now and those that will vote, those with most weight first.
+/// Returns the current and upcoming validators, heaviest first.
 fn ranked(view: &View) -> Vec<(PublicKey, Weight)> {
     let state = view.state.load_full();
     let (next, later) = (state.set_of_next_epoch(), bonded(&state));
@@ -94,7 +94,7 @@ fn members<'a>(view: &View, shown: impl Iterator<Item = &'a (PublicKey, Weight)>
     shown.map(member).collect()
 }
 
-/// Returns what a validator did twice, if it contradicted itself.
+/// Describes a validator's equivocation, if any.
 fn evidence(view: &View, key: &PublicKey) -> Option<String> {
     if let Some(offender) = view.state.load().offenders.get(key) {
         return Some(format!("contradicted itself: {}, block {}", offender.kind, offender.height));

@@ -1,4 +1,4 @@
-//! From declarations to the genesis file of a network: the same bytes whatever their order.
+//! Builds a genesis file from declarations. The result does not depend on their order.
 
 use super::declaration::{Declaration, DeclarationError, Founder};
 use crate::config::GenesisFile;
@@ -11,7 +11,7 @@ use timecoin_protocol::amount::Amount;
 use timecoin_protocol::genesis::{Genesis, GenesisError, Params};
 use timecoin_protocol::transaction::{Lock, Output};
 
-/// Something that keeps declarations from making a network.
+/// A problem that prevents building a network from declarations.
 #[derive(Debug, thiserror::Error)]
 pub enum Problem {
     /// A file cannot be read.
@@ -19,10 +19,10 @@ pub enum Problem {
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// The system's reason.
+        /// The OS error.
         source: std::io::Error,
     },
-    /// A declaration is unusable by itself.
+    /// A declaration is invalid.
     #[error("{}: {why}", path.display())]
     Declaration {
         /// Its file.
@@ -39,38 +39,38 @@ pub enum Problem {
         found: String,
         /// File of another declaration.
         first: PathBuf,
-        /// The network of that one.
+        /// The network of `first`.
         expected: String,
     },
-    /// Two declarations share what only one node can have.
+    /// Two declarations share a value that must be unique.
     #[error("{} and {} have the same {what}; keep one of them", first.display(), path.display())]
     Duplicate {
         /// "validator key", "peer id" or "node address".
         what: &'static str,
         /// File of one declaration.
         first: PathBuf,
-        /// File of the other.
+        /// File of the other declaration.
         path: PathBuf,
     },
-    /// An address that is to have money from the start.
+    /// An address to fund is invalid.
     #[error("--fund: {0}")]
     Fund(AddressError),
-    /// The declarations are fine and their network is not.
+    /// The declarations are valid, but the resulting genesis is not.
     #[error("{0}")]
     Genesis(#[from] GenesisError),
 }
 
-/// Everything that keeps declarations from making a network.
+/// All problems that prevent building a network from declarations.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
 pub struct Problems(pub Vec<Problem>);
 
-/// The part of a network's description that no declaration decides.
+/// The network settings that do not come from declarations.
 #[derive(Clone, Debug)]
 pub struct Terms {
     /// Bond of each validator.
     pub bond: Amount,
-    /// Addresses that have money from the start.
+    /// Addresses funded at genesis.
     pub funds: Vec<(Owner, NetworkKind, Amount)>,
     /// Fixed rules.
     pub params: Params,
@@ -99,8 +99,8 @@ fn read_one(path: &Path, now_ms: u64) -> Result<Founder, Problem> {
     declaration.check(now_ms).map_err(refused)
 }
 
-/// Makes the genesis file of the network that these validators launch. The network begins at the
-/// date of the latest declaration, so that everybody who has the declarations gets the same file.
+/// Builds the genesis file for these validators. The genesis time is that of the latest
+/// declaration, so the same declarations always produce the same file.
 ///
 /// # Errors
 /// [`Problems`]: they are for different networks, share a key or address, or are too few.
@@ -147,7 +147,7 @@ fn other_networks(founders: &[(PathBuf, Founder)]) -> Vec<Problem> {
 }
 
 fn duplicates(founders: &[(PathBuf, Founder)]) -> Vec<Problem> {
-    // A file that is named twice counts twice, so positions are compared and not paths.
+    // Compare positions instead of paths, so that a file named twice is a duplicate.
     let mut seen: BTreeMap<(&'static str, String), (usize, &Path)> = BTreeMap::new();
     let mut problems = Vec::new();
     for (at, (path, founder)) in founders.iter().enumerate() {
@@ -158,7 +158,7 @@ fn duplicates(founders: &[(PathBuf, Founder)]) -> Vec<Problem> {
             ("peer id", peer.map(|part| part.to_string()).unwrap_or_default()),
             ("node address", address.to_string()),
         ];
-        // One problem for each file: a copy shares everything.
+        // Report one problem per file, since a copy duplicates every value.
         let mut first = None;
         for (what, value) in unique {
             let (before, file) = *seen.entry((what, value)).or_insert((at, path));

@@ -13,10 +13,10 @@ use timecoin_protocol::keys::{PublicKey, SecretKey, Signature, SignatureCheck, v
 /// Maximum time by which a declaration may be dated ahead of this machine's clock, in milliseconds.
 const AHEAD_MS_MAX: u64 = 60_000;
 
-/// Why a declaration cannot be used.
+/// An error in a declaration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DeclarationError {
-    /// Not TOML, or other keys than those of a declaration.
+    /// Invalid TOML, or unexpected keys.
     #[error("not a declaration of `timed genesis join`: {0}")]
     Malformed(String),
     /// Changed after it was signed, or not signed with the key that it names.
@@ -24,21 +24,21 @@ pub enum DeclarationError {
         "the signature does not match: the file was changed after `timed genesis join` wrote it; ask for a new copy"
     )]
     Signature,
-    /// The payout address.
+    /// Invalid payout address.
     #[error("payout: {0}")]
     Payout(#[from] AddressError),
-    /// The address of the node.
+    /// Invalid node address.
     #[error("node: {0}")]
     Node(#[from] Fault),
-    /// The address of the node means another machine wherever it is used.
+    /// The node address is local, so other machines cannot use it.
     #[error("node: {0} can be reached on its own machine only; declare its public IP address or host name")]
     Local(Multiaddr),
-    /// Dated in the future: it would put the beginning of the network there.
+    /// Dated in the future, which would delay the start of the network.
     #[error("it is dated {0} s ahead of this machine's clock; check the clocks of both machines")]
     Future(u64),
 }
 
-/// A declaration as it is written.
+/// A declaration in its file format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Declaration {
@@ -65,7 +65,7 @@ struct Signed<'a> {
 pub struct Founder {
     /// Name of the network to launch.
     pub network: String,
-    /// Kind of that network: the one that the payout address is for.
+    /// Kind of network, taken from the payout address.
     pub kind: NetworkKind,
     /// The key that votes.
     pub validator: PublicKey,
@@ -73,7 +73,7 @@ pub struct Founder {
     pub payout: Owner,
     /// Public address of the node, ending in `/p2p/<peer id>`.
     pub node: Multiaddr,
-    /// When the declaration was signed, in milliseconds since 1970 UTC.
+    /// Time of signing, in milliseconds since 1970 UTC.
     pub time_ms: u64,
 }
 
@@ -88,7 +88,7 @@ impl Declaration {
     /// Checks the signature, the addresses and the date.
     ///
     /// # Errors
-    /// [`DeclarationError`] names the first defect.
+    /// [`DeclarationError`] describes the first problem.
     pub fn check(&self, now_ms: u64) -> Result<Founder, DeclarationError> {
         let Self { network, validator, payout, node, time_ms, signature } = self;
         let signed = Signed { network, validator: *validator, payout, node, time_ms: *time_ms };

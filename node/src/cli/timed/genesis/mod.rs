@@ -1,4 +1,4 @@
-//! `timed genesis`: several operators launch a network together. Private keys stay where they are.
+//! `timed genesis`: several operators launch a network together. No private keys are exchanged.
 
 mod assembly;
 mod declaration;
@@ -43,7 +43,7 @@ const NAME_CHARS_MAX: usize = 32;
     3. Each puts it beside the configuration of the node and starts the node:\n       \
        cp genesis.toml my-node/ && timed --config my-node/config.toml")]
 pub enum GenesisCommand {
-    /// Declare that this node is a validator of a new network from its start on.
+    /// Declare this node a genesis validator of a new network.
     Join(JoinArgs),
     /// Make the genesis file of a new network from the declarations of its validators.
     Build(Box<BuildArgs>),
@@ -58,14 +58,17 @@ pub struct JoinArgs {
     /// Name of the new network: lower-case letters, digits and hyphens.
     #[arg(long, value_name = "NAME", value_parser = network_name)]
     network: String,
-    /// Address that owns the validator's bond and receives its rewards (`time-cli address`). It decides
-    /// whether the network is a mainnet (time1…), a testnet (ttime1…) or a devnet (dtime1…).
+    /// Address that owns the validator's bond and receives its rewards (`time-cli address`). It
+    /// decides whether the network is a mainnet (time1…), a testnet (ttime1…) or a devnet
+    /// (dtime1…).
     #[arg(long, value_name = "ADDRESS")]
     payout: String,
-    /// Public IP address or host name of this node; the port is that of network.listen. On a devnet also 127.0.0.1.
+    /// Public IP address or host name of this node; the port comes from network.listen. A devnet
+    /// also allows 127.0.0.1.
     #[arg(long, value_name = "HOST")]
     host: String,
-    /// File of the declaration [default: NETWORK-KEY.toml, with the first digits of the validator key].
+    /// File of the declaration [default: NETWORK-KEY.toml, with the first digits of the validator
+    /// key].
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
 }
@@ -76,27 +79,28 @@ pub struct BuildArgs {
     /// Declarations of all validators.
     #[arg(value_name = "DECLARATION", required = true)]
     declarations: Vec<PathBuf>,
-    /// The genesis file to write; one that is there already is compared.
+    /// The genesis file to write; if it exists, its content must match.
     #[arg(long, value_name = "FILE", default_value = "genesis.toml")]
     output: PathBuf,
-    /// Bond of each validator, in TIME. It is made for them and is theirs.
+    /// Bond of each validator, in TIME. It is created at genesis and belongs to the validator's
+    /// payout address.
     #[arg(long, value_name = "AMOUNT", default_value = "10000", value_parser = parse_amount)]
     bond: Amount,
-    /// Money that an address has from the start, for instance that of a faucet; may be repeated.
+    /// Initial balance of an address, such as a faucet; may be repeated.
     #[arg(long, value_name = "ADDRESS=AMOUNT", value_parser = fund)]
     fund: Vec<(Owner, NetworkKind, Amount)>,
-    /// Least time between blocks, in milliseconds.
+    /// Minimum time between blocks, in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(100..=3_600_000))]
     block_time: u64,
-    /// Money that each block makes for the validators, in TIME.
+    /// Reward minted by each block, in TIME.
     #[arg(long, value_name = "AMOUNT", default_value = "1", value_parser = parse_amount)]
     reward: Amount,
-    /// Blocks of an epoch: validators that bond vote from the epoch after the next on.
+    /// Blocks per epoch; a new validator votes two epochs after it bonds.
     #[arg(long, value_name = "BLOCKS", default_value_t = 600,
           value_parser = clap::value_parser!(u64).range(EPOCH_BLOCKS_MIN..=1_000_000))]
     epoch_blocks: u64,
-    /// Blocks between the withdrawal of a bond and the moment when its money can be spent: three epochs or more. A mainnet
-    /// node that was off for longer needs a checkpoint.
+    /// Number of blocks before a withdrawn bond can be spent, at least three epochs. A mainnet node
+    /// that was offline for longer needs a checkpoint.
     #[arg(long, value_name = "BLOCKS", default_value_t = 86_400, value_parser = clap::value_parser!(u64).range(..=100_000_000))]
     unbonding_blocks: u64,
 }
@@ -116,7 +120,7 @@ fn fund(text: &str) -> Result<(Owner, NetworkKind, Amount), String> {
 }
 
 impl GenesisCommand {
-    /// Runs it.
+    /// Runs the command.
     pub fn run(&self, output: Output) -> Result<Exit, Failure> {
         match self {
             Self::Join(args) => args.run(output),
@@ -135,7 +139,7 @@ impl JoinArgs {
         let node = Multiaddr::empty().with(host).with(Protocol::Tcp(port)).with(Protocol::P2p(peer_id));
         let now_ms = now_ms();
         let declaration = Declaration::sign(&validator, &self.network, &self.payout, &node, now_ms);
-        // The same check as that of `build`, so that a mistake is found where it can be corrected.
+        // Run the check of `build` now, while the operator can still correct a mistake.
         declaration.check(now_ms).map_err(Misuse::Declaration)?;
         let key = validator.public();
         let name = format!("{}-{}.toml", self.network, short(&key));
@@ -178,7 +182,7 @@ fn tcp_port(listen: &[Multiaddr], host: &Protocol<'_>) -> Result<u16, Misuse> {
     port.filter(|port| *port != 0).ok_or(Misuse::NoPort)
 }
 
-/// Writes a file that anybody may read. One that is there already stays, and must have this text.
+/// Writes a world-readable file. An existing file is kept, and must have the same text.
 fn create(path: &Path, text: &str) -> Result<(), Failure> {
     let failed = |source| Failure::Io { action: "write", path: path.to_owned(), source };
     match std::fs::File::create_new(path) {
@@ -193,7 +197,7 @@ fn create(path: &Path, text: &str) -> Result<(), Failure> {
 
 impl BuildArgs {
     fn run(&self, output: Output) -> Result<Exit, Failure> {
-        // `build *.toml` finds the genesis file of the last time among the declarations.
+        // `build *.toml` also matches the genesis file from an earlier run.
         let existing = std::fs::canonicalize(&self.output).ok();
         let is_other = |path: &&PathBuf| existing.is_none() || std::fs::canonicalize(path).ok() != existing;
         let declarations: Vec<PathBuf> = self.declarations.iter().filter(is_other).cloned().collect();

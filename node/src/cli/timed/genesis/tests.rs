@@ -13,7 +13,7 @@ fn payout(kind: NetworkKind) -> String {
     address_text(&Owner([9; 20]), kind)
 }
 
-/// A declaration for the testnet "riverside" by the operator with this number.
+/// Returns a declaration for the testnet "riverside" by the operator with this number.
 fn declared(number: u8) -> Declaration {
     sign(number, "riverside", &payout(NetworkKind::Testnet), &format!("node-{number}.example.org"), number)
 }
