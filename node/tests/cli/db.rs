@@ -32,7 +32,7 @@ impl Node {
     fn run_until(&self, is_done: impl Fn(&str) -> bool) {
         let mut timed = command(env!("CARGO_BIN_EXE_timed"));
         timed.args(["--json", "run", "--config", text(&self.file("config.toml")), "--log-level", "error"]);
-        timed.args(["--listen", "/ip4/127.0.0.1/tcp/0", "--rpc-listen", "127.0.0.1:0", "--no-metrics"]);
+        timed.args(["--listen", "/ip4/127.0.0.1/tcp/0", "--rpc-listen", "127.0.0.1:0", "--no-metrics", "--no-web"]);
         let mut process = Process::start(&mut timed);
         let ready: Value = serde_json::from_str(&process.line().expect("timed ended early")).unwrap();
         let deadline = Instant::now() + Duration::from_secs(60);

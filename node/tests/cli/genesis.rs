@@ -94,7 +94,7 @@ fn operators_launch_a_network_from_their_declarations_and_another_node_joins_it(
     let again = build(&reversed, &[]);
     assert_eq!((again.code, again.out), (0, built.out), "the same again, with `*.toml` naming the result too");
     let other = build(&declarations, &["--reward", "2"]);
-    assert!(other.code == 2 && other.err.contains("exists already and is not overwritten"), "{}", other.err);
+    assert!(other.code == 2 && other.err.contains("already exists with different content"), "{}", other.err);
 
     let nodes: Vec<Node> = operators
         .iter()

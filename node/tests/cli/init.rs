@@ -96,7 +96,7 @@ fn a_directory_with_something_else_is_refused_with_the_difference() {
     for (arguments, difference) in [
         (["--output", text(&network), "--validators", "4"], "--validators is 4, but the network in"),
         (["--output", text(&network), "--block-time", "500"], "--block-time is 500, but the network in"),
-        (["--dir", text(&node), "--genesis", text(&genesis[1])], "holds a node of another network"),
+        (["--dir", text(&node), "--genesis", text(&genesis[1])], "holds a node of a different network"),
         (["--output", text(directory.path()), "--validators", "2"], "is not empty"),
     ] {
         let ran = timed(&[&["init"], arguments.as_slice()].concat());
