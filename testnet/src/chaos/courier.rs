@@ -119,7 +119,9 @@ async fn send(client: &NodeClient, params: Params) -> Answer {
             // Another courier or gossip delivered it, and it is already in a block.
             "committed" => Answer::Taken,
             "missing-input" => Answer::NotNow { coin_unknown: true },
-            "busy" | "pool-full" | "chain-too-long" | "syncing" | "stopping" => Answer::NotNow { coin_unknown: false },
+            "busy" | "pool-full" | "chain-too-long" | "syncing" | "stopping" | "holding" => {
+                Answer::NotNow { coin_unknown: false }
+            }
             _ => Answer::Never(reason),
         },
         Err(_) => Answer::NotNow { coin_unknown: false },

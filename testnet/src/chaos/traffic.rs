@@ -62,6 +62,12 @@ impl Traffic {
         Ok(Self { doors, board, couriers, sending, witnesses, first_height })
     }
 
+    /// Returns the records of the payments.
+    #[must_use]
+    pub fn board(&self) -> Arc<Board> {
+        Arc::clone(&self.board)
+    }
+
     /// Cancels the payments that have not been sent yet.
     pub fn stop(&self) {
         self.couriers.stop();
@@ -116,7 +122,7 @@ fn undelivered(board: &Board) -> Vec<String> {
     let unopposed = all.filter(|((payment, _), _)| payment.pair.is_none());
     let refused = unopposed.filter_map(|((_, record), txid)| {
         let reason = record.refusal.get()?;
-        Some(format!("payment {txid} has no conflict, but was refused: {reason}"))
+        Some(format!("payment {txid} has no rival, but was refused: {reason}"))
     });
     refused.collect()
 }
