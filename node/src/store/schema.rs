@@ -48,7 +48,7 @@ impl StoreFile {
     }
 
     /// Returns the version of a new file.
-    const fn first_version(self) -> u32 {
+    pub(super) const fn first_version(self) -> u32 {
         if matches!(self, Self::Blocks) { BLOCKS_VERSION_RULES_1 } else { self.version() }
     }
 

@@ -75,7 +75,7 @@ impl Upkeep {
         let Some(database) = self.look_at(file)? else { return Ok((None, Vec::new())) };
         let Some((version, genesis)) = schema::network_of(file, &database)? else { return Ok((None, Vec::new())) };
         statistics.genesis = Some(genesis);
-        if version == file.version() {
+        if (file.first_version()..=file.version()).contains(&version) {
             match file {
                 StoreFile::Ledger => statistics.checkpoint = Some(file.tried(|| Snapshot::open(&database))?.height()),
                 _ => statistics.blocks = file.tried(|| block_file::range(&database))?,
