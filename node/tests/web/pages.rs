@@ -1,4 +1,4 @@
-//! Every page opens, leads only to pages that exist, and gives strangers nothing to break.
+//! Every page opens, has no broken links, and withstands hostile input.
 
 use crate::site::{PATIENCE, Site, check, get_with, visit_all};
 use crate::support::http::{request, send};
@@ -18,7 +18,7 @@ async fn every_link_leads_to_a_small_page_with_strict_headers() {
     let waiting = site.node.admit(&waiting, Status::Pending);
     site.node.set_status(waiting, Status::Final(Path::Votes));
     let pages = tokio::time::timeout(PATIENCE, async {
-        // The overview hears of the payment by the news.
+        // The overview learns of the payment through an event.
         while !site.get("/").await.body.contains(&waiting.to_string()) {
             tokio::task::yield_now().await;
         }
@@ -78,11 +78,11 @@ async fn what_does_not_exist_gets_a_page_that_helps() {
     for (path, said) in [
         ("/nowhere".to_owned(), "There is no such page"),
         ("/block/9".to_owned(), "The last block is 0."),
-        ("/block/x".to_owned(), "This is no block"),
+        ("/block/x".to_owned(), "This is not a block"),
         (format!("/block/{unknown}"), "This node has no block with this hash."),
         (format!("/payment/{unknown}"), "This node does not know it."),
         ("/payment/12".to_owned(), "A txid has 64 hexadecimal digits."),
-        (format!("/address/{near}"), "This is no address of this network"),
+        (format!("/address/{near}"), "This is not an address of this network"),
         ("/validators?page=9".to_owned(), "There is no such page"),
         ("/search?q=".to_owned(), "The field was empty"),
         (format!("/search?q={unknown}"), "No payment, block or validator"),

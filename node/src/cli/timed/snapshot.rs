@@ -12,18 +12,18 @@ use serde_json::json;
 use std::path::PathBuf;
 use timecoin_protocol::hash::BlockHash;
 
-/// Commands about snapshots. The node must not run: its directory is locked.
+/// Snapshot commands. Stop the node first, since it locks its directory.
 #[derive(Clone, Debug, Subcommand)]
 #[command(after_help = "Examples:\n  \
     timed snapshot export --config my-node/config.toml chain.snapshot\n  \
     timed snapshot import --config new-node/config.toml --block HASH chain.snapshot\n\n\
-    A running node writes one with `time-cli exportsnapshot`. It may come from anybody: all of it is checked against the block.\n\
-    Whether that is on the chain, the first validators show in a young network; later --block or a checkpoint does.\n\
-    A node that was made from one has no older blocks, and knows no older transactions.")]
+    A running node writes one with `time-cli exportsnapshot`. Its source need not be trusted: it is checked against its block.\n\
+    In a young network the first validators prove that block; later, give --block or a checkpoint.\n\
+    A node started from a snapshot has no older blocks or transactions.")]
 pub enum SnapshotCommand {
     /// Write all unspent outputs, as of the last block, into a file.
     Export(Export),
-    /// Make the data directory of a new node from such a file.
+    /// Create the data directory of a new node from a snapshot file.
     Import(Import),
 }
 
@@ -44,7 +44,8 @@ pub struct Import {
     /// Configuration file of the new node.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Hash of the snapshot's block, from a node that you trust; not needed if network.checkpoints has it.
+    /// Hash of the snapshot's block, from a node that you trust; not needed if network.checkpoints
+    /// has it.
     #[arg(long, value_name = "HASH")]
     block: Option<BlockHash>,
     /// The snapshot.
@@ -53,7 +54,7 @@ pub struct Import {
 }
 
 impl SnapshotCommand {
-    /// Runs it.
+    /// Runs the command.
     pub fn run(&self, output: Output) -> Result<Exit, Failure> {
         let (event, summary, text) = match self {
             Self::Export(Export { config, file }) => {
@@ -73,7 +74,7 @@ impl SnapshotCommand {
                 let checkpoints = [config.checkpoints, network.checkpoints].concat();
                 let trust = Trust { block: *block, checkpoints: &checkpoints, known: None, now_ms };
                 let summary = import_snapshot(&config.data_dir, &network.genesis, file, trust)?;
-                ("imported", summary, format!("the node goes on after block {} when it starts", summary.block.height))
+                ("imported", summary, format!("the node continues after block {} when it starts", summary.block.height))
             }
         };
         let SnapshotSummary { block, outputs } = summary;
