@@ -46,6 +46,8 @@ struct Picture {
 enum Problem {
     #[error(transparent)]
     Request(#[from] RequestError),
+    #[error("the reference has {0} bytes, a payment can carry {1}")]
+    Reference(usize, usize),
     #[error("the texts are too long for a QR code")]
     TooLong(#[from] DataTooLong),
 }
@@ -65,6 +67,10 @@ pub async fn show(State(site): State<Arc<Site>>, Path(text): Path<String>, RawQu
 
 fn make(site: &Site, to: Owner, amount: &str, reference: &str, label: &str) -> Result<Made, Problem> {
     let amount = if amount.is_empty() { None } else { Some(parse_amount(amount).map_err(RequestError::from)?) };
+    let memo_bytes_max = site.context.view.state.load().rules.limits().memo_bytes_max;
+    if reference.len() > memo_bytes_max {
+        return Err(Problem::Reference(reference.len(), memo_bytes_max));
+    }
     let (reference, label) = (reference.to_owned(), label.to_owned());
     let uri = PaymentRequest { to, network: site.context.network(), amount, reference, label }.uri()?;
     Ok(Made { amount: amount.map(Money), code: Picture::of(&uri)?, uri })
