@@ -74,7 +74,8 @@ fn sources() -> (String, String) {
 }
 
 fn rules() -> BTreeMap<String, usize> {
-    let spec = fs::read_to_string(repository().join("protocol/SPEC.md")).unwrap();
+    let pages = ["protocol/SPEC.md", "node/STORE.md"];
+    let spec = pages.map(|page| fs::read_to_string(repository().join(page)).unwrap()).concat();
     let mut rules = BTreeMap::new();
     for part in spec.split("**").skip(1).step_by(2) {
         let number: String = part.chars().take_while(|c| c.is_ascii_alphanumeric() || *c == '-').collect();
