@@ -6,9 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Rules that need no citation in code, such as pure definitions or consequences of other rules.
-const UNCITED_IN_CODE: [&str; 0] = [];
-
 fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_path_buf()
 }
@@ -98,8 +95,7 @@ fn every_rule_is_cited_by_code_and_by_a_test() {
     let (code, tests) = (citations(&code), citations(&tests));
     let rules = rules();
     assert!(rules.len() > 100, "the specification has rules");
-    let no_code: Vec<_> =
-        rules.keys().filter(|rule| !code.contains(*rule) && !UNCITED_IN_CODE.contains(&rule.as_str())).collect();
+    let no_code: Vec<_> = rules.keys().filter(|rule| !code.contains(*rule)).collect();
     let no_test: Vec<_> = rules.keys().filter(|rule| !tests.contains(*rule)).collect();
     assert!(no_code.is_empty() && no_test.is_empty(), "cited by no code: {no_code:?}; by no test: {no_test:?}");
 }
