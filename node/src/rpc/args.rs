@@ -2,6 +2,7 @@
 
 use super::error::{RpcError, code};
 use super::table::Method;
+use super::unique_names;
 use serde_json::Value;
 use timecoin_protocol::hash::{BlockHash, Txid};
 use timecoin_protocol::validator::Height;
@@ -25,11 +26,13 @@ impl Args {
     /// Parses the `params` of a request to `method`. Absent parameters count as an empty list.
     ///
     /// # Errors
-    /// Not a list or an object, too many parameters, or a name that the method does not have.
+    /// Not a list or an object, too many parameters, an unknown name, or a repeated name.
     pub fn parse(method: &'static Method, params: Option<&str>) -> Result<Self, RpcError> {
         let params: Value = match params {
             None => Value::Null,
-            Some(text) => serde_json::from_str(text).map_err(|error| Self::shape(method, &error.to_string()))?,
+            Some(text) => unique_names::check(text)
+                .and_then(|()| serde_json::from_str(text))
+                .map_err(|error| Self::shape(method, &error.to_string()))?,
         };
         let mut values = vec![None; method.params.len()];
         match params {

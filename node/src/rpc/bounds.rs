@@ -20,6 +20,9 @@ pub const UNREAD_BYTES_MAX: u32 = 64 * 1024;
 /// Capacity of a WebSocket's send queue. If it is full, subscriptions wait and fall behind. The
 /// maximum number of stalled clients takes about 60 MB.
 pub const CONNECTION_MESSAGES_MAX: u32 = 128;
+/// Interval between WebSocket pings, in milliseconds. A client that is silent for two intervals is
+/// disconnected.
+pub const PING_INTERVAL_MS: u64 = 30_000;
 /// Time a subscription may wait on a full send queue before it is closed, in milliseconds.
 pub const SUBSCRIBER_STALL_MS_MAX: u64 = 10_000;
 /// Maximum number of concurrent database reads. Further calls wait.

@@ -33,6 +33,13 @@ pub mod code {
     pub const INTERNAL: i32 = -32603;
     /// JSON-RPC: no such method, or not allowed here.
     pub const METHOD_NOT_FOUND: i32 = -32601;
+    pub(crate) const INVALID_REQUEST: i32 = -32600;
+    pub(crate) const PARSE: i32 = -32700;
+    pub(crate) const TOO_MANY_SUBSCRIPTIONS: i32 = -32006;
+    pub(crate) const REQUEST_TOO_LARGE: i32 = -32007;
+    pub(crate) const RESPONSE_TOO_LARGE: i32 = -32008;
+    pub(crate) const BATCH_TOO_LONG: i32 = -32010;
+    pub(crate) const BATCH_RESPONSE_TOO_LARGE: i32 = -32011;
 }
 
 /// An error returned to an RPC client.
@@ -62,6 +69,15 @@ impl RpcError {
     pub fn with(mut self, name: &str, value: impl Into<Value>) -> Self {
         self.data.insert(name.to_owned(), value.into());
         self
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        json!({"code": self.code, "message": self.message, "data": self.data})
+    }
+
+    /// Creates the error for exceeding a limit of the transport.
+    pub(super) fn over_limit(code: i32, limit: u32, what: &str) -> Self {
+        Self::new(code, format!("the limit is {limit} {what}"), "over-limit", "ask for less at once")
     }
 
     /// Creates the error for an item that does not exist.

@@ -1,8 +1,8 @@
 //! JSON-RPC over HTTP and WebSocket, on one port.
 //!
-//! A request passes through [`http`] (access control, old dialects), is looked up in [`table`], and
-//! is answered from the [`View`]. Methods are grouped into files by topic. Database reads run on a
-//! bounded number of blocking threads.
+//! A request passes through [`http`] (access control) and [`dispatch`], which parses it with
+//! [`message`] and looks it up in [`table`]. Methods answer from the [`View`] and are grouped into
+//! files by topic. Database reads run on a bounded number of blocking threads.
 
 mod addresses;
 mod args;
@@ -14,11 +14,13 @@ mod consensus;
 mod context;
 mod control;
 mod cookie;
+mod dispatch;
 mod error;
 mod finality;
 mod headers;
 mod history;
 mod http;
+mod message;
 mod network;
 mod outputs;
 mod pool;
@@ -30,7 +32,7 @@ mod standing;
 mod subscriptions;
 pub mod table;
 mod transactions;
-mod unknown_method;
+mod unique_names;
 mod waiters;
 
 pub use calls::Calls;
@@ -52,28 +54,18 @@ pub(crate) use standing::{Place, Standing, bonded};
 
 use crate::http_server;
 use crate::view::View;
-use args::Args;
-use bounds::{
-    BATCH_REQUESTS_MAX, CONNECTION_MESSAGES_MAX, CONNECTIONS_MAX, REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX,
-    SUBSCRIPTIONS_PER_CONNECTION_MAX, UNREAD_BYTES_MAX,
-};
+use axum::handler::Handler;
+use bounds::{CONNECTIONS_MAX, UNREAD_BYTES_MAX};
 use cookie::Cookie;
-use http::FrontLayer;
-use jsonrpsee::RpcModule;
-use jsonrpsee::core::RegisterMethodError;
-use jsonrpsee::server::middleware::rpc::RpcServiceBuilder;
-use jsonrpsee::server::{BatchRequestConfig, PingConfig, Server, ServerConfig, ServerHandle, stop_channel};
-use jsonrpsee::types::{ErrorObjectOwned, Params};
+use http::Endpoint;
 use std::io::{Error, ErrorKind};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Instant;
-use table::{Access, Answer, Handler, Method};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use unknown_method::Explain;
+use tokio_util::task::TaskTracker;
 
 /// Options of the RPC server.
 #[derive(Clone, Debug)]
@@ -147,21 +139,23 @@ pub(crate) async fn serve_on_any_address(
 
     let context = Context::new(Arc::clone(&view), calls, stop.clone(), options.unsafe_methods);
     let dispatcher = waiters::dispatch(Arc::clone(&view), Arc::clone(&context.waiters), view.subscribe(), stop.clone());
-    let module = module(context).map_err(Error::other)?;
-    let service = Server::builder()
-        .set_config(config())
-        .set_rpc_middleware(RpcServiceBuilder::new().layer_fn(Explain))
-        .set_http_middleware(tower::ServiceBuilder::new().layer(FrontLayer::new(gate)))
-        .to_service_builder();
-    let (stopped, handle) = stop_channel();
-    let connect = move |stream: TcpStream| {
-        let service = service.clone().build(module.clone(), stopped.clone());
-        http_server::connection(stream, service, stopped.clone().shutdown())
-    };
+    let endpoint = Arc::new(Endpoint::new(gate, context));
     tokio::spawn(dispatcher);
     let task = tokio::spawn(async move {
+        let connections = TaskTracker::new();
+        let connect = |stream: TcpStream| {
+            let service = http::handle.with_state(Arc::clone(&endpoint));
+            connections.track_future(http_server::connection(stream, service, stop.clone().cancelled_owned()))
+        };
         http_server::accept(listener, CONNECTIONS_MAX as usize, connect, &stop).await;
-        end(handle, cookie).await;
+        connections.close();
+        connections.wait().await;
+        endpoint.idle().await;
+        if let Some(cookie) = cookie
+            && tokio::task::spawn_blocking(move || cookie.remove()).await.is_err()
+        {
+            tracing::warn!("the cookie file may be left behind");
+        }
     });
     Ok(RpcServer { address, task })
 }
@@ -176,113 +170,4 @@ fn listen(address: SocketAddr) -> Result<TcpListener, Error> {
     socket.set_send_buffer_size(UNREAD_BYTES_MAX)?;
     socket.bind(address)?;
     socket.listen(CONNECTIONS_MAX)
-}
-
-/// Waits for the last answers.
-async fn end(handle: ServerHandle, cookie: Option<Cookie>) {
-    // It fails only if the server has stopped already.
-    let _ = handle.stop();
-    handle.stopped().await;
-    if let Some(cookie) = cookie
-        && tokio::task::spawn_blocking(move || cookie.remove()).await.is_err()
-    {
-        tracing::warn!("the cookie file may be left behind");
-    }
-}
-
-fn config() -> ServerConfig {
-    ServerConfig::builder()
-        .max_request_body_size(REQUEST_BYTES_MAX)
-        .max_response_body_size(RESPONSE_BYTES_MAX)
-        .max_connections(CONNECTIONS_MAX)
-        .max_subscriptions_per_connection(SUBSCRIPTIONS_PER_CONNECTION_MAX)
-        .set_batch_request_config(BatchRequestConfig::Limit(BATCH_REQUESTS_MAX))
-        .set_message_buffer_capacity(CONNECTION_MESSAGES_MAX)
-        .enable_ws_ping(PingConfig::new())
-        .build()
-}
-
-/// Registers every method of the table.
-fn module(context: Context) -> Result<RpcModule<Context>, RegisterMethodError> {
-    let mut module = RpcModule::new(context);
-    for method in table::methods() {
-        if let Handler::Subscription { notification, unsubscribe, topic } = method.handler {
-            module.register_subscription(
-                method.name,
-                notification,
-                unsubscribe,
-                move |params, pending, context, _| {
-                    subscriptions::serve(topic, parse(method, &params), pending, context)
-                },
-            )?;
-        } else {
-            module.register_async_method(method.name, move |params, context, _| async move {
-                let (started, calls) = (Instant::now(), context.calls.clone());
-                let answer = call(method, &params, context).await;
-                calls.note(method, &answer, started.elapsed());
-                answer.map_err(ErrorObjectOwned::from)
-            })?;
-        }
-    }
-    Ok(module)
-}
-
-fn parse(method: &'static Method, params: &Params<'_>) -> Result<Args, RpcError> {
-    Args::parse(method, params.as_str())
-}
-
-async fn call(method: &'static Method, params: &Params<'_>, context: Arc<Context>) -> Answer {
-    if method.access == Access::Unsafe && !context.unsafe_methods {
-        let text = format!("{} is an unsafe method, and this node does not allow them over RPC", method.name);
-        let hint = "allow unsafe methods in the node's configuration, or do it on the node's machine";
-        return Err(RpcError::new(code::METHOD_NOT_FOUND, text, "unsafe-method", hint));
-    }
-    tracing::debug!(method = method.name, "called over RPC");
-    let args = parse(method, params)?;
-    match method.handler {
-        Handler::Memory(answer) => answer(&context, &args),
-        Handler::Storage(answer) => context.blocking(move |context| answer(context, &args)).await,
-        Handler::Waiting(answer) => answer(context, args).await,
-        // Registered as a subscription; never called this way.
-        Handler::Subscription { .. } => Err(RpcError::internal("a subscription was called as a method")),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::store::Store;
-    use std::collections::BTreeSet;
-    use timecoin_protocol::bounds::BOND_UNITS_MIN;
-    use timecoin_protocol::engine::Time;
-    use timecoin_protocol::keys::PublicKey;
-    use timecoin_testkit::{bond, devnet};
-
-    fn context(dir: &std::path::Path) -> Context {
-        let genesis = devnet("table", 60, [bond(PublicKey([1; 32]), BOND_UNITS_MIN)]);
-        let opened = Store::open(dir, &genesis).unwrap();
-        let peer_id = libp2p::identity::Keypair::generate_ed25519().public().to_peer_id();
-        let calls = tokio::sync::mpsc::channel(1).0;
-        let view = View::new(Arc::new(genesis), None, peer_id, opened.state, opened.reader, Time(0), calls);
-        Context::new(Arc::new(view), Calls::default(), CancellationToken::new(), false)
-    }
-
-    #[test]
-    fn what_is_registered_is_what_the_table_describes() {
-        let dir = tempfile::tempdir().unwrap();
-        let module = module(context(&dir.path().join("data"))).unwrap();
-        let registered: BTreeSet<&str> = module.method_names().collect();
-        let description = table::discover();
-        let described: BTreeSet<&str> = description["methods"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .flat_map(|method| [&method["name"], &method["x-unsubscribe"]])
-            .filter_map(|name| name.as_str())
-            .collect();
-        assert_eq!(registered, described);
-        for name in table::methods().map(|method| method.name) {
-            assert!(table::overview().contains(&format!("{name}(")), "{name} is missing in help");
-        }
-    }
 }

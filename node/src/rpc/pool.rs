@@ -90,7 +90,7 @@ pub fn fee_minimums(context: &Context) -> Value {
 
 /// Returns the minimum fee rate for a payment sent now. While voted payments fill the pool, this is
 /// twice the rate needed for a vote (P-6), which may rise before the payment arrives.
-fn fee_rate(context: &Context) -> u64 {
+pub(super) fn fee_rate(context: &Context) -> u64 {
     let least = context.view.state.load().fee_rate_now(&context.view.genesis.params);
     let vote_rate = context.view.gauges.load().vote_rate.filter(|rate| *rate > least);
     vote_rate.map_or(least, |rate| rate.saturating_mul(2))

@@ -6,21 +6,30 @@ use super::build;
 use super::context::Context;
 use super::error::{RpcError, code, submit_reason};
 use super::finality;
+use super::pool::fee_rate;
 use super::shape;
-use super::table::{Access, Answer, Handler, Method, optional, required};
+use super::table::{Access, Answer, Handler, Method, Param, optional, required};
 use crate::view::SubmitError;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
-use jsonrpsee::types::ErrorObjectOwned;
 use serde_json::{Value, json};
 use std::collections::HashSet;
 use std::sync::Arc;
+use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::TRANSACTION_BYTES_MAX;
 use timecoin_protocol::codec::{decode, encode};
 use timecoin_protocol::engine::Refusal;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::Signature;
+use timecoin_protocol::ledger::{fee_at, fee_ceiling};
 use timecoin_protocol::transaction::Transaction;
+
+const FEE_TOO_HIGH: &str = "fee-too-high";
+const MAX_FEE: Param = optional(
+    "maxfee",
+    "integer",
+    "highest fee per transaction, in units; by default ten times the required fee, and at least 0.1 TIME",
+);
 
 /// The methods in this module.
 pub const METHODS: &[Method] = &[
@@ -97,7 +106,7 @@ pub const METHODS: &[Method] = &[
         name: "sendrawtransaction",
         about: "Hands a signed transaction to the network. Answers as soon as this node has taken it; \
                 waittransactionfinality says when it is final. Sending it again is harmless.",
-        params: &[required("hex", "string", "canonical bytes in hexadecimal")],
+        params: &[required("hex", "string", "canonical bytes in hexadecimal"), MAX_FEE],
         result: "txid",
         errors: &[
             code::MISC,
@@ -115,7 +124,7 @@ pub const METHODS: &[Method] = &[
         name: "sendrawtransactions",
         about: "Hands many signed transactions to the network in one call, like sendrawtransaction each. One that spends an output of \
                 another comes after it.",
-        params: &[required("rawtxs", "array", "canonical bytes in hexadecimal, up to 1,000 of them")],
+        params: &[required("rawtxs", "array", "canonical bytes in hexadecimal, up to 1,000 of them"), MAX_FEE],
         result: "list in the same order: txid, or an object: error (code, message, data)",
         errors: &[code::DESERIALIZATION, code::INVALID_PARAMETER],
         example: r#"[["00000000"]]"#,
@@ -125,7 +134,7 @@ pub const METHODS: &[Method] = &[
     Method {
         name: "testmempoolaccept",
         about: "Says whether transactions would be taken, each one by itself, and changes nothing.",
-        params: &[required("rawtxs", "array", "canonical bytes in hexadecimal, up to 25 of them")],
+        params: &[required("rawtxs", "array", "canonical bytes in hexadecimal, up to 25 of them"), MAX_FEE],
         result: "list of objects: txid, allowed, fee, size, conflict; or txid, allowed, reject-reason, reject-details",
         errors: &[code::MISC, code::DESERIALIZATION, code::INVALID_PARAMETER],
         example: r#"[["00000000"]]"#,
@@ -205,13 +214,36 @@ fn create_raw_transaction(context: &Context, args: &Args) -> Answer {
 }
 
 fn send_raw_transaction(context: Arc<Context>, args: Args) -> BoxFuture<'static, Answer> {
-    async move { send(&context, decoded(&args.required("hex")?)?).await }.boxed()
+    async move { send(&context, decoded(&args.required("hex")?)?, args.optional("maxfee")?).await }.boxed()
 }
 
-async fn send(context: &Context, transaction: Transaction) -> Answer {
+/// Returns the highest fee that is accepted for a transaction.
+fn fee_limit(context: &Context, transaction: &Transaction, max_fee: Option<u64>) -> Amount {
+    let required = || fee_at(fee_rate(context), transaction.encoded_len(), transaction.body.new_outputs());
+    max_fee.map_or_else(|| fee_ceiling(required()), Amount)
+}
+
+fn fee_too_high(fee: Amount, limit: Amount) -> RpcError {
+    let message = format!("the fee of {} units is above the limit of {}", fee.units(), limit.units());
+    let hint = "nothing was sent; check for a missing change output, or allow the fee with `maxfee`";
+    RpcError::new(code::VERIFY_REJECTED, message, FEE_TOO_HIGH, hint)
+}
+
+async fn send(context: &Context, transaction: Transaction, max_fee: Option<u64>) -> Answer {
     let txid = transaction.txid();
     context.check_not_holding()?;
-    match context.view.submit(transaction, false).await {
+    let limit = fee_limit(context, &transaction, max_fee);
+    let submitted = if transaction.body.fee().is_some_and(|surplus| surplus > limit) {
+        // A trial finds the true fee, which excludes burned money (L-12).
+        match context.view.submit(transaction.clone(), true).await {
+            Ok(trial) if trial.fee > limit => return Err(fee_too_high(trial.fee, limit).with("txid", txid.to_string())),
+            Ok(_) => context.view.submit(transaction, false).await,
+            refused => refused,
+        }
+    } else {
+        context.view.submit(transaction, false).await
+    };
+    match submitted {
         // Clients resend to be safe, so this is not an error (as in Bitcoin).
         Ok(_) | Err(SubmitError::Refused(Refusal::Known)) => Ok(json!(txid)),
         Err(_) if context.stop.is_cancelled() => Err(RpcError::stopping()),
@@ -222,6 +254,7 @@ async fn send(context: &Context, transaction: Transaction) -> Answer {
 fn send_raw_transactions(context: Arc<Context>, args: Args) -> BoxFuture<'static, Answer> {
     async move {
         let transactions = several(&args, SENT_TRANSACTIONS_MAX)?;
+        let max_fee = args.optional("maxfee")?;
         let (mut answers, mut sending, mut parents) =
             (Vec::with_capacity(transactions.len()), Vec::new(), HashSet::new());
         for transaction in transactions {
@@ -231,10 +264,10 @@ fn send_raw_transactions(context: Arc<Context>, args: Args) -> BoxFuture<'static
                 parents.clear();
             }
             parents.insert(transaction.txid());
-            sending.push(send(&context, transaction));
+            sending.push(send(&context, transaction, max_fee));
         }
         answers.extend(join_all(sending).await);
-        let shown = |answer: Answer| answer.unwrap_or_else(|error| json!({"error": ErrorObjectOwned::from(error)}));
+        let shown = |answer: Answer| answer.unwrap_or_else(|error| json!({"error": error.to_json()}));
         Ok(answers.into_iter().map(shown).collect())
     }
     .boxed()
@@ -259,17 +292,24 @@ fn test_mempool_accept(context: Arc<Context>, args: Args) -> BoxFuture<'static, 
     async move {
         let mut verdicts = Vec::new();
         for transaction in several(&args, TESTED_TRANSACTIONS_MAX)? {
-            verdicts.push(verdict(&context, transaction).await?);
+            verdicts.push(verdict(&context, transaction, args.optional("maxfee")?).await?);
         }
         Ok(Value::Array(verdicts))
     }
     .boxed()
 }
 
-async fn verdict(context: &Context, transaction: Transaction) -> Answer {
+async fn verdict(context: &Context, transaction: Transaction, max_fee: Option<u64>) -> Answer {
     let txid = transaction.txid();
     context.check_not_holding()?;
+    let limit = fee_limit(context, &transaction, max_fee);
     match context.view.submit(transaction, true).await {
+        Ok(admitted) if admitted.fee > limit => Ok(json!({
+            "txid": txid,
+            "allowed": false,
+            "reject-reason": FEE_TOO_HIGH,
+            "reject-details": fee_too_high(admitted.fee, limit).message,
+        })),
         Ok(admitted) => Ok(json!({
             "txid": txid,
             "allowed": true,

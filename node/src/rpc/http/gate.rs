@@ -70,7 +70,7 @@ impl Refused {
     #[must_use]
     pub fn body(&self) -> String {
         let error = json!({"code": -32600, "message": self.to_string(), "data": {"reason": self.reason()}});
-        json!({"jsonrpc": "2.0", "result": null, "error": error, "id": null}).to_string()
+        json!({"jsonrpc": "2.0", "error": error, "id": null}).to_string()
     }
 }
 

@@ -3,9 +3,11 @@
 //! stored blocks.
 
 mod filter;
+mod sink;
+
+pub(super) use sink::Subscriptions;
 
 use super::args::Args;
-use super::bounds::SUBSCRIBER_STALL_MS_MAX;
 use super::context::Context;
 use super::error::{RpcError, code};
 use super::finality;
@@ -13,13 +15,9 @@ use super::headers::not_here;
 use super::table::{Access, Handler, Method, Param, optional, required};
 use crate::view::News;
 use filter::{BlockNews, Filter};
-use jsonrpsee::core::server::{SubscriptionCloseResponse, SubscriptionMessage};
-use jsonrpsee::core::{SubscriptionError, to_json_raw_value};
-use jsonrpsee::{PendingSubscriptionSink, SubscriptionSink};
-use serde::Serialize;
 use serde_json::{Value, json};
+use sink::Sink;
 use std::sync::Arc;
-use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::{Block, CommittedBlock};
@@ -152,98 +150,55 @@ impl Progress {
     }
 }
 
-/// Serves one subscription until it ends.
-pub async fn serve(
-    topic: Topic,
-    args: Result<Args, RpcError>,
-    pending: PendingSubscriptionSink,
-    context: Arc<Context>,
-) -> SubscriptionCloseResponse {
-    // Subscribe before the filter reads the pool, so that no event is missed in between.
-    let news = context.view.subscribe();
-    let begin = async || {
-        let args = args?;
-        let (filter, progress) = (Filter::new(topic, &args, &context)?, Progress::new(&args, &context)?);
-        if let Some(Progress { next, .. }) = progress {
-            let owner = filter.owner();
-            context.blocking(move |context| next_block(context, owner.as_ref(), next)).await?;
-        }
-        Ok::<_, RpcError>((filter, progress))
-    };
-    let (filter, progress) = match begin().await {
-        Ok(begun) => begun,
-        Err(error) => {
-            pending.reject(error).await;
-            return SubscriptionCloseResponse::None;
-        }
-    };
-    let Ok(sink) = pending.accept().await else { return SubscriptionCloseResponse::None };
-    match (Subscriber { filter, progress, sink, context }).stream(news).await {
-        Ended::Gone => SubscriptionCloseResponse::None,
-        Ended::Closed(error) => closing(&error),
-    }
-}
-
-/// The end of a subscription.
-enum Ended {
-    /// The client has left.
-    Gone,
-    /// The node closes it with this error.
-    Closed(RpcError),
-}
-
-impl From<RpcError> for Ended {
-    fn from(error: RpcError) -> Self {
-        Self::Closed(error)
-    }
-}
-
-struct Subscriber {
+/// An accepted subscription.
+pub(super) struct Subscriber {
     filter: Filter,
     progress: Option<Progress>,
-    sink: SubscriptionSink,
+    news: Receiver<News>,
+    sink: Sink,
     context: Arc<Context>,
 }
 
 impl Subscriber {
-    async fn stream(mut self, mut news: Receiver<News>) -> Ended {
-        let mut is_behind = self.progress.is_some();
+    pub(super) async fn new(topic: Topic, args: &Args, sink: Sink, context: Arc<Context>) -> Result<Self, RpcError> {
+        // Subscribe before the filter reads the pool, so that no event is missed in between.
+        let news = context.view.subscribe();
+        let (filter, progress) = (Filter::new(topic, args, &context)?, Progress::new(args, &context)?);
+        if let Some(Progress { next, .. }) = progress {
+            let owner = filter.owner();
+            context.blocking(move |context| next_block(context, owner.as_ref(), next)).await?;
+        }
+        Ok(Self { filter, progress, news, sink, context })
+    }
+
+    /// Sends notifications until the client unsubscribes or lags, or the node stops.
+    pub(super) async fn run(mut self) {
+        let (ended, stop) = (self.sink.ended.clone(), self.context.stop.clone());
+        let error = tokio::select! {
+            biased;
+            () = ended.cancelled() => return,
+            () = stop.cancelled() => RpcError::stopping(),
+            Err(error) = self.stream() => error,
+        };
+        self.sink.fail(&error).await;
+    }
+
+    async fn stream(&mut self) -> Result<(), RpcError> {
+        self.replay().await?;
         loop {
-            if std::mem::take(&mut is_behind)
-                && let Err(ended) = self.replay().await
-            {
-                return ended;
-            }
-            let item = tokio::select! {
-                () = self.sink.closed() => return Ended::Gone,
-                () = self.context.stop.cancelled() => return RpcError::stopping().into(),
-                item = news.recv() => item,
-            };
-            let told = match item {
-                Ok(item) => self.tell(&item).await,
-                Err(RecvError::Lagged(_)) if self.progress.is_some() => {
-                    is_behind = true;
-                    Ok(())
-                }
-                Err(RecvError::Lagged(missed)) => Err(lagged(missed).into()),
-                Err(RecvError::Closed) => Err(RpcError::stopping().into()),
-            };
-            if let Err(ended) = told {
-                return ended;
+            match self.news.recv().await {
+                Ok(news) => self.tell(&news).await?,
+                Err(RecvError::Lagged(_)) if self.progress.is_some() => self.replay().await?,
+                Err(RecvError::Lagged(missed)) => return Err(lagged(missed)),
+                Err(RecvError::Closed) => return Err(RpcError::stopping()),
             }
         }
     }
 
-    /// Reports the blocks that are already on the chain.
-    async fn replay(&mut self) -> Result<(), Ended> {
+    /// Reports the blocks that are already on the chain, if the subscription has a start height.
+    async fn replay(&mut self) -> Result<(), RpcError> {
         let owner = self.filter.owner();
         while let Some(Progress { next, .. }) = self.progress {
-            if self.sink.is_closed() {
-                return Err(Ended::Gone);
-            }
-            if self.context.stop.is_cancelled() {
-                return Err(RpcError::stopping().into());
-            }
             let read = self.context.blocking(move |context| next_block(context, owner.as_ref(), next)).await?;
             let Some((block, txids)) = read else { break };
             let Block { header, coinbase, transactions, .. } = &block.block;
@@ -256,7 +211,7 @@ impl Subscriber {
         Ok(())
     }
 
-    async fn tell(&mut self, news: &News) -> Result<(), Ended> {
+    async fn tell(&mut self, news: &News) -> Result<(), RpcError> {
         if let Some(progress) = &mut self.progress {
             if progress.is_old(news, &self.context) {
                 return Ok(());
@@ -265,35 +220,29 @@ impl Subscriber {
                 // The events of the block's payments are still to come.
                 progress.next = block.block.header.height;
                 if self.filter.owner().is_some() {
-                    self.notify(&json!({"next": block.block.header.height})).await?;
+                    self.notify(&json!({"next": block.block.header.height}).to_string()).await?;
                 }
             }
         }
         if let Some(notification) = self.filter.select_shared(news) {
-            return self.notify(notification).await;
+            return self.notify(notification.get()).await;
         }
         let messages = self.filter.select(news);
         self.send(messages).await
     }
 
-    async fn send(&self, messages: Vec<Value>) -> Result<(), Ended> {
+    async fn send(&self, messages: Vec<Value>) -> Result<(), RpcError> {
         for mut message in messages {
             if matches!(self.filter, Filter::Finality { receipts: true, .. }) {
                 finality::add_receipt(&self.context, &mut message).await?;
             }
-            self.notify(&message).await?;
+            self.notify(&message.to_string()).await?;
         }
         Ok(())
     }
 
-    async fn notify(&self, notification: &(impl Serialize + ?Sized)) -> Result<(), Ended> {
-        let (method, id) = (self.sink.method_name(), self.sink.subscription_id());
-        let Ok(message) = SubscriptionMessage::new(method, id, &notification) else { return Ok(()) };
-        let sent = self.sink.send_timeout(message, Duration::from_millis(SUBSCRIBER_STALL_MS_MAX)).await;
-        sent.map_err(|_| {
-            tracing::info!(method, "a subscriber does not read; its subscription is closed");
-            lagged(0).into()
-        })
+    async fn notify(&self, notification: &str) -> Result<(), RpcError> {
+        if self.sink.notify(notification).await { Ok(()) } else { Err(lagged(0)) }
     }
 }
 
@@ -301,13 +250,4 @@ fn lagged(missed: u64) -> RpcError {
     let message = "the subscription is closed: the client reads more slowly than news arrive";
     let hint = "subscribe again with `from`, the height of the last block that you have heard of";
     RpcError::new(code::MISC, message, "lagged", hint).with("missed", missed)
-}
-
-/// Returns a subscription's last notification, which says why it ended.
-fn closing(error: &RpcError) -> SubscriptionCloseResponse {
-    let fields = json!({"code": error.code, "message": error.message, "data": error.data});
-    match to_json_raw_value(&fields) {
-        Ok(raw) => SubscriptionCloseResponse::NotifErr(SubscriptionError::from_json(raw)),
-        Err(_) => SubscriptionCloseResponse::None,
-    }
 }
