@@ -17,12 +17,12 @@ use timecoin_protocol::wire::{Opinion, Request, Response, Vote};
 use timecoin_testkit::select;
 
 /// Height of the block after which the first epoch is sealed, and of the first that can close it.
-const SEALED: u64 = 5;
+pub const SEALED: u64 = 5;
 const CLOSING: u64 = SEALED + 1;
 
 /// Returns a validator that proposes at the closing height, or one that proposes at none of the
 /// last three heights.
-fn node(proposes: bool) -> Node {
+pub fn node(proposes: bool) -> Node {
     EPOCH_BLOCKS.set(CLOSING);
     node_that(|me| if proposes { turn(CLOSING) == me } else { (SEALED - 1..=CLOSING).all(|height| turn(height) != me) })
 }
@@ -34,7 +34,7 @@ fn seal(node: &Node, txids: &[Txid], who: usize) -> Arc<Seal> {
 }
 
 /// Has the others seal with `transactions`, and decides a closing block that includes them.
-fn close(node: &mut Node, transactions: &[Transaction]) -> Vec<Effect> {
+pub fn close(node: &mut Node, transactions: &[Transaction]) -> Vec<Effect> {
     let (others, txids) = (node.others(), transactions.iter().map(Transaction::txid).collect::<Vec<_>>());
     let seals: Vec<_> = others.iter().map(|who| seal(node, &txids, *who)).collect();
     let mut effects = node.seals(&txids, &others);

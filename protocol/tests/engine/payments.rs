@@ -1,12 +1,15 @@
 //! Tests of the pool, and of which payments get votes (`SPEC.md` P-1…P-6, F-8).
 
-use crate::support::{COIN, FEE, Node, child, coin, payment, requests, spend, voted};
+use crate::epochs;
+use crate::support::{COIN, FEE, Node, child, coin, genesis, keys, payment, requests, spend, voted};
 use std::sync::Arc;
+use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::{MEMO_BYTES_MAX, ORPHANS_MAX, QUERY_TXIDS_MAX, WANTED_MAX};
 use timecoin_protocol::engine::{Effect, Input, Refusal, Tuning, Verdict};
 use timecoin_protocol::finality::Phase;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::transaction::OutPoint;
+use timecoin_protocol::rules::RuleSet;
+use timecoin_protocol::transaction::{Lock, OutPoint, Output};
 use timecoin_protocol::validator::Epoch;
 use timecoin_protocol::wire::{Query, Request, Response};
 
@@ -249,4 +252,47 @@ fn a_payment_is_voted_for_when_its_parents_are_final_and_not_before_f_8() {
     let mut effects = node.votes(Phase::Commit, &[parent.txid()], &[1, 2, 3]);
     effects.extend(node.pass_ms(50));
     assert_eq!(voted(&effects, Phase::Prepare), [child.txid()]);
+}
+
+/// Regression test: a node that saw the spend of a reward before the reward's block reported it as
+/// expired 30 s later, even if it was final by then.
+#[test]
+fn an_orphan_that_enters_the_pool_no_longer_expires_p_2() {
+    let mut ahead = epochs::node(false);
+    ahead.grow_to(epochs::SEALED);
+    epochs::close(&mut ahead, &[]);
+    let (reward, utxo) = ahead.engine.ledger().utxos().find(|(_, utxo)| utxo.coinbase && utxo.height > 0).unwrap();
+    let owner = keys().into_iter().find(|key| utxo.output.lock == Lock::Address((&key.public()).into())).unwrap();
+    let units = utxo.output.amount.units();
+    let output = Output { amount: Amount(units - FEE), ..utxo.output };
+    let early = [timecoin_testkit::spend([(*reward, units)], [output], "", &[&owner], &genesis().hash())];
+    let mut node = epochs::node(false);
+    node.gossip(&early);
+    node.grow_to(epochs::SEALED);
+    epochs::close(&mut node, &[]);
+    assert_eq!(node.engine.gauges().orphans, 1);
+    node.gossip(&early);
+    assert_eq!((node.engine.gauges().orphans, node.engine.gauges().pool_transactions), (0, 1));
+}
+
+#[test]
+fn a_memo_that_later_rules_allow_does_not_count_against_its_sender_u_6() {
+    let allowed = RuleSet::NEWEST.limits().memo_bytes_max;
+    for (bytes, expected) in [(allowed, Verdict::Ignore), (allowed + 1, Verdict::Reject)] {
+        let effects = Node::new(0).gossip(&[payment(1, &"m".repeat(bytes))]);
+        assert!(effects.iter().any(|effect| matches!(effect, Effect::Verdict(_, verdict) if *verdict == expected)));
+        assert_eq!(effects.iter().any(|effect| matches!(effect, Effect::Penalty(..))), expected == Verdict::Reject);
+    }
+}
+
+#[test]
+fn a_final_payment_sets_no_timer() {
+    let (mut node, mut idle, paid) = (Node::new(0), Node::new(0), payment(1, ""));
+    node.submit(&paid);
+    node.votes(Phase::Prepare, &[paid.txid()], &[1, 2]);
+    node.pass_ms(25);
+    idle.pass_ms(25);
+    assert!(node.engine.deadline() < idle.engine.deadline(), "lost votes would be requested");
+    node.votes(Phase::Commit, &[paid.txid()], &[1, 2]);
+    assert_eq!(node.engine.deadline(), idle.engine.deadline());
 }

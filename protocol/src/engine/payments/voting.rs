@@ -182,6 +182,14 @@ impl Payments {
             cx.turn.record_first(self.batches.take_deferred().into_iter().filter(is_live).map(Record::Votes));
         }
         self.pool.trim_strays();
+        // Reminders of finished payments would wake the node for nothing.
+        while self.reminders.first().is_some_and(|(_, txid)| !self.lacks_votes(txid)) {
+            self.reminders.pop_first();
+        }
+    }
+
+    fn lacks_votes(&self, txid: &Txid) -> bool {
+        self.pool.get(txid).is_some_and(|entry| entry.stage < Stage::Final)
     }
 
     /// Returns as many of a validator's unsettled batches as fit a status, newest first (N-6).
@@ -220,7 +228,7 @@ impl Payments {
             && let Some((_, txid)) = self.reminders.first().copied().filter(|(at, _)| *at <= cx.now)
         {
             self.reminders.pop_first();
-            if self.pool.get(&txid).is_some_and(|entry| entry.stage < Stage::Final) {
+            if self.lacks_votes(&txid) {
                 self.reminders.insert((cx.now.plus_ms(patience_ms), txid));
                 txids.push(txid);
             }

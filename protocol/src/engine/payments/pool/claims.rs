@@ -78,6 +78,7 @@ impl Pool {
     /// payment leaves the seal's list, but keeps its Commit claims and its other locks (F-1, F-7).
     pub fn settle(&mut self, transaction: &Transaction) -> Option<Entry> {
         let txid = transaction.txid();
+        self.take_orphan(&txid);
         let entry = self.remove(&txid);
         for input in transaction.body.outpoints() {
             let committed = self.coins.update(input, |coin| {

@@ -200,6 +200,7 @@ impl Pool {
     /// Admits a payment and assigns its number.
     pub fn insert(&mut self, mut entry: Entry) {
         let txid = entry.transaction.txid();
+        self.take_orphan(&txid);
         entry.number = self.admitted.push(txid);
         for input in entry.transaction.body.outpoints() {
             self.coins.update(input, |coin| {

@@ -194,6 +194,7 @@ impl Pool {
     }
 
     pub fn take_orphan(&mut self, txid: &Txid) -> Option<Verified<Transaction>> {
+        self.missing_parent(txid)?;
         let orphan = self.payments.update(txid, |payment| payment.orphan.take())?;
         self.orphans.txids.remove(&orphan.number);
         self.awaited.remove(&(orphan.parent, *txid));

@@ -5,7 +5,7 @@ use crate::address::Owner;
 use crate::amount::Amount;
 use crate::finality::{Phase, VoteBatch};
 use crate::hash::GenesisHash;
-use crate::keys::SecretKey;
+use crate::keys::{SecretKey, Verified};
 use crate::transaction::{Input, TransactionBody};
 use crate::validator::{Epoch, Validator, ValidatorSet, Weight};
 use alloc::sync::Arc;
@@ -58,6 +58,7 @@ fn a_payment_in_a_block_leaves_no_row_e_4() {
     vote(&mut pool, 2);
     claim(&mut pool, &payment);
     claim(&mut pool, &other);
+    pool.add_orphan(Verified::by_own_hand(Transaction::clone(&payment)), Txid([1; 32]), Time(0));
     pool.settle(&payment);
     assert_eq!(pool.listed(), [other.txid()]);
     assert_eq!(pool.commits(), [(other.txid(), other.body.outpoints().copied().collect())]);
