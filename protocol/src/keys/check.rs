@@ -31,16 +31,33 @@ pub fn verify_batch(checks: &[SignatureCheck], rng: &mut impl CryptoRng) -> bool
 }
 
 /// Returns, for each group, whether all its signatures are valid. Checks all groups as one batch,
-/// and each group separately if that fails. Never searches a group for the bad signature (K-4).
+/// and in parts if that fails. Never searches a group for the bad signature (K-4).
 #[must_use]
 pub fn verify_groups(groups: &[&[SignatureCheck]], rng: &mut impl CryptoRng) -> Vec<bool> {
-    let all = verify_batch(&groups.concat(), rng);
-    match groups {
-        _ if all => vec![true; groups.len()],
-        [_] => vec![false],
-        _ => groups.iter().map(|group| verify_batch(group, rng)).collect(),
-    }
+    sift(groups, |part| verify_batch(&part.concat(), rng))
 }
+
+/// Finds the bad groups with few calls of `holds`. A forgery costs single checks only within its
+/// part, and many forgeries cost little more than checking each group alone.
+fn sift<T>(groups: &[T], mut holds: impl FnMut(&[T]) -> bool) -> Vec<bool> {
+    let all = holds(groups);
+    if all || groups.len() == 1 {
+        return vec![all; groups.len()];
+    }
+    let mut tries = if groups.len() > PART_GROUPS * FAILED_PARTS_MAX { FAILED_PARTS_MAX } else { 0 };
+    let mut verdicts = Vec::with_capacity(groups.len());
+    for part in groups.chunks(PART_GROUPS) {
+        let is_good = tries > 0 && holds(part);
+        tries = tries.saturating_sub(usize::from(!is_good));
+        verdicts.extend(part.chunks(1).map(|group| is_good || holds(group)));
+    }
+    verdicts
+}
+
+/// Number of groups in each part of a failed batch. Larger batches are hardly cheaper per signature.
+const PART_GROUPS: usize = 16;
+/// Number of failed parts after which the remaining groups are checked singly.
+const FAILED_PARTS_MAX: usize = 2;
 
 /// Below this many signatures a batch is no faster than single checks.
 const BATCH_MIN: usize = 4;
@@ -127,6 +144,24 @@ mod tests {
         assert!(ed25519_zebra::VerificationKey::try_from([2; 32]).is_err());
         let groups: Vec<_> = checks.chunks(5).collect();
         assert_eq!(verify_groups(&groups, &mut rng()), [true, false, true, true]);
+    }
+
+    #[test]
+    fn one_forgery_among_256_messages_costs_16_single_checks_k_4() {
+        let cost = |groups: &[bool]| {
+            let (mut single, mut batched) = (0, 0);
+            let verdicts = sift(groups, |part| {
+                *(if part.len() == 1 { &mut single } else { &mut batched }) += part.len();
+                !part.contains(&false)
+            });
+            assert_eq!(verdicts, groups);
+            (single, batched)
+        };
+        assert_eq!(cost(&[true; 256]), (0, 256));
+        for bad in 0..256 {
+            assert_eq!(cost(&core::array::from_fn::<_, 256, _>(|at| at != bad)), (16, 512));
+        }
+        assert_eq!(cost(&core::array::from_fn::<_, 256, _>(|at| at % 16 != 0)), (256, 288));
     }
 
     proptest! {

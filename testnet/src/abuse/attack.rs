@@ -46,6 +46,8 @@ pub enum Attack {
     Eclipse,
     /// Connections to all ports of a node with a low open-file limit.
     Files,
+    /// Clients send payments with bad signatures, which spoil the batches of honest ones.
+    Forgeries,
 }
 
 /// Delay before a disconnected attacker returns.
@@ -69,7 +71,7 @@ const QUERY_TXIDS: usize = 4_096;
 
 impl Attack {
     /// Attacks that target all nodes at once, with default settings.
-    pub const ON_ALL: [Self; 9] = [
+    pub const ON_ALL: [Self; 10] = [
         Self::UnreadBlocks,
         Self::Certificates,
         Self::Queries,
@@ -79,6 +81,7 @@ impl Attack {
         Self::Lies,
         Self::UnreadNews,
         Self::Signers,
+        Self::Forgeries,
     ];
     /// Attacks that target one follower.
     pub const ON_FOLLOWER: [Self; 2] = [Self::Eclipse, Self::Files];
@@ -96,6 +99,7 @@ impl Attack {
             Self::Lies => "lies about blocks, money, addresses",
             Self::UnreadNews => "news not read",
             Self::Signers => "payments with 122 signers",
+            Self::Forgeries => "500 bad signatures a second",
             Self::FullPool => "a full pool",
             Self::Eclipse => "a follower surrounded",
             Self::Files => "a follower without free files",
@@ -111,7 +115,7 @@ impl Attack {
             Self::UnreadNews => 100,
             Self::Identities | Self::Eclipse => 300,
             Self::Files => 1,
-            Self::Signers | Self::FullPool => 0, // these send only payments
+            Self::Signers | Self::FullPool | Self::Forgeries => 0, // these send only payments
         }
     }
 
@@ -119,7 +123,7 @@ impl Attack {
     pub const fn payments_per_second(self) -> usize {
         match self {
             Self::Signers => 10,
-            Self::FullPool => 500,
+            Self::FullPool | Self::Forgeries => 500,
             _ => 0,
         }
     }
@@ -167,7 +171,7 @@ impl Attack {
                 let _unread = subscribe(&target.rpc).await?;
                 tokio::time::sleep(SUBSCRIBED).await;
             }
-            Self::Signers | Self::FullPool => {}
+            Self::Signers | Self::FullPool | Self::Forgeries => {}
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Attacker payments: valid, but as costly for nodes as the rules allow.
+//! Attacker payments: forged, or valid but as costly for nodes as the rules allow.
 
 use crate::endpoints::Endpoints;
 use crate::failure::Failure;
@@ -12,10 +12,10 @@ use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::TRANSACTION_BYTES_MAX;
-use timecoin_protocol::hash::GenesisHash;
+use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::ledger::fee_at;
-use timecoin_protocol::transaction::{Input, Lock, Output, Transaction, TransactionBody};
+use timecoin_protocol::transaction::{Input, Lock, OutPoint, Output, Transaction, TransactionBody};
 
 /// Number of owners that fit in one payment, each with an input and a signature.
 pub const SIGNERS: usize = 122;
@@ -65,6 +65,16 @@ pub async fn many_signers(
     payments.collect()
 }
 
+/// Builds payments that are signed for another network, so that only a full check refuses them.
+///
+/// # Errors
+/// A payment cannot be encoded as a request.
+pub fn forged(count: usize, seed: u64) -> Result<Payments, Failure> {
+    let keys = account_keys(seed, 1);
+    let coin = |index| Input { outpoint: OutPoint { txid: Txid([1; 32]), index }, amount: Amount(1_000_000) };
+    (0..).take(count).map(|index| send_params(&gather(&[coin(index)], &keys, 1, &GenesisHash([0; 32])))).collect()
+}
+
 /// Returns a payment of one coin from each key to the first key.
 fn gather(coins: &[Input], keys: &[SecretKey], fee_rate: u64, genesis: &GenesisHash) -> Transaction {
     let sum: u64 = coins.iter().map(|coin| coin.amount.units()).sum();
@@ -89,8 +99,6 @@ pub async fn spend(client: Arc<NodeClient>, payments: Payments, duration: Durati
 #[cfg(test)]
 mod tests {
     use super::*;
-    use timecoin_protocol::hash::Txid;
-    use timecoin_protocol::transaction::OutPoint;
 
     #[test]
     fn no_payment_has_more_signers() {

@@ -184,6 +184,7 @@ async fn strangers_payments(
     let mut payments = match attack {
         Some(Attack::Signers) => money::many_signers(clients, endpoints, count, seed).await?,
         Some(Attack::FullPool) => money::cheap(clients, endpoints, count, seed).await?,
+        Some(Attack::Forgeries) => money::forged(count, seed)?,
         _ => return Ok(Vec::new()),
     };
     let share = payments.len().div_ceil(clients.len().max(1)).max(1);
