@@ -63,7 +63,7 @@ pub const METHODS: &[Method] = &[
                  and after_ms, both null if this node did not see it), causes (none if it is final; each with reason, text, \
                  hint, txid (of another transaction that it is about, or null), validators (keys of those that are missing)), and \
                  the fields of gettransactionfinality without receipt. Reasons: votes, validators, syncing, conflict, parent, \
-                 unknown-parent, epoch; of a rejected one as in gettransactionfinality",
+                 unknown-parent, fee, epoch; of a rejected one as in gettransactionfinality",
         errors: &[code::NOT_FOUND],
         example: r#"["0000000000000000000000000000000000000000000000000000000000000000"]"#,
         access: Access::Read,

@@ -14,10 +14,11 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::{RejectReason, Status, Support, Time};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::PublicKey;
-use timecoin_protocol::ledger::ChainState;
+use timecoin_protocol::ledger::{ChainState, fee_at};
 use timecoin_protocol::validator::ValidatorSet;
 
 /// Time after which a payment counts as late, in microseconds. Voting takes milliseconds locally,
@@ -106,6 +107,8 @@ struct Facts<'a> {
     is_synced: bool,
     is_sealing: bool,
     is_late: bool,
+    /// The fee that a vote requires in a nearly full pool, if the payment pays less (P-6).
+    lacking_fee: Option<Amount>,
 }
 
 impl Facts<'_> {
@@ -137,6 +140,11 @@ impl Facts<'_> {
             let text = "it spends money of a payment that is not final yet";
             let hint = "validators vote as soon as that one is final";
             causes.push(Cause::new("parent", text, hint).about(*parent));
+        }
+        if let Some(fee) = self.lacking_fee.filter(|_| self.support.is_some_and(|votes| votes.prepared.is_empty())) {
+            let text = format!("the pool is nearly full, and a vote now requires a fee of {} units", fee.units());
+            let hint = "nothing needs to be done: it is considered again after each block";
+            causes.push(Cause::new("fee", text, hint));
         }
         if self.is_sealing {
             let hint = "nothing needs to be done: it is voted on in some seconds";
@@ -286,9 +294,15 @@ fn facts<'a>(
     parents.sort_unstable();
     parents.dedup();
     parents.retain(|parent| pool.get(parent).is_some_and(|entry| !matches!(entry.status, Status::Final(_))));
+    let vote_rate = context.view.gauges.load().vote_rate.filter(|rate| *rate > state.fee_rate);
+    let lacking_fee = pool.get(txid).zip(vote_rate).and_then(|(entry, rate)| {
+        let needed = fee_at(rate, entry.admitted.bytes, entry.transaction.body.new_outputs());
+        (entry.admitted.fee < needed).then_some(needed)
+    });
     Facts {
         status,
         support,
+        lacking_fee,
         parents,
         heard: Heard::of(&context.view),
         validators: &state.validators,
@@ -343,6 +357,7 @@ mod tests {
             is_synced: true,
             is_sealing: false,
             is_late: false,
+            lacking_fee: None,
         }
     }
 
@@ -381,6 +396,13 @@ mod tests {
         assert_eq!(reasons(&Facts { parents: vec![OTHER], ..plain() }), ["parent"]);
         assert_eq!(reasons(&Facts { support: Some(&orphan), ..plain() }), ["unknown-parent"]);
         assert_eq!(reasons(&Facts { is_sealing: true, ..plain() }), ["epoch"]);
+        for (prepared, reason) in [(vec![], "fee"), (vec![key(1)], "votes")] {
+            let support = Support { prepared, ..Support::default() };
+            assert_eq!(
+                reasons(&Facts { lacking_fee: Some(Amount(2_000)), support: Some(&support), ..plain() }),
+                [reason]
+            );
+        }
     }
 
     #[test]
