@@ -7,6 +7,16 @@ pub const NETWORK_COMMANDS_MAX: usize = 8_192;
 pub const DRIVER_INPUTS_MAX: usize = 4_096;
 /// Maximum number of inputs per turn, and so per group commit.
 pub const TURN_INPUTS_MAX: usize = 256;
+/// Window in which the driver counts admitted payments as its load, in milliseconds.
+pub(crate) const TURN_LOAD_WINDOW_MS: u64 = 100;
+/// Payments per window up to which turns follow each other without a pause.
+pub(crate) const TURN_LOAD_FREE: u64 = 20;
+/// Growth of the interval between turns with each further payment per window, in microseconds.
+pub(crate) const TURN_INTERVAL_US_PER_PAYMENT: u64 = 75;
+/// Maximum interval between the starts of two turns while inputs wait, in microseconds.
+pub(crate) const TURN_INTERVAL_US_MAX: u64 = 16_000;
+/// Bytes in a lane of the driver's queue up to which the driver verifies small messages itself.
+pub(crate) const DRIVER_VERIFY_BYTES_MAX: usize = 16 * 1024;
 /// Number of events a subscriber may lag behind. Beyond this, it loses the oldest and is notified.
 pub const NEWS_MAX: usize = 16_384;
 /// Number of committed or rejected transactions whose outcome is cached for RPC. The oldest is

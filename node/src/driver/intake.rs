@@ -5,7 +5,7 @@
 use super::blocks::BlockServer;
 use super::recovery_quota::RecoveryQuota;
 use super::tags::{PeerTags, Waiting, request};
-use crate::bounds::LONE_BYTES_MAX;
+use crate::bounds::{DRIVER_VERIFY_BYTES_MAX, LONE_BYTES_MAX};
 use crate::masternodes::Directory;
 use crate::network::{Command, Event, InboundId, OutboundId, RequestKind};
 use crate::sync::SnapshotRequests;
@@ -28,7 +28,7 @@ pub struct Intake {
     pub view: Arc<View>,
     /// The verifiers' queue.
     pub jobs: Arc<Lanes<Job>>,
-    /// The driver's queue, for unsigned messages and for lone messages that it verifies itself.
+    /// The driver's queue, for unsigned messages and for small messages that it verifies itself.
     pub driver: Arc<Lanes<DriverInput>>,
     /// Commands for the swarm.
     pub commands: mpsc::Sender<Command>,
@@ -95,12 +95,22 @@ impl Intake {
         }
     }
 
+    /// Queues a message for verification. The driver checks small ones in one batch per turn, which
+    /// costs less than waking verifiers. Large ones and any excess go to the verifiers.
     fn verify(&self, job: Job) -> Result<(), Box<Job>> {
         let (lane, bytes) = (job.lane(), job.bytes());
         if bytes > LONE_BYTES_MAX {
             return self.jobs.try_push(lane, job, bytes).map_err(Box::new);
         }
-        match self.driver.hand_over(lane, DriverInput::Job(Box::new(job)), bytes) {
+        // Messages that peers wait to have relayed must not wait for a turn (N-36).
+        let is_relayed = lane == Lane::Urgent && self.view.relay_needs.has_takers();
+        let input = DriverInput::Job(Box::new(job));
+        let queued = if is_relayed {
+            self.driver.hand_over(lane, input, bytes)
+        } else {
+            self.driver.push_within(lane, input, bytes, DRIVER_VERIFY_BYTES_MAX)
+        };
+        match queued {
             Err(DriverInput::Job(job)) => self.jobs.try_push(lane, *job, bytes).map_err(Box::new),
             _ => Ok(()),
         }

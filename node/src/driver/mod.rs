@@ -3,7 +3,7 @@
 //! ```text
 //! swarm ─► intake ─► verifiers ─► Lanes<Checked> ─► driver thread ─┬► swarm (effects.rs)
 //!            │                      ▲               (consensus.rs) └► view (readers.rs)
-//!            ├── queries, status requests, lone messages
+//!            ├── queries, status requests, small messages
 //!            ├─► block server (storage only)
 //!            ├─► snapshots (a node that is far behind)
 //!            └─► validator discovery (masternodes)
@@ -11,7 +11,7 @@
 //!
 //! A turn steps through a bounded number of queued inputs, finishes, and persists their changes in
 //! one commit. Only then are its effects released (`SPEC.md` D-1). The thread blocks only on inputs
-//! and on the disk.
+//! and on the disk, and pauses briefly between turns under load (`pace`).
 
 pub mod consensus;
 pub mod effects;
@@ -20,6 +20,7 @@ pub mod tags;
 
 pub mod blocks;
 mod outbox;
+mod pace;
 mod readers;
 mod rebroadcast;
 mod recovery_quota;
@@ -44,8 +45,10 @@ use crate::verify::{DriverInput, VerifierOutputs};
 use crate::view::Question;
 use consensus::{Consensus, TurnError};
 use effects::EffectHandler;
+use pace::Pace;
 use std::cell::RefCell;
 use std::sync::Arc;
+use std::time::Instant;
 use timecoin_protocol::engine::{Effect, Event, Fork, Input, RequestId, Source, Time};
 use timecoin_protocol::wire::Response;
 
@@ -93,11 +96,12 @@ impl DriverError {
 pub struct Driver {
     consensus: Consensus,
     queue: Arc<Lanes<DriverInput>>,
-    /// Checks lone messages.
+    /// Checks small messages.
     verifier: Arc<VerifierOutputs>,
     handler: EffectHandler,
     clock: Clock,
     level: Level,
+    pace: Pace,
     /// Whether the hold of the engine has been reported.
     is_holding: bool,
     /// Requests that could not be sent; the next turn tells the engine.
@@ -121,6 +125,7 @@ impl Driver {
             handler,
             clock,
             level: Level::default(),
+            pace: Pace::default(),
             is_holding: false,
             failed: Vec::new(),
         }
@@ -142,7 +147,11 @@ impl Driver {
         let effects = self.consensus.start(now)?;
         self.handle(now, effects)?;
         while let Some(items) = self.wait() {
+            let has_backlog = items.len() >= TURN_INPUTS_MAX;
             self.turn(items)?;
+            if !has_backlog {
+                std::thread::sleep(self.clock.instant(self.pace.next_turn()).saturating_duration_since(Instant::now()));
+            }
         }
         Ok(self.consensus.close().map_err(TurnError::from)?)
     }
@@ -176,9 +185,11 @@ impl Driver {
         }
         let is_due = self.deadline().is_some_and(|at| at <= now);
         if inputs.is_empty() && questions.is_empty() && !is_due {
-            return Ok(()); // a lone message yielded no input
+            return Ok(()); // a small message yielded no input
         }
         let effects = self.consensus.turn(now, inputs)?;
+        let admitted = effects.iter().filter(|effect| matches!(effect, Effect::Event(Event::Admitted { .. })));
+        self.pace.note(now, admitted.count());
         self.handle(now, effects)?;
         self.answer(questions);
         Ok(())
@@ -193,18 +204,21 @@ impl Driver {
         }
     }
 
-    /// Verifies the lone messages that bypassed the verifier threads.
+    /// Verifies the small messages as one batch, and puts transactions before the votes for them.
     fn checked(&self, items: Vec<DriverInput>) -> Vec<DriverInput> {
-        let checked = RefCell::new(Vec::with_capacity(items.len()));
+        let (mut jobs, checked) = (Vec::new(), RefCell::new(Vec::with_capacity(items.len())));
         for item in items {
             match item {
-                DriverInput::Job(job) => {
-                    self.verifier.check(vec![*job], &|_, result, _| checked.borrow_mut().push(result));
-                }
+                DriverInput::Job(job) => jobs.push(*job),
                 item => checked.borrow_mut().push(item),
             }
         }
-        checked.into_inner()
+        self.verifier.check(jobs, &|_, result, _| checked.borrow_mut().push(result));
+        let mut checked = checked.into_inner();
+        checked.sort_by_key(|item| {
+            !matches!(item, DriverInput::Local { .. } | DriverInput::Input(Input::Transactions(..)))
+        });
+        checked
     }
 
     fn input(&mut self, item: DriverInput, questions: &mut Vec<Question>) -> Option<Input> {

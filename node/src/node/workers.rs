@@ -29,11 +29,12 @@ impl Workers {
         Self::start(builder.on_thread_start(|| stand_back(BEHIND_CONSENSUS)))
     }
 
-    /// Starts threads for the swarm and its connections.
+    /// Starts threads for the swarm and its connections, one for every two cores. More would
+    /// mostly wake each other.
     pub(super) fn for_peers() -> io::Result<Self> {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let mut builder = Builder::new_multi_thread();
-        Self::start(builder.worker_threads(cores.min(PEER_THREADS_MAX)).thread_name("peers"))
+        Self::start(builder.worker_threads((cores / 2).clamp(1, PEER_THREADS_MAX)).thread_name("peers"))
     }
 
     fn start(builder: &mut Builder) -> io::Result<Self> {

@@ -79,8 +79,12 @@ impl<T> Queue<T> {
 struct State<T> {
     urgent: Queue<T>,
     bulk: Queue<T>,
-    /// Number of consumers waiting for an item.
+    /// Number of waiting consumers that take both lanes.
     idle: usize,
+    /// Number of waiting consumers that take only urgent items.
+    idle_urgent: usize,
+    /// Number of producers waiting for room.
+    blocked: usize,
     closed: bool,
 }
 
@@ -90,6 +94,10 @@ impl<T> State<T> {
             Lane::Urgent => &mut self.urgent,
             Lane::Bulk => &mut self.bulk,
         }
+    }
+
+    const fn idle(&mut self, takes_bulk: bool) -> &mut usize {
+        if takes_bulk { &mut self.idle } else { &mut self.idle_urgent }
     }
 
     fn portion(&mut self, portion: Portion) -> Vec<T> {
@@ -119,6 +127,7 @@ impl<T> State<T> {
 pub struct Lanes<T> {
     state: Mutex<State<T>>,
     arrived: Condvar,
+    arrived_urgent: Condvar,
     left: Condvar,
 }
 
@@ -126,8 +135,15 @@ impl<T> Lanes<T> {
     /// Creates an empty queue.
     #[must_use]
     pub const fn new(urgent: Limits, bulk: Limits) -> Self {
-        let state = State { urgent: Queue::new(urgent), bulk: Queue::new(bulk), idle: 0, closed: false };
-        Self { state: Mutex::new(state), arrived: Condvar::new(), left: Condvar::new() }
+        let state = State {
+            urgent: Queue::new(urgent),
+            bulk: Queue::new(bulk),
+            idle: 0,
+            idle_urgent: 0,
+            blocked: 0,
+            closed: false,
+        };
+        Self { state: Mutex::new(state), arrived: Condvar::new(), arrived_urgent: Condvar::new(), left: Condvar::new() }
     }
 
     fn state(&self) -> MutexGuard<'_, State<T>> {
@@ -135,11 +151,18 @@ impl<T> Lanes<T> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn announce(&self, lane: Lane) {
-        match lane {
-            Lane::Urgent => self.arrived.notify_one(),
-            // Wake all consumers, since some take only urgent items.
-            Lane::Bulk => self.arrived.notify_all(),
+    /// Wakes one waiting consumer for each lane that has items. Each notification is a system
+    /// call, so there is none unless a consumer waits.
+    fn announce(&self, state: MutexGuard<'_, State<T>>) {
+        let (has_urgent, has_bulk) = (!state.urgent.items.is_empty(), !state.bulk.items.is_empty());
+        let wakes_urgent = has_urgent && state.idle_urgent > 0;
+        let wakes_general = state.idle > 0 && (has_bulk || (has_urgent && !wakes_urgent));
+        drop(state);
+        if wakes_urgent {
+            self.arrived_urgent.notify_one();
+        }
+        if wakes_general {
+            self.arrived.notify_one();
         }
     }
 
@@ -148,13 +171,17 @@ impl<T> Lanes<T> {
     /// # Errors
     /// The item itself, if its lane is full or the queue is closed.
     pub fn try_push(&self, lane: Lane, item: T, bytes: usize) -> Result<(), T> {
+        self.push_within(lane, item, bytes, usize::MAX)
+    }
+
+    /// Pushes an item without blocking, unless its lane would then exceed `budget` bytes.
+    pub(crate) fn push_within(&self, lane: Lane, item: T, bytes: usize, budget: usize) -> Result<(), T> {
         let mut state = self.state();
-        if state.closed || !state.lane(lane).has_room(bytes) {
+        if state.closed || !state.lane(lane).has_room(bytes) || state.lane(lane).bytes.saturating_add(bytes) > budget {
             return Err(item);
         }
         state.lane(lane).push(item, bytes);
-        drop(state);
-        self.announce(lane);
+        self.announce(state);
         Ok(())
     }
 
@@ -164,12 +191,15 @@ impl<T> Lanes<T> {
     /// The item itself, if it would have to wait.
     pub fn hand_over(&self, lane: Lane, item: T, bytes: usize) -> Result<(), T> {
         let mut state = self.state();
-        if state.closed || state.idle == 0 || !state.urgent.items.is_empty() || !state.bulk.items.is_empty() {
+        if state.closed
+            || state.idle + state.idle_urgent == 0
+            || !state.urgent.items.is_empty()
+            || !state.bulk.items.is_empty()
+        {
             return Err(item);
         }
         state.lane(lane).push(item, bytes);
-        drop(state);
-        self.announce(lane);
+        self.announce(state);
         Ok(())
     }
 
@@ -180,20 +210,23 @@ impl<T> Lanes<T> {
     pub fn push(&self, lane: Lane, item: T, bytes: usize) -> Result<(), T> {
         let mut state = self.state();
         while !state.closed && !state.lane(lane).has_room(bytes) {
+            state.blocked += 1;
             state = self.left.wait(state).unwrap_or_else(PoisonError::into_inner);
+            state.blocked -= 1;
         }
         if state.closed {
             return Err(item);
         }
         state.lane(lane).push(item, bytes);
-        drop(state);
-        self.announce(lane);
+        self.announce(state);
         Ok(())
     }
 
     /// Takes a batch using the first of `choices` that yields items. Blocks until `until`, or
     /// indefinitely if it is `None`.
     pub fn take(&self, choices: &[Portion], until: Option<Instant>) -> Taken<T> {
+        let takes_bulk = choices.iter().any(|portion| portion.bulk_bytes > 0);
+        let arrived = if takes_bulk { &self.arrived } else { &self.arrived_urgent };
         let mut state = self.state();
         loop {
             if state.closed {
@@ -201,20 +234,22 @@ impl<T> Lanes<T> {
             }
             let taken = choices.iter().map(|portion| state.portion(*portion)).find(|taken| !taken.is_empty());
             if let Some(taken) = taken {
-                drop(state);
-                self.left.notify_all();
+                if state.blocked > 0 {
+                    self.left.notify_all();
+                }
+                self.announce(state); // another consumer takes the rest
                 return Taken::Items(taken);
             }
             let rest = until.map(|until| until.saturating_duration_since(Instant::now()));
             if rest.is_some_and(|rest| rest.is_zero()) {
                 return Taken::Nothing;
             }
-            state.idle += 1;
+            *state.idle(takes_bulk) += 1;
             state = match rest {
-                Some(rest) => self.arrived.wait_timeout(state, rest).unwrap_or_else(PoisonError::into_inner).0,
-                None => self.arrived.wait(state).unwrap_or_else(PoisonError::into_inner),
+                Some(rest) => arrived.wait_timeout(state, rest).unwrap_or_else(PoisonError::into_inner).0,
+                None => arrived.wait(state).unwrap_or_else(PoisonError::into_inner),
             };
-            state.idle -= 1;
+            *state.idle(takes_bulk) -= 1;
         }
     }
 
@@ -225,6 +260,7 @@ impl<T> Lanes<T> {
         let dropped = (std::mem::take(&mut state.urgent.items), std::mem::take(&mut state.bulk.items));
         drop(state);
         self.arrived.notify_all();
+        self.arrived_urgent.notify_all();
         self.left.notify_all();
         drop(dropped);
     }
@@ -303,6 +339,33 @@ mod tests {
             std::thread::yield_now();
         }
         assert_eq!(taker.join().unwrap(), Taken::Items(vec![2]));
+    }
+
+    #[test]
+    fn a_budget_counts_the_bytes_of_one_lane() {
+        let lanes = lanes();
+        assert_eq!(lanes.push_within(Lane::Bulk, 1, 6, 10), Ok(()));
+        assert_eq!(lanes.push_within(Lane::Bulk, 2, 5, 10), Err(2));
+        assert_eq!(lanes.push_within(Lane::Urgent, 3, 10, 10), Ok(()));
+    }
+
+    #[test]
+    fn no_item_is_left_while_a_consumer_for_it_waits() {
+        let one = Portion { urgent: 1, ..ALL };
+        for second in [Lane::Urgent, Lane::Bulk].repeat(20) {
+            let (lanes, deadline) = (&lanes(), Instant::now() + std::time::Duration::from_secs(120));
+            std::thread::scope(|scope| {
+                let (urgent_only, bulk_only) = (Portion { bulk_bytes: 0, ..one }, Portion { urgent: 0, ..one });
+                scope.spawn(move || lanes.take(&[urgent_only], Some(deadline)));
+                scope.spawn(move || lanes.take(&[bulk_only, urgent_only], Some(deadline)));
+                while lanes.state().idle == 0 || lanes.state().idle_urgent == 0 {
+                    std::thread::yield_now();
+                }
+                lanes.try_push(Lane::Urgent, 1, 1).unwrap();
+                lanes.try_push(second, 2, 1).unwrap();
+            });
+            assert!(Instant::now() < deadline, "a consumer was not woken");
+        }
     }
 
     #[test]

@@ -133,7 +133,7 @@ pub enum DriverInput {
         /// The reply channel.
         admission: Admission,
     },
-    /// A lone message that the idle driver verifies itself, which is faster than waking a verifier.
+    /// A small message that the driver verifies itself, which is cheaper than waking a verifier.
     Job(Box<Job>),
     /// A local caller's question about a transaction.
     Question(Question),
