@@ -1,4 +1,4 @@
-//! `timed init`: what it creates, and that it never touches what is there.
+//! `timed init`: the files it creates, and that it never overwrites any.
 
 use crate::support::{Process, command, text};
 use crate::timed::{private, timed};
@@ -96,7 +96,7 @@ fn a_directory_with_something_else_is_refused_with_the_difference() {
     for (arguments, difference) in [
         (["--output", text(&network), "--validators", "4"], "--validators is 4, but the network in"),
         (["--output", text(&network), "--block-time", "500"], "--block-time is 500, but the network in"),
-        (["--dir", text(&node), "--genesis", text(&genesis[1])], "holds a node of another network"),
+        (["--dir", text(&node), "--genesis", text(&genesis[1])], "holds a node of a different network"),
         (["--output", text(directory.path()), "--validators", "2"], "is not empty"),
     ] {
         let ran = timed(&[&["init"], arguments.as_slice()].concat());
@@ -106,14 +106,14 @@ fn a_directory_with_something_else_is_refused_with_the_difference() {
     assert_eq!(files(directory.path()), before);
 }
 
-/// A part of a network could neither be started nor created again, since keys are never overwritten.
+/// A partial network could be neither started nor recreated, since keys are never overwritten.
 #[test]
 fn init_that_is_killed_leaves_a_complete_network_or_none() {
     let directory = tempfile::tempdir().unwrap();
     let output = directory.path().join("devnet");
     let arguments = ["init", "--validators", "100", "--output", text(&output)];
     let mut init = Process::start(command(env!("CARGO_BIN_EXE_timed")).args(arguments));
-    // It has begun to write.
+    // Wait until it starts writing.
     while std::fs::read_dir(directory.path()).unwrap().next().is_none() {
         std::thread::yield_now();
     }

@@ -24,7 +24,7 @@ impl Network {
     pub fn new(validators: u8) -> Self {
         let network = Self(tempfile::tempdir().unwrap());
         let init =
-            format!("init --output net --block-time 100 --epoch-blocks {EPOCH_BLOCKS} --validators {validators}");
+            format!("init --output net --block-time 200 --epoch-blocks {EPOCH_BLOCKS} --validators {validators}");
         assert_eq!(run(command(TIMED).args(init.split(' ')).current_dir(&network.0)).code, 0);
         // The genesis file names fixed ports, which tests must not dial.
         let path = network.path("genesis.toml");
@@ -202,6 +202,17 @@ fn a_hangup_stops_a_node_cleanly_unless_it_runs_under_nohup() {
     node.process.signal("-HUP");
     node.await_blocks(EPOCH_BLOCKS);
     node.stop("-TERM");
+}
+
+#[test]
+fn version_log_and_rpc_name_the_same_commit() {
+    let version = run(command(TIMED).arg("--version")).out;
+    let commit = version.strip_prefix(concat!("timed ", env!("CARGO_PKG_VERSION"), "\ncommit ")).unwrap().trim();
+    let network = Network::new(1);
+    let node = Node::start(network.timed("node-1").arg("--set=rpc.cookie_file="));
+    network.await_log("node-1", &format!("commit=\"{commit}\""));
+    let ask = ["--json", "--rpc", node.ready["rpc"].as_str().unwrap(), "getnetworkinfo"];
+    assert_eq!(run(command(env!("CARGO_BIN_EXE_time-cli")).args(ask)).json()["commit"], commit);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The command line of `time-cli`: wallet, and every RPC method by its name.
+//! The `time-cli` command line: wallet commands and RPC methods.
 
 mod balance;
 mod bonds;
@@ -43,7 +43,7 @@ use timecoin_protocol::trust::Checkpoint;
         time-cli wallet create --network testnet       a new wallet; write its recovery phrase down\n  \
         time-cli send ttime1… 2.5                      pay, and wait until the payment is final\n  \
         time-cli --dev balance                         the accounts of `timed dev`\n  \
-        time-cli receipt TXID --output paid.txt        proof of a payment, which `time-cli verify paid.txt` checks\n  \
+        time-cli receipt TXID --output paid.txt        proof of a payment, for `time-cli verify`\n  \
         time-cli getblockcount                         any RPC method by its name\n  \
         time-cli rpc getblock 12 2                     the same, with parameters (JSON where it is JSON)\n  \
         time-cli rpc help getblock                     what the node says about a method\n\n\
@@ -61,7 +61,7 @@ struct TimeCli {
     command: Command,
 }
 
-/// Which node is asked.
+/// Options for connecting to the node.
 #[derive(Clone, Debug, Args)]
 struct NodeArgs {
     /// URL of the node's JSON-RPC. Of several, separated by commas, the first that works is used.
@@ -91,7 +91,7 @@ impl NodeArgs {
         self.waiting_client(Duration::ZERO)
     }
 
-    /// A client for calls that wait up to `wait` on purpose.
+    /// Returns a client for calls that may block for up to `wait`.
     fn waiting_client(&self, wait: Duration) -> Result<Client, Error> {
         // A password or a path may contain commas too.
         let list = self.rpc.iter().map(|urls| clean_text(urls)).collect::<Vec<_>>().join(" ");
@@ -125,7 +125,7 @@ enum Command {
     Wallet(keystore::WalletCommand),
     /// Show the newest address, or make a new one.
     Address(keystore::AddressArgs),
-    /// Show the money of the wallet, or of any address.
+    /// Show the balance of the wallet or of any address.
     Balance(balance::BalanceArgs),
     /// Pay, and wait until the payment is final.
     Send(send::SendArgs),

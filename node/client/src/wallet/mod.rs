@@ -1,5 +1,5 @@
-//! The wallet without its command line: recovery phrases, derived keys, encrypted keystores, key
-//! files, amounts as people write them, payment requests, choosing coins, building and signing transactions.
+//! The wallet library: recovery phrases, key derivation, keystores, key files, amount parsing,
+//! payment requests, coin selection, and building and signing transactions.
 //!
 //! Nothing here talks to a node. Secrets are wiped from memory when they are dropped.
 
@@ -30,7 +30,7 @@ pub use request::{PaymentRequest, RequestError};
 pub use sign::{FEE_MAX, Fees, fee_limit};
 
 pub(crate) use build::check_target;
-pub(crate) use coins::{Target, choose_all, choose_with};
+pub(crate) use coins::{Limits, Target, choose_all, choose_with};
 pub(crate) use keystore::ADDRESSES_MAX;
 pub(crate) use private_file::link_target;
 pub(crate) use request::link_parameters;

@@ -19,14 +19,14 @@ use timecoin_protocol::address::{Owner, parse_address};
 struct Request {
     frame: Frame,
     address: Id,
-    /// Text of the fields, as it was sent.
+    /// The form's text, as submitted.
     amount: String,
     reference: String,
     label: String,
     made: Result<Made, String>,
 }
 
-/// A request that wallets understand.
+/// A valid payment request.
 #[derive(Debug)]
 struct Made {
     amount: Option<Money>,
@@ -41,11 +41,13 @@ struct Picture {
     path: String,
 }
 
-/// The reason why there is no such request.
+/// The reason a request could not be created.
 #[derive(Debug, thiserror::Error)]
 enum Problem {
     #[error(transparent)]
     Request(#[from] RequestError),
+    #[error("the reference has {0} bytes, a payment can carry {1}")]
+    Reference(usize, usize),
     #[error("the texts are too long for a QR code")]
     TooLong(#[from] DataTooLong),
 }
@@ -65,6 +67,10 @@ pub async fn show(State(site): State<Arc<Site>>, Path(text): Path<String>, RawQu
 
 fn make(site: &Site, to: Owner, amount: &str, reference: &str, label: &str) -> Result<Made, Problem> {
     let amount = if amount.is_empty() { None } else { Some(parse_amount(amount).map_err(RequestError::from)?) };
+    let memo_bytes_max = site.context.view.state.load().rules.limits().memo_bytes_max;
+    if reference.len() > memo_bytes_max {
+        return Err(Problem::Reference(reference.len(), memo_bytes_max));
+    }
     let (reference, label) = (reference.to_owned(), label.to_owned());
     let uri = PaymentRequest { to, network: site.context.network(), amount, reference, label }.uri()?;
     Ok(Made { amount: amount.map(Money), code: Picture::of(&uri)?, uri })
