@@ -5,7 +5,6 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 #![cfg(unix)]
 
-#[allow(dead_code, reason = "shared with other tests")]
 mod support;
 
 use serde_json::{Value, json};
