@@ -1,6 +1,6 @@
 //! A wallet that pays: reserves coins, signs, sends, and never pays a retry twice.
 
-use crate::account::{GAP, balance, coins, fee_rate, used_count};
+use crate::account::{GAP, balance, coins, fee_rate, limits, used_count};
 use crate::history::{Extent, listed, paid_to, payers};
 use crate::journal::{Journal, Open, defeats};
 use crate::order::Kind;
@@ -62,7 +62,7 @@ impl Wallet {
     /// reservations and unfinished payments are forgotten when the wallet is dropped.
     ///
     /// # Errors
-    /// There is no key, or the directory cannot be created.
+    /// There is no key, or a temporary directory cannot be created.
     pub fn new(chain: Chain, keys: Vec<SecretKey>, state: Option<&Path>) -> Result<Self, Error> {
         let first = keys.first().ok_or_else(|| Error::input("the wallet has no keys"))?;
         let name = format!("{}-{}", chain.network().genesis_hash, Owner::from(&first.public()));
@@ -73,7 +73,7 @@ impl Wallet {
                 (temporary.path().to_owned(), Some(temporary))
             }
         };
-        Ok(Self { chain, keys, phrase: None, journal: Journal::new(directory)?, _temporary: temporary })
+        Ok(Self { chain, keys, phrase: None, journal: Journal(directory), _temporary: temporary })
     }
 
     /// Returns the wallet of a keystore. It also finds money on addresses that it does not list.
@@ -132,7 +132,7 @@ impl Wallet {
         // The search for further keys takes many calls, so plain payments try without it first.
         let mut is_searched = order.kind != Kind::Plain;
         let mut keys = if is_searched { self.keys().await? } else { self.keys.clone() };
-        let earlier = if order.is_once() && !order.again { self.find_on_chain(order, &keys).await? } else { None };
+        let mut earlier = self.find_on_chain(order, &keys).await?;
         loop {
             let error = match self.prepare(order, &keys, earlier).await {
                 Ok(Step::Finished(open, paid)) => return Ok(self.finish(order, open, paid)),
@@ -146,7 +146,12 @@ impl Wallet {
                             }
                             return Ok(self.finish(order, open, paid));
                         }
-                        Err(rejected @ Error::Rejected { .. }) => open.remove().map(|()| rejected)?,
+                        Err(rejected @ Error::Rejected { .. }) => {
+                            open.remove()?;
+                            // A copy of the wallet may have spent the coin on this very order.
+                            earlier = self.find_on_chain(order, &keys).await?;
+                            rejected
+                        }
                         Err(error) => return Err(error),
                     }
                 }
@@ -288,11 +293,23 @@ impl Wallet {
 
     /// Chooses coins, beginning with `first`.
     async fn select(&self, order: &Order, first: Option<Coin>, free: &[Coin]) -> Result<Selection, Error> {
-        let target = order.target(match order.fee_rate {
-            Some(rate) => rate,
-            None => fee_rate(self.chain.client()).await?,
-        });
-        check_target(target)?;
+        let (rate, limits) = tokio::try_join!(fee_rate(self.chain.client()), limits(self.chain.client()))?;
+        let target = order.target(order.fee_rate.unwrap_or(rate), limits);
+        // The messages of these errors name the limits of the first rule set.
+        check_target(target).map_err(|error| {
+            Error::Limit(match error {
+                BuildError::Dust(amount) => {
+                    format!("{amount} is below the smallest amount that can be sent, {}", Amount(limits.dust_units))
+                }
+                BuildError::BondTooSmall(amount) => {
+                    format!("{amount} is below the smallest bond, {}", Amount(limits.bond_units_min))
+                }
+                BuildError::MemoTooLong(bytes) => {
+                    format!("the memo has {bytes} bytes; at most {} fit", limits.memo_bytes_max)
+                }
+                other => other.to_string(),
+            })
+        })?;
         if !(1..=PAYEES_MAX).contains(&order.outputs.len()) {
             return Err(Error::input(format!("a payment has 1 to {PAYEES_MAX} payees")));
         }
@@ -303,7 +320,8 @@ impl Wallet {
         Ok(chosen.map_err(BuildError::from)?)
     }
 
-    /// Signs the transaction. Change returns to an address that pays, so it never looks like income.
+    /// Signs the transaction. Change returns to an address that pays, so it never looks like
+    /// income.
     fn sign(&self, order: &Order, keys: &[SecretKey], selection: &Selection) -> Result<Transaction, BuildError> {
         let outputs: Vec<Output> = match order.kind {
             Kind::Everything => {
@@ -327,10 +345,13 @@ impl Wallet {
 
     /// Searches the chain for a payment of this order, which a copy of the wallet may have made.
     async fn find_on_chain(&self, order: &Order, keys: &[SecretKey]) -> Result<Option<Txid>, Error> {
+        if !order.is_once() || order.again || order.memo.is_empty() {
+            return Ok(None);
+        }
         let extent = Extent { count: SEARCHED_MAX, ..Extent::ALL };
         let own = listed(&self.chain, &owners_of(keys), extent).await?;
         let sent: BTreeSet<Txid> = own.iter().filter(|entry| entry.spent != Some(0)).map(|entry| entry.txid).collect();
-        let Some(payee) = order.outputs.first().filter(|_| !sent.is_empty() && !order.memo.is_empty()) else {
+        let Some(payee) = order.outputs.first().filter(|_| !sent.is_empty()) else {
             return Ok(None);
         };
         for entry in listed(&self.chain, &[*payee.lock.owner()], extent).await? {
