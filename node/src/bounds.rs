@@ -19,9 +19,6 @@ pub(crate) const TURN_INTERVAL_US_MAX: u64 = 16_000;
 pub(crate) const DRIVER_VERIFY_BYTES_MAX: usize = 16 * 1024;
 /// Number of events a subscriber may lag behind. Beyond this, it loses the oldest and is notified.
 pub const NEWS_MAX: usize = 16_384;
-/// Number of committed or rejected transactions whose outcome is cached for RPC. The oldest is
-/// dropped first; committed ones stay in the database.
-pub const OUTCOMES_MAX: usize = 200_000;
 /// Maximum number of connected peers, incoming and outgoing, excluding validators. Beyond this, one
 /// is disconnected (N-19).
 pub const PEERS_MAX: usize = 256;
@@ -44,16 +41,32 @@ pub const CHECKPOINT_ROWS: usize = 125_000;
 pub const LAYERS_MAX: usize = 256;
 /// Number of rows in the layers at which the driver waits for the running checkpoint.
 pub const ROWS_MAX: usize = 500_000;
-/// Maximum number of decoded blocks cached for readers. The oldest entry is evicted first.
-pub const BLOCKS_CACHED_MAX: usize = 128;
-/// Maximum number of transactions in cached blocks. At least one block stays cached.
-pub const CACHED_TRANSACTIONS_MAX: usize = 40_000;
-/// Size of the block database's page cache, in bytes. Decoded blocks are cached separately.
-pub const BLOCKS_CACHE_BYTES: usize = 32 * 1024 * 1024;
-/// Size of the ledger's page cache, in bytes. With 32 MiB, a warm lookup is four times slower.
-pub const LEDGER_CACHE_BYTES: usize = 256 * 1024 * 1024;
 
 const _: () = assert!(CHECKPOINT_LAYERS < LAYERS_MAX && CHECKPOINT_ROWS < ROWS_MAX);
+
+// ---- caches --------------------------------------------------------------------------------
+
+/// Size of the ledger's page cache, in bytes. Misses are served by the system's file cache.
+pub const LEDGER_CACHE_BYTES: usize = 64 * 1024 * 1024;
+/// Size of the block database's page cache, in bytes.
+pub const BLOCKS_CACHE_BYTES: usize = 8 * 1024 * 1024;
+/// Maximum encoded size of the decoded blocks cached for readers, in bytes; they take about three
+/// times as much memory. The oldest is evicted first, and one always stays.
+pub const CACHED_BLOCK_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// Maximum number of cached blocks.
+pub const BLOCKS_CACHED_MAX: usize = 128;
+/// Maximum number of transactions in cached blocks.
+pub const CACHED_TRANSACTIONS_MAX: usize = 40_000;
+/// Number of committed or rejected transactions whose outcome is cached for RPC, about 40 MB. The
+/// oldest is dropped first; committed ones stay in the database.
+pub const OUTCOMES_MAX: usize = 100_000;
+/// Number of valid signatures in each of two cache generations, about 34 MB in all.
+pub const SIGNATURES_CACHED_MAX: usize = 65_536;
+/// Number of votes and proposals in each of two generations, at 20 bytes each, 42 MB in all. A full
+/// generation ends early. A thousand validators at the maximum rate (F-6) send 600,000 in 30 s.
+pub const VOTES_SEEN_MAX: usize = 1_048_576;
+/// Number of outputs from which an owner's total is cached: under 0.1 MB per million outputs.
+pub const TOTAL_OUTPUTS_MIN: u64 = 1_000;
 
 // ---- network -------------------------------------------------------------------------------
 
@@ -216,14 +229,8 @@ pub const VOTES_ROOM_BYTES_MIN: usize = 4 * 1024;
 pub const VERDICT_MS_MAX: u64 = 7_000;
 /// Maximum number of general verifier threads. One more thread handles only consensus messages.
 pub const VERIFY_THREADS_MAX: usize = 8;
-/// Number of valid signatures per cache generation. Two generations are kept, and the older is
-/// dropped as a whole.
-pub const SIGNATURES_CACHED_MAX: usize = 65_536;
 /// Minimum time a vote or proposal is remembered, in milliseconds. The maximum is twice that.
 pub const VOTES_SEEN_MS: u64 = 30_000;
-/// Number of votes and proposals remembered per generation, at 20 bytes each. A full generation
-/// ends early. A thousand validators at the maximum rate (F-6) send 600,000 batches in 30 s.
-pub const VOTES_SEEN_MAX: usize = 1_048_576;
 /// Maximum size of a message that an idle driver verifies itself, in bytes: about five signatures.
 pub const LONE_BYTES_MAX: usize = 1_024;
 /// Maximum size of the consensus inputs queued for the driver, in bytes. One input always fits.

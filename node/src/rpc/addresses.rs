@@ -9,9 +9,11 @@ use super::outputs::{Unspent, is_spendable};
 use super::pool_view::PoolView;
 use super::table::{Access, Answer, Handler, Method, optional, required};
 use crate::store::Rank;
+use crate::store::totals::Total;
 use serde_json::json;
 use timecoin_protocol::address::{AddressError, Owner, address_text, parse_any_address};
 use timecoin_protocol::amount::Amount;
+use timecoin_protocol::bounds::UNBONDING_UNITS_MIN;
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::{Lock, Utxo};
 
@@ -128,6 +130,14 @@ impl Balance {
         }
     }
 
+    /// Counts the outputs of `all` beyond `counted` as spendable.
+    fn count_rest(&mut self, all: Total, counted: Total) {
+        self.outputs = self.outputs.saturating_add(all.outputs.saturating_sub(counted.outputs));
+        for sum in [&mut self.committed, &mut self.finally, &mut self.spendable] {
+            add(sum, Amount(all.units.saturating_sub(counted.units)));
+        }
+    }
+
     fn count_pool(&mut self, pool: &PoolView) {
         for (outpoint, output, is_final) in pool.made() {
             match output.lock {
@@ -185,10 +195,11 @@ fn sum_largest(
     let unbonding_blocks = context.view.genesis.params.unbonding_blocks;
     let mut pool = PoolView::read(&context.view, owner);
     let mut sums = Balance::default();
-    let mut after = None;
+    let (mut after, mut counted) = (None, Total::default());
     let is_whole = loop {
         let page = context.view.chain.utxos_of(owner, after, BALANCE_PAGE_OUTPUTS)?;
         for (outpoint, utxo) in &page {
+            counted = counted.plus(Total::of(utxo));
             let can_spend = is_spendable(&Unspent::Committed(*utxo), state.height.0, unbonding_blocks);
             let mut utxo = *utxo;
             utxo.output.amount = utxo.output.amount.checked_sub(state.burned_of(outpoint)).unwrap_or_default();
@@ -206,6 +217,19 @@ fn sum_largest(
         }
         if sums.outputs >= u64::try_from(outputs_max).unwrap_or(u64::MAX) {
             break false;
+        }
+        // Smaller outputs are neither bonds nor withdrawn bonds (L-8), so their total is enough.
+        if page.last().is_some_and(|(_, utxo)| utxo.output.amount.0 < UNBONDING_UNITS_MIN) {
+            for outpoint in pool.outpoints() {
+                let is_uncounted =
+                    |utxo: &Utxo| utxo.output.lock.owner() == owner && Some(Rank::of(outpoint, utxo)) > after;
+                let Some(utxo) = context.view.chain.utxo(&outpoint)?.filter(is_uncounted) else { continue };
+                counted = counted.plus(Total::of(&utxo));
+                sums.count_committed(&utxo, pool.spends(&outpoint), pool.spends_finally(&outpoint), true);
+                pool.forget(&outpoint);
+            }
+            sums.count_rest(context.view.chain.total_of(owner)?, counted);
+            break true;
         }
     };
     sums.count_pool(&pool);

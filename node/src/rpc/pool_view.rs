@@ -49,6 +49,11 @@ impl PoolView {
         self.spent.contains_key(outpoint)
     }
 
+    /// Returns every output that the pool spends or creates for the owner, once each.
+    pub(super) fn outpoints(&self) -> Vec<OutPoint> {
+        self.spent.keys().chain(self.made.keys().filter(|made| !self.spends(made))).copied().collect()
+    }
+
     /// Returns whether a final pool transaction spends this output.
     #[must_use]
     pub fn spends_finally(&self, outpoint: &OutPoint) -> bool {

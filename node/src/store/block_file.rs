@@ -3,7 +3,9 @@
 use super::database::DatabaseFile;
 use super::tables::{self, BLOCKS, META, META_BATCH};
 use super::{StoreError, StoreFile, durable_write};
-use crate::bounds::{BLOCKS_CACHED_MAX, CACHED_TRANSACTIONS_MAX, PRUNED_BLOCKS, PRUNED_TRANSACTIONS};
+use crate::bounds::{
+    BLOCKS_CACHED_MAX, CACHED_BLOCK_BYTES_MAX, CACHED_TRANSACTIONS_MAX, PRUNED_BLOCKS, PRUNED_TRANSACTIONS,
+};
 use redb::{Database, ReadableDatabase, ReadableTable};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,7 +25,8 @@ pub struct BlockFile {
     /// The last height confirmed by the journal. Later blocks are hidden leftovers of an incomplete
     /// turn.
     tip: AtomicU64,
-    recent: Mutex<VecDeque<Arc<CommittedBlock>>>,
+    /// Decoded blocks with the encoded size of their transactions.
+    recent: Mutex<VecDeque<(Arc<CommittedBlock>, usize)>>,
 }
 
 impl BlockFile {
@@ -53,7 +56,7 @@ impl BlockFile {
             return Ok(None);
         }
         let recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = recent.iter().find(|known| known.block.header.height == height).cloned();
+        let known = recent.iter().map(|(known, _)| known).find(|known| known.block.header.height == height).cloned();
         drop(recent);
         if known.is_some() {
             return Ok(known);
@@ -123,11 +126,16 @@ impl BlockFile {
 
     /// Caches a durable block, evicting the oldest entries.
     fn remember(&self, block: &Arc<CommittedBlock>) {
+        let bytes = block.block.transactions.iter().map(|transfer| transfer.encoded_len()).sum();
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
-        recent.push_back(Arc::clone(block));
-        let mut transactions: usize = recent.iter().map(|block| block.block.transactions.len()).sum();
-        while recent.len() > BLOCKS_CACHED_MAX || (transactions > CACHED_TRANSACTIONS_MAX && recent.len() > 1) {
-            transactions -= recent.pop_front().map_or(0, |block| block.block.transactions.len());
+        recent.push_back((Arc::clone(block), bytes));
+        while recent.len() > 1
+            && (recent.len() > BLOCKS_CACHED_MAX
+                || recent.iter().map(|(block, _)| block.block.transactions.len()).sum::<usize>()
+                    > CACHED_TRANSACTIONS_MAX
+                || recent.iter().map(|(_, bytes)| bytes).sum::<usize>() > CACHED_BLOCK_BYTES_MAX)
+        {
+            recent.pop_front();
         }
     }
 }

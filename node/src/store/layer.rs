@@ -1,6 +1,7 @@
 //! One block's effect, indexed in memory for lookups.
 
 use super::tables::Rank;
+use super::totals::Total;
 use hashbrown::HashMap;
 use std::sync::Arc;
 use timecoin_protocol::address::Owner;
@@ -63,6 +64,8 @@ pub struct OwnerChanges {
     pub created: Vec<(OutPoint, Utxo)>,
     /// Transactions that paid the owner or spent its outputs, by position.
     pub history: Vec<(u32, Txid)>,
+    /// Outputs created minus outputs spent.
+    pub(super) net: Total,
 }
 
 /// A durable block's effect, with the extra indexes that readers need.
@@ -77,7 +80,13 @@ impl Layer {
     pub fn new(changes: Changes, block: &CommittedBlock) -> Self {
         let mut owners: HashMap<Owner, OwnerChanges> = HashMap::new();
         for (outpoint, utxo) in &changes.delta.created {
-            owners.entry(*utxo.output.lock.owner()).or_default().created.push((*outpoint, *utxo));
+            let owner = owners.entry(*utxo.output.lock.owner()).or_default();
+            owner.created.push((*outpoint, *utxo));
+            owner.net = owner.net.plus(Total::of(utxo));
+        }
+        for (_, utxo) in &changes.delta.spent {
+            let owner = owners.entry(*utxo.output.lock.owner()).or_default();
+            owner.net = owner.net.minus(Total::of(utxo));
         }
         for (position, txid, owner) in touched(&changes.delta, block) {
             let history = &mut owners.entry(owner).or_default().history;

@@ -37,6 +37,7 @@ mod snapshot_file;
 mod sync_times;
 mod tables;
 mod take_over;
+pub(crate) mod totals;
 mod upkeep;
 
 pub use directory::{DirectoryLock, LOCK_FILE};

@@ -37,7 +37,9 @@ impl Overlay {
 
     /// Returns this overlay on a later snapshot, dropping the layers that the snapshot covers.
     pub fn rebased(&self, base: &Arc<Snapshot>) -> Self {
-        let layers = self.layers.iter().filter(|layer| layer.changes().height() > base.height()).cloned().collect();
+        let (covered, layers): (Vec<_>, Vec<_>) =
+            self.layers.iter().cloned().partition(|layer| layer.changes().height() <= base.height());
+        base.totals.carry(&self.base.totals, &covered);
         Self { layers, base: Arc::clone(base) }
     }
 

@@ -4,6 +4,7 @@ use super::block_file::BlockFile;
 use super::directory::DirectoryLock;
 use super::overlay::Overlay;
 use super::published::Published;
+use super::totals::Total;
 use super::{Rank, SnapshotError, SnapshotSummary, StoreError, StoreFile, StoredEpoch, headers, prune, take_over};
 use std::path::Path;
 use std::sync::Arc;
@@ -209,6 +210,12 @@ impl ChainReader {
         limit: usize,
     ) -> Result<Vec<(OutPoint, Utxo)>, StoreError> {
         StoreFile::Ledger.tried(|| self.published.overlay().utxos_of(owner, after, limit))
+    }
+
+    /// Returns the number and sum of an owner's outputs.
+    pub(crate) fn total_of(&self, owner: &Owner) -> Result<Total, StoreError> {
+        let ledger = self.published.overlay();
+        StoreFile::Ledger.tried(|| Ok(ledger.base().total_of(owner)?.after(ledger.layers(), owner)))
     }
 
     /// Returns the first height at or above `from` with a transaction that involves `owner`.

@@ -4,6 +4,7 @@ use super::tables::{
     self, BLOCK_HASHES, EPOCHS, HISTORY, META, META_BEGIN, META_PATH, META_STATE, OWNER_UTXOS, Rank, TRANSACTIONS,
     UTXOS, VALIDATOR_SETS, history_key, history_position, outpoint_key, outpoint_of, owner_key,
 };
+use super::totals::{Total, Totals};
 use redb::{Database, ReadOnlyTable, ReadableDatabase};
 use std::fmt;
 use std::ops::Bound;
@@ -34,6 +35,7 @@ impl From<&ChainState> for StoredEpoch {
 /// An immutable view of the tables, unaffected by later writes.
 pub struct Snapshot {
     state: ChainState,
+    pub(super) totals: Totals,
     meta: ReadOnlyTable<&'static str, &'static [u8]>,
     utxos: ReadOnlyTable<&'static [u8; 36], &'static [u8]>,
     owner_utxos: ReadOnlyTable<&'static [u8; 64], &'static [u8]>,
@@ -53,6 +55,7 @@ impl Snapshot {
         let state = tables::decode(state.value())?;
         Ok(Self {
             state,
+            totals: Totals::default(),
             meta,
             utxos: transaction.open_table(UTXOS)?,
             owner_utxos: transaction.open_table(OWNER_UTXOS)?,
@@ -138,6 +141,19 @@ impl Snapshot {
             let (key, utxo) = row?;
             Ok((outpoint_of(key.value()), tables::decode(utxo.value())?))
         }))
+    }
+
+    /// Returns the number and sum of an owner's outputs.
+    pub(super) fn total_of(&self, owner: &Owner) -> Result<Total, redb::Error> {
+        if let Some(total) = self.totals.get(owner) {
+            return Ok(total);
+        }
+        let mut total = Total::default();
+        for row in self.utxos_of(owner, None)? {
+            total = total.plus(Total::of(&row?.1));
+        }
+        self.totals.remember(*owner, total);
+        Ok(total)
     }
 
     /// Returns the first height at or above `from` with a transaction that involves `owner`.

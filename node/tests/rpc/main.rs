@@ -1,6 +1,7 @@
 //! Tests of the RPC and metrics servers.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
+mod balance;
 mod envelope;
 mod fee_limit;
 mod finality;

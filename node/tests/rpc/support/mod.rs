@@ -90,6 +90,10 @@ impl Node {
         Self { view: Arc::new(view), calls, stop, dir, journal, ledger, parent_commit: None }
     }
 
+    pub fn checkpoint(&self) {
+        self.ledger.checkpoint().unwrap();
+    }
+
     pub fn syncs(&self) -> Arc<SyncTimes> {
         self.journal.syncs()
     }
