@@ -7,7 +7,7 @@ use crate::config::WatchedValidator;
 use crate::network::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds};
 use crate::store::{ChainReader, KeptSnapshots};
 use arc_swap::{ArcSwap, ArcSwapOption};
-use dashmap::DashMap;
+use dashmap::{DashMap, DashSet};
 use jsonrpsee::core::JsonRawValue;
 use libp2p::{Multiaddr, PeerId};
 use std::collections::BTreeSet;
@@ -281,6 +281,8 @@ pub struct View {
     pub accused: DashMap<PublicKey, EvidenceKind>,
     /// This node's listening addresses.
     pub listening: ArcSwap<Vec<Multiaddr>>,
+    /// Payments that were restored from the journal at the start.
+    pub(crate) restored: DashSet<Txid>,
     /// This node's start time.
     pub started_at: Time,
     /// Whether the node is in sync with its peers.
@@ -341,6 +343,7 @@ impl View {
             heard: DashMap::new(),
             accused: DashMap::new(),
             listening: ArcSwap::from_pointee(Vec::new()),
+            restored: DashSet::new(),
             started_at,
             synced: AtomicBool::new(false),
             clock_ahead_ms: AtomicI64::new(0),

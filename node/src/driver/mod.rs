@@ -145,6 +145,11 @@ impl Driver {
             hold::forget(&self.handler.view);
         }
         let effects = self.consensus.start(now)?;
+        for effect in &effects {
+            if let Effect::Event(Event::Admitted { admitted, .. }) = effect {
+                self.handler.view.restored.insert(admitted.txid);
+            }
+        }
         self.handle(now, effects)?;
         while let Some(items) = self.wait() {
             let has_backlog = items.len() >= TURN_INPUTS_MAX;

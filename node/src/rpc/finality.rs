@@ -63,7 +63,7 @@ pub const METHODS: &[Method] = &[
                  and after_ms, both null if this node did not see it), causes (none if it is final; each with reason, text, \
                  hint, txid (of another transaction that it is about, or null), validators (keys of those that are missing)), and \
                  the fields of gettransactionfinality without receipt. Reasons: votes, validators, syncing, conflict, parent, \
-                 unknown-parent, fee, epoch; of a rejected one as in gettransactionfinality",
+                 unknown-parent, fee, epoch, restarting; of a rejected one as in gettransactionfinality",
         errors: &[code::NOT_FOUND],
         example: r#"["0000000000000000000000000000000000000000000000000000000000000000"]"#,
         access: Access::Read,
@@ -141,6 +141,24 @@ pub fn outcome(txid: &Txid, outcome: &Outcome) -> Value {
     fields
 }
 
+/// Advice for a payment that [`is_restarting`].
+pub(super) const RESTARTING_HINT: &str = "wait, and do not pay again: it may have been final before the restart";
+
+/// Returns whether a restart may have hidden a payment's finality. The votes of others are not
+/// always durable (D-12), and must arrive again.
+pub(super) fn is_restarting(context: &Context, txid: &Txid, status: &Status) -> bool {
+    !is_terminal(status) && context.view.restored.contains(txid)
+}
+
+/// Like [`outcome`], with the reason `restarting` where it applies.
+pub(super) fn current(context: &Context, txid: &Txid, found: &Outcome) -> Value {
+    let mut fields = outcome(txid, found);
+    if is_restarting(context, txid, &found.status) {
+        shape::extend(&mut fields, json!({"reason": "restarting", "hint": RESTARTING_HINT}));
+    }
+    fields
+}
+
 /// Returns the API name of a finality path.
 #[must_use]
 pub const fn path_name(path: Path) -> &'static str {
@@ -187,7 +205,7 @@ fn transaction_finality(context: Arc<Context>, args: Args) -> BoxFuture<'static,
     async move {
         let txid: Txid = args.required("txid")?;
         let found = look_up(&context, txid).await?.ok_or_else(unknown)?;
-        with_receipt(&context, &args, outcome(&txid, &found)).await
+        with_receipt(&context, &args, current(&context, &txid, &found)).await
     }
     .boxed()
 }

@@ -106,6 +106,7 @@ struct Facts<'a> {
     validators: &'a ValidatorSet,
     is_synced: bool,
     is_sealing: bool,
+    is_restarting: bool,
     is_late: bool,
     /// The fee that a vote requires in a nearly full pool, if the payment pays less (P-6).
     lacking_fee: Option<Amount>,
@@ -114,6 +115,10 @@ struct Facts<'a> {
 impl Facts<'_> {
     fn causes(&self) -> Vec<Cause> {
         let mut causes = Vec::new();
+        if self.is_restarting {
+            let text = "this node is restarting and collects the votes again";
+            causes.push(Cause::new("restarting", text, finality::RESTARTING_HINT));
+        }
         if !self.heard.is_quorum() {
             let text = format!(
                 "validators with only {} of the voting weight are heard from, and it takes more than two thirds",
@@ -303,6 +308,7 @@ fn facts<'a>(
         status,
         support,
         lacking_fee,
+        is_restarting: finality::is_restarting(context, txid, status),
         parents,
         heard: Heard::of(&context.view),
         validators: &state.validators,
@@ -322,7 +328,7 @@ pub fn explain_transaction(context: Arc<Context>, args: Args) -> BoxFuture<'stat
             "steps": progress.steps,
             "causes": progress.causes,
         });
-        shape::extend(&mut fields, finality::outcome(&txid, &progress.outcome));
+        shape::extend(&mut fields, finality::current(&context, &txid, &progress.outcome));
         Ok(fields)
     }
     .boxed()
@@ -356,6 +362,7 @@ mod tests {
             validators,
             is_synced: true,
             is_sealing: false,
+            is_restarting: false,
             is_late: false,
             lacking_fee: None,
         }

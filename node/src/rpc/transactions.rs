@@ -188,7 +188,7 @@ fn transaction(context: &Context, args: &Args) -> Answer {
         add_owners(context, &transaction, &mut shape)?;
     }
     let outcome = context.view.outcome(&txid).ok_or_else(finality::unknown)?;
-    shape::extend(&mut shape, finality::outcome(&txid, &outcome));
+    shape::extend(&mut shape, finality::current(context, &txid, &outcome));
     Ok(shape)
 }
 

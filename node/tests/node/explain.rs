@@ -6,11 +6,12 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use timecoin_node::rpc::{Calls, Pages, RpcOptions, serve};
+use timecoin_node::rpc::{Calls, Pages, RpcOptions, RpcServer, serve};
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::transaction::OutPoint;
+use timecoin_protocol::validator::Height;
 use tokio_util::sync::CancellationToken;
 
 /// Waits until the node names these reasons for a payment that is not final, and returns the causes
@@ -31,11 +32,8 @@ fn missing(cause: &Value) -> BTreeSet<PublicKey> {
     serde_json::from_value(cause["validators"].clone()).unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_payment_names_validators_that_are_gone_then_those_that_are_silent_and_is_final_when_they_sign() {
-    let mut cluster = Cluster::start(4).await;
-    cluster.connected().await;
-    let stop = CancellationToken::new();
+/// Starts an RPC server for the first node.
+async fn server_of(cluster: &Cluster, stop: &CancellationToken) -> RpcServer {
     let options = RpcOptions {
         listen: "127.0.0.1:0".parse().unwrap(),
         cookie: None,
@@ -43,7 +41,44 @@ async fn a_payment_names_validators_that_are_gone_then_those_that_are_silent_and
         allowed_hosts: Vec::new(),
         pages: Pages::default(),
     };
-    let server = serve(options, Arc::clone(&cluster.node(0).view), Calls::default(), stop.clone()).await.unwrap();
+    serve(options, Arc::clone(&cluster.node(0).view), Calls::default(), stop.clone()).await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_open_payment_from_before_a_restart_says_restarting_d_12() {
+    let mut cluster = Cluster::start(2).await;
+    // Once a block is decided, both validators sign.
+    cluster.reaches(0, Height(1)).await;
+    cluster.stop(1).await;
+    let (old, new) = (cluster.payment(0, "old"), cluster.payment(1, "new"));
+    cluster.submit(0, old.clone()).await;
+    within("a vote", async || (cluster.node(0).view.payment_votes.get() > 0).then_some(())).await;
+    cluster.stop(0).await;
+    cluster.restart(0).await;
+    cluster.submit(0, new.clone()).await;
+    let stop = CancellationToken::new();
+    let server = server_of(&cluster, &stop).await;
+    let reason = async |txid: Txid| {
+        let body = json!({"method": "gettransactionfinality", "params": [txid]}).to_string();
+        http::post(server.address, &body).await.json()["result"]["reason"].clone()
+    };
+    causes(server.address, old.txid(), &["restarting", "validators"]).await;
+    assert_eq!([reason(old.txid()).await, reason(new.txid()).await], [json!("restarting"), Value::Null]);
+
+    cluster.restart(1).await;
+    cluster.committed(old.txid()).await;
+    assert_eq!(reason(old.txid()).await, Value::Null);
+    stop.cancel();
+    server.ended().await;
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_payment_names_validators_that_are_gone_then_those_that_are_silent_and_is_final_when_they_sign() {
+    let mut cluster = Cluster::start(4).await;
+    cluster.connected().await;
+    let stop = CancellationToken::new();
+    let server = server_of(&cluster, &stop).await;
     let half = BTreeSet::from([2, 3].map(|index| validator_key(index).public()));
 
     // To the others, a power failure, a partition and a full disk all look like this.
