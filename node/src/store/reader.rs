@@ -215,7 +215,7 @@ impl ChainReader {
     /// Returns the number and sum of an owner's outputs.
     pub(crate) fn total_of(&self, owner: &Owner) -> Result<Total, StoreError> {
         let ledger = self.published.overlay();
-        StoreFile::Ledger.tried(|| Ok(ledger.base().total_of(owner)?.after(ledger.layers(), owner)))
+        Ok(StoreFile::Ledger.tried(|| ledger.base().total_of(owner))?.after(ledger.layers(), owner))
     }
 
     /// Returns the first height at or above `from` with a transaction that involves `owner`.

@@ -52,7 +52,7 @@ async fn an_open_payment_from_before_a_restart_says_restarting_d_12() {
     cluster.stop(1).await;
     let (old, new) = (cluster.payment(0, "old"), cluster.payment(1, "new"));
     cluster.submit(0, old.clone()).await;
-    within("a vote", async || (cluster.node(0).view.payment_votes.get() > 0).then_some(())).await;
+    within("a vote", async || (cluster.node(0).view.payment_votes.total() > 0).then_some(())).await;
     cluster.stop(0).await;
     cluster.restart(0).await;
     cluster.submit(0, new.clone()).await;
