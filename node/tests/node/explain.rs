@@ -108,7 +108,10 @@ async fn a_payment_names_validators_that_are_gone_then_those_that_are_silent_and
     let single = cluster.payment(1, "single");
     let txid = single.txid();
     cluster.submit(0, single).await;
-    assert_eq!(missing(&causes(server.address, txid, &["votes"]).await["votes"]), half);
+    within("the votes of the two that sign", async || {
+        (missing(&causes(server.address, txid, &["votes"]).await["votes"]) == half).then_some(())
+    })
+    .await;
 
     for index in [2, 3] {
         cluster.stop(index).await;

@@ -1,39 +1,48 @@
 //! Files that released programs wrote open in every later program. The archives are never rewritten.
 
 use std::path::Path;
+use std::sync::Arc;
 use timecoin_node::config::GenesisFile;
 use timecoin_node::driver::consensus::Consensus;
 use timecoin_node::store::{HistoryAt, Store, Trust, import_snapshot};
 use timecoin_node::wallet::read_key;
 use timecoin_protocol::engine::{Config, Engine, Tuning};
+use timecoin_protocol::genesis::Genesis;
 
 /// Four validators at height 40 (blocks 9, ledger 10, journal 9). Node 4 was killed.
 const NETWORK_0_1_0: &[u8] = include_bytes!("../data/network-0.1.0.tar.zst");
+/// One killed validator at height 27, with a memo of 200 bytes (blocks 10, ledger 10, journal 9).
+const NETWORK_0_2_0: &[u8] = include_bytes!("../data/network-0.2.0.tar.zst");
 
 fn unpack(archive: &[u8], dir: &Path) {
     tar::Archive::new(ruzstd::decoding::StreamingDecoder::new(archive).unwrap()).unpack(dir).unwrap();
+}
+
+/// Opens the files of a validator, whose history must be complete.
+fn restore(home: &Path, genesis: &Arc<Genesis>) -> Consensus {
+    let key = read_key(&home.join("validator.key")).unwrap();
+    let history = HistoryAt { path: home.join("validator.key.history"), key: key.public() };
+    let opened = Store::open_with(&home.join("data"), genesis, Some(&history)).unwrap();
+    assert!(opened.past.doubt.is_none() && opened.past.voted.is_some(), "{home:?}: {:?}", opened.past);
+    let config = Config {
+        genesis: genesis.clone(),
+        key: Some(key),
+        tuning: Tuning::default(),
+        past: opened.past,
+        seed: [0; 32],
+    };
+    let engine = Engine::new(config, opened.state, opened.last_commit, opened.ledger);
+    Consensus::restore(engine, opened.journal, opened.records).unwrap()
 }
 
 #[test]
 fn histories_databases_and_snapshots_of_0_1_0_open_whole() {
     let dir = tempfile::tempdir().unwrap();
     unpack(NETWORK_0_1_0, dir.path());
-    let genesis = std::sync::Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
+    let genesis = Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
     for number in 1..=4 {
         let home = dir.path().join(format!("net/node-{number}"));
-        let key = read_key(&home.join("validator.key")).unwrap();
-        let history = HistoryAt { path: home.join("validator.key.history"), key: key.public() };
-        let opened = Store::open_with(&home.join("data"), &genesis, Some(&history)).unwrap();
-        assert!(opened.past.doubt.is_none() && opened.past.voted.is_some(), "node {number}: {:?}", opened.past);
-        let config = Config {
-            genesis: genesis.clone(),
-            key: Some(key),
-            tuning: Tuning::default(),
-            past: opened.past,
-            seed: [0; 32],
-        };
-        let engine = Engine::new(config, opened.state, opened.last_commit, opened.ledger);
-        let consensus = Consensus::restore(engine, opened.journal, opened.records).unwrap();
+        let consensus = restore(&home, &genesis);
         let state = consensus.engine().chain_state();
         assert_eq!(state.hash.to_string(), "af1b36519ab918f39652f585d087ea9be0e418fe6a5bf1e56dec67e57b98f112");
         assert_eq!((state.height.0, state.utxo_count, state.supply.0), (40, 86, 1_004_397_500_000_000));
@@ -41,4 +50,18 @@ fn histories_databases_and_snapshots_of_0_1_0_open_whole() {
     let trust = Trust { block: None, checkpoints: &[], known: None, now_ms: 0 };
     let imported = import_snapshot(&dir.path().join("new"), &genesis, &dir.path().join("chain-37.snapshot"), trust);
     assert_eq!(imported.unwrap().block.height.0, 37);
+}
+
+#[test]
+fn files_of_0_2_0_open_across_their_change_of_rules_u_7() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack(NETWORK_0_2_0, dir.path());
+    let genesis = Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
+    let consensus = restore(&dir.path().join("net/node-1"), &genesis);
+    let state = consensus.engine().chain_state();
+    assert_eq!(state.hash.to_string(), "a3a5a2e0b4b69ce9fa2909e6b30b7d53a9f0ef6d54da279d169e2fca9a088049");
+    assert_eq!((state.utxo_count, state.rules.limits().memo_bytes_max), (17, 256));
+    let trust = Trust { block: None, checkpoints: &[], known: None, now_ms: 0 };
+    let imported = import_snapshot(&dir.path().join("new"), &genesis, &dir.path().join("chain-27.snapshot"), trust);
+    assert_eq!(imported.unwrap().block.height.0, 27);
 }
