@@ -4,6 +4,7 @@ use super::error::{RpcError, code};
 use super::table::Method;
 use super::unique_names;
 use serde_json::Value;
+use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::{BlockHash, Txid};
 use timecoin_protocol::validator::Height;
 
@@ -138,6 +139,14 @@ impl FromParam for u64 {
     const EXPECTED: &'static str = "an integer, 0 or more";
     fn from_param(value: &Value) -> Option<Self> {
         value.as_u64()
+    }
+}
+
+impl FromParam for Amount {
+    const EXPECTED: &'static str = "a whole number of units (1 TIME is 100000000 units)";
+    fn from_param(value: &Value) -> Option<Self> {
+        let digits = value.as_str().filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
+        value.as_u64().or_else(|| digits?.parse().ok()).map(Self)
     }
 }
 

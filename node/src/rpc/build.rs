@@ -1,6 +1,6 @@
 //! Builds a transaction body from the parameters of `createrawtransaction`.
 
-use super::args::{Args, describe};
+use super::args::{Args, FromParam, describe};
 use super::context::Context;
 use super::error::RpcError;
 use serde_json::{Map, Value};
@@ -45,11 +45,17 @@ fn input(value: &Value, context: &Context) -> Result<Input, RpcError> {
     let expected = "objects {\"txid\": hash, \"vout\": integer, \"amount\": units}";
     let wrong = || RpcError::bad_parameter("inputs", expected, &value.to_string());
     let outpoint = outpoint(value).ok_or_else(wrong)?;
-    let amount = match value.get("amount").filter(|amount| !amount.is_null()) {
-        Some(stated) => Amount(stated.as_u64().ok_or_else(wrong)?),
+    let amount = match stated_amount(value) {
+        Some(stated) => Amount::from_param(stated).ok_or_else(wrong)?,
         None => context.output(&outpoint)?.ok_or_else(|| unknown(&outpoint))?.amount,
     };
     Ok(Input { outpoint, amount })
+}
+
+/// Returns the amount of a `listunspent` entry that a client passed back. The text takes
+/// precedence, since the client may have rounded the number.
+pub(super) fn stated_amount(entry: &Value) -> Option<&Value> {
+    ["amount_text", "amount"].into_iter().find_map(|name| entry.get(name).filter(|amount| !amount.is_null()))
 }
 
 fn unknown(outpoint: &OutPoint) -> RpcError {
@@ -95,8 +101,7 @@ fn not_output(value: &Value) -> RpcError {
 }
 
 fn units(value: &Value) -> Result<Amount, RpcError> {
-    let expected = "a whole number of units (1 TIME is 100000000 units)";
-    value.as_u64().map(Amount).ok_or_else(|| RpcError::bad_parameter("outputs", expected, &describe(value)))
+    Amount::from_param(value).ok_or_else(|| RpcError::bad_parameter("outputs", Amount::EXPECTED, &describe(value)))
 }
 
 /// Parses outputs given as `{address: units, …}`.

@@ -6,6 +6,7 @@ use super::context::Context;
 use super::error::{RpcError, code};
 use super::http::FromPage;
 use super::message::{Message, Request, Response, not_a_request};
+use super::schema::add_amount_texts;
 use super::subscriptions::{Subscriber, Subscriptions};
 use super::table::{self, Access, Answer, Handler, Method};
 use crate::config::nearest_of;
@@ -20,6 +21,8 @@ pub(super) struct Caller {
     pub(super) context: Arc<Context>,
     /// Set if the client is a web page of another origin.
     pub(super) page: Option<FromPage>,
+    /// Whether amounts are repeated as text.
+    pub(super) amount_texts: bool,
     /// Set on WebSocket connections.
     pub(super) subscriptions: Option<Subscriptions>,
 }
@@ -85,7 +88,12 @@ impl Caller {
             return Ok(json!(self.subscriptions(name)?.close(method, request.params())));
         };
         let started = Instant::now();
-        let answer = self.call(method, request.params(), opened).await;
+        let mut answer = self.call(method, request.params(), opened).await;
+        if self.amount_texts
+            && let Ok(result) = &mut answer
+        {
+            add_amount_texts(name, result);
+        }
         self.context.calls.note(method, &answer, started.elapsed());
         answer
     }
@@ -99,7 +107,7 @@ impl Caller {
             Handler::Storage(answer) => context.blocking(move |context| answer(context, &args?)).await,
             Handler::Waiting(answer) => answer(Arc::clone(context), args?).await,
             Handler::Subscription { notification, topic, .. } => {
-                let sink = self.subscriptions(method.name)?.open(method, notification)?;
+                let sink = self.subscriptions(method.name)?.open(method, notification, self.amount_texts)?;
                 let id = sink.id();
                 opened.push(Subscriber::new(topic, &args?, sink, Arc::clone(context)).await?);
                 Ok(json!(id))

@@ -27,6 +27,7 @@ mod pool;
 mod pool_view;
 mod progress;
 mod receipts;
+mod schema;
 mod shape;
 mod standing;
 mod subscriptions;

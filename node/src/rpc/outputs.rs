@@ -2,7 +2,7 @@
 
 use super::args::{Args, FromParam};
 use super::bounds::{UNSPENT_LIMIT_DEFAULT, UNSPENT_LIMIT_MAX};
-use super::build::outpoint;
+use super::build::{outpoint, stated_amount};
 use super::context::Context;
 use super::error::{RpcError, code};
 use super::finality::status_name;
@@ -162,7 +162,7 @@ impl FromParam for Page {
         let limit = fields.get("limit").map_or(Some(UNSPENT_LIMIT_DEFAULT), Value::as_u64)?;
         let after = match fields.get("after") {
             None | Some(Value::Null) => None,
-            Some(value) => Some(Rank::new(Amount(value.get("amount")?.as_u64()?), outpoint(value)?)),
+            Some(value) => Some(Rank::new(Amount::from_param(stated_amount(value)?)?, outpoint(value)?)),
         };
         Some(Self { limit: usize::try_from(limit).ok()?, after })
     }

@@ -4,7 +4,7 @@ use super::args::Args;
 use super::context::Context;
 use super::error::RpcError;
 use super::{
-    addresses, chain, consensus, control, finality, headers, network, outputs, pool, receipts, subscriptions,
+    addresses, chain, consensus, control, finality, headers, network, outputs, pool, receipts, schema, subscriptions,
     transactions,
 };
 use futures::future::BoxFuture;
@@ -158,7 +158,7 @@ impl Method {
             "summary": self.about,
             "paramStructure": "either",
             "params": params,
-            "result": {"name": "result", "description": self.result, "schema": {}},
+            "result": {"name": "result", "description": self.result, "schema": schema::named(self.name)},
             "errors": errors,
             "x-example-params": example,
             "x-unsafe": self.access == Access::Unsafe,
@@ -167,6 +167,7 @@ impl Method {
             (&self.handler, description.as_object_mut())
         {
             fields.insert("x-notification".to_owned(), json!(notification));
+            fields.insert("x-notification-schema".to_owned(), json!(schema::named(notification)));
             fields.insert("x-unsubscribe".to_owned(), json!(unsubscribe));
         }
         description
@@ -232,6 +233,7 @@ pub fn discover() -> Value {
         "openrpc": "1.2.6",
         "info": {"title": "TimeCoin JSON-RPC", "version": env!("CARGO_PKG_VERSION")},
         "methods": methods,
+        "components": {"schemas": schema::components()},
     })
 }
 

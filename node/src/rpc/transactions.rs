@@ -27,7 +27,7 @@ use timecoin_protocol::transaction::Transaction;
 const FEE_TOO_HIGH: &str = "fee-too-high";
 const MAX_FEE: Param = optional(
     "maxfee",
-    "integer",
+    "integer|string",
     "highest fee per transaction, in units; by default ten times the required fee, and at least 0.1 TIME",
 );
 
@@ -218,9 +218,9 @@ fn send_raw_transaction(context: Arc<Context>, args: Args) -> BoxFuture<'static,
 }
 
 /// Returns the highest fee that is accepted for a transaction.
-fn fee_limit(context: &Context, transaction: &Transaction, max_fee: Option<u64>) -> Amount {
+fn fee_limit(context: &Context, transaction: &Transaction, max_fee: Option<Amount>) -> Amount {
     let required = || fee_at(fee_rate(context), transaction.encoded_len(), transaction.body.new_outputs());
-    max_fee.map_or_else(|| fee_ceiling(required()), Amount)
+    max_fee.unwrap_or_else(|| fee_ceiling(required()))
 }
 
 fn fee_too_high(fee: Amount, limit: Amount) -> RpcError {
@@ -229,7 +229,7 @@ fn fee_too_high(fee: Amount, limit: Amount) -> RpcError {
     RpcError::new(code::VERIFY_REJECTED, message, FEE_TOO_HIGH, hint)
 }
 
-async fn send(context: &Context, transaction: Transaction, max_fee: Option<u64>) -> Answer {
+async fn send(context: &Context, transaction: Transaction, max_fee: Option<Amount>) -> Answer {
     let txid = transaction.txid();
     context.check_not_holding()?;
     let limit = fee_limit(context, &transaction, max_fee);
@@ -299,7 +299,7 @@ fn test_mempool_accept(context: Arc<Context>, args: Args) -> BoxFuture<'static, 
     .boxed()
 }
 
-async fn verdict(context: &Context, transaction: Transaction, max_fee: Option<u64>) -> Answer {
+async fn verdict(context: &Context, transaction: Transaction, max_fee: Option<Amount>) -> Answer {
     let txid = transaction.txid();
     context.check_not_holding()?;
     let limit = fee_limit(context, &transaction, max_fee);

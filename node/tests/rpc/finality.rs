@@ -41,7 +41,9 @@ async fn soon<T>(what: &str, wait: impl Future<Output = T>) -> T {
 }
 
 async fn next(subscription: &mut Subscription<Value>) -> Value {
-    soon("news", subscription.next()).await.unwrap().unwrap()
+    let notification = soon("news", subscription.next()).await.unwrap().unwrap();
+    crate::support::schema::assert_notification(&notification);
+    notification
 }
 
 #[tokio::test]

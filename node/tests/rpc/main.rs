@@ -12,4 +12,5 @@ mod metrics;
 mod node;
 #[path = "../process_support/mod.rs"]
 mod process_support;
+mod schemas;
 mod support;

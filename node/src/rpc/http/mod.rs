@@ -56,7 +56,16 @@ pub(super) async fn handle(State(endpoint): State<Arc<Endpoint>>, request: Reque
         let text = format!("{CONNECTIONS_MAX} requests and connections are active; try again later\n");
         return readable_by(plain(StatusCode::TOO_MANY_REQUESTS, text), origin);
     };
-    let caller = Caller { context: Arc::clone(&endpoint.context), page, subscriptions: None };
+    let query = request.uri().query().unwrap_or_default();
+    let amount_texts = match query.split('&').find_map(|pair| pair.strip_prefix("amounts=")) {
+        None => false,
+        Some("text") => true,
+        Some(_) => {
+            let text = "unknown value of `amounts` in the URL; use amounts=text, or omit it\n";
+            return readable_by(plain(StatusCode::BAD_REQUEST, text.to_owned()), origin);
+        }
+    };
+    let caller = Caller { context: Arc::clone(&endpoint.context), page, amount_texts, subscriptions: None };
     let response = match *request.method() {
         Method::POST => post(request, &caller).await,
         Method::GET if request.headers().contains_key("upgrade") => websocket::accept(request, caller, place),

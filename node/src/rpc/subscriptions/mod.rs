@@ -12,6 +12,7 @@ use super::context::Context;
 use super::error::{RpcError, code};
 use super::finality;
 use super::headers::not_here;
+use super::schema::add_amount_texts;
 use super::table::{Access, Handler, Method, Param, optional, required};
 use crate::view::News;
 use filter::{BlockNews, Filter};
@@ -235,6 +236,9 @@ impl Subscriber {
         for mut message in messages {
             if matches!(self.filter, Filter::Finality { receipts: true, .. }) {
                 finality::add_receipt(&self.context, &mut message).await?;
+            }
+            if let Some(schema) = self.sink.text_schema {
+                add_amount_texts(schema, &mut message);
             }
             self.notify(&message.to_string()).await?;
         }

@@ -23,7 +23,12 @@ impl Subscriptions {
     }
 
     /// Registers a subscription. Dropping its sink frees its place.
-    pub(in crate::rpc) fn open(&self, method: &Method, notification: &str) -> Result<Sink, RpcError> {
+    pub(in crate::rpc) fn open(
+        &self,
+        method: &Method,
+        notification: &'static str,
+        amount_texts: bool,
+    ) -> Result<Sink, RpcError> {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         open.retain(|_, ended| !ended.is_cancelled());
         if open.len() >= SUBSCRIPTIONS_PER_CONNECTION_MAX as usize {
@@ -34,7 +39,7 @@ impl Subscriptions {
         let (id, ended) = (rand::random::<u64>() >> 11, CancellationToken::new());
         open.insert((method.name, id), ended.clone());
         let head = format!(r#"{{"jsonrpc":"2.0","method":"{notification}","params":{{"subscription":{id},"#);
-        Ok(Sink { id, head, queue: self.queue.clone(), ended })
+        Ok(Sink { id, head, text_schema: amount_texts.then_some(notification), queue: self.queue.clone(), ended })
     }
 
     /// Ends the subscription whose id is the only parameter. Returns whether it was open.
@@ -50,6 +55,8 @@ pub(in crate::rpc) struct Sink {
     id: u64,
     /// The common start of all its notifications.
     head: String,
+    /// Name of the notifications' schema, if amounts are repeated as text.
+    pub(super) text_schema: Option<&'static str>,
     queue: Sender<String>,
     pub(super) ended: CancellationToken,
 }

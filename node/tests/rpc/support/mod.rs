@@ -2,6 +2,7 @@
 #![allow(dead_code, clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 pub mod http;
+pub mod schema;
 
 use serde_json::Value;
 use std::net::SocketAddr;
@@ -216,12 +217,13 @@ impl Reachable for SocketAddr {
     }
 }
 
-/// Returns the result of a call over HTTP, or its error.
+/// Returns the result of a call over HTTP, checked against its schema, or its error.
 pub async fn call(server: &impl Reachable, method: &str, params: Value) -> Result<Value, Value> {
     let body = serde_json::json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
     let answer = http::post(server.address(), &body.to_string()).await.json();
-    match answer.get("error") {
-        Some(error) => Err(error.clone()),
-        None => Ok(answer["result"].clone()),
+    if let Some(error) = answer.get("error") {
+        return Err(error.clone());
     }
+    schema::assert_result(method, &answer["result"]);
+    Ok(answer["result"].clone())
 }
