@@ -21,8 +21,9 @@ use timecoin_protocol::transaction::{Lock, Utxo};
 pub const METHODS: &[Method] = &[
     Method {
         name: "validateaddress",
-        about: "Whether a text is an address of this network, and if not, why.",
-        params: &[required("address", "string", "the text")],
+        about: "Returns whether a text is an address of this network, and the reason if it is \
+                not.",
+        params: &[required("address", "string", "the text to check")],
         result: "object: isvalid, address, network, owner; or isvalid, network, reason, error",
         errors: &[],
         example: r#"["dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3"]"#,
@@ -31,14 +32,15 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "getbalance",
-        about: "The money of an address, in units.",
-        params: &[required("address", "string", "whose money")],
-        result: "object: spendable (can be spent now: neither spent by the pool nor waiting for anything), final (what \
-                 it has once all final transactions are in blocks), committed (after the last block), pending \
-                 (on its way by transactions that are not final and have no rival), bonded, unbonding, unbonding_until (height of the first \
-                 block that can spend all that is unbonding, or null), rewards (earned by validators and not paid yet), \
-                 rewards_from (height of the first block that can pay them, or null), outputs (their number after the last \
-                 block)",
+        about: "Returns the balance of an address, in units.",
+        params: &[required("address", "string", "the address")],
+        result: "object: spendable (can be spent now: neither spent by the pool nor waiting for \
+                 anything), final (the balance once all final transactions are in blocks), \
+                 committed (after the last block), pending (incoming from transactions that are \
+                 neither final nor contested), bonded, unbonding, unbonding_until (height of the \
+                 first block that can spend all unbonding outputs, or null), rewards (earned by \
+                 validators and not paid yet), rewards_from (height of the first block that can \
+                 pay them, or null), outputs (their number after the last block)",
         errors: &[code::NOT_FOUND],
         example: r#"["dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3"]"#,
         access: Access::Read,
@@ -46,14 +48,15 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "getaddresshistory",
-        about: "The transactions that paid an address or spent its money, newest first.",
+        about: "Returns the transactions that pay to or spend from an address, newest first.",
         params: &[
-            required("address", "string", "whose"),
-            optional("limit", "integer", "at most so many of blocks (50 if not given, 1000 at most)"),
-            optional("before", "object", "`next` of the call before: {\"height\", \"position\"}"),
+            required("address", "string", "the address"),
+            optional("limit", "integer", "number of committed transactions (default 50, maximum 1000)"),
+            optional("before", "object", "`next` of the previous page: {\"height\", \"position\"}"),
         ],
-        result: "object: pool (those not yet in a block, only without `before`), transactions, next (null at the end). \
-                 Each one: txid, status, received, spent, net, and height, position, time_ms if in a block",
+        result: "object: pool (those not yet in a block, only without `before`), transactions, \
+                 next (null at the end). Each entry: txid, status, received, spent, net, and \
+                 height, position, time_ms if in a block",
         errors: &[code::NOT_FOUND, code::INVALID_PARAMETER],
         example: r#"["dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3", 50]"#,
         access: Access::Read,

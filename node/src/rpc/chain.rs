@@ -21,12 +21,18 @@ use timecoin_protocol::validator::Height;
 pub const METHODS: &[Method] = &[
     Method {
         name: "getblockchaininfo",
-        about: "The state of the chain: height, tip, epoch, supply, and whether this node is level with the network.",
+        about: "Returns the state of the chain: height, tip, epoch, supply, and whether this node \
+                is in sync.",
         params: &[],
-        result: "object: chain, name, genesis_hash, blocks, first_block (height of the first block that this node has), bestblockhash, time, \
-                 time_ms, checkpoint (the last block as other nodes take it in `network.checkpoints`), epoch, validators, utxo_set, txouts, supply, initialblockdownload, sync (following, fetching_blocks, fetching_snapshot or holding), rules (set, limits and prices of the next block), upgrade (a coming rule set or null: set, known, since_ms, first_date_ms, ready, ready_weight, total_weight), \
-                 snapshot (if one is fetched: its height, parts, how many are fetched, bytes), warnings (list of texts: reasons why this \
-                 node may not know the last blocks, as in /readyz; empty if all is well)",
+        result: "object: chain, name, genesis_hash, blocks, first_block (height of the first \
+                 block that this node has), bestblockhash, time, time_ms, checkpoint (the last \
+                 block, in the format of `network.checkpoints`), epoch, validators, utxo_set, \
+                 txouts, supply, initialblockdownload, sync (following, fetching_blocks, \
+                 fetching_snapshot or holding), rules (set, limits and prices of the next block), \
+                 upgrade (a coming rule set or null: set, known, since_ms, first_date_ms, ready, \
+                 ready_weight, total_weight), snapshot (a download in progress or null: height, \
+                 parts, fetched, bytes), warnings (reasons why this node may be out of date, as \
+                 in /readyz; normally empty)",
         errors: &[],
         example: "[]",
         access: Access::Read,
@@ -34,8 +40,8 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "exportsnapshot",
-        about: "Writes the unspent outputs after the last block into a file in the data directory, from which `timed snapshot import` starts a \
-                new node. This node goes on meanwhile.",
+        about: "Writes the UTXO set to a file in the data directory, for `timed snapshot import`. \
+                The node keeps running.",
         params: &[],
         result: "object: file, height, block, checkpoint, outputs",
         errors: &[code::MISC],
@@ -45,7 +51,7 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "getblockcount",
-        about: "The height of the last block.",
+        about: "Returns the height of the last block.",
         params: &[],
         result: "integer",
         errors: &[],
@@ -55,7 +61,7 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "getbestblockhash",
-        about: "The hash of the last block; at height 0 the genesis hash.",
+        about: "Returns the hash of the last block, or the genesis hash at height 0.",
         params: &[],
         result: "hash",
         errors: &[],
@@ -65,7 +71,7 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "getblockhash",
-        about: "The hash of the block at a height; at height 0 the genesis hash.",
+        about: "Returns the hash of the block at a height, or the genesis hash for height 0.",
         params: &[required("height", "integer", "height, from 0 to that of the last block")],
         result: "hash",
         errors: &[code::INVALID_PARAMETER],
@@ -75,7 +81,7 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "getblock",
-        about: "A block and its commit.",
+        about: "Returns a block and its commit.",
         params: &[
             required("block", "string|integer", "hash or height"),
             optional(
@@ -93,7 +99,8 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "getblockheader",
-        about: "A block's header.",
+        about: "Returns a block header. `getblockheader 0 false` returns the encoded genesis \
+                description, whose hash is the genesis hash.",
         params: &[
             required("block", "string|integer", "hash or height"),
             optional("verbose", "boolean|integer", "false: canonical bytes in hexadecimal; true (default): object"),
@@ -107,10 +114,11 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "gettxoutsetinfo",
-        about: "The set of unspent outputs after the last block: its commitment, count and sum, and the rewards that are not paid yet.",
+        about: "Returns the commitment, size and total amount of the UTXO set, and the unpaid \
+                rewards.",
         params: &[],
-        result: "object: height, bestblock, utxo_set, txouts, total_amount (of the unspent outputs), rewards_due (total_amount and this are \
-                 the supply)",
+        result: "object: height, bestblock, utxo_set, txouts, total_amount (of the unspent \
+                 outputs), rewards_due (the supply is total_amount plus rewards_due)",
         errors: &[],
         example: "[]",
         access: Access::Read,

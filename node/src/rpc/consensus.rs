@@ -24,16 +24,18 @@ use timecoin_protocol::validator::{Round, Validator, ValidatorSet};
 pub const METHODS: &[Method] = &[
     Method {
         name: "masternodelist",
-        about: "The validators of this epoch and those that come, and where their nodes are, as far as this node was told.",
+        about: "Returns the current and upcoming validators, with their announced addresses.",
         params: &[],
-        result: "list of objects: index (null before its first epoch), key, weight, tier, share_ppm (millionths of the whole \
-                 weight), payout, next_weight (in the next epoch), bonded (in the one after that, as things are), status \
-                 (active, joining, leaving, removed), since_epoch (when a joining one gets its vote, a leaving or removed \
-                 one loses it), offender (null, or of one that contradicted itself: kind, namely double_prevote, \
-                 double_precommit, double_proposal, double_prepare, double_commit or double_seal, and height of the block \
-                 that takes it the vote, null while there is evidence and no such block yet), peer_id, addresses, announced_ms, connected, participation (of validators of this epoch: recent \
-                 blocks that this node saw since it started, and how many of them the validator signed, the \
-                 same as share_ppm)",
+        result: "list of objects: index (null before its first epoch), key, weight, tier, \
+                 share_ppm (millionths of the total weight), payout, next_weight (in the next \
+                 epoch), bonded (projected weight in the epoch after that), status (active, \
+                 joining, leaving, removed), since_epoch (the epoch in which it gains or loses \
+                 its vote), offender (null, or for a validator that double-signed: kind, namely \
+                 double_prevote, double_precommit, double_proposal, double_prepare, double_commit \
+                 or double_seal, and height of the block that removes it, null while the evidence \
+                 is pending), peer_id, addresses, announced_ms, connected, participation (for \
+                 current validators: blocks, the recent blocks seen since this node started; \
+                 signed, those that the validator signed; and share_ppm, their ratio)",
         errors: &[],
         example: "[]",
         access: Access::Read,
@@ -41,7 +43,7 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "masternodestatus",
-        about: "Whether this node is a validator, and whether its votes count.",
+        about: "Returns whether this node is a validator and whether its votes count.",
         params: &[],
         result: "object: validator (its key or null), active (in the set of this epoch), status (a sentence: whether it votes, and if \
                  not, why not and what to do next), index, weight, tier, \
@@ -57,7 +59,8 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "getconsensusinfo",
-        about: "Block agreement now: height in progress, round, proposer, quorum, and the network's fixed rules.",
+        about: "Returns the consensus state (height, round, proposer, quorum) and the network's \
+                fixed parameters.",
         params: &[],
         result: "object: height, round, epoch, proposer, validators, total_weight, quorum_weight, last_block_time_ms, \
                  polls, block_interval_ms, block_reward_units, unbonding_blocks, epoch_start, epoch_blocks, sealing \

@@ -10,8 +10,8 @@ use serde_json::json;
 pub const METHODS: &[Method] = &[
     Method {
         name: "help",
-        about: "The list of methods, or all there is to say about one.",
-        params: &[optional("method", "string", "which")],
+        about: "Returns the list of methods, or the full description of one.",
+        params: &[optional("method", "string", "method name")],
         result: "text",
         errors: &[code::NOT_FOUND],
         example: r#"["getblock"]"#,
@@ -20,9 +20,10 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "rpc.discover",
-        about: "All methods in machine-readable form (OpenRPC).",
+        about: "Returns an OpenRPC description of all methods, with JSON Schemas of results and \
+                notifications.",
         params: &[],
-        result: "object: openrpc, info, methods",
+        result: "object: openrpc, info, methods, components",
         errors: &[],
         example: "[]",
         access: Access::Read,
@@ -30,7 +31,7 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "uptime",
-        about: "How long this node has been running, in seconds.",
+        about: "Returns the node's uptime in seconds.",
         params: &[],
         result: "integer",
         errors: &[],
@@ -40,7 +41,7 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "stop",
-        about: "Asks the node to stop; it finishes what it is doing first.",
+        about: "Stops the node after it finishes the work in progress.",
         params: &[],
         result: "text",
         errors: &[code::METHOD_NOT_FOUND],
@@ -54,11 +55,11 @@ pub const METHODS: &[Method] = &[
 #[must_use]
 pub const fn code_meaning(code: i32) -> &'static str {
     match code {
-        code::MISC => "the call could not be done now",
-        code::NOT_FOUND => "an address is invalid, or what was named does not exist",
+        code::MISC => "the call cannot be completed now",
+        code::NOT_FOUND => "an address is invalid, or the requested item does not exist",
         code::INVALID_PARAMETER => "a parameter is out of range",
         code::DESERIALIZATION => "bytes cannot be decoded",
-        code::VERIFY => "a transaction spends what this node does not know",
+        code::VERIFY => "a transaction spends an unknown output",
         code::VERIFY_REJECTED => "a transaction is refused by the rules or by the pool",
         code::ALREADY_IN_CHAIN => "a transaction is in a block already",
         code::IN_WARMUP => "the node is starting, catching up or stopping",

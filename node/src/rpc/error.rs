@@ -112,7 +112,7 @@ impl RpcError {
     /// Creates the error for an internal failure, whose details are in the log.
     #[must_use]
     pub fn internal(message: impl Into<String>) -> Self {
-        Self::new(code::INTERNAL, message, "internal", "the node's log says more")
+        Self::new(code::INTERNAL, message, "internal", "see the node's log")
     }
 
     /// Creates the error for a refused transaction. `synced` is whether the node is in sync.
@@ -126,7 +126,8 @@ impl RpcError {
             SubmitError::Refused(refusal) => match refusal {
                 Refusal::Invalid(TransactionError::WrongAmount { .. }) => plain(
                     code::VERIFY_REJECTED,
-                    "nothing was paid; whoever told the wallet this amount was wrong or lied: ask another node for the outputs",
+                    "nothing was paid; the wallet was given a wrong input amount: ask another \
+                     node for the outputs",
                 ),
                 Refusal::Invalid(_) => plain(code::VERIFY_REJECTED, "the transaction must be changed; it cannot become valid by waiting"),
                 Refusal::MissingInput(outpoint) if !synced => Self::new(
@@ -143,7 +144,7 @@ impl RpcError {
                 )
                 .with("outpoint", outpoint.to_string()),
                 Refusal::SpentByFinal { outpoint, by } => {
-                    plain(code::VERIFY_REJECTED, "that money is spent for good; build a transaction with other inputs")
+                    plain(code::VERIFY_REJECTED, "a final transaction spent this input; build a transaction with other inputs")
                         .with("outpoint", outpoint.to_string())
                         .with("conflict", by.to_string())
                 }
@@ -159,7 +160,7 @@ impl RpcError {
                     plain(code::VERIFY_REJECTED, "pay a higher fee, or send it again later")
                         .with("needed_milliunits_per_byte", *needed_milli)
                 }
-                Refusal::Known => plain(code::ALREADY_IN_CHAIN, "nothing to do: `gettransactionfinality` says where it stands"),
+                Refusal::Known => plain(code::ALREADY_IN_CHAIN, "nothing to do: `gettransactionfinality` returns its status"),
                 Refusal::Committed(height) => {
                     plain(code::ALREADY_IN_CHAIN, "nothing to do: it is in a block").with("height", height.0)
                 }

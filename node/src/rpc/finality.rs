@@ -19,22 +19,21 @@ use timecoin_protocol::engine::{Fallback, Path, RejectReason, Status};
 use timecoin_protocol::hash::Txid;
 
 /// The parameter that includes the receipt in the response.
-const RECEIPT: Param = optional(
-    "receipt",
-    "boolean",
-    "true: with the receipt of the payment, which proves that it is final (default false)",
-);
+const RECEIPT: Param = optional("receipt", "boolean", "true: include the receipt that proves finality (default false)");
 
 /// The methods in this module.
 pub const METHODS: &[Method] = &[
     Method {
         name: "gettransactionfinality",
-        about: "Where a transaction stands: pending, contested, prepared, final, committed or rejected. Of the last \
-                three, no one takes back the first two; `final` says whether it is one of them.",
+        about: "Returns the status of a transaction: pending, contested, prepared, final, \
+                committed or rejected. The field `final` is true for final and committed, which \
+                are irreversible.",
         params: &[required("txid", "string", "the transaction"), RECEIPT],
-        result: "object: txid, status, final, path (votes or block), path_reason (of a block: certified, contested, \
-                 silent or unseen; both null if it became final before this node started), conflict, height, reason, hint, \
-                 admitted_ms, final_ms, finality_ms (from admission to finality at this node), receipt (as getreceipt's; null if it is not final)",
+        result: "object: txid, status, final, path (votes or block), path_reason (of a block: \
+                 certified, contested, silent or unseen; both null if it became final before this \
+                 node started), conflict, height, reason, hint, admitted_ms, final_ms, \
+                 finality_ms (from admission to finality at this node), receipt (as in \
+                 getreceipt; null if it is not final)",
         errors: &[code::NOT_FOUND],
         example: r#"["0000000000000000000000000000000000000000000000000000000000000000", true]"#,
         access: Access::Read,
@@ -42,14 +41,14 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "waittransactionfinality",
-        about: "Waits until a transaction is final, in a block, or rejected. A transaction that is not known yet is \
-                waited for too. In a batch, the requests after it wait as well.",
+        about: "Waits until a transaction is final, in a block, or rejected. Also waits for a \
+                transaction that is not known yet. In a batch, it delays the following requests.",
         params: &[
             required("txid", "string", "the transaction"),
-            optional("timeout_ms", "integer", "milliseconds to wait at most: 30000 if not given, 600000 at most"),
+            optional("timeout_ms", "integer", "timeout in milliseconds (default 30000, maximum 600000)"),
             RECEIPT,
         ],
-        result: "object as gettransactionfinality's; status is final, committed or rejected",
+        result: "object as in gettransactionfinality; status is final, committed or rejected",
         errors: &[code::MISC, code::NOT_FOUND, code::INVALID_PARAMETER, code::IN_WARMUP],
         example: r#"["0000000000000000000000000000000000000000000000000000000000000000", 5000]"#,
         access: Access::Read,
@@ -57,13 +56,16 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "explaintransaction",
-        about: "The way of a transaction to finality, and if it is not final, why not and what would help.",
+        about: "Returns a transaction's progress towards finality, with the causes of any delay \
+                and their remedies.",
         params: &[required("txid", "string", "the transaction")],
-        result: "object: summary (a sentence), steps (received, voted, certified, final, committed; each with done, text, time_ms \
-                 and after_ms, both null if this node did not see it), causes (none if it is final; each with reason, text, \
-                 hint, txid (of another transaction that it is about, or null), validators (keys of those that are missing)), and \
-                 the fields of gettransactionfinality without receipt. Reasons: votes, validators, syncing, conflict, parent, \
-                 unknown-parent, fee, epoch, restarting; of a rejected one as in gettransactionfinality",
+        result: "object: summary (a sentence), steps (received, voted, certified, final, \
+                 committed; each with done, text, time_ms and after_ms, both null if this node \
+                 did not see it), causes (none if it is final; each with reason, text, hint, txid \
+                 (a related transaction, or null), validators (keys of the missing validators)), \
+                 and the fields of gettransactionfinality without receipt. Reasons: votes, \
+                 validators, syncing, conflict, parent, unknown-parent, fee, epoch, restarting; \
+                 for a rejected transaction as in gettransactionfinality",
         errors: &[code::NOT_FOUND],
         example: r#"["0000000000000000000000000000000000000000000000000000000000000000"]"#,
         access: Access::Read,

@@ -14,11 +14,12 @@ use timecoin_protocol::validator::Height;
 pub const METHODS: &[Method] = &[
     Method {
         name: "getvalidators",
-        about: "The validators that vote on the block at a height, and the epoch that it belongs to.",
+        about: "Returns the validator set and the epoch of the block at a height.",
         params: &[optional("height", "integer", "height, up to that of the next block (default)")],
-        result: "object: height, epoch, first_height and last_height of the epoch (null while it goes on), hash (the \
-                 next_validators of the block below), total_weight, quorum_weight, validators (list of objects in the order of their \
-                 indexes: key, weight, payout), hex (canonical bytes of the list)",
+        result: "object: height, epoch, first_height and last_height of the epoch (null for the \
+                 current epoch), hash (the next_validators of the previous block), total_weight, \
+                 quorum_weight, validators (list of objects in index order: key, weight, payout), \
+                 hex (canonical bytes of the list)",
         errors: &[code::NOT_FOUND, code::INVALID_PARAMETER],
         example: "[]",
         access: Access::Read,
@@ -26,17 +27,20 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "getheaders",
-        about: "Consecutive headers with their commits, as canonical bytes: all that a client needs to follow the chain.",
+        about: "Returns consecutive headers and their commits as canonical bytes, for light \
+                clients.",
         params: &[
-            required("from", "integer", "height of the first one, from 1 on"),
+            required("from", "integer", "height of the first header, at least 1"),
             optional(
                 "count",
                 "integer",
-                "how many, 100 if not given, 1000 at most; there may be fewer, since an answer has a limit of bytes",
+                "number of headers (default 100, maximum 1000); the size limit of a response may \
+                 reduce it",
             ),
         ],
-        result: "list of objects: height, hash, header, commit, and next_validators (canonical list of the validators of the next \
-                 height if the block closes an epoch, else null: they are the same)",
+        result: "list of objects: height, hash, header, commit, and next_validators (canonical \
+                 list of the validators of the next height if the block closes an epoch, \
+                 otherwise null, as the set is unchanged)",
         errors: &[code::NOT_FOUND, code::INVALID_PARAMETER],
         example: "[1, 10]",
         access: Access::Read,
@@ -48,7 +52,8 @@ pub const METHODS: &[Method] = &[
 pub fn not_here() -> RpcError {
     RpcError::not_found(
         "block",
-        "this node has no blocks from so long ago (`first_block` in getblockchaininfo); ask another one",
+        "this node does not store blocks that old (see `first_block` in getblockchaininfo); ask \
+         another node",
     )
 }
 

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 pub const METHODS: &[Method] = &[
     Method {
         name: "getnetworkinfo",
-        about: "This node on the network.",
+        about: "Returns this node's version, identity and connections.",
         params: &[],
         result: "object: version, subversion, commit, network, genesis_hash, peer_id, localaddresses, networkactive, \
                  connections, connections_in, connections_out, bootstrap (list of objects: address, connected, error (why \
@@ -23,7 +23,7 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "getpeerinfo",
-        about: "The connected peers.",
+        about: "Returns the connected peers.",
         params: &[],
         result: "list of objects: peer_id, address, inbound, agent, ping_us, connected_at (seconds since 1970), penalty",
         errors: &[],
@@ -33,10 +33,10 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "setnetworkactive",
-        about: "Cuts this node off from the network, or lets it take part again: without it, the node has no \
-                connection, makes none and takes none. RPC goes on. A node starts with it.",
-        params: &[required("state", "boolean", "true: take part; false: cut off")],
-        result: "boolean: the state that was asked for; connections are closed a moment later",
+        about: "Enables or disables all peer connections. RPC stays available. A node always \
+                starts with connections enabled.",
+        params: &[required("state", "boolean", "true: enable; false: disable")],
+        result: "boolean: the requested state; connections are closed a moment later",
         errors: &[code::METHOD_NOT_FOUND],
         example: "[false]",
         access: Access::Unsafe,

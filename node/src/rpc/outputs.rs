@@ -22,14 +22,15 @@ use timecoin_protocol::transaction::{Lock, OutPoint, Output, Utxo};
 pub const METHODS: &[Method] = &[
     Method {
         name: "gettxout",
-        about: "One output, if it is unspent.",
+        about: "Returns an output if it is unspent.",
         params: &[
-            required("txid", "string", "the transaction that made it"),
+            required("txid", "string", "the transaction that created it"),
             required("n", "integer", "its position, from 0"),
             optional(
                 "include_mempool",
                 "boolean",
-                "true (default): outputs of pool transactions count, and what pool transactions spend does not",
+                "true (default): include outputs created in the pool, and exclude outputs spent \
+                 in the pool",
             ),
         ],
         result: "null if it is spent or unknown, or object: bestblock, status, amount, address, lock, height, \
@@ -41,21 +42,22 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "listunspent",
-        about: "The outputs that an address can build on now: those after the last block (status committed) and \
-                those of final transactions that wait for a block (status final), without what any pool \
-                transaction spends.",
+        about: "Returns the unspent outputs of an address, from blocks (status committed) and \
+                from final transactions that await a block (status final). Outputs spent by a \
+                pool transaction are excluded.",
         params: &[
-            required("address", "string", "whose outputs"),
+            required("address", "string", "the address"),
             optional(
                 "options",
                 "object",
-                "limit: at most so many (1000 if not given, 10000 at most); after: the last entry of the call \
-                 before, or txid, vout and amount of it",
+                "limit: number of entries (default 1000, maximum 10000); after: the last entry of \
+                 the previous page, or its txid, vout and amount",
             ),
         ],
-        result: "list, the largest first, of objects: txid, vout, amount, address, lock, status, height, \
-                 confirmations, coinbase, spendable, burns (part of the amount that is lost when it is spent, because the \
-                 validator of a bond contradicted itself; else 0). Fewer than limit: these are the last",
+        result: "list of objects, largest amount first: txid, vout, amount, address, lock, \
+                 status, height, confirmations, coinbase, spendable, burns (part of the amount \
+                 that is lost when it is spent, because the validator of a bond double-signed; \
+                 otherwise 0). A page shorter than limit is the last",
         errors: &[code::NOT_FOUND, code::INVALID_PARAMETER],
         example: r#"["dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3", {"limit": 100}]"#,
         access: Access::Read,

@@ -18,12 +18,13 @@ use timecoin_protocol::ledger::{fee_at, fee_rate_milli, priced_bytes};
 pub const METHODS: &[Method] = &[
     Method {
         name: "getmempoolinfo",
-        about: "Size and state of the pool.",
+        about: "Returns the size of the pool and the minimum fees.",
         params: &[],
-        result: "object: size (transactions), bytes, final (waiting for a block only), contested, orphans (waiting \
-                 for unknown inputs; not counted in size), minfee, minfee_per_byte, \
-                 minfee_per_new_output (for each output beyond the number of inputs). The fees are those that a payment \
-                 sent now needs; they can change with the epoch, and rise while the pool fills",
+        result: "object: size (transactions), bytes, final (waiting for a block only), contested, \
+                 orphans (waiting for unknown inputs; not counted in size), minfee, \
+                 minfee_per_byte, minfee_per_new_output (for each output beyond the number of \
+                 inputs). The fees apply to a payment sent now; they can change with the epoch, \
+                 and rise while the pool fills",
         errors: &[],
         example: "[]",
         access: Access::Read,
@@ -31,9 +32,10 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "getrawmempool",
-        about: "The transactions of the pool.",
+        about: "Returns the transactions in the pool.",
         params: &[optional("verbose", "boolean|integer", "false (default): txids; true: entries by txid")],
-        result: "list of txids in their order, or object: txid to what getmempoolentry answers",
+        result: "sorted list of txids, or an object that maps each txid to its getmempoolentry \
+                 result",
         errors: &[],
         example: "[true]",
         access: Access::Read,
@@ -41,7 +43,7 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "getmempoolentry",
-        about: "One transaction of the pool.",
+        about: "Returns the pool entry of a transaction.",
         params: &[required("txid", "string", "the transaction")],
         result: "object: size, fee, time, time_ms, status, final, conflict, path, depends (parents in the pool)",
         errors: &[code::NOT_FOUND],
@@ -51,8 +53,8 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "estimatefee",
-        about: "The fee with which a transaction finds room in the next block, by what waits in the pool now.",
-        params: &[optional("bytes", "integer", "encoded size of the transaction (250 if not given)")],
+        about: "Returns the fee needed to enter the next block, estimated from the current pool.",
+        params: &[optional("bytes", "integer", "encoded size of the transaction (default 250)")],
         result: "object: fee, minimum (both with one output more than inputs), fee_per_byte_milli (thousandths of a unit \
                  for each byte; an output beyond the number of inputs counts as 10,000 bytes), bytes",
         errors: &[code::INVALID_PARAMETER],
@@ -175,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn while_there_is_room_nobody_has_to_be_beaten() {
+    fn while_there_is_room_no_rate_has_to_be_beaten() {
         assert_eq!(rate_to_beat_milli(Vec::new(), 250), 0);
         assert_eq!(rate_to_beat_milli(vec![(4_000_000, 250); 100], 250), 0);
     }

@@ -121,11 +121,12 @@ impl Facts<'_> {
         }
         if !self.heard.is_quorum() {
             let text = format!(
-                "validators with only {} of the voting weight are heard from, and it takes more than two thirds",
+                "validators with only {} of the voting weight are reachable, but more than two \
+                 thirds are required",
                 percent(self.heard.weight.0, self.heard.total.0)
             );
-            let hint =
-                "their operators have to start them again; if other nodes hear them, check the connection of this one";
+            let hint = "their operators have to start them again; if other nodes reach them, check this \
+                 node's connection";
             causes.push(Cause::new("validators", text, hint).missing(self.heard.missing.clone()));
         } else if !self.is_synced {
             let hint = "wait until it has caught up; other nodes know more";
@@ -138,7 +139,8 @@ impl Facts<'_> {
         }
         if let Some(parent) = self.support.and_then(|support| support.missing_parent) {
             let text = "it spends money of a payment that this node does not know";
-            let hint = "send that payment, too; if it does not come within 30 seconds, this one is given up";
+            let hint = "send that payment, too; if it does not come within 30 seconds, this one \
+                        expires";
             causes.push(Cause::new("unknown-parent", text, hint).about(parent));
         }
         for parent in &self.parents {
@@ -152,7 +154,7 @@ impl Facts<'_> {
             causes.push(Cause::new("fee", text, hint));
         }
         if self.is_sealing {
-            let hint = "nothing needs to be done: it is voted on in some seconds";
+            let hint = "nothing needs to be done: it is voted on in a few seconds";
             causes.push(Cause::new("epoch", "the epoch ends, and payments wait for the next one", hint));
         }
         if causes.is_empty() {
@@ -164,10 +166,12 @@ impl Facts<'_> {
     /// Returns the default cause: the votes are still arriving.
     fn votes(&self) -> Cause {
         let (text, hint) = if self.is_late {
-            let hint = "the missing ones may be busy with payments that pay higher fees, or may not sign at present: `masternodestatus` says so there; blocks settle it after a while";
+            let hint = "the missing validators may be busy with payments that pay higher fees, or \
+                        may not be signing (see `masternodestatus` on their nodes); a later block \
+                        settles it";
             ("too few validators have voted for it so far", hint)
         } else {
-            ("validators are voting on it", "this takes some milliseconds")
+            ("validators are voting on it", "this takes a few milliseconds")
         };
         let missing = self.support.map_or_else(Vec::new, |support| {
             let voted = if *self.status == Status::Prepared { &support.committed } else { &support.prepared };
@@ -215,7 +219,7 @@ fn steps(outcome: &Outcome, prepared: Option<String>) -> [Step; 5] {
         Step { step, done: stage >= number, time_ms: at.map(Time::millis), after_ms: after, text }
     };
     let voted = match prepared {
-        Some(share) => format!("validators with {share} of the voting weight are for it"),
+        Some(share) => format!("validators with {share} of the voting weight voted for it"),
         None => "validators vote for it".to_owned(),
     };
     let committed = match &outcome.status {
@@ -224,10 +228,10 @@ fn steps(outcome: &Outcome, prepared: Option<String>) -> [Step; 5] {
         _ => "a block will hold it".to_owned(),
     };
     [
-        step(1, "received", outcome.admitted_at, "this node has it".to_owned()),
+        step(1, "received", outcome.admitted_at, "this node received it".to_owned()),
         step(2, "voted", None, voted),
         step(3, "certified", outcome.prepared_at, "two thirds of the weight lock the money to it".to_owned()),
-        step(4, "final", outcome.final_at, "nobody can undo it".to_owned()),
+        step(4, "final", outcome.final_at, "it cannot be undone".to_owned()),
         step(5, "committed", None, committed),
     ]
 }
@@ -274,7 +278,7 @@ impl Progress {
     /// Returns the payment's status and its reason in one sentence.
     #[must_use]
     pub fn summary(&self) -> String {
-        let why = self.causes.first().map_or("nobody can undo it", |cause| cause.text.as_str());
+        let why = self.causes.first().map_or("it cannot be undone", |cause| cause.text.as_str());
         format!("{}: {why}.", self.verdict())
     }
 }
@@ -425,7 +429,7 @@ mod tests {
         assert!(steps.iter().all(|step| step.done));
         assert_eq!(steps.each_ref().map(|step| step.after_ms), [Some(0), None, Some(8), Some(14), None]);
         let progress = Progress { outcome, steps, causes: Vec::new() };
-        assert_eq!(progress.summary(), "Final in 14 ms: nobody can undo it.");
+        assert_eq!(progress.summary(), "Final in 14 ms: it cannot be undone.");
     }
 
     #[test]

@@ -23,25 +23,28 @@ use timecoin_protocol::validator::Height;
 /// The methods in this module.
 pub const METHODS: &[Method] = &[Method {
     name: "getreceipt",
-    about: "A payment with the proof that it is final, as one text that anybody can check without a node (`time-cli verify`). Once the payment \
-            is in a block, its receipt is smaller.",
+    about: "Returns a receipt: a payment and its proof of finality, as one text that can be \
+            verified offline (`time-cli verify`). The receipt is smaller once the payment is in a \
+            block.",
     params: &[
         required("txid", "string", "the payment"),
         optional(
             "genesis",
             "boolean",
-            "true (default): with the description of the network, for readers that know only its genesis hash; false: for readers that \
-             have the description, and for QR codes",
+            "true (default): include the genesis description, for verifiers that know only the \
+             genesis hash; false: omit it, for verifiers that have it and for QR codes",
         ),
         optional(
             "checkpoint",
             "integer",
-            "height of a block that the reader knows as a checkpoint; the proof begins there. Not given: at genesis (0), and on a mainnet, \
-             where the validators of genesis are not trusted for ever, at the block of the payment",
+            "height of a block that the verifier trusts, where the proof starts. The default is \
+             genesis (0); on a mainnet, where trust in the genesis validators expires, it is the \
+             payment's block",
         ),
     ],
-    result: "object: txid, receipt (text), height (of its block; null if votes prove it), checkpoint (the block that the reader has to know, \
-             as `time-cli verify --checkpoint` takes it; null if that is genesis)",
+    result: "object: txid, receipt (text), height (of its block; null if votes prove it), \
+             checkpoint (the block that the verifier must trust, in the format of `time-cli \
+             verify --checkpoint`; null for genesis)",
     errors: &[code::MISC, code::NOT_FOUND, code::INVALID_PARAMETER],
     example: r#"["0000000000000000000000000000000000000000000000000000000000000000"]"#,
     access: Access::Read,
@@ -62,8 +65,8 @@ fn get_receipt(context: Arc<Context>, args: Args) -> BoxFuture<'static, Answer> 
         let Issued { receipt, height, checkpoint } =
             receipt(&context, txid, whole, checkpoint).await?.ok_or_else(not_final)?;
         if encoded_len(&receipt) > RECEIPT_BYTES_MAX {
-            let hint =
-                "the validators have changed too often since the first ones: give a `checkpoint` that the reader knows";
+            let hint = "the validators have changed too often since genesis: pass a `checkpoint` that \
+                 the verifier trusts";
             return Err(RpcError::new(code::MISC, "the receipt is too long", "too-long", hint));
         }
         let checkpoint = checkpoint.map(|checkpoint| checkpoint.to_string());

@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_does_not_vote_hears_why_and_what_to_do() {
+    fn a_node_that_does_not_vote_hears_why_and_what_to_do() {
         let state = state();
         let no_key = Facts { key: None, ..facts(1, &state) };
         assert!(no_key.sentence().contains("no validator key. To make one, run `timed keys --generate"));
@@ -270,7 +270,7 @@ mod tests {
     /// Regression test: showing "No money is bonded" right after a bond became final led people to
     /// bond twice.
     #[test]
-    fn whoever_has_just_bonded_is_not_told_to_bond_again() {
+    fn a_node_that_has_just_bonded_is_not_told_to_bond_again() {
         let state = state();
         let said = Facts { bond_changes: true, ..facts(9, &state) }.sentence();
         assert!(said.contains("changes with the next block") && !said.contains("Bond at least"), "{said}");
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_leaves_hears_how_long_it_is_needed_and_when_the_money_is_free() {
+    fn a_leaving_node_hears_how_long_it_is_needed_and_when_the_money_is_free() {
         let state = ChainState { bonds: Arc::default(), ..state() };
         let leaving = Facts { bond_free: Some(77), ..facts(1, &state) }.sentence();
         assert_eq!(

@@ -124,7 +124,7 @@ impl Method {
             let note = if param.required { "" } else { ", optional" };
             let _ = write!(text, "\n  {} ({}{note}): {}", param.name, param.kind, param.about);
         }
-        let _ = write!(text, "\n\nAnswers: {}", self.result);
+        let _ = write!(text, "\n\nResult: {}", self.result);
         if !self.errors.is_empty() {
             let codes: Vec<String> = self.errors.iter().map(ToString::to_string).collect();
             let _ = write!(text, "\nErrors: {}", codes.join(", "));

@@ -35,7 +35,7 @@ const MAX_FEE: Param = optional(
 pub const METHODS: &[Method] = &[
     Method {
         name: "getrawtransaction",
-        about: "A transaction of the pool or of a block.",
+        about: "Returns a transaction from the pool or a block.",
         params: &[
             required("txid", "string", "the transaction"),
             optional("verbose", "boolean|integer", "false (default): canonical bytes in hexadecimal; true: object"),
@@ -49,9 +49,10 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "gettransaction",
-        about: "A transaction with the owners of its inputs, and where it stands.",
+        about: "Returns a transaction with its status and the owners of its inputs.",
         params: &[required("txid", "string", "the transaction")],
-        result: "object as getrawtransaction's; each of vin has address and lock too; and the fields of gettransactionfinality",
+        result: "object: the fields of getrawtransaction and gettransactionfinality; each input \
+                 also has address and lock",
         errors: &[code::NOT_FOUND],
         example: r#"["0000000000000000000000000000000000000000000000000000000000000000"]"#,
         access: Access::Read,
@@ -59,7 +60,7 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "decoderawtransaction",
-        about: "Shows what the bytes of a transaction say; it need not be signed or valid.",
+        about: "Decodes a transaction, which need not be signed or valid.",
         params: &[required("hex", "string", "canonical bytes in hexadecimal")],
         result: "object: txid, size, vin (txid, vout and the amount that the transaction states), vout, fee (null if vout \
                  holds more than vin), memo, memo_text, signatures, hex",
@@ -70,13 +71,14 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "createrawtransaction",
-        about: "Builds a transaction that is not signed yet. What inputs bring and outputs do not take is the fee.",
+        about: "Builds an unsigned transaction. The fee is the sum of the inputs minus the sum of \
+                the outputs.",
         params: &[
             required(
                 "inputs",
                 "array",
-                "outputs to spend: [{\"txid\": hash, \"vout\": integer, \"amount\": units}, …]; an amount that is left out is \
-                 the one that this node knows",
+                "outputs to spend: [{\"txid\": hash, \"vout\": integer, \"amount\": units}, …]; \
+                 the node looks up omitted amounts",
             ),
             required(
                 "outputs",
@@ -87,7 +89,8 @@ pub const METHODS: &[Method] = &[
             required(
                 "signers",
                 "array",
-                "public keys in hexadecimal: of each owner of an input once, and of the validator of a bond",
+                "public keys in hexadecimal: one for each input owner, and the validator key of \
+                 each new bond",
             ),
             optional(
                 "memo",
@@ -95,8 +98,8 @@ pub const METHODS: &[Method] = &[
                 "a note of up to 80 bytes (256 from rule set 2 on): a text, or {\"hex\": bytes}",
             ),
         ],
-        result: "text: canonical bytes in hexadecimal; they end with 64 zero bytes in the place of each signature, in ascending order of the \
-                 keys",
+        result: "text: canonical bytes in hexadecimal, ending with 64 zero bytes for each \
+                 signature, in ascending key order",
         errors: &[code::NOT_FOUND, code::INVALID_PARAMETER],
         example: r#"[[], {}, []]"#,
         access: Access::Read,
@@ -104,8 +107,8 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "sendrawtransaction",
-        about: "Hands a signed transaction to the network. Answers as soon as this node has taken it; \
-                waittransactionfinality says when it is final. Sending it again is harmless.",
+        about: "Submits a signed transaction and returns once this node has accepted it. Use \
+                waittransactionfinality to wait for finality. Resending is safe.",
         params: &[required("hex", "string", "canonical bytes in hexadecimal"), MAX_FEE],
         result: "txid",
         errors: &[
@@ -122,8 +125,8 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "sendrawtransactions",
-        about: "Hands many signed transactions to the network in one call, like sendrawtransaction each. One that spends an output of \
-                another comes after it.",
+        about: "Submits several signed transactions, each as by sendrawtransaction. Parents must \
+                precede their children.",
         params: &[required("rawtxs", "array", "canonical bytes in hexadecimal, up to 1,000 of them"), MAX_FEE],
         result: "list in the same order: txid, or an object: error (code, message, data)",
         errors: &[code::DESERIALIZATION, code::INVALID_PARAMETER],
@@ -133,7 +136,8 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "testmempoolaccept",
-        about: "Says whether transactions would be taken, each one by itself, and changes nothing.",
+        about: "Returns whether each transaction would be accepted on its own, without submitting \
+                it.",
         params: &[required("rawtxs", "array", "canonical bytes in hexadecimal, up to 25 of them"), MAX_FEE],
         result: "list of objects: txid, allowed, fee, size, conflict; or txid, allowed, reject-reason, reject-details",
         errors: &[code::MISC, code::DESERIALIZATION, code::INVALID_PARAMETER],

@@ -120,7 +120,7 @@ mod tests {
     use timecoin_protocol::engine::Path;
 
     #[test]
-    fn all_who_wait_for_a_transaction_are_told_and_nobody_else() {
+    fn exactly_the_waiters_of_a_transaction_are_woken() {
         let waiters = Arc::new(Waiters::default());
         let mut first = waiters.join(Txid([1; 32])).unwrap();
         let mut second = waiters.join(Txid([1; 32])).unwrap();

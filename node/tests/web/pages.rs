@@ -42,10 +42,10 @@ async fn every_link_leads_to_a_small_page_with_strict_headers() {
         assert!(pages.contains_key(&path), "no link leads to {path}");
     }
     let payment = &pages[&format!("/payment/{}", committed.txid())].body;
-    for part in ["Payment of 0.004 TIME", &address(2), &address(3), "0.00011", "Final: nobody can undo it."] {
+    for part in ["Payment of 0.004 TIME", &address(2), &address(3), "0.00011", "Final: it cannot be undone."] {
         assert!(payment.contains(part), "{part} is not in {payment}");
     }
-    assert!(pages[&format!("/payment/{waiting}")].body.contains("Final in 250 ms: nobody can undo it."));
+    assert!(pages[&format!("/payment/{waiting}")].body.contains("Final in 250 ms: it cannot be undone."));
     assert!(pages[&format!("/address/{}", address(3))].body.contains("0.008 <span"), "both payments can be spent");
 }
 

@@ -44,17 +44,18 @@ pub enum Topic {
 const FROM: Param = optional(
     "from",
     "integer",
-    "height of the first block to tell of, up to that of the next one: all that is in blocks from there on comes first, in order, and nothing is left \
-     out later; without it only news",
+    "start height, at most that of the next block: replays stored blocks in order, then continues \
+     without gaps. By default only new events are sent",
 );
 
 /// The methods in this module.
 pub const METHODS: &[Method] = &[
     Method {
         name: "subscribeblocks",
-        about: "Tells of each new block (WebSocket only; unsubscribeblocks ends it).",
+        about: "Subscribes to new blocks (WebSocket only; unsubscribeblocks ends it).",
         params: &[FROM],
-        result: "subscription id; then notifications `block` with a header as getblockheader's, nTx and fees",
+        result: "subscription id; then notifications `block` with a header as in getblockheader \
+                 (without confirmations and nextblockhash), round, nTx and fees",
         errors: &[],
         example: "[]",
         access: Access::Read,
@@ -66,13 +67,15 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "subscribefinality",
-        about: "Tells of each change of a transaction's status (WebSocket only; unsubscribefinality ends it).",
+        about: "Subscribes to changes of transaction status (WebSocket only; unsubscribefinality \
+                ends it).",
         params: &[
-            optional("txids", "array", "only of these transactions; all if not given"),
-            optional("receipts", "boolean", "true: with the receipt of each payment that is final (default false)"),
+            optional("txids", "array", "the transactions to report (default: all)"),
+            optional("receipts", "boolean", "true: include the receipt of each final payment (default false)"),
             FROM,
         ],
-        result: "subscription id; then notifications `finality` with an object as gettransactionfinality's",
+        result: "subscription id; then notifications `finality` with an object as in \
+                 gettransactionfinality",
         errors: &[],
         example: "[]",
         access: Access::Read,
@@ -84,11 +87,13 @@ pub const METHODS: &[Method] = &[
     },
     Method {
         name: "subscribeaddress",
-        about: "Tells of transactions that pay an address or spend its money: when they enter the pool, change \
-                status, or are in a block (WebSocket only; unsubscribeaddress ends it).",
-        params: &[required("address", "string", "whose"), FROM],
-        result: "subscription id; then notifications `address` with txid, status, received (without bonds), spends and what belongs \
-                 to the status; with `from`, also one with `next` alone for each block: all below this height is told",
+        about: "Subscribes to transactions that pay to or spend from an address. Each is reported \
+                when it enters the pool, changes status or is committed (WebSocket only; \
+                unsubscribeaddress ends it).",
+        params: &[required("address", "string", "the address"), FROM],
+        result: "subscription id; then notifications `address` with txid, status, received \
+                 (without bonds), spends and the status fields; with `from`, also one with only \
+                 `next` for each new block: all blocks below that height have been reported",
         errors: &[code::NOT_FOUND],
         example: r#"["dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3"]"#,
         access: Access::Read,
@@ -251,7 +256,7 @@ impl Subscriber {
 }
 
 fn lagged(missed: u64) -> RpcError {
-    let message = "the subscription is closed: the client reads more slowly than news arrive";
-    let hint = "subscribe again with `from`, the height of the last block that you have heard of";
+    let message = "the subscription is closed: the client reads more slowly than events arrive";
+    let hint = "subscribe again with `from`, the height of the last block that you received";
     RpcError::new(code::MISC, message, "lagged", hint).with("missed", missed)
 }
