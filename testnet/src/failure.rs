@@ -1,4 +1,4 @@
-//! Why a command failed, what a person reads about it, and with which exit code it ends.
+//! Command errors, with their messages and exit codes.
 
 use crate::rpc::CallError;
 use std::io;
@@ -10,25 +10,25 @@ use timecoin_node::wallet::{PhraseError, PrivateFileError};
 /// The command line, or a file that it names, is wrong: trying again does not help.
 #[derive(Debug, thiserror::Error)]
 pub enum Misuse {
-    /// The node's program is not where it was looked for.
+    /// The node executable was not found.
     #[error("there is no timed at {}; build it with `cargo build --package timecoin-node`, or name it with --timed", .0.display())]
     NoNodeProgram(PathBuf),
     /// An endpoints file that cannot be read.
     #[error("{} is not an endpoints file of `testnet up` or `timed dev`: {reason}", file.display())]
     Endpoints {
-        /// Which file.
+        /// The file.
         file: PathBuf,
-        /// What is wrong with it.
+        /// The reason.
         reason: String,
     },
-    /// A directory with a network of another size.
+    /// The directory holds a network of a different size.
     #[error("{} holds a network of {found} nodes, not {wanted}; use --nodes {found} or another directory", directory.display())]
     OtherSize {
         /// The directory.
         directory: PathBuf,
-        /// Nodes in it.
+        /// Number of nodes found.
         found: usize,
-        /// Nodes asked for.
+        /// Number of nodes requested.
         wanted: usize,
     },
     /// More payments than one run may have.
@@ -36,66 +36,66 @@ pub enum Misuse {
     TooManyPayments {
         /// Rate times seconds.
         wanted: u64,
-        /// The bound.
+        /// The limit.
         most: usize,
     },
-    /// Shares that leave nothing.
+    /// A share is not between 0 and 1.
     #[error("--double-spends and --chains are shares from 0 to 1")]
     Shares,
-    /// A faucet for money that is worth something.
+    /// The faucet was pointed at a network with real money.
     #[error("the node is on a mainnet; a faucet gives away test money only")]
     RealMoney,
-    /// A rate of nothing.
+    /// The rate is out of range.
     #[error("--rate is a number above 0 and at most {0}")]
     Rate(u32),
 }
 
-/// Why a command failed.
+/// An error from a command.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    /// Wrong use.
+    /// A usage error.
     #[error(transparent)]
     Usage(#[from] Misuse),
-    /// A node ended by itself.
+    /// A node exited unexpectedly.
     #[error("node {number} ended by itself ({status}); the last lines of {}:\n{tail}", log.display())]
     NodeExited {
-        /// From 1.
+        /// Node number, starting at 1.
         number: usize,
-        /// How it ended.
+        /// Its exit status.
         status: String,
         /// Its log.
         log: PathBuf,
-        /// The last lines of it.
+        /// The last lines of the log.
         tail: String,
     },
     /// A node runs but does not become ready.
     #[error("node {number} {what} for {seconds} s; the last lines of {}:\n{tail}", log.display())]
     NodeNotReady {
-        /// From 1.
+        /// Node number, starting at 1.
         number: usize,
-        /// What it has not done.
+        /// The unmet condition.
         what: &'static str,
-        /// How long it was waited for.
+        /// The timeout, in seconds.
         seconds: u64,
         /// Its log.
         log: PathBuf,
-        /// The last lines of it.
+        /// The last lines of the log.
         tail: String,
     },
     /// `timed init` failed.
     #[error("`timed init` failed ({status}): {message}")]
     Init {
-        /// How it ended.
+        /// Its exit status.
         status: String,
-        /// What it said.
+        /// Its error message.
         message: String,
     },
     /// A file or a process could not be used.
     #[error("cannot {action} {}: {source}", path.display())]
     Io {
-        /// What was tried.
+        /// The failed operation.
         action: &'static str,
-        /// With what.
+        /// The file or program.
         path: PathBuf,
         /// The reason.
         source: io::Error,
@@ -103,13 +103,13 @@ pub enum Failure {
     /// A file with secrets could not be used.
     #[error(transparent)]
     PrivateFile(#[from] PrivateFileError),
-    /// The network's recovery phrase is none.
+    /// The network's recovery phrase is invalid.
     #[error("the network's recovery phrase: {0}")]
     Phrase(#[from] PhraseError),
-    /// The system did not give this process what it needs.
+    /// The OS refused a resource that this process needs.
     #[error("the system refuses: {0}")]
     Runtime(io::Error),
-    /// The funded accounts have no money to share out.
+    /// The funded accounts cannot pay for the run.
     #[error(
         "the funded accounts have {found} coins that can pay for this run, {needed} are needed: start a new network"
     )]
@@ -119,34 +119,34 @@ pub enum Failure {
         /// Coins needed.
         needed: usize,
     },
-    /// The endpoints are those of another network.
+    /// A node belongs to another network than the endpoints file.
     #[error("the node at {url} belongs to another network ({genesis_hash}); is the endpoints file an old one?")]
     OtherNetwork {
-        /// Which node.
+        /// URL of the node.
         url: String,
         /// Its network.
         genesis_hash: String,
     },
-    /// Something that was waited for did not come about.
+    /// A wait timed out.
     #[error("{what} did not come about within {seconds} s")]
     Timeout {
-        /// What.
+        /// Description of the awaited event.
         what: &'static str,
-        /// How long it was waited for.
+        /// The timeout, in seconds.
         seconds: u64,
     },
-    /// Somebody asked the program to end before it had a result.
+    /// The program was interrupted before it had a result.
     #[error("interrupted before the end; nothing was measured")]
     Interrupted,
-    /// An address cannot be listened on.
+    /// An address cannot be bound.
     #[error("cannot listen on {address}: {source}; choose another one with --listen")]
     Listen {
         /// The address.
         address: SocketAddr,
-        /// The system's reason.
+        /// The OS error.
         source: io::Error,
     },
-    /// A node, or the wallet, as `time-cli` uses them.
+    /// An error from the RPC client or wallet of `time-cli`.
     #[error(transparent)]
     Node(#[from] timecoin_node::cli::Failure),
     /// A call failed.
@@ -155,7 +155,7 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// The exit code.
+    /// Returns the exit code.
     #[must_use]
     pub fn exit(&self) -> Exit {
         match self {
@@ -167,7 +167,7 @@ impl Failure {
         }
     }
 
-    /// Wraps an I/O error with what was tried.
+    /// Returns a function that adds the operation and path to an I/O error.
     pub fn io(action: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
         let path = path.into();
         move |source| Self::Io { action, path, source }

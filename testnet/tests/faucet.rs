@@ -1,4 +1,4 @@
-//! `testnet faucet`, asked by a program, a browser and somebody who asks twice.
+//! Tests `testnet faucet` with a program, a browser and a repeated claim.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 #![cfg(unix)]
 
@@ -43,7 +43,7 @@ impl Faucet {
         Self { process, host, refill }
     }
 
-    /// Asks for money from an IP address, as a proxy in front would pass it on.
+    /// Requests money for a client IP address, as forwarded by a proxy.
     fn ask(&self, address: &str, ip: &str) -> (u16, String) {
         request(&self.host, "POST /", &format!("X-Forwarded-For: {ip}\r\n"), &format!("address={address}"))
     }
@@ -75,7 +75,7 @@ fn a_faucet_pays_everybody_once() {
     assert!(status == 429 && answer.contains("this address was paid already"), "{answer}");
     let (status, answer) = faucet.ask(accounts[1], "192.0.2.1");
     assert!(status == 429 && answer.contains("somebody at your IP address was paid already"), "{answer}");
-    // The change of the payment before is spent at once.
+    // This spends the previous payment's change at once.
     assert_eq!(faucet.ask(accounts[1], "192.0.2.2").0, 200);
     let (status, answer) = faucet.ask("ttime1oops", "192.0.2.3");
     assert!(status == 400 && answer.contains("not a valid address"), "{answer}");

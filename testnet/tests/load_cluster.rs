@@ -1,5 +1,4 @@
-//! Real processes: a cluster that is started, loaded, checked and stopped, and the ways in which the
-//! program ends.
+//! Starts, loads, checks and stops a cluster of real processes, and tests the program's exit codes.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod support;
@@ -12,7 +11,7 @@ use timecoin_testnet::cluster::{Cluster, ClusterOptions};
 use timecoin_testnet::endpoints::Endpoints;
 use timecoin_testnet::load::{Connections, Shape, run};
 
-/// Longest that the load may take to settle.
+/// Time allowed for the load to settle.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,4 +1,4 @@
-//! Simulations of many validators: payments become final, and what is counted adds up.
+//! Simulations with many validators: payments become final, and the traffic counts are consistent.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use timecoin_testnet::sim::scale::{Kind, Outcome, ScaleError, Shape, run, svg, table};
@@ -14,12 +14,12 @@ fn counts_add_up(outcome: &Outcome) {
     assert_eq!(parts.iter().map(|part| part.bytes).sum::<u64>(), traffic.total().bytes);
     // One double spend among twelve payments.
     assert_eq!((outcome.payments, outcome.double_spends), (13, 1));
-    // Each validator that speaks votes Prepare and Commit for each lone payment, once; liars more than that.
+    // Each active validator votes Prepare and Commit once per uncontested payment. Liars vote more.
     let speaking = (outcome.shape.validators - outcome.silent) as u64;
     let votes = 2 * 11 * speaking;
     let most = votes + 2 * 2 * speaking + 4 * outcome.lying as u64;
     assert!((votes..=most).contains(&traffic.votes), "{} votes, {votes} to {most} expected", traffic.votes);
-    // A validator sends its votes to everybody, and nobody passes them on.
+    // A validator sends its votes directly to all others, and they are not forwarded.
     let others = outcome.shape.validators as u64 - 1;
     assert_eq!(traffic.vote_id_bytes, traffic.votes * 32 * others);
     assert!(traffic.of(Kind::Votes).messages <= traffic.bundles * others && traffic.bundles <= traffic.bundle_votes);

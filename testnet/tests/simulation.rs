@@ -1,4 +1,4 @@
-//! Simulated networks: what must hold holds, whatever happens.
+//! Checks all invariants in simulated networks with faults.
 #![allow(clippy::indexing_slicing, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use timecoin_testnet::sim::seeds::run_all;
@@ -39,14 +39,14 @@ fn nothing_is_violated_under_faults() {
     let outcome = run_all(0..60, 2, Scenario::from_seed, |_| {});
     assert!(outcome.violations.is_empty(), "{:#?}", outcome.violations);
     let report = outcome.report;
-    // 360 double spends, under faults of every kind and validators that lie: all are settled. A run that
-    // does not end two epochs is a violation as well.
+    // All 360 double spends are settled despite faults and liars. A run that does not complete two
+    // epochs also fails.
     assert!(report.seals > 400, "{report}");
-    // Some that join are up and vote.
+    // Some joining validators are online and vote.
     assert!(report.joiners_precommits > 100, "{report}");
-    // those who contradict themselves are found out, most of them before the run ends, and lose their vote.
+    // Most equivocators are caught before the run ends, and lose their vote.
     assert!(report.caught * 4 > report.contradicted * 3 && report.removed * 4 > report.caught * 3, "{report}");
-    // L-12: some of them withdraw their bonds, and pay for it.
+    // Some of them withdraw their bonds, which burns a part (L-12).
     assert!(report.burned > 0, "{report}");
     let faults = [
         Fault::Lost,
@@ -99,7 +99,8 @@ fn nothing_is_violated_under_faults() {
     }
 }
 
-/// D-4. What a node leaves when it is told to stop is what was live, also during recovery (D-18) or while signing is disabled (D-15).
+/// A clean stop keeps exactly the live records (D-4), even during recovery (D-18) or a
+/// suspension (D-15).
 #[test]
 fn nodes_that_stop_cleanly_at_any_moment_go_on_where_they_were() {
     let calm = Scenario::calm(6);
@@ -108,7 +109,8 @@ fn nodes_that_stop_cleanly_at_any_moment_go_on_where_they_were() {
     assert!(report.count(Fault::Stopped) > 3 && report.count(Fault::StoppedQuiet) > 0, "{report}");
 }
 
-/// E-7, B-11. The second half of a double spend comes when the first is final, or in a block of an epoch that ended.
+/// The second side of a double spend arrives after the first is final, or in a block of a past
+/// epoch (E-7, B-11).
 #[test]
 fn a_second_half_that_comes_an_epoch_later_has_lost() {
     for epoch_blocks in [2, 4] {
@@ -118,7 +120,8 @@ fn a_second_half_that_comes_an_epoch_later_has_lost() {
     }
 }
 
-/// N-22. It has 15 s for the blocks of a minute, which two of its nine peers do not give, give late, or spoil.
+/// It has 15 s to fetch a minute of blocks, while two of its nine peers withhold, delay or corrupt
+/// them (N-22).
 #[test]
 fn a_validator_that_was_away_for_long_catches_up_among_slow_and_lying_peers() {
     let mut blocks = 0;
@@ -133,7 +136,7 @@ fn a_validator_that_was_away_for_long_catches_up_among_slow_and_lying_peers() {
     assert!(blocks > 6 * 40, "{blocks} blocks");
 }
 
-/// What no node survives must show: otherwise the checks see nothing.
+/// A fault that no node can survive must be detected, or the checks prove nothing.
 #[test]
 fn a_disk_that_says_that_it_synced_and_did_not_is_caught() {
     let calm = Scenario::calm(3);
@@ -142,7 +145,8 @@ fn a_disk_that_says_that_it_synced_and_did_not_is_caught() {
     assert!(violation.what.contains("no sync made durable"), "{violation}");
 }
 
-/// D-15 to D-18: validators that forgot votes contradict them unless signing is disabled, and the checks see it.
+/// Without double-sign protection (D-15 to D-18), validators contradict forgotten votes, and the
+/// checks detect it.
 #[test]
 fn validators_that_believe_any_history_contradict_themselves() {
     let trusting = |seed| {
@@ -163,9 +167,8 @@ fn validators_that_believe_any_history_contradict_themselves() {
     }
 }
 
-/// Answers from the other side of the world take longer than the 100 ms that a node waits at first.
-/// Once it never waited longer, since no answer ever came in time to be measured: every payment was
-/// left to blocks (S-13).
+/// Regression test (S-13): answers from across the world took longer than the initial 100 ms wait.
+/// None arrived in time to be measured, so the wait never grew and blocks settled every payment.
 #[test]
 fn slow_disks_and_far_regions_delay_payments_and_nothing_else() {
     let calm = Scenario::calm(4);
@@ -174,18 +177,19 @@ fn slow_disks_and_far_regions_delay_payments_and_nothing_else() {
     let near = run(&calm).unwrap();
     let far = run(&Scenario { network, disks, ..calm }).unwrap();
     assert!(far.finality(50) > near.finality(50) + 100, "{far}\n{near}");
-    // A few meet the end of an epoch, and are settled by a block.
+    // A few coincide with the end of an epoch and are settled by a block.
     assert!(far.by_votes >= 30 && far.by_votes + far.by_block == 40, "{far}");
 }
 
-/// E-5: nobody else is needed to close its epochs.
+/// Its own seal is a quorum (E-5).
 #[test]
 fn a_single_validator_closes_its_epochs() {
     let report = run(&Scenario { weights: vec![1], double_spends: 5, ..Scenario::calm(3) }).unwrap();
     assert!(report.epochs >= 2 && report.by_votes + report.by_block == 45, "{report}");
 }
 
-/// E-7. Epochs so short that many payments, and chains on top of double spends, meet the end of one.
+/// Epochs are so short that many payments, and descendants of double spends, span an epoch
+/// change (E-7).
 #[test]
 fn payments_are_settled_across_the_ends_of_short_epochs() {
     let short = Scenario { weights: vec![1; 5], epoch_blocks: 2, double_spends: 20, chain_max: 4, ..Scenario::calm(4) };
@@ -193,20 +197,20 @@ fn payments_are_settled_across_the_ends_of_short_epochs() {
     assert!(report.epochs >= 3 && report.by_votes + report.by_block >= 60, "{report}");
 }
 
-/// E-6. The last of the money can be spent after the unbonding time.
+/// The set follows the bonds (E-6), and withdrawn money is spendable after the unbonding time.
 #[test]
 fn a_validator_joins_and_another_one_leaves_and_gets_its_money() {
     let scenario = Scenario { weights: vec![2, 3, 1, 1, 1, 2], joiners: 1, leavers: 1, ..Scenario::calm(5) };
     let report = run(&scenario).unwrap();
     assert!(report.epochs >= 2 && report.joiners_precommits > 0, "{report}");
-    // The payments, a bond, its withdrawal, and what was withdrawn.
+    // The payments, a bond, a withdrawal, and the spend of the withdrawn money.
     assert_eq!(report.by_votes + report.by_block, 40 + 3, "{report}");
 }
 
-/// B-10, B-11. Of epochs of two blocks only the first one may have what has no certificate. It came before the time after which
-/// blocks take over, which began anew with each epoch; and where answers take long, an epoch is too short for sampling. So a
-/// double spend stayed open for more than a minute after everything had healed, with a validator that withheld its votes, and
-/// (the second one) with no liar at all but eight validators on two continents.
+/// Regression test (B-10, B-11): in two-block epochs, only the first block may carry uncertified
+/// payments. It came before the fallback delay, which restarted with each epoch, and slow links
+/// left no time for sampling. A double spend stayed open for over a minute after healing: once with
+/// a validator that withheld votes, and once with eight honest validators on two continents.
 #[test]
 fn double_spends_end_in_the_shortest_epochs_with_a_liar_and_slow_answers() {
     let liar = Scenario {

@@ -1,4 +1,4 @@
-//! However `testnet` ends, its nodes end with it; and asked to end, it does, at whatever moment.
+//! `testnet` stops on request at any moment, and its nodes always exit with it.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 #![cfg(unix)]
 
@@ -11,7 +11,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 use support::{PATIENCE, Process, TESTNET, all_gone, processes_in, timed};
 
-/// `testnet up` in a directory that it makes itself: when that is there, it listens to signals.
+/// Starts `testnet up`. Once it has created its directory, it is listening for signals.
 fn up(directory: &Path, nodes: &str) -> Process {
     let mut command = Command::new(TESTNET);
     command.args(["up", "--nodes", nodes, "--block-time", "200", "--dir"]).arg(directory);
@@ -28,8 +28,7 @@ fn ready(up: &mut Process) {
     while !up.line().expect("up ended by itself").contains("Ctrl-C") {}
 }
 
-/// A signal between two waits was lost once: nobody listened at that moment, `testnet` ran on, and
-/// whoever had sent the signal waited for ever.
+/// Regression test: a signal that arrived between two waits was lost, and `testnet` kept running.
 #[test]
 fn up_ends_well_at_whatever_moment_it_is_asked_to() {
     let home = tempfile::tempdir().unwrap();
@@ -58,8 +57,8 @@ fn up_ends_well_when_it_is_asked_right_after_its_last_line() {
     }
 }
 
-/// A node is in a group of its own, so that Ctrl-C does not reach it, and `kill -9` gives nobody
-/// the time to stop it: its standard input is what tells it.
+/// Nodes run in their own process group, and `kill -9` leaves no time to stop them. They exit
+/// because their standard input closes.
 #[test]
 fn nodes_end_with_a_testnet_that_is_killed() {
     let home = tempfile::tempdir().unwrap();

@@ -1,4 +1,5 @@
-//! A cluster under load is upgraded node by node, and then changes its rules by itself (U-3 to U-7).
+//! A cluster under load is upgraded node by node, and then changes its rules by itself (U-3
+//! to U-7).
 //!
 //! By default the "old" program is this one with `consensus.rules_max = 1`. `testnet/upgrade-test`
 //! runs the long test with the programs of a release.

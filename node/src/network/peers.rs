@@ -23,7 +23,7 @@ use timecoin_protocol::wire::Topic;
 pub(super) struct Peer {
     /// Address of its first connection.
     pub(super) address: Multiaddr,
-    /// Whether it connected to us.
+    /// Whether the peer opened the connection.
     pub(super) inbound: bool,
     /// Whether it can be used: identified as a node of this network, and taking part in gossip.
     pub(super) ready: bool,

@@ -1,8 +1,8 @@
 //! Checks every encoding and hash against `tests/vectors/*.json`, which other implementations can
 //! use too. Covers H-1, H-2, H-3, K-1, B-1, B-2, F-2, and the messages of S-1 and N-2…N-7.
 //!
-//! A difference means that two versions are incompatible. If that is intended, regenerate the files
-//! and review the diff:
+//! A difference means that two versions are incompatible. Existing vectors never change; this adds
+//! new ones:
 //!
 //! ```text
 //! TIMECOIN_WRITE_VECTORS=1 cargo test -p timecoin-protocol --test formats

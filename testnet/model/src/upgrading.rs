@@ -167,7 +167,8 @@ impl Upgrading {
         facts.has_held |= holds;
         let tried = turn(&mut host.clone(), [Input::Test(ReplyTag(0), Verified::by_own_hand(self.long_memo.clone()))]);
         facts.takes_long_memos = tried.iter().any(|effect| matches!(effect, Effect::Admission(_, Ok(_))));
-        // A validator that has closed the epoch makes no further move, so its engine does not matter.
+        // A validator that has closed the epoch makes no further move, so its engine does not
+        // matter.
         next.print = match next.closed() {
             Some(closed) => print((closed, &next.facts)),
             None => {

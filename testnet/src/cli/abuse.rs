@@ -1,4 +1,4 @@
-//! `testnet abuse`: strangers attack nodes that are paid with.
+//! `testnet abuse`: attacks nodes under payment load.
 
 use super::up::{ClusterArgs, Home};
 use super::write_report;
@@ -23,19 +23,19 @@ pub struct AbuseArgs {
     /// Payments per second.
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u16).range(1..=1_000))]
     rate: u16,
-    /// Seconds of each attack.
+    /// Duration of each attack, in seconds.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
-    /// Decides the payments; by chance if not given.
+    /// Seed for the payments; random by default.
     #[arg(long)]
     seed: Option<u64>,
-    /// Where the report is written as JSON; "-" is standard output, in place of the table.
+    /// Write the report as JSON to this file; "-" prints it instead of the table.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
 }
 
 impl AbuseArgs {
-    /// Runs it.
+    /// Runs the command.
     pub async fn run(&self) -> Result<Exit, Failure> {
         let mut stop = StopSignals::listen().map_err(Failure::Runtime)?;
         let home = Home::new(None)?;

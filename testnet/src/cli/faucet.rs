@@ -1,4 +1,4 @@
-//! `testnet faucet`: test money for whoever asks.
+//! `testnet faucet`: gives out test money on request.
 
 use super::print;
 use crate::failure::Failure;
@@ -28,14 +28,15 @@ pub struct FaucetArgs {
     /// Amount of each payment, in TIME.
     #[arg(long, value_name = "AMOUNT", default_value = "10", value_parser = parse_amount)]
     amount: Amount,
-    /// Each address, and each IP address, is paid once in this time.
+    /// Minimum time between payments to one address or IP address.
     #[arg(long, value_name = "HOURS", default_value_t = 24, value_parser = clap::value_parser!(u64).range(1..=8_760))]
     hours: u64,
-    /// Address on which the page is served. For the public, put a web server with TLS in front, and name it with --proxy.
+    /// Listening address of the page. For public use, put a TLS proxy in front and name it with
+    /// --proxy.
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:24180")]
     listen: SocketAddr,
-    /// IP address of a proxy in front, which says in X-Forwarded-For who asks; may be repeated. Without it
-    /// everybody behind a proxy counts as one.
+    /// IP address of a trusted proxy that sets X-Forwarded-For; may be repeated. Without it, all
+    /// users behind a proxy count as one.
     #[arg(long, value_name = "IP")]
     proxy: Vec<IpAddr>,
 }

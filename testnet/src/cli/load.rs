@@ -1,4 +1,5 @@
-//! `testnet load`: payments at a given rate, measured and checked; or the highest rate that holds.
+//! `testnet load`: measures and checks payments at a given rate, or finds the highest sustainable
+//! rate.
 
 use super::up::{ClusterArgs, Home};
 use super::write_report;
@@ -13,7 +14,7 @@ use std::time::Duration;
 use timecoin_node::exit::Exit;
 use timecoin_node::signals::StopSignals;
 
-/// Most accounts of a run.
+/// Maximum number of accounts in a run.
 const ACCOUNTS_MAX: i64 = 100_000;
 
 /// Arguments of `load`.
@@ -28,46 +29,46 @@ const ACCOUNTS_MAX: i64 = 100_000;
 pub struct LoadArgs {
     #[command(flatten)]
     cluster: ClusterArgs,
-    /// Endpoints of a network that runs already (`testnet up`, `timed dev`).
+    /// Endpoints file of a running network (`testnet up`, `timed dev`).
     #[arg(long, value_name = "FILE", conflicts_with_all = ["nodes", "base_port", "timed", "block_time", "epoch_blocks", "log_level"])]
     endpoints: Option<PathBuf>,
     /// Transactions per second; with --find-max, the first rate that is tried.
     #[arg(long, default_value_t = 100.0)]
     rate: f64,
-    /// Seconds of sending; with --find-max, of each step.
+    /// Duration of the load in seconds; with --find-max, of each step.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
     seconds: u64,
     /// Share of arrivals that are double spends, from 0 to 1.
     #[arg(long, value_name = "SHARE", default_value_t = 0.0)]
     double_spends: f64,
-    /// Share of arrivals that spend an output that is in no block yet, from 0 to 1.
+    /// Share of arrivals that spend an output that is not yet in a block, from 0 to 1.
     #[arg(long, value_name = "SHARE", default_value_t = 0.0)]
     chains: f64,
     /// Number of keys that pay and are paid.
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=ACCOUNTS_MAX))]
     accounts: u32,
-    /// Decides moments, nodes and keys; by chance if not given.
+    /// Seed for timing, nodes and keys; random by default.
     #[arg(long)]
     seed: Option<u64>,
-    /// Longest that everything may take to settle after the last payment, in seconds.
+    /// Time allowed for settling after the last payment, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3_600))]
     settle: u64,
-    /// Where the report is written as JSON; "-" is standard output, in place of the tables.
+    /// Write the report as JSON to this file; "-" prints it instead of the tables.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Look for the highest rate that holds: finality fast enough, no failures, pools not growing.
+    /// Find the highest sustainable rate: fast enough finality, no failures, and no growing pools.
     #[arg(long)]
     find_max: bool,
-    /// Highest 99th percentile of finality at which a rate holds, in milliseconds.
+    /// Highest acceptable 99th percentile of finality, in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = 1_000.0, requires = "find_max")]
     p99_ms: f64,
-    /// Where finality at each rate that was tried is drawn.
+    /// Write a plot of finality against rate to this file.
     #[arg(long, value_name = "FILE", requires = "find_max")]
     svg: Option<PathBuf>,
 }
 
 impl LoadArgs {
-    /// Runs it.
+    /// Runs the command.
     pub async fn run(&self) -> Result<Exit, Failure> {
         self.check()?;
         let mut stop = StopSignals::listen().map_err(Failure::Runtime)?;
@@ -90,7 +91,7 @@ impl LoadArgs {
         outcome
     }
 
-    /// A run that was interrupted proves nothing, so it is a failed one.
+    /// Runs the load. An interrupted run proves nothing, so it counts as failed.
     async fn interruptible(&self, endpoints: &Endpoints, stop: &mut StopSignals) -> Result<Exit, Failure> {
         tokio::select! {
             outcome = Box::pin(self.measure(endpoints)) => outcome,
@@ -125,7 +126,7 @@ impl LoadArgs {
             let failed = holds(&report, limits);
             self.note(&describe(rate, &report, &failed));
             search.tried(failed.is_empty());
-            // A broken promise ends the search: no rate excuses it. That double spends take long does not.
+            // A safety violation ends the search at any rate. Slow double spends do not.
             violated = report.broken > 0;
             if violated {
                 self.note(&report.to_string());
@@ -161,7 +162,7 @@ impl LoadArgs {
         }
     }
 
-    /// The highest rate at which all payments of a step can be signed ahead.
+    /// Returns the highest rate at which all payments of a step can be signed ahead.
     fn rate_max(&self) -> f64 {
         f64::from(RATE_MAX).min(PAYMENTS_MAX as f64 / self.seconds as f64 * 0.9)
     }
@@ -182,7 +183,7 @@ impl LoadArgs {
         Ok(())
     }
 
-    /// Says how it goes, on standard error.
+    /// Prints a progress note on standard error.
     fn note(&self, text: &str) {
         eprintln!("{text}");
     }

@@ -45,17 +45,17 @@ enum Command {
     Load(Box<load::LoadArgs>),
     /// Kill, pause and cut off real nodes under load, and check that nothing was lost.
     Chaos(Box<chaos::ChaosArgs>),
-    /// Let strangers attack real nodes, and check that payments, memory and newcomers do not suffer.
+    /// Attack real nodes, and check that payments, memory use and new peers do not suffer.
     Abuse(abuse::AbuseArgs),
-    /// Give test money to whoever asks for it on a web page.
+    /// Serve a web page that gives out test money.
     Faucet(faucet::FaucetArgs),
-    /// Run simulated networks in virtual time; one seed is one run.
+    /// Run simulated networks in virtual time, one run per seed.
     Sim(sim::SimArgs),
 }
 
 /// The name that stands for standard output.
 const STDOUT: &str = "-";
-/// Threads of the load generator: few, because the nodes need the processor.
+/// Number of load generator threads, kept low to leave the CPU to the nodes.
 const WORKER_THREADS: usize = 2;
 
 /// Runs the command line of this process.
@@ -86,7 +86,8 @@ fn run_to_exit(command: impl Future<Output = Result<Exit, Failure>>) -> ExitCode
     }
 }
 
-/// Writes `value` as JSON to the file, if one is named, and `text` to standard output, unless the JSON goes there.
+/// Writes `value` as JSON to the file, if one is named, and `text` to standard output, unless the
+/// JSON goes there.
 fn write_report(file: Option<&Path>, value: &impl Serialize, text: &impl std::fmt::Display) -> Result<(), Failure> {
     if let Some(path) = file {
         let json = serde_json::to_string_pretty(value).map_err(|error| Failure::io("write", path)(error.into()))?;
@@ -98,7 +99,7 @@ fn write_report(file: Option<&Path>, value: &impl Serialize, text: &impl std::fm
     print(text)
 }
 
-/// Prints a result; whoever reads it may have gone away, which is no reason to panic.
+/// Prints a result, without panicking on a closed pipe.
 fn print(text: &impl std::fmt::Display) -> Result<(), Failure> {
     writeln!(std::io::stdout(), "{text}").map_err(Failure::io("write to", "standard output"))
 }

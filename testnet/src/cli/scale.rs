@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use std::time::Instant;
 use timecoin_node::exit::Exit;
 
-/// Seed of a run if none is given.
+/// Default seed.
 const SEED: u64 = 1;
 
 /// Arguments of a scale run.
@@ -19,10 +19,10 @@ pub struct ScaleArgs {
     /// Simulate this many validators all over the world, and measure finality and messages.
     #[arg(long, value_name = "N", conflicts_with_all = ["seeds", "from"])]
     validators: Option<usize>,
-    /// The same for 4, 10, 32, 100, 316 and 1,000 validators.
+    /// Run that simulation for 4, 10, 32, 100, 316 and 1,000 validators.
     #[arg(long, conflicts_with_all = ["seeds", "from"])]
     scale_series: bool,
-    /// Regions that the validators are in, of the ten that round trips are known between.
+    /// Number of regions to spread the validators over, at most ten.
     #[arg(long, value_name = "N", default_value_t = 10, requires = "scale", value_parser = clap::value_parser!(u8).range(1..=10))]
     regions: u8,
     /// Share of Byzantine validators; one half of them is silent, the other half lies.
@@ -34,21 +34,21 @@ pub struct ScaleArgs {
     /// Seconds of payments, in simulated time.
     #[arg(long, default_value_t = 5, requires = "scale", value_parser = clap::value_parser!(u32).range(1..=600))]
     seconds: u32,
-    /// Where the results are written as JSON; "-" is standard output, in place of the tables.
+    /// Write the results as JSON to this file; "-" prints them instead of the tables.
     #[arg(long, value_name = "FILE")]
     pub(super) json: Option<PathBuf>,
-    /// Where finality and bytes against the number of validators are drawn.
+    /// Write a plot of finality and traffic against the number of validators to this file.
     #[arg(long, value_name = "FILE", requires = "scale")]
     svg: Option<PathBuf>,
 }
 
 impl ScaleArgs {
-    /// Whether these arguments ask for such a run.
+    /// Returns whether these arguments request a scale run.
     pub const fn is_asked_for(&self) -> bool {
         self.scale_series || self.validators.is_some()
     }
 
-    /// Runs it.
+    /// Runs the command.
     pub fn run(&self, seed: Option<u64>) -> ExitCode {
         let seed = seed.unwrap_or(SEED);
         let result = self

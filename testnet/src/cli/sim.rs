@@ -16,19 +16,19 @@ pub struct SimArgs {
     /// Run this seed only.
     #[arg(long, conflicts_with_all = ["seeds", "from"])]
     seed: Option<u64>,
-    /// How many seeds to run.
+    /// Number of seeds to run.
     #[arg(long, default_value_t = 100)]
     seeds: u64,
-    /// The first of them.
+    /// First seed to run.
     #[arg(long, default_value_t = 0)]
     from: u64,
     /// Print what happens in the run of --seed, line by line.
     #[arg(long, requires = "seed")]
     trace: bool,
-    /// Least number of blocks of an epoch, in place of what each seed draws.
+    /// Minimum number of blocks per epoch, instead of the value drawn from the seed.
     #[arg(long, value_parser = clap::value_parser!(u64).range(2..))]
     epoch_blocks: Option<u64>,
-    /// Threads; one for each core if it is left out.
+    /// Number of threads; one per core by default.
     #[arg(long)]
     threads: Option<usize>,
     #[command(flatten)]
@@ -36,7 +36,7 @@ pub struct SimArgs {
 }
 
 impl SimArgs {
-    /// Runs it.
+    /// Runs the command.
     pub fn run(&self) -> ExitCode {
         if self.scale.is_asked_for() {
             return self.scale.run(self.seed);
@@ -53,7 +53,7 @@ impl SimArgs {
         if outcome.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
     }
 
-    /// What the seed draws, but for what the command line says.
+    /// Returns the seed's scenario with the command line's overrides.
     fn scenario(&self, seed: u64) -> Scenario {
         let drawn = Scenario::from_seed(seed);
         Scenario { epoch_blocks: self.epoch_blocks.unwrap_or(drawn.epoch_blocks), ..drawn }
@@ -89,7 +89,7 @@ impl SimArgs {
         )
     }
 
-    /// Says what went wrong, and how to see it again.
+    /// Prints a violation and the command that reproduces it.
     fn complain(&self, violation: &Violation) {
         let epochs = self.epoch_blocks.map(|blocks| format!(" --epoch-blocks {blocks}")).unwrap_or_default();
         eprintln!("{violation}\n  replay: testnet sim --seed {}{epochs} --trace", violation.seed);
@@ -116,7 +116,7 @@ impl SimArgs {
     }
 }
 
-/// A reader that has had enough is no failure.
+/// Prints a line, ignoring a closed pipe.
 fn line(text: &str) {
     let _ = writeln!(std::io::stdout().lock(), "{text}");
 }

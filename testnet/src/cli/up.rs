@@ -15,32 +15,32 @@ use timecoin_node::signals::StopSignals;
 pub struct UpArgs {
     #[command(flatten)]
     nodes: ClusterArgs,
-    /// Directory of the network; one that is there already goes on. A temporary one, removed at the
-    /// end, if not given.
+    /// Directory of the network; an existing network is resumed. By default, a temporary directory
+    /// that is removed on exit.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// Where the endpoints are written as JSON; in the directory if not given.
+    /// JSON file to write the endpoints to; in the network's directory by default.
     #[arg(long, value_name = "FILE")]
     endpoints: Option<PathBuf>,
 }
 
-/// What `up` and `load` both say about a cluster.
+/// Cluster options shared by `up` and `load`.
 #[derive(Clone, Debug, Args)]
 pub struct ClusterArgs {
     /// Number of nodes, all of them validators.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..=i64::from(NODES_MAX)))]
     nodes: u8,
-    /// First port: node K uses base + 10 (K - 1) for peers, then one each for RPC, metrics and pages. The
-    /// system chooses if not given; then the genesis file leads nobody else to the network.
+    /// First port: node K uses base + 10 (K - 1) for peers, and the next three for RPC, metrics and
+    /// pages. By default the OS chooses, and other nodes cannot join through the genesis file.
     #[arg(long, value_name = "PORT")]
     base_port: Option<u16>,
-    /// The node's program; the one beside this program if not given.
+    /// Path of the node executable; by default, the one beside this program.
     #[arg(long, value_name = "PATH")]
     timed: Option<PathBuf>,
-    /// Least time between blocks of a new network, in milliseconds.
+    /// Minimum time between blocks in a new network, in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(100..=600_000))]
     block_time: u64,
-    /// Blocks of an epoch of a new network.
+    /// Blocks per epoch in a new network.
     #[arg(long, value_name = "BLOCKS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(2..=1_000_000))]
     epoch_blocks: u64,
     /// Log level of the nodes; each one logs to node.log in its directory.
@@ -49,7 +49,7 @@ pub struct ClusterArgs {
 }
 
 impl ClusterArgs {
-    /// Options of a cluster in this directory.
+    /// Returns the options of a cluster in this directory.
     pub fn options(&self, directory: &Path) -> Result<ClusterOptions, Failure> {
         Ok(ClusterOptions {
             nodes: self.nodes.into(),
@@ -67,14 +67,14 @@ impl ClusterArgs {
 /// A directory that is removed when this is dropped, unless the user named it.
 #[derive(Debug)]
 pub enum Home {
-    /// The user's.
+    /// A directory named by the user.
     Kept(PathBuf),
-    /// Ours.
+    /// A temporary directory.
     Temporary(tempfile::TempDir),
 }
 
 impl Home {
-    /// The directory that was named, or a temporary one.
+    /// Returns the directory that was named, or a temporary one.
     pub fn new(named: Option<&Path>) -> Result<Self, Failure> {
         match named {
             Some(path) => {
@@ -89,14 +89,14 @@ impl Home {
         }
     }
 
-    /// Keeps the directory for whoever wants to know what went wrong in it.
+    /// Keeps the directory for debugging.
     pub fn keep(self) {
         if let Self::Temporary(directory) = self {
             eprintln!("kept for a look: {}", directory.keep().display());
         }
     }
 
-    /// Where it is.
+    /// Returns the directory's path.
     pub fn path(&self) -> &Path {
         match self {
             Self::Kept(path) => path,
@@ -106,7 +106,7 @@ impl Home {
 }
 
 impl UpArgs {
-    /// Runs it.
+    /// Runs the command.
     pub async fn run(self) -> Result<Exit, Failure> {
         let mut stop = StopSignals::listen().map_err(Failure::Runtime)?;
         let home = Home::new(self.dir.as_deref())?;
@@ -128,7 +128,7 @@ impl UpArgs {
     }
 }
 
-/// Says where everything is, to programs and to people.
+/// Writes the endpoints file and prints a summary.
 fn announce(endpoints: &Endpoints, file: &Path) -> Result<(), Failure> {
     endpoints.write(file)?;
     print(&format!("{}\nendpoints: {}\nCtrl-C stops all nodes", table(endpoints), file.display()))

@@ -1,4 +1,4 @@
-//! The container engine of this machine, through its command lines.
+//! Command-line access to the local container engine.
 
 use crate::support::output;
 use std::path::{Path, PathBuf};

@@ -13,18 +13,18 @@ use sysinfo::{Pid, ProcessRefreshKind, ProcessesToUpdate, System, UpdateKind};
 
 pub const TESTNET: &str = env!("CARGO_BIN_EXE_testnet");
 
-/// The node's program, built like this test: cargo does not build the binaries of other packages
-/// for a test, and what lies there from before may be old.
+/// Builds the node executable and returns its path. Cargo does not build other packages' binaries
+/// for a test, so an existing one may be stale.
 pub fn timed() -> &'static Path {
     static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
     PROGRAM.get_or_init(|| {
         let directory = Path::new(TESTNET).parent().unwrap();
         let mut cargo = Command::new(env!("CARGO"));
-        // As a part of what `cargo test --workspace` builds, so that after it nothing is left to do. With
-        // `cargo build` dependencies had other features than for tests, and hundreds of them were built anew.
+        // Build it as `cargo test --workspace` does. `cargo build` uses different features, and
+        // would rebuild hundreds of dependencies.
         cargo.args(["test", "--quiet", "--workspace", "--no-run", "--test", "cli"]);
-        // What cargo tells a test of its package, build scripts (ring's) watch for: with it, or without it the next time, all
-        // that rests on them was built anew as well.
+        // Clear the package variables that cargo sets for tests. Build scripts such as ring's watch
+        // them, and would trigger a rebuild.
         for (name, _) in std::env::vars_os() {
             if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
                 cargo.env_remove(name);
@@ -35,25 +35,25 @@ pub fn timed() -> &'static Path {
             "debug" => {}
             profile => drop(cargo.args(["--profile", profile])),
         }
-        // Without a limit of its own: a build takes as long as it takes, and it ends.
+        // No timeout, since build times vary widely.
         assert!(cargo.status().unwrap().success(), "timed is not built");
         directory.join(format!("timed{}", std::env::consts::EXE_SUFFIX))
     })
 }
 
-/// Runs `testnet` to its end.
+/// Runs `testnet` to completion.
 pub fn testnet(arguments: &[&str]) -> Output {
     output(Command::new(TESTNET).args(arguments))
 }
 
-/// Whether there is such a process.
+/// Returns whether the process is running.
 pub fn is_running(pid: u32) -> bool {
     let mut system = System::new().unwrap();
     system.refresh_processes(ProcessesToUpdate::Some(&[Pid::from_u32(pid)]), true);
     system.process(Pid::from_u32(pid)).is_some()
 }
 
-/// Processes whose command line names something in `directory`.
+/// Returns the processes whose command line names something in `directory`.
 pub fn processes_in(directory: &Path) -> Vec<u32> {
     let directory = directory.to_str().unwrap();
     let mut system = System::new().unwrap();
@@ -73,7 +73,7 @@ pub fn processes_in(directory: &Path) -> Vec<u32> {
         .collect()
 }
 
-/// Waits until no process names anything in `directory` any more.
+/// Waits until no process's command line mentions `directory`.
 pub fn all_gone(directory: &Path) {
     let deadline = Instant::now() + PATIENCE;
     loop {

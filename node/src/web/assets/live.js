@@ -6,7 +6,7 @@ const visible = () =>
     else document.addEventListener("visibilitychange", resolve, { once: true });
   });
 
-// Replaces what differs, and leaves alone what somebody has selected or is reading with the keyboard.
+// Replaces the parts that differ, except those that are selected or have the keyboard focus.
 const update = (fresh) => {
   for (const part of document.querySelectorAll("[data-live]")) {
     const next = fresh.getElementById(part.id);
