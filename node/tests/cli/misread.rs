@@ -1,7 +1,7 @@
 //! Paths and files as shells, editors and container engines leave them.
 #![cfg(unix)]
 
-use crate::operating::{Network, Node};
+use crate::operating::{NetworkDirectory, Node};
 use crate::support::{command, run, text};
 use std::fs;
 
@@ -9,7 +9,7 @@ const TIMED: &str = env!("CARGO_BIN_EXE_timed");
 
 #[test]
 fn a_data_directory_is_found_however_it_is_written() {
-    let network = Network::new(1);
+    let network = NetworkDirectory::new(1);
     let (home, expected) = (network.path("home"), network.path("home/my data"));
     let data_dir = |timed: &mut std::process::Command| Node::start(timed.env("HOME", &home)).ready["data_dir"].clone();
     assert_eq!(data_dir(network.timed("a").arg("--data-dir=~/my data")), text(&expected));
@@ -37,7 +37,7 @@ fn a_data_directory_is_found_however_it_is_written() {
 
 #[test]
 fn files_from_windows_editors_and_web_pages_are_read() {
-    let network = Network::new(1);
+    let network = NetworkDirectory::new(1);
     for name in ["config.toml", "genesis.toml", "validator.key"] {
         let path = network.path("node-1").join(name);
         let saved = format!("\u{feff}{}", fs::read_to_string(&path).unwrap().replace('\n', "\r\n\u{a0}"));
@@ -49,7 +49,7 @@ fn files_from_windows_editors_and_web_pages_are_read() {
 
 #[test]
 fn missing_mounts_are_named() {
-    let network = Network::new(1);
+    let network = NetworkDirectory::new(1);
     std::os::unix::fs::symlink(network.path("disk/data"), network.path("link")).unwrap();
     for (flag, said) in [
         ("--genesis=.", "a directory, not a file"),

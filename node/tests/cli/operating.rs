@@ -18,9 +18,9 @@ const PATIENCE: Duration = Duration::from_secs(240);
 const EPOCH_BLOCKS: u64 = 5;
 
 /// The directories of a network with short epochs.
-pub struct Network(tempfile::TempDir);
+pub struct NetworkDirectory(tempfile::TempDir);
 
-impl Network {
+impl NetworkDirectory {
     pub fn new(validators: u8) -> Self {
         let network = Self(tempfile::tempdir().unwrap());
         let init =
@@ -122,7 +122,7 @@ fn until(what: &str, mut holds: impl FnMut() -> bool) {
 
 /// A node restarts in its process after fetching a snapshot, and its QUIC port was still bound.
 fn join_over_quic(validators: u8, epochs: u64, starts: usize) {
-    let network = Network::new(validators);
+    let network = NetworkDirectory::new(validators);
     let first = Node::start(&mut network.timed("node-1"));
     let _others: Vec<_> = (2..=validators).map(|number| first.join(network.timed(&format!("node-{number}")))).collect();
     (0..epochs).for_each(|_| first.await_blocks(EPOCH_BLOCKS));
@@ -162,7 +162,7 @@ fn blocked_stream() -> (OwnedFd, UnixStream) {
 
 #[test]
 fn a_validator_votes_and_stops_while_its_log_is_blocked_or_closed() {
-    let network = Network::new(1);
+    let network = NetworkDirectory::new(1);
     for closes in [false, true] {
         let (log, terminal) = blocked_stream();
         let node = Node::start(network.timed("node-1").stderr(log));
@@ -178,7 +178,7 @@ fn a_validator_votes_and_stops_while_its_log_is_blocked_or_closed() {
 
 #[test]
 fn a_failed_start_ends_although_its_error_cannot_be_written() {
-    let (network, (log, _terminal)) = (Network::new(1), blocked_stream());
+    let (network, (log, _terminal)) = (NetworkDirectory::new(1), blocked_stream());
     let mut process = Process::start(network.timed("node-1").arg("--genesis=missing").stderr(log));
     assert_eq!(process.wait().code(), Some(2));
 }
@@ -186,7 +186,7 @@ fn a_failed_start_ends_although_its_error_cannot_be_written() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_node_runs_with_its_output_on_a_full_disk() {
-    let network = Network::new(1);
+    let network = NetworkDirectory::new(1);
     let process = Process::start(&mut network.wrapped(&["sh", "-c", r#"exec "$0" "$@" >/dev/full"#], "node-1"));
     network.await_log("node-1", "epoch=2");
     Node { process, ready: Value::Null }.stop("-TERM");
@@ -194,7 +194,7 @@ fn a_node_runs_with_its_output_on_a_full_disk() {
 
 #[test]
 fn a_hangup_stops_a_node_cleanly_unless_it_runs_under_nohup() {
-    let network = Network::new(1);
+    let network = NetworkDirectory::new(1);
     Node::start(&mut network.timed("node-1")).stop("-HUP");
     assert!(!network.path("node-1/data/rpc.cookie").exists());
 
@@ -208,7 +208,7 @@ fn a_hangup_stops_a_node_cleanly_unless_it_runs_under_nohup() {
 fn version_log_and_rpc_name_the_same_commit() {
     let version = run(command(TIMED).arg("--version")).out;
     let commit = version.strip_prefix(concat!("timed ", env!("CARGO_PKG_VERSION"), "\ncommit ")).unwrap().trim();
-    let network = Network::new(1);
+    let network = NetworkDirectory::new(1);
     let node = Node::start(network.timed("node-1").arg("--set=rpc.cookie_file="));
     network.await_log("node-1", &format!("commit=\"{commit}\""));
     let ask = ["--json", "--rpc", node.ready["rpc"].as_str().unwrap(), "getnetworkinfo"];
@@ -220,7 +220,7 @@ fn ipv4_and_ipv6_share_a_port() {
     if TcpListener::bind("[::1]:0").is_err() {
         return eprintln!("skipped: no IPv6");
     }
-    let (network, reserved) = (Network::new(1), Port::reserve());
+    let (network, reserved) = (NetworkDirectory::new(1), Port::reserve());
     let port = reserved.address().port();
     let listen = ["ip4/0.0.0.0", "ip6/::"].map(|ip| format!("--listen=/{ip}/tcp/{port},/{ip}/udp/{port}/quic-v1"));
     let node = Node::start(network.timed("node-1").args(listen));
@@ -230,7 +230,7 @@ fn ipv4_and_ipv6_share_a_port() {
 
 #[test]
 fn the_log_follows_the_quorum_and_watched_validators() {
-    let network = Network::new(2);
+    let network = NetworkDirectory::new(2);
     let key = timecoin_node::wallet::read_key(&network.path("node-2/validator.key")).unwrap().public();
     let first = Node::start(network.timed("node-1").env("TIMED_METRICS__WATCH", format!("berlin={key}")));
     let second = first.join(network.timed("node-2"));
@@ -246,14 +246,14 @@ fn the_log_follows_the_quorum_and_watched_validators() {
 #[test]
 #[ignore = "takes a minute"]
 fn the_log_has_a_summary_each_minute() {
-    let network = Network::new(1);
+    let network = NetworkDirectory::new(1);
     let _node = Node::start(&mut network.timed("node-1"));
     network.await_log("node-1", "peers=0 heard=\"100 %\" payments=0");
 }
 
 #[test]
 fn a_node_with_a_copied_key_says_that_its_peer_id_is_in_use() {
-    let network = Network::new(1);
+    let network = NetworkDirectory::new(1);
     let validator = Node::start(&mut network.timed("node-1"));
     let follower = |name| {
         let mut timed = network.timed(name);

@@ -9,11 +9,13 @@
 //! Simulated nodes use the real driver and store instead of a [`Host`].
 #![allow(clippy::expect_used, reason = "a test whose network is impossible must stop")]
 
+mod chance;
 mod genesis;
 mod host;
 mod network;
 mod payment;
 
+pub use chance::{draw, mix};
 pub use genesis::{bond, coin, devnet, header, key};
 pub use host::Host;
 pub use network::Network;

@@ -53,7 +53,7 @@ struct Honest {
     silent: BTreeSet<ValidatorIndex>,
 }
 
-pub struct Network {
+pub struct AttackedNetwork {
     attack: Attack,
     rng: ChaCha8Rng,
     validators: Arc<ValidatorSet>,
@@ -70,7 +70,7 @@ pub struct Network {
     decided: Option<Round>,
 }
 
-impl Network {
+impl AttackedNetwork {
     pub fn new(attack: Attack) -> Self {
         let validators = validators(VALIDATORS);
         let turns = Turns { seed: BlockHash([1; 32]), height: Height(0) };

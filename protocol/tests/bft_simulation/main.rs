@@ -9,7 +9,7 @@ mod bft_support;
 mod network;
 mod stalls;
 
-use network::{Network, Setting, Violation};
+use network::{RandomNetwork, Setting, Violation};
 
 const FOUR: Setting = Setting { count: 4, faulty: 1, locks_survive: true, votes_survive: true, proofs: true };
 const SEVEN: Setting = Setting { count: 7, faulty: 2, ..FOUR };
@@ -18,7 +18,7 @@ const SEVEN: Setting = Setting { count: 7, faulty: 2, ..FOUR };
 fn agree(setting: Setting, seeds: u64, turns: usize) -> u64 {
     let mut early = 0;
     for seed in 0..seeds {
-        let mut network = Network::new(setting, seed);
+        let mut network = RandomNetwork::new(setting, seed);
         let decided = network.chaos(turns).and_then(|()| {
             early += u64::from(network.is_decided());
             network.heal(120)
@@ -30,7 +30,7 @@ fn agree(setting: Setting, seeds: u64, turns: usize) -> u64 {
 
 /// Returns the violations found under chaos.
 fn violations(setting: Setting, seeds: u64, turns: usize) -> Vec<Violation> {
-    (0..seeds).filter_map(|seed| Network::new(setting, seed).chaos(turns).err()).collect()
+    (0..seeds).filter_map(|seed| RandomNetwork::new(setting, seed).chaos(turns).err()).collect()
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn the_simulation_notices_when_a_third_is_faulty() {
 #[test]
 fn a_network_can_stall_when_proofs_are_not_sent() {
     let stalls = (0..2_000).filter(|seed| {
-        let mut network = Network::new(Setting { proofs: false, ..FOUR }, *seed);
+        let mut network = RandomNetwork::new(Setting { proofs: false, ..FOUR }, *seed);
         network.chaos(300).and_then(|()| network.heal(120)) == Ok(false)
     });
     assert!(stalls.count() > 0, "R-16 would be needless");

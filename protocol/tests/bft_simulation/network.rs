@@ -47,7 +47,7 @@ struct Honest {
     heard: usize,
 }
 
-pub struct Network {
+pub struct RandomNetwork {
     setting: Setting,
     rng: ChaCha8Rng,
     validators: Arc<ValidatorSet>,
@@ -63,7 +63,7 @@ pub struct Network {
 
 type Checked = Result<(), Violation>;
 
-impl Network {
+impl RandomNetwork {
     pub fn new(setting: Setting, seed: u64) -> Self {
         let validators = validators(setting.count);
         // Rotate the faulty validators with the seed, to cover faulty proposers in every round.

@@ -5,7 +5,7 @@
 //! `TIMECOIN_STALL_HEIGHTS=1000 cargo test -p timecoin-protocol --test bft_simulation
 //! stops_blocks -- --nocapture` measures many heights.
 
-use crate::attacks::{Attack, Network};
+use crate::attacks::{Attack, AttackedNetwork};
 
 /// Number of heights in a default run.
 const HEIGHTS: u64 = 12;
@@ -14,7 +14,7 @@ const STALL_MS_MAX: u64 = 60_000;
 
 fn measure(attack: Attack) {
     let heights = std::env::var("TIMECOIN_STALL_HEIGHTS").map_or(HEIGHTS, |heights| heights.parse().unwrap());
-    let mut network = Network::new(attack);
+    let mut network = AttackedNetwork::new(attack);
     let mut waits: Vec<_> = (1..=heights).map(|height| network.decide(height)).collect();
     waits.sort_unstable();
     let (longest_ms, rounds) = waits.last().copied().unwrap();

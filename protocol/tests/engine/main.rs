@@ -10,6 +10,7 @@ mod history;
 mod payments;
 mod polls;
 mod proposals;
+mod recovery;
 mod restart;
 mod rounds;
 mod support;

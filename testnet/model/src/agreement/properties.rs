@@ -8,9 +8,9 @@ use timecoin_protocol::block::BlockPhase::{self, Precommit, Prevote};
 use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::validator::Round;
 
-type Network = Product<Agreeing>;
+type Validators = Product<Agreeing>;
 
-pub(super) fn all() -> Vec<Property<Network>> {
+pub(super) fn all() -> Vec<Property<Validators>> {
     vec![
         Property::always("no two validators decide different blocks (R-18)", agreement),
         Property::always("nobody votes or proposes twice (R-9)", nobody_contradicts_itself),
@@ -36,24 +36,24 @@ fn decisions(locals: &[Arc<Local>]) -> impl Iterator<Item = (&Local, Round, Bloc
     locals.iter().filter_map(|local| local.agreement.decided().map(|(round, block)| (local.as_ref(), round, block)))
 }
 
-fn agreement(network: &Network, state: &State) -> bool {
+fn agreement(network: &Validators, state: &State) -> bool {
     let locals = network.locals(state);
     let mut blocks = decisions(&locals).map(|(_, _, block)| block);
     let first = blocks.next();
     blocks.all(|block| Some(block) == first)
 }
 
-fn nobody_contradicts_itself(network: &Network, state: &State) -> bool {
+fn nobody_contradicts_itself(network: &Validators, state: &State) -> bool {
     network.locals(state).iter().all(|local| local.misdeeds.is_empty())
 }
 
-fn only_valid_blocks(network: &Network, state: &State) -> bool {
+fn only_valid_blocks(network: &Validators, state: &State) -> bool {
     let locals = network.locals(state);
     locals.iter().all(|local| local.all_votes().all(|(_, _, block)| block.is_none_or(is_valid)))
 }
 
 /// Returns whether the honest validators with this vote, plus the faulty one, are a quorum.
-fn can_be_quorum(network: &Network, locals: &[Arc<Local>], of: (Round, BlockPhase), block: BlockHash) -> bool {
+fn can_be_quorum(network: &Validators, locals: &[Arc<Local>], of: (Round, BlockPhase), block: BlockHash) -> bool {
     let host = network.host();
     let voted = |local: &&Arc<Local>| local.votes(of).any(|vote| vote == Some(block));
     let honest: u64 = locals.iter().filter(voted).map(|local| host.weight(local.own)).sum();
@@ -61,7 +61,7 @@ fn can_be_quorum(network: &Network, locals: &[Arc<Local>], of: (Round, BlockPhas
     weight * 3 > host.validators.total().0 * 2
 }
 
-fn precommits_rest_on_prevotes(network: &Network, state: &State) -> bool {
+fn precommits_rest_on_prevotes(network: &Validators, state: &State) -> bool {
     let locals = network.locals(state);
     let mut votes = locals.iter().flat_map(|local| local.all_votes());
     votes.all(|(round, phase, block)| match (phase, block) {
@@ -70,13 +70,13 @@ fn precommits_rest_on_prevotes(network: &Network, state: &State) -> bool {
     })
 }
 
-fn decisions_rest_on_precommits(network: &Network, state: &State) -> bool {
+fn decisions_rest_on_precommits(network: &Validators, state: &State) -> bool {
     let locals = network.locals(state);
     decisions(&locals).all(|(_, round, block)| can_be_quorum(network, &locals, (round, Precommit), block))
 }
 
 /// Checks that each validator is locked on exactly its last precommitted block.
-fn precommits_lock(network: &Network, state: &State) -> bool {
+fn precommits_lock(network: &Validators, state: &State) -> bool {
     network.locals(state).iter().all(|local| {
         let last = local.all_votes().filter_map(|(round, phase, block)| match phase {
             Precommit => block.map(|block| (*round, block)),
@@ -88,7 +88,7 @@ fn precommits_lock(network: &Network, state: &State) -> bool {
 
 /// Checks that after a precommit, a validator prevotes another block only if that block could have
 /// had a prevote quorum in between.
-fn locks_hold(network: &Network, state: &State) -> bool {
+fn locks_hold(network: &Validators, state: &State) -> bool {
     let locals = network.locals(state);
     locals.iter().all(|local| {
         let prevotes = local.all_votes().filter(|(_, phase, _)| *phase == Prevote);
@@ -102,22 +102,22 @@ fn locks_hold(network: &Network, state: &State) -> bool {
     })
 }
 
-fn locks_are_valid(network: &Network, state: &State) -> bool {
+fn locks_are_valid(network: &Validators, state: &State) -> bool {
     let round = |pair: Option<(Round, BlockHash)>| pair.map(|(round, _)| round);
     let mut locks = network.locals(state).into_iter().map(|local| local.agreement.locks());
     locks.all(|locks| round(locks.locked) <= round(locks.valid))
 }
 
-fn decided(network: &Network, state: &State, round: u32) -> bool {
+fn decided(network: &Validators, state: &State, round: u32) -> bool {
     decisions(&network.locals(state)).any(|(_, decided, _)| decided == Round(round))
 }
 
-fn all_decide(network: &Network, state: &State) -> bool {
+fn all_decide(network: &Validators, state: &State) -> bool {
     network.locals(state).iter().all(|local| local.agreement.decided().is_some())
 }
 
 /// Returns whether a block was decided in a later round than it was first prevoted in.
-fn reproposal_decided(network: &Network, state: &State) -> bool {
+fn reproposal_decided(network: &Validators, state: &State) -> bool {
     let locals = network.locals(state);
     decisions(&locals).any(|(local, round, block)| {
         local.all_votes().any(|(earlier, phase, voted)| *earlier < round && *phase == Prevote && *voted == Some(block))
@@ -125,29 +125,29 @@ fn reproposal_decided(network: &Network, state: &State) -> bool {
 }
 
 /// Returns whether a locked validator prevoted nil in a later round without a timeout.
-fn lock_refuses(network: &Network, state: &State) -> bool {
+fn lock_refuses(network: &Validators, state: &State) -> bool {
     network.locals(state).iter().any(|local| {
         let Some((locked, _)) = local.agreement.locks().locked else { return false };
         local.all_votes().any(|(round, phase, block)| *round > locked && *phase == Prevote && block.is_none())
     })
 }
 
-fn restarted_decides(network: &Network, state: &State) -> bool {
+fn restarted_decides(network: &Validators, state: &State) -> bool {
     decisions(&network.locals(state)).any(|(local, ..)| local.crashes > 0)
 }
 
-fn apart(network: &Network, state: &State) -> bool {
+fn apart(network: &Validators, state: &State) -> bool {
     let locals = network.locals(state);
     let rounds: Vec<_> = locals.iter().map(|local| local.agreement.round()).collect();
     rounds.iter().any(|round| Some(round) != rounds.first())
 }
 
-fn valid_later(network: &Network, state: &State) -> bool {
+fn valid_later(network: &Validators, state: &State) -> bool {
     let mut locks = network.locals(state).into_iter().map(|local| local.agreement.locks());
     locks.any(|locks| locks.valid.is_some() && locks.valid != locks.locked)
 }
 
-fn locked_alone(network: &Network, state: &State) -> bool {
+fn locked_alone(network: &Validators, state: &State) -> bool {
     let locals = network.locals(state);
     let is_locked = |local: &&Arc<Local>| local.agreement.locks().locked.is_some();
     locals.iter().filter(is_locked).count() == 1 && locals.iter().all(|local| local.agreement.round() > Round(0))

@@ -80,7 +80,7 @@ pub(super) enum Happening {
 
 /// The network and its messages in flight.
 #[derive(Debug)]
-pub(super) struct Network {
+pub(super) struct Transport {
     places: Vec<Region>,
     regions: Regions,
     /// The mesh of each forwarded topic.
@@ -95,7 +95,7 @@ pub(super) struct Network {
     pub rng: ChaCha12Rng,
 }
 
-impl Network {
+impl Transport {
     pub fn new(silent: Vec<bool>, regions_used: usize, mut rng: ChaCha12Rng) -> Result<Self, ScaleError> {
         let regions = Regions::measured()?;
         let nodes = silent.len();

@@ -2,7 +2,7 @@
 
 use super::ledger::SharedLedger;
 use super::liar::Liar;
-use super::network::{Gossip, HEARTBEAT_MS, Happening, Network, below};
+use super::network::{Gossip, HEARTBEAT_MS, Happening, Transport, below};
 use super::payments::{self, Submission};
 use super::report::{Outcome, Percentiles, Stages};
 use super::traffic::Traffic;
@@ -61,7 +61,7 @@ pub(super) struct World {
     validators: Vec<Validator>,
     by_key: HashMap<PublicKey, usize>,
     honest: usize,
-    network: Network,
+    network: Transport,
     submissions: Vec<Submission>,
     by_txid: HashMap<Txid, usize>,
     fates: Vec<Fate>,
@@ -117,7 +117,7 @@ impl World {
         let submissions = payments::draw(&genesis, count, sizes, &honest, &mut |limit| below(&mut rng, limit));
         let silent = validators.iter().map(Validator::is_silent).collect();
         let mut world = Self {
-            network: Network::new(silent, shape.regions, rng)?,
+            network: Transport::new(silent, shape.regions, rng)?,
             by_key: (0..).zip(&validators).map(|(index, one)| (one.key.public(), index)).collect(),
             by_txid: (0..).zip(&submissions).map(|(index, one): (usize, _)| (one.txid, index)).collect(),
             fates: submissions.iter().map(|_| Fate::default()).collect(),
