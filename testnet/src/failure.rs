@@ -107,7 +107,7 @@ pub enum Failure {
     #[error("the network's recovery phrase: {0}")]
     Phrase(#[from] PhraseError),
     /// The OS refused a resource that this process needs.
-    #[error("the system refuses: {0}")]
+    #[error("operating system error: {0}")]
     Runtime(io::Error),
     /// The funded accounts cannot pay for the run.
     #[error(
@@ -128,7 +128,7 @@ pub enum Failure {
         genesis_hash: String,
     },
     /// A wait timed out.
-    #[error("{what} did not come about within {seconds} s")]
+    #[error("{what} did not happen within {seconds} s")]
     Timeout {
         /// Description of the awaited event.
         what: &'static str,

@@ -74,7 +74,7 @@ fn a_faucet_pays_everybody_once() {
     let (status, answer) = faucet.ask(FIRST, "192.0.2.2");
     assert!(status == 429 && answer.contains("this address was paid already"), "{answer}");
     let (status, answer) = faucet.ask(accounts[1], "192.0.2.1");
-    assert!(status == 429 && answer.contains("somebody at your IP address was paid already"), "{answer}");
+    assert!(status == 429 && answer.contains("a request from your IP address was paid already"), "{answer}");
     // This spends the previous payment's change at once.
     assert_eq!(faucet.ask(accounts[1], "192.0.2.2").0, 200);
     let (status, answer) = faucet.ask("ttime1oops", "192.0.2.3");

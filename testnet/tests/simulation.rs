@@ -159,7 +159,10 @@ fn validators_that_believe_any_history_contradict_themselves() {
         kinds.iter().any(|kind| violation.what.contains(kind))
     };
     let mut violations = (0..30).filter_map(|seed| run(&trusting(seed)).err());
-    assert!(violations.any(|violation| contradictory(&violation)), "30 runs, and nobody contradicts a forgotten vote");
+    assert!(
+        violations.any(|violation| contradictory(&violation)),
+        "30 runs, and no validator contradicts a forgotten vote"
+    );
     for seed in 0..6 {
         let scenario = trusting(seed);
         let disks = DiskFaults { believes_all: false, ..scenario.disks.clone() };

@@ -254,7 +254,7 @@ impl Task {
             Err(ping::Failure::Unsupported) => {}
             Err(error) => {
                 // libp2p would keep a dead connection until TCP gives up.
-                tracing::debug!(peer = %event.peer, %error, "closes a connection that does not answer");
+                tracing::debug!(peer = %event.peer, %error, "closing an unresponsive connection");
                 self.swarm.close_connection(event.connection);
             }
         }

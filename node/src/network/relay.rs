@@ -148,7 +148,7 @@ impl Task {
         }
         for giver in givers.iter().filter(|giver| !has(&before, &giver.peer)) {
             if let Err(error) = votes.subscribe(&relay_topic(&giver.peer)) {
-                tracing::error!(peer = %giver.peer, %error, "cannot ask for the votes that a peer passes on");
+                tracing::error!(peer = %giver.peer, %error, "cannot request relayed votes from a peer");
             }
         }
     }

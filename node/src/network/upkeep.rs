@@ -139,11 +139,11 @@ impl Task {
         }
         self.swarm.behaviour_mut().gate.set_open(active);
         if active {
-            tracing::info!("takes part in the network again");
+            tracing::info!("networking resumed");
             self.manager.discovery.awake(now);
             self.make_dials(now);
         } else {
-            tracing::warn!("takes no part in the network until it is told to");
+            tracing::warn!("networking is paused until it is enabled again");
             let peers: Vec<_> = self.swarm.connected_peers().copied().collect();
             peers.into_iter().for_each(|peer| self.disconnect(peer));
         }
@@ -198,7 +198,7 @@ impl Task {
         let PeerManager { peers, discovery, validators, .. } = &self.manager;
         let validators = validators.load();
         if let Some(peer) = peers.greediest(|peer| validators.contains(peer) || discovery.is_bootstrap(peer)) {
-            tracing::debug!(%peer, "parts with a peer that does not read its answers");
+            tracing::debug!(%peer, "disconnecting a peer that does not read its responses");
             self.disconnect(peer);
         }
     }
@@ -238,7 +238,7 @@ impl Task {
             return; // the transaction may be valid under its rules (N-25)
         }
         let too_much = self.manager.penalties.offend(peer, offence, now);
-        tracing::debug!(%peer, ?offence, "a peer did wrong");
+        tracing::debug!(%peer, ?offence, "a peer misbehaved");
         self.after_penalty(peer, too_much, now);
     }
 
@@ -253,7 +253,7 @@ impl Task {
         if !too_much {
             return;
         }
-        tracing::warn!(%peer, "blocks a peer for a while because of what it did");
+        tracing::warn!(%peer, "temporarily blocking a peer for misbehaviour");
         self.counters.bans.inc();
         let lifted = self.manager.penalties.ban_for_a_while(peer, now);
         self.swarm.behaviour_mut().blocked.block_peer(peer);

@@ -38,7 +38,7 @@ pub enum StoreError {
     },
     /// The directory is neither empty nor a TimeCoin data directory.
     #[error(
-        "the directory {} is no TimeCoin data directory: it has no {} file, but holds {found:?}; choose an empty or \
+        "the directory {} is not a TimeCoin data directory: it has no {} file, but holds {found:?}; choose an empty or \
          new directory",
         dir.display(),
         super::directory::LOCK_FILE
@@ -93,8 +93,8 @@ pub enum StoreError {
     },
     /// The vote history belongs to another key.
     #[error(
-        "the vote history {} is that of validator {found}, this node's key is {expected}; copy the validator key \
-         that belongs to it, or set validator.history_file to another file (one that does not exist is made)",
+        "the vote history {} belongs to validator {found}, this node's key is {expected}; copy the validator key \
+         that belongs to it, or set validator.history_file to another file (a missing file is created)",
         path.display()
     )]
     OtherKey {
@@ -107,7 +107,7 @@ pub enum StoreError {
     },
     /// The history was exported.
     #[error(
-        "the vote history {} was exported and ended: the validator goes on where the export was imported. To bring it \
+        "the vote history {} was exported and ended: the validator continues where the export was imported. To bring it \
          back, export it there and `timed history import` it here; for a node without a vote, empty \
          validator.key_file; without any history, remove this file: the key then waits for a new epoch",
         path.display()
@@ -130,7 +130,7 @@ pub enum StoreError {
     },
     /// The existing history is newer than the one being imported.
     #[error(
-        "the vote history {} is further than the one to be imported, which is older; a validator must not go back: \
+        "the vote history {} is newer than the one to be imported; a validator must not go back: \
          keep the one that is here",
         path.display()
     )]
@@ -146,7 +146,7 @@ pub enum StoreError {
     },
     /// Not an exported history, or damaged.
     #[error(
-        "{} is no exported vote history, or it is damaged; make one with `timed history export` of this version on the old \
+        "{} is not an exported vote history, or it is damaged; make one with `timed history export` of this version on the old \
          machine",
         path.display()
     )]
@@ -169,7 +169,7 @@ pub enum StoreError {
         reason: String,
     },
     /// A database's free list is wrong, so it could overwrite live pages.
-    #[error("{file} has a wrong list of its free pages; `timed db repair` makes it anew")]
+    #[error("{file} has a wrong list of free pages; `timed db repair` rebuilds it")]
     FreePages {
         /// The file.
         file: StoreFile,
@@ -204,7 +204,7 @@ pub enum StoreError {
         source: Box<redb::Error>,
     },
     /// An attempt to store a block out of order. This is a bug.
-    #[error("block {found} was to be stored where block {expected} belongs")]
+    #[error("cannot store block {found}: expected block {expected}")]
     BlockOrder {
         /// The next height.
         expected: Height,

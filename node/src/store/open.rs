@@ -240,15 +240,13 @@ impl Files {
         let has_beginning = StoreFile::Blocks.tried(|| block_file::has_beginning(&self.blocks))?;
         match found {
             Layout::Earlier(version) if has_beginning => {
-                tracing::info!(version, "the ledger has the layout of an earlier version and is made anew");
+                tracing::info!(version, "the ledger has the layout of an earlier version; rebuilding it");
             }
             // The ledger cannot be rebuilt from the stored blocks.
             Layout::Earlier(version) => return Err(StoreFile::Ledger.other_version(version)),
             _ if has_beginning => {}
             _ => {
-                tracing::warn!(
-                    "the ledger is gone, and the first blocks are not here to make it anew: the chain is fetched again"
-                );
+                tracing::warn!("the ledger and the first blocks are missing; fetching the chain again");
                 StoreFile::Blocks.tried(|| block_file::remove_all(&self.blocks))?;
             }
         }

@@ -48,7 +48,7 @@ pub enum SnapshotError {
     NotNew(PathBuf),
     /// Nothing proves that the block is on the chain.
     #[error(
-        "the snapshot is of block {0}, and nothing says that it is on the chain. Ask a node that you trust (`time-cli getblockhash {height}`); \
+        "the snapshot is of block {0}, which is not known to be on the chain. Ask a node that you trust (`time-cli getblockhash {height}`); \
          if it is the same, pass --block {hash}, or add {0} to network.checkpoints",
         height = .0.height, hash = .0.hash
     )]
@@ -75,7 +75,7 @@ pub enum SnapshotError {
     #[error("the peers do not have all parts of the snapshot")]
     Incomplete,
     /// The node has received blocks in the meantime.
-    #[error("the node goes on with blocks")]
+    #[error("continuing with block sync")]
     Unneeded,
 }
 

@@ -244,11 +244,11 @@ impl Fetcher {
                     None
                 }
                 Err(error @ SnapshotError::Unknown(_)) => {
-                    tracing::warn!(%error, "a snapshot cannot be taken");
+                    tracing::warn!(%error, "cannot use a snapshot");
                     None
                 }
                 Err(error) => {
-                    tracing::info!(%peer, %error, "a peer offers a snapshot that cannot be taken");
+                    tracing::info!(%peer, %error, "a peer offers an unusable snapshot");
                     None
                 }
             }
@@ -324,7 +324,7 @@ impl Download {
                     }
                 }
                 Ok(Err(error)) => {
-                    tracing::warn!(%peer, %error, "a peer gave a wrong part of the snapshot");
+                    tracing::warn!(%peer, %error, "a peer sent an invalid part of the snapshot");
                     self.missing.give_up(part);
                     let _ = self.fetcher.commands.try_send(Command::Penalize(peer, Offence::InvalidAnswer));
                     return None;

@@ -56,7 +56,7 @@ mod tests {
         let begun: Vec<_> = (0..4).filter_map(|_| missing.begin()).collect();
         assert_eq!(begun, [3, 5, 8, 3]);
         missing.give_up(5);
-        assert_eq!(missing.begin(), Some(5), "nobody fetches it any more");
+        assert_eq!(missing.begin(), Some(5), "it is no longer being fetched");
         assert!(missing.arrived(3));
         assert!(!missing.arrived(3), "the second copy is of no use");
         assert_eq!(missing.count(), 2);

@@ -101,8 +101,8 @@ fn wrong_input_is_named_and_changes_nothing_d_19() {
     assert_eq!(history(&nodes[1], &["export", text(&moved)]).code, 0);
     let absent = directory.path().join("absent");
     for (arguments, code, message) in [
-        (vec!["import", text(&garbage)], 2, "is no exported vote history"),
-        (vec!["import", text(&moved)], 2, "is that of validator"),
+        (vec!["import", text(&garbage)], 2, "is not an exported vote history"),
+        (vec!["import", text(&moved)], 2, "belongs to validator"),
         (vec!["import", text(&absent)], 4, "cannot read"),
         (vec!["export", text(&garbage)], 2, "export to a new file"),
         (vec!["export"], 2, "required"),

@@ -154,7 +154,7 @@ fn merkle_path(path: MerklePath) {
 
 fn certificate(certificate: Certificate) {
     let holds = certificate.verify(&network().state.validators, &network().hash).is_ok();
-    assert!(!holds, "nobody has signed a certificate for this network");
+    assert!(!holds, "no certificate was signed for this network");
 }
 
 /// Checks that a receipt has one text (T-7) and cannot be forged (T-8).
@@ -180,13 +180,13 @@ fn snapshot_piece(piece: SnapshotPiece) {
 fn evidence(evidence: Evidence) {
     signatures(&evidence);
     assert!(evidence.check().is_err() || evidence.bytes() <= EVIDENCE_BYTES_MAX);
-    assert!(evidence.verify(&network().hash).is_err(), "nobody has contradicted itself in this network");
+    assert!(evidence.verify(&network().hash).is_err(), "no validator has contradicted itself in this network");
 }
 
 fn commit(commit: Commit) {
     let network = network();
     let holds = commit.verify(network.state.epoch, &network.state.validators, &network.hash).is_ok();
-    assert!(!holds, "nobody has signed a commit for this network");
+    assert!(!holds, "no commit was signed for this network");
 }
 
 /// Checks that any decoded set is well formed (V-1, V-2).

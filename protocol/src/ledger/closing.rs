@@ -41,7 +41,7 @@ pub enum ClosingError {
     #[error("the lists have {0} bytes, at most {CLOSING_LISTED_BYTES_MAX} are allowed")]
     ListBytes(usize),
     /// A list has an index out of range, or differs from the signed list.
-    #[error("the list of validator {0} is not the one of its seal")]
+    #[error("the list of validator {0} does not match its seal")]
     List(ValidatorIndex),
     /// Evidence in a block that does not close its epoch.
     #[error("a block that closes no epoch has evidence")]
@@ -56,10 +56,10 @@ pub enum ClosingError {
     #[error("the evidence is not sorted by offender, each offender once")]
     EvidenceOrder,
     /// Evidence against a key that cannot be punished.
-    #[error("{0} is no validator and has no bond, or has lost its vote already")]
+    #[error("{0} is not a validator and has no bond, or has lost its vote already")]
     NotAccusable(PublicKey),
     /// Invalid evidence.
-    #[error("the evidence against {0} is none: {1}")]
+    #[error("the evidence against {0} is invalid: {1}")]
     Evidence(PublicKey, EvidenceError),
 }
 

@@ -27,7 +27,7 @@ pub enum TransactionError {
     #[error("the transaction has {0} bytes, at most {TRANSACTION_BYTES_MAX} are allowed; spend fewer outputs at once")]
     TooLong(usize),
     /// L-2: an input that only a coinbase has.
-    #[error("input {input} is the one of a coinbase")]
+    #[error("input {input} is a coinbase input")]
     CoinbaseInput {
         /// Index of the input.
         input: usize,
@@ -36,7 +36,7 @@ pub enum TransactionError {
     #[error("{0} is spent twice by the same transaction")]
     RepeatedInput(OutPoint),
     /// L-3: a sum of amounts is above 2^64 - 1 units.
-    #[error("the amounts add up to more than there can be")]
+    #[error("the sum of the amounts is too large")]
     AmountOverflow,
     /// L-4: an output is too small.
     #[error("output {output} holds {found} units, at least {DUST_UNITS} are needed")]
@@ -97,7 +97,7 @@ pub enum TransactionError {
         owner: Owner,
     },
     /// L-6: a signer is not needed.
-    #[error("key {0} signed, but owns no input and is no validator of an output")]
+    #[error("key {0} signed, but owns no input and is not the validator of an output")]
     SignerSuperfluous(PublicKey),
     /// L-7: the validator of a bond did not sign.
     #[error("output {output} is a bond of validator {validator}, whose key did not sign")]
@@ -231,7 +231,7 @@ pub enum BlockError {
     #[error("the transfers have {0} bytes or more, at most {BLOCK_BYTES_MAX} are allowed")]
     TooManyBytes(usize),
     /// B-5: not the next height.
-    #[error("height {found} where {expected} is next")]
+    #[error("expected height {expected}, found {found}")]
     Height {
         /// Height in the header.
         found: Height,
@@ -239,7 +239,7 @@ pub enum BlockError {
         expected: Height,
     },
     /// B-5: the parent is not the last block.
-    #[error("parent {found} where the last block is {expected}")]
+    #[error("expected parent {expected}, found {found}")]
     Parent {
         /// Parent in the header.
         found: BlockHash,
@@ -247,7 +247,7 @@ pub enum BlockError {
         expected: BlockHash,
     },
     /// B-5: wrong epoch.
-    #[error("epoch {found} where {expected} is due")]
+    #[error("expected epoch {expected}, found {found}")]
     Epoch {
         /// Epoch in the header.
         found: Epoch,
@@ -269,7 +269,7 @@ pub enum BlockError {
     #[error("the commit of the last block is missing")]
     ParentCommitMissing,
     /// B-5: the first block has a parent commit.
-    #[error("the first block has the commit of a block below it")]
+    #[error("the first block must not have a parent commit")]
     ParentCommitUnexpected,
     /// B-5: the parent commit is for a different block.
     #[error("the commit is for block {block} at height {height}, which is not the last block")]
@@ -307,7 +307,7 @@ pub enum BlockError {
     #[error(transparent)]
     Closing(super::ClosingError),
     /// B-6: the coinbase is not the one that every node computes.
-    #[error("coinbase {found} where {expected} is due")]
+    #[error("expected coinbase {expected}, found {found}")]
     Coinbase {
         /// Id of the block's coinbase.
         found: Txid,

@@ -405,7 +405,7 @@ fn a_closing_block_with_evidence_is_prevoted_and_one_that_lies_is_not_x_6() {
         assert_eq!(proposal.block.closing.evidence.len(), 1);
         let votes = block_votes_of(&node.propose(proposal));
         assert_eq!(votes.len(), 1);
-        assert_eq!(votes[0].block.is_some(), good, "a forged block is valid for nobody");
+        assert_eq!(votes[0].block.is_some(), good, "a forged block is invalid");
     }
 }
 

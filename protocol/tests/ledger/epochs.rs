@@ -72,7 +72,7 @@ fn an_epoch_is_not_closed_early_e_5() {
     chain.grow(&[]);
     chain.grow(&[]);
     chain.seals = seals(&chain, &[]);
-    assert!(!chain.build(&[]).0.closing.closes(), "nobody builds such a block");
+    assert!(!chain.build(&[]).0.closing.closes(), "such a block is never built");
     let mut ready = sealing();
     ready.seals = seals(&ready, &[]);
     let (donor, _) = ready.build(&[]);

@@ -142,7 +142,7 @@ fn a_tenth_of_an_offenders_bond_burns_when_it_is_released_l_12() {
     assert_eq!((transfer.fee, transfer.burned), (Amount(FEE), Amount(burned)));
     let before = chain.state.supply.units();
     let delta = chain.grow(&[whole]);
-    assert_eq!(delta.fees, Amount(FEE), "nobody earns what burns");
+    assert_eq!(delta.fees, Amount(FEE), "burned money is not a fee");
     assert_eq!(chain.state.supply.units(), before + REWARD - burned);
     assert_eq!(chain.state.supply, chain.total());
 }
@@ -201,7 +201,7 @@ fn an_ordinary_block_with_evidence_is_refused_x_6() {
     let mut chain = sealing(vec![double_prevote(&validator_key(0), 1)]);
     chain.seals.clear();
     let (mut block, _) = chain.build(&[]);
-    assert!(block.closing.is_empty(), "nobody builds such a block");
+    assert!(block.closing.is_empty(), "such a block is never built");
     block.closing.evidence = vec![double_prevote(&validator_key(0), 1)];
     assert!(!block.closing.is_empty() && !block.closing.closes());
     block.header.closing = block.closing.hash();
@@ -251,7 +251,7 @@ fn only_a_validator_with_a_vote_to_lose_can_be_accused_x_6() {
     }
     chain.seals = seals(&chain);
     let (block, _) = chain.build(&[]);
-    assert!(block.closing.closes() && block.closing.evidence.is_empty(), "nobody includes it again");
+    assert!(block.closing.closes() && block.closing.evidence.is_empty(), "it is not included again");
     assert_eq!(chain.state.offenders.values().map(|offender| offender.height).collect::<Vec<_>>(), [Height(4)]);
 }
 

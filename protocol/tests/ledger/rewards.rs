@@ -54,11 +54,7 @@ fn nobody_earns_more_because_others_are_left_out() {
             delta.state.rewards[&owner].units() - chain.state.rewards[&owner].units()
         });
         let grown = delta.state.supply.units() + FEE - chain.state.supply.units();
-        assert_eq!(
-            grown,
-            parts.iter().sum::<u64>(),
-            "a part that nobody earned is not minted, and fees in it are burned"
-        );
+        assert_eq!(grown, parts.iter().sum::<u64>(), "an unearned part is not minted, and fees in it are burned");
         parts
     };
     let [first, second, third] = earned(&[0, 1, 2]);
@@ -73,7 +69,7 @@ fn a_commit_in_any_order_or_with_strangers_rewards_each_sharer_once() {
     let mut chain = Chain::new();
     chain.grow(&[]);
     assert_eq!(due(&chain, &[2, 0, 2, 9_999]), due(&chain, &[0, 2]));
-    assert_eq!(due(&chain, &[]), due(&chain, &[0, 1, 2]), "there is always somebody to reward");
+    assert_eq!(due(&chain, &[]), due(&chain, &[0, 1, 2]), "there is always a validator to reward");
 }
 
 /// Covers block rewards (B-6).

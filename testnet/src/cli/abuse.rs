@@ -15,8 +15,8 @@ use timecoin_node::signals::StopSignals;
     testnet abuse\n  \
     testnet abuse --rate 100 --seconds 20 --json abuse.json\n\n\
     Each attack goes against all nodes at once, or against one that follows, from this machine. Payments may take\n\
-    twice as long as without one, or 500 ms, a node may take 400 MiB of memory, and whoever is new must get an\n\
-    answer within 15 s. The strangers have a processor only when nobody else wants it.")]
+    twice as long as without one, or 500 ms, a node may take 400 MiB of memory, and a new peer must get an\n\
+    answer within 15 s. The attackers run at low CPU priority.")]
 pub struct AbuseArgs {
     #[command(flatten)]
     cluster: ClusterArgs,

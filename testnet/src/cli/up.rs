@@ -92,7 +92,7 @@ impl Home {
     /// Keeps the directory for debugging.
     pub fn keep(self) {
         if let Self::Temporary(directory) = self {
-            eprintln!("kept for a look: {}", directory.keep().display());
+            eprintln!("kept for inspection: {}", directory.keep().display());
         }
     }
 

@@ -37,7 +37,7 @@ pub enum Refusal {
     #[error("this address was paid already; it can ask again in {}", duration_text(*.0))]
     Address(Duration),
     /// The IP address was paid in this interval.
-    #[error("somebody at your IP address was paid already; ask again in {}", duration_text(*.0))]
+    #[error("a request from your IP address was paid already; ask again in {}", duration_text(*.0))]
     Line(Duration),
     /// Too many claims are remembered.
     #[error("too many people were paid lately; try again later")]
@@ -115,7 +115,7 @@ mod tests {
         assert_eq!(limits.claim(first, ip("192.0.2.1"), now), Ok(()));
         assert_eq!(limits.claim(first, ip("192.0.2.2"), now), Err(Refusal::Address(HOUR)));
         assert_eq!(limits.claim(second, ip("192.0.2.1"), now), Err(Refusal::Line(HOUR)));
-        assert_eq!(limits.claim(second, ip("192.0.2.2"), now), Ok(()), "a refused claim costs nobody anything");
+        assert_eq!(limits.claim(second, ip("192.0.2.2"), now), Ok(()), "a refused claim uses no quota");
         assert_eq!(limits.claim(first, ip("192.0.2.1"), now + HOUR), Ok(()));
     }
 

@@ -81,7 +81,7 @@ pub enum Violation {
     #[error("payment {0} was final, but no block holds it")]
     FinalLost(Txid),
     /// An accepted payment did not become final.
-    #[error("payment {0} was accepted and has no rival, but no block holds it")]
+    #[error("payment {0} was accepted and has no conflict, but no block holds it")]
     Unfinished(Txid),
     /// Both halves of a double spend were final somewhere.
     #[error("both halves of a double spend were final: {} and {}", .0[0], .0[1])]

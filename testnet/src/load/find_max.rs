@@ -36,7 +36,7 @@ pub enum Hold {
         limit_ms: f64,
     },
     /// Payments without a conflict were refused.
-    #[error("{0} payments without rival were refused")]
+    #[error("{0} payments without a conflict were refused")]
     Refused(u64),
     /// Calls failed.
     #[error("{0} calls failed")]

@@ -80,13 +80,13 @@ pub type Side = usize;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EvidenceError {
     /// The two sides are equal or out of order.
-    #[error("the two sides are not in order, or they say the same")]
+    #[error("the two sides are out of order or do not conflict")]
     Order,
     /// A payment is larger than any that could be voted for.
     #[error("payment {0} is larger than a transaction can be")]
     TooLong(Side),
     /// The payments have no input in common.
-    #[error("the two payments spend no output together")]
+    #[error("the two payments have no input in common")]
     NoCommonInput,
     /// A Merkle path does not fit a batch of votes.
     #[error("the path of vote {0} has an impossible shape")]

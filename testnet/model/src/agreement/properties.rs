@@ -13,11 +13,11 @@ type Validators = Product<Agreeing>;
 pub(super) fn all() -> Vec<Property<Validators>> {
     vec![
         Property::always("no two validators decide different blocks (R-18)", agreement),
-        Property::always("nobody votes or proposes twice (R-9)", nobody_contradicts_itself),
+        Property::always("no validator votes or proposes twice (R-9)", no_equivocation),
         Property::always("no honest vote is for an invalid block (R-3, R-4)", only_valid_blocks),
         Property::always("a precommit rests on a quorum of prevotes (R-6)", precommits_rest_on_prevotes),
         Property::always("a decision rests on a quorum of precommits (R-10)", decisions_rest_on_precommits),
-        Property::always("who precommits a block is locked on it (R-6, R-9)", precommits_lock),
+        Property::always("a precommit locks its block (R-6, R-9)", precommits_lock),
         Property::always("the valid block is no older than the lock (R-2, R-6)", locks_are_valid),
         Property::always("a lock yields only to a later quorum of prevotes (R-3, R-4)", locks_hold),
         Property::sometimes("decided in round 0", |network, state| decided(network, state, 0)),
@@ -43,7 +43,7 @@ fn agreement(network: &Validators, state: &State) -> bool {
     blocks.all(|block| Some(block) == first)
 }
 
-fn nobody_contradicts_itself(network: &Validators, state: &State) -> bool {
+fn no_equivocation(network: &Validators, state: &State) -> bool {
     network.locals(state).iter().all(|local| local.misdeeds.is_empty())
 }
 

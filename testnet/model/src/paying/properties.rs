@@ -10,33 +10,39 @@ use timecoin_protocol::finality::Phase;
 /// All properties.
 pub(super) const PROMISES: &[Promise<Paying>] = &[
     always("two payments that exclude each other are never both final (F-4, E-8)", one_final),
-    always("nor have both a prepare certificate in an epoch (F-1)", one_prepared),
-    always("nobody votes for both in an epoch (F-1, F-7)", |_, f: &[&Face]| nobody(f, Misdeed::VotedForBoth)),
+    always("conflicting payments never both have a prepare certificate in an epoch (F-1)", one_prepared),
+    always("no validator votes for both payments in an epoch (F-1, F-7)", |_, f: &[&Face]| {
+        none_did(f, Misdeed::VotedForBoth)
+    }),
     always("votes, locks and seals are durable before they are heard (D-1)", |_, f: &[&Face]| {
-        nobody(f, Misdeed::NotDurable)
+        none_did(f, Misdeed::NotDurable)
     }),
     always("a Commit vote rests on a quorum of Prepare votes (F-4)", commits_rest_on_prepares),
-    always("who votes Commit has Prepare votes of a quorum on its disk (F-3, F-4, D-12)", |_, f: &[&Face]| {
-        nobody(f, Misdeed::CommittedUncertified)
+    always("a Commit vote follows durable Prepare votes of a quorum (F-3, F-4, D-12)", |_, f: &[&Face]| {
+        none_did(f, Misdeed::CommittedUncertified)
     }),
     always("what is final rests on a quorum of Commit votes (F-3, F-4)", finals_rest_on_commits),
-    always("a certificate proves what it says (F-5, E-2)", |_, f: &[&Face]| nobody(f, Misdeed::WrongCertificate)),
-    always("nobody votes Prepare or Commit after its seal (E-4)", |_, f: &[&Face]| nobody(f, Misdeed::VotedAfterSeal)),
+    always("a certificate proves what it says (F-5, E-2)", |_, f: &[&Face]| none_did(f, Misdeed::WrongCertificate)),
+    always("no validator votes Prepare or Commit after its seal (E-4)", |_, f: &[&Face]| {
+        none_did(f, Misdeed::VotedAfterSeal)
+    }),
     always("a seal lists what was voted Commit for and can enter a block (E-4)", |_, f: &[&Face]| {
-        nobody(f, Misdeed::WrongSeal)
+        none_did(f, Misdeed::WrongSeal)
     }),
-    always("nobody votes for or takes a closing block without seals of a quorum (E-5)", |_, f: &[&Face]| {
-        nobody(f, Misdeed::ClosedWithoutQuorum)
+    always("no validator votes for or applies a closing block without seals of a quorum (E-5)", |_, f: &[&Face]| {
+        none_did(f, Misdeed::ClosedWithoutQuorum)
     }),
-    always("what is final is in a block when its epoch ends (E-8)", |_, f: &[&Face]| nobody(f, Misdeed::FinalityLost)),
+    always("a final payment is in a block when its epoch ends (E-8)", |_, f: &[&Face]| {
+        none_did(f, Misdeed::FinalityLost)
+    }),
     always(
         "above round 0, and where the epoch can be closed, nothing without a certificate is prevoted (B-11)",
-        |_, f: &[&Face]| nobody(f, Misdeed::PrevotedUncertified),
+        |_, f: &[&Face]| none_did(f, Misdeed::PrevotedUncertified),
     ),
-    always("nobody votes twice in a round (R-9)", |_, f: &[&Face]| nobody(f, Misdeed::BlockVotedTwice)),
-    always("nobody proposes twice in a round (R-9)", |_, f: &[&Face]| nobody(f, Misdeed::ProposedTwice)),
-    always("nobody accuses an honest validator (X-1, X-2)", only_the_faulty_accused),
-    always("nobody's storage fails", |_, f: &[&Face]| nobody(f, Misdeed::Failed)),
+    always("no validator votes twice in a round (R-9)", |_, f: &[&Face]| none_did(f, Misdeed::BlockVotedTwice)),
+    always("no validator proposes twice in a round (R-9)", |_, f: &[&Face]| none_did(f, Misdeed::ProposedTwice)),
+    always("no honest validator is accused (X-1, X-2)", only_the_faulty_accused),
+    always("no storage operation fails", |_, f: &[&Face]| none_did(f, Misdeed::Failed)),
     always("all have the same blocks (R-18)", one_chain),
     sometimes("the first payment is final", |_, f: &[&Face]| is_final(f, 0)),
     sometimes("the second payment is final", |_, f: &[&Face]| is_final(f, 1)),
@@ -56,7 +62,7 @@ pub(super) const PROMISES: &[Promise<Paying>] = &[
     sometimes("votes were split, and the other payment is final in the next epoch (E-7)", thawed),
 ];
 
-fn nobody(faces: &[&Face], did: Misdeed) -> bool {
+fn none_did(faces: &[&Face], did: Misdeed) -> bool {
     faces.iter().all(|face| !face.did(did))
 }
 
@@ -68,7 +74,7 @@ fn finals(faces: &[&Face]) -> BTreeSet<usize> {
 /// Checks that all evidence is valid and accuses only the faulty validator.
 fn only_the_faulty_accused(paying: &Paying, faces: &[&Face]) -> bool {
     let faulty = SETTING.validators[paying.byzantine()].public();
-    nobody(faces, Misdeed::WrongEvidence) && faces.iter().all(|face| face.accused.iter().all(|key| *key == faulty))
+    none_did(faces, Misdeed::WrongEvidence) && faces.iter().all(|face| face.accused.iter().all(|key| *key == faulty))
 }
 
 fn one_final(_: &Paying, faces: &[&Face]) -> bool {
