@@ -102,4 +102,6 @@ fn the_wallets_path_never_changes() {
         let keys = phrase.keys(network, 2, 7..8);
         assert_eq!(keys[0].seed(), expected, "{network:?}");
     }
+    let example = hex::encode(phrase.keys(NetworkKind::Mainnet, 2, 7..8)[0].seed());
+    assert_eq!(example, "534c4d19a7dfb882c5f051a329dfefa28975b3657f89085587a585123af71bc9", "the example in SPEC.md");
 }
