@@ -14,7 +14,7 @@ use timecoin_node::signals::StopSignals;
 #[command(after_help = "Examples:\n  \
     testnet abuse\n  \
     testnet abuse --rate 100 --seconds 20 --json abuse.json\n\n\
-    Each attack goes against all nodes at once, or against one that follows, from this machine. Payments may take\n\
+    Each attack runs from this machine and targets all nodes at once, or one follower. Payments may take\n\
     twice as long as without one, or 500 ms, a node may take 400 MiB of memory, and a new peer must get an\n\
     answer within 15 s. The attackers run at low CPU priority.")]
 pub struct AbuseArgs {

@@ -18,9 +18,9 @@ use timecoin_node::signals::StopSignals;
     testnet chaos --seconds 60 --kills 10\n  \
     testnet chaos --drills logs,dates,joins --block-time 200 --epoch-blocks 5\n  \
     testnet chaos --nodes 4 --seconds 600 --kills 100 --rate 50 --double-spends 0.05 --json chaos.json\n\n\
-    Most episodes take away fewer nodes than a third, and the network goes on without them; some take away more, up\n\
-    to all, and the network must stop and go on by itself. The seed decides which nodes, what happens to them and for\n\
-    how long; the next episode waits until all nodes are level again.")]
+    Most episodes affect less than a third of the nodes, and the network continues. Some affect more, up to all,\n\
+    and the network must halt and recover by itself. The seed chooses the nodes, the fault and its duration.\n\
+    The next episode starts once all nodes have caught up.")]
 pub struct ChaosArgs {
     #[command(flatten)]
     cluster: ClusterArgs,

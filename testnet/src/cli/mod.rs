@@ -23,10 +23,10 @@ use timecoin_node::exit::Exit;
     version,
     after_help = "Examples:\n  \
         testnet up --nodes 4                         four nodes until Ctrl-C\n  \
-        testnet load --rate 200 --seconds 10         a cluster, load, checks, and all is gone\n  \
-        testnet load --find-max --json max.json      the highest rate that holds\n  \
+        testnet load --rate 200 --seconds 10         load and checks on a temporary cluster\n  \
+        testnet load --find-max --json max.json      the highest sustainable rate\n  \
         testnet chaos --seconds 60 --kills 10        nodes killed, paused and cut off under load\n  \
-        testnet abuse                                strangers attack nodes that are paid with\n  \
+        testnet abuse                                attacks on nodes under payment load\n  \
         testnet faucet --mnemonic-file faucet.txt    test money on a web page\n  \
         testnet sim --seeds 100                      simulated networks in virtual time\n  \
         testnet sim --validators 1000                finality and messages with many validators\n\n\
