@@ -56,7 +56,7 @@ fn up_writes_its_endpoints_and_stops_every_node_when_it_is_told_to() {
     let mut command = Command::new(TESTNET);
     command.args(["up", "--nodes", "3", "--block-time", "200", "--dir"]).arg(directory.path());
     let mut up = Process::start(command.arg("--timed").arg(timed()));
-    // The last line that it prints when all nodes are ready.
+    // `up` prints this line last, once all nodes are ready.
     while !up.line().expect("up ended by itself").contains("Ctrl-C") {}
     let endpoints = Endpoints::read(&file).unwrap();
     let pids: Vec<u32> = endpoints.nodes.iter().map(|node| node.pid.unwrap()).collect();

@@ -60,7 +60,7 @@ pub enum Event {
     },
     /// A proof of lock arrived: prevotes of `voters` for `block`.
     PrevoteProof {
-        /// Their round.
+        /// Round of the prevotes.
         round: Round,
         /// The prevoted block.
         block: BlockHash,

@@ -90,7 +90,7 @@ pub struct Counts {
     /// Final.
     #[serde(rename = "final")]
     pub finished: u64,
-    /// In a block.
+    /// Number of payments that reached a block.
     pub committed: u64,
     /// Sent payments that spent an output not yet in a block.
     pub chained: u64,
