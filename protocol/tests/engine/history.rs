@@ -63,7 +63,7 @@ pub fn short_epochs() {
     EPOCH_BLOCKS.set(3);
 }
 
-fn missing() -> Past {
+pub fn missing() -> Past {
     Past { doubt: Some(Cause::Missing), ..Past::default() }
 }
 
