@@ -33,7 +33,7 @@ pub struct Paid {
     pub txid: Txid,
     /// Its inputs, outputs and memo.
     pub body: TransactionBody,
-    /// Facts from its checked receipt. `None` only if the caller chose not to wait.
+    /// Facts from the verified receipt. `None` only if the caller chose not to wait.
     pub proven: Option<Proven>,
     /// Time from admission to finality as the node reports it, in milliseconds.
     pub finality_ms: Option<u64>,

@@ -24,7 +24,7 @@ pub struct TableUse {
 pub struct FileUse {
     /// The file.
     pub file: StoreFile,
-    /// Its path.
+    /// Path of the file.
     pub path: PathBuf,
     /// Size of the file, in bytes.
     pub bytes: u64,
