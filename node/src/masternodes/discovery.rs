@@ -75,7 +75,7 @@ pub struct ValidatorDiscovery {
     commands: mpsc::Sender<Command>,
     clock: Clock,
     dates: ValidatorDates,
-    /// Whether the log says that the clock is wrong.
+    /// Whether a wrong clock has been logged.
     is_clock_wrong: bool,
     key: Option<SecretKey>,
     external: Vec<Multiaddr>,

@@ -121,7 +121,7 @@ impl CarriedState {
 pub struct Offender {
     /// The kind of message that it signed twice.
     pub kind: EvidenceKind,
-    /// The block with the evidence.
+    /// Height of the block with the evidence.
     pub height: Height,
 }
 

@@ -230,7 +230,7 @@ fn under_later_rules(decided: &mut CommittedBlock, signers: &[usize]) {
     decided.commit = commit(Height(1), 0, block.header.hash(), signers);
 }
 
-/// A node took every honest peer for an offender after a change of the rules.
+/// Regression test: after a rule change, a node penalized every honest peer.
 #[test]
 fn a_decided_block_that_breaks_the_rules_makes_a_node_hold_n_24() {
     let (mut node, effects) = show_changed(under_later_rules);
