@@ -17,6 +17,8 @@ pub(crate) const TURN_INTERVAL_US_PER_PAYMENT: u64 = 75;
 pub(crate) const TURN_INTERVAL_US_MAX: u64 = 16_000;
 /// Bytes in a lane of the driver's queue up to which the driver verifies small messages itself.
 pub(crate) const DRIVER_VERIFY_BYTES_MAX: usize = 16 * 1024;
+/// Minimum size charged for an unverified message, so that tiny ones cannot fill the driver's queue.
+pub(crate) const DRIVER_VERIFY_BYTES_MIN: usize = 128;
 /// Number of events a subscriber may lag behind. Beyond this, it loses the oldest and is notified.
 pub const NEWS_MAX: usize = 16_384;
 /// Maximum number of connected peers, incoming and outgoing, excluding validators. Beyond this, one
@@ -231,7 +233,7 @@ pub const VERDICT_MS_MAX: u64 = 7_000;
 pub const VERIFY_THREADS_MAX: usize = 8;
 /// Minimum time a vote or proposal is remembered, in milliseconds. The maximum is twice that.
 pub const VOTES_SEEN_MS: u64 = 30_000;
-/// Maximum size of a message that an idle driver verifies itself, in bytes: about five signatures.
+/// Maximum size of a message that the driver verifies itself, in bytes: about five signatures.
 pub const LONE_BYTES_MAX: usize = 1_024;
 /// Maximum size of the consensus inputs queued for the driver, in bytes. One input always fits.
 pub const DRIVER_URGENT_BYTES_MAX: usize = 128 * 1024 * 1024;

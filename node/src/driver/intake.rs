@@ -5,7 +5,7 @@
 use super::blocks::BlockServer;
 use super::recovery_quota::RecoveryQuota;
 use super::tags::{PeerTags, Waiting, request};
-use crate::bounds::{DRIVER_VERIFY_BYTES_MAX, LONE_BYTES_MAX};
+use crate::bounds::{DRIVER_VERIFY_BYTES_MAX, DRIVER_VERIFY_BYTES_MIN, LONE_BYTES_MAX};
 use crate::masternodes::Directory;
 use crate::network::{Command, Event, InboundId, OutboundId, RequestKind};
 use crate::sync::SnapshotRequests;
@@ -108,7 +108,7 @@ impl Intake {
         let queued = if is_relayed {
             self.driver.hand_over(lane, input, bytes)
         } else {
-            self.driver.push_within(lane, input, bytes, DRIVER_VERIFY_BYTES_MAX)
+            self.driver.push_within(lane, input, bytes.max(DRIVER_VERIFY_BYTES_MIN), DRIVER_VERIFY_BYTES_MAX)
         };
         match queued {
             Err(DriverInput::Job(job)) => self.jobs.try_push(lane, *job, bytes).map_err(Box::new),

@@ -4,7 +4,7 @@ use crate::support::{Fixture, fixture};
 use libp2p::PeerId;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use timecoin_node::bounds::VOTER_REQUESTS_PER_SECOND_MAX;
+use timecoin_node::bounds::{LONE_BYTES_MAX, VOTER_REQUESTS_PER_SECOND_MAX};
 use timecoin_node::driver::Listeners;
 use timecoin_node::driver::blocks::BlockServer;
 use timecoin_node::driver::intake::Intake;
@@ -79,12 +79,17 @@ impl Desk {
     }
 
     fn gossip(&self, topic: Topic) {
-        self.intake.event(Event::Gossip { id: GossipId(3), peer: self.peer, topic, bytes: vec![1] });
+        self.intake.event(Event::Gossip { id: GossipId(3), peer: self.peer, topic, bytes: large() });
     }
 
     async fn command(&mut self) -> Command {
         tokio::time::timeout(PATIENCE, self.commands.recv()).await.unwrap().unwrap()
     }
+}
+
+/// Returns a message that is too large for the driver to verify.
+fn large() -> Vec<u8> {
+    vec![1; LONE_BYTES_MAX + 1]
 }
 
 fn query(txids: usize) -> Vec<u8> {
@@ -167,7 +172,7 @@ async fn opinions_skip_the_verifiers_and_other_answers_do_not() {
     assert!(
         matches!(answered, Some(DriverInput::Input(Input::Answered(RequestId(9), _, answer))) if matches!(*answer, Response::Query(_)))
     );
-    desk.answer(RequestKind::Status, vec![1]);
+    desk.answer(RequestKind::Status, large());
     let job = taken(&desk.jobs);
     assert!(matches!(job, Some(Job::Answer { request: RequestId(9), kind: RequestKind::Status, .. })));
 }
@@ -178,6 +183,17 @@ async fn malformed_opinions_fail_the_request_and_penalize_the_peer() {
     desk.answer(RequestKind::Query, vec![0xff; 3]);
     assert!(matches!(taken(&desk.driver), Some(DriverInput::Input(Input::Failed(RequestId(9))))));
     assert!(matches!(desk.command().await, Command::Penalize(peer, Offence::InvalidAnswer) if peer == desk.peer));
+}
+
+#[tokio::test]
+async fn the_driver_gets_a_bounded_share_of_small_messages_to_verify() {
+    for (size, share) in [(0, 128), (LONE_BYTES_MAX, 16), (LONE_BYTES_MAX + 1, 0)] {
+        let desk = desk(1_000);
+        (0..200).for_each(|_| desk.answer(RequestKind::Status, vec![1; size]));
+        let unverified = std::iter::from_fn(|| taken(&desk.driver)).filter(|item| matches!(item, DriverInput::Job(_)));
+        assert_eq!(unverified.count(), share);
+        assert_eq!(std::iter::from_fn(|| taken(&desk.jobs)).count(), 200 - share);
+    }
 }
 
 #[tokio::test]
@@ -198,7 +214,7 @@ async fn a_request_that_failed_or_whose_answer_finds_no_room_ends_as_failed() {
     desk.intake.event(Event::RequestFailed { id, failure: RequestFailure::Timeout });
     assert!(matches!(taken(&desk.driver), Some(DriverInput::Input(Input::Failed(RequestId(4))))));
     desk.gossip(Topic::Blocks);
-    desk.answer(RequestKind::Blocks, vec![1]);
+    desk.answer(RequestKind::Blocks, large());
     assert!(matches!(taken(&desk.driver), Some(DriverInput::Input(Input::Failed(RequestId(9))))));
 }
 
