@@ -54,7 +54,8 @@ fn sift<T>(groups: &[T], mut holds: impl FnMut(&[T]) -> bool) -> Vec<bool> {
     verdicts
 }
 
-/// Number of groups in each part of a failed batch. Larger batches are hardly cheaper per signature.
+/// Number of groups in each part of a failed batch. Larger batches are hardly cheaper per
+/// signature.
 const PART_GROUPS: usize = 16;
 /// Number of failed parts after which the remaining groups are checked singly.
 const FAILED_PARTS_MAX: usize = 2;
