@@ -1,5 +1,4 @@
-//! Real processes: a cluster that is started, loaded, checked and stopped, and the ways in which the
-//! program ends.
+//! Starts, loads, checks and stops a cluster of real processes, and tests the program's exit codes.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod support;
@@ -12,7 +11,7 @@ use timecoin_testnet::cluster::{Cluster, ClusterOptions};
 use timecoin_testnet::endpoints::Endpoints;
 use timecoin_testnet::load::{Connections, Shape, run};
 
-/// Longest that the load may take to settle.
+/// Time allowed for the load to settle.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread")]
@@ -57,7 +56,7 @@ fn up_writes_its_endpoints_and_stops_every_node_when_it_is_told_to() {
     let mut command = Command::new(TESTNET);
     command.args(["up", "--nodes", "3", "--block-time", "200", "--dir"]).arg(directory.path());
     let mut up = Process::start(command.arg("--timed").arg(timed()));
-    // The last line that it prints when all nodes are ready.
+    // `up` prints this line last, once all nodes are ready.
     while !up.line().expect("up ended by itself").contains("Ctrl-C") {}
     let endpoints = Endpoints::read(&file).unwrap();
     let pids: Vec<u32> = endpoints.nodes.iter().map(|node| node.pid.unwrap()).collect();

@@ -23,10 +23,10 @@ use timecoin_node::exit::Exit;
     version,
     after_help = "Examples:\n  \
         testnet up --nodes 4                         four nodes until Ctrl-C\n  \
-        testnet load --rate 200 --seconds 10         a cluster, load, checks, and all is gone\n  \
-        testnet load --find-max --json max.json      the highest rate that holds\n  \
+        testnet load --rate 200 --seconds 10         load and checks on a temporary cluster\n  \
+        testnet load --find-max --json max.json      the highest sustainable rate\n  \
         testnet chaos --seconds 60 --kills 10        nodes killed, paused and cut off under load\n  \
-        testnet abuse                                strangers attack nodes that are paid with\n  \
+        testnet abuse                                attacks on nodes under payment load\n  \
         testnet faucet --mnemonic-file faucet.txt    test money on a web page\n  \
         testnet sim --seeds 100                      simulated networks in virtual time\n  \
         testnet sim --validators 1000                finality and messages with many validators\n\n\
@@ -45,17 +45,17 @@ enum Command {
     Load(Box<load::LoadArgs>),
     /// Kill, pause and cut off real nodes under load, and check that nothing was lost.
     Chaos(Box<chaos::ChaosArgs>),
-    /// Let strangers attack real nodes, and check that payments, memory and newcomers do not suffer.
+    /// Attack real nodes, and check that payments, memory use and new peers do not suffer.
     Abuse(abuse::AbuseArgs),
-    /// Give test money to whoever asks for it on a web page.
+    /// Serve a web page that gives out test money.
     Faucet(faucet::FaucetArgs),
-    /// Run simulated networks in virtual time; one seed is one run.
+    /// Run simulated networks in virtual time, one run per seed.
     Sim(sim::SimArgs),
 }
 
 /// The name that stands for standard output.
 const STDOUT: &str = "-";
-/// Threads of the load generator: few, because the nodes need the processor.
+/// Number of load generator threads, kept low to leave the CPU to the nodes.
 const WORKER_THREADS: usize = 2;
 
 /// Runs the command line of this process.
@@ -86,7 +86,8 @@ fn run_to_exit(command: impl Future<Output = Result<Exit, Failure>>) -> ExitCode
     }
 }
 
-/// Writes `value` as JSON to the file, if one is named, and `text` to standard output, unless the JSON goes there.
+/// Writes `value` as JSON to the file, if one is named, and `text` to standard output, unless the
+/// JSON goes there.
 fn write_report(file: Option<&Path>, value: &impl Serialize, text: &impl std::fmt::Display) -> Result<(), Failure> {
     if let Some(path) = file {
         let json = serde_json::to_string_pretty(value).map_err(|error| Failure::io("write", path)(error.into()))?;
@@ -98,7 +99,7 @@ fn write_report(file: Option<&Path>, value: &impl Serialize, text: &impl std::fm
     print(text)
 }
 
-/// Prints a result; whoever reads it may have gone away, which is no reason to panic.
+/// Prints a result, without panicking on a closed pipe.
 fn print(text: &impl std::fmt::Display) -> Result<(), Failure> {
     writeln!(std::io::stdout(), "{text}").map_err(Failure::io("write to", "standard output"))
 }
