@@ -17,7 +17,7 @@ pub(crate) const TURN_INTERVAL_US_PER_PAYMENT: u64 = 75;
 pub(crate) const TURN_INTERVAL_US_MAX: u64 = 16_000;
 /// Bytes in a lane of the driver's queue up to which the driver verifies small messages itself.
 pub(crate) const DRIVER_VERIFY_BYTES_MAX: usize = 16 * 1024;
-/// Minimum size charged for an unverified message, so that tiny ones cannot fill the driver's queue.
+/// Minimum size charged for an unverified message, so tiny ones cannot fill the driver's queue.
 pub(crate) const DRIVER_VERIFY_BYTES_MIN: usize = 128;
 /// Number of events a subscriber may lag behind. Beyond this, it loses the oldest and is notified.
 pub const NEWS_MAX: usize = 16_384;

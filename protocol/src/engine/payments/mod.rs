@@ -3,7 +3,7 @@
 //! The [`pool`] holds the data: one row for each payment and one for each coin. The other modules
 //! hold the rules, in the order of a payment's life: [`admission`] lets it in, [`polls`] chooses
 //! between conflicting payments, [`casting`] locks inputs and votes, [`voting`] counts votes, and
-//! [`settling`] removes it. [`conflicts`] detects double votes, and [`restore`] replays the journal.
+//! [`settling`] removes it. [`conflicts`] finds double votes, and [`restore`] replays the journal.
 
 mod admission;
 mod casting;

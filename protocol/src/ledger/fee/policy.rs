@@ -26,7 +26,7 @@ pub(crate) fn buys_vote(rate_milli: u64, vote_rate: Option<u64>) -> bool {
     vote_rate.is_some_and(|rate| rate_milli >= rate.saturating_mul(1_000))
 }
 
-/// Returns whether a fee suffices in the cheapest epoch, so that an honest peer may have relayed it.
+/// Returns whether a fee suffices in the cheapest epoch, so an honest peer may have relayed it.
 pub(crate) fn could_suffice(fee: Amount, bytes: usize, new_outputs: usize) -> bool {
     fee >= fee_at(FEE_RATE_MIN, bytes, new_outputs)
 }
