@@ -56,7 +56,8 @@ impl Paced {
         let members = u64::try_from(cx.chain.validators().len()).unwrap_or(u64::MAX);
         let (usual, large) = (cx.tuning.vote_interval_ms, members / VALIDATORS_PER_VOTE_INTERVAL_MS);
         let least = members.saturating_mul(VOTE_INTERVAL_MS_PER_VALIDATOR).min(usual.max(large));
-        let most = usual.max(large.saturating_mul(2));
+        // Small sets check few batches, so waiting longer would only delay finality.
+        let most = usual.max(large.saturating_mul(2)).min(least.saturating_mul(2));
         let before = self.interval_ms.max(least);
         self.interval_ms = match self.txids.len() {
             0 => return Vec::new(),
