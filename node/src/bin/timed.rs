@@ -1,5 +1,8 @@
 //! The TimeCoin node; see `timed --help`.
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> std::process::ExitCode {
     // A build without a repository, such as that of the image, can set TIMECOIN_COMMIT.
     let given = option_env!("TIMECOIN_COMMIT").filter(|commit| !commit.is_empty());
