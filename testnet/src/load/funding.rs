@@ -164,7 +164,9 @@ const fn output(units: u64, owner: Owner) -> Output {
 async fn finish(purse: &Purse, input: Input, outputs: Vec<Output>, genesis: &GenesisHash) -> Result<Txid, Failure> {
     let body = TransactionBody { inputs: vec![input], outputs, memo: Vec::new(), signers: Vec::new() };
     let transaction = Transaction::sign(body, &[&purse.key], genesis);
-    Ok(purse.chain.send(&transaction, None, FINAL_TIMEOUT).await.map_err(NodeFailure::from)?.txid)
+    // Runs at a multiple of the minimum fee exceed the node's default ceiling on purpose.
+    let max_fee = transaction.body.fee();
+    Ok(purse.chain.send(&transaction, max_fee, FINAL_TIMEOUT).await.map_err(NodeFailure::from)?.txid)
 }
 
 /// Waits until all pools are empty.
