@@ -79,7 +79,7 @@ impl Wallet {
     /// Returns the wallet of a keystore. It also finds money on addresses that it does not list.
     ///
     /// # Errors
-    /// Those of [`new`](Self::new), and a keystore for another kind of network.
+    /// The keystore is for another kind of network, or [`new`](Self::new) fails.
     pub fn unlocked(chain: Chain, wallet: UnlockedWallet, state: Option<&Path>) -> Result<Self, Error> {
         if wallet.network != chain.network().kind {
             return Err(Error::input(format!("the wallet is for {:?}, and the node is not", wallet.network)));

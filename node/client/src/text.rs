@@ -16,7 +16,7 @@ const BUFFER_BYTES: usize = 4_096;
 /// CRLF becomes LF. Non-breaking spaces become spaces, except between quotation marks.
 ///
 /// # Errors
-/// Those of [`std::fs::read_to_string`], and a file larger than [`TEXT_BYTES_MAX`].
+/// The file is unreadable, is not text, or is larger than [`TEXT_BYTES_MAX`].
 pub fn read_text(path: &Path) -> io::Result<String> {
     read_from(File::open(path)?)
 }

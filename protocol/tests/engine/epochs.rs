@@ -361,8 +361,8 @@ fn votes_of_the_next_epoch_are_kept_until_it_begins_e_7() {
     effects.extend(node.pass_ms(50));
     assert!(statuses(&effects).contains(&(payment.txid(), Status::Prepared)));
     assert_eq!(voted(&effects, Phase::Commit), [payment.txid()]);
-    // These votes used to be recorded before the closing block, so a restart assigned them to the
-    // old epoch.
+    // The votes must be recorded after the closing block, or a restart assigns them to the old
+    // epoch.
     assert!(statuses(&node.restart()).contains(&(payment.txid(), Status::Prepared)), "F-4");
 }
 

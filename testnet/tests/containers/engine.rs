@@ -22,7 +22,7 @@ impl Engine {
         if !succeeds(Command::new("docker").arg("info")) {
             return Err("no container engine answers (`docker info`)".to_owned());
         }
-        // These are needed to kill a container's process and drop its packets.
+        // Killing a container's process and dropping its packets need both programs.
         for program in ["nsenter", "iptables"] {
             if !succeeds(Command::new(program).arg("--version")) {
                 return Err(format!("there is no {program}"));

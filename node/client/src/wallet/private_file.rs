@@ -130,7 +130,7 @@ pub fn read_private(path: &Path) -> Result<Zeroizing<Vec<u8>>, PrivateFileError>
 /// Reads a private file as [`read_text`](crate::text::read_text) does.
 ///
 /// # Errors
-/// Those of [`read_private`], and a file that is too large or is not text.
+/// The file is too large or is not text, or [`read_private`] fails.
 pub fn read_private_text(path: &Path) -> Result<Zeroizing<String>, PrivateFileError> {
     read_from(open(path)?).map(Zeroizing::new).map_err(failed("read", path))
 }
