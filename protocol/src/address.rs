@@ -1,5 +1,6 @@
 //! Addresses: the hash of a public key, and its bech32m text (`SPEC.md` ).
 
+use crate::codec::{Decode, Encode, first_bytes};
 use crate::hash::{Domain, hash_bytes, hex_newtype};
 use crate::keys::PublicKey;
 use alloc::string::String;
@@ -13,28 +14,12 @@ hex_newtype!(
 
 impl From<&PublicKey> for Owner {
     fn from(key: &PublicKey) -> Self {
-        let hash = hash_bytes(Domain::Address, &key.0);
-        let mut owner = [0; 20];
-        for (to, from) in owner.iter_mut().zip(hash) {
-            *to = from;
-        }
-        Self(owner)
+        Self(first_bytes(hash_bytes(Domain::Address, &key.0)))
     }
 }
 
 /// The kind of network an address belongs to, which determines its prefix.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    PartialEq,
-    Eq,
-    Hash,
-    crate::codec::Encode,
-    crate::codec::Decode,
-    serde::Serialize,
-    serde::Deserialize,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode, Decode, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum NetworkKind {
     /// Real money: `time1…`.
@@ -45,6 +30,8 @@ pub enum NetworkKind {
     Devnet,
 }
 
+const NETWORKS: [NetworkKind; 3] = [NetworkKind::Mainnet, NetworkKind::Testnet, NetworkKind::Devnet];
+
 impl NetworkKind {
     /// Returns the human-readable part of this network's addresses.
     #[must_use]
@@ -53,15 +40,6 @@ impl NetworkKind {
             Self::Mainnet => "time",
             Self::Testnet => "ttime",
             Self::Devnet => "dtime",
-        }
-    }
-
-    const fn of_prefix(prefix: &str) -> Option<Self> {
-        match prefix.as_bytes() {
-            b"time" => Some(Self::Mainnet),
-            b"ttime" => Some(Self::Testnet),
-            b"dtime" => Some(Self::Devnet),
-            _ => None,
         }
     }
 }
@@ -94,10 +72,7 @@ const VERSION: u8 = 0;
 /// Returns the bech32m text of `owner` on a network.
 #[must_use]
 pub fn address_text(owner: &Owner, network: NetworkKind) -> String {
-    let mut payload = [VERSION; 21];
-    for (to, from) in payload.iter_mut().skip(1).zip(owner.0) {
-        *to = from;
-    }
+    let payload: [u8; 21] = first_bytes([VERSION].into_iter().chain(owner.0));
     // A fixed prefix and 21 bytes are always encodable.
     bech32::encode::<Bech32m>(Hrp::parse_unchecked(network.prefix()), &payload).unwrap_or_default()
 }
@@ -109,16 +84,12 @@ pub fn address_text(owner: &Owner, network: NetworkKind) -> String {
 pub fn parse_any_address(text: &str) -> Result<(Owner, NetworkKind), AddressError> {
     let checked = CheckedHrpstring::new::<Bech32m>(text).map_err(|_| AddressError::Checksum)?;
     let prefix = checked.hrp().to_lowercase();
-    let network = NetworkKind::of_prefix(&prefix).ok_or(AddressError::Prefix)?;
+    let network = NETWORKS.into_iter().find(|network| network.prefix() == prefix).ok_or(AddressError::Prefix)?;
     let mut bytes = checked.byte_iter();
-    let mut owner = [0; 20];
-    if bytes.next() != Some(VERSION) || bytes.len() != owner.len() {
+    if bytes.next() != Some(VERSION) || bytes.len() != size_of::<Owner>() {
         return Err(AddressError::Version);
     }
-    for (to, from) in owner.iter_mut().zip(bytes) {
-        *to = from;
-    }
-    let owner = Owner(owner);
+    let owner = Owner(first_bytes(bytes));
     // bech32m ignores padding bits, but each owner must have exactly one address.
     if !address_text(&owner, network).eq_ignore_ascii_case(text) {
         return Err(AddressError::Version);
@@ -145,8 +116,6 @@ mod tests {
     use bech32::primitives::iter::Fe32IterExt as _;
     use bech32::{ByteIterExt as _, Fe32};
     use proptest::prelude::*;
-
-    const NETWORKS: [NetworkKind; 3] = [NetworkKind::Mainnet, NetworkKind::Testnet, NetworkKind::Devnet];
 
     #[test]
     fn an_owner_is_the_start_of_the_hash_of_its_key_a_1() {

@@ -52,6 +52,13 @@ pub fn append<T: Encode>(value: &T, bytes: &mut Vec<u8>) {
     let _ = value.encode(&mut EncoderImpl::new(Append(bytes), bincode::config::standard()));
 }
 
+/// Returns the first `N` of `bytes`, padded with zeros.
+pub(crate) fn first_bytes<const N: usize>(bytes: impl IntoIterator<Item = u8>) -> [u8; N] {
+    let mut first = [0; N];
+    first.iter_mut().zip(bytes).for_each(|(to, from)| *to = from);
+    first
+}
+
 /// Writes to the end of a vector.
 struct Append<'a>(&'a mut Vec<u8>);
 

@@ -3,7 +3,7 @@
 use crate::address::NetworkKind;
 use crate::block::{Commit, Header};
 use crate::bounds::RECEIPT_BYTES_MAX;
-use crate::codec::{Decode, Encode, decode_file, encode};
+use crate::codec::{Decode, Encode, decode_file, encode, first_bytes};
 use crate::finality::{Certificate, CertificateVote};
 use crate::genesis::Genesis;
 use crate::hash::{Domain, GenesisHash, MerklePath, Txid, hash_bytes};
@@ -144,10 +144,7 @@ impl Receipt {
             let signed = SignedHeader {
                 header: link.header.clone(),
                 commit: link.commit.clone(),
-                next_validators: link
-                    .next_validators
-                    .as_ref()
-                    .map_or_else(|| Arc::clone(&trusted.validators), Arc::clone),
+                next_validators: Arc::clone(link.next_validators.as_ref().unwrap_or(&trusted.validators)),
             };
             trusted = match checkpoints.iter().find(|checkpoint| checkpoint.height == link.header.height) {
                 Some(known) if known.hash != link.header.hash() => return Err(ReceiptError::OtherHistory(*known)),
@@ -199,9 +196,5 @@ impl Receipt {
 }
 
 fn checksum(record: &[u8]) -> [u8; CHECKSUM_BYTES] {
-    let mut sum = [0; CHECKSUM_BYTES];
-    for (to, from) in sum.iter_mut().zip(hash_bytes(Domain::Receipt, record)) {
-        *to = from;
-    }
-    sum
+    first_bytes(hash_bytes(Domain::Receipt, record))
 }

@@ -180,7 +180,7 @@ impl Handover {
             (state.hash() == header.state, "the state"),
             (validators.hash() == header.next_validators, "the validator set"),
             (Hash(hash_of(Domain::UtxoSet, &**parts)) == header.utxo_set, "the list of parts"),
-            (committed.commit.block == header.hash() && committed.commit.height == header.height, "the commit"),
+            (committed.commit.is_for(header), "the commit"),
         ];
         if let Some((_, what)) = belongs.into_iter().find(|(belongs, _)| !belongs) {
             return Err(HandoverError::Header(what));

@@ -224,7 +224,7 @@ impl TrustedSet {
         if header.height <= self.height || header.time_ms <= self.time_ms || header.epoch < self.epoch {
             return Err(TrustError::NotNewer);
         }
-        if commit.height != header.height || commit.block != header.hash() {
+        if !commit.is_for(header) {
             return Err(TrustError::OtherBlock);
         }
         if next_validators.hash() != header.next_validators {
@@ -279,7 +279,7 @@ impl TrustedSet {
 
     /// Returns the weight in this set of the validators that signed a commit.
     fn weight_behind(&self, commit: &Commit, signers: &ValidatorSet) -> Weight {
-        let keys = commit.signatures.iter().filter_map(|entry| signers.at(entry.validator)).map(|member| &member.key);
+        let keys = commit.signers().filter_map(|index| signers.at(index)).map(|member| &member.key);
         Weight(keys.fold(0, |sum, key| sum.saturating_add(self.validators.weight_of(key).0)))
     }
 

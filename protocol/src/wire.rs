@@ -109,14 +109,6 @@ pub struct Announcement {
     pub signature: Signature,
 }
 
-/// The fields that the signature of an [`Announcement`] covers.
-#[derive(Encode)]
-struct SignedAnnouncement<'a> {
-    peer_id: &'a [u8],
-    addresses: &'a [Vec<u8>],
-    time_ms: u64,
-}
-
 impl Announcement {
     /// Signs an announcement.
     #[must_use]
@@ -134,8 +126,7 @@ impl Announcement {
     }
 
     fn digest(&self, genesis: &GenesisHash) -> [u8; 32] {
-        let signed = SignedAnnouncement { peer_id: &self.peer_id, addresses: &self.addresses, time_ms: self.time_ms };
-        signing_digest(Domain::Announcement, genesis, &signed)
+        signing_digest(Domain::Announcement, genesis, &(&self.peer_id, &self.addresses, self.time_ms))
     }
 
     /// Returns whether the numbers and lengths are within bounds (N-4).

@@ -113,7 +113,11 @@ impl Agreement {
     pub fn step(&mut self, event: Event) -> Vec<Action> {
         let mut actions = Vec::new();
         match event {
-            Event::Start => self.start(&mut actions),
+            Event::Start if self.started => {}
+            Event::Start => {
+                self.started = true;
+                self.enter(&mut actions);
+            }
             Event::Proposal { round, block, valid_round, valid, acceptable } => {
                 // Line 28 requires the valid round to be below the proposal's round.
                 let valid = valid && valid_round.is_none_or(|valid_round| valid_round < round);
@@ -245,20 +249,15 @@ impl Agreement {
         }
     }
 
-    fn start(&mut self, actions: &mut Vec<Action>) {
-        if !self.started {
-            self.started = true;
-            self.enter(actions);
-        }
-    }
-
     /// R-2, line 11: starts the current round, or resumes it after our last vote.
     fn enter(&mut self, actions: &mut Vec<Action>) {
         self.renew_valid();
         self.finish_round_below(actions);
-        let said = self.own.and_then(|own| Some(self.log()?.step_of(own)));
+        let has_voted =
+            |phase: &BlockPhase| self.own.zip(self.log()).is_some_and(|(own, log)| log.has_voted(*phase, own));
+        let said = [BlockPhase::Precommit, BlockPhase::Prevote].into_iter().find(has_voted);
         let said = said.filter(|_| !is_broken(Mutation::VotesForgottenOnRestart));
-        self.step = said.unwrap_or(Step::Propose);
+        self.step = said.map_or(Step::Propose, Step::after);
         if self.step != Step::Propose {
             return;
         }
@@ -294,7 +293,7 @@ impl Agreement {
         let log = self.rounds.entry(round).or_default();
         for phase in [BlockPhase::Prevote, BlockPhase::Precommit] {
             if !log.has_voted(phase, own) {
-                let _ = log.vote(phase, None, own, weight);
+                let _ = log.tally(phase).count(own, None, weight);
                 actions.push(Action::Vote { round, phase, block: None });
             }
         }
@@ -307,7 +306,7 @@ impl Agreement {
             return;
         };
         let (round, weight) = (self.round, self.weight_at(own));
-        let _ = self.rounds.entry(round).or_default().vote(phase, block, own, weight);
+        let _ = self.rounds.entry(round).or_default().tally(phase).count(own, block, weight);
         actions.push(Action::Vote { round, phase, block });
     }
 
@@ -342,7 +341,7 @@ impl Agreement {
         if !is_own && !self.reaches(round, actions) {
             return;
         }
-        if self.rounds.entry(round).or_default().vote(phase, block, voter, weight) == Kept::Contradiction {
+        if self.rounds.entry(round).or_default().tally(phase).count(voter, block, weight) == Kept::Contradiction {
             actions.push(Action::Equivocation { round, phase, voter });
         }
         if is_own && round == self.round {

@@ -63,13 +63,13 @@ fn lock(agreement: &Agreement) -> Option<Move> {
 
 /// R-7, line 44: a quorum prevoted nil.
 fn precommit_nil(agreement: &Agreement) -> Option<Move> {
-    let nil = agreement.log()?.prevotes().weight_of(None);
+    let nil = agreement.log()?.prevotes.weight_of(None);
     (agreement.step == Step::Prevote && agreement.validators.is_quorum(nil)).then_some(Move::Precommit(None))
 }
 
 /// R-8, line 47: a quorum precommitted, but not for a single block.
 fn await_precommits(agreement: &Agreement) -> Option<Move> {
-    let total = agreement.log()?.precommits().total();
+    let total = agreement.log()?.precommits.total;
     (!agreement.scheduled.precommit && agreement.validators.is_quorum(total)).then_some(Move::AwaitPrecommits)
 }
 
@@ -77,7 +77,7 @@ fn await_precommits(agreement: &Agreement) -> Option<Move> {
 /// an honest validator of that quorum checked it, and the block can be fetched by its hash.
 fn decide(agreement: &Agreement) -> Option<Move> {
     agreement.rounds.iter().find_map(|(round, log)| {
-        let block = log.precommits().quorum_block(&agreement.validators)?;
+        let block = log.precommits.quorum_block(&agreement.validators)?;
         Some(Move::Decide(*round, block))
     })
 }

@@ -1,6 +1,5 @@
 //! Messages of one round: the proposal and the votes, each voter counted once.
 
-use super::event::Step;
 use crate::block::BlockPhase;
 use crate::hash::BlockHash;
 use crate::mutation::{Mutation, is_broken};
@@ -27,12 +26,13 @@ struct Ballot {
 pub(super) struct Tally {
     ballots: BTreeMap<ValidatorIndex, Ballot>,
     weights: BTreeMap<Option<BlockHash>, Weight>,
-    total: Weight,
+    /// Weight of all votes.
+    pub(super) total: Weight,
 }
 
 impl Tally {
     /// Counts the first vote of `voter`.
-    fn count(&mut self, voter: ValidatorIndex, block: Option<BlockHash>, weight: Weight) -> Kept {
+    pub(super) fn count(&mut self, voter: ValidatorIndex, block: Option<BlockHash>, weight: Weight) -> Kept {
         let Some(first) = self.ballots.get_mut(&voter) else {
             self.ballots.insert(voter, Ballot { block, contradicted: false });
             let sum = self.weights.entry(block).or_default();
@@ -56,11 +56,6 @@ impl Tally {
         self.weights.get(&block).copied().unwrap_or_default()
     }
 
-    /// Returns the weight of all votes.
-    pub(super) const fn total(&self) -> Weight {
-        self.total
-    }
-
     /// Returns the block with a quorum. Voters count once, so there is one at most.
     pub(super) fn quorum_block(&self, validators: &ValidatorSet) -> Option<BlockHash> {
         let decides = |weight| {
@@ -70,15 +65,6 @@ impl Tally {
             return None;
         }
         self.weights.iter().find(|(_, weight)| decides(**weight)).and_then(|(block, _)| *block)
-    }
-
-    /// Returns whether the vote of `voter` was counted.
-    pub(super) fn has(&self, voter: ValidatorIndex) -> bool {
-        self.ballots.contains_key(&voter)
-    }
-
-    fn voters_for(&self, block: Option<BlockHash>) -> impl Iterator<Item = ValidatorIndex> {
-        self.ballots.iter().filter(move |(_, ballot)| ballot.block == block).map(|(voter, _)| *voter)
     }
 }
 
@@ -103,8 +89,8 @@ struct Proof {
 pub(super) struct RoundLog {
     proposal: Option<Proposed>,
     proposal_contradicted: bool,
-    prevotes: Tally,
-    precommits: Tally,
+    pub(super) prevotes: Tally,
+    pub(super) precommits: Tally,
     proof: Option<Proof>,
 }
 
@@ -129,17 +115,11 @@ impl RoundLog {
         Kept::Contradiction
     }
 
-    /// Counts a vote.
-    pub(super) fn vote(
-        &mut self,
-        phase: BlockPhase,
-        block: Option<BlockHash>,
-        voter: ValidatorIndex,
-        weight: Weight,
-    ) -> Kept {
+    /// Returns the votes of a phase.
+    pub(super) const fn tally(&mut self, phase: BlockPhase) -> &mut Tally {
         match phase {
-            BlockPhase::Prevote => self.prevotes.count(voter, block, weight),
-            BlockPhase::Precommit => self.precommits.count(voter, block, weight),
+            BlockPhase::Prevote => &mut self.prevotes,
+            BlockPhase::Precommit => &mut self.precommits,
         }
     }
 
@@ -155,30 +135,11 @@ impl RoundLog {
         self.proposal.as_ref()
     }
 
-    pub(super) const fn prevotes(&self) -> &Tally {
-        &self.prevotes
-    }
-
-    pub(super) const fn precommits(&self) -> &Tally {
-        &self.precommits
-    }
-
     /// Returns whether a validator has voted in a phase.
     pub(super) fn has_voted(&self, phase: BlockPhase, voter: ValidatorIndex) -> bool {
         match phase {
-            BlockPhase::Prevote => self.prevotes.has(voter),
-            BlockPhase::Precommit => self.precommits.has(voter),
-        }
-    }
-
-    /// Returns the step that `voter` has reached, judging by its votes.
-    pub(super) fn step_of(&self, voter: ValidatorIndex) -> Step {
-        if self.precommits.has(voter) {
-            Step::Precommit
-        } else if self.prevotes.has(voter) {
-            Step::Prevote
-        } else {
-            Step::Propose
+            BlockPhase::Prevote => self.prevotes.ballots.contains_key(&voter),
+            BlockPhase::Precommit => self.precommits.ballots.contains_key(&voter),
         }
     }
 
@@ -190,12 +151,13 @@ impl RoundLog {
 
     /// Returns whether a quorum prevoted, for any blocks or nil.
     pub(super) fn has_prevotes(&self, validators: &ValidatorSet) -> bool {
-        validators.is_quorum(self.prevotes.total()) || self.proof.is_some()
+        validators.is_quorum(self.prevotes.total) || self.proof.is_some()
     }
 
     /// Returns the validators known to have prevoted `block`, in order.
     pub(super) fn prevoters(&self, block: &BlockHash) -> BTreeSet<ValidatorIndex> {
         let proven = self.proof.iter().filter(|proof| proof.block == *block).flat_map(|proof| &proof.voters);
-        self.prevotes.voters_for(Some(*block)).chain(proven.copied()).collect()
+        let counted = self.prevotes.ballots.iter().filter(|(_, ballot)| ballot.block == Some(*block));
+        counted.map(|(voter, _)| voter).chain(proven).copied().collect()
     }
 }

@@ -1,9 +1,9 @@
 //! The proof that a block was decided (`SPEC.md` B-3).
 
-use super::BlockPhase;
-use super::vote::SignedBlockVote;
+use super::vote::vote_digest;
+use super::{BlockPhase, Header};
 use crate::codec::{Decode, Encode};
-use crate::hash::{BlockHash, Domain, GenesisHash, Hash, hash_of, signing_digest};
+use crate::hash::{BlockHash, Domain, GenesisHash, Hash, hash_of};
 use crate::keys::{Signature, SignatureCheck, verify};
 use crate::validator::{Epoch, Height, Round, Validator, ValidatorIndex, ValidatorSet, Weight};
 use alloc::vec::Vec;
@@ -79,15 +79,10 @@ impl Commit {
         genesis: &GenesisHash,
         known: impl Fn(&SignatureCheck) -> bool,
     ) -> Result<(), CommitError> {
-        let members = self.members(validators)?;
-        let signed = SignedBlockVote {
-            epoch,
-            height: self.height,
-            round: self.round,
-            phase: BlockPhase::Precommit,
-            block: Some(self.block),
-        };
-        let digest = signing_digest(Domain::BlockVote, genesis, &signed);
+        // Run the cheap checks first, so that a bad commit fails before signature verification.
+        let members = members_at(validators, self.signers())?;
+        require_quorum(validators, self.signers())?;
+        let digest = vote_digest((epoch, self.height, self.round, BlockPhase::Precommit, Some(self.block)), genesis);
         for (entry, member) in self.signatures.iter().zip(members) {
             let check = SignatureCheck { key: member.key, digest, signature: entry.signature };
             if !known(&check) && !verify(&check) {
@@ -97,13 +92,14 @@ impl Commit {
         Ok(())
     }
 
-    /// Returns the validators that precommitted, in order. Runs all cheap checks, so that a bad
-    /// commit fails before signature verification.
-    fn members<'a>(&self, validators: &'a ValidatorSet) -> Result<Vec<&'a Validator>, CommitError> {
-        let positions = self.signatures.iter().map(|entry| entry.validator);
-        let members = members_at(validators, positions.clone())?;
-        require_quorum(validators, positions)?;
-        Ok(members)
+    /// Returns whether the commit names the block with `header`.
+    pub(crate) fn is_for(&self, header: &Header) -> bool {
+        self.height == header.height && self.block == header.hash()
+    }
+
+    /// Returns the positions of the validators that precommitted.
+    pub(crate) fn signers(&self) -> impl Iterator<Item = ValidatorIndex> + Clone {
+        self.signatures.iter().map(|entry| entry.validator)
     }
 }
 

@@ -165,7 +165,7 @@ impl Signed for CommittedBlock {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     //! Tests of headers (B-1) and blocks (B-2).
 
     use super::*;
@@ -173,7 +173,7 @@ mod tests {
     use crate::validator::Round;
     use alloc::vec;
 
-    fn block() -> CompactBlock {
+    pub fn block() -> CompactBlock {
         let coinbase = TransactionBody { inputs: vec![], outputs: vec![], memo: vec![1], signers: Vec::new() };
         let txids = vec![Txid([1; 32]), Txid([2; 32])];
         let commit = Commit { height: Height(4), round: Round(0), block: BlockHash([9; 32]), signatures: vec![] };

@@ -8,16 +8,6 @@ use crate::keys::{PublicKey, SecretKey, Signature, SignatureCheck, Signed};
 use crate::validator::{Epoch, Height, Round, ValidatorSet};
 use alloc::vec::Vec;
 
-/// The fields that the signature of a [`Proposal`] covers (B-2).
-#[derive(Clone, Copy, Debug, Encode)]
-struct SignedProposal {
-    epoch: Epoch,
-    height: Height,
-    round: Round,
-    valid_round: Option<Round>,
-    block: BlockHash,
-}
-
 /// A signed proposal of a block for one round.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Proposal {
@@ -87,14 +77,14 @@ impl Proposal {
     }
 }
 
-/// Returns the digest that is signed for a proposal with these parts.
+/// Returns the digest that is signed for a proposal with these parts (B-2).
 pub(super) fn proposal_digest(
     (epoch, height, round): (Epoch, Height, Round),
     valid_round: Option<Round>,
     block: BlockHash,
     genesis: &GenesisHash,
 ) -> [u8; 32] {
-    signing_digest(Domain::Proposal, genesis, &SignedProposal { epoch, height, round, valid_round, block })
+    signing_digest(Domain::Proposal, genesis, &(epoch, height, round, valid_round, block))
 }
 
 impl Signed for Proposal {

@@ -18,14 +18,12 @@ pub enum BlockPhase {
     Precommit,
 }
 
-/// The fields that the signature of a [`BlockVote`] covers.
-#[derive(Clone, Copy, Debug, Encode)]
-pub(super) struct SignedBlockVote {
-    pub(super) epoch: Epoch,
-    pub(super) height: Height,
-    pub(super) round: Round,
-    pub(super) phase: BlockPhase,
-    pub(super) block: Option<BlockHash>,
+/// Returns the digest that is signed for a [`BlockVote`] with these fields.
+pub(super) fn vote_digest(
+    fields: (Epoch, Height, Round, BlockPhase, Option<BlockHash>),
+    genesis: &GenesisHash,
+) -> [u8; 32] {
+    signing_digest(Domain::BlockVote, genesis, &fields)
 }
 
 /// A signed prevote or precommit.
@@ -59,22 +57,14 @@ impl BlockVote {
         key: &SecretKey,
         genesis: &GenesisHash,
     ) -> Self {
-        let digest =
-            signing_digest(Domain::BlockVote, genesis, &SignedBlockVote { epoch, height, round, phase, block });
+        let digest = vote_digest((epoch, height, round, phase, block), genesis);
         Self { epoch, height, round, phase, block, voter: key.public(), signature: key.sign(&digest) }
     }
 }
 
 impl Signed for BlockVote {
     fn signature_checks(&self, genesis: &GenesisHash, checks: &mut Vec<SignatureCheck>) {
-        let signed = SignedBlockVote {
-            epoch: self.epoch,
-            height: self.height,
-            round: self.round,
-            phase: self.phase,
-            block: self.block,
-        };
-        let digest = signing_digest(Domain::BlockVote, genesis, &signed);
+        let digest = vote_digest((self.epoch, self.height, self.round, self.phase, self.block), genesis);
         checks.push(SignatureCheck { key: self.voter, digest, signature: self.signature });
     }
 }

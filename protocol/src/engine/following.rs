@@ -4,7 +4,7 @@
 use super::api::{Hold, Time};
 use super::context::Chain;
 use super::{Engine, Ledger, Turn};
-use crate::block::{Commit, CommittedBlock};
+use crate::block::CommittedBlock;
 use crate::ledger::{BlockDelta, Unavailable, apply_block};
 use alloc::string::ToString;
 use alloc::sync::Arc;
@@ -108,7 +108,7 @@ fn with_proven_commits(blocks: Vec<Arc<CommittedBlock>>, chain: &Chain) -> Optio
                 block.commit.clone()
             }
         };
-        if !is_for(&commit, &block) {
+        if !commit.is_for(&block.block.header) {
             return None;
         }
         proven.push(if commit == block.commit {
@@ -119,10 +119,4 @@ fn with_proven_commits(blocks: Vec<Arc<CommittedBlock>>, chain: &Chain) -> Optio
     }
     proven.reverse();
     Some(proven)
-}
-
-/// Returns whether a commit is for this block.
-fn is_for(commit: &Commit, block: &CommittedBlock) -> bool {
-    let header = &block.block.header;
-    commit.height == header.height && commit.block == header.hash()
 }

@@ -7,7 +7,7 @@ use super::peers::Purpose;
 use super::{Blocks, Engine, Ledger, PeerTag, RequestId, Turn, fitting, rotated};
 use crate::bounds::{REQUEST_CERTIFICATES_MAX, REQUEST_TRANSACTIONS_MAX, RESPONSE_BYTES_MAX};
 use crate::hash::Txid;
-use crate::keys::{PublicKey, Verified};
+use crate::keys::Verified;
 use crate::transaction::Transaction;
 use crate::wire::{Request, Response, SnapshotPiece, StatusRequest, StatusResponse, Vote};
 use alloc::collections::BTreeSet;
@@ -95,8 +95,7 @@ impl<L: Ledger> Engine<L> {
             Request::Query(query) => Response::Query(payments.answer_query(peer, &query, &mut cx)),
             Request::Transactions(txids) => {
                 let asked = txids.iter().take(REQUEST_TRANSACTIONS_MAX);
-                let body = |txid| payments.pool().get(txid).map(|entry| Arc::clone(&entry.transaction));
-                let found = asked.filter_map(|txid| body(txid).or_else(|| blocks.body(txid)));
+                let found = asked.filter_map(|txid| blocks.body_of(txid, payments));
                 Response::Transactions(fitting(found, RESPONSE_LIST_BYTES_MAX).collect())
             }
             Request::Certificates(txids) => {
@@ -104,11 +103,7 @@ impl<L: Ledger> Engine<L> {
                 let found = rotated(payments.batches_for_peer(&rotated(asked.to_vec(), now)), now);
                 Response::Certificates(fitting(found.into_iter(), RESPONSE_LIST_BYTES_MAX).collect())
             }
-            Request::Status(request) => Response::Status(match &request.voter {
-                // Signature recovery (D-18).
-                Some(voter) => status_about(voter, payments, blocks, &cx),
-                None => status_for(&request, blocks, &cx),
-            }),
+            Request::Status(request) => Response::Status(status_for(&request, payments, blocks, &cx)),
             // The node answers these from storage.
             Request::Blocks(_) => Response::Blocks(Vec::new()),
             Request::Snapshot(_) => Response::Snapshot(SnapshotPiece::Outputs(Vec::new())),
@@ -187,32 +182,10 @@ fn on_unanswered(id: RequestId, purpose: &Purpose, payments: &mut Payments, cx: 
 }
 
 /// Returns this node's tip, and the messages of the current height that the peer may lack (N-6).
-fn status_for(request: &StatusRequest, blocks: &Blocks, cx: &StepContext<'_>) -> StatusResponse {
+/// During signature recovery (D-18), returns the signatures of the voter instead, as many as fit.
+fn status_for(request: &StatusRequest, payments: &Payments, blocks: &Blocks, cx: &StepContext<'_>) -> StatusResponse {
     let state = &cx.chain.state;
-    let mut status = empty_status(cx);
-    if request.tip == state.height {
-        (status.proposals, status.votes) = blocks.messages_from(request.round);
-        status.votes.extend(blocks.latest_proof(cx));
-        status.seals = blocks.seals_for_peer(&request.seals, cx.now);
-        status.evidence = cx.detector.for_peer(&request.evidence);
-    }
-    status
-}
-
-/// Returns the signatures of `voter` that this node holds, as many as fit (N-6).
-fn status_about(voter: &PublicKey, payments: &Payments, blocks: &Blocks, cx: &StepContext<'_>) -> StatusResponse {
-    let mut status = empty_status(cx);
-    (status.proposals, status.votes) = blocks.signed_by(voter, cx);
-    if let Some(index) = cx.chain.validators().index_of(voter) {
-        status.seals = blocks.seals_of(index);
-        status.batches = payments.newest_of(index);
-    }
-    status
-}
-
-fn empty_status(cx: &StepContext<'_>) -> StatusResponse {
-    let state = &cx.chain.state;
-    StatusResponse {
+    let mut status = StatusResponse {
         tip: state.height,
         hash: state.hash,
         epoch: state.epoch,
@@ -221,5 +194,18 @@ fn empty_status(cx: &StepContext<'_>) -> StatusResponse {
         seals: Vec::new(),
         evidence: Vec::new(),
         batches: Vec::new(),
+    };
+    if let Some(voter) = &request.voter {
+        (status.proposals, status.votes) = blocks.signed_by(voter, cx);
+        if let Some(index) = cx.chain.validators().index_of(voter) {
+            status.seals = blocks.seals_of(index);
+            status.batches = payments.newest_of(index);
+        }
+    } else if request.tip == state.height {
+        (status.proposals, status.votes) = blocks.messages_from(request.round);
+        status.votes.extend(blocks.latest_proof(cx));
+        status.seals = blocks.seals_for_peer(&request.seals, cx.now);
+        status.evidence = cx.detector.for_peer(&request.evidence);
     }
+    status
 }

@@ -40,17 +40,10 @@ impl Phase {
     }
 }
 
-/// The fields that the signature of a [`VoteBatch`] covers (F-2); no vote counts in another
-/// epoch (E-2).
-#[derive(Clone, Copy, Debug, Encode)]
-struct SignedVotes {
-    epoch: Epoch,
-    root: MerkleRoot,
-}
-
-/// Returns the digest that is signed for a batch of votes with this Merkle root.
+/// Returns the digest that is signed for a batch of votes with this Merkle root (F-2); no vote
+/// counts in another epoch (E-2).
 fn vote_digest(genesis: &GenesisHash, epoch: Epoch, root: MerkleRoot) -> [u8; 32] {
-    signing_digest(Domain::FinalityVote, genesis, &SignedVotes { epoch, root })
+    signing_digest(Domain::FinalityVote, genesis, &(epoch, root))
 }
 
 /// Returns the signed digest of a batch, computed from one vote and its Merkle path. Returns `None`

@@ -8,13 +8,6 @@ use crate::keys::{PublicKey, SecretKey, Signature, SignatureCheck, Signed};
 use crate::validator::Epoch;
 use alloc::vec::Vec;
 
-/// The fields that the signature of a [`Seal`] covers.
-#[derive(Clone, Copy, Debug, Encode)]
-struct SignedSeal {
-    epoch: Epoch,
-    list: Hash,
-}
-
 /// A validator's promise to cast no more Prepare or Commit votes in an epoch. It lists the
 /// transactions that the validator voted Commit for and has not yet seen in a block.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
@@ -69,7 +62,7 @@ pub(crate) fn seal_check(
     signature: Signature,
     genesis: &GenesisHash,
 ) -> SignatureCheck {
-    SignatureCheck { key, digest: signing_digest(Domain::Seal, genesis, &SignedSeal { epoch, list }), signature }
+    SignatureCheck { key, digest: signing_digest(Domain::Seal, genesis, &(epoch, list)), signature }
 }
 
 impl Signed for Seal {

@@ -12,14 +12,12 @@ pub struct HexError {
 pub(crate) fn parse_hex<const N: usize>(text: &str) -> Result<[u8; N], HexError> {
     let error = HexError { expected: N * 2 };
     let mut out = [0; N];
-    let pairs = text.as_bytes().chunks_exact(2);
+    let (pairs, _) = text.as_bytes().as_chunks();
     if text.len() != N * 2 {
         return Err(error);
     }
-    for (slot, pair) in out.iter_mut().zip(pairs) {
-        if let [high, low] = pair {
-            *slot = digit(*high).ok_or(error)? << 4 | digit(*low).ok_or(error)?;
-        }
+    for (slot, [high, low]) in out.iter_mut().zip(pairs) {
+        *slot = digit(*high).ok_or(error)? << 4 | digit(*low).ok_or(error)?;
     }
     Ok(out)
 }

@@ -13,14 +13,8 @@ fn node(left: &[u8; 32], right: &[u8; 32]) -> [u8; 32] {
 }
 
 fn level_up(level: &[[u8; 32]]) -> Vec<[u8; 32]> {
-    level
-        .chunks(2)
-        .map(|pair| match pair {
-            [left, right] => node(left, right),
-            [last] => *last,
-            _ => [0; 32], // `chunks` never yields this
-        })
-        .collect()
+    let (pairs, odd) = level.as_chunks();
+    pairs.iter().map(|[left, right]| node(left, right)).chain(odd.iter().copied()).collect()
 }
 
 /// Returns the Merkle root of `txids` (H-3). Leaves and nodes use separate domains, an odd node

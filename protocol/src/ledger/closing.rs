@@ -1,6 +1,7 @@
 //! Closing an epoch (`SPEC.md` E-5, X-6): which seals a block covers, which validators lose their
 //! vote, and the next validator set.
 
+use super::transfer::bond_validator;
 use super::{ChainState, Offender, validators_from_bonds};
 use crate::bitmap::Bitmap;
 use crate::block::{Closing, CommitError, Evidence, EvidenceError, SealSignature};
@@ -10,7 +11,7 @@ use crate::genesis::Params;
 use crate::hash::{Hash, Txid};
 use crate::keys::PublicKey;
 use crate::mutation::{Mutation, is_broken};
-use crate::transaction::{Lock, OutPoint, Utxo};
+use crate::transaction::{OutPoint, Utxo};
 use crate::validator::{Height, ValidatorIndex, ValidatorSet, Weight};
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -177,8 +178,7 @@ pub(super) fn close<'a>(
     if !state.is_sealing(params) {
         return (Closing::default(), Vec::new());
     }
-    let numbers: HashMap<&Txid, usize> =
-        listable(txids, &state.sealed_txids).enumerate().map(|(number, txid)| (txid, number)).collect();
+    let numbers: HashMap<&Txid, usize> = listable(txids, &state.sealed_txids).zip(0..).collect();
     let mut chosen: BTreeMap<ValidatorIndex, (SealSignature, Bitmap)> = BTreeMap::new();
     let (mut weight, mut bytes) = (0_u64, 0);
     for seal in seals.filter(|seal| seal.epoch == state.epoch) {
@@ -207,8 +207,7 @@ pub(super) fn close<'a>(
 /// began.
 #[must_use]
 pub fn lists_of<'a>(state: &ChainState, txids: &[Txid], seals: impl Iterator<Item = &'a Seal>) -> Option<Vec<Bitmap>> {
-    let numbers: HashMap<&Txid, usize> =
-        listable(txids, &state.sealed_txids).enumerate().map(|(number, txid)| (txid, number)).collect();
+    let numbers: HashMap<&Txid, usize> = listable(txids, &state.sealed_txids).zip(0..).collect();
     seals.map(|seal| seal.txids.iter().map(|txid| numbers.get(txid).copied()).collect()).collect()
 }
 
@@ -229,10 +228,7 @@ pub(super) fn set_of_bonds(
     before: &Arc<ValidatorSet>,
     offenders: &BTreeMap<PublicKey, Offender>,
 ) -> Arc<ValidatorSet> {
-    let has_vote = |utxo: &Utxo| match &utxo.output.lock {
-        Lock::Bond { validator, .. } => !offenders.contains_key(validator),
-        Lock::Address(_) | Lock::Unbonding { .. } => false,
-    };
+    let has_vote = |utxo: &Utxo| bond_validator(&utxo.output).is_some_and(|key| !offenders.contains_key(&key));
     let bonds = bonds.iter().filter(|(_, utxo)| has_vote(utxo));
     let set = validators_from_bonds(bonds.map(|(outpoint, utxo)| (*outpoint, *utxo)));
     if set.is_empty() { without(before, offenders) } else { Arc::new(set) }

@@ -91,8 +91,7 @@ fn parts(pot: u64, validators: &ValidatorSet, parent_commit: Option<&Commit>) ->
 /// Returns the signers of the parent commit in index order, or all validators if there are none, as
 /// at height 1.
 fn sharers<'a>(validators: &'a ValidatorSet, parent_commit: Option<&Commit>) -> Vec<&'a Validator> {
-    let signatures = parent_commit.map_or(&[][..], |commit| &commit.signatures);
-    let mut present: Vec<ValidatorIndex> = signatures.iter().map(|entry| entry.validator).collect();
+    let mut present: Vec<ValidatorIndex> = parent_commit.into_iter().flat_map(Commit::signers).collect();
     present.sort_unstable();
     present.dedup();
     let sharers: Vec<_> = present.into_iter().filter_map(|index| validators.at(index)).collect();

@@ -7,7 +7,6 @@ use crate::bounds::BLOCK_TRANSACTIONS_MAX;
 use crate::genesis::Params;
 use crate::hash::Txid;
 use crate::transaction::{OutPoint, Output, Transaction, Utxo};
-use crate::validator::Height;
 use alloc::vec::Vec;
 use hashbrown::HashMap;
 
@@ -31,20 +30,8 @@ impl<E> Stop<E> {
     }
 }
 
-impl<E> From<Unavailable> for Stop<E> {
-    fn from(error: Unavailable) -> Self {
-        Self::Storage(error)
-    }
-}
-
-impl From<TransactionError> for Stop<TransactionError> {
-    fn from(error: TransactionError) -> Self {
-        Self::Rule(error)
-    }
-}
-
-impl From<BlockError> for Stop<BlockError> {
-    fn from(error: BlockError) -> Self {
+impl<E> From<E> for Stop<E> {
+    fn from(error: E) -> Self {
         Self::Rule(error)
     }
 }
@@ -62,7 +49,6 @@ pub(super) struct Execution<'a, U> {
     utxos: &'a U,
     /// The chain state before the block.
     state: &'a ChainState,
-    height: Height,
     unbonding_blocks: u64,
     touched: HashMap<OutPoint, Touched>,
     pub(super) effect: Effect,
@@ -88,7 +74,6 @@ impl<'a, U: UtxoSet> Execution<'a, U> {
         Self {
             utxos,
             state,
-            height: state.height.next(),
             unbonding_blocks: state.rules.with(params).params.unbonding_blocks,
             touched: HashMap::with_capacity(expected.min(BLOCK_TRANSACTIONS_MAX).saturating_mul(3)),
             effect: Effect::default(),
@@ -107,12 +92,10 @@ impl<'a, U: UtxoSet> Execution<'a, U> {
         if total > self.state.rules.limits().block_bytes_max {
             return Err(BlockError::TooManyBytes(total).into()); // block size limit (B-4)
         }
-        let checked = spend(transaction, form, self.height, self.unbonding_blocks, |outpoint| self.find(outpoint));
-        let transfer = match checked {
-            Ok(transfer) => transfer,
-            Err(Stop::Rule(error)) => return Err(self.blame(transaction, error).into()),
-            Err(Stop::Storage(error)) => return Err(error.into()),
-        };
+        let height = self.state.height.next();
+        let checked = spend(transaction, form, height, self.unbonding_blocks, |outpoint| self.find(outpoint));
+        let checked = Stop::split(checked).map_err(Stop::Storage)?;
+        let transfer = checked.map_err(|error| self.blame(transaction, error))?;
         // Sums must fit 64 bits (L-3).
         let overflow = || self.blame(transaction, TransactionError::AmountOverflow);
         let fees = self.effect.fees.checked_add(transfer.fee).ok_or_else(overflow)?;
@@ -156,7 +139,7 @@ impl<'a, U: UtxoSet> Execution<'a, U> {
     fn make(&mut self, txid: Txid, outputs: &[Output], coinbase: bool) {
         for (index, output) in (0_u32..).zip(outputs) {
             let outpoint = OutPoint { txid, index };
-            let utxo = Utxo { output: *output, height: self.height.0, coinbase };
+            let utxo = Utxo { output: *output, height: self.state.height.next().0, coinbase };
             self.touched.insert(outpoint, Touched::Made(utxo));
             self.effect.created.push((outpoint, utxo));
         }

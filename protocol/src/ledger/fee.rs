@@ -37,18 +37,20 @@ pub fn fee_rate_milli(fee: Amount, bytes: usize, new_outputs: usize) -> u64 {
     u64::try_from(milli).unwrap_or(u64::MAX)
 }
 
-/// A transfer's inputs minus its outputs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Surplus {
-    /// Paid to validators.
-    pub(crate) fee: Amount,
-    /// Removed from the supply.
-    pub(crate) burned: Amount,
+/// Size and fee of a transaction that passed [`form`](super::form).
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Form {
+    /// Encoded size, in bytes.
+    pub(super) bytes: usize,
+    /// Amount paid to validators, by the amounts that the inputs state.
+    pub(super) fee: Amount,
+    /// Amount removed from the supply.
+    pub(super) burned: Amount,
 }
 
 /// Checks the fee of a transaction of `bytes` bytes in the block after `state` (L-3, L-5, L-12).
 /// The result is constant within an epoch.
-pub(super) fn check_fee(body: &TransactionBody, bytes: usize, state: &ChainState) -> Result<Surplus, TransactionError> {
+pub(super) fn check_fee(body: &TransactionBody, bytes: usize, state: &ChainState) -> Result<Form, TransactionError> {
     let inputs = body.input_sum().ok_or(TransactionError::AmountOverflow)?;
     let outputs = body.output_sum().ok_or(TransactionError::AmountOverflow)?;
     let left = inputs.checked_sub(outputs).ok_or(TransactionError::OutputsAboveInputs { inputs, outputs })?;
@@ -56,7 +58,7 @@ pub(super) fn check_fee(body: &TransactionBody, bytes: usize, state: &ChainState
     let (rate, new_outputs) = (state.fee_rate, body.new_outputs());
     let needed = Amount(state.rules.limits().priced_bytes(bytes, new_outputs).saturating_mul(rate));
     match left.checked_sub(burned) {
-        Some(fee) if fee >= needed => Ok(Surplus { fee, burned }),
+        Some(fee) if fee >= needed => Ok(Form { bytes, fee, burned }),
         _ if burned > Amount(0) => Err(TransactionError::Unburned { left, burned, fee: needed }),
         _ => Err(TransactionError::FeeTooLow { found: left, needed, bytes, new_outputs, rate }),
     }

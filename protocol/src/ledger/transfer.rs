@@ -7,7 +7,7 @@
 
 use super::coinbase::COINBASE_INPUT;
 use super::execution::Stop;
-use super::fee::{Surplus, check_fee};
+use super::fee::{Form, check_fee};
 use super::{ChainState, TransactionError, Unavailable};
 use crate::address::Owner;
 use crate::amount::Amount;
@@ -32,15 +32,6 @@ pub struct Transfer {
     pub bytes: usize,
     /// The outputs that it spends, in the order of its inputs.
     pub spent: Vec<(OutPoint, Utxo)>,
-}
-
-/// Size and fee of a transaction that passed [`form`].
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Form {
-    /// Encoded size, in bytes.
-    pub(super) bytes: usize,
-    /// Inputs minus outputs, by the amounts that the inputs state.
-    surplus: Surplus,
 }
 
 /// Validates a transaction for the block after `state`, except for its signatures, which
@@ -73,13 +64,13 @@ pub(crate) fn form(transaction: &Transaction, state: &ChainState) -> Result<Form
     check_inputs(body)?;
     check_order(&body.signers)?;
     body.outputs.iter().enumerate().try_for_each(|(at, output)| check_output(at, output, &body.signers, limits))?;
-    Ok(Form { bytes, surplus: check_fee(body, bytes, state)? })
+    check_fee(body, bytes, state)
 }
 
 /// Checks the rules about the outputs spent, for a transaction that passed [`form`].
 pub(super) fn spend(
     transaction: &Transaction,
-    Form { bytes, surplus: Surplus { fee, burned } }: Form,
+    Form { bytes, fee, burned }: Form,
     next_height: Height,
     unbonding_blocks: u64,
     mut utxo: impl FnMut(&OutPoint) -> Result<Option<Utxo>, Unavailable>,
@@ -87,7 +78,8 @@ pub(super) fn spend(
     let body = &transaction.body;
     let mut spent = Vec::with_capacity(body.inputs.len());
     for input in &body.inputs {
-        let entry = utxo(&input.outpoint)?.ok_or(TransactionError::MissingInput(input.outpoint))?;
+        let found = utxo(&input.outpoint).map_err(Stop::Storage)?;
+        let entry = found.ok_or(TransactionError::MissingInput(input.outpoint))?;
         check_amount(input, &entry)?;
         spent.push((input.outpoint, entry));
     }
@@ -122,20 +114,17 @@ fn check_inputs(body: &TransactionBody) -> Result<(), TransactionError> {
     }
     let mut sorted: Vec<&OutPoint> = body.outpoints().collect();
     sorted.sort_unstable();
-    let repeated = sorted.windows(2).find_map(|pair| match pair {
-        [first, second] if first == second => Some(**first),
-        _ => None,
-    });
-    repeated.map_or(Ok(()), |outpoint| Err(TransactionError::RepeatedInput(outpoint)))
+    first_misplaced(&sorted).map_or(Ok(()), |outpoint| Err(TransactionError::RepeatedInput(*outpoint)))
 }
 
 /// Checks that the signers are strictly ascending (L-6).
 fn check_order(signers: &[PublicKey]) -> Result<(), TransactionError> {
-    let misplaced = signers.windows(2).find_map(|pair| match pair {
-        [first, second] if first >= second => Some(*second),
-        _ => None,
-    });
-    misplaced.map_or(Ok(()), |key| Err(TransactionError::SignerOrder(key)))
+    first_misplaced(signers).map_or(Ok(()), |key| Err(TransactionError::SignerOrder(key)))
+}
+
+/// Returns the first item that is not greater than the one before it.
+fn first_misplaced<T: Copy + Ord>(items: &[T]) -> Option<T> {
+    items.iter().zip(items.iter().skip(1)).find(|(before, item)| before >= item).map(|(_, item)| *item)
 }
 
 fn check_output(at: usize, output: &Output, signers: &[PublicKey], limits: &Limits) -> Result<(), TransactionError> {
@@ -225,7 +214,7 @@ fn check_signers(body: &TransactionBody, spent: &[(OutPoint, Utxo)]) -> Result<(
     Ok(())
 }
 
-const fn bond_validator(output: &Output) -> Option<PublicKey> {
+pub(super) const fn bond_validator(output: &Output) -> Option<PublicKey> {
     match output.lock {
         Lock::Bond { validator, .. } => Some(validator),
         Lock::Address(_) | Lock::Unbonding { .. } => None,

@@ -14,29 +14,24 @@ use rand_core::Rng;
 #[must_use]
 pub fn sample(validators: &ValidatorSet, slots: u32, rng: &mut impl Rng) -> Vec<(ValidatorIndex, u32)> {
     let mut total = 0_u64;
-    // The candidates with their cumulative weights.
-    let mut candidates = Vec::with_capacity(validators.len());
-    for (index, validator) in (0..=ValidatorIndex::MAX).zip(validators.members()) {
+    // The cumulative weight up to and including each validator.
+    let mut ends = Vec::with_capacity(validators.len());
+    for validator in validators.members().iter().take(usize::from(ValidatorIndex::MAX) + 1) {
         total = total.saturating_add(validator.weight.0);
-        candidates.push((total, index));
+        ends.push(total);
     }
     if total == 0 {
         return Vec::new();
     }
-    let mut drawn = vec![0_u32; candidates.len()];
+    let mut drawn = vec![0_u32; ends.len()];
     for _ in 0..slots {
         let point = below(total, rng);
-        let at = candidates.partition_point(|(end, _)| *end <= point);
+        let at = ends.partition_point(|end| *end <= point);
         if let Some(count) = drawn.get_mut(at) {
             *count += 1; // at most `slots`
         }
     }
-    candidates
-        .into_iter()
-        .zip(drawn)
-        .filter(|(_, count)| *count > 0)
-        .map(|((_, index), count)| (index, count))
-        .collect()
+    (0..=ValidatorIndex::MAX).zip(drawn).filter(|(_, count)| *count > 0).collect()
 }
 
 /// Returns a uniform number below `bound`, which must not be 0.
@@ -59,20 +54,9 @@ mod tests {
     //! Tests of sampling by stake (S-2).
 
     use super::*;
-    use crate::address::Owner;
-    use crate::keys::PublicKey;
-    use crate::validator::{Validator, Weight};
+    use crate::validator::testing::set;
     use rand_chacha::ChaCha12Rng;
     use rand_core::SeedableRng;
-
-    fn set(weights: &[u64]) -> ValidatorSet {
-        let validator = |(index, weight): (u16, &u64)| {
-            let mut key = [0; 32];
-            key[..2].copy_from_slice(&index.to_be_bytes());
-            Validator { key: PublicKey(key), weight: Weight(*weight), payout: Owner([0; 20]) }
-        };
-        ValidatorSet::new((0..).zip(weights).map(validator).collect())
-    }
 
     fn rng(seed: u64) -> ChaCha12Rng {
         ChaCha12Rng::seed_from_u64(seed)

@@ -24,13 +24,13 @@ impl<C: Copy + Ord> Snowball<C> {
     /// even in the rare case that it has fewer wins (S-5).
     #[must_use]
     pub const fn preference(&self) -> C {
-        if self.snowflake.is_finalized() { self.snowflake.preference() } else { self.preference }
+        if self.snowflake.finalized { self.snowflake.preference } else { self.preference }
     }
 
     /// Returns whether the preference is finalized, after which it never changes.
     #[must_use]
     pub const fn is_finalized(&self) -> bool {
-        self.snowflake.is_finalized()
+        self.snowflake.finalized
     }
 
     /// Returns the number of polls that `choice` won.
@@ -60,13 +60,8 @@ impl<C: Copy + Ord> Snowball<C> {
 mod tests {
     //! Tests of Snowball (S-5).
 
-    use super::super::Termination;
+    use super::super::snowflake::tests::thresholds;
     use super::*;
-    use alloc::vec;
-
-    fn thresholds(alpha_preference: u64, alpha_confidence: u64, beta: u32) -> Thresholds {
-        Thresholds::new(alpha_preference, vec![Termination { alpha_confidence, beta }])
-    }
 
     /// A poll's choice and votes (`None` if unsuccessful), then the expected preference and
     /// finalization.

@@ -6,9 +6,10 @@ use super::{Confidence, Thresholds};
 /// number of choices, since a poll reports only its leader.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Snowflake<C> {
-    preference: C,
+    pub preference: C,
     confidence: Confidence,
-    finalized: bool,
+    /// Whether the preference is finalized, after which it never changes.
+    pub finalized: bool,
 }
 
 impl<C: Copy + Eq> Snowflake<C> {
@@ -16,23 +17,6 @@ impl<C: Copy + Eq> Snowflake<C> {
     #[must_use]
     pub fn new(first: C) -> Self {
         Self { preference: first, confidence: Confidence::default(), finalized: false }
-    }
-
-    /// Returns the preferred choice.
-    #[must_use]
-    pub const fn preference(&self) -> C {
-        self.preference
-    }
-
-    /// Returns whether the preference is finalized, after which it never changes.
-    #[must_use]
-    pub const fn is_finalized(&self) -> bool {
-        self.finalized
-    }
-
-    #[cfg(test)]
-    const fn confidence(&self) -> &Confidence {
-        &self.confidence
     }
 
     /// Records a poll that `choice` led with `votes` votes (S-4). `thresholds` must be the same on
@@ -54,14 +38,14 @@ impl<C: Copy + Eq> Snowflake<C> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     //! Tests of Snowflake (S-4).
 
     use super::super::Termination;
     use super::*;
     use alloc::vec;
 
-    fn thresholds(alpha_preference: u64, alpha_confidence: u64, beta: u32) -> Thresholds {
+    pub fn thresholds(alpha_preference: u64, alpha_confidence: u64, beta: u32) -> Thresholds {
         Thresholds::new(alpha_preference, vec![Termination { alpha_confidence, beta }])
     }
 
@@ -70,8 +54,8 @@ mod tests {
         let mut snowflake = Snowflake::new(first);
         for (step, (choice, votes, preference, finalized)) in polls.iter().enumerate() {
             snowflake.record(*choice, *votes, thresholds);
-            assert_eq!(snowflake.preference(), *preference, "step {step}");
-            assert_eq!(snowflake.is_finalized(), *finalized, "step {step}");
+            assert_eq!(snowflake.preference, *preference, "step {step}");
+            assert_eq!(snowflake.finalized, *finalized, "step {step}");
         }
     }
 
@@ -102,11 +86,11 @@ mod tests {
         let thresholds = Thresholds::new(3, terminations.to_vec());
         let mut snowflake = Snowflake::new('a');
         for (votes, counters) in [(5, [1, 1, 1]), (4, [2, 2, 0]), (3, [3, 0, 0]), (5, [4, 0, 0])] {
-            assert!(!snowflake.is_finalized());
+            assert!(!snowflake.finalized);
             snowflake.record('a', votes, &thresholds);
-            assert_eq!(snowflake.confidence().counters(), counters);
+            assert_eq!(snowflake.confidence.counters(), counters);
         }
-        assert!(snowflake.is_finalized());
+        assert!(snowflake.finalized);
     }
 
     #[test]
@@ -115,11 +99,11 @@ mod tests {
         let mut snowflake = Snowflake::new(0);
         snowflake.record(0, 3, &thresholds);
         snowflake.record(1, 2, &thresholds);
-        assert_eq!(snowflake.preference(), 0);
+        assert_eq!(snowflake.preference, 0);
         snowflake.record(0, 3, &thresholds);
-        assert!(!snowflake.is_finalized(), "the run was broken");
+        assert!(!snowflake.finalized, "the run was broken");
         snowflake.record(0, 3, &thresholds);
-        assert!(snowflake.is_finalized());
+        assert!(snowflake.finalized);
     }
 
     #[test]
@@ -127,7 +111,7 @@ mod tests {
         let thresholds = thresholds(1, 2, 1);
         let mut snowflake = Snowflake::new(0);
         snowflake.record(0, 2, &thresholds);
-        assert!(snowflake.is_finalized());
+        assert!(snowflake.finalized);
         let done = snowflake.clone();
         snowflake.record(1, 2, &thresholds);
         snowflake.record(1, 1, &thresholds);

@@ -2,7 +2,7 @@
 
 use super::{Height, Round, Validator, Weight};
 use crate::bounds::VALIDATORS_MAX;
-use crate::codec::encode_as_field;
+use crate::codec::{encode_as_field, first_bytes};
 use crate::hash::{BlockHash, Domain, Hash, hash_bytes, hash_of};
 use crate::keys::PublicKey;
 use crate::mutation::{Mutation, is_broken};
@@ -23,12 +23,9 @@ pub struct Turns {
 impl Turns {
     /// Draws a number below `total` for `round`. With 128 random bits, the bias is negligible.
     fn draw(self, round: Round, total: Weight) -> u128 {
-        let mut drawn = [0; 44];
         let bytes = self.seed.0.into_iter().chain(self.height.0.to_le_bytes()).chain(round.0.to_le_bytes());
-        drawn.iter_mut().zip(bytes).for_each(|(to, from)| *to = from);
-        let mut wide = [0; 16];
-        wide.iter_mut().zip(hash_bytes(Domain::Proposer, &drawn)).for_each(|(to, from)| *to = from);
-        u128::from_le_bytes(wide) % u128::from(total.0)
+        let hash = hash_bytes(Domain::Proposer, &first_bytes::<44>(bytes));
+        u128::from_le_bytes(first_bytes(hash)) % u128::from(total.0)
     }
 }
 
@@ -175,21 +172,11 @@ mod tests {
     //! Tests of validator sets (V-1), quorums (V-2) and proposers (V-3).
 
     use super::*;
-    use crate::address::Owner;
     use crate::codec::{DecodeError, decode, encode};
+    use crate::validator::testing::{set, validator};
     use alloc::collections::BTreeSet;
     use alloc::vec;
     use proptest::prelude::*;
-
-    fn validator(index: u16, weight: u64) -> Validator {
-        let mut key = [0; 32];
-        key[..2].copy_from_slice(&index.to_be_bytes());
-        Validator { key: PublicKey(key), weight: Weight(weight), payout: Owner([1; 20]) }
-    }
-
-    fn set(weights: &[u64]) -> ValidatorSet {
-        ValidatorSet::new((0..).zip(weights).map(|(index, weight)| validator(index, *weight)).collect())
-    }
 
     #[test]
     fn a_set_is_sorted_unique_and_has_weight_v_1() {

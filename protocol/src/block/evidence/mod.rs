@@ -146,10 +146,10 @@ impl Evidence {
     /// [`EvidenceError`] describes the first problem.
     pub fn check(&self) -> Result<(), EvidenceError> {
         match self {
-            Self::BlockVotes(votes) => votes.check(),
-            Self::Proposals(proposals) => proposals.check(),
+            Self::BlockVotes(votes) => check_order(&votes.sides, |side| side.block),
+            Self::Proposals(proposals) => check_order(&proposals.sides, TwoProposals::says),
             Self::Payments(payments) => payments.check(),
-            Self::Seals(seals) => seals.check(),
+            Self::Seals(seals) => check_order(&seals.sides, |side| side.0),
         }
     }
 

@@ -122,10 +122,6 @@ impl TwoSeals {
     pub fn of_lists(voter: PublicKey, epoch: Epoch, one: (Hash, Signature), other: (Hash, Signature)) -> Option<Self> {
         Some(Self { voter, epoch, sides: ordered(one, other, |side| side.0)? })
     }
-
-    pub(super) fn check(&self) -> Result<(), EvidenceError> {
-        check_order(&self.sides, |side| side.0)
-    }
 }
 
 impl Signed for TwoSeals {

@@ -2,7 +2,7 @@
 
 use super::super::proposal::proposal_digest;
 use super::super::{BlockPhase, BlockVote, Proposal};
-use super::{EvidenceError, check_order, ordered};
+use super::ordered;
 use crate::codec::{Decode, Encode};
 use crate::hash::{BlockHash, GenesisHash};
 use crate::keys::{PublicKey, Signature, SignatureCheck, Signed};
@@ -47,10 +47,6 @@ impl TwoBlockVotes {
         let sides = ordered(side(one), side(other), |side| side.block)?;
         let BlockVote { voter, epoch, height, round, phase, .. } = *one;
         Some(Self { voter, epoch, height, round, phase, sides })
-    }
-
-    pub(super) fn check(&self) -> Result<(), EvidenceError> {
-        check_order(&self.sides, |side| side.block)
     }
 }
 
@@ -111,12 +107,8 @@ impl TwoProposals {
         Some(Self { proposer, epoch, height, round, sides })
     }
 
-    const fn says(side: &ProposalSide) -> (Option<Round>, BlockHash) {
+    pub(super) const fn says(side: &ProposalSide) -> (Option<Round>, BlockHash) {
         (side.valid_round, side.block)
-    }
-
-    pub(super) fn check(&self) -> Result<(), EvidenceError> {
-        check_order(&self.sides, Self::says)
     }
 }
 

@@ -72,7 +72,7 @@ impl Blocks {
         }
         if let Some(vote) = vote.filter(|(round, ..)| !self.rounds.is_near(*round)) {
             // Drop the vote as the agreement did, since commits are built from stored votes.
-            self.rounds.forget_vote(&vote);
+            self.rounds.votes.remove(&vote);
         }
         if self.rounds.round() != before {
             cx.effect(Effect::Event(Event::Round { height: cx.chain.next_height(), round: self.rounds.round() }));
@@ -108,7 +108,7 @@ impl Blocks {
         if step != Step::Propose || is_silent {
             return timeout_ms(cx.tuning.vote_timeout_ms, round);
         }
-        timeout_ms(cx.tuning.propose_timeout_ms, round).max(self.pacing.timeout_ms())
+        timeout_ms(cx.tuning.propose_timeout_ms, round).max(self.pacing.timeout_ms)
     }
 
     /// Casts a prevote or precommit.
@@ -121,7 +121,7 @@ impl Blocks {
         cx: &mut StepContext<'_>,
     ) {
         let Some(index) = cx.signing_index() else { return };
-        if let Some(candidate) = block.and_then(|hash| self.rounds.candidates.values().find(|c| c.hash == hash)) {
+        if let Some(candidate) = block.and_then(|hash| self.rounds.candidate_of(hash)) {
             // Persist the block, so that it can be re-proposed or decided after a restart.
             let proposal = Arc::clone(&candidate.proposal);
             self.record_candidate(&proposal, payments, cx);
@@ -143,7 +143,7 @@ impl Blocks {
         for txid in &proposal.block.txids {
             if payments.pool().contains(txid) {
                 payments.record_body(txid, cx);
-            } else if let Some(body) = self.rounds.body(txid) {
+            } else if let Some(body) = self.body(txid) {
                 cx.record(Record::Transaction(body));
             }
         }

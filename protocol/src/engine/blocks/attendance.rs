@@ -80,27 +80,20 @@ mod tests {
     //! Tests of participation tracking (S-15).
 
     use super::*;
-    use crate::address::Owner;
-    use crate::validator::{Validator, Weight};
+    use crate::validator::testing::{set, validator};
 
-    fn key(byte: u8) -> PublicKey {
-        PublicKey([byte; 32])
-    }
-
-    fn set(weights: &[u64]) -> ValidatorSet {
-        let member =
-            |(byte, weight): (u8, &u64)| Validator { key: key(byte), weight: Weight(*weight), payout: Owner([0; 20]) };
-        ValidatorSet::new((1..).zip(weights).map(member).collect())
+    fn key(index: u16) -> PublicKey {
+        validator(index, 0).key
     }
 
     #[test]
     fn participation_counts_the_latest_128_blocks_s_15() {
         let (validators, mut attendance) = (set(&[10, 10]), Attendance::default());
-        attendance.note_block(&validators, &[key(1)]);
+        attendance.note_block(&validators, &[key(0)]);
         let report = attendance.report(&validators);
         assert_eq!((report[0].blocks, report[0].signed, report[1].signed), (1, 1, 0));
         for _ in 0..128 {
-            attendance.note_block(&validators, &[key(2)]);
+            attendance.note_block(&validators, &[key(1)]);
         }
         let report = attendance.report(&validators);
         assert_eq!((report[0].blocks, report[0].signed, report[1].signed), (128, 0, 128));
@@ -109,7 +102,7 @@ mod tests {
     #[test]
     fn a_key_that_leaves_the_set_is_forgotten_s_15() {
         let (validators, mut attendance) = (set(&[10, 10]), Attendance::default());
-        attendance.note_block(&validators, &[key(1), key(2)]);
+        attendance.note_block(&validators, &[key(0), key(1)]);
         attendance.note_block(&set(&[10]), &[]);
         let signed: Vec<u32> = attendance.report(&validators).iter().map(|entry| entry.signed).collect();
         assert_eq!(signed, [1, 0]);

@@ -81,8 +81,8 @@ impl Blocks {
     }
 
     /// Returns a transaction that is in the pool, or that a proposal needs.
-    pub(super) fn body_of(&self, txid: &Txid, payments: &Payments) -> Option<Arc<Transaction>> {
-        payments.pool().get(txid).map(|entry| Arc::clone(&entry.transaction)).or_else(|| self.rounds.body(txid))
+    pub fn body_of(&self, txid: &Txid, payments: &Payments) -> Option<Arc<Transaction>> {
+        payments.pool().get(txid).map(|entry| Arc::clone(&entry.transaction)).or_else(|| self.body(txid))
     }
 
     /// Keeps the transactions of a proposal until the height ends, since the pool may drop
@@ -90,7 +90,7 @@ impl Blocks {
     pub(super) fn keep_bodies(&mut self, txids: &[Txid], payments: &Payments) {
         for txid in txids {
             if let Some(body) = self.body_of(txid, payments) {
-                self.rounds.keep_body(*txid, body);
+                self.rounds.bodies.insert(*txid, body);
             }
         }
     }
@@ -153,11 +153,11 @@ impl Blocks {
             match self.body_of(txid, payments) {
                 Some(body) => {
                     // The pool may drop it before the block is decided.
-                    self.rounds.keep_body(*txid, Arc::clone(&body));
+                    self.rounds.bodies.insert(*txid, Arc::clone(&body));
                     transactions.push(body);
                 }
                 None if is_due => {
-                    self.rounds.need_body(*txid);
+                    self.rounds.needed.insert(*txid);
                     cx.peers.want_for_block(*txid, candidate.from, cx.now);
                 }
                 None => {}

@@ -27,17 +27,16 @@ mod votes;
 pub use attendance::Participation;
 
 use super::Kept;
-use super::api::{Destination, Time};
+use super::api::Time;
 use super::context::{Chain, StepContext};
 use super::payments::Payments;
-use super::peers::Purpose;
 use crate::block::{BlockPhase, BlockVote, Commit, CommitSignature, CommittedBlock, Proposal};
+use crate::bounds::{STATUS_PROPOSALS_MAX, STATUS_VOTES_MAX};
 use crate::hash::{BlockHash, Txid};
 use crate::keys::PublicKey;
 use crate::ledger::{BlockDelta, ChainState};
 use crate::transaction::Transaction;
 use crate::validator::{Round, ValidatorSet};
-use crate::wire::{BlocksRequest, Request};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use attendance::Attendance;
@@ -79,7 +78,8 @@ impl Blocks {
     /// Forgets who voted; see [`Engine::forget_voters`](crate::engine::Engine::forget_voters).
     pub fn forget_voters(&mut self) {
         self.last_commit = None;
-        self.rounds.forget_voters();
+        self.rounds.votes.clear();
+        self.rounds.agreement.forget_voters();
     }
 
     pub fn round(&self) -> Round {
@@ -92,7 +92,7 @@ impl Blocks {
     }
 
     pub fn deadline(&self, is_sealing: bool) -> Option<Time> {
-        let sealing = is_sealing.then(|| self.sealing.deadline());
+        let sealing = is_sealing.then_some(self.sealing.retry_at);
         [self.rounds.deadline(), self.pacing.deadline(), sealing].into_iter().flatten().min()
     }
 
@@ -105,24 +105,38 @@ impl Blocks {
     /// If a proposal is waiting for this transaction, stores it independently of the pool and
     /// re-evaluates the proposal (B-13).
     pub fn on_body(&mut self, body: &Transaction, now: Time) {
-        self.rounds.keep_needed(body, now);
+        if self.rounds.needed.is_empty() {
+            return;
+        }
+        let txid = body.txid();
+        if self.rounds.needed.remove(&txid) {
+            self.rounds.bodies.insert(txid, Arc::new(body.clone()));
+            self.rounds.rejudge_at = Some(now);
+        }
     }
 
     /// Returns a transaction that a proposal needs and the pool did not take.
     pub fn body(&self, txid: &Txid) -> Option<Arc<Transaction>> {
-        self.rounds.body(txid)
+        self.rounds.bodies.get(txid).cloned()
     }
 
     /// Returns the messages a peer in `round` needs (N-6): proposals from that round on, and the
     /// latest votes from the previous round on.
     pub fn messages_from(&self, round: Round) -> (Vec<Proposal>, Vec<BlockVote>) {
-        self.rounds.held(round)
+        let proposals = self.rounds.candidates.range(round..).map(|(_, candidate)| candidate.proposal.as_ref().clone());
+        let below = Round(round.0.saturating_sub(1));
+        let votes = self.rounds.votes.range((below, BlockPhase::Prevote, 0)..).map(|(_, vote)| *vote);
+        let mut votes: Vec<_> = votes.rev().take(STATUS_VOTES_MAX).collect();
+        votes.reverse();
+        (proposals.take(STATUS_PROPOSALS_MAX).collect(), votes)
     }
 
     /// Re-evaluates proposals and seals after a certificate or a transaction has arrived.
     pub fn on_news(&mut self, now: Time) {
         self.sealing.wake();
-        self.rounds.wake(now);
+        if self.rounds.decided.is_none() && self.rounds.candidates.values().any(|candidate| !candidate.settled) {
+            self.rounds.rejudge_at = Some(now);
+        }
     }
 
     /// Runs queued tasks until a block is decided, and returns it for the engine to apply.
@@ -151,7 +165,7 @@ impl Blocks {
             }
             let commit = self.commit_of(round, hash, cx);
             let validators = cx.chain.validators();
-            let weight = validators.weight_at(commit.signatures.iter().map(|entry| entry.validator));
+            let weight = validators.weight_at(commit.signers());
             // Apply a block only with a commit that others can verify (B-3).
             if validators.is_quorum(weight) {
                 let committed = CommittedBlock { block: block.as_ref().clone(), commit };
@@ -160,13 +174,12 @@ impl Blocks {
         }
         // After a restart, our journal may hold the only copy of the block.
         let is_decided = |proposal: &&Arc<Proposal>| proposal.block.header.hash() == hash;
-        if !self.rounds.candidates.values().any(|candidate| candidate.hash == hash)
+        if self.rounds.candidate_of(hash).is_none()
             && let Some(restored) = self.rounds.restored.proposals.iter().find(is_decided).cloned()
         {
             self.take_candidate(None, restored, cx);
         }
-        let request = BlocksRequest { from: cx.chain.next_height(), count: 1 };
-        cx.request(Purpose::Blocks(request), Destination::Any, Request::Blocks(request));
+        cx.request_next_block();
         self.rounds.rejudge_at = Some(cx.now.plus_ms(DECIDED_RETRY_MS));
         None
     }
@@ -182,12 +195,14 @@ impl Blocks {
 
     /// Ends the height of a block that is about to be put on the chain.
     pub fn end_height(&mut self, block: &CommittedBlock, delta: &BlockDelta, cx: &mut StepContext<'_>) {
-        self.compare_commit(&block.commit, cx); // look for equivocation
+        // Look for equivocation among the precommits.
+        let commit = &block.commit;
+        self.compare_with_kept((commit.round, BlockPhase::Precommit, commit.block), &commit.signatures, cx);
         self.note_participation(block.block.parent_commit.as_ref(), &cx.chain.state);
         if cx.chain.state.is_sealing(&cx.chain.params) {
             self.sealing.note_block(&delta.txids);
         }
-        self.last_commit = Some(block.commit.clone());
+        self.last_commit = Some(commit.clone());
         self.pacing.end_height();
     }
 
@@ -196,7 +211,7 @@ impl Blocks {
     fn note_participation(&mut self, parent_commit: Option<&Commit>, state: &ChainState) {
         let Some(commit) = parent_commit else { return };
         let validators = &state.signers.validators;
-        let signers = commit.signatures.iter().filter_map(|entry| validators.at(entry.validator));
+        let signers = commit.signers().filter_map(|index| validators.at(index));
         let signed: Vec<PublicKey> = signers.map(|member| member.key).collect();
         self.attendance.note_block(validators, &signed);
     }

@@ -13,7 +13,7 @@ const REQUEST_PARTS: u64 = 3;
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Pacing {
     /// Minimum propose timeout, in milliseconds.
-    timeout_ms: u64,
+    pub timeout_ms: u64,
     /// Start of each round of this height that has no valid proposal yet.
     awaited: BTreeMap<Round, Time>,
     /// Time of the next request for the current proposal, and the interval in milliseconds.
@@ -21,11 +21,6 @@ pub(super) struct Pacing {
 }
 
 impl Pacing {
-    /// Returns the minimum propose timeout, in milliseconds.
-    pub const fn timeout_ms(&self) -> u64 {
-        self.timeout_ms
-    }
-
     pub fn deadline(&self) -> Option<Time> {
         self.request.map(|(at, _)| at)
     }

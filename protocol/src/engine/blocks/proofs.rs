@@ -2,7 +2,8 @@
 
 use super::Blocks;
 use crate::bft::Event as RoundEvent;
-use crate::block::{BlockPhase, BlockVote, Commit, CommitSignature, Proposal};
+use crate::block::{BlockPhase, BlockVote, CommitSignature, Proposal};
+use crate::bounds::STATUS_PROPOSALS_MAX;
 use crate::engine::context::StepContext;
 use crate::hash::BlockHash;
 use crate::keys::{PublicKey, verify};
@@ -58,14 +59,8 @@ impl Blocks {
         self.rounds.advance(RoundEvent::PrevoteProof { round, block, voters });
     }
 
-    /// Checks the current height's commit against individually received precommits, to detect
-    /// equivocation.
-    pub(super) fn compare_commit(&self, commit: &Commit, cx: &mut StepContext<'_>) {
-        self.compare_with_kept((commit.round, BlockPhase::Precommit, commit.block), &commit.signatures, cx);
-    }
-
     /// Checks a quorum of votes against individually received ones, to detect equivocation.
-    fn compare_with_kept(
+    pub(super) fn compare_with_kept(
         &self,
         (round, phase, block): (Round, BlockPhase, BlockHash),
         votes: &[CommitSignature],
@@ -90,11 +85,14 @@ impl Blocks {
     /// Returns one validator's stored proposals and block votes for the current and next
     /// heights (N-6).
     pub fn signed_by(&self, voter: &PublicKey, cx: &StepContext<'_>) -> (Vec<Proposal>, Vec<BlockVote>) {
-        let (proposals, mut votes) = self.rounds.held_of(voter);
+        let ahead = &self.rounds.ahead;
+        let held = self.rounds.candidates.values().rev().map(|candidate| candidate.proposal.as_ref());
+        let proposals = held.chain(ahead.proposals.values()).filter(|proposal| proposal.proposer == *voter);
+        let votes = self.rounds.votes.values().chain(ahead.votes.values()).filter(|vote| vote.voter == *voter);
         // Some votes are stored only inside proofs.
         let proven = self.rounds.proofs.iter().flat_map(|(name, proof)| prevotes_of(*name, proof, cx));
-        votes.extend(proven.filter(|vote| vote.voter == *voter && !self.rounds.has_vote(vote)));
-        (proposals, votes)
+        let proven = proven.filter(|vote| vote.voter == *voter && !self.rounds.has_vote(vote));
+        (proposals.take(STATUS_PROPOSALS_MAX).cloned().collect(), votes.copied().chain(proven).collect())
     }
 }
 

@@ -38,18 +38,11 @@ impl Blocks {
             return; // proposed before a crash, and its transactions are missing (D-13)
         }
         let compact = match valid {
-            Some((_, hash)) => {
-                let known = self.rounds.candidates.values().find(|candidate| candidate.hash == hash);
-                match known {
-                    Some(candidate) => candidate.proposal.block.clone(),
-                    None => return, // lost in a crash; another proposer has it
-                }
-            }
-            None => match self.build(round, payments, cx) {
-                Some(compact) => compact,
-                None => return,
-            },
+            // If the block was lost in a crash, another proposer has it.
+            Some((_, hash)) => self.rounds.candidate_of(hash).map(|candidate| candidate.proposal.block.clone()),
+            None => self.build(round, payments, cx),
         };
+        let Some(compact) = compact else { return };
         let valid = valid.map(|(valid_round, hash)| (valid_round, self.rounds.proof_of(valid_round, hash)));
         if let Some(proposal) = cx.propose(round, valid, compact) {
             self.take_candidate(None, proposal, cx);

@@ -8,7 +8,6 @@ use crate::engine::Record;
 use crate::engine::api::Effect;
 use crate::engine::context::StepContext;
 use crate::engine::payments::Payments;
-use crate::finality::Seal;
 use crate::hash::{BlockHash, Txid};
 use crate::keys::PublicKey;
 use crate::transaction::Transaction;
@@ -36,7 +35,7 @@ impl RestoredRounds {
 impl Blocks {
     /// Restores the body of a transaction that only a proposal needs.
     pub fn restore_body(&mut self, txid: Txid, transaction: Arc<Transaction>) {
-        self.rounds.keep_body(txid, transaction);
+        self.rounds.bodies.insert(txid, transaction);
     }
 
     /// Restores a proposal that this validator made or voted for, with its transactions: the pool
@@ -63,17 +62,6 @@ impl Blocks {
         self.rounds.restored.round = self.rounds.restored.round.max(round);
     }
 
-    /// Restores a seal of the epoch.
-    pub fn restore_seal(&mut self, seal: Arc<Seal>, cx: &mut StepContext<'_>) {
-        match cx.chain.validators().index_of(&seal.voter) {
-            Some(index) if !cx.signer.is_own(&seal.voter) => self.sealing.restore_other(seal, index),
-            index => {
-                cx.signer.note_seal();
-                self.sealing.restore(seal, index);
-            }
-        }
-    }
-
     /// Resumes the current height once all records are restored. A validator only follows until it
     /// has recovered its own signatures (D-18).
     pub fn start(&mut self, cx: &mut StepContext<'_>) {
@@ -81,7 +69,7 @@ impl Blocks {
         if !cx.signer.is_recovering() {
             self.rejoin(Vec::new(), cx);
         }
-        if let Some(seal) = self.sealing.own() {
+        if let Some(seal) = &self.sealing.own {
             cx.effect(Effect::PublishVote(Vote::Seal(seal.as_ref().clone())));
         }
         self.sealing.wake();
@@ -96,7 +84,7 @@ impl Blocks {
         let started = self.rounds.started;
         // Join the others in the round we followed during recovery.
         self.restore_round(self.rounds.round());
-        let votes = self.rounds.all_votes();
+        let votes = self.rounds.votes.values();
         let others: Vec<BlockVote> = votes.filter(|vote| !cx.signer.is_own(&vote.voter)).copied().collect();
         for candidate in self.rounds.candidates.values_mut() {
             candidate.settled = false;
@@ -144,11 +132,6 @@ impl Blocks {
         self.rounds.advance(RoundEvent::Start);
     }
 
-    /// Returns the seals that a restart needs (D-4).
-    pub fn live_seals(&self) -> impl Iterator<Item = Record> {
-        self.sealing.durable().cloned().map(Record::Sealed)
-    }
-
     /// Returns the records of the current height that a restart needs (D-4), for the validator with
     /// the key `own`.
     pub fn live_records(&self, height: Height, own: &PublicKey, payments: &Payments) -> Vec<Record> {
@@ -156,7 +139,7 @@ impl Blocks {
         // During recovery (D-18) the agreement only follows, so use the state from the journal.
         let restored = &self.rounds.restored;
         let locks = if restored.is_empty() { self.rounds.agreement.locks() } else { restored.locks };
-        let own_votes = self.rounds.all_votes().filter(|vote| vote.voter == *own && !restored.votes.contains(vote));
+        let own_votes = self.rounds.votes.values().filter(|vote| vote.voter == *own && !restored.votes.contains(vote));
         let votes: Vec<Record> = own_votes.chain(&restored.votes).map(|vote| Record::BlockVote(*vote, locks)).collect();
         let heard = self.rounds.candidates.values().map(|candidate| &candidate.proposal);
         let proposals: Vec<&Arc<Proposal>> = restored.proposals.iter().chain(heard).collect();
@@ -169,7 +152,7 @@ impl Blocks {
                 // The pool records only what was voted for.
                 if payments.pool().get(txid).is_none_or(|entry| !entry.recorded)
                     && seen.insert(*txid)
-                    && let Some(body) = self.rounds.body(txid)
+                    && let Some(body) = self.body(txid)
                 {
                     records.push(Record::Transaction(body));
                 }

@@ -4,10 +4,9 @@ use super::ahead::Ahead;
 use super::restore::RestoredRounds;
 use crate::bft::{Agreement, Event as RoundEvent, Step};
 use crate::block::{Block, BlockPhase, BlockVote, CommitSignature, Proposal};
-use crate::bounds::{BLOCK_TRANSACTIONS_MAX, ROUNDS_AHEAD_MAX, STATUS_PROPOSALS_MAX, STATUS_VOTES_MAX};
+use crate::bounds::{BLOCK_TRANSACTIONS_MAX, ROUNDS_AHEAD_MAX};
 use crate::engine::{Kept, PeerTag, Time, earlier};
 use crate::hash::{BlockHash, Txid};
-use crate::keys::PublicKey;
 use crate::ledger::{BlockDelta, ChainState};
 use crate::transaction::Transaction;
 use crate::validator::{Round, ValidatorIndex};
@@ -65,15 +64,15 @@ pub(super) struct Rounds {
     pub candidates: BTreeMap<Round, Candidate>,
     /// Blocks that passed every ledger rule, with their effect.
     pub checked: BTreeMap<BlockHash, (Arc<Block>, Arc<BlockDelta>)>,
-    votes: BTreeMap<(Round, BlockPhase, ValidatorIndex), BlockVote>,
+    pub votes: BTreeMap<(Round, BlockPhase, ValidatorIndex), BlockVote>,
     /// Prevotes that came with re-proposals, or from the journal.
     pub proofs: BTreeMap<(Round, BlockHash), Vec<CommitSignature>>,
     /// The valid block whose prevotes the journal has.
     pub recorded_proof: Option<(Round, BlockHash)>,
     /// Transactions of the proposals received so far, stored independently of the pool.
-    bodies: BTreeMap<Txid, Arc<Transaction>>,
+    pub bodies: BTreeMap<Txid, Arc<Transaction>>,
     /// Bodies that a proposal waits for.
-    needed: BTreeSet<Txid>,
+    pub needed: BTreeSet<Txid>,
     /// Time at which to re-evaluate the candidates.
     pub rejudge_at: Option<Time>,
     pub decided: Option<(Round, BlockHash)>,
@@ -106,12 +105,6 @@ impl Rounds {
         }
     }
 
-    /// Forgets all votes of the height, and keeps what this node concluded from them.
-    pub fn forget_voters(&mut self) {
-        self.votes.clear();
-        self.agreement.forget_voters();
-    }
-
     pub fn round(&self) -> Round {
         self.agreement.round()
     }
@@ -136,38 +129,6 @@ impl Rounds {
         kept.into_iter().chain(self.ahead.kept(rounds))
     }
 
-    pub fn body(&self, txid: &Txid) -> Option<Arc<Transaction>> {
-        self.bodies.get(txid).cloned()
-    }
-
-    pub fn keep_body(&mut self, txid: Txid, body: Arc<Transaction>) {
-        self.bodies.insert(txid, body);
-    }
-
-    /// Notes that a proposal waits for a body.
-    pub fn need_body(&mut self, txid: Txid) {
-        self.needed.insert(txid);
-    }
-
-    /// Stores a transaction that a proposal is waiting for, and schedules a re-evaluation.
-    pub fn keep_needed(&mut self, body: &Transaction, now: Time) {
-        if self.needed.is_empty() {
-            return;
-        }
-        let txid = body.txid();
-        if self.needed.remove(&txid) {
-            self.bodies.insert(txid, Arc::new(body.clone()));
-            self.rejudge_at = Some(now);
-        }
-    }
-
-    /// Schedules a re-evaluation if any candidate is waiting.
-    pub fn wake(&mut self, now: Time) {
-        if self.decided.is_none() && self.candidates.values().any(|candidate| !candidate.settled) {
-            self.rejudge_at = Some(now);
-        }
-    }
-
     /// Queues the unsettled proposals for re-evaluation.
     pub fn judge_candidates(&mut self) {
         let open = self.candidates.iter().filter(|(_, candidate)| !candidate.settled);
@@ -177,6 +138,11 @@ impl Rounds {
     /// Queues an event for the agreement.
     pub fn advance(&mut self, event: RoundEvent) {
         self.tasks.push_back(Task::Agree(event));
+    }
+
+    /// Returns the first candidate that proposes the block with `hash`.
+    pub fn candidate_of(&self, hash: BlockHash) -> Option<&Candidate> {
+        self.candidates.values().find(|candidate| candidate.hash == hash)
     }
 
     /// Queues a vote for the agreement.
@@ -230,16 +196,6 @@ impl Rounds {
         found.into_values().collect()
     }
 
-    /// Removes a stored vote.
-    pub fn forget_vote(&mut self, vote: &(Round, BlockPhase, ValidatorIndex)) {
-        self.votes.remove(vote);
-    }
-
-    /// Returns all stored votes.
-    pub fn all_votes(&self) -> impl Iterator<Item = &BlockVote> {
-        self.votes.values()
-    }
-
     /// Returns whether this exact vote is stored or was restored from the journal.
     pub fn has_vote(&self, vote: &BlockVote) -> bool {
         let same = |own: &BlockVote| {
@@ -247,26 +203,6 @@ impl Rounds {
                 == (vote.voter, vote.height, vote.round, vote.phase, vote.block)
         };
         self.votes_of(vote.round, vote.phase).any(|(_, own)| same(own)) || self.restored.votes.iter().any(same)
-    }
-
-    /// Returns the proposals and votes of one validator that this node holds, of this height and
-    /// the next (N-6).
-    pub fn held_of(&self, voter: &PublicKey) -> (Vec<Proposal>, Vec<BlockVote>) {
-        let held = self.candidates.values().rev().map(|candidate| candidate.proposal.as_ref());
-        let proposals = held.chain(self.ahead.proposals.values()).filter(|proposal| proposal.proposer == *voter);
-        let votes = self.votes.values().chain(self.ahead.votes.values()).filter(|vote| vote.voter == *voter);
-        (proposals.take(STATUS_PROPOSALS_MAX).cloned().collect(), votes.copied().collect())
-    }
-
-    /// Returns the messages a peer in `round` needs (N-6): proposals from that round on, and the
-    /// latest votes from the previous round on.
-    pub fn held(&self, round: Round) -> (Vec<Proposal>, Vec<BlockVote>) {
-        let proposals = self.candidates.range(round..).map(|(_, candidate)| candidate.proposal.as_ref().clone());
-        let below = Round(round.0.saturating_sub(1));
-        let votes = self.votes.range((below, BlockPhase::Prevote, 0)..).map(|(_, vote)| *vote);
-        let mut votes: Vec<_> = votes.rev().take(STATUS_VOTES_MAX).collect();
-        votes.reverse();
-        (proposals.take(STATUS_PROPOSALS_MAX).collect(), votes)
     }
 }
 

@@ -10,7 +10,7 @@ use crate::engine::api::{Destination, Effect, Offence};
 use crate::engine::context::StepContext;
 use crate::engine::payments::{Payments, Stage};
 use crate::engine::peers::Purpose;
-use crate::engine::{Kept, PeerTag, Time, fitting, rotated};
+use crate::engine::{Kept, PeerTag, Record, Time, fitting, rotated};
 use crate::finality::Seal;
 use crate::hash::{Hash, Txid};
 use crate::keys::{PublicKey, Signature, SignatureCheck};
@@ -34,7 +34,7 @@ type SealId = (ValidatorIndex, Hash);
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Sealing {
     /// Our own seal. Once it exists, we cast no more Prepare or Commit votes in the epoch (E-4).
-    own: Option<Arc<Seal>>,
+    pub own: Option<Arc<Seal>>,
     seals: BTreeMap<SealId, Arc<Seal>>,
     /// Seals whose transactions are all certified here, or in a block since sealing began.
     usable: BTreeSet<SealId>,
@@ -46,25 +46,17 @@ pub(super) struct Sealing {
     recorded: BTreeSet<SealId>,
     /// Whether new data may have made more seals usable.
     stale: bool,
-    retry_at: Time,
+    pub retry_at: Time,
     /// Index of the validator to ask first on the next retry.
     next_asked: usize,
 }
 
 impl Sealing {
-    pub const fn own(&self) -> Option<&Arc<Seal>> {
-        self.own.as_ref()
-    }
-
     /// Returns usage and limit for `members` validators. Each round's proposal may name one seal
     /// per validator (E-5).
     pub fn kept(&self, members: usize, rounds: usize) -> Kept {
         let most = members.saturating_mul(SEALS_PER_VALIDATOR_MAX.saturating_add(rounds));
         Kept::new("seals", self.seals.len(), most)
-    }
-
-    pub const fn deadline(&self) -> Time {
-        self.retry_at
     }
 
     /// Notes that a new block or certificate may have made more seals usable.
@@ -77,14 +69,6 @@ impl Sealing {
         self.stale = true;
     }
 
-    /// Restores another validator's seal from the journal.
-    pub fn restore_other(&mut self, seal: Arc<Seal>, index: ValidatorIndex) {
-        let id = (index, seal.list());
-        self.seals.insert(id, seal);
-        self.recorded.insert(id);
-        self.stale = true;
-    }
-
     /// Returns the other validators' seals in `closing` that still need persisting, and marks them
     /// as persisted for the epoch.
     pub fn take_unrecorded(&mut self, closing: &Closing) -> Vec<Arc<Seal>> {
@@ -92,11 +76,6 @@ impl Sealing {
         let held = ids.filter_map(|id| Some((id, self.seals.get(&id)?)));
         let of_others = held.filter(|(_, seal)| self.own.as_ref().is_none_or(|own| own.voter != seal.voter));
         of_others.filter(|(id, _)| self.recorded.insert(*id)).map(|(_, seal)| Arc::clone(seal)).collect()
-    }
-
-    /// Returns the seals that must survive a restart: ours and the persisted ones of others.
-    pub fn durable(&self) -> impl Iterator<Item = &Arc<Seal>> {
-        self.own.iter().chain(self.recorded.iter().filter_map(|id| self.seals.get(id)))
     }
 
     /// Restores our own seal from the journal (D-13).
@@ -110,19 +89,6 @@ impl Sealing {
     pub fn seals_of(&self, validator: ValidatorIndex) -> impl Iterator<Item = &Arc<Seal>> {
         let range = (validator, Hash([0; 32]))..=(validator, Hash([255; 32]));
         self.seals.range(range).map(|(_, seal)| seal)
-    }
-
-    /// Returns a bitmap of the validators from which no more seals are needed.
-    fn held(&self) -> Bitmap {
-        let is_wanted = |index: &ValidatorIndex| self.wanted.iter().any(|(wanted, _)| wanted == index);
-        self.seals.keys().map(|(index, _)| *index).filter(|index| !is_wanted(index)).map(usize::from).collect()
-    }
-
-    /// Returns the seals that a peer lacks, as many as fit (N-6).
-    pub fn for_peer(&self, held: &Bitmap, now: Time) -> Vec<Seal> {
-        let lacking = self.seals.iter().filter(|((index, _), _)| !held.contains(usize::from(*index)));
-        let seals = rotated(lacking.map(|(_, seal)| seal).collect(), now);
-        fitting(seals.into_iter(), STATUS_SEALS_BYTES_MAX).map(|seal| seal.as_ref().clone()).collect()
     }
 
     fn find_usable(&mut self, payments: &Payments) {
@@ -182,6 +148,22 @@ impl Blocks {
         }
     }
 
+    /// Restores a seal of the epoch from the journal.
+    pub fn restore_seal(&mut self, seal: Arc<Seal>, cx: &mut StepContext<'_>) {
+        match cx.chain.validators().index_of(&seal.voter) {
+            Some(index) if !cx.signer.is_own(&seal.voter) => {
+                let id = (index, seal.list());
+                self.sealing.seals.insert(id, seal);
+                self.sealing.recorded.insert(id);
+                self.sealing.stale = true;
+            }
+            index => {
+                cx.signer.note_seal();
+                self.sealing.restore(seal, index);
+            }
+        }
+    }
+
     /// Handles a seal whose signature is verified.
     pub fn on_seal(&mut self, peer: PeerTag, seal: Seal, cx: &mut StepContext<'_>) {
         if !seal.has_valid_form() {
@@ -237,11 +219,13 @@ impl Blocks {
 
     /// Returns a status request listing the seals and evidence this node already has (N-6).
     pub fn status_request(&self, cx: &StepContext<'_>) -> StatusRequest {
+        let is_wanted = |index: &ValidatorIndex| self.sealing.wanted.iter().any(|(wanted, _)| wanted == index);
+        let held = self.sealing.seals.keys().map(|(index, _)| *index).filter(|index| !is_wanted(index));
         StatusRequest {
             tip: cx.chain.state.height,
             // While the decided block is missing, ask for its round.
             round: self.rounds.decided.map_or(self.rounds.round(), |(round, _)| round),
-            seals: self.sealing.held(),
+            seals: held.map(usize::from).collect(),
             evidence: cx.detector.offenders(),
             voter: None,
         }
@@ -313,6 +297,14 @@ impl Blocks {
 
     /// Returns the seals that a peer lacks, as many as fit (N-6).
     pub fn seals_for_peer(&self, held: &Bitmap, now: Time) -> Vec<Seal> {
-        self.sealing.for_peer(held, now)
+        let lacking = self.sealing.seals.iter().filter(|((index, _), _)| !held.contains(usize::from(*index)));
+        let seals = rotated(lacking.map(|(_, seal)| seal).collect(), now);
+        fitting(seals.into_iter(), STATUS_SEALS_BYTES_MAX).map(|seal| seal.as_ref().clone()).collect()
+    }
+
+    /// Returns the seals that a restart needs (D-4): ours and the persisted ones of others.
+    pub fn live_seals(&self) -> impl Iterator<Item = Record> {
+        let of_others = self.sealing.recorded.iter().filter_map(|id| self.sealing.seals.get(id));
+        self.sealing.own.iter().chain(of_others).cloned().map(Record::Sealed)
     }
 }

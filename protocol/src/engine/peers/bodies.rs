@@ -70,7 +70,6 @@ impl Bodies {
 
     fn want(&mut self, txid: Txid, want: Want, room: usize) {
         let is_full = self.wanted.len() >= room;
-        let at = want.at;
         match self.wanted.get_mut(&txid) {
             Some(before) => {
                 let planned = before.at;
@@ -78,12 +77,13 @@ impl Bodies {
                     self.due.remove(&(planned, txid));
                     self.due.insert((before.at, txid));
                 }
-                return;
             }
-            None if is_full => return,
-            None => _ = self.wanted.insert(txid, want),
+            None if is_full => {}
+            None => {
+                self.due.insert((want.at, txid));
+                self.wanted.insert(txid, want);
+            }
         }
-        self.due.insert((at, txid));
     }
 
     /// Returns the transactions that are due to be requested, grouped by peer.

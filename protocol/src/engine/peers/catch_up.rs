@@ -125,14 +125,6 @@ impl CatchUp {
         at_once.or_else(|| earlier(earlier(self.hint.map(|(at, ..)| at), last_resort), awaited))
     }
 
-    pub fn kept(&self) -> [Kept; 2] {
-        [Kept::new("peers that blocks are asked of", self.sources.len(), BLOCK_SOURCES_MAX), self.early.kept()]
-    }
-
-    pub fn is_active(&self) -> bool {
-        self.requests().next().is_some()
-    }
-
     fn requests(&self) -> impl Iterator<Item = &Asked> {
         self.sources.values().filter_map(|source| source.asked.as_ref())
     }
@@ -221,6 +213,11 @@ impl CatchUp {
 }
 
 impl Peers {
+    pub fn kept(&self) -> [Kept; 2] {
+        let CatchUp { sources, early, .. } = &self.catch_up;
+        [Kept::new("peers that blocks are asked of", sources.len(), BLOCK_SOURCES_MAX), early.kept()]
+    }
+
     /// Records a vote implying that `height` is decided. This node is usually about to decide it
     /// too.
     pub fn hint(&mut self, height: Height, peer: PeerTag, now: Time) {
@@ -234,7 +231,7 @@ impl Peers {
 
     /// Returns whether blocks are being fetched.
     pub fn is_catching_up(&self) -> bool {
-        self.catch_up.is_active()
+        self.catch_up.requests().next().is_some()
     }
 }
 
@@ -254,9 +251,14 @@ impl StepContext<'_> {
         {
             awaited.at = self.now.plus_ms(awaited.pause_ms);
             awaited.pause_ms = awaited.pause_ms.saturating_mul(2);
-            let request = BlocksRequest { from: next, count: 1 };
-            self.request(Purpose::Blocks(request), Destination::Any, Request::Blocks(request));
+            self.request_next_block();
         }
+    }
+
+    /// Asks any peer for the block after the tip.
+    pub fn request_next_block(&mut self) {
+        let request = BlocksRequest { from: self.chain.next_height(), count: 1 };
+        self.request(Purpose::Blocks(request), Destination::Any, Request::Blocks(request));
     }
 
     /// Records a peer's claim to have decided `height`.

@@ -86,32 +86,16 @@ impl EarlyBlocks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::block::{Block, Closing, Commit, Header};
-    use crate::hash::{BlockHash, Hash, MerkleRoot};
-    use crate::keys::PublicKey;
-    use crate::transaction::TransactionBody;
-    use crate::validator::{Epoch, Round};
+    use crate::block::{Block, Commit, CompactBlock};
+    use crate::hash::BlockHash;
+    use crate::validator::Round;
     use alloc::vec;
 
     fn given(from: u64, count: u64) -> GivenBlocks {
-        let (nothing, root) = (Hash([0; 32]), MerkleRoot([0; 32]));
         let block = |height: u64| {
-            let header = Header {
-                parent: BlockHash([0; 32]),
-                height: Height(height),
-                epoch: Epoch(0),
-                time_ms: 0,
-                proposer: PublicKey([7; 32]),
-                transactions_root: root,
-                utxo_set: nothing,
-                next_validators: nothing,
-                state: nothing,
-                parent_commit: nothing,
-                closing: nothing,
-            };
-            let coinbase = TransactionBody { inputs: vec![], outputs: vec![], memo: vec![], signers: Vec::new() };
-            let (closing, listed) = (Closing::default(), vec![]);
-            let block = Block { header, parent_commit: None, coinbase, transactions: vec![], closing, listed };
+            let CompactBlock { mut header, parent_commit, coinbase, closing, .. } = crate::block::tests::block();
+            header.height = Height(height);
+            let block = Block { header, parent_commit, coinbase, transactions: vec![], closing, listed: vec![] };
             let commit =
                 Commit { height: Height(height), round: Round(0), block: BlockHash([0; 32]), signatures: vec![] };
             Arc::new(CommittedBlock { block, commit })

@@ -10,7 +10,7 @@ pub(super) use bodies::GOSSIP_GRACE_MS;
 
 use super::api::{Destination, Effect, Time};
 use super::context::StepContext;
-use super::{Kept, RequestId, earlier};
+use super::{RequestId, earlier};
 use crate::hash::Txid;
 use crate::keys::PublicKey;
 use crate::validator::Height;
@@ -78,10 +78,6 @@ impl Peers {
     /// Returns the number of requests in flight.
     pub fn on_the_way(&self) -> usize {
         self.pending.len()
-    }
-
-    pub fn kept(&self) -> [Kept; 2] {
-        self.catch_up.kept()
     }
 
     /// Returns the time at which the next request is due. `next` is the height after our tip.

@@ -55,12 +55,6 @@ impl Signer {
         self.has_sealed = true;
     }
 
-    /// Clears the seal and the recovery responses (D-18) of the epoch that ended.
-    pub fn end_epoch(&mut self) {
-        self.has_sealed = false;
-        self.discard_answers();
-    }
-
     /// Returns whether this node has stopped casting Prepare and Commit votes in this
     /// epoch (E-3, E-4).
     pub fn is_sealing(&self, chain: &Chain) -> bool {

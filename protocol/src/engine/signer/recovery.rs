@@ -47,8 +47,9 @@ impl Signer {
         self.recovery.as_ref().filter(|_| self.suspension.is_none()).map(|recovery| recovery.next_at)
     }
 
-    /// Discards the answers, which were about the epoch that has ended.
-    pub(super) fn discard_answers(&mut self) {
+    /// Clears the seal and the recovery responses (D-18) of the epoch that ended.
+    pub fn end_epoch(&mut self) {
+        self.has_sealed = false;
         if let Some(recovery) = &mut self.recovery {
             recovery.answered.clear();
             recovery.not_before.clear();
@@ -75,10 +76,7 @@ impl Signer {
 impl StepContext<'_> {
     /// Asks the remaining validators. Returns whether a quorum has answered, which enables signing.
     pub fn run_recovery(&mut self) -> bool {
-        let Some(recovery) = self.signer.recovery.as_ref().filter(|_| self.signer.suspension.is_none()) else {
-            return false;
-        };
-        let next_at = recovery.next_at;
+        let Some(next_at) = self.signer.deadline() else { return false };
         let validators = self.chain.validators();
         if validators.is_quorum(self.signer.heard_weight(validators)) {
             self.signer.recovery = None;
