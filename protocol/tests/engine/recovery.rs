@@ -31,6 +31,18 @@ fn answer_as(node: &mut Node, peer: PeerTag, id: RequestId, status: StatusRespon
     node.turn(vec![Input::Answered(id, peer, Verified::by_own_hand(Response::Status(status)))])
 }
 
+/// Returns a validator that has prevoted the proposal of round 0, and its effects so far.
+fn after_prevote() -> (Node, Vec<Effect>) {
+    short_epochs();
+    let mut node = Node::new(ME);
+    let mut said = node.pass_ms(1_100);
+    if node.proposer(0) != ME {
+        let proposal = node.proposal(0, &[], None);
+        said.extend(node.propose(proposal));
+    }
+    (node, said)
+}
+
 /// Returns the block requests and their peers.
 fn asked_for_blocks(effects: &[Effect]) -> Vec<(RequestId, PeerTag)> {
     select!(effects, Effect::Request(id, Destination::Peer(peer), Request::Blocks(_)) => (*id, *peer))
@@ -181,13 +193,7 @@ fn an_old_image_of_a_machine_is_found_out_by_what_others_hold_d_18() {
 /// The journal's state takes effect after recovery, so no round and phase gets a second vote.
 #[test]
 fn after_recovery_a_validator_goes_on_where_it_left_off_d_18_r_9() {
-    short_epochs();
-    let mut node = Node::new(ME);
-    let mut said = node.pass_ms(1_100);
-    if node.proposer(0) != ME {
-        let proposal = node.proposal(0, &[], None);
-        said.extend(node.propose(proposal));
-    }
+    let (mut node, said) = after_prevote();
     let before = block_votes_of(&said);
     assert_eq!(before.len(), 1);
     let mut back = node.restart_with(recovering());
@@ -270,13 +276,7 @@ fn a_seal_is_made_once_others_were_heard_d_18_e_4() {
 /// same round.
 #[test]
 fn a_log_that_is_compacted_during_recovery_keeps_the_part_in_the_height_d_13() {
-    short_epochs();
-    let mut node = Node::new(ME);
-    let mut said = node.pass_ms(1_100);
-    if node.proposer(0) != ME {
-        let proposal = node.proposal(0, &[], None);
-        said.extend(node.propose(proposal));
-    }
+    let (mut node, mut said) = after_prevote();
     let block = block_votes_of(&said)[0].block;
     said.extend(node.block_votes(0, BlockPhase::Prevote, block, &[1, 2, 3]));
     let before = block_votes_of(&said);
