@@ -21,6 +21,12 @@ pub(crate) const DRIVER_VERIFY_BYTES_MAX: usize = 16 * 1024;
 pub(crate) const DRIVER_VERIFY_BYTES_MIN: usize = 128;
 /// Number of events a subscriber may lag behind. Beyond this, it loses the oldest and is notified.
 pub const NEWS_MAX: usize = 16_384;
+/// Interval at which statistics read the events, so that no single one wakes them, in milliseconds.
+pub(crate) const NEWS_COUNT_INTERVAL_MS: u64 = 200;
+/// Maximum number of surplus vote messages that wait for a common signature check.
+pub(crate) const SURPLUS_VOTES_MAX: usize = 16;
+/// Maximum time that surplus votes wait for a common signature check, in milliseconds.
+pub(crate) const SURPLUS_VOTES_MS_MAX: u64 = 50;
 /// Maximum number of connected peers, incoming and outgoing, excluding validators. Beyond this, one
 /// is disconnected (N-19).
 pub const PEERS_MAX: usize = 256;
@@ -67,6 +73,10 @@ pub const SIGNATURES_CACHED_MAX: usize = 65_536;
 /// Number of votes and proposals in each of two generations, at 20 bytes each, 42 MB in all. A full
 /// generation ends early. A thousand validators at the maximum rate (F-6) send 600,000 in 30 s.
 pub const VOTES_SEEN_MAX: usize = 1_048_576;
+/// Number of txids and keys in each of two generations of short ids, about 4 MB in all (N-37).
+pub(crate) const SHORT_IDS_MAX: usize = 32_768;
+/// Number of short bundles that peers can request in full, of up to 17 kB each (N-37).
+pub(crate) const SHORT_BUNDLES_KEPT: usize = 128;
 /// Number of outputs from which an owner's total is cached: under 0.1 MB per million outputs.
 pub const TOTAL_OUTPUTS_MIN: u64 = 1_000;
 
@@ -266,6 +276,15 @@ pub const GOSSIP_INTERVAL_MS: u64 = 5;
 /// Maximum batching delay for relayed votes, in milliseconds. The first ones after an idle interval
 /// are sent at once.
 pub const RELAY_INTERVAL_MS: u64 = 10;
+/// Number of validator nodes from which votes are sent in short form (N-37).
+pub(crate) const SHORT_VOTES_VALIDATORS_MIN: usize = 11;
+/// Maximum number of values with the same prefix that are compared with a short id.
+pub(crate) const SHORT_ID_CANDIDATES_MAX: usize = 64;
+/// Minimum mean interval between a peer's requests for full bundles, in milliseconds. A peer that
+/// asks more often is sent only full bundles meanwhile.
+pub(crate) const RESEND_INTERVAL_MS: u64 = 1_000;
+/// Number of requests for full bundles that a peer may make at once.
+pub(crate) const RESEND_BURST: u32 = 3;
 /// Number of vote relays used by a node that is not connected to all validators.
 pub const RELAYS: usize = 2;
 /// Time after which a silent relay is replaced, in milliseconds.
@@ -313,6 +332,8 @@ pub const DIAL_WITHOUT_QUORUM_MAX_MS: u64 = 1_000;
 pub const FOLLOWER_PATIENCE_MS: u64 = 10_000;
 /// Initial delay before a local transaction is rebroadcast, in milliseconds. Doubles each time.
 pub const REBROADCAST_FIRST_MS: u64 = 2_000;
+/// Time that a due rebroadcast waits for a turn before it causes one, in milliseconds.
+pub(crate) const REBROADCAST_SLACK_MS: u64 = 100;
 /// Maximum delay before a local transaction is rebroadcast, in milliseconds.
 pub const REBROADCAST_MAX_MS: u64 = 60_000;
 /// Maximum number of local transactions tracked for rebroadcast. Those due last are dropped first.

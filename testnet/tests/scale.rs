@@ -21,7 +21,12 @@ fn counts_add_up(outcome: &Outcome) {
     assert!((votes..=most).contains(&traffic.votes), "{} votes, {votes} to {most} expected", traffic.votes);
     // A validator sends its votes directly to all others, and they are not forwarded.
     let others = outcome.shape.validators as u64 - 1;
-    assert_eq!(traffic.vote_id_bytes, traffic.votes * 32 * others);
+    let full_ids = traffic.votes * 32 * others;
+    if timecoin_node::network::ShortIds::are_used(outcome.shape.validators) {
+        assert!((traffic.votes * 6 * others..full_ids * 2 / 3).contains(&traffic.vote_id_bytes), "{traffic:?}");
+    } else {
+        assert_eq!(traffic.vote_id_bytes, full_ids);
+    }
     assert!(traffic.of(Kind::Votes).messages <= traffic.bundles * others && traffic.bundles <= traffic.bundle_votes);
     assert!(outcome.votes_in_bundle() >= 1.0);
 }
@@ -42,6 +47,14 @@ fn fifty_validators_of_which_ten_are_byzantine_finalize_by_samples() {
     counts_add_up(&outcome);
     let (text, drawing) = (table(std::slice::from_ref(&outcome)), svg(std::slice::from_ref(&outcome)));
     assert!(text.contains("votes in a batch") && text.contains("votes in a bundle") && drawing.ends_with("</svg>\n"));
+}
+
+#[test]
+fn a_hundred_validators_send_less_than_ten_kilobytes_per_payment_n_37() {
+    let outcome = run(&Shape { rate: 100, ..shape(100) }).unwrap();
+    let traffic = &outcome.traffic;
+    assert!(traffic.total().bytes < 10_000 * 100 * outcome.payments as u64, "{traffic:?}");
+    assert!((1..traffic.of(Kind::Votes).messages / 50).contains(&traffic.resent_bundles), "{traffic:?}");
 }
 
 #[test]

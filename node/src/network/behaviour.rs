@@ -4,7 +4,7 @@ use super::codec::BytesCodec;
 use super::config::{NetworkConfig, NetworkError};
 use super::gate::Gate;
 use super::gossip::{Channel, Gossip, gossip};
-use super::names::{kademlia_protocol, network_name, request_protocol};
+use super::names::{SHORT_VOTES, kademlia_protocol, network_name, request_protocol};
 use crate::bounds::{
     ADDRESSES_PER_PEER_MAX, PING_INTERVAL_MS, PING_TIMEOUT_MS, REQUEST_STREAMS_MAX, REQUEST_TIMEOUT_MS,
 };
@@ -14,7 +14,6 @@ use libp2p::swarm::NetworkBehaviour;
 use libp2p::{Multiaddr, PeerId, identify, kad, ping};
 use libp2p_allow_block_list as block_list;
 use std::time::Duration;
-use timecoin_protocol::wire::Topic;
 
 /// Requests and responses of all kinds.
 pub(super) type Requests = request_response::Behaviour<BytesCodec>;
@@ -59,27 +58,19 @@ impl Behaviour {
             self.kademlia.add_address(peer, address.clone());
         }
     }
-
-    /// Returns the gossipsub instance that carries a topic.
-    pub(super) fn gossip(&mut self, topic: Topic) -> &mut Gossip {
-        match topic {
-            Topic::Votes => &mut self.votes,
-            Topic::Transactions | Topic::Blocks | Topic::Masternodes => &mut self.gossip,
-        }
-    }
 }
 
 /// Sets up one protocol for all requests, since libp2p polls every protocol on any activity of a
 /// connection.
 fn requests(config: &NetworkConfig) -> Requests {
     let genesis = &config.genesis_hash;
-    // identify lists every inbound protocol, so the names of rule sets are aliases here (U-4).
-    let rules =
-        config.peer_rules.protocols(&network_name(genesis)).into_iter().map(|name| (name, ProtocolSupport::Inbound));
+    // identify lists every inbound protocol, so capabilities are aliases here (U-4, N-37).
+    let names = config.peer_rules.protocols(&network_name(genesis)).into_iter().chain([SHORT_VOTES]);
+    let aliases = names.map(|name| (name, ProtocolSupport::Inbound));
     let config = request_response::Config::default()
         .with_request_timeout(Duration::from_millis(REQUEST_TIMEOUT_MS))
         .with_max_concurrent_streams(REQUEST_STREAMS_MAX);
-    Requests::new([(request_protocol(genesis), ProtocolSupport::Full)].into_iter().chain(rules), config)
+    Requests::new([(request_protocol(genesis), ProtocolSupport::Full)].into_iter().chain(aliases), config)
 }
 
 /// Sets up Kademlia for peer discovery only. It stores no records, and its table holds only

@@ -4,12 +4,12 @@ use super::addresses::split_peer;
 use super::behaviour::BehaviourEvent;
 use super::dial_errors::reasons;
 use super::discovery::Target;
-use super::names::is_relay_topic;
+use super::names::{SHORT_VOTES, is_relay_topic};
 use super::requests::{Answer, failure};
 use super::task::Task;
 use super::{Event, RequestKind};
 use libp2p::core::ConnectedPoint;
-use libp2p::gossipsub::{self, Message, MessageAcceptance, MessageId};
+use libp2p::gossipsub::{self, Message, MessageId};
 use libp2p::request_response::{self, OutboundRequestId, ResponseChannel};
 use libp2p::swarm::{ConnectionId, DialError, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, identify, ping};
@@ -80,19 +80,6 @@ impl Task {
                 tracing::debug!(peer = %peer_id, "a peer reads too slowly and loses gossip");
             }
             _ => {}
-        }
-    }
-
-    /// Reports a vote bundle. It needs no verdict, since gossipsub never forwards votes (N-36).
-    fn on_votes(&mut self, peer: PeerId, id: &MessageId, Message { topic, data: bytes, .. }: Message) {
-        if is_relay_topic(&topic) {
-            self.relay.note_votes(&peer);
-        }
-        let votes = &mut self.swarm.behaviour_mut().votes;
-        votes.report_message_validation_result(id, &peer, MessageAcceptance::Ignore);
-        match self.manager.peers.room_for_votes(&peer, bytes.len()) {
-            Some(room) => self.notify(Event::Votes { peer, bytes, room }),
-            None => drop(self.counters.gossip_dropped.inc()),
         }
     }
 
@@ -177,6 +164,7 @@ impl Task {
 
     fn on_gone(&mut self, peer: PeerId) {
         self.forget_taker(&peer);
+        self.short_votes.forget(&peer);
         self.manager.rules.forget(&peer);
         let Some(gone) = self.manager.peers.gone(&peer) else { return };
         // Report this even if the peer was never ready, since its requests may have left state
@@ -236,6 +224,9 @@ impl Task {
         }
         if self.manager.peers.contains(&peer) {
             self.manager.rules.identified(peer, &self.version, &info.protocols);
+            if info.protocols.contains(&SHORT_VOTES) {
+                self.short_votes.add_reader(peer);
+            }
         }
         self.manager.peers.identified(&peer, &info.agent_version);
         self.learn_addresses(peer, info.listen_addrs);

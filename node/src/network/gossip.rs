@@ -5,10 +5,11 @@ use super::config::{NetworkConfig, NetworkError};
 use super::names::{is_relay_topic, network_name, relay_topic, topic_name};
 use super::relay::RelayNeeds;
 use crate::bounds::VOTES_UNREAD_MAX;
+use libp2p::PeerId;
 use libp2p::gossipsub::{
     self, Behaviour, ConfigBuilder, MaxCountSubscriptionFilter, Message, MessageAuthenticity, MessageId,
-    PeerScoreParams, PeerScoreThresholds, TopicHash, TopicScoreParams, TopicSubscriptionFilter, ValidationMode,
-    score_parameter_decay,
+    PeerScoreParams, PeerScoreThresholds, PublishError, TopicHash, TopicScoreParams, TopicSubscriptionFilter,
+    ValidationMode, score_parameter_decay,
 };
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -100,8 +101,8 @@ fn config(genesis: &GenesisHash, channel: Channel) -> Result<gossipsub::Config, 
     let mut config = ConfigBuilder::default();
     if channel == Channel::Votes {
         config.protocol_id_prefix(format!("{}/votes", network_name(genesis))).message_id_fn(fresh_ids());
-        // Publish to all peers, without a mesh or IHAVE messages.
-        config.flood_publish(true).mesh_outbound_min(0).mesh_n_low(0).mesh_n(0).mesh_n_high(0).gossip_lazy(0);
+        // No mesh and no IHAVE messages: `publish_to` chooses the recipients.
+        config.mesh_outbound_min(0).mesh_n_low(0).mesh_n(0).mesh_n_high(0).gossip_lazy(0);
         config.idontwant_message_size_threshold(usize::MAX).connection_handler_queue_len(VOTES_UNREAD_MAX);
         // Vote messages are never requested again or received twice.
         config
@@ -111,7 +112,7 @@ fn config(genesis: &GenesisHash, channel: Channel) -> Result<gossipsub::Config, 
             .duplicate_cache_time(Duration::from_secs(1));
     } else {
         // A set of up to twelve nodes is fully meshed; a hundred are two or three hops apart.
-        config.flood_publish(false).mesh_outbound_min(3).mesh_n_low(6).mesh_n(8).mesh_n_high(12);
+        config.mesh_outbound_min(3).mesh_n_low(6).mesh_n(8).mesh_n_high(12);
         // Advertise to six peers outside the mesh instead of a quarter: with 256 peers, the id
         // lists would outweigh the messages. Lost messages can be requested (N-13).
         config.gossip_lazy(6).message_id_fn(message_id).idontwant_message_size_threshold(4 * 1024);
@@ -122,6 +123,7 @@ fn config(genesis: &GenesisHash, channel: Channel) -> Result<gossipsub::Config, 
             .duplicate_cache_time(DUPLICATES);
     }
     config
+        .flood_publish(false)
         .validation_mode(ValidationMode::Anonymous)
         .validate_messages()
         .max_transmit_size(GOSSIP_BYTES_MAX + TRANSMIT_SLACK_BYTES)
@@ -182,6 +184,21 @@ fn thresholds() -> PeerScoreThresholds {
         accept_px_threshold: 1_000.0,
         opportunistic_graft_threshold: 1.0,
     }
+}
+
+/// Sends a message of [`Channel::Votes`] to the subscribers that pass `is_recipient`. Without a
+/// mesh, gossipsub publishes to its explicit peers alone.
+pub(super) fn publish_to(
+    gossip: &mut Gossip,
+    topic: &TopicHash,
+    message: Vec<u8>,
+    is_recipient: impl Fn(&PeerId) -> bool,
+) -> Result<MessageId, PublishError> {
+    let recipients: Vec<PeerId> = gossip.peer_protocol().map(|(peer, _)| *peer).filter(is_recipient).collect();
+    recipients.iter().for_each(|peer| gossip.add_explicit_peer(peer));
+    let result = gossip.publish(topic.clone(), message);
+    recipients.iter().for_each(|peer| gossip.remove_explicit_peer(peer));
+    result
 }
 
 /// Returns gossipsub, subscribed to all topics of a channel.

@@ -6,8 +6,7 @@
 //!
 //! A peer is ready once identify shows the same protocol version and genesis
 //! ([`Event::PeerReady`]); other connections are closed. All of a peer's addresses are dialled at
-//! once, and the fastest wins. On one machine that is TCP (1-2 ms) rather than QUIC (80-110 ms), so
-//! listen on both and list both.
+//! once, TCP with a head start, and the fastest wins.
 
 mod addresses;
 mod api;
@@ -15,6 +14,7 @@ mod behaviour;
 mod bundle;
 mod codec;
 mod config;
+mod corked;
 mod counters;
 mod dial_errors;
 mod discovery;
@@ -26,15 +26,18 @@ mod names;
 mod peer_rules;
 mod peers;
 mod penalties;
+mod quic;
 mod quota;
 mod relay;
 mod requests;
 mod room;
+mod short_ids;
 mod task;
 mod transport;
 mod unread;
 mod upkeep;
 mod verdicts;
+mod votes;
 
 pub(crate) use addresses::is_loopback;
 pub use api::*;
@@ -47,4 +50,5 @@ pub use peer_rules::PeerRules;
 pub(crate) use quota::Bucket;
 pub use relay::RelayNeeds;
 pub use room::{Load, Room};
+pub use short_ids::ShortIds;
 pub use task::{Network, listen};

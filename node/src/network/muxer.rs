@@ -1,6 +1,7 @@
 //! yamux with a close timeout. Plain yamux waits until all data is flushed, so a peer that stops
 //! reading could never be disconnected.
 
+use super::corked::Corked;
 use super::unread::{Metered, Unread};
 use futures::future::{Ready, ready};
 use futures::{AsyncRead, AsyncWrite};
@@ -70,25 +71,25 @@ impl UpgradeInfo for Yamux {
 }
 
 impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrade<C> for Yamux {
-    type Output = InTime<yamux::Muxer<Metered<C>>>;
+    type Output = InTime<yamux::Muxer<Corked<Metered<C>>>>;
     type Error = io::Error;
     type Future = Ready<io::Result<Self::Output>>;
 
     fn upgrade_inbound(self, socket: C, info: Self::Info) -> Self::Future {
         let unread = Unread::default();
-        let muxer = self.0.upgrade_inbound(unread.socket(socket), info).into_inner();
+        let muxer = self.0.upgrade_inbound(Corked::new(unread.socket(socket)), info).into_inner();
         ready(muxer.map(|muxer| InTime::new(muxer, unread)))
     }
 }
 
 impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgrade<C> for Yamux {
-    type Output = InTime<yamux::Muxer<Metered<C>>>;
+    type Output = InTime<yamux::Muxer<Corked<Metered<C>>>>;
     type Error = io::Error;
     type Future = Ready<io::Result<Self::Output>>;
 
     fn upgrade_outbound(self, socket: C, info: Self::Info) -> Self::Future {
         let unread = Unread::default();
-        let muxer = self.0.upgrade_outbound(unread.socket(socket), info).into_inner();
+        let muxer = self.0.upgrade_outbound(Corked::new(unread.socket(socket)), info).into_inner();
         ready(muxer.map(|muxer| InTime::new(muxer, unread)))
     }
 }

@@ -6,6 +6,9 @@ use libp2p::{PeerId, StreamProtocol};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::wire::{PROTOCOL_VERSION, Topic};
 
+/// Name that a node lists in identify if it reads short vote bundles (N-37).
+pub(super) const SHORT_VOTES: StreamProtocol = StreamProtocol::new("/timecoin/short-votes/1");
+
 /// Prefix of relay topics, followed by the relay's peer id.
 const RELAY_PREFIX: &str = "votes/";
 

@@ -2,6 +2,7 @@
 //! subscribes to two relays. No other peer receives extra copies.
 
 use super::bundle::Bundle;
+use super::gossip::publish_to;
 use super::names::relay_topic;
 use super::task::Task;
 use crate::bounds::{RELAY_INTERVAL_MS, RELAY_SILENCE_MS, RELAY_TAKERS_MAX, RELAYS};
@@ -104,7 +105,7 @@ impl Task {
         self.relay.free_at = Instant::now().checked_add(Duration::from_millis(RELAY_INTERVAL_MS));
         let topic = relay_topic(self.swarm.local_peer_id());
         // An error means that the last subscriber has just left.
-        let _ = self.swarm.behaviour_mut().votes.publish(topic, bundle);
+        let _ = publish_to(&mut self.swarm.behaviour_mut().votes, &topic.hash(), bundle, |_| true);
     }
 
     /// Records that a peer subscribed to or unsubscribed from a relay topic.

@@ -9,16 +9,20 @@ use super::requests::{Answer, Asked, Inbound, Outbound};
 use super::transport::{self, Listening};
 use super::upkeep::PeerManager;
 use super::verdicts::{Verdicts, Waiting};
+use super::votes::ShortVotes;
 use super::{Command, Event, InboundId, OutboundId, PeerInfo, RequestFailure, RequestKind};
 use crate::bounds::{NETWORK_BURST_MAX, NETWORK_COMMANDS_MAX};
 use arc_swap::ArcSwap;
-use futures::{FutureExt, StreamExt};
+use futures::StreamExt;
 use libp2p::gossipsub::{MessageAcceptance, PublishError, TopicHash};
 use libp2p::swarm::SwarmEvent;
 use libp2p::{Multiaddr, PeerId, Swarm};
 use prometheus_client::registry::Registry;
+use std::future::poll_fn;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 use timecoin_protocol::bounds::{GOSSIP_BYTES_MAX, REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX};
 use timecoin_protocol::engine::Verdict;
@@ -77,6 +81,7 @@ pub async fn listen(config: NetworkConfig, registry: &mut Registry) -> Result<Ne
         topics: Topic::ALL.map(|topic| (topic_name(&config.genesis_hash, topic).hash(), topic)),
         verdicts: Verdicts::default(),
         relay: Relay::default(),
+        short_votes: ShortVotes::default(),
         outbound: Outbound::default(),
         inbound: Inbound::default(),
         manager,
@@ -123,6 +128,7 @@ pub(super) struct Task {
     pub(super) topics: [(TopicHash, Topic); Topic::ALL.len()],
     pub(super) verdicts: Verdicts,
     pub(super) relay: Relay,
+    pub(super) short_votes: ShortVotes,
     pub(super) outbound: Outbound,
     pub(super) inbound: Inbound,
     pub(super) manager: PeerManager,
@@ -130,8 +136,7 @@ pub(super) struct Task {
 }
 
 impl Task {
-    /// Runs until stopped. Commands and swarm events alternate in bursts, so that neither starves
-    /// the other and outgoing data is sent on the next poll.
+    /// Runs until stopped.
     async fn run(
         mut self,
         mut commands: mpsc::Receiver<Command>,
@@ -141,23 +146,18 @@ impl Task {
         let mut upkeep = tokio::time::interval(UPKEEP_TICK);
         upkeep.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
+            let (relay_at, dial_at) = self.deadlines();
             tokio::select! {
                 () = stop.cancelled() => break,
-                command = commands.recv() => {
-                    let Some(command) = command else { break };
-                    self.on_command(command);
-                    self.more_commands(&mut commands);
-                }
-                () = until(self.relay.deadline()) => self.relay_if_due(Instant::now()),
-                event = self.swarm.select_next_some() => {
-                    self.on_swarm_event(event);
-                    self.more_swarm_events();
-                }
+                flow = poll_fn(|cx| self.poll_work(&mut commands, cx)) => if flow.is_break() {
+                    break;
+                },
+                () = until(relay_at) => self.relay_if_due(Instant::now()),
                 Ok(()) = active.changed() => {
                     let active = *active.borrow_and_update();
                     self.set_active(active, Instant::now());
                 }
-                () = until(self.manager.next_dial()) => self.make_dials(Instant::now()),
+                () = until(dial_at) => self.make_dials(Instant::now()),
                 _ = upkeep.tick() => {
                     self.on_upkeep_tick(Instant::now());
                     self.duplicate_id.store(self.is_id_in_use(), Ordering::Relaxed);
@@ -193,18 +193,33 @@ impl Task {
         let _ = tokio::time::timeout(LEAVE_TIMEOUT, closed).await;
     }
 
-    fn more_commands(&mut self, commands: &mut mpsc::Receiver<Command>) {
-        for _ in 1..NETWORK_BURST_MAX {
-            let Ok(command) = commands.try_recv() else { return };
-            self.on_command(command);
-        }
+    /// Returns the times of the next relayed bundle and the next dial.
+    fn deadlines(&self) -> (Option<Instant>, Option<Instant>) {
+        (self.relay.deadline(), self.manager.next_dial())
     }
 
-    fn more_swarm_events(&mut self) {
-        for _ in 1..NETWORK_BURST_MAX {
-            let Some(event) = self.swarm.select_next_some().now_or_never() else { return };
-            self.on_swarm_event(event);
+    /// Handles a burst of commands, then one of swarm events, so that neither starves the other.
+    /// Stays pending unless a deadline has moved or the commands have ended, since every further
+    /// poll of the swarm visits all its protocols.
+    fn poll_work(&mut self, commands: &mut mpsc::Receiver<Command>, cx: &mut Context<'_>) -> Poll<ControlFlow<()>> {
+        let (deadlines, mut handled, mut events) = (self.deadlines(), 0, 0);
+        while handled < NETWORK_BURST_MAX
+            && let Poll::Ready(command) = commands.poll_recv(cx)
+        {
+            let Some(command) = command else { return Poll::Ready(ControlFlow::Break(())) };
+            self.on_command(command);
+            handled += 1;
         }
+        while events < NETWORK_BURST_MAX
+            && let Poll::Ready(Some(event)) = self.swarm.poll_next_unpin(cx)
+        {
+            self.on_swarm_event(event);
+            events += 1;
+        }
+        if handled.max(events) == NETWORK_BURST_MAX {
+            cx.waker().wake_by_ref(); // more may be waiting
+        }
+        if deadlines == self.deadlines() { Poll::Pending } else { Poll::Ready(ControlFlow::Continue(())) }
     }
 
     fn on_command(&mut self, command: Command) {
@@ -234,7 +249,11 @@ impl Task {
             self.counters.publish_failed.inc();
             return;
         };
-        match self.swarm.behaviour_mut().gossip(topic).publish(name, bytes) {
+        let published = match topic {
+            Topic::Votes => self.publish_votes(&name, bytes),
+            _ => self.swarm.behaviour_mut().gossip.publish(name, bytes),
+        };
+        match published {
             // The network has it already: another node published the same content.
             Ok(_) | Err(PublishError::Duplicate) => {}
             Err(error) => {

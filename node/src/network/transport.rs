@@ -3,13 +3,14 @@
 use super::behaviour::{Behaviour, BehaviourEvent};
 use super::config::{NetworkConfig, NetworkError};
 use super::muxer::Yamux;
+use super::quic::Quic;
 use crate::bounds::CONNECT_TIMEOUT_MS;
 use futures::StreamExt;
 use libp2p::core::transport::{ListenerId, TransportError};
 use libp2p::identity::Keypair;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::SwarmEvent;
-use libp2p::{Multiaddr, Swarm, SwarmBuilder, dns, noise, quic, tcp};
+use libp2p::{Multiaddr, Swarm, SwarmBuilder, dns, noise, tcp};
 use prometheus_client::registry::Registry;
 use std::collections::HashMap;
 use std::io;
@@ -18,14 +19,6 @@ use std::time::Duration;
 
 /// Timeout for the listeners to start.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// Idle timeout of a QUIC connection, in milliseconds.
-const QUIC_IDLE_TIMEOUT_MS: u32 = 5_000;
-/// Interval between QUIC keep-alive packets.
-const QUIC_KEEP_ALIVE: Duration = Duration::from_millis(1_500);
-/// QUIC receive window per stream, in bytes. Allows 10 MB/s at a 100 ms round trip.
-const QUIC_STREAM_BYTES_MAX: u32 = 1024 * 1024;
-/// QUIC receive window per connection, in bytes.
-const QUIC_CONNECTION_BYTES_MAX: u32 = 2 * QUIC_STREAM_BYTES_MAX;
 /// Time after which a connection that no protocol uses is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -36,7 +29,8 @@ macro_rules! transports {
             .with_tokio()
             .with_tcp(tcp::Config::default().nodelay(true), noise::Config::new, Yamux::default)
             .map_err(|error| NetworkError::Setup(error.to_string()))?
-            .with_quic_config(quic_config)
+            .with_other_transport(Quic::new)
+            .map_err(|error| NetworkError::Setup(error.to_string()))?
     };
 }
 
@@ -50,17 +44,6 @@ macro_rules! finished {
             .with_connection_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS))
             .build()
     };
-}
-
-/// Returns the QUIC settings. The idle timeout is short because a killed peer's stale connection
-/// swallows gossip and requests, even after the peer reconnects. The windows are small because
-/// out-of-order data is buffered until the gap fills, which may never happen.
-fn quic_config(mut config: quic::Config) -> quic::Config {
-    config.max_idle_timeout = QUIC_IDLE_TIMEOUT_MS;
-    config.keep_alive_interval = QUIC_KEEP_ALIVE;
-    config.max_stream_data = QUIC_STREAM_BYTES_MAX;
-    config.max_connection_data = QUIC_CONNECTION_BYTES_MAX;
-    config
 }
 
 /// Builds a swarm that is not yet listening or dialling. Without a usable system DNS configuration

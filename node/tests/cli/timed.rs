@@ -80,7 +80,7 @@ fn show_tells_where_each_value_came_from() {
     assert_eq!(shown["log.level"]["origin"]["line"], 2);
     assert_eq!(value("metrics.listen"), ("127.0.0.1:8".into(), "environment".into()));
     assert_eq!(value("rpc.listen"), ("127.0.0.1:9".into(), "flag".into()));
-    assert_eq!(value("consensus.vote_interval_ms"), (20.into(), "default".into()));
+    assert_eq!(value("consensus.vote_interval_ms"), (40.into(), "default".into()));
 
     let mut show = command(env!("CARGO_BIN_EXE_timed"));
     let plain = run(show.args(["config", "show", "--config", text(&file)]));

@@ -5,4 +5,5 @@ mod cluster;
 mod gossip;
 mod peers;
 mod requests;
+mod short_votes;
 mod strangers;

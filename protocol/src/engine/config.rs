@@ -31,7 +31,7 @@ impl Default for Tuning {
         Self {
             pool_transactions_max: 10_000,
             pool_bytes_max: 300_000_000,
-            vote_interval_ms: 20,
+            vote_interval_ms: 40,
             sampling: Sampling::default(),
             propose_timeout_ms: 1_000,
             vote_timeout_ms: 500,

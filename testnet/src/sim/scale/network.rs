@@ -9,8 +9,9 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 use std::sync::Arc;
+use timecoin_node::network::ShortIds;
 use timecoin_protocol::block::Proposal;
-use timecoin_protocol::codec::encoded_len;
+use timecoin_protocol::codec::{encode, encoded_len};
 use timecoin_protocol::engine::{GossipTag, Input, PeerTag, RequestId, Source};
 use timecoin_protocol::keys::Verified;
 use timecoin_protocol::transaction::Transaction;
@@ -35,7 +36,8 @@ const REQUEST_TIMEOUT_MS: u64 = 10_000;
 pub(super) enum Gossip {
     Payments(Vec<Arc<Transaction>>),
     Proposal(Arc<Proposal>),
-    Votes(Vec<Vote>),
+    /// Votes, with their short form if they are sent in it (N-37).
+    Votes(Vec<Vote>, Option<Vec<u8>>),
 }
 
 impl Gossip {
@@ -43,7 +45,7 @@ impl Gossip {
         match self {
             Self::Payments(_) => Topic::Transactions,
             Self::Proposal(_) => Topic::Blocks,
-            Self::Votes(_) => Topic::Votes,
+            Self::Votes(..) => Topic::Votes,
         }
     }
 
@@ -58,7 +60,7 @@ impl Gossip {
             Self::Proposal(proposal) => {
                 Input::Proposal(peer, Box::new(Verified::by_own_hand(proposal.as_ref().clone())))
             }
-            Self::Votes(votes) => Input::Votes(peer, votes.iter().cloned().map(Verified::by_own_hand).collect()),
+            Self::Votes(votes, _) => Input::Votes(peer, votes.iter().cloned().map(Verified::by_own_hand).collect()),
         }
     }
 }
@@ -68,6 +70,8 @@ impl Gossip {
 pub(super) enum Happening {
     /// A gossip message reaches more nodes, starting at index `next` of its origin's arrival list.
     Spread { from: usize, sent_ms: u64, next: usize, gossip: Rc<Gossip> },
+    /// A bundle arrives in full, after its short form could not be read.
+    Resent { from: usize, to: usize, gossip: Rc<Gossip> },
     /// A request arrives.
     Asked { from: usize, to: usize, id: RequestId, request: Box<Request> },
     /// An answer arrives.
@@ -91,6 +95,8 @@ pub(super) struct Transport {
     /// Messages of each topic that were published in the latest heartbeats.
     published: HashMap<Topic, [u64; OFFERED_HEARTBEATS]>,
     silent: Vec<bool>,
+    /// The short ids that each node knows.
+    ids: Vec<ShortIds>,
     pub traffic: Traffic,
     pub rng: ChaCha12Rng,
 }
@@ -113,7 +119,8 @@ impl Transport {
         let meshes = BTreeMap::from(meshes);
         let direct = (0..nodes).map(|node| Reach::direct(node, nodes, &delay)).collect();
         let (pending, published, traffic) = (BTreeMap::new(), HashMap::new(), Traffic::default());
-        Ok(Self { places, regions, meshes, direct, pending, published, silent, traffic, rng })
+        let ids = (0..nodes).map(|_| ShortIds::default()).collect();
+        Ok(Self { ids, places, regions, meshes, direct, pending, published, silent, traffic, rng })
     }
 
     /// Takes the events due at `now_ms`.
@@ -142,6 +149,31 @@ impl Transport {
         self.meshes.get(&topic).map_or_else(|| self.direct.get(from), |mesh| mesh.reach(from))
     }
 
+    /// Publishes a node's votes, in short form if a real node would.
+    pub fn publish_votes(&mut self, from: usize, votes: Vec<Vote>, now_ms: u64) {
+        let short = ShortIds::are_used(self.ids.len()).then(|| self.ids[from].shorten(&encode(&votes))).flatten();
+        self.publish(from, Gossip::Votes(votes, short), now_ms);
+    }
+
+    /// Returns whether a node can read a message. If not, it gets it a round trip later (N-37).
+    fn reads(&mut self, (from, to): (usize, usize), gossip: &Rc<Gossip>, now_ms: u64) -> bool {
+        let Gossip::Votes(votes, Some(short)) = gossip.as_ref() else { return true };
+        if self.silent[to] || self.ids[to].expand(short).is_some() {
+            return true;
+        }
+        self.traffic.resend(votes);
+        let at = now_ms + self.delay_ms(to, from) + self.delay_ms(from, to);
+        self.at(at, Happening::Resent { from, to, gossip: Rc::clone(gossip) });
+        false
+    }
+
+    /// Lets a node learn the ids of a bundle that was sent again in full.
+    pub fn learn(&mut self, node: usize, gossip: &Gossip) {
+        if let Gossip::Votes(votes, _) = gossip {
+            self.ids[node].learn(&encode(votes));
+        }
+    }
+
     /// Publishes a message.
     pub fn publish(&mut self, from: usize, gossip: Gossip, now_ms: u64) {
         let topic = gossip.topic();
@@ -154,7 +186,7 @@ impl Transport {
             Gossip::Proposal(proposal) => {
                 self.traffic.gossip(Kind::Blocks, topic, encoded_len(proposal) as u64, reach.copies);
             }
-            Gossip::Votes(votes) => self.traffic.bundle(votes, reach.copies),
+            Gossip::Votes(votes, short) => self.traffic.bundle(votes, short.as_deref(), reach.copies),
         }
         self.published.entry(topic).or_default()[0] += 1;
         if let Some((delay, _)) = reach.arrivals.first() {
@@ -170,11 +202,12 @@ impl Transport {
         let Some(reach) = self.reach(from, gossip.topic()) else { return Vec::new() };
         let rest = reach.arrivals.get(next..).unwrap_or_default();
         let reached = rest.partition_point(|(delay, _)| sent_ms + u64::from(*delay) <= now_ms);
-        let nodes = rest[..reached].iter().map(|(_, node)| *node as usize).collect();
+        let mut nodes: Vec<usize> = rest[..reached].iter().map(|(_, node)| *node as usize).collect();
         if let Some(delay) = rest.get(reached).map(|(delay, _)| *delay) {
             let at = sent_ms + u64::from(delay);
-            self.at(at, Happening::Spread { from, sent_ms, next: next + reached, gossip });
+            self.at(at, Happening::Spread { from, sent_ms, next: next + reached, gossip: Rc::clone(&gossip) });
         }
+        nodes.retain(|to| self.reads((from, *to), &gossip, now_ms));
         nodes
     }
 

@@ -11,6 +11,10 @@ const GOSSIP_FRAME_BYTES: u64 = 10 + 12 + 18;
 /// Overhead of a request or a response: multistream-select's header, the length, three yamux
 /// headers (open or close, data, window), two noise frames.
 const REQUEST_FRAME_BYTES: u64 = 20 + 2 + 4 + 36 + 36;
+/// Size of a short bundle without its txids, if the voter is known (N-37).
+const SHORT_BUNDLE_BYTES: u64 = 82;
+/// Size of a request for a full bundle (N-37).
+const RESEND_BYTES: u64 = 10;
 /// Size of a txid.
 const ID_BYTES: u64 = 32;
 /// Size of an IHAVE entry (N-12), and of the list's framing without the topic.
@@ -90,6 +94,8 @@ pub struct Traffic {
     pub bundles: u64,
     /// Number of votes in all bundles.
     pub bundle_votes: u64,
+    /// Number of copies of short bundles that were sent again in full.
+    pub resent_bundles: u64,
 }
 
 impl Traffic {
@@ -122,7 +128,7 @@ impl Traffic {
 
     /// Counts `copies` copies of a bundle. The message and its framing count as payment votes if it
     /// holds any; each vote's bytes count in its own category.
-    pub(super) fn bundle(&mut self, votes: &[Vote], copies: u64) {
+    pub(super) fn bundle(&mut self, votes: &[Vote], short: Option<&[u8]>, copies: u64) {
         let (mut batches, mut payments, mut bytes) = (0, 0, [0, 0]);
         for vote in votes {
             let encoded = encoded_len(vote) as u64;
@@ -135,6 +141,11 @@ impl Traffic {
                 _ => bytes[1] += encoded,
             }
         }
+        let mut id_bytes = payments * ID_BYTES;
+        if let Some(short) = short {
+            bytes[0] = short.len() as u64 - 1; // the first byte stands in place of the count
+            id_bytes = short.len() as u64 - SHORT_BUNDLE_BYTES;
+        }
         let kind = if batches > 0 { Kind::Votes } else { Kind::Blocks };
         let count = votes.len() as u64;
         self.add(kind, copies, encoded_len(&count) as u64 + GOSSIP_FRAME_BYTES + Topic::Votes.name().len() as u64);
@@ -145,9 +156,17 @@ impl Traffic {
         }
         self.vote_batches += batches;
         self.votes += payments;
-        self.vote_id_bytes += copies * payments * ID_BYTES;
+        self.vote_id_bytes += copies * id_bytes;
         self.bundles += 1;
         self.bundle_votes += count;
+    }
+
+    /// Counts a request for a full bundle, and its answer.
+    pub(super) fn resend(&mut self, votes: &[Vote]) {
+        for bytes in [RESEND_BYTES, encoded_len(&votes) as u64] {
+            self.add(Kind::Requests, 1, bytes + GOSSIP_FRAME_BYTES + Topic::Votes.name().len() as u64);
+        }
+        self.resent_bundles += 1;
     }
 
     /// Counts a request or a response.
@@ -198,12 +217,12 @@ mod tests {
         let votes = [batch(1), batch(2), Vote::Block(block)];
         let [one, two, other] = [0, 1, 2].map(|at| encoded_len(&votes[at]) as u64);
         let mut traffic = Traffic::default();
-        traffic.bundle(&votes, 4);
+        traffic.bundle(&votes, None, 4);
         assert_eq!(traffic.of(Kind::Votes), Sum { messages: 4, bytes: 4 * (FRAME + one + two) });
         assert_eq!(traffic.of(Kind::Blocks), Sum { messages: 0, bytes: 4 * other });
         assert_eq!((traffic.vote_id_bytes, traffic.vote_batches, traffic.votes), (4 * 3 * 32, 2, 3));
         assert_eq!((traffic.bundles, traffic.bundle_votes), (1, 3));
-        traffic.bundle(&votes[2..], 1);
+        traffic.bundle(&votes[2..], None, 1);
         assert_eq!(traffic.of(Kind::Blocks), Sum { messages: 1, bytes: 5 * other + FRAME });
     }
 

@@ -201,6 +201,10 @@ impl World {
                     }
                 }
             }
+            Happening::Resent { from, to, gossip } => {
+                self.network.learn(to, &gossip);
+                self.validators[to].take(gossip.input(from));
+            }
             Happening::Asked { from, to, id, request } => self.asked(from, to, id, *request),
             Happening::Answered { from, to, id, response } => {
                 self.validators[to].take(Input::Answered(id, PeerTag(from as u64), Verified::by_own_hand(*response)));
@@ -226,7 +230,7 @@ impl World {
 
     fn say(&mut self, node: usize, votes: Vec<Vote>) {
         if !votes.is_empty() {
-            self.network.publish(node, Gossip::Votes(votes), self.now_ms);
+            self.network.publish_votes(node, votes, self.now_ms);
         }
     }
 
