@@ -1,7 +1,7 @@
 //! The node's state as seen by RPC, metrics and status lines. The driver writes it, and readers
 //! load whole values, so they never block consensus.
 
-use crate::bounds::NEWS_MAX;
+use crate::bounds::{CHECKPOINT_LAYERS, NEWS_MAX};
 use crate::clock::Clock;
 use crate::config::WatchedValidator;
 use crate::network::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds};
@@ -103,6 +103,20 @@ pub enum News {
     /// A final transaction was in no block when its epoch ended, so a third of the weight is
     /// faulty (E-8).
     FinalityLost,
+}
+
+impl News {
+    /// Passes all waiting events to `handle`. Returns the number of events that were lost.
+    pub(crate) fn drain(receiver: &mut broadcast::Receiver<Self>, mut handle: impl FnMut(&Self)) -> u64 {
+        let mut lost = 0;
+        loop {
+            match receiver.try_recv() {
+                Ok(news) => handle(&news),
+                Err(broadcast::error::TryRecvError::Lagged(missed)) => lost += missed,
+                Err(_) => return lost,
+            }
+        }
+    }
 }
 
 /// A validator's node, as it announced itself.
@@ -303,6 +317,7 @@ pub struct View {
     pub watched: ArcSwap<Vec<WatchedValidator>>,
     clock: Clock,
     news: broadcast::Sender<News>,
+    blocks: broadcast::Sender<News>,
     calls: mpsc::Sender<Call>,
 }
 
@@ -354,6 +369,7 @@ impl View {
             peer_id_in_use: Arc::default(),
             watched: ArcSwap::default(),
             news: broadcast::channel(NEWS_MAX).0,
+            blocks: broadcast::channel(CHECKPOINT_LAYERS).0,
             calls,
         }
     }
@@ -400,8 +416,21 @@ impl View {
         self.news.subscribe()
     }
 
+    /// Returns the number of readers of all events.
+    pub(crate) fn subscribers(&self) -> usize {
+        self.news.receiver_count()
+    }
+
+    /// Subscribes to future blocks alone. Only the latest ones wait for a slow reader.
+    pub(crate) fn subscribe_blocks(&self) -> broadcast::Receiver<News> {
+        self.blocks.subscribe()
+    }
+
     /// Sends an event to all subscribers, if any.
     pub fn publish(&self, news: News) {
+        if matches!(news, News::Block(..)) {
+            let _ = self.blocks.send(news.clone());
+        }
         let _ = self.news.send(news);
     }
 

@@ -5,7 +5,7 @@ use super::outbox::{Outbox, pack};
 use super::readers::Readers;
 use super::rebroadcast::Rebroadcast;
 use super::tags::{PeerTags, Waiting, outbound};
-use crate::bounds::CALLS_WAITING_MAX;
+use crate::bounds::{CALLS_WAITING_MAX, REBROADCAST_SLACK_MS};
 use crate::masternodes::Directory;
 use crate::network::{Bundle, Command, GossipId};
 use crate::verify::Admission;
@@ -78,25 +78,31 @@ impl EffectHandler {
     /// Performs the effects of one turn and sends any gossip that is due. Returns the requests that
     /// failed at once because no suitable peer is connected.
     pub fn perform(&mut self, now: Time, effects: Vec<Effect>) -> Vec<RequestId> {
-        let mut rest = Vec::with_capacity(effects.len());
+        let (mut votes, mut bundles, mut for_peers, mut for_readers) =
+            (Bundle::default(), Vec::new(), Vec::new(), Vec::new());
         for effect in effects {
             match effect {
                 Effect::PublishTransactions(transactions) => self.publish(now, transactions),
-                effect => rest.push(effect),
+                Effect::PublishVote(vote) => bundles.extend(self.encoded(&vote).and_then(|vote| votes.add(vote))),
+                Effect::Event(_) | Effect::Admission(..) => for_readers.push(effect),
+                effect => for_peers.push(effect),
             }
         }
-        // Send transactions before the votes and queries that name them.
+        bundles.extend(votes.take());
+        // Commands leave in a row, so they share packets. Transactions precede the votes and
+        // queries that name them.
         self.gossip(now);
-        let mut votes = Bundle::default();
-        let failed = rest.into_iter().filter_map(|effect| self.carry_out(now, effect, &mut votes)).collect();
-        self.publish_votes(votes.take());
+        let failed = for_peers.into_iter().filter_map(|effect| self.carry_out(effect)).collect();
+        bundles.into_iter().for_each(|bundle| self.send(Command::Publish(Topic::Votes, bundle)));
+        for_readers.into_iter().for_each(|effect| _ = self.carry_out(effect));
         failed
     }
 
     /// Returns the time at which gossip is next due.
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
-        [self.outbox.deadline(), self.rebroadcast.deadline()].into_iter().flatten().min()
+        let rebroadcast = self.rebroadcast.deadline().map(|at| at.plus_ms(REBROADCAST_SLACK_MS));
+        [self.outbox.deadline(), rebroadcast].into_iter().flatten().min()
     }
 
     fn publish(&mut self, now: Time, transactions: Vec<Arc<Transaction>>) {
@@ -122,27 +128,18 @@ impl EffectHandler {
         }
     }
 
-    /// Gossips votes of this node, if there are any.
-    fn publish_votes(&self, bundle: Option<Vec<u8>>) {
-        if let Some(bundle) = bundle {
-            self.send(Command::Publish(Topic::Votes, bundle));
+    /// Encodes a vote of this node and marks it as seen, to ignore echoes. Returns `None` if it was
+    /// already relayed, as evidence may have been.
+    fn encoded(&self, vote: &Vote) -> Option<Vec<u8>> {
+        if let Vote::Finality(batch) = vote {
+            self.view.payment_votes.add(u64::try_from(batch.votes.len()).unwrap_or(u64::MAX));
         }
+        Some(encode(vote)).filter(|vote| self.votes.insert(VoteName::of(vote), Instant::now()))
     }
 
-    fn carry_out(&mut self, now: Time, effect: Effect, votes: &mut Bundle) -> Option<RequestId> {
+    fn carry_out(&mut self, effect: Effect) -> Option<RequestId> {
         match effect {
-            Effect::PublishTransactions(transactions) => self.publish(now, transactions),
-            Effect::PublishVote(vote) => {
-                if let Vote::Finality(batch) = &vote {
-                    self.view.payment_votes.add(u64::try_from(batch.votes.len()).unwrap_or(u64::MAX));
-                }
-                let vote = encode(&vote);
-                // Mark the vote as seen, to ignore echoes. Skip it if it was already relayed, as
-                // evidence may have been.
-                if self.votes.insert(VoteName::of(&vote), Instant::now()) {
-                    self.publish_votes(votes.add(vote));
-                }
-            }
+            Effect::PublishTransactions(_) | Effect::PublishVote(_) => {} // batched by `perform`
             Effect::PublishProposal(proposal) => self.send(Command::Publish(Topic::Blocks, encode(&*proposal))),
             Effect::Request(id, destination, request) => return self.request(id, destination, &request),
             Effect::Respond(tag, response) => {

@@ -24,6 +24,7 @@ mod pace;
 mod readers;
 mod rebroadcast;
 mod recovery_quota;
+mod surplus;
 
 #[doc(hidden)]
 pub use crate::sync::{self as snapshots, Level};
@@ -41,7 +42,7 @@ use crate::clock::{Clock, date};
 use crate::exit::Exit;
 use crate::sync::hold;
 use crate::verify::lanes::{Lanes, Limits, Portion, Taken};
-use crate::verify::{DriverInput, VerifierOutputs};
+use crate::verify::{DriverInput, Job, VerifierOutputs};
 use crate::view::Question;
 use consensus::{Consensus, TurnError};
 use effects::EffectHandler;
@@ -49,6 +50,7 @@ use pace::Pace;
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Instant;
+use surplus::{Surplus, is_surplus};
 use timecoin_protocol::engine::{Effect, Event, Fork, Input, RequestId, Source, Time};
 use timecoin_protocol::wire::Response;
 
@@ -102,6 +104,7 @@ pub struct Driver {
     clock: Clock,
     level: Level,
     pace: Pace,
+    surplus: Surplus<Job>,
     /// Whether the hold of the engine has been reported.
     is_holding: bool,
     /// Requests that could not be sent; the next turn tells the engine.
@@ -126,6 +129,7 @@ impl Driver {
             clock,
             level: Level::default(),
             pace: Pace::default(),
+            surplus: Surplus::new(),
             is_holding: false,
             failed: Vec::new(),
         }
@@ -177,7 +181,10 @@ impl Driver {
     }
 
     fn deadline(&self) -> Option<Time> {
-        [self.consensus.engine().deadline(), self.handler.deadline()].into_iter().flatten().min()
+        [self.consensus.engine().deadline(), self.handler.deadline(), self.surplus.deadline()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     fn turn(&mut self, items: Vec<DriverInput>) -> Result<(), DriverError> {
@@ -185,7 +192,7 @@ impl Driver {
         self.follow_date(now);
         let mut inputs: Vec<Input> = self.failed.drain(..).map(Input::Failed).collect();
         let mut questions = Vec::new();
-        for item in self.checked(items) {
+        for item in self.checked(now, items) {
             inputs.extend(self.input(item, &mut questions));
         }
         let is_due = self.deadline().is_some_and(|at| at <= now);
@@ -210,14 +217,16 @@ impl Driver {
     }
 
     /// Verifies the small messages as one batch, and puts transactions before the votes for them.
-    fn checked(&self, items: Vec<DriverInput>) -> Vec<DriverInput> {
+    fn checked(&mut self, now: Time, items: Vec<DriverInput>) -> Vec<DriverInput> {
         let (mut jobs, checked) = (Vec::new(), RefCell::new(Vec::with_capacity(items.len())));
         for item in items {
             match item {
+                DriverInput::Job(job) if is_surplus(&job, &self.handler.view) => self.surplus.add(*job, now),
                 DriverInput::Job(job) => jobs.push(*job),
                 item => checked.borrow_mut().push(item),
             }
         }
+        jobs.extend(self.surplus.take_due(now));
         self.verifier.check(jobs, &|_, result, _| checked.borrow_mut().push(result));
         let mut checked = checked.into_inner();
         checked.sort_by_key(|item| {

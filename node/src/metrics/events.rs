@@ -1,17 +1,20 @@
 //! Counters and histograms fed by the node's events.
 
 use super::own::OwnValidator;
+use crate::bounds::NEWS_COUNT_INTERVAL_MS;
 use crate::rpc::{fallback_name, path_name, reject_kind};
 use crate::view::{News, Outcome, View};
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
-use std::sync::Weak;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
 use timecoin_protocol::engine::{Path, Status};
 use timecoin_protocol::ledger::BlockDelta;
 use tokio::sync::broadcast::Receiver;
-use tokio::sync::broadcast::error::RecvError;
 
 /// Upper bounds of the latency buckets, in seconds: 1 ms to 10 s.
 const LATENCY_SECONDS: [f64; 13] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
@@ -32,6 +35,43 @@ fn labelled(label: &'static str, values: &[&str]) -> Labelled {
         drop(family.get_or_create(&[(label, (*value).to_owned())]));
     }
     family
+}
+
+/// Feeds [`Events`] at intervals and before each scrape.
+#[derive(Clone, Debug)]
+pub struct Feed {
+    state: Arc<Mutex<(Events, Receiver<News>)>>,
+    view: Weak<View>,
+}
+
+impl Feed {
+    pub fn new(events: Events, view: &Arc<View>) -> Self {
+        Self { state: Arc::new(Mutex::new((events, view.subscribe()))), view: Arc::downgrade(view) }
+    }
+
+    /// Counts the events of the view until it is dropped.
+    pub async fn run(self) {
+        while self.view.strong_count() > 0 {
+            self.count();
+            tokio::time::sleep(Duration::from_millis(NEWS_COUNT_INTERVAL_MS)).await;
+        }
+    }
+
+    fn count(&self) {
+        let (events, news) = &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let lost = News::drain(news, |news| events.observe(news));
+        if let Some(view) = self.view.upgrade() {
+            view.overload.news.add(lost);
+        }
+    }
+}
+
+/// Exports nothing. A registry runs its collectors before it encodes its sub-registries.
+impl Collector for Feed {
+    fn encode(&self, _: DescriptorEncoder<'_>) -> std::fmt::Result {
+        self.count();
+        Ok(())
+    }
 }
 
 /// Counters and histograms fed by events.
@@ -94,21 +134,6 @@ impl Events {
         );
     }
 
-    /// Counts the events of `view` until it is dropped.
-    pub async fn count(mut self, mut news: Receiver<News>, view: Weak<View>) {
-        loop {
-            match news.recv().await {
-                Ok(news) => self.observe(&news),
-                Err(RecvError::Lagged(missed)) => {
-                    if let Some(view) = view.upgrade() {
-                        view.overload.news.add(missed);
-                    }
-                }
-                Err(RecvError::Closed) => return,
-            }
-        }
-    }
-
     fn observe(&mut self, news: &News) {
         match news {
             News::Admitted(..) => {
@@ -157,7 +182,7 @@ impl Events {
 }
 
 fn seconds(micros: u64) -> f64 {
-    std::time::Duration::from_micros(micros).as_secs_f64()
+    Duration::from_micros(micros).as_secs_f64()
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ use axum::extract::{RawQuery, State};
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderName, StatusCode};
 use axum::routing::get;
-use events::Events;
+use events::{Events, Feed};
 use exposition::Format;
 use gauges::Gauges;
 use own::OwnValidator;
@@ -42,10 +42,10 @@ pub(crate) static LOG_LINES_DROPPED: AtomicU64 = AtomicU64::new(0);
 
 /// Registers the metrics of the view, the swarm and the databases. Must be called within a tokio
 /// runtime, since it spawns a task that counts events until the view is dropped.
-pub fn register(registry: &mut Registry, view: &Arc<View>, network: Counters, databases: Databases) {
-    let process = registry.sub_registry_with_prefix("process");
+pub fn register(root: &mut Registry, view: &Arc<View>, network: Counters, databases: Databases) {
+    let process = root.sub_registry_with_prefix("process");
     process.register_collector(Box::new(ProcessFigures::new(view.started_at)));
-    let registry = registry.sub_registry_with_prefix("timecoin");
+    let registry = root.sub_registry_with_prefix("timecoin");
     let build = vec![
         ("version", env!("CARGO_PKG_VERSION").to_owned()),
         ("network", view.genesis.name.clone()),
@@ -56,8 +56,9 @@ pub fn register(registry: &mut Registry, view: &Arc<View>, network: Counters, da
     registry.register_collector(Box::new(databases));
     let state = view.state.load();
     let own = view.validator.map(|key| OwnValidator::register(registry, key, &state));
-    let events = Events::register(registry, state.time_ms, own);
-    tokio::spawn(events.count(view.subscribe(), Arc::downgrade(view)));
+    let feed = Feed::new(Events::register(registry, state.time_ms, own), view);
+    root.register_collector(Box::new(feed.clone()));
+    tokio::spawn(feed.run());
 }
 
 /// State shared by the handlers.

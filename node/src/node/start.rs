@@ -99,11 +99,11 @@ pub(super) async fn start(options: NodeOptions, open_rpc: bool) -> Result<Node, 
     core.view.listening.store(Arc::new(network.listening.clone()));
     let addresses = named(&network.listening, network.peer_id);
     let (counters, databases) = (network.counters.clone(), databases(&core.options, consensus.syncs()));
+    let has_clients = core.options.rpc.is_some() || core.options.web.is_some();
+    core.running.clients = has_clients.then(Workers::for_clients).transpose().map_err(StartError::Thread)?;
     core.start_consensus(consensus, *network, calls)?;
     let stop_requests = core.running.stop.child_token();
     let calls = Calls::registered(&mut registry);
-    let has_clients = core.options.rpc.is_some() || core.options.web.is_some();
-    core.running.clients = has_clients.then(Workers::for_clients).transpose().map_err(StartError::Thread)?;
     let servers = async {
         let metrics = core.serve_metrics(registry, counters, databases).await?;
         let Some(clients) = &core.running.clients else { return Ok((metrics, None, None)) };
@@ -249,8 +249,10 @@ impl Core {
             network.run(move |event| sorter.event(event), stop.clone())
         };
         self.spawn("the network", swarm_ended(task, stop.clone(), self.failure.clone()));
-        self.spawn("the intake", intake.take_calls(calls, stop.clone()));
-        self.spawn("the directory", discovery.run(DiscoveryEvents { announcements, arrivals }, stop));
+        self.spawn("the directory", discovery.run(DiscoveryEvents { announcements, arrivals }, stop.clone()));
+        // On the callers' own threads, a call wakes only the driver.
+        let _runtime = self.running.clients.as_ref().map(Workers::enter);
+        self.spawn("the intake", intake.take_calls(calls, stop));
         Ok(())
     }
 

@@ -9,10 +9,15 @@ use std::io;
 use tokio::runtime::{Builder, EnterGuard, Handle, Runtime};
 use tokio::time::Instant;
 
-/// Number of threads that serve clients, not counting those that read the database.
-const CLIENT_THREADS: usize = 2;
+/// Maximum number of threads that serve clients, not counting those that read the database.
+const CLIENT_THREADS_MAX: usize = 2;
 /// Maximum number of threads that serve peers.
 const PEER_THREADS_MAX: usize = 8;
+
+/// Returns one thread for every two cores, up to `max`. More would mostly wake each other.
+fn threads(max: usize) -> usize {
+    (std::thread::available_parallelism().map_or(1, usize::from) / 2).clamp(1, max)
+}
 
 /// A runtime that may be dropped in an async task.
 #[derive(Debug)]
@@ -25,16 +30,14 @@ impl Workers {
     /// Starts low-priority threads for RPC and web pages, so that clients cannot delay consensus.
     pub(super) fn for_clients() -> io::Result<Self> {
         let mut builder = Builder::new_multi_thread();
-        builder.worker_threads(CLIENT_THREADS).thread_name("clients");
+        builder.worker_threads(threads(CLIENT_THREADS_MAX)).thread_name("clients");
         Self::start(builder.on_thread_start(|| stand_back(BEHIND_CONSENSUS)))
     }
 
-    /// Starts threads for the swarm and its connections, one for every two cores. More would
-    /// mostly wake each other.
+    /// Starts threads for the swarm and its connections.
     pub(super) fn for_peers() -> io::Result<Self> {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let mut builder = Builder::new_multi_thread();
-        Self::start(builder.worker_threads((cores / 2).clamp(1, PEER_THREADS_MAX)).thread_name("peers"))
+        Self::start(builder.worker_threads(threads(PEER_THREADS_MAX)).thread_name("peers"))
     }
 
     fn start(builder: &mut Builder) -> io::Result<Self> {

@@ -25,6 +25,10 @@ pub const CONNECTION_MESSAGES_MAX: u32 = 128;
 pub const PING_INTERVAL_MS: u64 = 30_000;
 /// Time a subscription may wait on a full send queue before it is closed, in milliseconds.
 pub const SUBSCRIBER_STALL_MS_MAX: u64 = 10_000;
+/// Number of readers of all events from which subscribers to all payments are notified in groups.
+pub(super) const PROMPT_SUBSCRIBERS_MAX: usize = 20;
+/// Maximum interval between groups of notifications, in milliseconds.
+pub(super) const SUBSCRIBER_PAUSE_MS_MAX: u64 = 50;
 /// Maximum number of concurrent database reads. Further calls wait.
 pub const STORAGE_READS_MAX: usize = 32;
 /// Maximum number of clients waiting for finality. Further ones are refused with reason `busy`.
@@ -58,9 +62,8 @@ pub const HEADERS_BYTES_TARGET: usize = 4 * 1024 * 1024;
 /// Maximum number of attempts to read the pool and the chain at the same height. The last attempt
 /// is used regardless.
 pub const READ_ATTEMPTS_MAX: usize = 3;
-/// Maximum number of pending transactions tracked per address subscription. Others are reported
-/// only on admission and in a block.
-pub const FOLLOWED_TRANSACTIONS_MAX: usize = 10_000;
+/// Maximum number of events queued per address subscription. Beyond this, it has lagged.
+pub const FOLLOWED_TRANSACTIONS_MAX: usize = crate::bounds::NEWS_MAX;
 
 const _: () = assert!(
     REQUEST_BYTES_MAX as usize > 2 * timecoin_protocol::bounds::TRANSACTION_BYTES_MAX * TESTED_TRANSACTIONS_MAX,

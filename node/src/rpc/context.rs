@@ -3,6 +3,7 @@
 use super::bounds::{READ_ATTEMPTS_MAX, STORAGE_READS_MAX};
 use super::calls::Calls;
 use super::error::{RpcError, code};
+use super::subscriptions::Router;
 use super::table::Answer;
 use super::waiters::Waiters;
 pub use crate::clock::date as now;
@@ -30,6 +31,8 @@ pub struct Context {
     pub stop: CancellationToken,
     /// Whether unsafe methods are allowed.
     pub unsafe_methods: bool,
+    /// Subscriptions to addresses.
+    pub(super) router: Arc<Router>,
     reads: Arc<Semaphore>,
 }
 
@@ -43,6 +46,7 @@ impl Context {
             waiters: Arc::new(Waiters::default()),
             stop,
             unsafe_methods,
+            router: Arc::default(),
             reads: Arc::new(Semaphore::new(STORAGE_READS_MAX)),
         }
     }

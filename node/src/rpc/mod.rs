@@ -140,6 +140,7 @@ pub(crate) async fn serve_on_any_address(
 
     let context = Context::new(Arc::clone(&view), calls, stop.clone(), options.unsafe_methods);
     let dispatcher = waiters::dispatch(Arc::clone(&view), Arc::clone(&context.waiters), view.subscribe(), stop.clone());
+    tokio::spawn(Arc::clone(&context.router).run(Arc::clone(&view), view.subscribe(), stop.clone()));
     let endpoint = Arc::new(Endpoint::new(gate, context));
     tokio::spawn(dispatcher);
     let task = tokio::spawn(async move {

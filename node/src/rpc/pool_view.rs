@@ -17,11 +17,11 @@ pub struct PoolView {
 }
 
 impl PoolView {
-    /// Reads the pool, keeping only the created outputs that belong to `owner`.
+    /// Reads the transactions of the pool that `owner` pays or is paid by.
     #[must_use]
     pub fn read(view: &View, owner: &Owner) -> Self {
         let mut pool = Self::default();
-        for entry in &view.pool {
+        for entry in view.pool.iter().filter(|entry| involves(&entry.transaction, owner)) {
             pool.add(entry.value(), owner);
         }
         pool
@@ -80,8 +80,8 @@ impl PoolView {
     }
 }
 
-/// Returns whether a pool transaction spends this one output; for many, [`PoolView::read`] is
-/// cheaper.
+/// Returns whether a pool transaction spends this one output; for many of one owner,
+/// [`PoolView::read`] is cheaper.
 #[must_use]
 pub fn is_spent_by_pool(view: &View, outpoint: &OutPoint) -> bool {
     view.pool.iter().any(|entry| entry.transaction.body.outpoints().any(|spent| spent == outpoint))
@@ -91,6 +91,10 @@ pub fn is_spent_by_pool(view: &View, outpoint: &OutPoint) -> bool {
 #[must_use]
 pub fn is_spender(transaction: &Transaction, owner: &Owner) -> bool {
     transaction.body.signers.iter().any(|signer| Owner::from(signer) == *owner)
+}
+
+fn involves(transaction: &Transaction, owner: &Owner) -> bool {
+    transaction.body.outputs.iter().any(|output| output.lock.owner() == owner) || is_spender(transaction, owner)
 }
 
 /// Returns the sum that a transaction pays to `owner`.

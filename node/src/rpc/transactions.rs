@@ -294,9 +294,10 @@ fn several(args: &Args, max: usize) -> Result<Vec<Transaction>, RpcError> {
 
 fn test_mempool_accept(context: Arc<Context>, args: Args) -> BoxFuture<'static, Answer> {
     async move {
+        let (transactions, max_fee) = (several(&args, TESTED_TRANSACTIONS_MAX)?, args.optional("maxfee")?);
         let mut verdicts = Vec::new();
-        for transaction in several(&args, TESTED_TRANSACTIONS_MAX)? {
-            verdicts.push(verdict(&context, transaction, args.optional("maxfee")?).await?);
+        for transaction in transactions {
+            verdicts.push(verdict(&context, transaction, max_fee).await?);
         }
         Ok(Value::Array(verdicts))
     }

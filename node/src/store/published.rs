@@ -134,7 +134,8 @@ impl Published {
             }
             *order = Order::Idle;
             drop(order);
-            let outcome = self.checkpoint();
+            // Requests made during the last checkpoint were mostly served by it.
+            let outcome = if self.is_due() { self.checkpoint() } else { Ok(()) };
             // Hold the lock to avoid a lost wakeup.
             let _order = self.lock_order();
             if let Err(error) = outcome {

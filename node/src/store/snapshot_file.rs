@@ -56,8 +56,8 @@ pub enum SnapshotError {
     /// Another block is known to be on the chain.
     #[error("the snapshot is of another chain: the block at height {} is {}, according to a checkpoint", .0.height, .0.hash)]
     OtherHistory(Checkpoint),
-    /// The content does not match the block.
-    #[error("the snapshot is forged or damaged: {0}")]
+    /// The content does not match the block, or the block cannot have a snapshot.
+    #[error("{}: {}", if matches!(.0, HandoverError::Closing) { "no snapshot is possible" } else { "the snapshot is forged or damaged" }, .0)]
     Forged(#[from] HandoverError),
     /// The headers do not lead to its block.
     #[error("the snapshot is forged or damaged: its headers do not lead to its block: {0}")]

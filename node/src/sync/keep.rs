@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 /// Writes each snapshot when it is due, then prunes blocks older than `keep_epochs` epochs. Runs
 /// until stopped.
 pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationToken) {
-    let mut news = view.subscribe();
+    let mut news = view.subscribe_blocks();
     let finder = Arc::clone(&view);
     let _ = tokio::task::spawn_blocking(move || finder.snapshots.find()).await;
     while let Some(item) = stop.run_until_cancelled(news.recv()).await {

@@ -1,8 +1,8 @@
-//! Processes a batch of jobs: verifies signatures together by kind, then emits verdicts, penalties
+//! Processes a batch of jobs: verifies signatures together, then emits verdicts, penalties
 //! and driver inputs.
 
 use super::cache::CheckedSignatures;
-use super::decode::{Gossiped, Malformed, gossip, votes};
+use super::decode::{Gossiped, gossip, votes};
 use super::lanes::Lane;
 use super::passing_on::VoterQuotas;
 use super::proposals::is_due;
@@ -15,7 +15,8 @@ use std::time::Instant;
 use timecoin_protocol::block::Proposal;
 use timecoin_protocol::codec::{encode, encoded_len};
 use timecoin_protocol::engine::{GossipTag, Input, Offence, RequestId, Source, Status, Verdict};
-use timecoin_protocol::keys::{PublicKey, Signed, Verified, verify_all, verify_batch};
+use timecoin_protocol::hash::GenesisHash;
+use timecoin_protocol::keys::{PublicKey, SignatureCheck, Signed, Verified, verify_all, verify_batch};
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::{Epoch, Round};
 use timecoin_protocol::wire::{Announcement, Response, Vote};
@@ -47,17 +48,25 @@ enum Origin {
     Local { test_only: bool, admission: Admission },
 }
 
-/// Values of one kind, grouped by the message that they came in.
-type Groups<T> = Vec<(Origin, Vec<T>)>;
+/// The decoded content of a job.
+enum Message {
+    Gossip(Gossiped),
+    Votes(Vec<Vote>),
+    Response(Response),
+}
 
-/// A batch of jobs, sorted by kind.
-#[derive(Default)]
-struct Sorted {
-    transactions: Groups<Transaction>,
-    votes: Groups<Vote>,
-    proposals: Groups<Proposal>,
-    announcements: Groups<Announcement>,
-    responses: Groups<Response>,
+impl Signed for Message {
+    fn signature_checks(&self, genesis: &GenesisHash, checks: &mut Vec<SignatureCheck>) {
+        match self {
+            Self::Gossip(Gossiped::Transactions(all)) => {
+                all.iter().for_each(|one| one.signature_checks(genesis, checks))
+            }
+            Self::Gossip(Gossiped::Proposal(proposal)) => proposal.signature_checks(genesis, checks),
+            Self::Gossip(Gossiped::Announcement(announcement)) => announcement.signature_checks(genesis, checks),
+            Self::Votes(votes) => votes.iter().for_each(|vote| vote.signature_checks(genesis, checks)),
+            Self::Response(response) => response.signature_checks(genesis, checks),
+        }
+    }
 }
 
 /// Passes a verified item to the driver, with its lane and its size in bytes.
@@ -66,15 +75,12 @@ type HandOver<'a> = &'a dyn Fn(Lane, DriverInput, usize);
 impl VerifierOutputs {
     /// Decodes and verifies jobs, passing valid ones to `hand_over`.
     pub fn check(&self, jobs: Vec<Job>, hand_over: HandOver<'_>) {
-        let (judge, mut sorted) = (Judge { outputs: self, hand_over }, Sorted::default());
-        for job in jobs {
-            sorted.add(job, &judge);
-        }
-        judge.judge(sorted.proposals, Judge::proposal);
-        judge.judge(sorted.votes, Judge::votes);
-        judge.judge(sorted.responses, Judge::response);
-        judge.judge(sorted.announcements, Judge::announcement);
-        judge.judge(sorted.transactions, Judge::transactions);
+        let judge = Judge { outputs: self, hand_over };
+        let messages = jobs.into_iter().filter_map(|job| judge.decode(job));
+        // A response may hold megabytes of blocks, which votes must not wait for.
+        let (responses, others) = messages.partition(|(_, message)| matches!(message, Message::Response(_)));
+        judge.judge(others);
+        judge.judge(responses);
     }
 }
 
@@ -82,51 +88,6 @@ impl VerifierOutputs {
 struct Judge<'a> {
     outputs: &'a VerifierOutputs,
     hand_over: HandOver<'a>,
-}
-
-impl Sorted {
-    fn add(&mut self, job: Job, judge: &Judge<'_>) {
-        match job {
-            Job::Gossip { id, from, topic, bytes } => match gossip(topic, &bytes) {
-                Ok(message) => self.add_gossip(Origin::Gossip(id, from), message, judge),
-                Err(Malformed) => judge.unreadable(from, Origin::Gossip(id, from)),
-            },
-            Job::Votes { from, bytes, room } => match votes(&bytes) {
-                Ok(mut votes) => {
-                    votes.retain(|vote| judge.role_of(vote) != SignerRole::Stranger);
-                    if !votes.is_empty() {
-                        self.votes.push((Origin::Votes(from, room), votes));
-                    }
-                }
-                Err(Malformed) => judge.unreadable(from, Origin::Votes(from, room)),
-            },
-            Job::Answer { request, from, kind, bytes } => match Response::decode(kind, &bytes) {
-                Ok(response) => self.add_response(Origin::Answer(request, from), response, judge),
-                Err(_) => judge.unreadable(from, Origin::Answer(request, from)),
-            },
-            Job::Local { transaction, test_only, admission } => {
-                self.transactions.push((Origin::Local { test_only, admission }, vec![*transaction]));
-            }
-        }
-    }
-
-    fn add_gossip(&mut self, origin: Origin, message: Gossiped, judge: &Judge<'_>) {
-        match message {
-            Gossiped::Transactions(transactions) => self.transactions.push((origin, transactions)),
-            Gossiped::Announcement(announcement) => self.announcements.push((origin, vec![announcement])),
-            Gossiped::Proposal(proposal) => match judge.role(&proposal.proposer, proposal.block.header.epoch) {
-                SignerRole::Stranger => judge.ignore(&origin),
-                SignerRole::Member | SignerRole::Own => self.proposals.push((origin, vec![*proposal])),
-            },
-        }
-    }
-
-    fn add_response(&mut self, origin: Origin, mut response: Response, judge: &Judge<'_>) {
-        if let Response::Certificates(batches) = &mut response {
-            batches.retain(|batch| judge.role(&batch.voter, batch.epoch) != SignerRole::Stranger);
-        }
-        self.responses.push((origin, vec![response]));
-    }
 }
 
 /// The role of a message's signer, as far as this node knows.
@@ -143,6 +104,44 @@ enum SignerRole {
 }
 
 impl Judge<'_> {
+    /// Decodes a job, and drops the parts that are signed by strangers.
+    fn decode(&self, job: Job) -> Option<(Origin, Message)> {
+        let (from, origin, decoded) = match job {
+            Job::Gossip { id, from, topic, bytes } => {
+                (from, Origin::Gossip(id, from), gossip(topic, &bytes).ok().map(Message::Gossip))
+            }
+            Job::Votes { from, bytes, room } => {
+                (from, Origin::Votes(from, room), votes(&bytes).ok().map(Message::Votes))
+            }
+            Job::Answer { request, from, kind, bytes } => {
+                (from, Origin::Answer(request, from), Response::decode(kind, &bytes).ok().map(Message::Response))
+            }
+            Job::Local { transaction, test_only, admission } => {
+                let message = Message::Gossip(Gossiped::Transactions(vec![*transaction]));
+                return Some((Origin::Local { test_only, admission }, message));
+            }
+        };
+        let Some(mut message) = decoded else {
+            self.unreadable(from, origin);
+            return None;
+        };
+        let is_stranger = |key: &PublicKey, epoch| self.role(key, epoch) == SignerRole::Stranger;
+        match &mut message {
+            Message::Votes(votes) => votes.retain(|vote| self.role_of(vote) != SignerRole::Stranger),
+            Message::Response(Response::Certificates(batches)) => {
+                batches.retain(|batch| !is_stranger(&batch.voter, batch.epoch))
+            }
+            Message::Gossip(Gossiped::Proposal(proposal))
+                if is_stranger(&proposal.proposer, proposal.block.header.epoch) =>
+            {
+                self.ignore(&origin);
+                return None;
+            }
+            Message::Gossip(_) | Message::Response(_) => {}
+        }
+        Some((origin, message))
+    }
+
     fn role_of(&self, vote: &Vote) -> SignerRole {
         match vote {
             Vote::Finality(batch) => self.role(&batch.voter, batch.epoch),
@@ -168,19 +167,31 @@ impl Judge<'_> {
         }
     }
 
-    /// Verifies all groups in one batch (K-3). Passes fully valid groups to `deliver` and refuses
-    /// the others.
-    fn judge<T: Signed>(&self, groups: Groups<T>, deliver: fn(&Self, Origin, Vec<Verified<T>>)) {
-        if groups.is_empty() {
-            return;
-        }
-        let (origins, items): (Vec<_>, Vec<_>) = groups.into_iter().unzip();
-        let judged = verify_all(items, &self.outputs.view.genesis_hash, &self.outputs.signatures, &mut rand::rng());
+    /// Verifies all messages in one batch (K-3). Delivers the valid ones and refuses the others.
+    fn judge(&self, messages: Vec<(Origin, Message)>) {
+        let (origins, groups): (Vec<_>, Vec<_>) =
+            messages.into_iter().map(|(origin, message)| (origin, vec![message])).unzip();
+        let judged = verify_all(groups, &self.outputs.view.genesis_hash, &self.outputs.signatures, &mut rand::rng());
         for (origin, group) in origins.into_iter().zip(judged) {
-            match group {
-                Some(verified) => deliver(self, origin, verified),
+            match group.and_then(|mut group| group.pop()) {
+                Some(message) => self.deliver(origin, message),
                 None => self.refuse(origin),
             }
+        }
+    }
+
+    fn deliver(&self, origin: Origin, message: Verified<Message>) {
+        fn each<T>(parts: Vec<T>) -> Vec<Verified<T>> {
+            parts.into_iter().map(Verified::by_own_hand).collect()
+        }
+        match message.into_inner() {
+            Message::Gossip(Gossiped::Transactions(transactions)) => self.transactions(origin, each(transactions)),
+            Message::Gossip(Gossiped::Proposal(proposal)) => self.proposal(origin, Verified::by_own_hand(*proposal)),
+            Message::Gossip(Gossiped::Announcement(announcement)) => {
+                self.announcement(origin, Verified::by_own_hand(announcement))
+            }
+            Message::Votes(votes) => self.votes(origin, each(votes)),
+            Message::Response(response) => self.response(origin, Verified::by_own_hand(response)),
         }
     }
 
@@ -249,18 +260,16 @@ impl Judge<'_> {
         batch.votes.iter().all(|(_, txid)| is_committed(txid))
     }
 
-    fn proposal(&self, origin: Origin, proposals: Vec<Verified<Proposal>>) {
+    fn proposal(&self, origin: Origin, proposal: Verified<Proposal>) {
         let Origin::Gossip(id, from) = origin else { return };
-        for proposal in proposals {
-            let role = self.role(&proposal.proposer, proposal.block.header.epoch);
-            if role == SignerRole::Member {
-                self.outputs.view.heard.insert(proposal.proposer, Instant::now());
-            }
-            let goes_on = role == SignerRole::Member && self.passes_on(&proposal);
-            self.verdict(id, if goes_on { Verdict::Accept } else { Verdict::Ignore });
-            let bytes = encoded_len(&*proposal);
-            (self.hand_over)(Lane::Urgent, DriverInput::Input(Input::Proposal(from.tag, Box::new(proposal))), bytes);
+        let role = self.role(&proposal.proposer, proposal.block.header.epoch);
+        if role == SignerRole::Member {
+            self.outputs.view.heard.insert(proposal.proposer, Instant::now());
         }
+        let goes_on = role == SignerRole::Member && self.passes_on(&proposal);
+        self.verdict(id, if goes_on { Verdict::Accept } else { Verdict::Ignore });
+        let bytes = encoded_len(&*proposal);
+        (self.hand_over)(Lane::Urgent, DriverInput::Input(Input::Proposal(from.tag, Box::new(proposal))), bytes);
     }
 
     /// Returns whether to forward a proposal (N-13): it must be in turn, have a valid proof, and be
@@ -277,22 +286,18 @@ impl Judge<'_> {
             && self.outputs.votes.insert(name, Instant::now())
     }
 
-    fn announcement(&self, origin: Origin, announcements: Vec<Verified<Announcement>>) {
+    fn announcement(&self, origin: Origin, announcement: Verified<Announcement>) {
         let Origin::Gossip(id, _) = origin else { return };
-        for announcement in announcements {
-            if self.outputs.announcements.try_send((id, announcement)).is_err() {
-                self.outputs.view.overload.announcements.count();
-                self.verdict(id, Verdict::Ignore);
-            }
+        if self.outputs.announcements.try_send((id, announcement)).is_err() {
+            self.outputs.view.overload.announcements.count();
+            self.verdict(id, Verdict::Ignore);
         }
     }
 
-    fn response(&self, origin: Origin, responses: Vec<Verified<Response>>) {
+    fn response(&self, origin: Origin, response: Verified<Response>) {
         let Origin::Answer(request, from) = origin else { return };
-        for response in responses {
-            let bytes = encoded_len(&*response);
-            (self.hand_over)(Lane::Urgent, DriverInput::Input(Input::Answered(request, from.tag, response)), bytes);
-        }
+        let bytes = encoded_len(&*response);
+        (self.hand_over)(Lane::Urgent, DriverInput::Input(Input::Answered(request, from.tag, response)), bytes);
     }
 
     fn ignore(&self, origin: &Origin) {

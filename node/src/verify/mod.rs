@@ -2,7 +2,7 @@
 //! them.
 //!
 //! ```text
-//! Job ──► Lanes<Job> ──► worker: decode ─► verify_all, one batch for each kind ──► Lanes<Checked>
+//! Job ──► Lanes<Job> ──► worker: decode ─► verify_all, all messages in a batch ──► Lanes<Checked>
 //!                                │                                                 announcements
 //!                                └─► verdicts and penalties for what is malformed or forged
 //! ```

@@ -51,11 +51,11 @@ fn node_key(index: usize) -> libp2p::identity::Keypair {
     libp2p::identity::Keypair::ed25519_from_bytes([u8::try_from(index + 101).unwrap(); 32]).unwrap()
 }
 
-fn genesis(validators: usize, user: &SecretKey, epoch_blocks: u64) -> Genesis {
+fn genesis(validators: usize, user: &SecretKey, epoch_blocks: u64, block_interval_ms: u64) -> Genesis {
     let bonds = (0..validators).map(|index| bond(validator_key(index).public(), BOND_UNITS_MIN));
     let coins = std::iter::repeat_n(COIN, COINS).chain([FORTUNE]).map(|units| coin(&user.public(), units));
     let mut genesis = devnet("cluster", epoch_blocks, bonds.chain(coins));
-    genesis.params.block_interval_ms = 500;
+    genesis.params.block_interval_ms = block_interval_ms;
     genesis
 }
 
@@ -67,9 +67,14 @@ impl Cluster {
 
     /// Starts a cluster with the given epoch length.
     pub async fn start_with_epochs(validators: usize, epoch_blocks: u64) -> Self {
+        Self::start_with_pace(validators, epoch_blocks, 500).await
+    }
+
+    /// Starts a cluster with the given epoch length and block interval.
+    pub async fn start_with_pace(validators: usize, epoch_blocks: u64, block_interval_ms: u64) -> Self {
         let user = SecretKey::from_seed(&[200; 32]);
         let mut cluster = Self {
-            genesis: Arc::new(genesis(validators, &user, epoch_blocks)),
+            genesis: Arc::new(genesis(validators, &user, epoch_blocks, block_interval_ms)),
             user,
             validators,
             newcomers: 0,

@@ -57,3 +57,31 @@ async fn of_a_double_spend_at_two_nodes_one_at_most_becomes_final_and_the_same_e
     }
     cluster.stop_all().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn votes_that_arrive_after_their_quorum_are_still_counted() {
+    let mut cluster = Cluster::start_with_pace(4, 60, 600_000).await;
+    cluster.connected().await;
+    for index in cluster.running() {
+        cluster.reaches(index, timecoin_protocol::validator::Height(1)).await;
+    }
+    let mut txids = Vec::new();
+    for coin in 0..8 {
+        let payment = cluster.payment(coin, "pay");
+        txids.push(payment.txid());
+        cluster.submit(coin % 4, payment).await;
+        cluster.everywhere(txids[coin], "final", |status| matches!(status, Status::Final(_))).await;
+    }
+    // All others joined through node 0, so it hears each of their votes.
+    within("node 0 to count every vote", async || {
+        let mut counted = 0;
+        for txid in &txids {
+            let support = cluster.node(0).view.support(*txid).await?;
+            counted += (support.prepared.len() + support.committed.len()) as u64;
+        }
+        let cast: u64 = (0..4).map(|index| cluster.node(index).view.payment_votes.total()).sum();
+        (counted == cast).then_some(())
+    })
+    .await;
+    cluster.stop_all().await;
+}

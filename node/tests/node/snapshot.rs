@@ -84,6 +84,7 @@ async fn a_node_goes_on_from_a_snapshot_and_agrees_with_the_others_d_20() {
         import_snapshot(&dir, &genesis, file, nobody).unwrap();
     } else {
         assert!(matches!(written, Err(SnapshotError::Forged(HandoverError::Closing))), "{written:?}");
+        assert!(written.unwrap_err().to_string().starts_with("no snapshot is possible: the block closes"));
     }
     cluster.stop_all().await;
 }

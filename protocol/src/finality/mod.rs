@@ -17,8 +17,8 @@ use crate::hash::{
 };
 use crate::keys::{PublicKey, SecretKey, Signature, SignatureCheck, Signed};
 use crate::validator::Epoch;
-use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use hashbrown::HashSet;
 
 /// The two phases of finality (F-1).
 #[derive(
@@ -88,7 +88,7 @@ impl VoteBatch {
     /// Returns whether the batch has an allowed number of votes and no duplicates (F-2).
     #[must_use]
     pub fn has_valid_form(&self) -> bool {
-        let mut seen = BTreeSet::new();
+        let mut seen = HashSet::with_capacity(self.votes.len().min(VOTES_PER_BATCH_MAX));
         (1..=VOTES_PER_BATCH_MAX).contains(&self.votes.len()) && self.votes.iter().all(|vote| seen.insert(vote))
     }
 

@@ -61,7 +61,7 @@ const PART_GROUPS: usize = 16;
 const FAILED_PARTS_MAX: usize = 2;
 
 /// Below this many signatures a batch is no faster than single checks.
-const BATCH_MIN: usize = 4;
+const BATCH_MIN: usize = 2;
 
 /// Checks the batch equation (K-3): a random combination of the single equations.
 fn batch_holds(checks: &[SignatureCheck], rng: &mut impl CryptoRng) -> bool {

@@ -1,5 +1,6 @@
 //! Log lines about the state of a running node: a summary each minute, and changes as they happen.
 
+use crate::bounds::NEWS_COUNT_INTERVAL_MS;
 use crate::metrics::{LOG_LINES_DROPPED, watched};
 use crate::quorum::{Heard, duplicate_peer_id};
 use crate::rpc::{duration, percent};
@@ -12,8 +13,8 @@ use timecoin_protocol::engine::Status;
 use timecoin_protocol::keys::PublicKey;
 use tokio::time::MissedTickBehavior;
 
-/// Interval between checks.
-const TICK: Duration = Duration::from_secs(1);
+/// Interval between checks, in milliseconds.
+const TICK_MS: u64 = 1_000;
 /// Number of checks between two summaries.
 const SUMMARY_TICKS: u64 = 60;
 /// Number of checks after the start during which missing validators are expected.
@@ -37,12 +38,13 @@ struct Monitor {
 /// Logs for as long as it is polled.
 pub async fn run(view: &View) -> Infallible {
     let (mut monitor, mut news) = (Monitor::default(), view.subscribe());
-    let mut ticks = tokio::time::interval(TICK);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut reads = tokio::time::interval(Duration::from_millis(NEWS_COUNT_INTERVAL_MS));
+    reads.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        tokio::select! {
-            _ = ticks.tick() => monitor.tick(view),
-            news = news.recv() => news.iter().for_each(|news| monitor.count(news)),
+        monitor.tick(view);
+        for _ in 0..TICK_MS / NEWS_COUNT_INTERVAL_MS {
+            reads.tick().await;
+            News::drain(&mut news, |news| monitor.count(news));
         }
     }
 }

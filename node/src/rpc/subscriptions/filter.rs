@@ -2,7 +2,6 @@
 
 use super::Topic;
 use crate::rpc::args::{Args, describe};
-use crate::rpc::bounds::FOLLOWED_TRANSACTIONS_MAX;
 use crate::rpc::context::Context;
 use crate::rpc::error::RpcError;
 use crate::rpc::pool_view::effect;
@@ -10,11 +9,12 @@ use crate::rpc::{finality, shape};
 use crate::view::{News, Outcome};
 use jsonrpsee::core::{JsonRawValue, to_json_raw_value};
 use serde_json::{Value, json};
-use std::collections::{HashMap, HashSet};
+use std::borrow::Cow;
+use std::collections::HashSet;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::CommittedBlock;
-use timecoin_protocol::engine::{Admitted, Status};
+use timecoin_protocol::engine::Status;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::BlockDelta;
 use timecoin_protocol::transaction::Transaction;
@@ -23,17 +23,11 @@ use timecoin_protocol::transaction::Transaction;
 pub struct BlockNews<'a> {
     /// The block.
     pub block: &'a CommittedBlock,
-    /// Id of its coinbase.
-    pub coinbase: Txid,
     /// Ids of its transfers.
     pub txids: &'a [Txid],
     /// Sum of their fees.
     pub fees: Amount,
 }
-
-/// An address's transactions that are not yet in a block, each with the amount received and whether
-/// it spends from the address.
-pub type Followed = HashMap<Txid, (Amount, bool)>;
 
 /// The events that a subscriber wants.
 #[derive(Debug)]
@@ -42,8 +36,8 @@ pub enum Filter {
     Blocks,
     /// Status changes of some or all transactions, optionally with receipts.
     Finality { wanted: Option<HashSet<Txid>>, receipts: bool },
-    /// Transactions of an address.
-    Address { owner: Owner, followed: Followed },
+    /// Transactions of an address. New ones come from the [router](super::router).
+    Address(Owner),
 }
 
 impl Filter {
@@ -58,21 +52,18 @@ impl Filter {
                 },
                 receipts: args.optional("receipts")?.unwrap_or(false),
             },
-            Topic::Address => {
-                let owner = context.owner(&args.required::<String>("address")?)?;
-                Self::Address { owner, followed: in_pool(context, &owner) }
-            }
+            Topic::Address => Self::Address(context.owner(&args.required::<String>("address")?)?),
         })
     }
 
     /// Returns the address of an address subscription.
     pub const fn owner(&self) -> Option<Owner> {
-        if let Self::Address { owner, .. } = self { Some(*owner) } else { None }
+        if let Self::Address(owner) = self { Some(*owner) } else { None }
     }
 
     /// Returns an event's notification for subscribers to all payments. It is serialized once and
     /// shared.
-    pub fn select_shared<'a>(&mut self, news: &'a News) -> Option<&'a JsonRawValue> {
+    pub fn select_shared<'a>(&self, news: &'a News) -> Option<&'a JsonRawValue> {
         let News::Status { text, .. } = news else { return None };
         if !matches!(self, Self::Finality { wanted: None, receipts: false }) {
             return None;
@@ -86,25 +77,24 @@ impl Filter {
     }
 
     /// Returns the notifications for an event.
-    pub fn select(&mut self, news: &News) -> Vec<Value> {
+    pub fn select(&self, news: &News) -> Vec<Value> {
         match (self, news) {
             // Each payment has its own event.
             (Self::Finality { .. }, News::Block(..)) => Vec::new(),
             (filter, News::Block(block, delta)) => {
-                let BlockDelta { coinbase, txids, fees, .. } = &**delta;
-                filter.select_block(&BlockNews { block, coinbase: *coinbase, txids, fees: *fees })
+                let BlockDelta { txids, fees, .. } = &**delta;
+                filter.select_block(&BlockNews { block, txids, fees: *fees })
             }
             (Self::Finality { wanted, .. }, News::Status { txid, outcome, .. }) => {
                 let wanted = wanted.as_ref().is_none_or(|wanted| wanted.contains(txid));
                 if wanted { vec![finality::outcome(txid, outcome)] } else { Vec::new() }
             }
-            (Self::Address { owner, followed }, news) => address_news(owner, followed, news).into_iter().collect(),
             _ => Vec::new(),
         }
     }
 
     /// Returns the notifications for a block that is new to the subscriber.
-    pub fn select_block(&mut self, news: &BlockNews<'_>) -> Vec<Value> {
+    pub fn select_block(&self, news: &BlockNews<'_>) -> Vec<Value> {
         let header = &news.block.block.header;
         match self {
             Self::Blocks => {
@@ -118,7 +108,10 @@ impl Filter {
                 let outcome = Outcome::new(Status::Committed(header.height));
                 news.txids.iter().filter(wanted).map(|txid| finality::outcome(txid, &outcome)).collect()
             }
-            Self::Address { owner, followed } => movements(owner, followed, news),
+            Self::Address(owner) => {
+                let status = Status::Committed(header.height);
+                transactions(news.block).filter_map(|transaction| movement(&transaction, owner, &status)).collect()
+            }
         }
     }
 }
@@ -128,51 +121,16 @@ fn txid(value: &Value) -> Result<Txid, RpcError> {
     parsed.ok_or_else(|| RpcError::bad_parameter("txids", "a list of txids", &describe(value)))
 }
 
-/// Returns an address's transactions that are already in the pool when the subscription starts.
-fn in_pool(context: &Context, owner: &Owner) -> Followed {
-    let mine = context.view.pool.iter().filter_map(|entry| Some((*entry.key(), effect(&entry.transaction, owner)?)));
-    mine.take(FOLLOWED_TRANSACTIONS_MAX).collect()
+/// Returns the coinbase and the transfers of a block.
+pub fn transactions(block: &CommittedBlock) -> impl Iterator<Item = Cow<'_, Transaction>> {
+    let coinbase = Transaction::new(block.block.coinbase.clone(), Vec::new());
+    std::iter::once(Cow::Owned(coinbase)).chain(block.block.transactions.iter().map(Cow::Borrowed))
 }
 
-fn address_news(owner: &Owner, followed: &mut Followed, news: &News) -> Option<Value> {
-    match news {
-        News::Admitted(transaction, Admitted { txid, conflict, .. }) => {
-            let effect = effect(transaction, owner)?;
-            if followed.len() < FOLLOWED_TRANSACTIONS_MAX {
-                followed.insert(*txid, effect);
-            }
-            Some(movement(txid, effect, &conflict.map_or(Status::Pending, Status::Contested)))
-        }
-        // Committed transactions are reported with their block, so skip them here.
-        News::Status { outcome: Outcome { status: Status::Committed(_), .. }, .. } => None,
-        News::Status { txid, outcome: Outcome { status, .. }, .. } => {
-            let effect = *followed.get(txid)?;
-            if matches!(status, Status::Rejected(_)) {
-                followed.remove(txid);
-            }
-            Some(movement(txid, effect, status))
-        }
-        _ => None,
-    }
-}
-
-/// Returns the notifications about an address in a block.
-fn movements(owner: &Owner, followed: &mut Followed, news: &BlockNews<'_>) -> Vec<Value> {
-    let status = Status::Committed(news.block.block.header.height);
-    let coinbase = Transaction::new(news.block.block.coinbase.clone(), Vec::new());
-    let transfers = news.txids.iter().zip(&news.block.block.transactions);
-    std::iter::once((&news.coinbase, &coinbase))
-        .chain(transfers)
-        .filter_map(|(txid, transaction)| {
-            let effect = effect(transaction, owner)?;
-            followed.remove(txid);
-            Some(movement(txid, effect, &status))
-        })
-        .collect()
-}
-
-fn movement(txid: &Txid, (received, spends): (Amount, bool), status: &Status) -> Value {
+/// Returns the notification about a transaction for an address that it involves.
+pub fn movement(transaction: &Transaction, owner: &Owner, status: &Status) -> Option<Value> {
+    let (received, spends) = effect(transaction, owner)?;
     let mut fields = finality::status(status);
-    shape::extend(&mut fields, json!({"txid": txid, "received": received, "spends": spends}));
-    fields
+    shape::extend(&mut fields, json!({"txid": transaction.txid(), "received": received, "spends": spends}));
+    Some(fields)
 }

@@ -3,11 +3,14 @@
 //! stored blocks.
 
 mod filter;
+mod router;
 mod sink;
 
+pub(super) use router::Router;
 pub(super) use sink::Subscriptions;
 
 use super::args::Args;
+use super::bounds::{PROMPT_SUBSCRIBERS_MAX, SUBSCRIBER_PAUSE_MS_MAX};
 use super::context::Context;
 use super::error::{RpcError, code};
 use super::finality;
@@ -16,9 +19,11 @@ use super::schema::add_amount_texts;
 use super::table::{Access, Handler, Method, Param, optional, required};
 use crate::view::News;
 use filter::{BlockNews, Filter};
+use router::Routed;
 use serde_json::{Value, json};
 use sink::Sink;
 use std::sync::Arc;
+use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::{Block, CommittedBlock};
@@ -28,6 +33,7 @@ use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::Height;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::mpsc;
 
 /// Subject of a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -156,25 +162,63 @@ impl Progress {
     }
 }
 
+/// The source of a subscription's new events.
+enum Feed {
+    All(Receiver<News>),
+    Address(Owner, mpsc::Receiver<Routed>, Arc<Router>),
+}
+
+impl Feed {
+    fn new(filter: &Filter, context: &Context) -> Self {
+        match filter.owner() {
+            Some(owner) => Self::Address(owner, context.router.join(owner), Arc::clone(&context.router)),
+            None => Self::All(context.view.subscribe()),
+        }
+    }
+
+    /// Returns the next event, with its notifications if the router has made them.
+    async fn next(&mut self) -> Result<(News, Option<Vec<Value>>), RecvError> {
+        match self {
+            Self::All(news) => Ok((news.recv().await?, None)),
+            Self::Address(owner, queue, router) => match queue.recv().await.map(Arc::unwrap_or_clone) {
+                Some((news, messages)) => Ok((news, Some(messages))),
+                None => {
+                    *queue = router.join(*owner);
+                    Err(RecvError::Lagged(1))
+                }
+            },
+        }
+    }
+}
+
+impl Drop for Feed {
+    fn drop(&mut self) {
+        if let Self::Address(owner, queue, router) = self {
+            queue.close();
+            router.leave(owner);
+        }
+    }
+}
+
 /// An accepted subscription.
 pub(super) struct Subscriber {
     filter: Filter,
     progress: Option<Progress>,
-    news: Receiver<News>,
+    feed: Feed,
     sink: Sink,
     context: Arc<Context>,
 }
 
 impl Subscriber {
     pub(super) async fn new(topic: Topic, args: &Args, sink: Sink, context: Arc<Context>) -> Result<Self, RpcError> {
-        // Subscribe before the filter reads the pool, so that no event is missed in between.
-        let news = context.view.subscribe();
-        let (filter, progress) = (Filter::new(topic, args, &context)?, Progress::new(args, &context)?);
+        let filter = Filter::new(topic, args, &context)?;
+        // Subscribe before reading the chain, so that no block is missed in between.
+        let (feed, progress) = (Feed::new(&filter, &context), Progress::new(args, &context)?);
         if let Some(Progress { next, .. }) = progress {
             let owner = filter.owner();
             context.blocking(move |context| next_block(context, owner.as_ref(), next)).await?;
         }
-        Ok(Self { filter, progress, news, sink, context })
+        Ok(Self { filter, progress, feed, sink, context })
     }
 
     /// Sends notifications until the client unsubscribes or lags, or the node stops.
@@ -192,11 +236,17 @@ impl Subscriber {
     async fn stream(&mut self) -> Result<(), RpcError> {
         self.replay().await?;
         loop {
-            match self.news.recv().await {
-                Ok(news) => self.tell(&news).await?,
+            match self.feed.next().await {
+                Ok((news, routed)) => self.tell(&news, routed).await?,
                 Err(RecvError::Lagged(_)) if self.progress.is_some() => self.replay().await?,
                 Err(RecvError::Lagged(missed)) => return Err(lagged(missed)),
                 Err(RecvError::Closed) => return Err(RpcError::stopping()),
+            }
+            if let (Filter::Finality { wanted: None, .. }, Feed::All(news)) = (&self.filter, &self.feed)
+                && news.is_empty()
+                && let Some(pause) = pause(self.context.view.subscribers())
+            {
+                tokio::time::sleep(pause).await;
             }
         }
     }
@@ -207,9 +257,9 @@ impl Subscriber {
         while let Some(Progress { next, .. }) = self.progress {
             let read = self.context.blocking(move |context| next_block(context, owner.as_ref(), next)).await?;
             let Some((block, txids)) = read else { break };
-            let Block { header, coinbase, transactions, .. } = &block.block;
+            let Block { header, transactions, .. } = &block.block;
             let fees = transactions.iter().filter_map(|transfer| transfer.body.fee()).map(Amount::units).sum();
-            let news = BlockNews { block: &block, coinbase: coinbase.txid(), txids: &txids, fees: Amount(fees) };
+            let news = BlockNews { block: &block, txids: &txids, fees: Amount(fees) };
             let messages = self.filter.select_block(&news);
             self.send(messages).await?;
             self.progress = Some(Progress { next: header.height.next(), replayed: header.height.next() });
@@ -217,7 +267,7 @@ impl Subscriber {
         Ok(())
     }
 
-    async fn tell(&mut self, news: &News) -> Result<(), RpcError> {
+    async fn tell(&mut self, news: &News, routed: Option<Vec<Value>>) -> Result<(), RpcError> {
         if let Some(progress) = &mut self.progress {
             if progress.is_old(news, &self.context) {
                 return Ok(());
@@ -233,8 +283,7 @@ impl Subscriber {
         if let Some(notification) = self.filter.select_shared(news) {
             return self.notify(notification.get()).await;
         }
-        let messages = self.filter.select(news);
-        self.send(messages).await
+        self.send(routed.unwrap_or_else(|| self.filter.select(news))).await
     }
 
     async fn send(&self, messages: Vec<Value>) -> Result<(), RpcError> {
@@ -253,6 +302,13 @@ impl Subscriber {
     async fn notify(&self, notification: &str) -> Result<(), RpcError> {
         if self.sink.notify(notification).await { Ok(()) } else { Err(lagged(0)) }
     }
+}
+
+/// Returns the time for which a subscriber to all payments lets events gather. With many
+/// subscribers, a write to each after every turn would cost more than the payments themselves.
+fn pause(subscribers: usize) -> Option<Duration> {
+    let pause_ms = subscribers.checked_sub(PROMPT_SUBSCRIBERS_MAX)? as u64 / 2;
+    Some(Duration::from_millis(pause_ms.min(SUBSCRIBER_PAUSE_MS_MAX)))
 }
 
 fn lagged(missed: u64) -> RpcError {
