@@ -65,11 +65,11 @@ pub const CACHED_BLOCK_BYTES_MAX: usize = 16 * 1024 * 1024;
 pub const BLOCKS_CACHED_MAX: usize = 128;
 /// Maximum number of transactions in cached blocks.
 pub const CACHED_TRANSACTIONS_MAX: usize = 40_000;
-/// Number of committed or rejected transactions whose outcome is cached for RPC, about 40 MB. The
+/// Number of committed or rejected transactions whose outcome is cached for RPC, about 20 MB. The
 /// oldest is dropped first; committed ones stay in the database.
-pub const OUTCOMES_MAX: usize = 100_000;
-/// Number of valid signatures in each of two cache generations, about 34 MB in all.
-pub const SIGNATURES_CACHED_MAX: usize = 65_536;
+pub const OUTCOMES_MAX: usize = 50_000;
+/// Number of valid signatures in each of two cache generations, about 8 MB in all.
+pub const SIGNATURES_CACHED_MAX: usize = 25_000;
 /// Number of votes and proposals in each of two generations, at 20 bytes each, 42 MB in all. A full
 /// generation ends early. A thousand validators at the maximum rate (F-6) send 600,000 in 30 s.
 pub const VOTES_SEEN_MAX: usize = 1_048_576;

@@ -148,7 +148,8 @@ impl Facts<'_> {
             let hint = "validators vote as soon as that one is final";
             causes.push(Cause::new("parent", text, hint).about(*parent));
         }
-        if let Some(fee) = self.lacking_fee.filter(|_| self.support.is_some_and(|votes| votes.prepared.is_empty())) {
+        // Some validators may have voted before their room became short.
+        if let Some(fee) = self.lacking_fee.filter(|_| *self.status != Status::Prepared) {
             let text = format!("the pool is nearly full, and a vote now requires a fee of {} units", fee.units());
             let hint = "nothing needs to be done: it is considered again after each block";
             causes.push(Cause::new("fee", text, hint));
@@ -407,10 +408,20 @@ mod tests {
         assert_eq!(reasons(&Facts { parents: vec![OTHER], ..plain() }), ["parent"]);
         assert_eq!(reasons(&Facts { support: Some(&orphan), ..plain() }), ["unknown-parent"]);
         assert_eq!(reasons(&Facts { is_sealing: true, ..plain() }), ["epoch"]);
-        for (prepared, reason) in [(vec![], "fee"), (vec![key(1)], "votes")] {
+        let cases = [
+            (Status::Pending, vec![], "fee"),
+            (Status::Pending, vec![key(1)], "fee"),
+            (Status::Prepared, vec![key(1)], "votes"),
+        ];
+        for (status, prepared, reason) in cases {
             let support = Support { prepared, ..Support::default() };
             assert_eq!(
-                reasons(&Facts { lacking_fee: Some(Amount(2_000)), support: Some(&support), ..plain() }),
+                reasons(&Facts {
+                    status: &status,
+                    lacking_fee: Some(Amount(2_000)),
+                    support: Some(&support),
+                    ..plain()
+                }),
                 [reason]
             );
         }
