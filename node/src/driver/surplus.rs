@@ -4,13 +4,12 @@
 //! common signature check instead of causing a turn each.
 
 use crate::bounds::{SURPLUS_VOTES_MAX, SURPLUS_VOTES_MS_MAX};
+use crate::network::lone_batch;
 use crate::verify::Job;
 use crate::view::View;
-use timecoin_protocol::codec::decode;
 use timecoin_protocol::engine::{Status, Time};
 use timecoin_protocol::finality::Phase;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::wire::{Vote, VoteBundle};
 
 /// Messages that were set aside.
 #[derive(Debug)]
@@ -45,8 +44,7 @@ impl<T> Surplus<T> {
 /// key (D-17) and votes that a peer wants relayed (N-36) never wait.
 pub(super) fn is_surplus(job: &Job, view: &View) -> bool {
     let Job::Votes { bytes, .. } = job else { return false };
-    let Ok(VoteBundle { votes }) = decode(bytes, bytes.len()) else { return false };
-    let [Vote::Finality(batch)] = votes.as_slice() else { return false };
+    let Some(batch) = lone_batch(bytes) else { return false };
     let is_late =
         |(phase, txid): &(Phase, Txid)| view.pool.get(txid).is_some_and(|entry| has_quorum(&entry.status, *phase));
     batch.votes.iter().all(is_late)

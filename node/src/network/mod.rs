@@ -51,4 +51,5 @@ pub(crate) use quota::Bucket;
 pub use relay::RelayNeeds;
 pub use room::{Load, Room};
 pub use short_ids::ShortIds;
+pub(crate) use short_ids::lone_batch;
 pub use task::{Network, listen};

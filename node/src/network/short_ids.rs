@@ -52,7 +52,7 @@ fn short_id(value: &Value, key: &Digest) -> [u8; 6] {
 }
 
 /// Returns the batch of a bundle that holds nothing else.
-fn lone_batch(bundle: &[u8]) -> Option<Arc<VoteBatch>> {
+pub(crate) fn lone_batch(bundle: &[u8]) -> Option<Arc<VoteBatch>> {
     match decode::<VoteBundle>(bundle, BATCH_BYTES_MAX).ok()?.votes.as_slice() {
         [Vote::Finality(batch)] => Some(Arc::clone(batch)),
         _ => None,
