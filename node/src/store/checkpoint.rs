@@ -17,11 +17,11 @@ use timecoin_protocol::transaction::{OutPoint, Utxo};
 
 /// The net change to one output.
 #[derive(Clone, Copy, Debug)]
-pub enum Net {
+pub enum Net<'a> {
     /// The output is new.
-    Made(Utxo),
+    Made(&'a Utxo),
     /// The output is spent.
-    Spent(Utxo),
+    Spent(&'a Utxo),
 }
 
 /// Writes `layers`, which follow the checkpoint, and the state after them.
@@ -51,7 +51,7 @@ pub fn write_genesis(
 
 /// Inserts new outputs.
 pub fn write_new(transaction: &WriteTransaction, outputs: &[(OutPoint, Utxo)]) -> Result<(), redb::Error> {
-    let mut made: Vec<_> = outputs.iter().map(|(outpoint, utxo)| (*outpoint, Net::Made(*utxo))).collect();
+    let mut made: Vec<_> = outputs.iter().map(|(outpoint, utxo)| (outpoint, Net::Made(utxo))).collect();
     made.sort_unstable_by_key(|(outpoint, _)| *outpoint);
     write_outputs(transaction, &made)
 }
@@ -66,20 +66,20 @@ pub fn write_first(transaction: &WriteTransaction, state: &ChainState) -> Result
 }
 
 /// Returns the net changes of consecutive blocks to the UTXO set, sorted by outpoint.
-pub fn net_changes(layers: &[Arc<Layer>]) -> Vec<(OutPoint, Net)> {
-    let mut changes: HashMap<OutPoint, Net> = HashMap::new();
+pub fn net_changes(layers: &[Arc<Layer>]) -> Vec<(&OutPoint, Net<'_>)> {
+    let mut changes: HashMap<&OutPoint, Net<'_>> = HashMap::new();
     for delta in layers.iter().map(|layer| layer.changes().delta()) {
         for (outpoint, utxo) in &delta.spent {
-            match changes.entry(*outpoint) {
+            match changes.entry(outpoint) {
                 Entry::Occupied(made) => {
                     made.remove();
                 }
                 Entry::Vacant(entry) => {
-                    entry.insert(Net::Spent(*utxo));
+                    entry.insert(Net::Spent(utxo));
                 }
             }
         }
-        changes.extend(delta.created.iter().map(|(outpoint, utxo)| (*outpoint, Net::Made(*utxo))));
+        changes.extend(delta.created.iter().map(|(outpoint, utxo)| (outpoint, Net::Made(utxo))));
     }
     let mut changes: Vec<_> = changes.into_iter().collect();
     changes.sort_unstable_by_key(|(outpoint, _)| *outpoint);
@@ -87,32 +87,28 @@ pub fn net_changes(layers: &[Arc<Layer>]) -> Vec<(OutPoint, Net)> {
 }
 
 /// Applies `changes`, which must be sorted by outpoint.
-fn write_outputs(transaction: &WriteTransaction, changes: &[(OutPoint, Net)]) -> Result<(), redb::Error> {
+fn write_outputs(transaction: &WriteTransaction, changes: &[(&OutPoint, Net<'_>)]) -> Result<(), redb::Error> {
     let mut utxos = transaction.open_table(UTXOS)?;
     let mut owned = Vec::with_capacity(changes.len());
-    for (outpoint, net) in changes {
+    for &(outpoint, net) in changes {
         let key = outpoint_key(outpoint);
-        let (utxo, made) = match net {
-            Net::Made(utxo) => {
-                let row = encode(utxo);
-                utxos.insert(&key, row.as_slice())?;
-                (utxo, Some(row))
-            }
-            Net::Spent(utxo) => {
+        match net {
+            Net::Made(utxo) => drop(utxos.insert(&key, encode(utxo).as_slice())?),
+            Net::Spent(_) => {
                 if utxos.remove(&key)?.is_none() {
                     return Err(redb::Error::Corrupted(format!("output {outpoint} is spent but was never there")));
                 }
-                (utxo, None)
             }
-        };
-        owned.push((owner_key(utxo.output.lock.owner(), &Rank::of(*outpoint, utxo)), made));
+        }
+        let (Net::Made(utxo) | Net::Spent(utxo)) = net;
+        owned.push((owner_key(utxo.output.lock.owner(), &Rank::of(*outpoint, utxo)), net));
     }
-    owned.sort_unstable();
+    owned.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
     let mut owner_utxos = transaction.open_table(OWNER_UTXOS)?;
-    for (key, made) in owned {
-        match made {
-            Some(row) => drop(owner_utxos.insert(&key, row.as_slice())?),
-            None => drop(owner_utxos.remove(&key)?),
+    for (key, net) in owned {
+        match net {
+            Net::Made(utxo) => drop(owner_utxos.insert(&key, encode(utxo).as_slice())?),
+            Net::Spent(_) => drop(owner_utxos.remove(&key)?),
         }
     }
     Ok(())

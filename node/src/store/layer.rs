@@ -15,16 +15,16 @@ use timecoin_protocol::validator::Height;
 #[derive(Debug)]
 pub struct Changes {
     delta: Arc<BlockDelta>,
-    /// Outputs created (`Some`) or spent (`None`) by this block. Those both created and spent count
-    /// as spent.
-    outputs: HashMap<OutPoint, Option<Utxo>>,
+    /// Outputs that this block created, with their index in `delta.created`, or spent (`None`).
+    /// Those both created and spent count as spent.
+    outputs: HashMap<OutPoint, Option<u32>>,
     /// Position of each transaction in the block.
     positions: HashMap<Txid, u32>,
 }
 
 impl Changes {
     pub fn new(delta: &Arc<BlockDelta>) -> Self {
-        let made = delta.created.iter().map(|(outpoint, utxo)| (*outpoint, Some(*utxo)));
+        let made = (0_u32..).zip(&delta.created).map(|(index, (outpoint, _))| (*outpoint, Some(index)));
         let gone = delta.spent.iter().chain(&delta.ephemeral).map(|(outpoint, _)| (*outpoint, None));
         Self {
             outputs: made.chain(gone).collect(),
@@ -43,7 +43,22 @@ impl Changes {
 
     /// Returns `None` if this block did not touch the output, and `Some(None)` if it spent it.
     pub fn output(&self, outpoint: &OutPoint) -> Option<Option<Utxo>> {
-        self.outputs.get(outpoint).copied()
+        let index = *self.outputs.get(outpoint)?;
+        Some(index.map(|index| self.created(index).1))
+    }
+
+    /// Returns the created output at an index that this block's tables hold.
+    pub(super) fn created(&self, index: u32) -> (OutPoint, Utxo) {
+        match self.delta.created.get(index as usize) {
+            Some(output) => *output,
+            None => unreachable!("indexes are taken from the block's own outputs"),
+        }
+    }
+
+    /// Returns the rank of a [created](Self::created) output.
+    pub(super) fn rank(&self, index: u32) -> Rank {
+        let (outpoint, utxo) = self.created(index);
+        Rank::of(outpoint, &utxo)
     }
 
     /// Returns the position of a transaction in this block.
@@ -60,8 +75,8 @@ impl Changes {
 /// A block's changes for one owner.
 #[derive(Debug, Default)]
 pub struct OwnerChanges {
-    /// Outputs made and not spent by this block, in order of rank.
-    pub created: Vec<(OutPoint, Utxo)>,
+    /// Indexes of the outputs made and not spent by this block, in order of rank.
+    pub created: Vec<u32>,
     /// Transactions that paid the owner or spent its outputs, by position.
     pub history: Vec<(u32, Txid)>,
     /// Outputs created minus outputs spent.
@@ -79,9 +94,9 @@ impl Layer {
     /// Builds the layer from a block and its `changes`.
     pub fn new(changes: Changes, block: &CommittedBlock) -> Self {
         let mut owners: HashMap<Owner, OwnerChanges> = HashMap::new();
-        for (outpoint, utxo) in &changes.delta.created {
+        for (index, (_, utxo)) in (0_u32..).zip(&changes.delta.created) {
             let owner = owners.entry(*utxo.output.lock.owner()).or_default();
-            owner.created.push((*outpoint, *utxo));
+            owner.created.push(index);
             owner.net = owner.net.plus(Total::of(utxo));
         }
         for (_, utxo) in &changes.delta.spent {
@@ -95,7 +110,7 @@ impl Layer {
             }
         }
         for owner in owners.values_mut() {
-            owner.created.sort_unstable_by_key(|(outpoint, utxo)| Rank::of(*outpoint, utxo));
+            owner.created.sort_unstable_by_key(|index| changes.rank(*index));
         }
         Self { changes, owners }
     }

@@ -61,13 +61,13 @@ impl Overlay {
         let mut changes = net_changes(&self.layers).into_iter().peekable();
         Ok(std::iter::from_fn(move || {
             loop {
-                let is_next = |(changed, _): &(OutPoint, Net)| match base.peek() {
-                    Some(Ok((outpoint, _))) => changed <= outpoint,
+                let is_next = |(changed, _): &(&OutPoint, Net<'_>)| match base.peek() {
+                    Some(Ok((outpoint, _))) => *changed <= outpoint,
                     Some(Err(_)) => false,
                     None => true,
                 };
                 match changes.next_if(is_next) {
-                    Some((outpoint, Net::Made(utxo))) => return Some(Ok((outpoint, utxo))),
+                    Some((outpoint, Net::Made(utxo))) => return Some(Ok((*outpoint, *utxo))),
                     Some((_, Net::Spent(_))) => drop(base.next()),
                     None => return base.next(),
                 }
@@ -138,11 +138,11 @@ impl Overlay {
             layers.iter().skip(at).any(|(changes, _)| changes.output(outpoint).is_some())
         };
         let mut found = BTreeMap::new();
-        for (at, (_, OwnerChanges { created, .. })) in layers.iter().enumerate() {
-            let rank = |(outpoint, utxo): &(OutPoint, Utxo)| Rank::of(*outpoint, utxo);
-            let start = after.map_or(0, |after| created.partition_point(|made| rank(made) <= after));
-            let unspent = created.iter().skip(start).filter(|(outpoint, _)| !is_changed_from(at + 1, outpoint));
-            found.extend(unspent.take(limit).map(|made| (rank(made), *made)));
+        for (at, (changes, OwnerChanges { created, .. })) in layers.iter().enumerate() {
+            let start = after.map_or(0, |after| created.partition_point(|index| changes.rank(*index) <= after));
+            let made = created.iter().skip(start).map(|index| changes.created(*index));
+            let unspent = made.filter(|(outpoint, _)| !is_changed_from(at + 1, outpoint));
+            found.extend(unspent.take(limit).map(|(outpoint, utxo)| (Rank::of(outpoint, &utxo), (outpoint, utxo))));
         }
         let mut from_base = 0;
         for output in self.base.utxos_of(owner, after)? {
