@@ -173,6 +173,17 @@ async fn a_bootstrap_address_without_a_peer_id_leads_to_whoever_answers() {
 }
 
 #[tokio::test]
+async fn a_quic_dial_leaves_tcp_a_head_start() {
+    let node = Node::start(config(QUIC)).await;
+    let socket = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("/ip4/127.0.0.1/udp/{}/quic-v1", socket.local_addr().unwrap().port());
+    let begin = std::time::Instant::now();
+    node.tell(Command::Dial(libp2p::PeerId::random(), vec![address.parse().unwrap()])).await;
+    tokio::time::timeout(crate::cluster::PATIENCE, socket.peek_sender()).await.unwrap().unwrap();
+    assert!(begin.elapsed().as_millis() >= 200);
+}
+
+#[tokio::test]
 async fn a_node_dials_whom_it_is_told_to() {
     let mut one = Node::start(config(QUIC)).await;
     let two = Node::start(config(QUIC)).await;
