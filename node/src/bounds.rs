@@ -77,6 +77,9 @@ pub const VOTES_SEEN_MAX: usize = 1_048_576;
 pub(crate) const SHORT_IDS_MAX: usize = 32_768;
 /// Number of short bundles that peers can request in full, of up to 17 kB each (N-37).
 pub(crate) const SHORT_BUNDLES_KEPT: usize = 128;
+/// Number of payers and payees up to which a pool transaction is indexed by each, at under 500
+/// bytes per entry. Larger transactions are read by every address query.
+pub(crate) const INDEXED_PARTIES_MAX: usize = 8;
 /// Number of outputs from which an owner's total is cached: under 0.1 MB per million outputs.
 pub const TOTAL_OUTPUTS_MIN: u64 = 1_000;
 

@@ -11,9 +11,9 @@
 //!
 //! Modules, each depending only on those above it: [`bounds`], [`exit`], [`failure`],
 //! [`disk_space`], [`open_files`], [`http_server`], [`priority`], [`signals`], [`version`], [`clock`],
-//! [`signing`], [`config`], [`wallet`], [`store`], [`network`], [`view`], [`quorum`], `upgrade`,
-//! [`masternodes`], [`sync`], `health`, [`verify`], [`driver`], [`metrics`], [`rpc`], [`web`],
-//! [`node`], [`cli`].
+//! [`signing`], [`config`], [`wallet`], [`store`], [`network`], `pool_index`, [`view`], [`quorum`],
+//! `upgrade`, [`masternodes`], [`sync`], `health`, [`verify`], [`driver`], [`metrics`], [`rpc`],
+//! [`web`], [`node`], [`cli`].
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
 
 pub mod bounds;
@@ -30,6 +30,7 @@ pub mod metrics;
 pub mod network;
 pub mod node;
 pub mod open_files;
+mod pool_index;
 pub mod priority;
 pub mod quorum;
 pub mod rpc;

@@ -5,6 +5,7 @@ use crate::bounds::{CHECKPOINT_LAYERS, NEWS_MAX};
 use crate::clock::Clock;
 use crate::config::WatchedValidator;
 use crate::network::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds};
+use crate::pool_index::PoolIndex;
 use crate::store::{ChainReader, KeptSnapshots};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use dashmap::{DashMap, DashSet};
@@ -274,6 +275,8 @@ pub struct View {
     pub peer_rules: Arc<PeerRules>,
     /// The pool, by txid.
     pub pool: DashMap<Txid, PoolEntry>,
+    /// The pool by address. A transaction enters it when its admission is published.
+    pub(crate) pool_index: PoolIndex,
     /// Recent outcomes, by txid (bounded by `OUTCOMES_MAX`).
     pub outcomes: DashMap<Txid, Outcome>,
     /// Gauges as of the last turn.
@@ -348,6 +351,7 @@ impl View {
             state: ArcSwap::from_pointee(state),
             chain,
             pool: DashMap::new(),
+            pool_index: PoolIndex::default(),
             outcomes: DashMap::new(),
             gauges: ArcSwap::from_pointee(Gauges::default()),
             participation: ArcSwap::from_pointee(Vec::new()),
@@ -428,8 +432,10 @@ impl View {
 
     /// Sends an event to all subscribers, if any.
     pub fn publish(&self, news: News) {
-        if matches!(news, News::Block(..)) {
-            let _ = self.blocks.send(news.clone());
+        match &news {
+            News::Admitted(transaction, _) => self.pool_index.insert(transaction),
+            News::Block(..) => drop(self.blocks.send(news.clone())),
+            News::Status { .. } | News::FinalityLost => {}
         }
         let _ = self.news.send(news);
     }

@@ -135,7 +135,9 @@ impl Readers {
                 // Add the outcome before removing the pool entry, so that readers always find one
                 // of them.
                 self.finish(txid, outcome.clone());
-                self.view.pool.remove(&txid);
+                if let Some((_, entry)) = self.view.pool.remove(&txid) {
+                    self.view.pool_index.remove(&entry.transaction);
+                }
             }
             Status::Pending | Status::Contested(_) | Status::Prepared | Status::Final(_) => {
                 if let Some(mut entry) = self.view.pool.get_mut(&txid) {

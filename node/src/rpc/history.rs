@@ -5,7 +5,7 @@ use super::bounds::{HISTORY_LIMIT_DEFAULT, HISTORY_LIMIT_MAX};
 use super::context::Context;
 use super::error::RpcError;
 use super::finality;
-use super::pool_view::{effect, is_spender, paid_to};
+use super::pool_view::{effect, entries_of, is_spender, paid_to};
 use super::shape;
 use super::table::Answer;
 use crate::view::PoolEntry;
@@ -171,8 +171,8 @@ pub fn history_of(
 
 /// Returns the transactions of the pool that concern an address, newest first.
 fn of_pool(context: &Context, owner: &Owner, max: usize) -> Vec<PoolEntry> {
-    let pool = context.view.pool.iter().filter(|entry| effect(&entry.transaction, owner).is_some());
-    let mut found: Vec<PoolEntry> = pool.map(|entry| entry.value().clone()).collect();
+    let pool = entries_of(&context.view, owner).filter(|entry| effect(&entry.transaction, owner).is_some());
+    let mut found: Vec<PoolEntry> = pool.collect();
     found.sort_by_key(|entry| std::cmp::Reverse(entry.admitted_at));
     found.truncate(max);
     found

@@ -6,7 +6,7 @@ use super::build::{outpoint, stated_amount};
 use super::context::Context;
 use super::error::{RpcError, code};
 use super::finality::status_name;
-use super::pool_view::{PoolView, is_spent_by_pool};
+use super::pool_view::PoolView;
 use super::shape;
 use super::table::{Access, Answer, Handler, Method, optional, required};
 use crate::store::Rank;
@@ -127,23 +127,22 @@ fn txout(context: &Context, args: &Args) -> Answer {
 }
 
 fn one_output(context: &Context, outpoint: &OutPoint, with_pool: bool, state: &ChainState) -> Answer {
-    if with_pool && is_spent_by_pool(&context.view, outpoint) {
+    let pooled = || {
+        let entry = with_pool.then(|| context.view.pool.get(&outpoint.txid))??;
+        let output = *entry.transaction.body.outputs.get(usize::try_from(outpoint.index).ok()?)?;
+        let mut fields = place(&Unspent::Final(output), state);
+        shape::extend(&mut fields, json!({"status": status_name(&entry.status)}));
+        Some((output, fields))
+    };
+    let committed =
+        context.view.chain.utxo(outpoint)?.map(|utxo| (utxo.output, place(&Unspent::Committed(utxo), state)));
+    let Some((output, place)) = committed.or_else(pooled) else { return Ok(Value::Null) };
+    if with_pool && PoolView::read(&context.view, output.lock.owner()).spends(outpoint) {
         return Ok(Value::Null);
     }
     let mut fields = json!({"bestblock": state.hash});
-    if let Some(utxo) = context.view.chain.utxo(outpoint)? {
-        shape::extend(&mut fields, Value::Object(shape::output(&utxo.output, context.network())));
-        shape::extend(&mut fields, place(&Unspent::Committed(utxo), state));
-        return Ok(fields);
-    }
-    let Some(entry) = with_pool.then(|| context.view.pool.get(&outpoint.txid)).flatten() else {
-        return Ok(Value::Null);
-    };
-    let index = usize::try_from(outpoint.index).unwrap_or(usize::MAX);
-    let Some(output) = entry.transaction.body.outputs.get(index) else { return Ok(Value::Null) };
-    shape::extend(&mut fields, Value::Object(shape::output(output, context.network())));
-    shape::extend(&mut fields, place(&Unspent::Final(*output), state));
-    shape::extend(&mut fields, json!({"status": status_name(&entry.status)}));
+    shape::extend(&mut fields, Value::Object(shape::output(&output, context.network())));
+    shape::extend(&mut fields, place);
     Ok(fields)
 }
 

@@ -1,5 +1,6 @@
 //! A wallet's view of the pool: the outputs it spends, and those it creates for one owner.
 
+use crate::pool_index::parties;
 use crate::view::{PoolEntry, View};
 use std::collections::HashMap;
 use timecoin_protocol::address::Owner;
@@ -7,7 +8,7 @@ use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::transaction::{Lock, OutPoint, Output, Transaction};
 
-/// A snapshot of the pool. Building one takes a pass over the pool, which is bounded.
+/// A snapshot of one owner's part of the pool.
 #[derive(Clone, Debug, Default)]
 pub struct PoolView {
     /// Outputs spent by pool transactions, and whether a spender is final.
@@ -21,9 +22,7 @@ impl PoolView {
     #[must_use]
     pub fn read(view: &View, owner: &Owner) -> Self {
         let mut pool = Self::default();
-        for entry in view.pool.iter().filter(|entry| involves(&entry.transaction, owner)) {
-            pool.add(entry.value(), owner);
-        }
+        entries_of(view, owner).for_each(|entry| pool.add(&entry, owner));
         pool
     }
 
@@ -80,21 +79,16 @@ impl PoolView {
     }
 }
 
-/// Returns whether a pool transaction spends this one output; for many of one owner,
-/// [`PoolView::read`] is cheaper.
-#[must_use]
-pub fn is_spent_by_pool(view: &View, outpoint: &OutPoint) -> bool {
-    view.pool.iter().any(|entry| entry.transaction.body.outpoints().any(|spent| spent == outpoint))
+/// Returns the pool transactions that `owner` pays or is paid by.
+pub(super) fn entries_of(view: &View, owner: &Owner) -> impl Iterator<Item = PoolEntry> {
+    let entries = view.pool_index.candidates(owner).into_iter().filter_map(|txid| Some(view.pool.get(&txid)?.clone()));
+    entries.filter(|entry| parties(&entry.transaction).any(|party| party == *owner))
 }
 
 /// Returns whether `owner` signed the transaction: each owner of an input does (L-6).
 #[must_use]
 pub fn is_spender(transaction: &Transaction, owner: &Owner) -> bool {
     transaction.body.signers.iter().any(|signer| Owner::from(signer) == *owner)
-}
-
-fn involves(transaction: &Transaction, owner: &Owner) -> bool {
-    transaction.body.outputs.iter().any(|output| output.lock.owner() == owner) || is_spender(transaction, owner)
 }
 
 /// Returns the sum that a transaction pays to `owner`.
