@@ -43,7 +43,7 @@ const PAYMENTS: usize = 2_000;
 async fn main() {
     let mut arguments = std::env::args().skip(1).filter(|argument| argument != "--bench");
     let Some(what) = arguments.next() else {
-        return println!("name outputs, address, pool, blocks, subscribers or wallets, then ascending sizes");
+        return println!("name outputs, address, pool, blocks, subscribers, wallets or txids, then ascending sizes");
     };
     let dir = tempfile::tempdir().unwrap();
     let (mut bench, mut reached) = (Box::pin(Bench::start(&what, dir.path())).await, 0);
@@ -131,11 +131,12 @@ impl Bench {
                 }
             }
             "blocks" => self.until(|node| node.view.state.load().height.0 >= range.end as u64).await,
-            // Connections that subscribe to all payments, or to one address each.
-            "subscribers" | "wallets" => {
+            // Connections that subscribe to all payments, or to one address or txid each.
+            "subscribers" | "wallets" | "txids" => {
                 for number in range {
                     let mut socket = match what {
                         "wallets" => self.call("subscribeaddress", json!([self.address(number)])).await,
+                        "txids" => self.call("subscribefinality", json!([[format!("{number:064x}")]])).await,
                         _ => self.call("subscribefinality", json!([])).await,
                     };
                     tokio::spawn(async move { tokio::io::copy_buf(&mut socket, &mut tokio::io::sink()).await });

@@ -62,7 +62,9 @@ pub const HEADERS_BYTES_TARGET: usize = 4 * 1024 * 1024;
 /// Maximum number of attempts to read the pool and the chain at the same height. The last attempt
 /// is used regardless.
 pub const READ_ATTEMPTS_MAX: usize = 3;
-/// Maximum number of events queued per address subscription. Beyond this, it has lagged.
+/// Number of txids up to which a subscription is routed. One with more reads all events itself.
+pub(super) const ROUTED_TXIDS_MAX: usize = 1_000;
+/// Maximum number of events queued per routed subscription. Beyond this, it has lagged.
 pub const FOLLOWED_TRANSACTIONS_MAX: usize = crate::bounds::NEWS_MAX;
 
 const _: () = assert!(

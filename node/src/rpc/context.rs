@@ -31,7 +31,7 @@ pub struct Context {
     pub stop: CancellationToken,
     /// Whether unsafe methods are allowed.
     pub unsafe_methods: bool,
-    /// Subscriptions to addresses.
+    /// Subscriptions to addresses, txids and blocks.
     pub(super) router: Arc<Router>,
     reads: Arc<Semaphore>,
 }

@@ -256,6 +256,25 @@ async fn a_subscriber_that_falls_behind_goes_on_from_the_blocks_if_it_began_with
 }
 
 #[tokio::test]
+async fn subscriptions_to_few_and_to_many_txids_continue_after_lost_events() {
+    for others in [0, 1_000] {
+        let mut node = Node::new();
+        let server = node.serve().await;
+        let client = connect(&server).await;
+        let payments = [0, 1, 2].map(|coin| payment(&node, coin));
+        let mut txids: Vec<Txid> = (0..others).map(|number| format!("{number:064x}").parse().unwrap()).collect();
+        txids.extend(payments.iter().map(Transaction::txid));
+        let mut finality = subscribe(&client, "finality", rpc_params![txids, false, 1]).await;
+        for (paid, later_events) in payments.iter().zip([0, timecoin_node::bounds::NEWS_MAX, 0]) {
+            node.commit(std::slice::from_ref(paid));
+            (0..later_events).for_each(|_| node.set_status(Txid([9; 32]), Status::Prepared));
+            // A replay may repeat the last block.
+            while next(&mut finality).await["txid"] != json!(paid.txid()) {}
+        }
+    }
+}
+
+#[tokio::test]
 async fn each_block_is_told_to_subscribers() {
     let mut node = Node::new();
     let server = node.serve().await;

@@ -2,6 +2,7 @@
 
 use super::Topic;
 use crate::rpc::args::{Args, describe};
+use crate::rpc::bounds::ROUTED_TXIDS_MAX;
 use crate::rpc::context::Context;
 use crate::rpc::error::RpcError;
 use crate::rpc::pool_view::effect;
@@ -29,6 +30,14 @@ pub struct BlockNews<'a> {
     pub fees: Amount,
 }
 
+/// A key under which events are routed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Subject {
+    Blocks,
+    Address(Owner),
+    Payment(Txid),
+}
+
 /// The events that a subscriber wants.
 #[derive(Debug)]
 pub enum Filter {
@@ -36,7 +45,7 @@ pub enum Filter {
     Blocks,
     /// Status changes of some or all transactions, optionally with receipts.
     Finality { wanted: Option<HashSet<Txid>>, receipts: bool },
-    /// Transactions of an address. New ones come from the [router](super::router).
+    /// Transactions of an address.
     Address(Owner),
 }
 
@@ -54,6 +63,19 @@ impl Filter {
             },
             Topic::Address => Self::Address(context.owner(&args.required::<String>("address")?)?),
         })
+    }
+
+    /// Returns the subjects to route, or `None` if the subscription reads all events. No event
+    /// has more than one of them.
+    pub fn subjects(&self) -> Option<Vec<Subject>> {
+        match self {
+            Self::Blocks => Some(vec![Subject::Blocks]),
+            Self::Address(owner) => Some(vec![Subject::Address(*owner)]),
+            Self::Finality { wanted, .. } => {
+                let few = wanted.as_ref().filter(|txids| txids.len() <= ROUTED_TXIDS_MAX)?;
+                Some(few.iter().copied().map(Subject::Payment).collect())
+            }
+        }
     }
 
     /// Returns the address of an address subscription.

@@ -19,7 +19,7 @@ use super::schema::add_amount_texts;
 use super::table::{Access, Handler, Method, Param, optional, required};
 use crate::view::News;
 use filter::{BlockNews, Filter};
-use router::Routed;
+use router::{Inbox, Origin};
 use serde_json::{Value, json};
 use sink::Sink;
 use std::sync::Arc;
@@ -27,13 +27,12 @@ use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::{Block, CommittedBlock};
-use timecoin_protocol::engine::{Admitted, Status};
+use timecoin_protocol::engine::Status;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::Height;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
-use tokio::sync::mpsc;
 
 /// Subject of a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -151,13 +150,11 @@ impl Progress {
     }
 
     /// Returns whether an event is about an already reported block or one of its payments.
-    fn is_old(&self, news: &News, context: &Context) -> bool {
-        let txid = match news {
-            News::Block(block, _) => return block.block.header.height < self.replayed,
-            News::Admitted(_, Admitted { txid, .. }) | News::Status { txid, .. } => txid,
-            News::FinalityLost => return false,
+    fn is_old(&self, origin: Origin, context: &Context) -> bool {
+        let outcome = match origin {
+            Origin::Block(height) => return height < self.replayed,
+            Origin::Payment(txid) => context.view.outcomes.get(&txid),
         };
-        let outcome = context.view.outcomes.get(txid);
         outcome.is_some_and(|known| matches!(known.status, Status::Committed(height) if height < self.replayed))
     }
 }
@@ -165,37 +162,14 @@ impl Progress {
 /// The source of a subscription's new events.
 enum Feed {
     All(Receiver<News>),
-    Address(Owner, mpsc::Receiver<Routed>, Arc<Router>),
+    Routed(Inbox),
 }
 
 impl Feed {
     fn new(filter: &Filter, context: &Context) -> Self {
-        match filter.owner() {
-            Some(owner) => Self::Address(owner, context.router.join(owner), Arc::clone(&context.router)),
+        match filter.subjects() {
+            Some(subjects) => Self::Routed(context.router.join(subjects)),
             None => Self::All(context.view.subscribe()),
-        }
-    }
-
-    /// Returns the next event, with its notifications if the router has made them.
-    async fn next(&mut self) -> Result<(News, Option<Vec<Value>>), RecvError> {
-        match self {
-            Self::All(news) => Ok((news.recv().await?, None)),
-            Self::Address(owner, queue, router) => match queue.recv().await.map(Arc::unwrap_or_clone) {
-                Some((news, messages)) => Ok((news, Some(messages))),
-                None => {
-                    *queue = router.join(*owner);
-                    Err(RecvError::Lagged(1))
-                }
-            },
-        }
-    }
-}
-
-impl Drop for Feed {
-    fn drop(&mut self) {
-        if let Self::Address(owner, queue, router) = self {
-            queue.close();
-            router.leave(owner);
         }
     }
 }
@@ -236,11 +210,17 @@ impl Subscriber {
     async fn stream(&mut self) -> Result<(), RpcError> {
         self.replay().await?;
         loop {
-            match self.feed.next().await {
-                Ok((news, routed)) => self.tell(&news, routed).await?,
-                Err(RecvError::Lagged(_)) if self.progress.is_some() => self.replay().await?,
-                Err(RecvError::Lagged(missed)) => return Err(lagged(missed)),
-                Err(RecvError::Closed) => return Err(RpcError::stopping()),
+            match &mut self.feed {
+                Feed::All(news) => match news.recv().await {
+                    Ok(news) => self.tell(&news).await?,
+                    Err(RecvError::Lagged(missed)) => self.bridge_gap(missed).await?,
+                    Err(RecvError::Closed) => return Err(RpcError::stopping()),
+                },
+                Feed::Routed(inbox) => match inbox.next().await {
+                    Some((origin, messages)) if self.advance(origin).await? => self.send(messages).await?,
+                    Some(_) => {}
+                    None => self.bridge_gap(1).await?,
+                },
             }
             if let (Filter::Finality { wanted: None, .. }, Feed::All(news)) = (&self.filter, &self.feed)
                 && news.is_empty()
@@ -267,23 +247,37 @@ impl Subscriber {
         Ok(())
     }
 
-    async fn tell(&mut self, news: &News, routed: Option<Vec<Value>>) -> Result<(), RpcError> {
-        if let Some(progress) = &mut self.progress {
-            if progress.is_old(news, &self.context) {
-                return Ok(());
-            }
-            if let News::Block(block, _) = news {
-                // The events of the block's payments are still to come.
-                progress.next = block.block.header.height;
-                if self.filter.owner().is_some() {
-                    self.notify(&json!({"next": block.block.header.height}).to_string()).await?;
-                }
+    /// Continues from stored blocks after lost events, or fails without a start height.
+    async fn bridge_gap(&mut self, missed: u64) -> Result<(), RpcError> {
+        if self.progress.is_some() { self.replay().await } else { Err(lagged(missed)) }
+    }
+
+    /// Moves the subscription's position to an event. Returns `false` if it was already replayed.
+    async fn advance(&mut self, origin: Origin) -> Result<bool, RpcError> {
+        let Some(progress) = &mut self.progress else { return Ok(true) };
+        if progress.is_old(origin, &self.context) {
+            return Ok(false);
+        }
+        if let Origin::Block(height) = origin {
+            // The events of the block's payments are still to come.
+            progress.next = height;
+            if self.filter.owner().is_some() {
+                self.notify(&json!({"next": height}).to_string()).await?;
             }
         }
-        if let Some(notification) = self.filter.select_shared(news) {
-            return self.notify(notification.get()).await;
+        Ok(true)
+    }
+
+    /// Selects and sends the notifications for an event that was not routed.
+    async fn tell(&mut self, news: &News) -> Result<(), RpcError> {
+        let Some(origin) = Origin::of(news) else { return Ok(()) };
+        if !self.advance(origin).await? {
+            return Ok(());
         }
-        self.send(routed.unwrap_or_else(|| self.filter.select(news))).await
+        match self.filter.select_shared(news) {
+            Some(notification) => self.notify(notification.get()).await,
+            None => self.send(self.filter.select(news)).await,
+        }
     }
 
     async fn send(&self, messages: Vec<Value>) -> Result<(), RpcError> {
@@ -315,4 +309,15 @@ fn lagged(missed: u64) -> RpcError {
     let message = "the subscription is closed: the client reads more slowly than events arrive";
     let hint = "subscribe again with `from`, the height of the last block that you received";
     RpcError::new(code::MISC, message, "lagged", hint).with("missed", missed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn few_subscribers_never_pause_and_many_for_at_most_50_ms() {
+        let pauses = [1, 19, 60, 100_000].map(|subscribers| pause(subscribers).map(|pause| pause.as_millis()));
+        assert_eq!(pauses, [None, None, Some(20), Some(50)]);
+    }
 }
