@@ -8,6 +8,7 @@ use super::progress::explain_transaction;
 use super::receipts::receipt;
 use super::shape;
 use super::table::{Access, Answer, Handler, Method, Param, optional, required};
+use super::vote_fee::{Shortfall, WAITING_HINT};
 use super::waiters::is_terminal;
 use crate::view::Outcome;
 use futures::FutureExt;
@@ -152,11 +153,18 @@ pub(super) fn is_restarting(context: &Context, txid: &Txid, status: &Status) -> 
     !is_terminal(status) && context.view.restored.contains(txid)
 }
 
-/// Like [`outcome`], with the reason `restarting` where it applies.
+/// Like [`outcome`], with the reason `restarting` or `fee` where one applies.
 pub(super) fn current(context: &Context, txid: &Txid, found: &Outcome) -> Value {
     let mut fields = outcome(txid, found);
     if is_restarting(context, txid, &found.status) {
         shape::extend(&mut fields, json!({"reason": "restarting", "hint": RESTARTING_HINT}));
+    } else if found.status == Status::Pending
+        && let Some(shortfall) = Shortfall::in_pool(&context.view, txid)
+    {
+        shape::extend(
+            &mut fields,
+            json!({"reason": "fee", "reason_text": shortfall.to_string(), "hint": WAITING_HINT}),
+        );
     }
     fields
 }

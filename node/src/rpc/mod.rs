@@ -34,6 +34,7 @@ mod subscriptions;
 pub mod table;
 mod transactions;
 mod unique_names;
+mod vote_fee;
 mod waiters;
 
 pub use calls::Calls;

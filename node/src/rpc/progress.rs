@@ -7,6 +7,7 @@ use super::error::{RpcError, reject_hint, reject_reason};
 use super::finality::{self, look_up, reject_text};
 use super::shape;
 use super::table::Answer;
+use super::vote_fee::{Shortfall, WAITING_HINT};
 use super::waiters::is_terminal;
 use crate::quorum::Heard;
 use crate::view::Outcome;
@@ -14,11 +15,10 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use std::sync::Arc;
-use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::{RejectReason, Status, Support, Time};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::PublicKey;
-use timecoin_protocol::ledger::{ChainState, fee_at};
+use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::validator::ValidatorSet;
 
 /// Time after which a payment counts as late, in microseconds. Voting takes milliseconds locally,
@@ -108,8 +108,7 @@ struct Facts<'a> {
     is_sealing: bool,
     is_restarting: bool,
     is_late: bool,
-    /// The fee that a vote requires in a nearly full pool, if the payment pays less (P-6).
-    lacking_fee: Option<Amount>,
+    shortfall: Option<Shortfall>,
 }
 
 impl Facts<'_> {
@@ -149,10 +148,8 @@ impl Facts<'_> {
             causes.push(Cause::new("parent", text, hint).about(*parent));
         }
         // Some validators may have voted before their room became short.
-        if let Some(fee) = self.lacking_fee.filter(|_| *self.status != Status::Prepared) {
-            let text = format!("the pool is nearly full, and a vote now requires a fee of {} units", fee.units());
-            let hint = "nothing needs to be done: it is considered again after each block";
-            causes.push(Cause::new("fee", text, hint));
+        if let Some(shortfall) = self.shortfall.filter(|_| *self.status != Status::Prepared) {
+            causes.push(Cause::new("fee", shortfall.to_string(), WAITING_HINT));
         }
         if self.is_sealing {
             let hint = "nothing needs to be done: it is voted on in a few seconds";
@@ -304,15 +301,10 @@ fn facts<'a>(
     parents.sort_unstable();
     parents.dedup();
     parents.retain(|parent| pool.get(parent).is_some_and(|entry| !matches!(entry.status, Status::Final(_))));
-    let vote_rate = context.view.gauges.load().vote_rate.filter(|rate| *rate > state.fee_rate);
-    let lacking_fee = pool.get(txid).zip(vote_rate).and_then(|(entry, rate)| {
-        let needed = fee_at(rate, entry.admitted.bytes, entry.transaction.body.new_outputs());
-        (entry.admitted.fee < needed).then_some(needed)
-    });
     Facts {
         status,
         support,
-        lacking_fee,
+        shortfall: Shortfall::in_pool(&context.view, txid),
         is_restarting: finality::is_restarting(context, txid, status),
         parents,
         heard: Heard::of(&context.view),
@@ -343,6 +335,7 @@ pub fn explain_transaction(context: Arc<Context>, args: Args) -> BoxFuture<'stat
 mod tests {
     use super::*;
     use timecoin_protocol::address::Owner;
+    use timecoin_protocol::amount::Amount;
     use timecoin_protocol::engine::Path;
     use timecoin_protocol::validator::{Height, Validator, Weight};
 
@@ -369,7 +362,7 @@ mod tests {
             is_sealing: false,
             is_restarting: false,
             is_late: false,
-            lacking_fee: None,
+            shortfall: None,
         }
     }
 
@@ -418,7 +411,7 @@ mod tests {
             assert_eq!(
                 reasons(&Facts {
                     status: &status,
-                    lacking_fee: Some(Amount(2_000)),
+                    shortfall: Some(Shortfall::Fee(Amount(2_000))),
                     support: Some(&support),
                     ..plain()
                 }),

@@ -9,6 +9,7 @@ use super::finality;
 use super::pool::fee_rate;
 use super::shape;
 use super::table::{Access, Answer, Handler, Method, Param, optional, required};
+use super::vote_fee::Shortfall;
 use crate::view::SubmitError;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
@@ -29,6 +30,11 @@ const MAX_FEE: Param = optional(
     "maxfee",
     "integer|string",
     "highest fee per transaction, in units; by default ten times the required fee, and at least 0.1 TIME",
+);
+const NO_WAIT: Param = optional(
+    "nowait",
+    "boolean",
+    "true: refuse a payment that would have to wait in a nearly full pool (default false)",
 );
 
 /// The methods in this module.
@@ -109,7 +115,7 @@ pub const METHODS: &[Method] = &[
         name: "sendrawtransaction",
         about: "Submits a signed transaction and returns once this node has accepted it. Use \
                 waittransactionfinality to wait for finality. Resending is safe.",
-        params: &[required("hex", "string", "canonical bytes in hexadecimal"), MAX_FEE],
+        params: &[required("hex", "string", "canonical bytes in hexadecimal"), MAX_FEE, NO_WAIT],
         result: "txid",
         errors: &[
             code::MISC,
@@ -127,7 +133,7 @@ pub const METHODS: &[Method] = &[
         name: "sendrawtransactions",
         about: "Submits several signed transactions, each as by sendrawtransaction. Parents must \
                 precede their children.",
-        params: &[required("rawtxs", "array", "canonical bytes in hexadecimal, up to 1,000 of them"), MAX_FEE],
+        params: &[required("rawtxs", "array", "canonical bytes in hexadecimal, up to 1,000 of them"), MAX_FEE, NO_WAIT],
         result: "list in the same order: txid, or an object: error (code, message, data)",
         errors: &[code::DESERIALIZATION, code::INVALID_PARAMETER],
         example: r#"[["00000000"]]"#,
@@ -218,7 +224,7 @@ fn create_raw_transaction(context: &Context, args: &Args) -> Answer {
 }
 
 fn send_raw_transaction(context: Arc<Context>, args: Args) -> BoxFuture<'static, Answer> {
-    async move { send(&context, decoded(&args.required("hex")?)?, args.optional("maxfee")?).await }.boxed()
+    async move { send(&context, decoded(&args.required("hex")?)?, Terms::of(&args)?).await }.boxed()
 }
 
 /// Returns the highest fee that is accepted for a transaction.
@@ -233,15 +239,40 @@ fn fee_too_high(fee: Amount, limit: Amount) -> RpcError {
     RpcError::new(code::VERIFY_REJECTED, message, FEE_TOO_HIGH, hint)
 }
 
-async fn send(context: &Context, transaction: Transaction, max_fee: Option<Amount>) -> Answer {
+/// A caller's conditions for sending a transaction.
+#[derive(Clone, Copy)]
+struct Terms {
+    max_fee: Option<Amount>,
+    no_wait: bool,
+}
+
+impl Terms {
+    fn of(args: &Args) -> Result<Self, RpcError> {
+        Ok(Self { max_fee: args.optional("maxfee")?, no_wait: args.optional("nowait")?.unwrap_or(false) })
+    }
+
+    /// Fails if `fee` is too high or too low for the caller.
+    fn check(self, context: &Context, transaction: &Transaction, fee: Amount) -> Result<(), RpcError> {
+        let limit = fee_limit(context, transaction, self.max_fee);
+        if fee > limit {
+            return Err(fee_too_high(fee, limit));
+        }
+        let shortfall = self.no_wait.then(|| Shortfall::of(&context.view, transaction, fee)).flatten();
+        shortfall.map_or(Ok(()), |shortfall| Err(shortfall.refusal()))
+    }
+}
+
+async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Answer {
     let txid = transaction.txid();
     context.check_not_holding()?;
-    let limit = fee_limit(context, &transaction, max_fee);
-    let submitted = if transaction.body.fee().is_some_and(|surplus| surplus > limit) {
-        // A trial finds the true fee, which excludes burned money (L-12).
+    let check = |fee| terms.check(context, &transaction, fee).map_err(|error| error.with("txid", txid.to_string()));
+    let submitted = if transaction.body.fee().is_some_and(|surplus| check(surplus).is_err()) {
+        // A trial detects a resent payment, and finds the fee without burned money (L-12).
         match context.view.submit(transaction.clone(), true).await {
-            Ok(trial) if trial.fee > limit => return Err(fee_too_high(trial.fee, limit).with("txid", txid.to_string())),
-            Ok(_) => context.view.submit(transaction, false).await,
+            Ok(trial) => {
+                check(trial.fee)?;
+                context.view.submit(transaction, false).await
+            }
             refused => refused,
         }
     } else {
@@ -258,7 +289,7 @@ async fn send(context: &Context, transaction: Transaction, max_fee: Option<Amoun
 fn send_raw_transactions(context: Arc<Context>, args: Args) -> BoxFuture<'static, Answer> {
     async move {
         let transactions = several(&args, SENT_TRANSACTIONS_MAX)?;
-        let max_fee = args.optional("maxfee")?;
+        let terms = Terms::of(&args)?;
         let (mut answers, mut sending, mut parents) =
             (Vec::with_capacity(transactions.len()), Vec::new(), HashSet::new());
         for transaction in transactions {
@@ -268,7 +299,7 @@ fn send_raw_transactions(context: Arc<Context>, args: Args) -> BoxFuture<'static
                 parents.clear();
             }
             parents.insert(transaction.txid());
-            sending.push(send(&context, transaction, max_fee));
+            sending.push(send(&context, transaction, terms));
         }
         answers.extend(join_all(sending).await);
         let shown = |answer: Answer| answer.unwrap_or_else(|error| json!({"error": error.to_json()}));

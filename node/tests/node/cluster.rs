@@ -9,7 +9,7 @@ use timecoin_node::node::{Node, NodeOptions, StartError};
 use timecoin_node::store::{HistoryAt, StoreError, create_history};
 use timecoin_node::view::Outcome;
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
-use timecoin_protocol::engine::Status;
+use timecoin_protocol::engine::{Status, Tuning};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::SecretKey;
@@ -32,6 +32,8 @@ const COINS: usize = 64;
 pub struct Cluster {
     pub genesis: Arc<Genesis>,
     pub user: SecretKey,
+    /// Settings of the nodes that start from now on.
+    pub tuning: Tuning,
     validators: usize,
     /// Number of additional nodes with a validator key but no genesis bond.
     newcomers: usize,
@@ -76,6 +78,7 @@ impl Cluster {
         let mut cluster = Self {
             genesis: Arc::new(genesis(validators, &user, epoch_blocks, block_interval_ms)),
             user,
+            tuning: Tuning::default(),
             validators,
             newcomers: 0,
             twin: None,
@@ -154,6 +157,7 @@ impl Cluster {
             validator_key: self.validator_key_of(index),
             history_file: self.history_file(index),
             bootstrap,
+            tuning: self.tuning.clone(),
             ..NodeOptions::local(Arc::clone(&self.genesis), self.dir(index).to_owned(), node_key(index))
         }
     }

@@ -1,17 +1,19 @@
 //! `explaintransaction` names the cause of a delay while validators are offline or not signing.
 
-use crate::cluster::{Cluster, validator_key, within};
+use crate::cluster::{Cluster, FORTUNE, validator_key, within};
 use crate::http;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use timecoin_node::rpc::{Calls, Pages, RpcOptions, RpcServer, serve};
+use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::PublicKey;
-use timecoin_protocol::transaction::OutPoint;
+use timecoin_protocol::transaction::{OutPoint, Transaction};
 use timecoin_protocol::validator::Height;
+use timecoin_testkit::{coin, spend};
 use tokio_util::sync::CancellationToken;
 
 /// Waits until the node names these reasons for a payment that is not final, and returns the causes
@@ -120,6 +122,44 @@ async fn a_payment_names_validators_that_are_gone_then_those_that_are_silent_and
     }
     cluster.everywhere(txid, "final", |status| matches!(status, Status::Final(_) | Status::Committed(_))).await;
     causes(server.address, txid, &[]).await;
+    stop.cancel();
+    server.ended().await;
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_nearly_full_pool_tells_cheap_payments_at_once_and_serves_dear_ones_p_6() {
+    // No block empties the pool during the test.
+    let mut cluster = Cluster::start_with_pace(1, 60, 600_000).await;
+    cluster.reaches(0, Height(1)).await;
+    cluster.stop(0).await;
+    cluster.tuning.pool_transactions_max = 40;
+    cluster.restart(0).await;
+    let stop = CancellationToken::new();
+    let server = server_of(&cluster, &stop).await;
+    let call = async |method: &str, params: Value| {
+        let body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
+        http::post(server.address, &body.to_string()).await.json()
+    };
+    let send = async |payment: &Transaction, nowait: bool| {
+        call("sendrawtransaction", json!({"hex": hex::encode(encode(payment)), "nowait": nowait})).await
+    };
+    for number in 0..34 {
+        cluster.submit(0, cluster.payment(number, "")).await;
+    }
+    let (waiting, refused) = (cluster.payment(40, ""), cluster.payment(41, ""));
+    assert_eq!(send(&waiting, false).await["result"], json!(waiting.txid()));
+    causes(server.address, waiting.txid(), &["fee"]).await;
+    assert_eq!(call("gettransactionfinality", json!([waiting.txid()])).await["result"]["reason"], "fee");
+    assert_eq!(send(&waiting, true).await["result"], json!(waiting.txid()), "it was sent before");
+    assert_eq!(send(&refused, true).await["error"]["data"]["reason"], "would-wait");
+    assert!(!cluster.node(0).view.pool.contains_key(&refused.txid()));
+
+    let fee = call("estimatefee", json!([])).await["result"]["fee"].as_u64().unwrap();
+    let change = coin(&cluster.user.public(), FORTUNE - fee);
+    let dear = spend([(cluster.fortune(), FORTUNE)], [change], "", &[&cluster.user], &cluster.genesis.hash());
+    assert_eq!(send(&dear, true).await["result"], json!(dear.txid()));
+    cluster.everywhere(dear.txid(), "final", |status| matches!(status, Status::Final(_))).await;
     stop.cancel();
     server.ended().await;
     cluster.stop_all().await;

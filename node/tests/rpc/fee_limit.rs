@@ -1,4 +1,4 @@
-//! Tests of the fee ceiling, which catches forgotten change outputs.
+//! Tests of the fee ceiling, which catches forgotten change outputs, and of fees in a full pool.
 
 use crate::support::{Node, call, key};
 use serde_json::json;
@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use timecoin_node::view::Call;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::codec::encode;
-use timecoin_protocol::engine::Admitted;
+use timecoin_protocol::engine::{Admitted, Gauges, Status};
 use timecoin_testkit::{coin, spend};
 
 /// 0.1 TIME.
@@ -70,4 +70,17 @@ async fn burned_money_does_not_count_as_fee_l_12() {
     let (server, submitted) = (node.serve().await, admit_all(&mut node, 1_000 * CEILING));
     call(&server, "sendrawtransaction", json!([payment(&node, 1, 1_001 * CEILING)])).await.unwrap();
     assert_eq!(submitted.load(Ordering::SeqCst), 1);
+}
+
+/// Regression test: without any room, the wait was said to take a few milliseconds.
+#[tokio::test]
+async fn a_pool_without_room_for_votes_says_so_at_any_fee_p_6() {
+    let mut node = Node::new();
+    let (server, submitted) = (node.serve().await, admit_all(&mut node, 0));
+    let txid = node.admit(&node.payment(2, &[node.coin(1)], &[(3, 1_000)]), Status::Pending);
+    node.view.gauges.store(Arc::new(Gauges { pool_transactions: 1, vote_rate: None, ..Gauges::default() }));
+    assert_eq!(call(&server, "gettransactionfinality", json!([txid])).await.unwrap()["reason"], "fee");
+    let params = json!({"rawtxs": [payment(&node, 1, CEILING)], "nowait": true});
+    assert_eq!(call(&server, "sendrawtransactions", params).await.unwrap()[0]["error"]["data"]["reason"], "would-wait");
+    assert_eq!(submitted.load(Ordering::SeqCst), 0);
 }
