@@ -126,7 +126,7 @@ impl LoadArgs {
             let failed = holds(&report, limits);
             self.note(&describe(rate, &report, &failed));
             search.tried(failed.is_empty());
-            // A safety violation ends the search at any rate. Slow double spends do not.
+            // A safety violation ends the search at any rate. Signs of overload do not.
             violated = report.broken > 0;
             if violated {
                 self.note(&report.to_string());

@@ -4,7 +4,7 @@
 use super::plan::Plan;
 use super::sign::Signed;
 use crate::rpc::{CallError, Standing, Word};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -149,6 +149,12 @@ impl Board {
             payment.pair.is_some() || payment.node == node || self.remote_of(*index) == Some(node)
         });
         watched.map(|(_, (_, txid))| *txid).collect()
+    }
+
+    /// Returns the payments that their nodes reported as evicted from a full pool.
+    pub(super) fn evicted(&self) -> HashSet<Txid> {
+        let is_evicted = |record: &Record| record.refusal.get().is_some_and(|reason| reason == "evicted");
+        self.records.iter().zip(&self.txids).filter(|(record, _)| is_evicted(record)).map(|(_, txid)| *txid).collect()
     }
 
     /// Returns the second node that watches a payment, if any.

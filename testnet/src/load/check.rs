@@ -147,6 +147,13 @@ pub fn judge_outcome(evidence: &Evidence) -> Vec<Violation> {
     kinds.into_iter().flat_map(shortened).collect()
 }
 
+/// Returns the number of violations that overload cannot explain. A full pool may evict an accepted
+/// payment that is not final (P-5), if the node reports it.
+pub(super) fn unexplained(mut evidence: Evidence, evicted: &HashSet<Txid>) -> usize {
+    evidence.payments.retain(|payment| payment.was_final || !evicted.contains(&payment.txid));
+    judge_outcome(&evidence).len()
+}
+
 fn shortened(mut violations: Vec<Violation>) -> Vec<Violation> {
     let more = violations.len().saturating_sub(LISTED_MAX);
     violations.truncate(LISTED_MAX);
@@ -269,6 +276,17 @@ mod tests {
     #[test]
     fn a_good_run_passes() {
         assert_eq!(judge(&good()), []);
+    }
+
+    /// Regression test: evictions at an excessive rate ended the search for the highest one.
+    #[test]
+    fn a_reported_eviction_fails_a_run_as_overload_unless_the_payment_was_final_p_5() {
+        for (evicted, was_final, expected) in [(7, false, 0), (8, false, 1), (7, true, 1)] {
+            let mut evidence = good();
+            evidence.payments.push(PaymentEvidence { txid: txid(7), accepted: true, was_final });
+            assert_eq!(judge(&evidence).len(), 1);
+            assert_eq!(unexplained(evidence, &[txid(evicted)].into()), expected);
+        }
     }
 
     #[test]

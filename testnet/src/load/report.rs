@@ -93,7 +93,7 @@ pub struct Report {
     pub subscription_gaps: u64,
     /// Violations found; empty on success.
     pub violations: Vec<String>,
-    /// Number of violations that are not merely about speed.
+    /// Number of violations that overload does not explain.
     pub broken: usize,
 }
 

@@ -1,7 +1,7 @@
-//! Runs a chaos test from funding to the final checks.
+//! Runs a load test from funding to the final checks.
 
 use super::board::Board;
-use super::check::judge;
+use super::check::{judge, unexplained};
 use super::funding;
 use super::gather::gather;
 use super::plan::{Plan, Shape};
@@ -129,7 +129,8 @@ impl<'a> Run<'a> {
         settled(connections, &board, settle).await?;
         let findings = gather(&connections.calls, &board, first_height).await?;
         let violations = judge(&findings.evidence);
-        Ok(Report::new(shape, &board, Surroundings { samples, blocks: findings.blocks, violations }))
+        let report = Report::new(shape, &board, Surroundings { samples, blocks: findings.blocks, violations });
+        Ok(Report { broken: unexplained(findings.evidence, &board.evicted()), ..report })
     }
 }
 
