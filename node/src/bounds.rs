@@ -53,6 +53,7 @@ pub const ROWS_MAX: usize = 500_000;
 const _: () = assert!(CHECKPOINT_LAYERS < LAYERS_MAX && CHECKPOINT_ROWS < ROWS_MAX);
 
 // ---- caches --------------------------------------------------------------------------------
+// The engine adds about 10 MB for `RECENT_SPENDS_MAX` and `RECENT_TRANSACTIONS_MAX`.
 
 /// Size of the ledger's page cache, in bytes. Misses are served by the system's file cache.
 pub const LEDGER_CACHE_BYTES: usize = 64 * 1024 * 1024;

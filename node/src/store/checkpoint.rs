@@ -103,7 +103,7 @@ fn write_outputs(transaction: &WriteTransaction, changes: &[(&OutPoint, Net<'_>)
         let (Net::Made(utxo) | Net::Spent(utxo)) = net;
         owned.push((owner_key(utxo.output.lock.owner(), &Rank::of(*outpoint, utxo)), net));
     }
-    owned.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+    owned.sort_unstable_by_key(|(key, _)| *key);
     let mut owner_utxos = transaction.open_table(OWNER_UTXOS)?;
     for (key, net) in owned {
         match net {
