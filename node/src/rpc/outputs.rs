@@ -6,10 +6,11 @@ use super::build::{outpoint, stated_amount};
 use super::context::Context;
 use super::error::{RpcError, code};
 use super::finality::status_name;
-use super::pool_view::PoolView;
+use super::pool_view::{PoolView, entries_of};
 use super::shape;
 use super::table::{Access, Answer, Handler, Method, optional, required};
 use crate::store::Rank;
+use crate::view::PoolEntry;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use timecoin_protocol::address::Owner;
@@ -137,7 +138,8 @@ fn one_output(context: &Context, outpoint: &OutPoint, with_pool: bool, state: &C
     let committed =
         context.view.chain.utxo(outpoint)?.map(|utxo| (utxo.output, place(&Unspent::Committed(utxo), state)));
     let Some((output, place)) = committed.or_else(pooled) else { return Ok(Value::Null) };
-    if with_pool && PoolView::read(&context.view, output.lock.owner()).spends(outpoint) {
+    let spends = |entry: PoolEntry| entry.transaction.body.outpoints().any(|input| input == outpoint);
+    if with_pool && entries_of(&context.view, output.lock.owner()).any(spends) {
         return Ok(Value::Null);
     }
     let mut fields = json!({"bestblock": state.hash});

@@ -16,7 +16,7 @@ use timecoin_protocol::validator::Height;
 pub struct Changes {
     delta: Arc<BlockDelta>,
     /// Outputs that this block created, with their index in `delta.created`, or spent (`None`).
-    /// Those both created and spent count as spent.
+    /// An output that the block both creates and spends counts as spent.
     outputs: HashMap<OutPoint, Option<u32>>,
     /// Position of each transaction in the block.
     positions: HashMap<Txid, u32>,
