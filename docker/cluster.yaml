@@ -8,10 +8,6 @@
 
 x-program: &program
   image: ${TIMECOIN_IMAGE:-timecoin}
-  build:
-    context: ..
-    dockerfile: docker/Dockerfile
-    args: [TIMECOIN_COMMIT]
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
@@ -27,6 +23,8 @@ x-program: &program
 
 x-node: &node
   <<: *program
+  # `init` builds or pulls the image.
+  pull_policy: never
   restart: unless-stopped
   depends_on:
     init: {condition: service_completed_successfully}
@@ -37,36 +35,41 @@ services:
   # Changes nothing if the network exists.
   init:
     <<: *program
+    pull_policy: ${TIMECOIN_PULL:-if_not_present}
+    build:
+      context: ..
+      dockerfile: docker/Dockerfile
+      args: [TIMECOIN_COMMIT]
     command: init --output /keys/cluster --separate-hosts --validators 4
 
   node-1:
     <<: *node
-    command: run --config /keys/cluster/node-1/config.toml --data-dir /data/node-1
-    environment: {TIME_CLI_COOKIE: /data/node-1/rpc.cookie}
+    command: run --config /keys/cluster/node-1/config.toml
+    environment: {TIMED_NODE__DATA_DIR: /data/node-1, TIME_CLI_COOKIE: /data/node-1/rpc.cookie}
     ports:
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_RPC_PORT_1:-24121}:24101
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_WEB_PORT_1:-24123}:24103
 
   node-2:
     <<: *node
-    command: run --config /keys/cluster/node-2/config.toml --data-dir /data/node-2
-    environment: {TIME_CLI_COOKIE: /data/node-2/rpc.cookie}
+    command: run --config /keys/cluster/node-2/config.toml
+    environment: {TIMED_NODE__DATA_DIR: /data/node-2, TIME_CLI_COOKIE: /data/node-2/rpc.cookie}
     ports:
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_RPC_PORT_2:-24131}:24101
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_WEB_PORT_2:-24133}:24103
 
   node-3:
     <<: *node
-    command: run --config /keys/cluster/node-3/config.toml --data-dir /data/node-3
-    environment: {TIME_CLI_COOKIE: /data/node-3/rpc.cookie}
+    command: run --config /keys/cluster/node-3/config.toml
+    environment: {TIMED_NODE__DATA_DIR: /data/node-3, TIME_CLI_COOKIE: /data/node-3/rpc.cookie}
     ports:
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_RPC_PORT_3:-24141}:24101
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_WEB_PORT_3:-24143}:24103
 
   node-4:
     <<: *node
-    command: run --config /keys/cluster/node-4/config.toml --data-dir /data/node-4
-    environment: {TIME_CLI_COOKIE: /data/node-4/rpc.cookie}
+    command: run --config /keys/cluster/node-4/config.toml
+    environment: {TIMED_NODE__DATA_DIR: /data/node-4, TIME_CLI_COOKIE: /data/node-4/rpc.cookie}
     ports:
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_RPC_PORT_4:-24151}:24101
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_WEB_PORT_4:-24153}:24103
@@ -76,7 +79,7 @@ services:
     <<: *node
     scale: ${TIMECOIN_FOLLOWERS:-0}
     read_only: false
-    command: run --genesis /keys/cluster/genesis.toml
+    environment: {TIMED_NODE__GENESIS: /keys/cluster/genesis.toml}
     ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}::24101", "${TIMECOIN_ADDRESS:-127.0.0.1}::24103"]
     volumes: ["cluster-keys:/keys:ro"]
 

@@ -67,7 +67,7 @@ async fn main() {
 
 /// Returns the CPU time and the resident bytes of this process.
 fn usage() -> (Duration, u64) {
-    let (mut system, pid) = (System::new().unwrap(), sysinfo::get_current_pid().unwrap());
+    let (mut system, pid) = (System::new(), sysinfo::get_current_pid().unwrap());
     system.refresh_processes(ProcessesToUpdate::Some(&[pid]), false);
     let process = system.process(pid).unwrap();
     (Duration::from_millis(process.accumulated_cpu_time()), process.memory())

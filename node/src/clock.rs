@@ -1,6 +1,8 @@
 //! Time: a monotonic [`Clock`] for timeouts, the system's [`date`] for blocks and announcements,
 //! and the comparison of that date with those of the validators.
 
+pub use crate::compat::clock::ClockOffset;
+
 use crate::bounds::CLOCK_OFFSET_MS_MAX;
 use std::collections::HashMap;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};

@@ -2,7 +2,7 @@
 
 use crate::bounds::DISK_FREE_BYTES_MIN;
 use crate::clock;
-use crate::disk_space::{DiskSpace, free_bytes};
+use crate::platform::{DiskSpace, free_bytes};
 use crate::quorum::Heard;
 use crate::sync::SyncState;
 use crate::view::View;

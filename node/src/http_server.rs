@@ -3,7 +3,7 @@
 use crate::bounds::{
     HTTP_CONNECTION_MS_MAX, HTTP_CONNECTIONS_MAX, HTTP_HEADERS_BYTES_MAX, HTTP_HEADERS_MS_MAX, HTTP_LAST_ANSWER_MS_MAX,
 };
-use crate::open_files;
+use crate::platform::has_free_descriptors;
 use axum::serve::Listener;
 use axum::{BoxError, Router};
 use hyper::body::{Body, Incoming};
@@ -46,7 +46,7 @@ pub async fn accept<C: Future<Output = ()> + Send + 'static>(
             accepted = Listener::accept(&mut listener) => accepted,
         };
         let Ok(place) = Arc::clone(&room).try_acquire_owned() else { continue };
-        if !open_files::has_room() {
+        if !has_free_descriptors() {
             continue;
         }
         let _ = stream.set_nodelay(true);

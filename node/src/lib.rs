@@ -10,17 +10,17 @@
 //! thread.
 //!
 //! Modules, each depending only on those above it: [`bounds`], [`exit`], [`failure`],
-//! [`disk_space`], [`open_files`], [`http_server`], [`priority`], [`signals`], [`version`], [`clock`],
+//! `platform`, [`http_server`], [`version`], [`clock`],
 //! [`signing`], [`config`], [`wallet`], [`store`], [`network`], `pool_index`, [`view`], [`quorum`],
 //! `upgrade`, [`masternodes`], [`sync`], `health`, [`verify`], [`driver`], [`metrics`], [`rpc`],
-//! [`web`], [`node`], [`cli`].
+//! [`web`], [`node`], [`cli`], `compat`.
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
 
 pub mod bounds;
 pub mod cli;
 pub mod clock;
+mod compat;
 pub mod config;
-pub mod disk_space;
 pub mod driver;
 pub mod failure;
 mod health;
@@ -29,12 +29,10 @@ pub mod masternodes;
 pub mod metrics;
 pub mod network;
 pub mod node;
-pub mod open_files;
+mod platform;
 mod pool_index;
-pub mod priority;
 pub mod quorum;
 pub mod rpc;
-pub mod signals;
 pub mod signing;
 pub mod store;
 pub mod sync;
@@ -44,4 +42,5 @@ pub mod version;
 pub mod view;
 pub mod web;
 
+pub use compat::{disk_space, open_files, priority, signals};
 pub use timecoin_client::{exit, wallet};

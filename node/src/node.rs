@@ -1,10 +1,14 @@
 //! A running node. Opens storage, starts the network, verifiers, driver, RPC and metrics, and stops
 //! them in reverse order.
 
+mod builder;
 mod disk;
 mod start;
 mod trust;
 mod workers;
+
+pub use builder::{NodeBuilder, NodeError};
+pub(crate) use builder::{keypair, random_key};
 
 use crate::driver::consensus::TurnError;
 use crate::failure::{Failure, Reason};
@@ -31,7 +35,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use workers::Workers;
 
-/// Options for starting a node.
+/// The basic options of a node. Further ones are methods of [`NodeBuilder`].
 #[derive(Clone, Debug)]
 pub struct NodeOptions {
     /// The network.
@@ -212,20 +216,6 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts a node, and returns once it listens on all configured addresses.
-    ///
-    /// # Errors
-    /// [`StartError`]; whatever was started is stopped again.
-    pub async fn start(options: NodeOptions) -> Result<Self, StartError> {
-        Box::pin(start::start(options, false)).await
-    }
-
-    /// Like [`start`](Self::start), but serves RPC without a password on any address. For
-    /// `timed dev`, whose money is worthless.
-    pub(crate) async fn start_with_open_rpc(options: NodeOptions) -> Result<Self, StartError> {
-        Box::pin(start::start(options, true)).await
-    }
-
     /// Resolves with the reason when the node fails: a storage error, a panic or a fork.
     pub async fn failed(&self) -> Reason {
         self.failure.reported().await

@@ -1,13 +1,14 @@
 //! A wallet's record of its payments, shared by all processes that use the wallet.
 //!
 //! `open/` has one file per payment without a proven outcome, with one signed attempt per line.
-//! The paying process holds the file's lock, which reserves the coins and ends with the process.
+//! The paying process claims the file, which reserves the coins. The claim ends with the process.
 //! `done/` has one small file per final payment and per paid request.
 
 use crate::Error;
 use crate::chain::from_hex;
+use crate::platform::{claim, create_private_directory, open_lock_file, try_lock};
 use crate::wallet::{read_private_text, replace_private, sync_directory};
-use std::fs::{DirBuilder, File, TryLockError};
+use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -26,19 +27,15 @@ pub(crate) struct Journal(pub(crate) PathBuf);
 #[derive(Debug)]
 pub(crate) struct Open {
     path: PathBuf,
-    file: File,
+    /// The claimed file, or `None` if another task or process has claimed it.
+    file: Option<File>,
     /// Signed transactions that all spend the same first coin, so at most one becomes final.
     pub(crate) attempts: Vec<Transaction>,
-    /// `true` if another task or process is working on the payment.
-    pub(crate) is_running: bool,
 }
 
 /// Creates a directory that only its owner can enter, with its parents.
 pub(crate) fn create_directory(path: &Path) -> Result<(), Error> {
-    let mut builder = DirBuilder::new();
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder.recursive(true).create(path).map_err(Error::io("create", path))
+    create_private_directory(path).map_err(Error::io("create", path))
 }
 
 /// Returns the files in a directory.
@@ -49,16 +46,7 @@ pub(crate) fn files_in(directory: &Path) -> Result<Vec<PathBuf>, Error> {
 
 /// Locks a directory until the returned file is dropped. Returns `None` if it is locked already.
 pub(crate) fn try_lock_directory(directory: &Path) -> Result<Option<File>, Error> {
-    let locked = File::create(directory.join("lock")).and_then(|file| Ok(try_lock(&file)?.then_some(file)));
-    locked.map_err(Error::io("lock", directory))
-}
-
-fn try_lock(file: &File) -> io::Result<bool> {
-    match file.try_lock() {
-        Ok(()) => Ok(true),
-        Err(TryLockError::WouldBlock) => Ok(false),
-        Err(TryLockError::Error(error)) => Err(error),
-    }
+    open_lock_file(&directory.join("lock")).and_then(try_lock).map_err(Error::io("lock", directory))
 }
 
 /// Returns whether a final transaction has spent a coin of each attempt, so that none can win.
@@ -93,7 +81,7 @@ impl Journal {
     /// Begins a payment for the order with this key. The caller holds the lock.
     pub(crate) fn begin(&self, key: &str) -> Result<Open, Error> {
         let path = self.0.join("open").join(format!("{key}-{:016x}", rand::random::<u64>()));
-        File::create_new(&path).and_then(|_| Open::read(&path)).map_err(Error::io("create", &path))
+        File::create_new(&path).map(drop).and_then(|()| Open::read(&path)).map_err(Error::io("create", &path))
     }
 
     /// Returns the transaction that paid the order with this key.
@@ -119,11 +107,15 @@ impl Journal {
 
 impl Open {
     fn read(path: &Path) -> io::Result<Self> {
-        let file = File::options().append(true).open(path)?;
-        let is_running = !try_lock(&file)?;
-        // Read by name after locking, to notice a removal. A torn line was never sent.
+        let file = claim(path)?;
+        // Read by name after the claim, to notice a removal. A torn line was never sent.
         let attempts = String::from_utf8_lossy(&std::fs::read(path)?).lines().filter_map(from_hex).collect();
-        Ok(Self { path: path.to_owned(), file, attempts, is_running })
+        Ok(Self { path: path.to_owned(), file, attempts })
+    }
+
+    /// Returns whether another task or process is working on the payment.
+    pub(crate) const fn is_running(&self) -> bool {
+        self.file.is_none()
     }
 
     pub(crate) fn is_for(&self, key: &str) -> bool {
@@ -132,7 +124,7 @@ impl Open {
 
     /// Returns the time since the last attempt was signed.
     pub(crate) fn age(&self) -> Duration {
-        let modified = self.file.metadata().and_then(|metadata| metadata.modified());
+        let modified = self.path.metadata().and_then(|metadata| metadata.modified());
         modified.ok().and_then(|time| time.elapsed().ok()).unwrap_or_default()
     }
 
@@ -141,9 +133,10 @@ impl Open {
         if self.attempts.last() == Some(&attempt) {
             return Ok(());
         }
+        let file = self.file.as_mut().ok_or(Error::Busy)?;
         let line = format!("\n{}", hex::encode(encode(&attempt)));
         self.attempts.push(attempt);
-        let written = self.file.write_all(line.as_bytes()).and_then(|()| self.file.sync_data());
+        let written = file.write_all(line.as_bytes()).and_then(|()| file.sync_data());
         written.and_then(|()| self.sync_directory()).map_err(Error::io("write", &self.path))
     }
 

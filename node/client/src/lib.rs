@@ -35,6 +35,7 @@ mod journal;
 pub mod networks;
 mod order;
 mod payer;
+mod platform;
 mod send;
 pub mod text;
 pub mod wallet;

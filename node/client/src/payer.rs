@@ -208,7 +208,7 @@ impl Wallet {
 
     async fn remove_unfinished(&self, is_over: impl Fn(&[Transaction]) -> bool) -> Result<(), Error> {
         let (_lock, open) = self.journal.lock().await?;
-        open.into_iter().filter(|open| !open.is_running && is_over(&open.attempts)).try_for_each(Open::remove)
+        open.into_iter().filter(|open| !open.is_running() && is_over(&open.attempts)).try_for_each(Open::remove)
     }
 
     /// Records a payment that was made. If that fails it stays open, and a retry finds it paid.
@@ -231,7 +231,7 @@ impl Wallet {
         let key = order.key();
         // The journal is read before the coins: a payment leaves it only after the node knows it.
         let (_lock, open) = self.journal.lock().await?;
-        let (running, mut unfinished): (Vec<_>, Vec<_>) = open.into_iter().partition(|open| open.is_running);
+        let (running, mut unfinished): (Vec<_>, Vec<_>) = open.into_iter().partition(Open::is_running);
         if running.iter().any(|other| order.kind == Kind::Everything || order.is_once() && other.is_for(&key)) {
             return Ok(Step::Wait(Error::Busy));
         }

@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
-use std::path::{Path, PathBuf};
+use std::path::{Path, PathBuf, is_separator};
 use zeroize::Zeroizing;
 
 /// Largest text file, in bytes. A larger one is refused without being read to its end.
@@ -105,9 +105,9 @@ pub fn clean_path(written: impl AsRef<OsStr>) -> io::Result<PathBuf> {
     if text.is_empty() {
         return Err(io::Error::new(ErrorKind::InvalidInput, "the path is empty"));
     }
-    let (first, rest) = text.split_once('/').unwrap_or((text, ""));
+    let (first, rest) = text.split_once(is_separator).unwrap_or((text, ""));
     match (first, std::env::home_dir()) {
-        ("~" | "$HOME" | "${HOME}", Some(home)) => Ok(home.join(rest.trim_start_matches('/'))),
+        ("~" | "$HOME" | "${HOME}", Some(home)) => Ok(home.join(rest.trim_start_matches(is_separator))),
         _ if first.starts_with(['~', '$']) => {
             Err(io::Error::new(ErrorKind::InvalidInput, format!("cannot expand {first}; write the full path")))
         }

@@ -6,8 +6,10 @@
 
 use super::failure::{Failure, Misuse};
 use crate::config::{GenesisFile, history_beside};
+use crate::node::random_key;
+use crate::platform::make_public;
 use crate::store::{HistoryAt, create_history};
-use crate::wallet::{Phrase, create_key, create_private, read_key, read_private_text};
+use crate::wallet::{Phrase, create_key, create_private, read_key, read_private_text, sync_directory};
 use libp2p::Multiaddr;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -84,7 +86,7 @@ pub fn create_directory(directory: &Path, fill: impl FnOnce(&Path) -> Result<(),
     std::fs::rename(unfinished.path(), directory).map_err(failed)?;
     // The temporary directory was renamed, so there is nothing to clean up.
     let _ = unfinished.keep();
-    std::fs::File::open(parent).and_then(|parent| parent.sync_all()).map_err(failed)
+    sync_directory(parent).map_err(failed)
 }
 
 /// The keys of one node.
@@ -94,12 +96,6 @@ pub struct NodeKeys {
     pub node: SecretKey,
     /// The key that votes.
     pub validator: SecretKey,
-}
-
-/// Generates a random key.
-pub fn random_key() -> SecretKey {
-    let seed = zeroize::Zeroizing::new(rand::random::<[u8; 32]>());
-    SecretKey::from_seed(&seed)
 }
 
 /// Writes a new key and its complete vote history (D-16), by default side by side. The key is
@@ -129,12 +125,6 @@ impl NodeKeys {
         create_key(&directory.join("node.key"), &self.node)?;
         create_validator_key(&directory.join("validator.key"), None, &self.validator)
     }
-}
-
-/// Converts a key to a libp2p key pair.
-pub fn keypair(key: &SecretKey) -> Result<libp2p::identity::Keypair, Failure> {
-    libp2p::identity::Keypair::ed25519_from_bytes(key.seed())
-        .map_err(|error| Failure::Runtime(std::io::Error::other(error)))
 }
 
 /// The keys and genesis of a new network.
@@ -236,13 +226,7 @@ impl Devnet {
 /// since it is meant to be shared.
 pub fn write_genesis(path: &Path, file: &GenesisFile) -> Result<(), Failure> {
     create_private(path, file.to_toml()?.as_bytes())?;
-    #[cfg(unix)]
-    {
-        let permissions = std::os::unix::fs::PermissionsExt::from_mode(0o644);
-        let failed = |source| Failure::Io { action: "share", path: path.to_owned(), source };
-        std::fs::set_permissions(path, permissions).map_err(failed)?;
-    }
-    Ok(())
+    make_public(path).map_err(|source| Failure::Io { action: "share", path: path.to_owned(), source })
 }
 
 /// Returns the keys of the funded addresses.

@@ -1,17 +1,16 @@
 //! Command errors. Each has an exit code, and a one-line message that says what went wrong and what
 //! to do.
 
-use super::client::RpcFailure;
 use super::timed::{DeclarationError, Problems};
 use crate::config::ConfigError;
 use crate::exit::Exit;
 use crate::failure::Reason;
-use crate::node::StartError;
+use crate::node::{NodeError, StartError};
 use crate::store::{SnapshotError, StoreError};
 use crate::wallet::{AmountError, BuildError, KeystoreError, PhraseError, PrivateFileError, RequestError};
 use std::io::ErrorKind;
 use std::path::PathBuf;
-use timecoin_client::Error as ClientError;
+use timecoin_client::{Error as ClientError, RpcFailure};
 use timecoin_protocol::address::AddressError;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::receipt::ReceiptError;
@@ -109,6 +108,16 @@ pub enum Failure {
     /// Threads or signal handlers could not be set up.
     #[error("system error: {0}")]
     Runtime(std::io::Error),
+}
+
+impl From<NodeError> for Failure {
+    fn from(error: NodeError) -> Self {
+        match error {
+            NodeError::Config(error) => error.into(),
+            NodeError::Key(error) => error.into(),
+            NodeError::Start(error) => error.into(),
+        }
+    }
 }
 
 /// A usage error that the argument parser cannot detect.

@@ -3,6 +3,7 @@
 use super::failure::Failure;
 use crate::config::ConfigError;
 use crate::node::StartError;
+use crate::platform::{Ownership, ownership};
 use crate::store::StoreError;
 use crate::wallet::PrivateFileError;
 use std::io::ErrorKind;
@@ -25,8 +26,10 @@ pub(super) fn advice(failure: &Failure) -> Option<String> {
     };
     let path = std::path::absolute(path).ok()?;
     match kind {
-        #[cfg(unix)]
-        ErrorKind::PermissionDenied => other_owner(&path, rustix::process::geteuid().as_raw()),
+        ErrorKind::PermissionDenied => {
+            let (found, metadata) = path.ancestors().find_map(|part| Some((part, part.metadata().ok()?)))?;
+            Some(denied(&path, found, &ownership(&metadata)?))
+        }
         ErrorKind::ReadOnlyFilesystem => Some(
             "use a writable place: a volume in a container, /var/lib/timecoin or /srv/timecoin with the Debian service"
                 .to_owned(),
@@ -43,49 +46,38 @@ fn dangling_link(path: &Path) -> Option<String> {
     Some(format!("{} is a link to {}, which does not exist; is its disk mounted?", link.display(), target.display()))
 }
 
-#[cfg(unix)]
-fn other_owner(path: &Path, uid: u32) -> Option<String> {
-    use std::os::unix::fs::MetadataExt;
-    let (found, metadata) = path.ancestors().find_map(|part| Some((part, part.metadata().ok()?)))?;
-    if metadata.uid() == uid {
-        return Some(format!(
-            "{} has mode {:o}; give its owner access with chmod",
-            found.display(),
-            metadata.mode() & 0o777
-        ));
+/// Returns the advice for a denied `path`, of which `found` is the longest existing part.
+fn denied(path: &Path, found: &Path, Ownership { owner, mode, process }: &Ownership) -> String {
+    if owner.uid == process.uid {
+        return format!("{} has mode {mode:o}; give its owner access with chmod", found.display());
     }
     // A mere ancestor may be a system directory, which must keep its owner.
     let lock = path.with_file_name(crate::store::LOCK_FILE);
     let own = if path == lock || lock.exists() { path.parent() } else { (found == path).then_some(path) };
     let own = own.map_or("NODE_DIRECTORY".to_owned(), |own| super::program::quoted(&own.to_string_lossy()));
-    Some(format!(
-        "timed runs as {}, but {} belongs to {}: run it as that user, or use `sudo chown -R {uid} {own}`",
-        user(uid),
+    format!(
+        "timed runs as {process}, but {} belongs to {owner}: run it as that user, or use `sudo chown -R {} {own}`",
         found.display(),
-        user(metadata.uid())
-    ))
-}
-
-#[cfg(unix)]
-fn user(uid: u32) -> String {
-    let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
-    let line = users.lines().find(|line| line.split(':').nth(2) == Some(&uid.to_string()));
-    line.and_then(|line| line.split(':').next()).map_or(format!("uid {uid}"), |name| format!("{name} (uid {uid})"))
+        process.uid
+    )
 }
 
 #[cfg(all(test, unix))]
 mod tests {
     use super::*;
+    use crate::platform::User;
 
     #[test]
     fn chown_is_advised_for_the_data_directory_but_not_for_its_ancestors() {
         let directory = tempfile::tempdir().unwrap();
         let data = directory.path().join("my data");
-        let said = other_owner(&data, 54_321).unwrap();
+        let process = User { uid: 54_321, name: None };
+        let stranger = Ownership { process, ..ownership(&directory.path().metadata().unwrap()).unwrap() };
+        let said = denied(&data, directory.path(), &stranger);
         assert!(said.starts_with("timed runs as uid 54321, but") && said.ends_with("NODE_DIRECTORY`"), "{said}");
         std::fs::create_dir(&data).unwrap();
         for path in [data.clone(), data.join("LOCK")] {
-            let said = other_owner(&path, 54_321).unwrap();
+            let said = denied(&path, &data, &stranger);
             assert!(said.ends_with(&format!("chown -R 54321 '{}'`", data.display())), "{said}");
         }
     }

@@ -3,17 +3,17 @@
 //! Each command is a file. Commands return [`Failure`]; only [`run_to_exit`]
 //! prints it and turns it into an exit code.
 
-pub mod account;
-mod client;
 mod dev;
 mod devnet;
 mod failure;
 mod file_advice;
 mod timed;
 
-pub use client::{Client, Rejection, RpcFailure};
+pub use crate::compat::account;
+pub use crate::compat::client::Client;
 pub use failure::{Failure, Misuse};
 pub use timecoin_client::cli::main as time_cli_main;
+pub use timecoin_client::{Rejection, RpcFailure};
 pub use timed::main as timed_main;
 
 use crate::exit::Exit;

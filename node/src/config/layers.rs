@@ -21,6 +21,17 @@ pub enum Value {
     Number(u64),
 }
 
+impl Value {
+    pub(super) fn to_json(&self) -> serde_json::Value {
+        match self {
+            Self::Text(text) => text.as_str().into(),
+            Self::List(items) => items.as_slice().into(),
+            Self::Switch(on) => (*on).into(),
+            Self::Number(number) => (*number).into(),
+        }
+    }
+}
+
 impl From<Value> for config::ValueKind {
     fn from(value: Value) -> Self {
         match value {

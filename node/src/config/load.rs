@@ -1,8 +1,9 @@
 //! Merges the layers: defaults, file, environment, flags. The last one to set a key wins.
 
+use super::DEFAULT_FILE;
 use super::error::{ConfigError, Origin};
 use super::keys::{KEYS, Key};
-use super::layers::{self, Entry, Layer, Override};
+use super::layers::{self, Entry, Layer, Override, Value};
 use super::settings::Settings;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -29,11 +30,13 @@ pub fn process_environment() -> Vec<(String, String)> {
 /// The effective configuration, with the source of each value.
 #[derive(Clone, Debug)]
 pub struct Effective {
-    /// The values.
+    /// The values of the keys that version 0.2.0 had. [`values`](Self::values) has all.
     pub settings: Settings,
     /// Base directory for relative paths in the file.
     pub directory: PathBuf,
     origins: BTreeMap<&'static str, Origin>,
+    /// The values of the keys that [`Settings`] lacks, since it cannot gain fields.
+    added: BTreeMap<&'static str, Value>,
 }
 
 impl Effective {
@@ -47,8 +50,16 @@ impl Effective {
     #[must_use]
     pub fn values(&self) -> Vec<(&'static Key, serde_json::Value, Origin)> {
         let all = serde_json::to_value(&self.settings).unwrap_or_default();
-        let value = |key: &Key| all.pointer(&format!("/{}", key.name.replace('.', "/"))).cloned().unwrap_or_default();
+        let value = |key: &Key| match self.added(key.name) {
+            Some(value) => value.to_json(),
+            None => all.pointer(&pointer(key)).cloned().unwrap_or_default(),
+        };
         KEYS.iter().map(|key| (key, value(key), self.origin(key.name))).collect()
+    }
+
+    /// Returns the value of a key that [`Settings`] lacks.
+    pub(crate) fn added(&self, key: &str) -> Option<&Value> {
+        self.added.get(key)
     }
 }
 
@@ -58,10 +69,7 @@ impl Effective {
 /// [`ConfigError`]: the file cannot be read or is not TOML; or the complete list of unknown keys
 /// and of values of the wrong kind or range.
 pub fn load(sources: &Sources) -> Result<Effective, ConfigError> {
-    let (text, file) = match &sources.file {
-        Some(path) => read_file(path)?,
-        None => (String::new(), Layer::default()),
-    };
+    let file = sources.file.as_deref().map(read_file).transpose()?.unwrap_or_default();
     let environment = layers::environment(sources.environment.iter().cloned());
     let flags = layers::flags(&sources.flags);
     let problems: Vec<_> =
@@ -69,24 +77,56 @@ pub fn load(sources: &Sources) -> Result<Effective, ConfigError> {
     if !problems.is_empty() {
         return Err(ConfigError::Problems(problems));
     }
-    let overrides: Vec<&Entry> = environment.entries.iter().chain(&flags.entries).collect();
-    let settings = merge(&text, &overrides)?;
-    let origins = file.entries.iter().chain(overrides).map(|entry| (entry.key.name, entry.origin.clone())).collect();
+    let entries: Vec<Entry> = [file, environment, flags].into_iter().flat_map(|layer| layer.entries).collect();
+    let defaults = layers::file(Path::new("default.toml"), DEFAULT_FILE)?.entries;
     let directory = sources.file.as_deref().and_then(Path::parent).map(Path::to_owned).unwrap_or_default();
-    Ok(Effective { settings, directory, origins })
+    merge(&defaults, &entries, directory)
 }
 
-fn read_file(path: &Path) -> Result<(String, Layer), ConfigError> {
+fn read_file(path: &Path) -> Result<Layer, ConfigError> {
     let text = read_text(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
-    let layer = layers::file(path, &text)?;
-    Ok((text, layer))
+    layers::file(path, &text)
 }
 
-fn merge(text: &str, overrides: &[&Entry]) -> Result<Settings, ConfigError> {
-    let file = config::File::from_str(text, config::FileFormat::Toml);
-    let mut builder = config::Config::builder().add_source(file);
-    for entry in overrides {
-        builder = builder.set_override(entry.key.name, config::ValueKind::from(entry.value.clone()))?;
+/// Merges entries, of which later ones win. Only keys that [`Settings`] lacks need `defaults`.
+fn merge(defaults: &[Entry], entries: &[Entry], directory: PathBuf) -> Result<Effective, ConfigError> {
+    let fields = serde_json::to_value(Settings::default()).unwrap_or_default();
+    let has_field = |entry: &&Entry| fields.pointer(&pointer(entry.key)).is_some();
+    let mut settings = config::Config::builder();
+    for entry in entries.iter().filter(has_field) {
+        settings = settings.set_override(entry.key.name, config::ValueKind::from(entry.value.clone()))?;
     }
-    Ok(builder.build()?.try_deserialize()?)
+    let added = defaults.iter().chain(entries).filter(|entry| !has_field(entry));
+    Ok(Effective {
+        settings: settings.build()?.try_deserialize()?,
+        directory,
+        origins: entries.iter().map(|entry| (entry.key.name, entry.origin.clone())).collect(),
+        added: added.map(|entry| (entry.key.name, entry.value.clone())).collect(),
+    })
+}
+
+/// Returns the JSON pointer of a key in [`Settings`].
+fn pointer(key: &Key) -> String {
+    format!("/{}", key.name.replace('.', "/"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Kind;
+
+    #[test]
+    fn a_key_without_a_field_has_a_default_and_can_be_overridden() {
+        static LATER: Key = Key { name: "node.later", kind: Kind::Switch };
+        static ARCHIVE: Key = Key { name: "node.archive", kind: Kind::Switch };
+        let flag = Origin::Flag { flag: "--set".to_owned() };
+        let entry = |key, on| Entry { key, value: Value::Switch(on), origin: flag.clone() };
+        let defaults = [entry(&LATER, false)];
+
+        let unset = merge(&defaults, &[], PathBuf::new()).unwrap();
+        assert_eq!((unset.added(LATER.name), unset.origin(LATER.name)), (Some(&Value::Switch(false)), Origin::Default));
+        let set = merge(&defaults, &[entry(&LATER, true), entry(&ARCHIVE, true)], PathBuf::new()).unwrap();
+        assert_eq!((set.added(LATER.name), set.origin(LATER.name)), (Some(&Value::Switch(true)), flag));
+        assert!(set.settings.node.archive && set.added(ARCHIVE.name).is_none());
+    }
 }

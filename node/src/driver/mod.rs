@@ -27,13 +27,11 @@ mod recovery_quota;
 mod surplus;
 
 #[doc(hidden)]
-pub use crate::sync::{self as snapshots, Level};
+pub use crate::compat::driver::{Level, Listeners, snapshots};
 pub use outbox::Outbox;
 pub use readers::Readers;
 pub use rebroadcast::Rebroadcast;
 pub use recovery_quota::RecoveryQuota;
-#[doc(hidden)]
-pub use recovery_quota::RecoveryQuota as Listeners;
 
 use crate::bounds::{
     DRIVER_BULK_BYTES_MAX, DRIVER_INPUTS_MAX, DRIVER_URGENT_BYTES_MAX, TURN_BULK_BYTES_MAX, TURN_INPUTS_MAX,

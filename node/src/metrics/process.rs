@@ -1,7 +1,7 @@
 //! Process and file metrics, under their standard Prometheus names.
 
 use super::families::{Families, Family};
-use crate::disk_space::free_bytes;
+use crate::platform::free_bytes;
 use crate::store::SyncTimes;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
@@ -38,7 +38,7 @@ impl Collector for ProcessFigures {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> Result<(), Error> {
         let mut families = Families(encoder);
         families.gauge(&START_TIME, Some(self.started_at.millis() / 1_000))?;
-        let Ok(mut system) = System::new() else { return Ok(()) };
+        let mut system = System::new();
         let own = Pid::from_u32(std::process::id());
         let wanted = ProcessRefreshKind::nothing().with_cpu().with_memory();
         system.refresh_processes_specifics(ProcessesToUpdate::Some(&[own]), false, wanted);

@@ -6,7 +6,7 @@ use super::quota::Bucket;
 use crate::bounds::{
     CONNECTIONS_PER_PEER_MAX, HANDSHAKES_MAX, HANDSHAKES_PER_SUBNET_MAX, SUBNET_CONNECTIONS_PER_SECOND_MAX,
 };
-use crate::open_files;
+use crate::platform::has_free_descriptors;
 use libp2p::core::Endpoint;
 use libp2p::core::transport::PortUse;
 use libp2p::multiaddr::Protocol;
@@ -108,7 +108,7 @@ impl NetworkBehaviour for Gate {
     ) -> Result<(), ConnectionDenied> {
         let is_quic = remote.iter().any(|part| matches!(part, Protocol::Udp(_)));
         let caller = Caller { subnet: subnet(remote).filter(|subnet| !is_private(*subnet)), is_quic };
-        let has_file = is_quic || open_files::has_room();
+        let has_file = is_quic || has_free_descriptors();
         if !self.is_open || !has_file || !self.admits(caller, Instant::now()) {
             return Err(ConnectionDenied::new(Crowded));
         }

@@ -1,8 +1,8 @@
 //! Stops the node before a disk is full.
 
 use crate::bounds::DISK_CHECK_INTERVAL_MS;
-use crate::disk_space::{DiskSpace, free_bytes};
 use crate::failure::Failure;
+use crate::platform::{DiskSpace, free_bytes};
 use crate::store::StoreError;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

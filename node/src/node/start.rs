@@ -1,6 +1,6 @@
 //! Assembles and starts the components of a node.
 
-use super::{Node, NodeOptions, Running, StartError, Workers, disk, trust};
+use super::{Node, NodeBuilder, NodeOptions, Running, StartError, Workers, disk, trust};
 use crate::bounds::{ANNOUNCEMENTS_PENDING_MAX, CALLS_MAX};
 use crate::clock::Clock;
 use crate::driver::blocks::BlockServer;
@@ -53,7 +53,8 @@ struct Core {
 }
 
 /// Starts a node. If a part does not start, dropping `Running` ends those that did.
-pub(super) async fn start(options: NodeOptions, open_rpc: bool) -> Result<Node, StartError> {
+pub(super) async fn start(builder: NodeBuilder) -> Result<Node, StartError> {
+    let NodeBuilder { options, watched, is_rpc_open } = builder;
     let clock = Clock::start();
     let (consensus, chain) = open(&options, clock.now()).await?;
     let (calls_sender, calls) = mpsc::channel(CALLS_MAX);
@@ -66,6 +67,7 @@ pub(super) async fn start(options: NodeOptions, open_rpc: bool) -> Result<Node, 
         clock.now(),
         calls_sender,
     ));
+    view.watched.store(watched);
     view.peer_rules.set_own(&options.genesis, options.tuning.rules_max);
     view.participation.store(Arc::new(consensus.engine().participation()));
     let mut core = Core {
@@ -107,7 +109,7 @@ pub(super) async fn start(options: NodeOptions, open_rpc: bool) -> Result<Node, 
     let servers = async {
         let metrics = core.serve_metrics(registry, counters, databases).await?;
         let Some(clients) = &core.running.clients else { return Ok((metrics, None, None)) };
-        let rpc = core.serve_rpc(clients, open_rpc, calls, stop_requests.clone()).await?;
+        let rpc = core.serve_rpc(clients, is_rpc_open, calls, stop_requests.clone()).await?;
         Ok((metrics, rpc, core.serve_web(clients).await?))
     };
     let servers = servers.await;

@@ -4,7 +4,7 @@
 //! keeps its port until all connections have drained. Ending the runtime closes them at once, so a
 //! node can start again on the same ports.
 
-use crate::priority::{BEHIND_CONSENSUS, stand_back};
+use crate::platform::{BEHIND_CONSENSUS, stand_back};
 use std::io;
 use tokio::runtime::{Builder, EnterGuard, Handle, Runtime};
 use tokio::time::Instant;

@@ -1,9 +1,10 @@
 //! Cookie authentication: a new password on each start, in a file that only the node's user can
 //! read.
 
+use crate::platform::create_private_file;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use rand::TryRng;
-use std::fs::{OpenOptions, symlink_metadata};
+use std::fs::symlink_metadata;
 use std::io::{Error, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
@@ -29,15 +30,10 @@ impl Cookie {
         let mut password = [0_u8; 32];
         rand::rngs::SysRng.try_fill_bytes(&mut password).map_err(Error::other)?;
         let content = format!("{COOKIE_USER}:{}", hex::encode(password));
-        let mut options = OpenOptions::new();
-        // `create_new` neither follows a link nor opens a file created in the meantime.
-        options.write(true).create_new(true);
-        #[cfg(unix)]
-        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
         let named = |error: Error| {
             Error::new(error.kind(), format!("cannot write the cookie file {}: {error}", path.display()))
         };
-        let mut file = options.open(path).map_err(named)?;
+        let mut file = create_private_file(path).map_err(named)?;
         file.write_all(content.as_bytes()).and_then(|()| file.sync_all()).map_err(named)?;
         Ok(Self { path: path.to_owned(), content })
     }

@@ -167,8 +167,7 @@ pub(crate) async fn serve_on_any_address(
 /// client, and the node takes a minute to notice.
 fn listen(address: SocketAddr) -> Result<TcpListener, Error> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    #[cfg(unix)] // as standard listeners do
-    socket.set_reuseaddr(true)?;
+    crate::platform::reuse_address(&socket)?;
     // Each connection inherits it.
     socket.set_send_buffer_size(UNREAD_BYTES_MAX)?;
     socket.bind(address)?;

@@ -1,6 +1,6 @@
 //! A database wrapper that catches redb's panics on damaged pages.
 
-use super::history_files::sync_parent;
+use super::rename::rename_durably;
 use super::{StoreError, StoreFile};
 use crate::bounds::{BLOCKS_CACHE_BYTES, LEDGER_CACHE_BYTES};
 use redb::{Builder, Database, StorageBackend};
@@ -37,8 +37,7 @@ impl DatabaseFile {
                 std::fs::remove_file(&part).map_err(failed)?;
             }
             drop(Self::of(file, |builder| builder.create(&part))?);
-            std::fs::rename(&part, path).map_err(failed)?;
-            sync_parent(path)?;
+            rename_durably(&part, path).map_err(failed)?;
         }
         Self::of(file, |builder| builder.create(path))
     }

@@ -1,7 +1,8 @@
 //! Identifies and locks the data directory (`SPEC.md` D-8).
 
 use super::{StoreError, StoreFile};
-use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
+use crate::platform::create_private_directory;
+use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
@@ -29,7 +30,7 @@ impl DirectoryLock {
     /// # Errors
     /// [`StoreError::InUse`], [`StoreError::Foreign`], or [`StoreError::Io`].
     pub fn acquire(dir: &Path) -> Result<Self, StoreError> {
-        create(dir).map_err(failed("create the directory", dir))?;
+        create_private_directory(dir).map_err(failed("create the directory", dir))?;
         let path = dir.join(LOCK_FILE);
         if !path.exists()
             && let Some(found) = foreign_file(dir).map_err(failed("read the directory", dir))?
@@ -69,14 +70,6 @@ fn check_access(dir: &Path) -> Result<(), StoreError> {
         }
     }
     Ok(())
-}
-
-fn create(dir: &Path) -> std::io::Result<()> {
-    let mut builder = DirBuilder::new();
-    builder.recursive(true);
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder.create(dir)
 }
 
 /// Returns the first unexpected file name, in sorted order.

@@ -50,7 +50,7 @@ pub enum StoreError {
         found: String,
     },
     /// The directory holds no data.
-    #[error("the directory {} has no files of a node; choose the right configuration with --config", dir.display())]
+    #[error("the directory {} has no files of a node; choose the right one with --config or --data-dir", dir.display())]
     NoData {
         /// The directory.
         dir: PathBuf,

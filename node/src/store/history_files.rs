@@ -2,6 +2,7 @@
 
 use super::history::{HistoryAt, HistoryHead};
 use super::journal::{Exported, JournalHead, Owner, StoredJournal};
+use super::rename::{directory_of, rename_durably};
 use super::{StoreError, StoreFile};
 use crate::wallet::{PrivateFileError, read_private};
 use redb::StorageBackend;
@@ -107,8 +108,7 @@ pub fn export_history(at: &HistoryAt, to: &Path) -> Result<HistoryHead, StoreErr
 }
 
 fn name_export(part: &Path, to: &Path, head: HistoryHead) -> Result<HistoryHead, StoreError> {
-    std::fs::rename(part, to).map_err(|source| failed("give its name to", part, source))?;
-    sync_parent(to)?;
+    rename_durably(part, to).map_err(|source| failed("give its name to", part, source))?;
     Ok(head)
 }
 
@@ -196,10 +196,6 @@ pub(super) fn open_file(path: &Path) -> Result<StoredJournal, StoreError> {
         Err(TryLockError::WouldBlock) => Err(StoreError::HistoryInUse { path: path.to_owned() }),
         Err(TryLockError::Error(source)) => Err(opening(source)),
     }
-}
-
-fn directory_of(path: &Path) -> &Path {
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 /// Syncs a new file's directory, so that its name survives a power failure.

@@ -3,6 +3,8 @@
 use super::database::DatabaseFile;
 use super::directory::DirectoryLock;
 use super::overlay::Overlay;
+use super::rename::rename_durably;
+use super::schema::layout_of;
 use super::snapshot::Snapshot;
 use super::snapshot_file::{SnapshotFile, Summary, write_snapshot};
 use super::{ChainReader, SnapshotError, StoreError, StoreFile, StoredEpoch, block_file, headers};
@@ -144,7 +146,7 @@ impl KeptSnapshots {
             let _ = std::fs::remove_file(&part);
         }
         let summary = written?;
-        std::fs::rename(&part, &file).map_err(SnapshotError::of_file("give its name to", &part))?;
+        rename_durably(&part, &file).map_err(SnapshotError::of_file("give its name to", &part))?;
         Ok((file, summary))
     }
 }
@@ -154,9 +156,13 @@ impl KeptSnapshots {
 /// # Errors
 /// [`SnapshotError`]
 pub fn export_snapshot(dir: &Path, genesis: &Genesis, file: &Path) -> Result<Summary, SnapshotError> {
+    if ![StoreFile::Ledger, StoreFile::Blocks].iter().any(|file| dir.join(file.name()).exists()) {
+        return Err(StoreError::NoData { dir: dir.to_owned() }.into());
+    }
     let _lock = DirectoryLock::acquire(dir)?;
     let open = |file: StoreFile| DatabaseFile::open(file, &dir.join(file.name()));
     let (ledger, blocks) = (open(StoreFile::Ledger)?, open(StoreFile::Blocks)?);
+    layout_of(StoreFile::Ledger, &ledger, genesis.hash())?; // refuses another network
     let ledger = Overlay::new(StoreFile::Ledger.tried(|| Snapshot::open(&ledger))?);
     let block = |height| Ok(StoreFile::Blocks.tried(|| block_file::read(&blocks, height))?.map(Arc::new));
     write(&ledger, block, genesis, file, &AtomicBool::new(false))

@@ -30,6 +30,7 @@ mod prune;
 mod published;
 mod reader;
 mod rebuild;
+mod rename;
 mod replay;
 mod schema;
 mod snapshot;

@@ -60,10 +60,10 @@ pub enum SnapshotError {
     #[error("{}: {}", if matches!(.0, HandoverError::Closing) { "no snapshot is possible" } else { "the snapshot is forged or damaged" }, .0)]
     Forged(#[from] HandoverError),
     /// The headers do not lead to its block.
-    #[error("the snapshot is forged or damaged: its headers do not lead to its block: {0}")]
+    #[error("the snapshot is forged or damaged, or of another network: its headers do not lead to its block: {0}")]
     Path(TrustError),
     /// A signature in its block is invalid.
-    #[error("the snapshot is forged or damaged: a signature in its block is invalid")]
+    #[error("the snapshot is forged or damaged, or of another network: a signature in its block is invalid")]
     Signature,
     /// The block is on the chain, after a change of the rules (N-25).
     #[error("the snapshot of block {0} follows rules that this program does not know; install a newer program")]

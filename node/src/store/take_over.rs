@@ -3,6 +3,7 @@
 use super::database::DatabaseFile;
 use super::directory::DirectoryLock;
 use super::kept_snapshots::{FOLDER, SUFFIX_UNFINISHED};
+use super::rename::rename_durably;
 use super::schema::write_network;
 use super::snapshot_file::{SnapshotError, SnapshotFile, Summary};
 use super::tables::{META, META_BEGIN, META_PATH};
@@ -109,7 +110,7 @@ pub(super) fn prepare(
     remove(&unfinished).and_then(|()| std::fs::create_dir(&unfinished)).map_err(&making)?;
     let result = make(&unfinished, genesis, handover, parts);
     match result {
-        Ok(_) => std::fs::rename(&unfinished, &finished).map_err(making)?,
+        Ok(_) => rename_durably(&unfinished, &finished).map_err(making)?,
         Err(_) => _ = remove(&unfinished),
     }
     result
@@ -155,9 +156,10 @@ pub(super) fn finish(dir: &Path) -> Result<(), StoreError> {
         if !next.exists() || is_behind {
             return remove(&next);
         }
+        // The blocks must be in place for good before the ledger moves.
         for name in [StoreFile::Blocks, StoreFile::Ledger].map(StoreFile::name) {
             if next.join(name).exists() {
-                std::fs::rename(next.join(name), dir.join(name))?;
+                rename_durably(&next.join(name), &dir.join(name))?;
             }
         }
         remove(&next)

@@ -1,6 +1,6 @@
 //! Writes snapshots for nodes that join, and removes old blocks.
 
-use crate::priority::{BEHIND_CONSENSUS, stand_back};
+use crate::platform::{BEHIND_CONSENSUS, stand_back};
 use crate::store::{KeptSnapshots, SnapshotError};
 use crate::view::{News, View};
 use std::sync::Arc;

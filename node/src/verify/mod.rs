@@ -21,7 +21,7 @@ mod judge;
 mod proposals;
 
 #[doc(hidden)]
-pub use self::{DriverInput as Checked, SourcePeer as From};
+pub use crate::compat::verify::{Checked, From};
 pub use judge::VerifierOutputs;
 
 use crate::bounds::{

@@ -2,6 +2,8 @@
 //! what it was waiting for.
 #![allow(dead_code, reason = "each test binary uses its own part")]
 
+pub mod skipping;
+
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
@@ -52,7 +54,8 @@ impl Process {
 
     /// Sends a signal, named as `kill` names it.
     pub fn signal(&self, signal: &str) {
-        assert!(Command::new("kill").args([signal, &self.id().to_string()]).status().unwrap().success());
+        // The shell has `kill` built in; minimal systems lack the program.
+        assert!(Command::new("sh").args(["-c", &format!("kill {signal} {}", self.id())]).status().unwrap().success());
     }
 
     /// Waits for the process to exit.
@@ -74,6 +77,16 @@ impl Drop for Process {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
+}
+
+/// Lets later children receive SIGHUP, even if the tests run under `nohup`. A child inherits an
+/// ignored signal, but gets the default action for one that its parent handles.
+#[cfg(unix)]
+pub fn let_children_hang_up() {
+    use tokio::signal::unix::{SignalKind, signal};
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap();
+    // The handler outlives the runtime.
+    drop(runtime.block_on(async { signal(SignalKind::hangup()) }).unwrap());
 }
 
 /// Waits for a child, killing it on timeout.

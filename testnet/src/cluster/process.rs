@@ -202,7 +202,7 @@ impl NodeProcess {
 /// Sends a signal to a child process that has not been reaped.
 fn send(pid: u32, signal: Signal) -> bool {
     let pid = Pid::from_u32(pid);
-    let Ok(mut system) = System::new() else { return false };
+    let mut system = System::new();
     system.refresh_processes(ProcessesToUpdate::Some(&[pid]), true);
     system.process(pid).and_then(|process| process.kill_with(signal)).unwrap_or(false)
 }

@@ -30,7 +30,7 @@ impl UsageMeter {
     pub fn new(processes: impl IntoIterator<Item = (String, u32)>) -> Option<Self> {
         let usages: Vec<ProcessUsage> =
             processes.into_iter().map(|(name, pid)| ProcessUsage { name, pid, ..Default::default() }).collect();
-        let mut meter = Self { system: System::new().ok()?, usages, cpu_ms_before: Vec::new() };
+        let mut meter = Self { system: System::new(), usages, cpu_ms_before: Vec::new() };
         meter.refresh();
         let cpu_ms = |usage: &ProcessUsage| meter.process(usage.pid).map_or(0, Process::accumulated_cpu_time);
         meter.cpu_ms_before = meter.usages.iter().map(cpu_ms).collect();

@@ -4,7 +4,7 @@
 #[path = "../../../node/tests/process_support/mod.rs"]
 mod process_support;
 
-pub use process_support::{PATIENCE, Process, output};
+pub use process_support::*;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::OnceLock;
@@ -48,7 +48,7 @@ pub fn testnet(arguments: &[&str]) -> Output {
 
 /// Returns whether the process is running.
 pub fn is_running(pid: u32) -> bool {
-    let mut system = System::new().unwrap();
+    let mut system = System::new();
     system.refresh_processes(ProcessesToUpdate::Some(&[Pid::from_u32(pid)]), true);
     system.process(Pid::from_u32(pid)).is_some()
 }
@@ -56,7 +56,7 @@ pub fn is_running(pid: u32) -> bool {
 /// Returns the processes whose command line names something in `directory`.
 pub fn processes_in(directory: &Path) -> Vec<u32> {
     let directory = directory.to_str().unwrap();
-    let mut system = System::new().unwrap();
+    let mut system = System::new();
     let with_arguments = ProcessRefreshKind::nothing().with_cmd(UpdateKind::Always);
     system.refresh_processes_specifics(ProcessesToUpdate::All, true, with_arguments);
     let names_it = |process: &sysinfo::Process| {

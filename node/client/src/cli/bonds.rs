@@ -39,7 +39,7 @@ impl BondArgs {
         let validator = read_key(&self.validator_key)?;
         let wallet = source.open(node, output).await?;
         self.check_key(&validator, wallet.chain()).await?;
-        output.detail(&format!("bonded for validator key {}", validator.public()));
+        output.detail(&format!("bonding for validator key {}", validator.public()));
         self.fee.pay(&wallet, Order::bond(validator, wallet.home(), amount), output).await.map(|_| Exit::Ok)
     }
 

@@ -5,10 +5,10 @@ use crate::Error;
 use crate::cli::output::{BOLD, GOOD, Output, WARN, styled};
 use crate::cli::terminal::{new_passphrase, read_phrase, typed_phrase};
 use crate::exit::Exit;
-use crate::wallet::{Keystore, Phrase, UnlockedWallet, link_target, path_text};
+use crate::platform::lock_directory;
+use crate::wallet::{Keystore, Phrase, UnlockedWallet, directory_of, link_target, path_text};
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::json;
-use std::fs::File;
 use std::path::{Path, PathBuf};
 use timecoin_protocol::address::NetworkKind;
 
@@ -185,15 +185,6 @@ fn addresses(source: &WalletSource, output: Output) -> Result<Exit, Error> {
     Ok(Exit::Ok)
 }
 
-/// Locks a file's directory, waiting if necessary. Returns `None` if the OS cannot lock
-/// directories.
-fn lock_folder(file: &Path) -> Option<File> {
-    let folder =
-        File::open(file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))).ok()?;
-    folder.lock().ok()?;
-    Some(folder)
-}
-
 impl AddressArgs {
     pub fn run(&self, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let (file, keystore) = open(source)?;
@@ -202,8 +193,9 @@ impl AddressArgs {
             Some(AddressCommand::New) => {
                 // Every child is hardened, so a new address needs the secret.
                 let (_, passphrase) = source.unlock(&keystore)?;
-                // Without the lock, concurrent commands would derive the same address.
-                let _lock = lock_folder(&link_target(&file));
+                // Without the lock, concurrent commands would derive the same address. Some
+                // network file systems cannot lock a directory.
+                let _lock = lock_directory(directory_of(&link_target(&file))).ok();
                 let keystore = Keystore::read(&file)?;
                 let mut wallet = keystore.unlock(&passphrase)?;
                 wallet.extend_to(keystore.addresses().len().saturating_add(1))?;

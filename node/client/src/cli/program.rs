@@ -1,6 +1,6 @@
 //! The commands that invoke this project's programs, for use in messages.
 
-use std::path::Path;
+use std::path::{Path, is_separator};
 
 /// Returns the command that runs `name` (`timed` or `time-cli`) from here. The build directory is
 /// usually not in PATH, and `cargo run` builds only the program that it runs.
@@ -14,12 +14,9 @@ pub fn program(name: &str) -> String {
 
 /// Returns a word as it must be typed in a shell.
 pub fn quoted(word: &str) -> String {
-    let is_plain = |character: char| character.is_alphanumeric() || "/._-+:=,@%".contains(character);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
+    let is_plain =
+        |character: char| character.is_alphanumeric() || is_separator(character) || "._-+:=,@%".contains(character);
+    if !word.is_empty() && word.chars().all(is_plain) { word.to_owned() } else { crate::platform::quote(word) }
 }
 
 fn program_of(name: &str, directory: &Path, in_path: bool, working: Option<&Path>) -> String {

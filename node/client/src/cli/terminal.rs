@@ -1,6 +1,7 @@
 //! Prompts for secrets without echo. Never prompts without a terminal.
 
 use crate::Error;
+use crate::platform::without_echo;
 use crate::text::{decode, read_bytes, read_text};
 use crate::wallet::{Keystore, KeystoreError, Phrase, UnlockedWallet};
 use std::fs::File;
@@ -81,30 +82,42 @@ fn secret_lines(name: &str, flag: &str, is_whole: fn(&str) -> bool) -> Result<Ze
         )));
     }
     let mut shown = stderr();
-    let _ = write!(shown, "{name}: ");
-    let line = without_echo(|| {
-        let mut line = Zeroizing::new(String::new());
-        while stdin().lock().read_line(&mut line)? > 1 && !is_whole(&line) {}
-        Ok(line)
+    // The prompt comes second, so that an instant answer is neither shown nor discarded.
+    let text = without_echo(|| {
+        let _ = write!(shown, "{name}: ");
+        read_lines(stdin().lock(), is_whole)
     });
     let _ = writeln!(shown);
-    line.map(|line| Zeroizing::new(line.trim_end_matches(['\r', '\n']).to_owned()))
-        .map_err(Error::io("read", "the terminal"))
+    text.map_err(Error::io("read", "the terminal"))
 }
 
-#[cfg(unix)]
-fn without_echo<T>(read: impl FnOnce() -> std::io::Result<T>) -> std::io::Result<T> {
-    use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
-    let before = tcgetattr(stdin())?;
-    let mut silent = before.clone();
-    silent.local_modes.remove(LocalModes::ECHO);
-    tcsetattr(stdin(), OptionalActions::Flush, &silent)?;
-    let result = read();
-    tcsetattr(stdin(), OptionalActions::Flush, &before)?;
-    result
+/// Reads lines until the text is whole or a line is blank. Removes the last line ending.
+fn read_lines(mut input: impl BufRead, is_whole: fn(&str) -> bool) -> std::io::Result<Zeroizing<String>> {
+    let mut text = Zeroizing::new(String::new());
+    loop {
+        let start = text.len();
+        input.read_line(&mut text)?;
+        if text.split_at(start).1.trim().is_empty() || is_whole(&text) {
+            return Ok(Zeroizing::new(text.trim_end_matches(['\r', '\n']).to_owned()));
+        }
+    }
 }
 
-#[cfg(not(unix))]
-fn without_echo<T>(read: impl FnOnce() -> std::io::Result<T>) -> std::io::Result<T> {
-    read()
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_blank_line_ends_a_phrase_with_any_line_ending() {
+        for (typed, read) in
+            [("a\nb\n\nc\n", "a\nb"), ("a\r\nb\r\n\r\nc\r\n", "a\r\nb"), ("a\n \nc\n", "a\n "), ("a", "a")]
+        {
+            assert_eq!(*read_lines(typed.as_bytes(), |_| false).unwrap(), read);
+        }
+    }
+
+    #[test]
+    fn a_passphrase_keeps_its_blanks_but_not_its_line_ending() {
+        assert_eq!(*read_lines(&b" two words \r\nnext\r\n"[..], |_| true).unwrap(), " two words ");
+    }
 }

@@ -1,5 +1,6 @@
 //! Owner-only files (mode 0600), written atomically.
 
+use crate::platform::{Permissions, permissions, sync_directory};
 use crate::text::{directory_error, read_from};
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -105,16 +106,9 @@ pub fn state_beside(file: &Path) -> PathBuf {
     name.into()
 }
 
-fn directory_of(path: &Path) -> &Path {
+/// Returns the directory of a file, which is `.` for a bare name.
+pub(crate) fn directory_of(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
-}
-
-/// Makes the creation, renaming or removal of files in a directory survive a power failure.
-///
-/// # Errors
-/// The system refused.
-pub fn sync_directory(directory: &Path) -> io::Result<()> {
-    File::open(directory)?.sync_all()
 }
 
 /// Reads a private file, refusing one that other users can read.
@@ -143,21 +137,14 @@ fn open(path: &Path) -> Result<File, PrivateFileError> {
         io::ErrorKind::NotFound => PrivateFileError::Missing(path.to_owned()),
         _ => failed("read", path)(source),
     })?;
-    check_mode(&file, path)?;
+    if let Some(Permissions { mode, is_read_only_mount }) = permissions(&file).map_err(failed("read", path))? {
+        judge_mode(path, mode, is_read_only_mount)?;
+    }
     Ok(file)
-}
-
-#[cfg(unix)]
-fn check_mode(file: &File, path: &Path) -> Result<(), PrivateFileError> {
-    use rustix::fs::{StatVfsMountFlags, fstatvfs};
-    use std::os::unix::fs::PermissionsExt;
-    let mode = file.metadata().map_err(failed("read", path))?.permissions().mode() & 0o777;
-    judge_mode(path, mode, fstatvfs(file).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::RDONLY)))
 }
 
 /// Allows the group to read a file on a read-only mount: secrets of Kubernetes belong to root, and
 /// reach other users only through their group.
-#[cfg(unix)]
 fn judge_mode(path: &Path, mode: u32, is_read_only_mount: bool) -> Result<(), PrivateFileError> {
     match (mode & 0o077, is_read_only_mount) {
         (0, _) | (0o040, true) => Ok(()),
@@ -167,11 +154,6 @@ fn judge_mode(path: &Path, mode: u32, is_read_only_mount: bool) -> Result<(), Pr
              chmod on the host, `mode` of a Docker secret, or `defaultMode` with `fsGroup` in Kubernetes"
         )))),
     }
-}
-
-#[cfg(not(unix))]
-fn check_mode(_file: &File, _path: &Path) -> Result<(), PrivateFileError> {
-    Ok(())
 }
 
 #[cfg(test)]
@@ -202,7 +184,6 @@ mod tests {
         assert_eq!(std::fs::read(directory.path().join("target")).unwrap(), b"second");
     }
 
-    #[cfg(unix)]
     #[test]
     fn advice_fits_read_only_mounts_and_directories() {
         let path = Path::new(".");

@@ -1,13 +1,13 @@
 //! Makes one real payment over RPC to demonstrate the network and its speed.
 
-use crate::cli::account::finality;
-use crate::cli::client::Client;
 use crate::cli::devnet::{Devnet, funded_keys};
 use crate::cli::failure::Failure;
 use crate::cli::output::{GOOD, Output, styled};
 use crate::cli::timed::console;
 use serde_json::json;
 use std::time::{Duration, Instant};
+use timecoin_client::Client;
+use timecoin_client::account::finality;
 use timecoin_client::{Chain, Order, Trust, Wallet};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
@@ -31,7 +31,7 @@ pub async fn pay(client: &Client, devnet: &Devnet) -> Result<Demonstration, Fail
     let keys = funded_keys(&devnet.phrase);
     let to = keys.get(1).map_or(Owner([0; 20]), |key| Owner::from(&key.public()));
     let trust = Trust { genesis: Some(devnet.genesis.hash()), ..Trust::default() };
-    let chain = Chain::connect((**client).clone(), trust).await?;
+    let chain = Chain::connect(client.clone(), trust).await?;
     let wallet = Wallet::new(chain, keys.into_iter().take(1).collect(), None)?;
     let mut order = Order::new(to, Amount(UNITS_PER_TIME)).with_memo("first payment");
     order.wait = WAIT;

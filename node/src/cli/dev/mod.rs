@@ -10,7 +10,6 @@ mod network;
 mod servers;
 mod status;
 
-use super::client::Client;
 use super::devnet::{Devnet, EPOCH_BLOCKS, dev_phrase};
 use super::failure::{Failure, Misuse};
 use super::output::Output;
@@ -18,13 +17,14 @@ use super::timed::console::{self, end_line};
 use super::timed::logging;
 use crate::config::LogConfig;
 use crate::exit::Exit;
-use crate::signals::StopSignals;
+use crate::platform::StopSignals;
 use crate::wallet::Phrase;
 use clap::Args;
 use endpoints::Endpoints;
 use network::RunningNetwork;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use timecoin_client::Client;
 use timecoin_protocol::bounds::EPOCH_BLOCKS_MIN;
 
 /// Time allowed for the nodes to stop.
@@ -88,7 +88,7 @@ impl DevArgs {
     /// Runs the command.
     pub async fn run(&self, output: Output) -> Result<Exit, Failure> {
         logging::start(&LogConfig::new(&self.log_level, output.json).map_err(Misuse::LogLevel)?)?;
-        crate::open_files::allow_many();
+        crate::platform::allow_many_files();
         let mut signals = StopSignals::listen().map_err(Failure::Runtime)?;
         let home = self.home()?;
         let devnet = self.devnet(home.path())?;

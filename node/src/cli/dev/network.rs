@@ -1,11 +1,11 @@
 //! Starts, connects and stops the nodes of a development network.
 
 use super::servers::{Ports, Servers, preferred_ports, save_ports};
-use crate::cli::devnet::{Devnet, NodeKeys, keypair, node_directory};
+use crate::cli::devnet::{Devnet, NodeKeys, node_directory};
 use crate::cli::failure::Failure;
 use crate::config::history_beside;
 use crate::masternodes::KnownPeers;
-use crate::node::{Node, NodeOptions, StartError};
+use crate::node::{Node, NodeOptions, StartError, keypair};
 use futures::future::{join_all, select_all};
 use libp2p::Multiaddr;
 use std::path::Path;
@@ -97,7 +97,7 @@ async fn start_node(
     index: usize,
     preferred: Ports,
 ) -> Result<Node, StartError> {
-    let start = |ports| Node::start_with_open_rpc(servers.apply(options, ports));
+    let start = |ports| Node::builder(servers.apply(options, ports)).open_rpc().launch();
     let (ports, fallback) = (servers.ports(index, preferred), servers.ports(index, Ports::default()));
     match start(ports).await {
         // Another process may have taken a preferred port since it was probed.

@@ -2,13 +2,12 @@
 
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{BAD, GOOD, Output, styled, table};
-use crate::cli::timed::flags::NodeFlags;
+use crate::cli::timed::flags::FileFlags;
 use crate::config::{NodeConfig, read_genesis};
 use crate::exit::Exit;
 use crate::store::{FileUse, Remedy, Statistics, StoreError, StoreFile, Upkeep, UpkeepReport};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use std::path::PathBuf;
 
 /// Database commands. Stop the node first, since it locks its directory.
 #[derive(Clone, Debug, Subcommand)]
@@ -19,28 +18,20 @@ use std::path::PathBuf;
     None of these commands changes the vote history of a validator.")]
 pub enum DbCommand {
     /// Show what is stored, and the size of each table.
-    Stats(At),
+    Stats(FileFlags),
     /// Check all files without changing them: exit code 0 if they are intact, 4 if one is damaged.
     Verify(Verify),
     /// Check all files, and rebuild damaged ones.
     Repair(Repair),
     /// Return unused disk space to the system.
-    Compact(At),
-}
-
-/// Selects the node.
-#[derive(Clone, Debug, Args)]
-pub struct At {
-    /// Configuration file of the node.
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
+    Compact(FileFlags),
 }
 
 /// Arguments of `verify`.
 #[derive(Clone, Debug, Args)]
 pub struct Verify {
     #[command(flatten)]
-    at: At,
+    files: FileFlags,
     /// Check the signatures of all payments and blocks as well, not only those of the last block.
     /// Takes much longer.
     #[arg(long)]
@@ -51,36 +42,34 @@ pub struct Verify {
 #[derive(Clone, Debug, Args)]
 pub struct Repair {
     #[command(flatten)]
-    at: At,
+    files: FileFlags,
     /// If the blocks are damaged, delete them: the node fetches them again, so other nodes must
     /// have them.
     #[arg(long)]
     delete_blocks: bool,
 }
 
-impl At {
-    fn open(&self) -> Result<(NodeConfig, Upkeep), Failure> {
-        let config = NodeFlags::read(self.config.as_ref())?;
-        let history = config.validator_key_file.as_ref().and(config.history_file.clone());
-        let upkeep = Upkeep::of(&config.data_dir, history)?;
-        Ok((config, upkeep))
-    }
+fn open(files: &FileFlags) -> Result<(NodeConfig, Upkeep), Failure> {
+    let config = files.read()?;
+    let history = config.validator_key_file.as_ref().and(config.history_file.clone());
+    let upkeep = Upkeep::of(&config.data_dir, history)?;
+    Ok((config, upkeep))
 }
 
 impl DbCommand {
     /// Runs the command.
     pub fn run(&self, output: Output) -> Result<Exit, Failure> {
         match self {
-            Self::Stats(at) => stats(at, output),
+            Self::Stats(flags) => stats(flags, output),
             Self::Verify(arguments) => verify(arguments, output),
             Self::Repair(arguments) => repair(arguments, output),
-            Self::Compact(at) => compact(at, output),
+            Self::Compact(flags) => compact(flags, output),
         }
     }
 }
 
-fn stats(at: &At, output: Output) -> Result<Exit, Failure> {
-    let (_, upkeep) = at.open()?;
+fn stats(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
+    let (_, upkeep) = open(flags)?;
     let Statistics { genesis, blocks, checkpoint, files } = upkeep.statistics()?;
     let described = |file: &FileUse| {
         let tables = file.tables.iter().map(|table| {
@@ -118,7 +107,7 @@ fn stats(at: &At, output: Output) -> Result<Exit, Failure> {
 }
 
 fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
-    let (config, upkeep) = arguments.at.open()?;
+    let (config, upkeep) = open(&arguments.files)?;
     let genesis = read_genesis(&config.genesis)?;
     let UpkeepReport { sound, faults } = upkeep.verify(&genesis, arguments.signatures, &|text| output.detail(text));
     let value = json!({
@@ -128,7 +117,7 @@ fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
         let sound = sound.iter().map(|text| format!("{} {text}", styled(GOOD, "ok:")));
         let end = match faults.len() {
             0 => styled(GOOD, "all files are in order"),
-            _ => "nothing was changed; `timed db repair` takes the same --config".to_owned(),
+            _ => "nothing was changed; `timed db repair` takes the same flags".to_owned(),
         };
         sound.chain(fault_lines(&faults)).chain([end]).collect::<Vec<_>>().join("\n")
     });
@@ -136,7 +125,7 @@ fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
 }
 
 fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
-    let (config, upkeep) = arguments.at.open()?;
+    let (config, upkeep) = open(&arguments.files)?;
     let genesis = read_genesis(&config.genesis)?;
     let report = upkeep.verify(&genesis, false, &|text| output.detail(text));
     let (remedies, left) = upkeep.remedies(report.faults);
@@ -177,8 +166,8 @@ fn described(remedy: Remedy) -> (String, String) {
     (doing.to_owned(), done.to_owned())
 }
 
-fn compact(at: &At, output: Output) -> Result<Exit, Failure> {
-    let (_, upkeep) = at.open()?;
+fn compact(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
+    let (_, upkeep) = open(flags)?;
     let mut sizes = Vec::new();
     for file in [StoreFile::Blocks, StoreFile::Ledger] {
         output.detail(&format!("{file}: compacting"));

@@ -5,10 +5,11 @@ use crate::config::{Effective, NodeConfig, Override, Sources, load, parse, proce
 use clap::Args;
 use std::path::PathBuf;
 
-/// A configuration file and flags for single keys. Flags override the environment
-/// (`TIMED_SECTION__KEY`), which overrides the file.
+/// The flags that locate a node's files. Flags override the environment (`TIMED_SECTION__KEY`),
+/// which overrides the configuration file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
-pub struct NodeFlags {
+#[group(skip)]
+pub struct FileFlags {
     /// Configuration file (see `timed config default`).
     #[arg(long, value_name = "FILE", help_heading = "Configuration")]
     config: Option<PathBuf>,
@@ -27,6 +28,13 @@ pub struct NodeFlags {
     /// Vote history file; beside the key by default [validator.history_file].
     #[arg(long, value_name = "FILE", help_heading = "Node")]
     history_file: Option<String>,
+}
+
+/// The flags of a node that runs: those for its files, and those for its network and servers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
+pub struct NodeFlags {
+    #[command(flatten)]
+    files: FileFlags,
     /// Multiaddr to listen on; may be repeated [network.listen].
     #[arg(long, value_name = "MULTIADDR", help_heading = "Network")]
     listen: Vec<String>,
@@ -65,32 +73,41 @@ pub struct NodeFlags {
     log_format: Option<String>,
 }
 
-impl NodeFlags {
+/// A configuration key, its flag, and the flag's value if it was given.
+type Named = (&'static str, &'static str, Option<String>);
+
+impl FileFlags {
     /// Returns flags that set only the configuration file.
     pub fn of_file(config: Option<PathBuf>) -> Self {
         Self { config, ..Self::default() }
     }
 
-    /// Returns the configuration of a node from its file and the environment.
-    pub fn read(config: Option<&PathBuf>) -> Result<NodeConfig, Failure> {
-        Ok(parse(&Self::of_file(config.cloned()).load()?)?)
+    /// Returns the configuration of a node from its file, the environment and the flags.
+    pub fn read(&self) -> Result<NodeConfig, Failure> {
+        Ok(parse(&self.load_with(Vec::new())?)?)
     }
 
-    /// Reads the configuration file and the environment, then applies the flags.
-    pub fn load(&self) -> Result<Effective, Failure> {
-        let sources =
-            Sources { file: self.config.clone(), environment: process_environment(), flags: self.overrides()? };
-        Ok(load(&sources)?)
-    }
-
-    fn overrides(&self) -> Result<Vec<Override>, Failure> {
-        let list = |texts: &[String]| (!texts.is_empty()).then(|| texts.join(","));
-        let off = |flag: bool| flag.then(|| "false".to_owned());
+    fn load_with(&self, further: Vec<Named>) -> Result<Effective, Failure> {
         let named = [
             ("node.data_dir", "--data-dir", self.data_dir.clone()),
             ("node.genesis", "--genesis", self.genesis.clone()),
             ("validator.key_file", "--validator-key", self.validator_key.clone()),
             ("validator.history_file", "--history-file", self.history_file.clone()),
+        ];
+        let mut flags: Vec<Override> = self.set.iter().map(|text| setting(text)).collect::<Result<_, _>>()?;
+        flags.extend(named.into_iter().chain(further).filter_map(|(key, flag, text)| {
+            Some(Override { key: key.to_owned(), text: text?, flag: flag.to_owned() })
+        }));
+        Ok(load(&Sources { file: self.config.clone(), environment: process_environment(), flags })?)
+    }
+}
+
+impl NodeFlags {
+    /// Reads the configuration file and the environment, then applies the flags.
+    pub fn load(&self) -> Result<Effective, Failure> {
+        let list = |texts: &[String]| (!texts.is_empty()).then(|| texts.join(","));
+        let off = |flag: bool| flag.then(|| "false".to_owned());
+        self.files.load_with(vec![
             ("network.listen", "--listen", list(&self.listen)),
             ("network.bootstrap", "--bootstrap", list(&self.bootstrap)),
             ("network.external", "--external", list(&self.external)),
@@ -103,12 +120,7 @@ impl NodeFlags {
             ("log.level", "--log-level", self.log_level.clone()),
             ("log.level", "--verbose", self.verbose.then(|| "info,timecoin_node=debug".to_owned())),
             ("log.format", "--log-format", self.log_format.clone()),
-        ];
-        let mut overrides: Vec<Override> = self.set.iter().map(|text| setting(text)).collect::<Result<_, _>>()?;
-        overrides.extend(named.into_iter().filter_map(|(key, flag, text)| {
-            Some(Override { key: key.to_owned(), text: text?, flag: flag.to_owned() })
-        }));
-        Ok(overrides)
+        ])
     }
 }
 

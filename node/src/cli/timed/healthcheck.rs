@@ -1,9 +1,8 @@
 //! `timed healthcheck`: for containers and scripts.
 
-use super::flags::NodeFlags;
+use super::flags::FileFlags;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::Output;
-use crate::config::parse;
 use crate::exit::Exit;
 use clap::Args;
 use serde_json::json;
@@ -51,8 +50,7 @@ impl HealthcheckArgs {
         if let Some(url) = &self.url {
             return Ok(url.clone());
         }
-        let flags = NodeFlags::of_file(self.config.clone());
-        let listen = parse(&flags.load()?)?.metrics.ok_or(Misuse::MetricsOff)?;
+        let listen = FileFlags::of_file(self.config.clone()).read()?.metrics.ok_or(Misuse::MetricsOff)?;
         Ok(format!("http://{}/readyz", super::own_address(listen)))
     }
 }

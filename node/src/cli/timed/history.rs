@@ -2,7 +2,7 @@
 
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{GOOD, Output, WARN, styled, table};
-use crate::cli::timed::flags::NodeFlags;
+use crate::cli::timed::flags::FileFlags;
 use crate::config::{NodeConfig, read_genesis};
 use crate::exit::Exit;
 use crate::signing;
@@ -25,7 +25,7 @@ use timecoin_protocol::engine::Cause;
     could contradict them and be punished. A lost history only means waiting for a new epoch.")]
 pub enum HistoryCommand {
     /// Show the history's key, its last votes, and whether signing is enabled.
-    Show(At),
+    Show(FileFlags),
     /// Export the history for another machine, and retire this copy permanently.
     Export(Portable),
     /// Import an exported history and delete the file. Never replaces a newer history.
@@ -34,19 +34,11 @@ pub enum HistoryCommand {
     Create(Create),
 }
 
-/// Selects the vote history.
-#[derive(Clone, Debug, Args)]
-pub struct At {
-    /// Configuration file of the node.
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
-}
-
 /// Arguments of `export` and `import`.
 #[derive(Clone, Debug, Args)]
 pub struct Portable {
     #[command(flatten)]
-    at: At,
+    files: FileFlags,
     /// The exported history.
     #[arg(value_name = "FILE")]
     file: PathBuf,
@@ -56,31 +48,30 @@ pub struct Portable {
 #[derive(Clone, Debug, Args)]
 pub struct Create {
     #[command(flatten)]
-    at: At,
+    files: FileFlags,
     /// Confirm that this key never signed anything on this network, or that nothing it signed still
     /// counts. If that is wrong, the validator may contradict itself and be punished.
     #[arg(long)]
     never_signed: bool,
 }
 
-impl At {
-    fn find(&self) -> Result<(NodeConfig, HistoryAt), Failure> {
-        let config = NodeFlags::read(self.config.as_ref())?;
-        let (Some(key_file), Some(path)) = (&config.validator_key_file, &config.history_file) else {
-            return Err(Misuse::NoValidator.into());
-        };
-        let at = HistoryAt { path: path.clone(), key: read_key(key_file)?.public() };
-        Ok((config, at))
-    }
+/// Returns the configuration and the vote history of a validator.
+fn find(files: &FileFlags) -> Result<(NodeConfig, HistoryAt), Failure> {
+    let config = files.read()?;
+    let (Some(key_file), Some(path)) = (&config.validator_key_file, &config.history_file) else {
+        return Err(Misuse::NoValidator.into());
+    };
+    let at = HistoryAt { path: path.clone(), key: read_key(key_file)?.public() };
+    Ok((config, at))
 }
 
 impl HistoryCommand {
     /// Runs the command.
     pub fn run(&self, output: Output) -> Result<Exit, Failure> {
         match self {
-            Self::Show(at) => show(at, output),
-            Self::Export(Portable { at, file }) => {
-                let (_, at) = at.find()?;
+            Self::Show(files) => show(files, output),
+            Self::Export(Portable { files, file }) => {
+                let (_, at) = find(files)?;
                 let head = export_history(&at, file)?;
                 let text = format!(
                     "the vote history is in {}; the one at {} has ended. Import it on the new machine, and do not copy it",
@@ -90,15 +81,15 @@ impl HistoryCommand {
                 tell(&at, &head, "exported", &text, output);
                 Ok(Exit::Ok)
             }
-            Self::Import(Portable { at, file }) => {
-                let (config, at) = at.find()?;
+            Self::Import(Portable { files, file }) => {
+                let (config, at) = find(files)?;
                 let head = import_history(&at, read_genesis(&config.genesis)?.hash(), file)?;
                 let text = format!("the vote history is at {}; {} is removed", at.path.display(), file.display());
                 tell(&at, &head, "imported", &text, output);
                 Ok(Exit::Ok)
             }
-            Self::Create(Create { at, never_signed }) => {
-                let (_, at) = at.find()?;
+            Self::Create(Create { files, never_signed }) => {
+                let (_, at) = find(files)?;
                 if !never_signed {
                     return Err(Misuse::NotVouched.into());
                 }
@@ -148,8 +139,8 @@ fn signing_after_start(summary: &HistorySummary) -> (&'static str, Option<String
     }
 }
 
-fn show(at: &At, output: Output) -> Result<Exit, Failure> {
-    let (_, at) = at.find()?;
+fn show(files: &FileFlags, output: Output) -> Result<Exit, Failure> {
+    let (_, at) = find(files)?;
     let Some(summary) = show_history(&at)? else {
         return Err(StoreError::NoHistory { path: at.path }.into());
     };

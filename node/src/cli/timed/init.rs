@@ -4,7 +4,7 @@
 use super::compose;
 use super::new_config::{NodePlan, write_config};
 use crate::cli::devnet::{
-    Devnet, EPOCH_BLOCKS, NodeKeys, create_directory, dev_address, funded_keys, genesis_file, keypair, node_directory,
+    Devnet, EPOCH_BLOCKS, NodeKeys, create_directory, dev_address, funded_keys, genesis_file, node_directory,
     phrase_file, write_genesis,
 };
 use crate::cli::failure::{Failure, Misuse};
@@ -13,6 +13,7 @@ use crate::cli::program::{program, quoted};
 use crate::config::{GenesisFile, peer_address, public_network, read_genesis};
 use crate::exit::Exit;
 use crate::node::StartError;
+use crate::node::keypair;
 use crate::wallet::Phrase;
 use clap::{ArgGroup, Args};
 use libp2p::Multiaddr;

@@ -1,10 +1,11 @@
 //! `timed keys`: shows a node's public keys, and optionally generates them.
 
-use super::flags::NodeFlags;
-use crate::cli::devnet::{create_validator_key, keypair, random_key};
+use super::flags::FileFlags;
+use crate::cli::devnet::create_validator_key;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{Output, table};
 use crate::exit::Exit;
+use crate::node::{keypair, random_key};
 use crate::wallet::{PrivateFileError, create_key, read_key};
 use clap::Args;
 use serde_json::json;
@@ -66,7 +67,7 @@ impl KeysArgs {
         if self.config.is_none() && (node.is_some() || validator.is_some()) {
             return Ok(KeyFiles { node, validator, history: None });
         }
-        let config = NodeFlags::read(self.config.as_ref())?;
+        let config = FileFlags::of_file(self.config.clone()).read()?;
         let node = Some(node.unwrap_or(config.node_key_file));
         Ok(match validator {
             Some(validator) => KeyFiles { node, validator: Some(validator), history: None },

@@ -105,6 +105,7 @@ pub(super) fn own_address(listen: SocketAddr) -> SocketAddr {
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
+    crate::platform::disable_huge_pages();
     let line = timecoin_client::cli::parse::<Timed>();
     if line.command.is_some() && line.run != run::RunArgs::default() {
         // Refuse these flags instead of silently ignoring them.

@@ -2,7 +2,7 @@
 
 use crate::cli::failure::Failure;
 use crate::cli::output::{GOOD, Output, styled};
-use crate::cli::timed::flags::NodeFlags;
+use crate::cli::timed::flags::FileFlags;
 use crate::clock::Clock;
 use crate::config::GenesisFile;
 use crate::exit::Exit;
@@ -30,9 +30,8 @@ pub enum SnapshotCommand {
 /// Arguments of `export`.
 #[derive(Clone, Debug, Args)]
 pub struct Export {
-    /// Configuration file of the node.
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
+    #[command(flatten)]
+    files: FileFlags,
     /// The file to write; it must not exist.
     #[arg(value_name = "SNAPSHOT")]
     file: PathBuf,
@@ -41,9 +40,8 @@ pub struct Export {
 /// Arguments of `import`.
 #[derive(Clone, Debug, Args)]
 pub struct Import {
-    /// Configuration file of the new node.
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
+    #[command(flatten)]
+    files: FileFlags,
     /// Hash of the snapshot's block, from a node that you trust; not needed if network.checkpoints
     /// has it.
     #[arg(long, value_name = "HASH")]
@@ -57,8 +55,8 @@ impl SnapshotCommand {
     /// Runs the command.
     pub fn run(&self, output: Output) -> Result<Exit, Failure> {
         let (event, summary, text) = match self {
-            Self::Export(Export { config, file }) => {
-                let config = NodeFlags::read(config.as_ref())?;
+            Self::Export(Export { files, file }) => {
+                let config = files.read()?;
                 let network = GenesisFile::read(&config.genesis)?;
                 let summary = export_snapshot(&config.data_dir, &network.genesis, file)?;
                 (
@@ -67,8 +65,8 @@ impl SnapshotCommand {
                     format!("the ledger after block {} is in {}", summary.block.height, file.display()),
                 )
             }
-            Self::Import(Import { config, block, file }) => {
-                let config = NodeFlags::read(config.as_ref())?;
+            Self::Import(Import { files, block, file }) => {
+                let config = files.read()?;
                 let network = GenesisFile::read(&config.genesis)?;
                 let now_ms = Clock::start().now().millis();
                 let checkpoints = [config.checkpoints, network.checkpoints].concat();

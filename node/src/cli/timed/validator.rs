@@ -1,34 +1,25 @@
 //! `timed validator`: the status of this node's validator.
 
-use super::flags::NodeFlags;
-use crate::cli::client::Client;
+use super::flags::FileFlags;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::Output;
 use crate::exit::Exit;
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use serde_json::{Value, json};
-use std::path::PathBuf;
+use timecoin_client::Client;
 
 /// Commands about the validator of a running node.
 #[derive(Clone, Debug, Subcommand)]
 pub enum ValidatorCommand {
     /// Show whether the running node votes, and if not, why not and what to do next.
-    Status(StatusArgs),
-}
-
-/// Arguments of `validator status`.
-#[derive(Clone, Debug, Args)]
-pub struct StatusArgs {
-    /// Configuration file of the node.
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
+    Status(FileFlags),
 }
 
 impl ValidatorCommand {
     /// Runs the command.
     pub async fn run(&self, output: Output) -> Result<Exit, Failure> {
-        let Self::Status(StatusArgs { config }) = self;
-        let rpc = NodeFlags::read(config.as_ref())?.rpc.ok_or(Misuse::RpcOff)?;
+        let Self::Status(files) = self;
+        let rpc = files.read()?.rpc.ok_or(Misuse::RpcOff)?;
         let url = format!("http://{}", super::own_address(rpc.listen));
         // A stopped node has no cookie. Let the call report that it is not running.
         let cookie = rpc.cookie.filter(|file| file.exists());

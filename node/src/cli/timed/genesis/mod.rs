@@ -6,12 +6,13 @@ mod declaration;
 pub use assembly::Problems;
 pub use declaration::DeclarationError;
 
-use super::flags::NodeFlags;
-use crate::cli::devnet::{keypair, now_ms};
+use super::flags::FileFlags;
+use crate::cli::devnet::now_ms;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{BOLD, Output, styled, table};
 use crate::config::GenesisFile;
 use crate::exit::Exit;
+use crate::node::keypair;
 use crate::wallet::{format_time, parse_amount, read_key};
 use assembly::{Terms, assemble, read};
 use clap::{Args, Subcommand};
@@ -131,7 +132,7 @@ impl GenesisCommand {
 
 impl JoinArgs {
     fn run(&self, output: Output) -> Result<Exit, Failure> {
-        let config = NodeFlags::read(self.config.as_ref())?;
+        let config = FileFlags::of_file(self.config.clone()).read()?;
         let validator = read_key(config.validator_key_file.as_deref().ok_or(Misuse::NoValidator)?)?;
         let peer_id = keypair(&read_key(&config.node_key_file)?)?.public().to_peer_id();
         let host = host_part(&self.host)?;

@@ -1,9 +1,8 @@
 //! The connection of `timecoin-client`, with constructors that return this crate's [`Failure`].
 
-use super::failure::Failure;
+use crate::cli::Failure;
 use std::path::Path;
 use std::time::Duration;
-pub use timecoin_client::{Rejection, RpcFailure};
 
 /// A connection to a node. New programs use [`timecoin_client::Client`].
 #[derive(Clone, Debug)]

@@ -4,18 +4,9 @@ use crate::bounds::{DISK_FREE_BYTES_MIN, DISK_FREE_BYTES_WARNED};
 use std::path::Path;
 
 /// Returns how many bytes can still be written to the disk that a file or directory is on.
-#[cfg(unix)]
 #[must_use]
 pub fn free_bytes(path: &Path) -> Option<u64> {
-    let disk = rustix::fs::statvfs(path).ok()?;
-    Some(disk.f_bavail.saturating_mul(disk.f_frsize))
-}
-
-/// Returns `None`, since this platform is not supported.
-#[cfg(not(unix))]
-#[must_use]
-pub fn free_bytes(_: &Path) -> Option<u64> {
-    None
+    fs4::available_space(path).ok()
 }
 
 /// The level of free disk space.

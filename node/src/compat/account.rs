@@ -2,7 +2,7 @@
 //!
 //! They believe the node. New programs use `timecoin_client::Wallet`, which checks proofs.
 
-use super::{Client, Failure, RpcFailure};
+use crate::cli::{Client, Failure, RpcFailure};
 use crate::wallet::Coin;
 use std::time::Duration;
 use timecoin_client::account;

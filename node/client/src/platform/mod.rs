@@ -1,0 +1,75 @@
+//! Files and terminals, where they differ between operating systems.
+//!
+//! `unix.rs` and `windows.rs` have the same functions. No other module asks which system it runs on.
+
+#[cfg_attr(unix, path = "unix.rs")]
+#[cfg_attr(windows, path = "windows.rs")]
+mod system;
+
+pub(crate) use system::{claim, create_private_directory, lock_directory, permissions, quote, without_echo};
+
+use std::fs::{File, TryLockError};
+use std::io;
+use std::path::Path;
+
+/// The Unix permissions of an open file.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Permissions {
+    pub(crate) mode: u32,
+    pub(crate) is_read_only_mount: bool,
+}
+
+/// Makes the creation, renaming or removal of files in a directory survive a power failure.
+///
+/// # Errors
+/// The system refused.
+pub fn sync_directory(directory: &Path) -> io::Result<()> {
+    system::sync_directory(directory)
+}
+
+/// Opens or creates a file that exists only to be locked.
+pub(crate) fn open_lock_file(path: &Path) -> io::Result<File> {
+    // Windows may refuse to truncate a file that another process has locked.
+    File::options().write(true).create(true).truncate(false).open(path)
+}
+
+/// Locks a file until it is dropped. Returns `None` if it is locked already.
+pub(crate) fn try_lock(file: File) -> io::Result<Option<File>> {
+    match file.try_lock() {
+        Ok(()) => Ok(Some(file)),
+        Err(TryLockError::WouldBlock) => Ok(None),
+        Err(TryLockError::Error(error)) => Err(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Write;
+
+    #[test]
+    fn a_claimed_file_has_one_writer_and_stays_readable_and_removable() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("payment");
+        std::fs::write(&path, "first").unwrap();
+        let mut owner = claim(&path).unwrap().unwrap();
+        owner.write_all(b", second").and_then(|()| owner.sync_data()).unwrap();
+        assert!(claim(&path).unwrap().is_none());
+        assert_eq!(std::fs::read(&path).unwrap(), b"first, second");
+        drop(owner);
+        let owner = claim(&path).unwrap().unwrap();
+        std::fs::remove_file(&path).unwrap();
+        drop(owner);
+        assert_eq!(claim(&path).unwrap_err().kind(), io::ErrorKind::NotFound);
+    }
+
+    #[test]
+    fn a_directory_can_be_synced_and_locked_if_it_exists() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("deep/state");
+        assert!(sync_directory(&path).is_err() && lock_directory(&path).is_err());
+        create_private_directory(&path).unwrap();
+        sync_directory(&path).unwrap();
+        lock_directory(&path).unwrap();
+    }
+}

@@ -1,0 +1,53 @@
+//! Linux and macOS.
+
+use super::{Permissions, try_lock};
+use rustix::fs::{StatVfsMountFlags, fstatvfs};
+use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
+use std::fs::{DirBuilder, File};
+use std::io::{self, stdin};
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::path::Path;
+
+pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
+    File::open(directory)?.sync_all()
+}
+
+/// Creates a directory that only its owner can enter, with its parents.
+pub(crate) fn create_private_directory(path: &Path) -> io::Result<()> {
+    DirBuilder::new().mode(0o700).recursive(true).create(path)
+}
+
+/// Waits for a directory's lock, which lasts until the returned file is dropped.
+pub(crate) fn lock_directory(directory: &Path) -> io::Result<File> {
+    let file = File::open(directory)?;
+    file.lock().map(|()| file)
+}
+
+/// Opens a file as its only writer, for appending. Returns `None` if it has a writer. Other
+/// processes can still read it.
+pub(crate) fn claim(path: &Path) -> io::Result<Option<File>> {
+    try_lock(File::options().append(true).open(path)?)
+}
+
+/// Returns the permissions of an open file.
+pub(crate) fn permissions(file: &File) -> io::Result<Option<Permissions>> {
+    let mode = file.metadata()?.permissions().mode() & 0o777;
+    let is_read_only_mount = fstatvfs(file).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::RDONLY));
+    Ok(Some(Permissions { mode, is_read_only_mount }))
+}
+
+/// Hides typed text while `read` runs.
+pub(crate) fn without_echo<T>(read: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    let before = tcgetattr(stdin())?;
+    let mut silent = before.clone();
+    silent.local_modes.remove(LocalModes::ECHO);
+    tcsetattr(stdin(), OptionalActions::Flush, &silent)?;
+    let result = read();
+    tcsetattr(stdin(), OptionalActions::Flush, &before)?;
+    result
+}
+
+/// Quotes a word for the shell.
+pub(crate) fn quote(word: &str) -> String {
+    format!("'{}'", word.replace('\'', r"'\''"))
+}

@@ -1,0 +1,50 @@
+//! Released names that something else has replaced. They stay for the programs that use them, and
+//! the node itself uses none.
+
+pub mod account;
+pub(crate) mod client;
+pub(crate) mod clock;
+
+use crate::node::{Node, NodeOptions, StartError};
+
+/// Free disk space.
+pub mod disk_space {
+    pub use crate::platform::{DiskSpace, free_bytes};
+}
+
+/// The process's limit on open files and sockets.
+pub mod open_files {
+    pub use crate::platform::{allow_many_files as allow_many, has_free_descriptors as has_room};
+}
+
+/// Thread priorities.
+pub mod priority {
+    pub use crate::platform::{BEHIND_CONSENSUS, BEHIND_EVERYBODY, stand_back};
+}
+
+/// Requests to stop the process.
+pub mod signals {
+    pub use crate::platform::StopSignals;
+}
+
+impl Node {
+    /// Starts a node, and returns once it listens on all configured addresses. Settings that
+    /// [`NodeOptions`] lacks keep their defaults; [`Node::builder`] has them all.
+    ///
+    /// # Errors
+    /// [`StartError`]; whatever was started is stopped again.
+    pub async fn start(options: NodeOptions) -> Result<Self, StartError> {
+        Self::builder(options).launch().await
+    }
+}
+
+/// Former names in `driver`.
+pub(crate) mod driver {
+    pub use crate::driver::RecoveryQuota as Listeners;
+    pub use crate::sync::{self as snapshots, Level};
+}
+
+/// Former names in `verify`.
+pub(crate) mod verify {
+    pub use crate::verify::{DriverInput as Checked, SourcePeer as From};
+}

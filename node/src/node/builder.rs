@@ -1,0 +1,150 @@
+//! The options of a node, in a form that later versions can extend.
+
+use super::{Node, NodeOptions, StartError, start};
+use crate::config::{ConfigError, Effective, GenesisFile, RpcConfig, WatchedValidator, WebConfig, parse};
+use crate::rpc::{Pages, RpcOptions};
+use crate::wallet::{PrivateFileError, create_key, read_key};
+use crate::web::WebOptions;
+use libp2p::identity::Keypair;
+use std::path::Path;
+use std::sync::Arc;
+use timecoin_protocol::keys::SecretKey;
+use zeroize::Zeroizing;
+
+/// An error from configuring or starting a node with a [`NodeBuilder`].
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum NodeError {
+    /// The configuration or the genesis file is invalid.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// A key file cannot be read or created.
+    #[error(transparent)]
+    Key(#[from] PrivateFileError),
+    /// A part of the node did not start.
+    #[error(transparent)]
+    Start(#[from] StartError),
+}
+
+/// All options of a node. One builder can start the node again after it has stopped.
+///
+/// ```no_run
+/// use timecoin_node::config::{Sources, load};
+/// use timecoin_node::node::{NodeBuilder, NodeError};
+///
+/// # async fn run() -> Result<(), NodeError> {
+/// let sources = Sources { file: Some("my-node/config.toml".into()), ..Sources::default() };
+/// let node = NodeBuilder::from_config(&load(&sources)?)?.start().await?;
+/// println!("listening on {:?}", node.addresses);
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct NodeBuilder {
+    pub(super) options: NodeOptions,
+    pub(super) watched: Arc<Vec<WatchedValidator>>,
+    pub(super) is_rpc_open: bool,
+}
+
+impl Node {
+    /// Returns a builder with `options`, and with defaults for everything else.
+    pub fn builder(options: NodeOptions) -> NodeBuilder {
+        NodeBuilder { options, watched: Arc::default(), is_rpc_open: false }
+    }
+}
+
+impl NodeBuilder {
+    /// Returns a builder for the node that `timed` would run with a configuration. Reads the
+    /// genesis file and the keys, and creates the node key if it is missing.
+    ///
+    /// # Errors
+    /// The configuration, the genesis file or a key file is unusable.
+    pub fn from_config(effective: &Effective) -> Result<Self, NodeError> {
+        Self::from_config_on(effective, GenesisFile::read(&parse(effective)?.genesis)?)
+    }
+
+    /// Like [`from_config`](Self::from_config), but ignores `node.genesis` and joins `network`.
+    ///
+    /// # Errors
+    /// The configuration or a key file is unusable.
+    pub fn from_config_on(effective: &Effective, network: GenesisFile) -> Result<Self, NodeError> {
+        let config = parse(effective)?;
+        let options = NodeOptions {
+            genesis: Arc::new(network.genesis),
+            data_dir: config.data_dir,
+            validator_key: config.validator_key_file.as_deref().map(read_key).transpose()?,
+            history_file: config.history_file.unwrap_or_default(),
+            node_key: node_key(&config.node_key_file)?,
+            listen: config.listen,
+            bootstrap: [config.bootstrap, network.bootstrap].concat(),
+            external: config.external,
+            checkpoints: [config.checkpoints, network.checkpoints].concat(),
+            archive: config.archive,
+            keep_epochs: config.keep_epochs,
+            rpc: config.rpc.map(rpc_options),
+            metrics: config.metrics,
+            web: config.web.map(|WebConfig { listen, allowed_hosts }| WebOptions { listen, allowed_hosts }),
+            tuning: config.tuning,
+        };
+        Ok(Node::builder(options).watch(config.watch))
+    }
+
+    /// Sets the validators that the metrics report on by name (`metrics.watch`).
+    pub fn watch(self, validators: Vec<WatchedValidator>) -> Self {
+        Self { watched: Arc::new(validators), ..self }
+    }
+
+    /// Copies the ports of `node`, so that the next start listens on the same ones.
+    pub fn listen_as(mut self, node: &Node) -> Self {
+        self.options.listen_as(node);
+        self
+    }
+
+    /// Serves RPC without a password on any address. For `timed dev`, whose money is worthless.
+    pub(crate) fn open_rpc(self) -> Self {
+        Self { is_rpc_open: true, ..self }
+    }
+
+    /// Starts a node, and returns once it listens on all configured addresses.
+    ///
+    /// # Errors
+    /// [`NodeError`]; whatever was started is stopped again.
+    pub async fn start(&self) -> Result<Node, NodeError> {
+        Ok(self.clone().launch().await?)
+    }
+
+    /// Starts a node, with the error type of [`Node::start`].
+    pub(crate) async fn launch(self) -> Result<Node, StartError> {
+        Box::pin(start::start(self)).await
+    }
+}
+
+fn rpc_options(config: RpcConfig) -> RpcOptions {
+    let RpcConfig { listen, cookie, unsafe_methods, allowed_hosts, allowed_origins, origins_may_send } = config;
+    let pages = Pages { origins: allowed_origins, may_send: origins_may_send };
+    RpcOptions { listen, cookie, unsafe_methods, allowed_hosts, pages }
+}
+
+/// Reads the node key, creating it if needed. This is safe because it holds no money and no vote.
+fn node_key(file: &Path) -> Result<Keypair, NodeError> {
+    let key = match read_key(file) {
+        Err(PrivateFileError::Missing(_)) => {
+            let key = random_key();
+            create_key(file, &key)?;
+            key
+        }
+        result => result?,
+    };
+    Ok(keypair(&key)?)
+}
+
+/// Returns a new secret key.
+pub(crate) fn random_key() -> SecretKey {
+    SecretKey::from_seed(&Zeroizing::new(rand::random::<[u8; 32]>()))
+}
+
+/// Returns the libp2p identity of a node key.
+pub(crate) fn keypair(key: &SecretKey) -> Result<Keypair, StartError> {
+    Keypair::ed25519_from_bytes(key.seed()).map_err(|error| StartError::Network(error.to_string()))
+}

@@ -1,0 +1,79 @@
+//! Processes, threads and files, where they differ between operating systems.
+//!
+//! `unix.rs` and `windows.rs` have the same functions. No other module asks which system it runs on.
+
+mod disk_space;
+mod signals;
+#[cfg_attr(unix, path = "unix.rs")]
+#[cfg_attr(windows, path = "windows.rs")]
+mod system;
+
+pub use disk_space::{DiskSpace, free_bytes};
+pub use signals::StopSignals;
+pub(crate) use system::{
+    create_private_directory, create_private_file, disable_huge_pages, make_public, notify_service, ownership,
+    reuse_address,
+};
+
+use std::fmt;
+
+/// Niceness of the threads that serve clients.
+pub const BEHIND_CONSENSUS: i32 = 5;
+/// Niceness of threads that should run only when the CPU is otherwise idle.
+pub const BEHIND_EVERYBODY: i32 = 19;
+
+/// A state that the service manager waits for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum ServiceState {
+    Ready,
+    Stopping,
+}
+
+/// A Unix user.
+#[derive(Clone, Debug)]
+pub(crate) struct User {
+    pub(crate) uid: u32,
+    pub(crate) name: Option<String>,
+}
+
+impl fmt::Display for User {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.name {
+            Some(name) => write!(f, "{name} (uid {})", self.uid),
+            None => write!(f, "uid {}", self.uid),
+        }
+    }
+}
+
+/// The owner and permissions of a file, and the user of this process.
+#[derive(Clone, Debug)]
+pub(crate) struct Ownership {
+    pub(crate) owner: User,
+    pub(crate) mode: u32,
+    pub(crate) process: User,
+}
+
+/// Lowers the current thread's priority to `niceness` (0 to 19). Does nothing outside Linux, where
+/// it would affect the whole process.
+pub fn stand_back(niceness: i32) {
+    if let Err(error) = system::lower_thread_priority(niceness) {
+        tracing::warn!(%error, "cannot lower the priority of a thread");
+    }
+}
+
+/// Raises the limit on open files and sockets as far as the system allows. The usual 1,024 is too
+/// low for a network with many validators (N-19).
+pub fn allow_many_files() {
+    match rlimit::increase_nofile_limit(u64::MAX) {
+        Ok(limit) => tracing::debug!(limit, "raised the limit on open files"),
+        // The current limit may still be enough.
+        Err(error) => tracing::warn!(%error, "cannot raise the limit on open files"),
+    }
+}
+
+/// Returns whether enough descriptors are left for another incoming connection. Always true if
+/// there is no limit.
+#[must_use]
+pub fn has_free_descriptors() -> bool {
+    system::has_free_descriptors()
+}

@@ -1,0 +1,115 @@
+//! Linux and macOS.
+
+use super::{Ownership, ServiceState, User};
+use rustix::process::{Resource, geteuid, getrlimit};
+use sd_notify::NotifyState;
+use std::fs::{DirBuilder, File, Metadata, Permissions};
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::path::Path;
+use std::sync::Arc;
+use tokio::net::TcpSocket;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::Notify;
+
+/// One in this many descriptors is reserved for outgoing connections and files.
+const RESERVED_PART: u64 = 4;
+
+/// Creates a directory that only its owner can enter, with its parents.
+pub(crate) fn create_private_directory(path: &Path) -> io::Result<()> {
+    DirBuilder::new().mode(0o700).recursive(true).create(path)
+}
+
+/// Creates a file that only its owner can read. Fails if the path exists, even as a link.
+pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
+    File::options().write(true).create_new(true).mode(0o600).open(path)
+}
+
+/// Lets every user read a file.
+pub(crate) fn make_public(path: &Path) -> io::Result<()> {
+    std::fs::set_permissions(path, Permissions::from_mode(0o644))
+}
+
+/// Returns the owner and permissions of a file.
+pub(crate) fn ownership(file: &Metadata) -> Option<Ownership> {
+    Some(Ownership { owner: user(file.uid()), mode: file.mode() & 0o777, process: user(geteuid().as_raw()) })
+}
+
+fn user(uid: u32) -> User {
+    let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
+    let line = users.lines().find(|line| line.split(':').nth(2) == Some(&uid.to_string()));
+    User { uid, name: line.and_then(|line| line.split(':').next()).map(str::to_owned) }
+}
+
+pub(super) fn has_free_descriptors() -> bool {
+    let Some(limit) = getrlimit(Resource::Nofile).current else { return true };
+    // The system assigns the lowest free descriptor.
+    let Ok(next) = File::open("/dev/null") else { return false };
+    u64::try_from(next.as_raw_fd()).is_ok_and(|number| number < limit - limit / RESERVED_PART)
+}
+
+/// Lets a listener bind its port again right after a restart.
+pub(crate) fn reuse_address(socket: &TcpSocket) -> io::Result<()> {
+    socket.set_reuseaddr(true)
+}
+
+pub(super) fn lower_thread_priority(niceness: i32) -> io::Result<()> {
+    if cfg!(target_os = "linux") {
+        rustix::process::setpriority_process(None, niceness)?;
+    }
+    Ok(())
+}
+
+/// Turns off transparent huge pages, which double a node's memory. The allocator does not ask for
+/// them, but hosts set to `always` use them anyway.
+pub(crate) fn disable_huge_pages() {
+    // An emulator or a sandbox may refuse, which costs only memory.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::thread::disable_transparent_huge_pages(true);
+}
+
+/// Tells systemd the state of this service, if it waits for it (`Type=notify`).
+pub(crate) fn notify_service(state: ServiceState) {
+    let state = match state {
+        ServiceState::Ready => NotifyState::Ready,
+        ServiceState::Stopping => NotifyState::Stopping,
+    };
+    if let Err(error) = sd_notify::notify(&[state]) {
+        tracing::warn!(%error, "cannot notify systemd");
+    }
+}
+
+/// Notifies `requests` of SIGINT, SIGTERM and SIGHUP. Under `nohup`, SIGHUP stays ignored.
+pub(super) fn forward_stop_signals(requests: &Arc<Notify>) -> io::Result<()> {
+    for kind in [SignalKind::interrupt(), SignalKind::terminate()] {
+        let mut signal = signal(kind)?;
+        let requests = Arc::clone(requests);
+        tokio::spawn(async move {
+            while signal.recv().await.is_some() {
+                requests.notify_one();
+            }
+        });
+    }
+    if !is_hangup_ignored() {
+        let mut hangup = signal(SignalKind::hangup())?;
+        let requests = Arc::clone(requests);
+        // Counted once: shell and kernel both send it, and a second request aborts the stop.
+        tokio::spawn(async move { hangup.recv().await.map(|()| requests.notify_one()) });
+    }
+    Ok(())
+}
+
+/// Returns whether this process ignores SIGHUP. Asking `sigaction` would need `unsafe`.
+fn is_hangup_ignored() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    match mask.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok()) {
+        Some(mask) => mask & 1 == 1,
+        None => {
+            // Without procfs: a child inherits ignored signals, and then survives its own.
+            let child = std::process::Command::new("/bin/sh").args(["-c", "kill -HUP $$"]).status();
+            child.is_ok_and(|status| status.success())
+        }
+    }
+}

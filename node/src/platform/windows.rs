@@ -1,0 +1,70 @@
+//! Windows. New files inherit the access list of their directory.
+
+use super::{Ownership, ServiceState};
+use std::fs::{File, Metadata};
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use tokio::net::TcpSocket;
+use tokio::signal::windows::{ctrl_break, ctrl_c, ctrl_close, ctrl_shutdown};
+use tokio::sync::Notify;
+
+/// Creates a directory with its parents.
+pub(crate) fn create_private_directory(path: &Path) -> io::Result<()> {
+    std::fs::create_dir_all(path)
+}
+
+/// Creates a file. Fails if the path exists, even as a link.
+pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
+    File::create_new(path)
+}
+
+/// Does nothing, since the directory decides who can read a file.
+pub(crate) fn make_public(_path: &Path) -> io::Result<()> {
+    Ok(())
+}
+
+/// Returns `None`, since files have no Unix owner.
+pub(crate) fn ownership(_file: &Metadata) -> Option<Ownership> {
+    None
+}
+
+pub(super) fn has_free_descriptors() -> bool {
+    true
+}
+
+/// Does nothing. Ports are free right after a restart, and `SO_REUSEADDR` would let two processes
+/// share one.
+pub(crate) fn reuse_address(_socket: &TcpSocket) -> io::Result<()> {
+    Ok(())
+}
+
+pub(super) fn lower_thread_priority(_niceness: i32) -> io::Result<()> {
+    Ok(())
+}
+
+/// Does nothing, since Windows uses large pages only on request.
+pub(crate) fn disable_huge_pages() {}
+
+/// Does nothing, since `timed` is a console program.
+pub(crate) fn notify_service(_state: ServiceState) {}
+
+/// Notifies `requests` of Ctrl-C, Ctrl-Break, a closed console and a shutdown.
+pub(super) fn forward_stop_signals(requests: &Arc<Notify>) -> io::Result<()> {
+    let (mut interrupt, mut pause) = (ctrl_c()?, ctrl_break()?);
+    let (mut close, mut shutdown) = (ctrl_close()?, ctrl_shutdown()?);
+    let requests = Arc::clone(requests);
+    tokio::spawn(async move {
+        loop {
+            tokio::select! {
+                Some(()) = interrupt.recv() => {}
+                Some(()) = pause.recv() => {}
+                Some(()) = close.recv() => {}
+                Some(()) = shutdown.recv() => {}
+                else => return,
+            }
+            requests.notify_one();
+        }
+    });
+    Ok(())
+}
