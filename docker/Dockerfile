@@ -1,11 +1,10 @@
-# The image of a node: only `timed`, `time-cli` and the C library. It needs BuildKit; before
-# Docker 23, set DOCKER_BUILDKIT=1.
+# The image of a node: only `timed`, `time-cli` and the C library.
 #
-# From source:
+# From source, with BuildKit (the buildx plugin; before Docker 23, DOCKER_BUILDKIT=1):
 #   docker build --file docker/Dockerfile --tag timecoin .
-# From programs that are already built, with this machine's C library:
-#   docker/rootfs target/release /tmp/image
-#   docker build --file docker/Dockerfile --tag timecoin --build-arg PROGRAMS=packed /tmp/image
+# From programs that are already built, with any builder and without the Rust image:
+#   docker/rootfs target/release target/image
+#   docker build --tag timecoin target/image
 
 # The stage that has the programs: `source` or `packed`.
 ARG PROGRAMS=source
@@ -25,6 +24,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,targe
     cargo build --locked --profile "$PROFILE" --package timecoin-node --bins && \
     docker/rootfs "$CARGO_TARGET_DIR/$PROFILE" /image
 
+# docker/rootfs copies this file from here on.
 FROM scratch AS packed
 COPY . /image
 

@@ -1,6 +1,6 @@
 # One node that joins a network and follows it. README.md explains how to make it a validator.
 #
-#   echo "TIMECOIN_GENESIS=/path/to/genesis.toml" > docker/.env
+#   echo "TIMECOIN_GENESIS=/path/to/genesis.toml" >> docker/.env
 #   docker/compose node up -d
 #
 # Variables are taken from the shell, or from the file .env in this directory.
@@ -8,12 +8,14 @@
 services:
   my-node:
     image: ${TIMECOIN_IMAGE:-timecoin}
+    pull_policy: ${TIMECOIN_PULL:-if_not_present}
     build:
       context: ..
       dockerfile: docker/Dockerfile
       args: [TIMECOIN_COMMIT]
-    command: run --genesis /genesis.toml
+    # Variables instead of flags, so that every command in the container finds the files.
     environment:
+      TIMED_NODE__GENESIS: /genesis.toml
       TIMED_NODE__KEY_FILE: /keys/node.key
       # Bootstrap peers besides those in the genesis file, separated by commas.
       TIMED_NETWORK__BOOTSTRAP:

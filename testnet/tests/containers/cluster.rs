@@ -1,6 +1,6 @@
 //! The cluster of `docker/cluster.yaml`, with a unique name and address.
 
-use crate::engine::{Engine, run};
+use crate::engine::{build, run, unique_name_and_address};
 use crate::support::PATIENCE;
 use serde_json::json;
 use std::path::Path;
@@ -19,8 +19,7 @@ pub const SERVICES: [&str; 5] = ["node-1", "node-2", "node-3", "node-4", "follow
 pub const PERIOD: Duration = Duration::from_millis(100);
 
 /// Containers, volumes and an image, all of which are removed when this is dropped.
-pub struct Cluster<'a> {
-    engine: &'a Engine,
+pub struct Cluster {
     project: String,
     address: String,
     directory: tempfile::TempDir,
@@ -28,21 +27,13 @@ pub struct Cluster<'a> {
     pub doors: Doors,
 }
 
-impl<'a> Cluster<'a> {
+impl Cluster {
     /// Packs the programs in `programs` into an image; starts nothing.
-    pub fn new(engine: &'a Engine, programs: &Path) -> Self {
-        let id: [u8; 4] = rand::random();
-        let project = format!("timecoin-test-{}", hex::encode(id));
-        engine.build(programs, &project);
+    pub fn new(programs: &Path) -> Self {
+        let (project, address) = unique_name_and_address();
+        build(programs, &project);
         let doors = SERVICES.iter().map(|_| watch::Sender::new(None)).collect();
-        Self {
-            engine,
-            project,
-            // Use a random one of the 16 million loopback addresses, to avoid port conflicts.
-            address: format!("127.{}.{}.{}", id[0], id[1], id[2].clamp(2, 250)),
-            directory: tempfile::tempdir().unwrap(),
-            doors: Arc::new(doors),
-        }
+        Self { project, address, directory: tempfile::tempdir().unwrap(), doors: Arc::new(doors) }
     }
 
     /// Runs a command of Compose on this cluster, and returns its output.
@@ -62,9 +53,9 @@ impl<'a> Cluster<'a> {
     /// Runs Compose without the script, under another project name.
     pub fn plain_compose(&self, arguments: &[&str]) -> String {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docker/cluster.yaml");
-        let mut command = self.engine.compose();
+        let mut command = Command::new("docker");
         command.env("TIMECOIN_IMAGE", &self.project).env("TIMECOIN_ADDRESS", &self.address);
-        run(command.arg("--file").arg(file).args(["--project-name", &self.old_project()]).args(arguments))
+        run(command.args(["compose", "--file"]).arg(file).args(["--project-name", &self.old_project()]).args(arguments))
     }
 
     fn old_project(&self) -> String {
@@ -179,7 +170,7 @@ impl<'a> Cluster<'a> {
     }
 }
 
-impl Drop for Cluster<'_> {
+impl Drop for Cluster {
     fn drop(&mut self) {
         self.plain_compose(&["down", "--timeout", "5"]);
         if std::thread::panicking() {

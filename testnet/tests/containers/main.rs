@@ -1,15 +1,17 @@
-//! Runs the shipped Compose file while killing, disconnecting and restarting its nodes. Skipped if
-//! there is no container engine.
+//! Runs the shipped Compose files, while killing, disconnecting and restarting their nodes. Needs
+//! Docker with Compose, root, `iptables`, `nsenter` and `script`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 #![cfg(target_os = "linux")]
 
 mod cluster;
 mod engine;
+mod readme;
 #[path = "../support/mod.rs"]
 mod support;
+mod terminal;
 
 use cluster::{Cluster, PERIOD, SERVICES};
-use engine::{Engine, run};
+use engine::run;
 use serde_json::json;
 use std::process::Command;
 use std::sync::Arc;
@@ -28,22 +30,14 @@ const TRAFFIC_SECONDS: u64 = 400;
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes minutes, and needs a container engine and root; .ci/run runs it"]
 async fn a_cluster_in_containers_loses_no_payment_while_nodes_are_killed_cut_off_and_restarted() {
-    let engine = match Engine::find() {
-        Ok(engine) => engine,
-        Err(reason) => return eprintln!("skipped: {reason}"),
-    };
-    let cluster = Cluster::new(&engine, support::timed().parent().unwrap());
+    let cluster = Cluster::new(support::timed().parent().unwrap());
     tokio::time::timeout(PATIENCE, Box::pin(scenario(&cluster))).await.expect("the test ends in time");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes minutes, and needs a container engine and root; .ci/run runs it"]
 async fn a_cluster_keeps_its_volumes_under_a_new_name_and_is_renewed_without_a_gap() {
-    let engine = match Engine::find() {
-        Ok(engine) => engine,
-        Err(reason) => return eprintln!("skipped: {reason}"),
-    };
-    let cluster = Cluster::new(&engine, support::timed().parent().unwrap());
+    let cluster = Cluster::new(support::timed().parent().unwrap());
     cluster.plain_compose(&["up", "--detach", "node-1"]);
     let keys = ["exec", "-T", "node-1", "timed", "keys", "--config", "/keys/cluster/node-1/config.toml"];
     let old_keys = cluster.plain_compose(&keys);
@@ -84,11 +78,7 @@ async fn a_cluster_keeps_its_volumes_under_a_new_name_and_is_renewed_without_a_g
 #[test]
 #[ignore = "needs a container engine and root; .ci/run runs it"]
 fn a_missing_genesis_file_is_refused_and_does_not_become_a_directory() {
-    let engine = match Engine::find() {
-        Ok(engine) => engine,
-        Err(reason) => return eprintln!("skipped: {reason}"),
-    };
-    let cluster = Cluster::new(&engine, support::timed().parent().unwrap());
+    let cluster = Cluster::new(support::timed().parent().unwrap());
     let directory = tempfile::tempdir().unwrap();
     let genesis = directory.path().join("genesis.toml");
     let node = |arguments| support::output(cluster.script("node").args(arguments).env("TIMECOIN_GENESIS", &genesis));
@@ -98,7 +88,7 @@ fn a_missing_genesis_file_is_refused_and_does_not_become_a_directory() {
     assert!(!refused.status.success() && !genesis.exists());
 }
 
-async fn scenario(cluster: &Cluster<'_>) {
+async fn scenario(cluster: &Cluster) {
     let begin = Instant::now();
     cluster.compose(&["up", "--detach"]);
     for service in &SERVICES[..4] {
@@ -149,7 +139,7 @@ async fn scenario(cluster: &Cluster<'_>) {
 }
 
 /// Uses the command from `docker/README.md`.
-async fn a_payment_through_one_node_is_final_at_another(cluster: &Cluster<'_>) {
+async fn a_payment_through_one_node_is_final_at_another(cluster: &Cluster) {
     let to = &cluster.endpoints().await.accounts[1].address;
     let wallet = ["--mnemonic-file", "/keys/cluster/mnemonic.txt"];
     let send = [&["exec", "-T", "node-1", "time-cli"], &wallet[..], &["send", to, "1.5"]].concat();
@@ -160,7 +150,7 @@ async fn a_payment_through_one_node_is_final_at_another(cluster: &Cluster<'_>) {
     assert!(standing.status.is_final(), "{said}: {standing:?}");
 }
 
-async fn a_killed_node_comes_back_by_itself(cluster: &Cluster<'_>, service: &str) {
+async fn a_killed_node_comes_back_by_itself(cluster: &Cluster, service: &str) {
     cluster.close(service);
     // `docker kill` counts as a manual stop, which disables the restart policy.
     run(Command::new("kill").args(["-KILL", &cluster.inspect(service, "{{.State.Pid}}")]));
@@ -171,7 +161,7 @@ async fn a_killed_node_comes_back_by_itself(cluster: &Cluster<'_>, service: &str
     cluster.level(service).await;
 }
 
-async fn a_node_without_packets_falls_behind_and_catches_up(cluster: &Cluster<'_>, service: &str) {
+async fn a_node_without_packets_falls_behind_and_catches_up(cluster: &Cluster, service: &str) {
     let pid = cluster.inspect(service, "{{.State.Pid}}");
     // The test reaches the node through the host, which is its gateway.
     let gateway = cluster.inspect(service, "{{range .NetworkSettings.Networks}}{{.Gateway}}{{end}}");

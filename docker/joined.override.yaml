@@ -1,0 +1,11 @@
+# Adds the single node to an existing Docker network, such as that of a cluster. `docker/compose node`
+# uses this file if TIMECOIN_NETWORK is set.
+
+services:
+  my-node:
+    networks: [default, joined]
+
+networks:
+  joined:
+    external: true
+    name: ${TIMECOIN_NETWORK}

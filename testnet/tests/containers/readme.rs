@@ -1,0 +1,130 @@
+//! Runs the commands of `docker/README.md` in order, at a terminal.
+//!
+//! The word `timecoin` and the address 127.0.0.1 are replaced by unique ones, so that the test leaves
+//! this machine's own containers alone. The image exists beforehand; `.ci/long image` builds it from
+//! source.
+
+use crate::engine::{build, run, unique_name_and_address};
+use crate::support::{output, timed};
+use crate::terminal::{at_terminal, attend};
+use std::path::Path;
+use std::process::Command;
+
+const PAGE: &str = include_str!("../../../docker/README.md");
+
+/// Parts of commands, and what their blocks must show.
+const EXPECTED: [(&str, &str); 7] = [
+    (" send ", "final"),
+    ("time-cli bond", "final"),
+    ("validator status", "epoch"),
+    ("db verify", "all files are in order"),
+    ("history export", "the vote history is in /keys/moved.history"),
+    ("history import", "/keys/moved.history is removed"),
+    ("timecoin dev", "payment of 1 TIME from account 1 to account 2: final"),
+];
+
+/// Commands of the page's table that need a registry's images.
+const NEEDS_IMAGES: [&str; 2] = ["build", "--profile monitoring up -d"];
+
+/// A copy of the repository's `docker/`. Its containers and images are removed when it is dropped.
+struct Reader {
+    home: tempfile::TempDir,
+    name: String,
+    address: String,
+}
+
+impl Reader {
+    fn new() -> Self {
+        let (name, address) = unique_name_and_address();
+        let home = tempfile::tempdir().unwrap();
+        let programs = timed().parent().unwrap();
+        build(programs, &name);
+        run(Command::new("cp").arg("-r").arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docker")).arg(home.path()));
+        std::fs::write(home.path().join("docker/.env"), "").unwrap();
+        let script = home.path().join("docker/compose");
+        std::fs::write(&script, std::fs::read_to_string(&script).unwrap().replace("timecoin", &name)).unwrap();
+        std::fs::create_dir(home.path().join("target")).unwrap();
+        std::os::unix::fs::symlink(programs, home.path().join("target/release")).unwrap();
+        Self { home, name, address }
+    }
+
+    fn command(&self, script: &str) -> Command {
+        let old_project = format!("{}-old", self.name);
+        let script = script.replace("timecoin", &self.name).replace("127.0.0.1", &self.address);
+        let mut command = at_terminal(&script.replace("docker compose", &format!("docker compose -p {old_project}")));
+        let path = format!("{}:{}", timed().parent().unwrap().display(), std::env::var("PATH").unwrap());
+        command.current_dir(&self.home).env("PATH", path).env("TIMECOIN_OLD_PROJECT", old_project);
+        command.env("TIMECOIN_ADDRESS", &self.address).env("TIMECOIN_PEER_ADDRESS", &self.address);
+        command.env("TIMECOIN_IMAGE", &self.name);
+        command
+    }
+
+    fn run(&self, script: &str) -> String {
+        attend(&mut self.command(script))
+    }
+
+    /// Returns a block's script, with the cluster standing in for the operators' network.
+    fn prepare(&self, block: &str) -> String {
+        if !block.contains("/path/to/") {
+            return block.to_owned();
+        }
+        self.run("docker/compose cluster cp node-1:/keys/cluster/genesis.toml published.toml");
+        let block = block.replace("/path/to/genesis.toml", "$PWD/published.toml");
+        format!("export TIMECOIN_NETWORK=timecoin-cluster_default\n{block}\ndocker/compose node down --volumes")
+    }
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        let remove = "for file in node seven cluster; do docker/compose $file down --volumes --timeout 1 || true; done
+                      docker image rm timecoin timecoin:packed";
+        output(&mut self.command(remove));
+    }
+}
+
+fn blocks() -> impl Iterator<Item = &'static str> {
+    PAGE.split("```sh\n").skip(1).map(|rest| rest.split_once("```").unwrap().0)
+}
+
+/// Returns the arguments in the table of the cluster's tasks.
+fn tasks() -> impl Iterator<Item = &'static str> {
+    let (_, table) = PAGE.split_once("| Task | `docker/compose cluster …` |").unwrap();
+    table.split_once("\n\n").unwrap().0.split('`').skip(1).step_by(2)
+}
+
+#[test]
+#[ignore = "takes minutes, and needs a container engine; .ci/run runs it"]
+fn every_command_of_the_docker_page_works() {
+    let reader = Reader::new();
+    for block in blocks() {
+        let shown = reader.run(&reader.prepare(block));
+        for (_, expected) in EXPECTED.iter().filter(|(command, _)| block.contains(command)) {
+            assert!(shown.contains(expected), "{block}\nshows: {shown}\nand not: {expected}");
+        }
+    }
+    assert!(EXPECTED.iter().all(|(command, _)| blocks().any(|block| block.contains(command))));
+
+    let refused = reader.run("! docker/compose node up -d && docker/compose node run --rm my-node db verify");
+    assert!(refused.contains("start its cluster"), "{refused}");
+    // The node was in an earlier network of the same name.
+    reader.run("docker/compose cluster up -d; docker/compose node up -d; docker/compose node stop");
+    reader.run("docker/compose cluster down; docker/compose cluster up -d; docker/compose node up -d --wait");
+    reader.run("docker/compose node down; ! docker/compose cluster renew --help");
+
+    for task in tasks().filter(|task| !NEEDS_IMAGES.contains(task)) {
+        // Without `-f` the log ends.
+        reader.run(&format!("docker/compose cluster {}", task.replace("logs -f", "logs")));
+    }
+    assert_eq!(reader.run("docker volume ls --quiet --filter name=timecoin-cluster"), "");
+}
+
+#[test]
+#[ignore = "needs Compose; .ci/run runs it"]
+fn only_one_service_builds_the_image() {
+    let mut compose = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docker/compose"));
+    let config: serde_json::Value =
+        serde_json::from_str(&run(compose.args(["cluster", "config", "--format", "json"]))).unwrap();
+    let services = config["services"].as_object().unwrap();
+    let builders: Vec<&String> = services.keys().filter(|name| services[*name].get("build").is_some()).collect();
+    assert_eq!(builders, ["init"]);
+}
