@@ -313,3 +313,12 @@ fn watched_validators_need_a_unique_name_and_key() {
     assert!(["'K1'", "'=K1'", "'a=12'"].iter().all(|list| said(list).contains("is not NAME=KEY")));
     assert!(["'a=K1', 'a=K2'", "'a=K1', 'b=K1'"].iter().all(|list| said(list).contains("listed twice")));
 }
+
+/// CI compiles with the version in `Cargo.toml`.
+#[test]
+fn documents_and_image_name_the_rust_version_of_the_manifest() {
+    let version = env!("CARGO_PKG_RUST_VERSION");
+    assert!(include_str!("../../README.md").contains(&format!("Rust {version} or later")));
+    assert!(include_str!("../../CONTRIBUTING.md").contains(&format!("Rust {version} or later")));
+    assert!(include_str!("../../docker/Dockerfile").contains(&format!("FROM rust:{version}-slim-")));
+}

@@ -1,5 +1,5 @@
 //! Rule sets: everything that nodes must agree on and that a running network can change
-//! (`SPEC.md` U-1 to U-3).
+//! (`SPEC.md` U-1, U-3). Quorums, signatures, headers and receipts never change (U-2).
 //!
 //! Each set is the one before it plus one change. Released sets are never edited, because old
 //! blocks are judged by the rules of their time; a test holds the fingerprint of each.

@@ -6,6 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+/// The letters that rule numbers begin with.
+const CHAPTERS: &str = "WHKAVGLBSPFREDNXTU";
+
 fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_path_buf()
 }
@@ -24,7 +27,7 @@ fn citations(text: &str) -> BTreeSet<String> {
             && alone
             && ends
             && (1..=2).contains(&digits.len())
-            && "WHKAVGLBSPFREDNXT".contains(char::from(prefix))
+            && CHAPTERS.contains(char::from(prefix))
         {
             found.insert(format!("{}-{digits}", char::from(prefix)));
         }
@@ -107,4 +110,17 @@ fn only_rules_that_exist_are_cited() {
     let unknown: Vec<_> =
         citations(&code).union(&citations(&tests)).filter(|cited| !rules.contains_key(*cited)).cloned().collect();
     assert!(unknown.is_empty(), "{unknown:?}");
+}
+
+/// A chapter that the list lacks would escape the other tests. Claims (C) have their own.
+#[test]
+fn every_chapter_of_the_specification_is_checked() {
+    let spec = fs::read_to_string(repository().join("protocol/SPEC.md")).unwrap();
+    let bold = spec.split("**").skip(1).step_by(2).map(str::as_bytes);
+    let letters = bold.filter_map(|text| match text {
+        [letter @ b'A'..=b'Z', b'-', b'0'..=b'9', ..] => Some(char::from(*letter)),
+        _ => None,
+    });
+    let unchecked: BTreeSet<char> = letters.filter(|letter| !CHAPTERS.contains(*letter)).collect();
+    assert_eq!(unchecked, BTreeSet::from(['C']));
 }

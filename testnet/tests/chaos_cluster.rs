@@ -6,7 +6,7 @@ mod support;
 
 use std::time::Duration;
 use support::{all_gone, timed};
-use timecoin_testnet::chaos::{Drill, Options, run, run_with_drills};
+use timecoin_testnet::chaos::{Options, run};
 use timecoin_testnet::cluster::ClusterOptions;
 
 /// Timeout of the whole test.
@@ -52,6 +52,7 @@ async fn nothing_is_lost_when_nodes_are_killed_paused_and_cut_off_under_load() {
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_lost_with_unwritable_logs_wrong_dates_and_joining_nodes() {
+    use timecoin_testnet::chaos::{Drill, run_with_drills};
     let directory = tempfile::tempdir().unwrap();
     let cluster = ClusterOptions { block_time_ms: 100, epoch_blocks: 5, ..cluster(directory.path()) };
     let settle = Duration::from_secs(120);

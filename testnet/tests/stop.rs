@@ -45,7 +45,8 @@ fn up_ends_well_at_whatever_moment_it_is_asked_to() {
 }
 
 #[test]
-fn up_ends_well_when_it_is_asked_right_after_its_last_line() {
+fn up_ends_well_on_a_hangup_or_other_signal_right_after_its_last_line() {
+    support::let_children_hang_up();
     let home = tempfile::tempdir().unwrap();
     for (round, signal) in ["-TERM", "-INT", "-HUP"].into_iter().enumerate() {
         let directory = home.path().join(round.to_string());

@@ -73,7 +73,10 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
     };
     let mut pinned = new.clone();
     pinned.settings.push("consensus.rules_max=1".into());
-    let old = released.clone().map_or(pinned.clone(), |program| ClusterOptions { program, ..new.clone() });
+    let is_0_1_0 = released.as_ref().is_some_and(|program| run(program, &["-V"]).stdout.starts_with(b"timed 0.1."));
+    // Later releases know rule set 2, so they have to postpone it.
+    let mut old = if is_0_1_0 { new.clone() } else { pinned.clone() };
+    old.program = released.unwrap_or(old.program);
     let cluster = Cluster::start(&old).await.unwrap();
     let endpoints = cluster.endpoints().clone();
     let mut fleet = Fleet::new(cluster, &old).await.unwrap();
@@ -112,6 +115,9 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
         assert_eq!(ask(&fleet, node, "getblockcount", json!([])).await, held["blocks"]);
         fleet.install(node, &new).await.unwrap();
     }
+    if !is_0_1_0 {
+        fleet.install(0, &ClusterOptions { program: old.program.clone(), ..new.clone() }).await.unwrap();
+    }
     let receipt_after = receipt(&fleet).await;
 
     traffic.stop();
@@ -119,7 +125,8 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
     assert_eq!(outcome.violations, [] as [&str; 0]);
     for (node, log) in fleet.logs().iter().enumerate() {
         let lines = complaints(node, log).unwrap();
-        assert!(lines.iter().all(|line| node == last && line.contains("holding")), "{lines:?}");
+        let may_hold = if is_0_1_0 { node == last } else { node >= first_late };
+        assert!(lines.iter().all(|line| may_hold && line.contains("holding")), "{lines:?}");
     }
     assert!(fleet.stop().await);
 
@@ -131,9 +138,11 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
     let config = directory.path().join("node-1/config.toml");
     let verify = |program| run(program, &["db", "verify", "--config", config.to_str().unwrap()]);
     assert!(verify(&new.program).status.success(), "{:?}", verify(&new.program));
-    if released.is_some() {
+    if is_0_1_0 {
         let refused = format!("{:?}", verify(&old.program));
         assert!(refused.contains("layout version 10"), "there is no way back after the change: {refused}");
+    } else {
+        assert!(verify(&old.program).status.success(), "{:?}", verify(&old.program));
     }
 
     // Times are printed and not asserted: they depend on the machine.
@@ -154,6 +163,7 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
     );
 }
 
+/// The late node learns of the change from the rule sets that its peers list (U-4).
 #[tokio::test(flavor = "multi_thread")]
 async fn a_late_node_is_warned_holds_and_goes_on_after_its_upgrade_u_4() {
     Box::pin(upgrade(None, support::timed().to_owned(), 6, 4.0)).await;
@@ -161,7 +171,7 @@ async fn a_late_node_is_warned_holds_and_goes_on_after_its_upgrade_u_4() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the programs of a release: testnet/upgrade-test"]
-async fn a_cluster_of_the_last_release_is_upgraded_without_losing_a_payment_u_7() {
+async fn a_cluster_of_a_release_is_upgraded_without_losing_a_payment_u_7() {
     let timed = |variable| PathBuf::from(std::env::var_os(variable).expect(variable)).join("timed");
     Box::pin(upgrade(Some(timed("TIMECOIN_OLD_PROGRAMS")), timed("TIMECOIN_NEW_PROGRAMS"), 12, 25.0)).await;
 }

@@ -2,7 +2,7 @@
 #![cfg(unix)]
 
 use crate::operating::http;
-use crate::support::{Port, Process, command, run, text};
+use crate::support::{Port, Process, command, let_children_hang_up, run, text};
 use serde_json::Value;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -157,7 +157,8 @@ fn other_containers_and_web_pages_can_be_let_in() {
 }
 
 #[test]
-fn a_closed_terminal_leaves_no_directory_behind() {
+fn a_hangup_leaves_no_directory_behind() {
+    let_children_hang_up();
     let mut dev = Dev::start(&["--validators=1"]);
     let home = dev.event("ready")["endpoints"]["data_dir"].clone();
     dev.0.signal("-HUP");

@@ -10,6 +10,7 @@ mod misread;
 mod operating;
 mod receipts;
 mod run;
+mod stopped_node;
 mod support;
 mod timed;
 mod validators_page;

@@ -1,7 +1,7 @@
 //! Nodes join, survive their surroundings, and say what is wrong.
 #![cfg(unix)]
 
-use crate::support::{Port, Process, command, run, text};
+use crate::support::{Port, Process, command, let_children_hang_up, run, skip, text};
 use serde_json::Value;
 use std::fs::{File, read_to_string};
 use std::io::Write;
@@ -194,6 +194,7 @@ fn a_node_runs_with_its_output_on_a_full_disk() {
 
 #[test]
 fn a_hangup_stops_a_node_cleanly_unless_it_runs_under_nohup() {
+    let_children_hang_up();
     let network = NetworkDirectory::new(1);
     Node::start(&mut network.timed("node-1")).stop("-HUP");
     assert!(!network.path("node-1/data/rpc.cookie").exists());
@@ -218,7 +219,7 @@ fn version_log_and_rpc_name_the_same_commit() {
 #[test]
 fn ipv4_and_ipv6_share_a_port() {
     if TcpListener::bind("[::1]:0").is_err() {
-        return eprintln!("skipped: no IPv6");
+        return skip("this machine has no IPv6 loopback address");
     }
     let (network, reserved) = (NetworkDirectory::new(1), Port::reserve());
     let port = reserved.address().port();

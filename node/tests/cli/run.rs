@@ -115,3 +115,16 @@ fn a_node_may_open_as_many_files_as_the_system_allows() {
     assert_eq!(soft, hard);
     assert_ne!(hard, "256", "the limit of this machine is too low to show anything");
 }
+
+/// The kernel's switch for one process also holds on hosts whose setting is `always`.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_node_uses_no_transparent_huge_pages() {
+    let directory = tempfile::tempdir().unwrap();
+    let output = directory.path().join("devnet");
+    let init = ["init", "--validators", "1", "--output", text(&output)];
+    assert_eq!(run(command(env!("CARGO_BIN_EXE_timed")).args(init)).code, 0);
+    let running = Running::run(&mut timed(&output.join("node-1")));
+    let status = std::fs::read_to_string(format!("/proc/{}/status", running.process.id())).unwrap();
+    assert!(status.contains("THP_enabled:\t0"), "{status}");
+}

@@ -5,6 +5,9 @@
 mod process_support;
 
 pub use process_support::Process;
+#[cfg(unix)]
+pub use process_support::let_children_hang_up;
+pub use process_support::skipping::{is_installed, skip};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};

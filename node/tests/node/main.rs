@@ -1,6 +1,7 @@
 //! Integration tests of node components and of whole networks.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
+mod builder;
 mod cluster;
 mod directory;
 #[allow(dead_code, reason = "power is not lost here")]

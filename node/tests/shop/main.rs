@@ -11,6 +11,7 @@ mod lies;
 mod net;
 mod paying;
 mod proxy;
+mod released;
 #[path = "../cli/support.rs"]
 mod support;
 mod trust;

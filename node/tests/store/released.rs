@@ -1,5 +1,6 @@
 //! Files that released programs wrote open in every later program. The archives are never rewritten.
 
+use serde_json::{Value, json};
 use std::path::Path;
 use std::sync::Arc;
 use timecoin_node::config::GenesisFile;
@@ -13,6 +14,9 @@ use timecoin_protocol::genesis::Genesis;
 const NETWORK_0_1_0: &[u8] = include_bytes!("../data/network-0.1.0.tar.zst");
 /// One killed validator at height 27, with a memo of 200 bytes (blocks 10, ledger 10, journal 9).
 const NETWORK_0_2_0: &[u8] = include_bytes!("../data/network-0.2.0.tar.zst");
+
+/// Four validators of dd84637 at height 43, under rule set 2. Node 4 was killed.
+const NETWORK_DD84637: &[u8] = include_bytes!("../data/network-dd84637.tar.zst");
 
 fn unpack(archive: &[u8], dir: &Path) {
     tar::Archive::new(ruzstd::decoding::StreamingDecoder::new(archive).unwrap()).unpack(dir).unwrap();
@@ -35,21 +39,41 @@ fn restore(home: &Path, genesis: &Arc<Genesis>) -> Consensus {
     Consensus::restore(engine, opened.journal, opened.records).unwrap()
 }
 
-#[test]
-fn histories_databases_and_snapshots_of_0_1_0_open_whole() {
+/// Opens the four validators and the snapshot of an archive, and compares them with what the released
+/// node reported.
+fn network_opens_whole(archive: &[u8], snapshot_height: u64) {
     let dir = tempfile::tempdir().unwrap();
-    unpack(NETWORK_0_1_0, dir.path());
+    unpack(archive, dir.path());
     let genesis = Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
+    let expected: Value =
+        serde_json::from_slice(&std::fs::read(dir.path().join("expected-utxo.json")).unwrap()).unwrap();
     for number in 1..=4 {
-        let home = dir.path().join(format!("net/node-{number}"));
-        let consensus = restore(&home, &genesis);
+        let consensus = restore(&dir.path().join(format!("net/node-{number}")), &genesis);
         let state = consensus.engine().chain_state();
-        assert_eq!(state.hash.to_string(), "af1b36519ab918f39652f585d087ea9be0e418fe6a5bf1e56dec67e57b98f112");
-        assert_eq!((state.height.0, state.utxo_count, state.supply.0), (40, 86, 1_004_397_500_000_000));
+        assert_eq!(
+            json!([
+                state.hash,
+                state.height,
+                state.utxo_count,
+                state.supply.0 - expected["rewards_due"].as_u64().unwrap()
+            ]),
+            json!(["bestblock", "height", "txouts", "total_amount"].map(|field| &expected[field]))
+        );
     }
     let trust = Trust { block: None, checkpoints: &[], known: None, now_ms: 0 };
-    let imported = import_snapshot(&dir.path().join("new"), &genesis, &dir.path().join("chain-37.snapshot"), trust);
-    assert_eq!(imported.unwrap().block.height.0, 37);
+    let snapshot = dir.path().join(format!("chain-{snapshot_height}.snapshot"));
+    let imported = import_snapshot(&dir.path().join("new"), &genesis, &snapshot, trust);
+    assert_eq!(imported.unwrap().block.height.0, snapshot_height);
+}
+
+#[test]
+fn histories_databases_and_snapshots_of_0_1_0_open_whole() {
+    network_opens_whole(NETWORK_0_1_0, 37);
+}
+
+#[test]
+fn histories_databases_and_snapshots_of_dd84637_open_whole() {
+    network_opens_whole(NETWORK_DD84637, 43);
 }
 
 #[test]

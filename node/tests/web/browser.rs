@@ -5,6 +5,7 @@
 //! of the pages.
 #![cfg(unix)]
 
+use crate::process_support::skipping::is_installed;
 use crate::process_support::{Process, output};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
@@ -35,9 +36,7 @@ struct Browser {
 impl Browser {
     /// Starts a browser, or returns `None` if it is not installed.
     fn start() -> Option<Self> {
-        let version = Command::new("chromium").arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
-        if !version.is_ok_and(|status| status.success()) {
-            eprintln!("skipped: chromium is not installed (Debian: apt-get install chromium)");
+        if !is_installed("chromium") {
             return None;
         }
         let home = tempfile::tempdir().unwrap();

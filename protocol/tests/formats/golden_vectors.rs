@@ -175,6 +175,7 @@ fn vectors_are_added_and_never_rewritten_u_2() {
     check_against("digests.json", &digests);
 }
 
+/// The fingerprint of each released set is fixed (U-1).
 #[test]
 fn released_rule_sets_are_never_edited_u_1() {
     let genesis = timecoin_testkit::devnet("rules", 60, []);

@@ -1,6 +1,9 @@
 //! Tests the verifier against `protocol/tests/vectors/receipts.json`.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic)]
 
+#[path = "../../../node/tests/process_support/skipping.rs"]
+mod skipping;
+
 use serde_json::{Map, Value};
 use timecoin_verifier::answer;
 
@@ -34,10 +37,10 @@ fn a_receipt_of_a_network_that_the_reader_does_not_know_proves_nothing() {
 #[test]
 fn the_module_in_the_repository_gives_the_same_answers_in_javascript() {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors.mjs");
-    let Ok(ran) = std::process::Command::new("node").arg(script).output() else {
-        eprintln!("skipped: Node.js is not installed");
+    if !skipping::is_installed("node") {
         return;
-    };
+    }
+    let ran = std::process::Command::new("node").arg(script).output().unwrap();
     let said = [ran.stdout, ran.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
     assert!(ran.status.success(), "{said}");
     println!("{said}");

@@ -1,30 +1,18 @@
 //! A real Prometheus that watches a cluster.
 
 use crate::dashboards::directory;
+use crate::support::skipping::is_installed;
 use crate::support::{PATIENCE, Process};
 use serde_json::Value;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use timecoin_testnet::endpoints::Endpoints;
 
-/// Returns whether Prometheus and `promtool` are installed, printing a skip notice if not.
+/// Returns whether Prometheus and `promtool` are installed, and skips the test if not.
 pub fn has_prometheus() -> bool {
-    let runs = |program| {
-        let mut command = Command::new(program);
-        command
-            .arg("--version")
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .status()
-            .is_ok_and(|status| status.success())
-    };
-    let installed = runs("prometheus") && runs("promtool");
-    if !installed {
-        eprintln!("skipped: prometheus is not installed (Debian: apt-get install prometheus)");
-    }
-    installed
+    is_installed("prometheus") && is_installed("promtool")
 }
 
 /// A running Prometheus.
