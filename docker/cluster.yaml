@@ -23,8 +23,8 @@ x-program: &program
 
 x-node: &node
   <<: *program
-  # `init` builds or pulls the image.
-  pull_policy: never
+  # Only `init` builds the image.
+  pull_policy: ${TIMECOIN_PULL:-never}
   restart: unless-stopped
   depends_on:
     init: {condition: service_completed_successfully}

@@ -47,7 +47,9 @@ fn every_key_of_the_settings_is_a_known_key() {
         .iter()
         .flat_map(|(section, keys)| keys.as_object().unwrap().keys().map(move |key| format!("{section}.{key}")))
         .collect();
-    assert_eq!(names.len(), KEYS.len());
+    assert_eq!(names.len(), 32, "`Settings` is released, so later keys have no field");
+    let values = load(&Sources::default()).unwrap().values();
+    assert!(values.len() == KEYS.len() && values.iter().all(|(_, value, _)| !value.is_null()), "{values:?}");
     for name in names {
         assert!(KEYS.iter().any(|key| key.name == name), "{name}");
     }

@@ -117,7 +117,7 @@ fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
         let sound = sound.iter().map(|text| format!("{} {text}", styled(GOOD, "ok:")));
         let end = match faults.len() {
             0 => styled(GOOD, "all files are in order"),
-            _ => "nothing was changed; `timed db repair` takes the same flags".to_owned(),
+            _ => "nothing was changed; `timed db repair` takes the same --config".to_owned(),
         };
         sound.chain(fault_lines(&faults)).chain([end]).collect::<Vec<_>>().join("\n")
     });
