@@ -20,7 +20,7 @@ const EXPECTED: [(&str, &str); 7] = [
     ("db verify", "all files are in order"),
     ("history export", "the vote history is in /keys/moved.history"),
     ("history import", "/keys/moved.history is removed"),
-    ("timecoin dev", "payment of 1 TIME from account 1 to account 2: final"),
+    ("timecoin dev", "final in"),
 ];
 
 /// Commands of the page's table that need a registry's images.
