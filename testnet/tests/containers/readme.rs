@@ -63,8 +63,14 @@ impl Reader {
         attend(&mut self.command(script))
     }
 
-    /// Returns a block's script, with the cluster standing in for the operators' network.
+    /// Returns a block's script, with the waits of a reader, and with the cluster as the operators'
+    /// network.
     fn prepare(&self, block: &str) -> String {
+        if let Some(status) = block.lines().find(|line| line.ends_with("validator status")) {
+            // The answer names an epoch once a block holds the bond.
+            let status = status.replace("exec", "exec -T");
+            return format!("{block}until {status} | grep 'epoch [0-9]'; do sleep 0.2; done");
+        }
         if !block.contains("/path/to/") {
             return block.to_owned();
         }
