@@ -23,6 +23,7 @@ x-program: &program
 
 x-node: &node
   <<: *program
+  extends: {file: settings.yaml, service: node}
   # Only `init` builds the image.
   pull_policy: ${TIMECOIN_PULL:-never}
   restart: unless-stopped
@@ -85,8 +86,15 @@ services:
 
   prometheus:
     extends: {file: monitoring/services.yaml, service: prometheus}
+    # The nodes whose absence raises an alert.
+    volumes:
+      - ./monitoring/node.yml:/etc/prometheus/nodes/node-1.yml:ro
+      - ./monitoring/node.yml:/etc/prometheus/nodes/node-2.yml:ro
+      - ./monitoring/node.yml:/etc/prometheus/nodes/node-3.yml:ro
+      - ./monitoring/node.yml:/etc/prometheus/nodes/node-4.yml:ro
   alertmanager:
     extends: {file: monitoring/services.yaml, service: alertmanager}
+    volumes: ["alertmanager:/alertmanager"]
   grafana:
     extends: {file: monitoring/services.yaml, service: grafana}
 
@@ -96,3 +104,5 @@ volumes:
   # Blocks and ledgers.
   cluster-data:
   prometheus:
+  # Silences.
+  alertmanager:

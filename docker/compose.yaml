@@ -7,6 +7,7 @@
 
 services:
   my-node:
+    extends: {file: settings.yaml, service: node}
     image: ${TIMECOIN_IMAGE:-timecoin}
     pull_policy: ${TIMECOIN_PULL:-if_not_present}
     build:
@@ -23,8 +24,6 @@ services:
       TIMED_NETWORK__EXTERNAL:
       # For a validator: /keys/validator.key.
       TIMED_VALIDATOR__KEY_FILE:
-      # Validators to report on: NAME=KEY, separated by commas.
-      TIMED_METRICS__WATCH:
     ports:
       # Other nodes. 0.0.0.0 lets them connect from outside.
       - ${TIMECOIN_PEER_ADDRESS:-127.0.0.1}:${TIMECOIN_PEER_PORT:-24100}:24100/tcp
@@ -53,8 +52,12 @@ services:
 
   prometheus:
     extends: {file: monitoring/services.yaml, service: prometheus}
+    # The nodes whose absence raises an alert.
+    volumes:
+      - ./monitoring/node.yml:/etc/prometheus/nodes/my-node.yml:ro
   alertmanager:
     extends: {file: monitoring/services.yaml, service: alertmanager}
+    volumes: ["alertmanager:/alertmanager"]
   grafana:
     extends: {file: monitoring/services.yaml, service: grafana}
 
@@ -67,3 +70,5 @@ volumes:
   keys:
   data:
   prometheus:
+  # Silences.
+  alertmanager:

@@ -3,8 +3,9 @@
 # https://prometheus.io/docs/alerting/latest/configuration/
 route:
   receiver: operators
-  group_by: [alertname]
+  group_by: [alertname, network, genesis_hash]
   group_wait: 10s
+  group_interval: 30s
   repeat_interval: 12h
 
 receivers:
@@ -14,7 +15,11 @@ receivers:
     # email_configs:
     #   - { to: me@example.org, from: alerts@example.org, smarthost: "mail.example.org:587", auth_username: me, auth_password: … }
 
-# A lost quorum causes the other alerts about payments, so it mutes them.
+# Causes mute their effects.
 inhibit_rules:
-  - source_matchers: [alertname = NoQuorum]
-    target_matchers: [alertname =~ "SlowFinality|NoBlocks"]
+  - source_matchers: [alertname =~ "NoQuorum|NoBlocks"]
+    target_matchers: [alertname =~ "SlowFinality|ThinMargin"]
+    equal: [genesis_hash]
+  - source_matchers: [alertname =~ "NodeDown|Restarting|DiskFault"]
+    target_matchers: [alertname =~ "MissedBlocks|NodeBehind|SlowDisk|Overloaded"]
+    equal: [instance]

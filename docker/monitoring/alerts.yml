@@ -1,58 +1,138 @@
-# Each alert says what is wrong and what to do; ALERTS.md has more on each, by its name.
+# ALERTS.md explains each alert, under its name.
 # Check and try them: promtool check rules alerts.yml && promtool test rules alerts_test.yml
+#
+# Each alert has the labels `network` and `genesis_hash`, from `timecoin:node`. A node that restarts
+# has no series for a moment; `last_over_time` keeps its alerts from ending then.
 groups:
   - name: network
     rules:
-      - alert: NoQuorum
-        expr: max(timecoin_health{check="quorum"}) == 0
-        for: 30s
-        labels: { severity: critical }
-        annotations:
-          summary: Too few validators can be heard, so no payment becomes final
-          description: Bring back validators until more than two thirds of the voting weight is there. The node's /readyz names those that are missing.
+      # The network of each node. A node that does not answer keeps its last one, or has none. After
+      # a restart of Prometheus, series of a former network linger, so only the newest counts.
+      - record: timecoin:node
+        expr: >-
+          group by (instance, network, genesis_hash) (
+            topk by (instance) (1, timestamp(timecoin_build_info)) unless on (instance) up{job="timed"} == 0
+            or on (instance) topk by (instance) (1, timestamp(timecoin:node)) and on (instance) last_over_time(up{job="timed"}[15m]))
+          or on (instance) topk by (instance) (1, group by (instance, network) (up{job="timed"}))
 
-      - alert: NoBlocks
-        expr: max(timecoin_health{check="tip"}) == 0 and max(timecoin_health{check="quorum"}) == 1
+      - record: timecoin:height
+        expr: >-
+          max by (network, genesis_hash) (
+            last_over_time(timecoin_block_height[90s]) * on (instance) group_left (network, genesis_hash) timecoin:node)
+
+      # The validators that are missing for the node that hears most weight. One that is far behind
+      # knows only former validators.
+      - record: timecoin:missing
+        expr: >-
+          group by (network, genesis_hash, validator, name) (
+            timecoin_validator_missing * on (instance) group_left (network, genesis_hash) topk by (genesis_hash) (1,
+              timecoin_heard_weight_units * on (instance) group_left (network, genesis_hash) timecoin:node
+              unless on (instance) timecoin_blocks_behind > 10))
+
+      - alert: NoQuorum
+        expr: >-
+          max by (network, genesis_hash) (
+            (timecoin_health{check="quorum"} or last_over_time(timecoin_health{check="quorum"}[90s]) == 0)
+            * on (instance) group_left (network, genesis_hash) timecoin:node) == 0
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: No new block, although enough validators are there
-          description: Look for validators that do not sign (alert NotSigning, and participation in `time-cli masternodelist`), and compare their versions.
+          summary: Too few validators of {{ $labels.network }} are heard, so no payment becomes final
+          description: Bring back validators until more than two thirds of the voting weight is there.
+          # Up to ten validators, each with its node if this Prometheus has watched it.
+          missing: &missing >-
+            {{ range $at, $one := printf "topk(10, timecoin:missing{genesis_hash=%q})" $labels.genesis_hash | query | sortByLabel "name" }}
+            {{- if $at }}, {{ end }}{{ $one.Labels.name }}
+            {{- with printf "last_over_time(timecoin_own_validator_info{validator=%q}[1d])" $one.Labels.validator | query }} ({{ . | first | label "instance" }}){{ end }}
+            {{- end }}
+
+      # A node reports an old block, and the greatest height stands still by the clock of Prometheus.
+      # So neither a restart nor a wrong date decides. A node that is behind does not count.
+      - alert: NoBlocks
+        expr: >-
+          timecoin:height <= timecoin:height offset 1m
+          and on (genesis_hash) (
+            min_over_time(timecoin_health{check="tip"}[90s]) * on (instance) group_left (network, genesis_hash) timecoin:node == 0
+            unless on (instance) (
+              changes(timecoin_block_height[90s]) > 0 or timecoin_blocks_behind > 1 or timecoin_health{check="database"} == 0))
+          unless on (genesis_hash) ALERTS{alertname="NoQuorum", alertstate="firing"}
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.network }} has no block after {{ $value | printf "%.0f" }}, although enough validators are online'
+          description: Run `timed validator status` on the validators that do not sign, and compare their versions.
+          missing: *missing
+
+      - alert: ThinMargin
+        expr: >-
+          max by (network, genesis_hash) (
+            (timecoin_health{check="margin"} or last_over_time(timecoin_health{check="margin"}[90s]) == 0)
+            * on (instance) group_left (network, genesis_hash) timecoin:node
+            unless on (instance) timecoin_blocks_behind > 10) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: One more failure stops the network {{ $labels.network }}
+          description: Bring back the missing validators. Until then, restart or upgrade no other one.
+          missing: *missing
 
       - alert: FinalityLost
-        expr: max(increase(timecoin_finality_lost_total[1h])) > 0
+        expr: max_over_time(timecoin_finality_lost_total[5m]) * on (instance) group_left (network, genesis_hash) timecoin:node > 0
         labels: { severity: critical }
         annotations:
-          summary: A final payment is in no block, so validators with a third of the weight broke the rules
+          summary: '{{ $labels.instance }} has a final payment that is in no block, so a third of the weight broke the rules'
           description: Stop delivering goods for payments that are in no block. Save the logs of all nodes, and talk to the operators of all validators.
 
       - alert: ValidatorCheated
-        expr: max(max_over_time(timecoin_offenders{state="accused"}[1h])) > 0
+        expr: >-
+          max by (network, genesis_hash) (
+            max_over_time(timecoin_offenders{state="accused"}[1h]) * on (instance) group_left (network, genesis_hash) timecoin:node) > 0
         labels: { severity: warning }
         annotations:
-          summary: A validator signed messages that contradict each other, and loses its vote
+          summary: A validator of {{ $labels.network }} signed conflicting messages, and loses its vote
           description: "`time-cli masternodelist` shows which (offender). If it is yours, its key runs on two machines: stop one of them now."
 
       - alert: SlowFinality
-        expr: histogram_quantile(0.95, sum by (le) (rate(timecoin_transaction_finality_seconds_bucket[5m]))) > 2
+        expr: >-
+          histogram_quantile(0.95, sum by (network, genesis_hash, le) (
+            rate(timecoin_transaction_finality_seconds_bucket[5m]) * on (instance) group_left (network, genesis_hash) timecoin:node)) > 2
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $value | humanizeDuration }} until 95 % of the payments are final'
+          summary: '{{ $value | humanizeDuration }} until 95 % of the payments of {{ $labels.network }} are final'
           description: See whether validators sign late (dashboard Network), and whether machines lack CPU or have a slow disk (dashboard My node).
 
   - name: node
     rules:
+      - alert: NotWatched
+        expr: absent(up{job="timed"}) or count by (instance) (up{job="timed"}) > 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: >-
+            Outages may raise no alert: the job "timed" has
+            {{ if $labels.instance }}{{ $value }} targets named {{ $labels.instance }}{{ else }}no target{{ end }}
+          description: List the nodes in a scrape job of this name, each with an `instance` label of its own.
+
       - alert: NodeDown
-        expr: up{job="timed"} == 0
+        expr: up{job="timed"} * on (instance) group_left (network, genesis_hash) timecoin:node == 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} does not answer'
           description: Is the process running, and does it listen where Prometheus looks for it (metrics.listen)? Its log says why it ended.
 
+      - alert: Restarting
+        expr: >-
+          (changes(process_start_time_seconds{job="timed"}[15m]) >= 3 and changes(process_start_time_seconds{job="timed"}[5m]) > 0)
+          * on (instance) group_left (network, genesis_hash) timecoin:node
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} has restarted {{ $value }} times in 15 minutes'
+          description: Read its log before each start. If it breaks off without a reason, the process was killed, usually for lack of memory.
+
       - alert: NoPeers
-        expr: timecoin_health{check="peers"} == 0
+        expr: last_over_time(timecoin_health{check="peers"}[90s]) * on (instance) group_left (network, genesis_hash) timecoin:node == 0
         for: 2m
         labels: { severity: critical }
         annotations:
@@ -60,41 +140,60 @@ groups:
           description: Check the bootstrap addresses, the firewall and the genesis file. The log names the cause for each address.
 
       - alert: NodeBehind
-        expr: timecoin_blocks_behind > 10 and deriv(timecoin_blocks_behind[5m]) >= 0
+        expr: >-
+          (timecoin_blocks_behind > 10 and deriv(timecoin_blocks_behind[5m]) >= 0)
+          * on (instance) group_left (network, genesis_hash) timecoin:node
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} is {{ $value }} blocks behind and does not catch up'
-          description: Look at its connection, disk and CPU on the dashboard My node. Clients see an old state of the chain until it has caught up.
+          description: Run `timed healthcheck`, and look at its connection, disk and CPU on the dashboard My node. Clients see old balances until it has caught up.
 
       - alert: ClockWrong
-        expr: abs(timecoin_clock_offset_seconds) > 1
+        expr: abs(timecoin_clock_offset_seconds) * on (instance) group_left (network, genesis_hash) timecoin:node > 1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: The clock of {{ $labels.instance }} differs by {{ $value | humanizeDuration }} from those of the validators
           description: Switch on NTP (`timedatectl set-ntp true`). The node follows the correction.
 
-      - alert: DiskFull
-        expr: >-
-          timecoin_disk_free_bytes < 2e9
-          or timecoin_disk_free_bytes < 2e10 and predict_linear(timecoin_disk_free_bytes[6h], 2 * 86400) < 0
-        for: 10m
+      - alert: DiskFault
+        expr: timecoin_health{check="database"} * on (instance) group_left (network, genesis_hash) timecoin:node == 0
+        for: 30s
         labels: { severity: critical }
         annotations:
+          summary: The disk of {{ $labels.instance }} hangs or cannot be read
+          description: "`timed healthcheck` names the directory. Check the disk or the network volume behind it."
+
+      - alert: DiskFull
+        expr: timecoin_disk_free_bytes * on (instance) group_left (network, genesis_hash) timecoin:node < 2e9
+        for: 1m
+        labels: { severity: critical }
+        annotations: &disk_full
           summary: The disk of {{ $labels.instance }} is full soon, {{ $value | humanize1024 }}B are left
           description: Make room, or stop the node and move its data directory to a larger disk. A node without room stops, and loses nothing.
 
+      - alert: DiskFull
+        expr: >-
+          (timecoin_disk_free_bytes >= 2e9 < 2e10 and predict_linear(timecoin_disk_free_bytes[6h], 2 * 86400) < 0)
+          * on (instance) group_left (network, genesis_hash) timecoin:node
+        for: 10m
+        labels: { severity: critical, forecast: two days }
+        annotations: *disk_full
+
       - alert: SlowDisk
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(timecoin_journal_sync_seconds_bucket[5m]))) > 0.25
+        expr: >-
+          histogram_quantile(0.99, sum by (instance, le) (rate(timecoin_journal_sync_seconds_bucket[5m])))
+          * on (instance) group_left (network, genesis_hash) timecoin:node > 0.25
+          and on (instance) timecoin_own_signing
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} needs {{ $value | humanizeDuration }} to write a vote to its disk'
-          description: Use an SSD, and move away whatever else writes much on it. The validator votes late until then.
+          description: Use an SSD, and move other heavy writers away from it. The validator votes late until then.
 
       - alert: Overloaded
-        expr: sum by (instance) (rate(timecoin_dropped_total[5m])) > 10
+        expr: sum by (instance) (rate(timecoin_dropped_total[5m])) * on (instance) group_left (network, genesis_hash) timecoin:node > 10
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -104,25 +203,38 @@ groups:
   - name: validator
     rules:
       - alert: NotSigning
-        expr: timecoin_own_signing{state="enabled"} == 0 and on (instance) timecoin_own_weight_units > 0
+        expr: >-
+          last_over_time(timecoin_own_signing{state="enabled"}[90s]) * on (instance) group_left (network, genesis_hash) timecoin:node == 0
+          and on (instance) last_over_time(timecoin_own_weight_units[90s]) > 0
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: The validator of {{ $labels.instance }} signs nothing and earns nothing
-          description: Its /healthz?verbose says why and what to do. Never start its key on a second machine.
+          description: "`timed validator status` says why and what to do. Never start its key on a second machine."
+
+      # The check fails for one epoch, which may be shorter or longer than five minutes.
+      - alert: LosingWeight
+        expr: >-
+          group by (instance) (timecoin_health{check="weight"} == 0 or increase(timecoin_own_omitted_epochs_total[5m]) > 0)
+          * on (instance) group_left (network, genesis_hash) timecoin:node
+        labels: { severity: critical }
+        annotations:
+          summary: The validator of {{ $labels.instance }} loses weight although it is connected and signs
+          description: No block of an epoch has its precommit. Check its disk, CPU and round-trip time; if they are fine, other validators may be excluding it, so tell their operators now.
 
       - alert: MissedBlocks
         expr: >-
-          sum by (instance) (increase(timecoin_own_blocks_total{result="missed"}[15m]))
-          / sum by (instance) (increase(timecoin_own_blocks_total[15m])) > 0.1
+          (sum by (instance) (increase(timecoin_own_blocks_total{result="missed"}[15m])) >= 3)
+          / sum by (instance) (increase(timecoin_own_blocks_total[15m]))
+          * on (instance) group_left (network, genesis_hash) timecoin:node > 0.1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: The validator of {{ $labels.instance }} missed {{ $value | humanizePercentage }} of the last blocks
-          description: It signs too late to be rewarded. Look at its disk, CPU and round-trip time on the dashboard My node.
+          description: It was away, or signs too late to be rewarded. If it ran all the time, look at its disk, CPU and round-trip time on the dashboard My node.
 
       - alert: WatchedValidatorDown
-        expr: max by (name) (timecoin_watched_up) == 0
+        expr: max by (network, genesis_hash, name) (timecoin_watched_up * on (instance) group_left (network, genesis_hash) timecoin:node) == 0
         for: 2m
         labels: { severity: warning }
         annotations:
@@ -130,7 +242,7 @@ groups:
           description: The log of the watching node has the reason under this name. Check the validator's node, or tell its operator.
 
       - alert: UpgradeNeeded
-        expr: timecoin_upgrade_needed == 1
+        expr: timecoin_upgrade_needed * on (instance) group_left (network, genesis_hash) timecoin:node == 1
         for: 2m
         labels: { severity: warning }
         annotations:

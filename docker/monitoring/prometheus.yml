@@ -12,7 +12,10 @@ alerting:
 
 scrape_configs:
   - job_name: timed
-    # Names without a container are skipped, so one list fits a single node and any cluster.
+    # The nodes that must be running, and are targets also while they are stopped; see node.yml.
+    file_sd_configs:
+      - files: [/etc/prometheus/nodes/*.yml]
+    # Other running nodes: followers, a single node that has joined, and those of older cluster files.
     dns_sd_configs:
       - type: A
         port: 24102
@@ -31,8 +34,14 @@ scrape_configs:
           node-100
         ]
     relabel_configs:
-      # node-1 is a better label than an address that changes.
-      - {source_labels: [__meta_dns_name], target_label: instance}
+      # Names instead of addresses, which change. A node that is found both ways is one target.
+      - source_labels: [__meta_filepath, __meta_dns_name]
+        regex: '.*/(.+)\.yml;|;(my-node|node-.+)'
+        target_label: __tmp_name
+        replacement: $1$2
+      - {source_labels: [__tmp_name], regex: (.+), target_label: instance}
+      - {source_labels: [__tmp_name], regex: (.+), target_label: __address__, replacement: "$1:24102"}
+      - {action: labeldrop, regex: __tmp_name}
       # All followers have one name.
       - source_labels: [__meta_dns_name, __address__]
         regex: follower;([^:]+):.*

@@ -10,6 +10,9 @@ services:
       - --config.file=/etc/prometheus/prometheus.yml
       - --storage.tsdb.path=/prometheus
       - --storage.tsdb.retention.time=30d
+      # Series from before a restart of Prometheus end soon, as those of a deleted network must.
+      - --query.lookback-delta=30s
+      - --web.external-url=http://${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_PROMETHEUS_PORT:-9090}
     ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_PROMETHEUS_PORT:-9090}:9090"]
     # Keeps lookups of unused node names inside this network.
     dns_search: ["."]
@@ -24,6 +27,10 @@ services:
     profiles: [monitoring]
     restart: unless-stopped
     mem_limit: 256m
+    command:
+      - --config.file=/etc/alertmanager/alertmanager.yml
+      - --storage.path=/alertmanager
+      - --web.external-url=http://${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_ALERTMANAGER_PORT:-9093}
     ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_ALERTMANAGER_PORT:-9093}:9093"]
     volumes:
       - ./alertmanager.yml:/etc/alertmanager/alertmanager.yml:ro

@@ -20,9 +20,12 @@ pub(crate) const DRIVER_VERIFY_BYTES_MAX: usize = 16 * 1024;
 /// Minimum size charged for an unverified message, so tiny ones cannot fill the driver's queue.
 pub(crate) const DRIVER_VERIFY_BYTES_MIN: usize = 128;
 /// Number of events a subscriber may lag behind. Beyond this, it loses the oldest and is notified.
-pub const NEWS_MAX: usize = 16_384;
+pub const NEWS_MAX: usize = 32_768;
+const _: () = assert!(NEWS_MAX > timecoin_protocol::bounds::BLOCK_TRANSACTIONS_MAX, "a block's events come at once");
 /// Interval at which statistics read the events, so that no single one wakes them, in milliseconds.
 pub(crate) const NEWS_COUNT_INTERVAL_MS: u64 = 200;
+/// Maximum age at which statistics count a block that the peers had first, in milliseconds.
+pub(crate) const LIVE_BLOCK_AGE_MS_MAX: u64 = 5_000;
 /// Maximum number of surplus vote messages that wait for a common signature check.
 pub(crate) const SURPLUS_VOTES_MAX: usize = 16;
 /// Maximum time that surplus votes wait for a common signature check, in milliseconds.
@@ -169,6 +172,8 @@ pub const PING_INTERVAL_MS: u64 = 2_000;
 /// the last answer; TCP alone takes minutes. A shorter timeout would drop peers that receive blocks
 /// over a slow link.
 pub const PING_TIMEOUT_MS: u64 = 3_000;
+/// Time after which a node that has sent no subscriptions is dialled anew, in milliseconds (N-38).
+pub(crate) const MUTE_TIMEOUT_MS: u64 = 5_000;
 /// Number of failed dials after which a non-bootstrap peer is forgotten.
 pub const REDIALS_MAX: u32 = 10;
 /// Time a peer has to identify itself before it is disconnected, in milliseconds.
@@ -310,9 +315,14 @@ pub const COMPACT_BYTES: u64 = 64 * 1024 * 1024;
 pub const DISK_FREE_BYTES_MIN: u64 = 256 * 1024 * 1024;
 /// Free disk space below which the operator is warned, in bytes.
 pub const DISK_FREE_BYTES_WARNED: u64 = 2_000_000_000;
-/// Interval between checks of free disk space, in milliseconds. At 1,000 payments per second, a
+/// Interval between checks of each disk, in milliseconds. At 1,000 payments per second, a
 /// node writes 8 MB in this time.
 pub const DISK_CHECK_INTERVAL_MS: u64 = 5_000;
+/// Duration of a write or read from which its disk counts as hung, in milliseconds.
+pub(crate) const DISK_HANG_MS_MIN: u64 = 8_000;
+const _: () = assert!(DISK_CHECK_INTERVAL_MS + DISK_HANG_MS_MIN < 15_000, "a hung disk is reported within 15 s");
+/// Time that health checks and metrics wait for a read, in milliseconds. Then they use the previous result.
+pub(crate) const DISK_READ_WAIT_MS_MAX: u64 = 1_000;
 /// Clock offset from the validators above which the operator is warned, in milliseconds.
 pub const CLOCK_OFFSET_MS_MAX: u64 = 10_000;
 /// Interval between gauge updates while nothing else changes, in milliseconds.

@@ -8,12 +8,15 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use timecoin_protocol::engine::Time;
 use timecoin_protocol::keys::PublicKey;
+use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::validator::{ValidatorSet, Weight};
 
 /// Smallest jump of the system's date that the node follows, in milliseconds.
 const JUMP_MS_MIN: i64 = 100;
 /// Maximum lag of a correct clock, in milliseconds. Beyond it, new blocks are refused (B-12).
-const BEHIND_MS_MAX: u64 = 2_000;
+pub(crate) const BEHIND_MS_MAX: u64 = 2_000;
+/// The end of the year 9999, the last date that can be printed, in milliseconds since 1970 UTC.
+const DATE_MS_MAX: u64 = 253_402_300_799_000;
 
 /// Returns the system's date. It jumps when it is set.
 #[must_use]
@@ -115,23 +118,47 @@ pub const fn is_wrong(ahead_ms: i64) -> bool {
 }
 
 /// Returns the cause and remedy if the clock differs from the validators' or from the last block.
-pub(crate) fn problem(ahead_ms: i64, tip_ms: u64, date_ms: u64) -> Option<String> {
+/// `block_ms` is the date of that block; a genesis may rightly lie ahead.
+///
+/// The remedy is never to set a date by hand: a quorum that sets it ahead halts the chain.
+pub(crate) fn problem(ahead_ms: i64, block_ms: Option<u64>, date_ms: u64) -> Option<String> {
     if is_wrong(ahead_ms) {
         let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
         let seconds = ahead_ms.unsigned_abs().saturating_add(500) / 1_000;
         return Some(format!(
-            "{seconds} s {side} those of the validators (more than a third of the weight); set the date of this machine, \
-             or tell their operators if it is right. No restart is needed"
+            "{seconds} s {side} those of the validators (more than a third of the weight); synchronize it with a time \
+             server, or tell their operators if it is right. No restart is needed"
         ));
     }
-    let early_ms = tip_ms.saturating_sub(date_ms);
-    (early_ms > CLOCK_OFFSET_MS_MAX).then(|| {
-        format!(
-            "{} s behind the date of the last block; set the date of this machine. If it is right, the next block must wait \
-             until then",
-            early_ms / 1_000
-        )
-    })
+    let block_ms = block_ms.filter(|block_ms| block_ms.saturating_sub(date_ms) > CLOCK_OFFSET_MS_MAX)?;
+    Some(format!(
+        "{} s behind the date of the last block; synchronize it with a time server, and never set it ahead. If it is \
+         right, validators dated that block in the future, which cannot be undone: no block comes before {}. Wait, or \
+         relaunch the network (RELAUNCH.md)",
+        block_ms.saturating_sub(date_ms) / 1_000,
+        date_text(block_ms)
+    ))
+}
+
+/// Returns the date of the last block, or `None` at genesis.
+pub(crate) fn block_date_ms(state: &ChainState) -> Option<u64> {
+    (state.height.0 > 0).then_some(state.time_ms)
+}
+
+/// Returns a date in words, given in milliseconds since 1970 UTC.
+pub(crate) fn date_text(date_ms: u64) -> String {
+    httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(date_ms.min(DATE_MS_MAX)))
+}
+
+/// Returns a long duration in words, rounded.
+pub(crate) fn span_text(span_ms: u64) -> String {
+    let seconds = span_ms.div_ceil(1_000);
+    match seconds {
+        0..=90 => format!("{seconds} s"),
+        91..=5_400 => format!("{} min", seconds.div_ceil(60)),
+        5_401..=259_200 => format!("{} h", (seconds + 1_800) / 3_600),
+        _ => format!("{} days", (seconds + 43_200) / 86_400),
+    }
 }
 
 fn difference_ms(left: u64, right: u64) -> i64 {

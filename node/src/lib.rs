@@ -11,9 +11,9 @@
 //!
 //! Modules, each depending only on those above it: [`bounds`], [`exit`], [`failure`],
 //! `platform`, [`http_server`], [`version`], [`clock`],
-//! [`signing`], [`config`], [`wallet`], [`store`], [`network`], `pool_index`, [`view`], [`quorum`],
-//! `upgrade`, [`masternodes`], [`sync`], `health`, [`verify`], [`driver`], [`metrics`], [`rpc`],
-//! [`web`], [`node`], [`cli`], `compat`.
+//! [`signing`], [`config`], [`wallet`], [`store`], `relaunch`, [`network`], `pool_index`, `standing`,
+//! [`view`], [`quorum`], `upgrade`, [`masternodes`], [`sync`], `health`, [`verify`], [`driver`], [`metrics`],
+//! [`rpc`], [`web`], [`node`], [`cli`], `compat`.
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
 
 pub mod bounds;
@@ -32,8 +32,10 @@ pub mod node;
 mod platform;
 mod pool_index;
 pub mod quorum;
+mod relaunch;
 pub mod rpc;
 pub mod signing;
+mod standing;
 pub mod store;
 pub mod sync;
 mod upgrade;

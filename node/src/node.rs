@@ -3,12 +3,15 @@
 
 mod builder;
 mod disk;
+mod embedded;
 mod start;
 mod trust;
+mod wiring;
 mod workers;
 
 pub use builder::{NodeBuilder, NodeError};
 pub(crate) use builder::{keypair, random_key};
+pub use embedded::{NodeEvent, NodeHandle};
 
 use crate::driver::consensus::TurnError;
 use crate::failure::{Failure, Reason};

@@ -1,50 +1,47 @@
 //! The voting weight that is online, as seen by this node. Finality needs more than two thirds.
 
+use crate::clock::{date, date_text, span_text};
+use crate::config::WatchedValidator;
+use crate::standing::real_weight;
 use crate::view::View;
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use timecoin_protocol::keys::PublicKey;
-use timecoin_protocol::validator::{Validator, Weight};
+use timecoin_protocol::validator::{Validator, ValidatorSet, Weight};
 
 /// Time after a block is due at which a silent validator counts as missing.
 const SILENCE: Duration = Duration::from_secs(10);
+/// Maximum number of validators that a message names.
+const NAMES_MAX: usize = 5;
 
 /// The validators of this epoch that this node sees online.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heard {
     /// Weight of the online validators, including this node.
     pub weight: Weight,
-    /// Weight of all validators.
+    /// Weight of the online and the missing validators.
     pub total: Weight,
     /// Minimum weight of a quorum.
     pub quorum: Weight,
-    /// The validators that appear to be offline.
+    /// The validators with more than a seat that appear to be offline.
     pub missing: Vec<PublicKey>,
 }
 
 impl Heard {
-    /// Counts the validators that are connected or have voted recently.
-    ///
-    /// Both signals are needed. No new votes are signed while the chain is halted, and a follower
-    /// connects to only a few validators and gets the other votes through relays.
+    /// Counts the validators that are connected or have voted recently. An absent seat is not
+    /// missed, and is left out of the total (V-7).
     pub fn of(view: &View) -> Self {
-        let patience = SILENCE + Duration::from_millis(view.genesis.params.block_interval_ms);
-        let state = view.state.load_full();
-        let validators = &state.validators;
-        let peers = view.peers.load();
-        let connected: HashSet<&str> = peers.iter().map(|peer| peer.peer_id.as_str()).collect();
-        let is_connected = |key: &PublicKey| {
-            let peer = view.masternodes.get(key).map(|entry| entry.peer.to_string());
-            peer.is_some_and(|peer| connected.contains(peer.as_str()))
-        };
-        let has_voted = |key: &PublicKey| view.heard.get(key).is_some_and(|at| at.elapsed() <= patience);
-        let is_heard = |key: &PublicKey| view.validator == Some(*key) || has_voted(key) || is_connected(key);
-        let (heard, missing): (Vec<&Validator>, Vec<&Validator>) =
-            validators.members().iter().partition(|member| is_heard(&member.key));
+        Self::among(&view.state.load().validators, online(view))
+    }
+
+    fn among(validators: &ValidatorSet, is_online: impl Fn(&PublicKey) -> bool) -> Self {
+        let (heard, mut missing): (Vec<&Validator>, Vec<&Validator>) =
+            validators.members().iter().partition(|member| is_online(&member.key));
+        missing.retain(|member| !member.weight.is_seat());
         Self {
             weight: Weight(heard.iter().map(|member| member.weight.0).sum()),
-            total: validators.total(),
+            total: Weight(heard.iter().chain(&missing).map(|member| member.weight.0).sum()),
             quorum: validators.quorum(),
             missing: missing.iter().map(|member| member.key).collect(),
         }
@@ -54,6 +51,70 @@ impl Heard {
     pub fn is_quorum(&self) -> bool {
         self.weight >= self.quorum
     }
+
+    /// Returns the online share of the weight, in whole percent.
+    pub(crate) fn percent(&self) -> u128 {
+        u128::from(self.weight.0) * 100 / u128::from(self.total.0.max(1))
+    }
+}
+
+/// Returns a test of whether the node of a key is this one, is connected, or has voted recently.
+///
+/// Both signals are needed. No new votes are signed while the chain is halted, and a follower
+/// connects to only a few validators and gets the other votes through relays.
+pub(crate) fn online(view: &View) -> impl Fn(&PublicKey) -> bool {
+    let patience = SILENCE + Duration::from_millis(view.genesis.params.block_interval_ms);
+    let connected: HashSet<String> = view.peers.load().iter().map(|peer| peer.peer_id.clone()).collect();
+    move |key| {
+        let has_voted = || view.heard.get(key).is_some_and(|at| at.elapsed() <= patience);
+        let is_connected = || view.masternodes.get(key).is_some_and(|node| connected.contains(&node.peer.to_string()));
+        view.validator == Some(*key) || has_voted() || is_connected()
+    }
+}
+
+/// Returns whether `own` is the only key with weight, whose node therefore needs no peers.
+pub(crate) fn is_alone(validators: &ValidatorSet, own: Option<PublicKey>) -> bool {
+    validators.weighted_len() == 1 && own.is_some_and(|key| real_weight(validators, &key).0 > 0)
+}
+
+/// Returns the operator's name for a key from `watched`, or else the start of the key.
+pub(crate) fn name(watched: &[WatchedValidator], key: &PublicKey) -> String {
+    match watched.iter().find(|validator| validator.key == *key) {
+        Some(validator) => validator.name.clone(),
+        None => key.to_string().chars().take(12).collect(),
+    }
+}
+
+/// Returns the [`name`] of each key. Long lists are cut.
+pub(crate) fn names(watched: &[WatchedValidator], keys: &[PublicKey]) -> String {
+    let names = keys.iter().take(NAMES_MAX).map(|key| name(watched, key)).collect::<Vec<String>>().join(", ");
+    match keys.len().saturating_sub(NAMES_MAX) {
+        0 => names,
+        more => format!("{names} and {more} more"),
+    }
+}
+
+/// Returns when the network starts and who is there already, if its start time lies ahead.
+pub(crate) fn launch(view: &View, heard: &Heard) -> Option<String> {
+    let state = view.state.load();
+    let wait_ms = state.time_ms.checked_sub(date().millis()).filter(|_| state.height.0 == 0)?;
+    let keys = state.validators.members().iter().map(|member| member.key);
+    let present: Vec<PublicKey> = keys.filter(|key| !heard.missing.contains(key)).collect();
+    let watched = view.watched.load();
+    let list = |label: &str, keys: &[PublicKey]| match keys {
+        [] => String::new(),
+        _ => format!("; {label}: {}", names(&watched, keys)),
+    };
+    Some(format!(
+        "the network starts in {}, on {}; {} of {} validators are there, with {} % of the voting weight{}{}",
+        span_text(wait_ms),
+        date_text(state.time_ms),
+        present.len(),
+        state.validators.len(),
+        heard.percent(),
+        list("there", &present),
+        list("missing", &heard.missing)
+    ))
 }
 
 /// Returns advice if this node misses votes because another one seems to use its peer id.
@@ -65,4 +126,36 @@ pub(crate) fn duplicate_peer_id(view: &View) -> Option<String> {
             view.peer_id
         )
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::standing::tests::key;
+    use timecoin_protocol::address::Owner;
+
+    fn set(weights: &[u64]) -> ValidatorSet {
+        let member = |(number, weight): (u16, &u64)| Validator {
+            key: key(number),
+            weight: Weight(*weight),
+            payout: Owner([0; 20]),
+        };
+        ValidatorSet::new((0..).zip(weights).map(member).collect())
+    }
+
+    #[test]
+    fn an_absent_seat_is_not_missing_v_7() {
+        let validators = set(&[100, 100, 1]);
+        let heard = Heard::among(&validators, |online| *online != key(2));
+        assert_eq!((heard.percent(), heard.missing), (100, vec![]));
+        let heard = Heard::among(&validators, |online| *online == key(0));
+        assert_eq!((heard.percent(), heard.is_quorum(), heard.missing), (50, false, vec![key(1)]));
+    }
+
+    #[test]
+    fn a_sole_validator_is_alone_beside_seats_and_a_seat_is_not() {
+        assert!(is_alone(&set(&[100, 1, 1]), Some(key(0))));
+        assert!(!is_alone(&set(&[100, 1, 1]), Some(key(1))) && !is_alone(&set(&[100]), None));
+        assert!(!is_alone(&set(&[100, 2]), Some(key(0))));
+    }
 }

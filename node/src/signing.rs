@@ -1,8 +1,9 @@
 //! The signing state of this node's validator key in words, for logs, health checks, RPC and the
 //! command line (`SPEC.md` D-15, D-18).
 
-use std::time::{Duration, UNIX_EPOCH};
+use crate::clock::date_text;
 use timecoin_protocol::engine::{Cause, Signing, Suspension};
+use timecoin_protocol::validator::Height;
 
 /// Returns the name of the state as RPC and metrics use it.
 #[must_use]
@@ -30,14 +31,68 @@ pub fn reason(signing: &Signing) -> Option<String> {
     }
 }
 
-/// Returns what the operator has to do while signing is not enabled.
+/// Longest wait for the date of a suspension that needs no action, in milliseconds.
+const WAIT_MS_MAX: u64 = 3_600_000;
+
+/// Returns what the operator has to do while signing is not enabled, whatever the state of the
+/// network.
 #[must_use]
 pub const fn remedy(signing: &Signing) -> &'static str {
     match signing {
-        Signing::Disabled(Suspension { cause: Cause::OwnSignature, .. }) => {
-            "Stop every other node that has this key; if there is none, nothing needs to be done."
+        Signing::NoKey | Signing::Enabled => "Nothing needs to be done.",
+        Signing::Recovering { .. } => {
+            "This takes seconds once enough validators can be reached; if too few are connected, `timed healthcheck` \
+             names the missing ones."
         }
-        _ => "Nothing needs to be done.",
+        Signing::Disabled(Suspension { cause: Cause::OwnSignature, .. }) => {
+            "Stop every other node that has this key. Then waiting helps only while blocks are decided; otherwise \
+             follow RECOVERY.md."
+        }
+        Signing::Disabled(_) => "Waiting helps only while blocks are decided; otherwise follow RECOVERY.md.",
+    }
+}
+
+/// The facts that decide whether waiting brings signing back.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Outlook {
+    pub signing: Signing,
+    /// The tip of a vote history that is ahead of the chain (D-16).
+    pub awaited_tip: Option<Height>,
+    /// The height that peers claim.
+    pub peers_height: Height,
+    /// Whether the network has just decided a block.
+    pub is_advancing: bool,
+    /// The date, in milliseconds since 1970 UTC.
+    pub date_ms: u64,
+}
+
+impl Outlook {
+    /// Returns why signing is not enabled; see [`reason`].
+    pub fn reason(&self) -> Option<String> {
+        let Some(tip) = self.awaited_tip else { return reason(&self.signing) };
+        Some(format!(
+            "the data directory is empty or older than the vote history, which is intact; signing resumes once block \
+             {tip} is fetched"
+        ))
+    }
+
+    /// Returns what the operator has to do. It says "nothing" only if waiting is known to help.
+    pub fn advice(&self) -> &'static str {
+        match (self.awaited_tip, self.signing) {
+            (Some(tip), _) if self.peers_height >= tip => "Nothing needs to be done.",
+            (Some(_), _) => {
+                "If no peer has that block, waiting does not help: stop this node and put its data directory back \
+                 (RECOVERY.md)."
+            }
+            (None, Signing::Disabled(suspension)) if suspension.after_ms > self.date_ms.saturating_add(WAIT_MS_MAX) => {
+                "A wrong date has made this wait long; RECOVERY.md has shorter ways."
+            }
+            (None, Signing::Disabled(suspension)) if self.is_advancing => match suspension.cause {
+                Cause::OwnSignature => "Stop every other node that has this key; if there is none, wait.",
+                _ => "Nothing needs to be done.",
+            },
+            (None, signing) => remedy(&signing),
+        }
     }
 }
 
@@ -59,11 +114,37 @@ pub const fn why(cause: Cause) -> &'static str {
 #[must_use]
 pub fn until(suspension: &Suspension) -> String {
     let epoch = suspension.after_epoch.next();
-    match UNIX_EPOCH.checked_add(Duration::from_millis(suspension.after_ms)) {
-        Some(moment) if suspension.after_ms > 0 => format!(
-            "signing resumes with the first epoch from {epoch} on that begins after {}",
-            httpdate::fmt_http_date(moment)
-        ),
-        _ => format!("signing resumes when epoch {epoch} begins"),
+    match suspension.after_ms {
+        0 => format!("signing resumes when epoch {epoch} begins"),
+        date_ms => {
+            format!("signing resumes with the first epoch from {epoch} on that begins after {}", date_text(date_ms))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use timecoin_protocol::validator::{Epoch, Weight};
+
+    /// Regression test: validators of a halted network said that nothing needed to be done.
+    #[test]
+    fn nothing_needs_to_be_done_only_if_waiting_helps() {
+        let disabled = |cause, after_ms| Signing::Disabled(Suspension { cause, after_epoch: Epoch(3), after_ms });
+        let recovering = Signing::Recovering { heard: Weight(1), total: Weight(4) };
+        let cases = [
+            (disabled(Cause::Missing, 10_000), None, true, "Nothing needs"),
+            (disabled(Cause::Missing, 10_000), None, false, "Waiting helps only while blocks are decided"),
+            (disabled(Cause::Missing, 2 * WAIT_MS_MAX), None, true, "A wrong date"),
+            (disabled(Cause::OwnSignature, 0), None, true, "Stop every other node"),
+            (disabled(Cause::OwnSignature, 0), None, false, "Stop every other node"),
+            (recovering, None, true, "This takes seconds once"),
+            (recovering, Some(Height(7)), false, "Nothing needs"),
+            (recovering, Some(Height(8)), true, "If no peer has that block"),
+        ];
+        for (signing, awaited_tip, is_advancing, expected) in cases {
+            let outlook = Outlook { signing, awaited_tip, peers_height: Height(7), is_advancing, date_ms: 0 };
+            assert!(outlook.advice().starts_with(expected), "{outlook:?}: {}", outlook.advice());
+        }
     }
 }

@@ -1,19 +1,17 @@
 //! Readiness of the validators for later rule sets (`SPEC.md` U-4): the engine's input for its
 //! vote, and the operator's notice. `node/UPGRADES.md` is the manual.
 
+use crate::clock::date_text;
 use crate::network::Listing;
 use crate::view::{Upgrade, View};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::validator::Weight;
 
 /// Maximum number of validators that a warning names.
 const NAMES_MAX: usize = 5;
-/// Last date that can be printed, at the end of the year 9999, in milliseconds since 1970 UTC.
-const DATE_MS_MAX: u64 = 253_402_300_799_000;
 
 /// Returns the sets that a validator's node lists, newest first; none unless it is connected.
 fn listed_by(view: &View, validator: &PublicKey) -> Vec<Listing> {
@@ -80,7 +78,6 @@ fn coming(view: &View, since_ms: u64) -> Option<Upgrade> {
 /// Returns the warning for the operator, unless this node is ready for the change.
 pub(crate) fn warning(upgrade: &Upgrade) -> Option<String> {
     let Upgrade { set, known: false, ready, .. } = upgrade else { return None };
-    let date = |ms: u64| httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(ms.min(DATE_MS_MAX)));
     let percent = u128::from(upgrade.ready_weight.0) * 100 / u128::from(upgrade.total_weight.0.max(1));
     let mut names: Vec<String> = ready.iter().take(NAMES_MAX).map(|key| format!("{:.12}", key.to_string())).collect();
     names.extend((ready.len() > NAMES_MAX).then(|| format!("{} more", ready.len() - NAMES_MAX)));
@@ -89,11 +86,11 @@ pub(crate) fn warning(upgrade: &Upgrade) -> Option<String> {
         None => format!("Install a newer program, with rule set {set},"),
     };
     let is_due = upgrade.first_date_ms <= upgrade.since_ms;
-    let deadline = if is_due { "now".to_owned() } else { format!("before {}", date(upgrade.first_date_ms)) };
+    let deadline = if is_due { "now".to_owned() } else { format!("before {}", date_text(upgrade.first_date_ms)) };
     Some(format!(
         "{percent} % of the voting weight is ready for rule set {set}, and this node is not (seen since {}; ready: {}). \
          {remedy} {deadline}; otherwise this node holds when the rules change",
-        date(upgrade.since_ms),
+        date_text(upgrade.since_ms),
         names.join(", "),
     ))
 }

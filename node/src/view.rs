@@ -1,10 +1,21 @@
 //! The node's state as seen by RPC, metrics and status lines. The driver writes it, and readers
 //! load whole values, so they never block consensus.
 
+mod counters;
+mod disks;
+mod last_votes;
+mod omissions;
+mod signing;
+mod tip;
+
+pub use counters::{Counter, Overload};
+pub(crate) use disks::{DataRead, DiskRead};
+pub(crate) use tip::{Arrival, TipAge};
+
 use crate::bounds::{CHECKPOINT_LAYERS, NEWS_MAX};
 use crate::clock::Clock;
 use crate::config::WatchedValidator;
-use crate::network::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds};
+use crate::network::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds, Surroundings};
 use crate::pool_index::PoolIndex;
 use crate::store::{ChainReader, KeptSnapshots};
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -166,45 +177,6 @@ pub enum SubmitError {
     Busy,
 }
 
-/// Counts events since the start.
-#[derive(Debug, Default)]
-pub struct Counter(AtomicU64);
-
-impl Counter {
-    /// Counts one event.
-    pub fn count(&self) {
-        self.add(1);
-    }
-
-    /// Adds `count` events.
-    pub fn add(&self, count: u64) {
-        self.0.fetch_add(count, Ordering::Relaxed);
-    }
-
-    /// Returns the current count.
-    #[must_use]
-    pub fn total(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
-    }
-}
-
-/// Counts of messages dropped because a queue was full.
-#[derive(Debug, Default)]
-pub struct Overload {
-    /// Gossip dropped by the verifier queue.
-    pub gossip: Counter,
-    /// Peer requests dropped by the driver queue or the block server.
-    pub requests: Counter,
-    /// Responses dropped by the verifier queue.
-    pub answers: Counter,
-    /// Announcements dropped by the directory queue.
-    pub announcements: Counter,
-    /// Commands dropped by the swarm queue.
-    pub commands: Counter,
-    /// Events that the metrics task missed.
-    pub news: Counter,
-}
-
 /// The progress of a snapshot download (D-21).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Fetching {
@@ -269,8 +241,22 @@ pub struct View {
     pub prefers_snapshot: AtomicBool,
     /// The reason why this node holds, if it does (N-24).
     pub(crate) hold: ArcSwapOption<String>,
+    /// Whether this node fetches all blocks, and never a snapshot.
+    pub(crate) is_archive: AtomicBool,
+    /// Whether all peers that are ahead lack the next block.
+    pub(crate) lacks_source: AtomicBool,
+    /// The arrival of the last block.
+    pub(crate) arrival: ArcSwap<Arrival>,
+    /// The last height at which each validator voted.
+    pub(crate) last_votes: last_votes::LastVotes,
+    /// The state of the disks.
+    pub(crate) disks: disks::Disks,
+    /// The tip of the vote history while it is ahead of the chain, otherwise 0 (D-16).
+    pub(crate) awaited_tip: AtomicU64,
     /// The coming change of the rules, refreshed each second.
     pub(crate) upgrade: ArcSwapOption<Upgrade>,
+    /// The epochs whose blocks left this validator out (V-8).
+    pub(crate) omissions: omissions::Omissions,
     /// The rule sets of this node and its peers (U-4).
     pub peer_rules: Arc<PeerRules>,
     /// The pool, by txid.
@@ -298,6 +284,8 @@ pub struct View {
     pub accused: DashMap<PublicKey, EvidenceKind>,
     /// This node's listening addresses.
     pub listening: ArcSwap<Vec<Multiaddr>>,
+    /// This node's addresses and private networks, refreshed each second.
+    pub(crate) surroundings: Arc<ArcSwap<Surroundings>>,
     /// Payments that were restored from the journal at the start.
     pub(crate) restored: DashSet<Txid>,
     /// This node's start time.
@@ -342,7 +330,14 @@ impl View {
             fetching: ArcSwapOption::empty(),
             prefers_snapshot: AtomicBool::new(false),
             hold: ArcSwapOption::empty(),
+            is_archive: AtomicBool::new(false),
+            lacks_source: AtomicBool::new(false),
+            arrival: ArcSwap::from_pointee(Arrival { at: Instant::now(), made_after: None }),
+            last_votes: last_votes::LastVotes::of(&state),
+            disks: disks::Disks::default(),
+            awaited_tip: AtomicU64::new(0),
             upgrade: ArcSwapOption::empty(),
+            omissions: omissions::Omissions::default(),
             peer_rules: Arc::default(),
             clock: Clock::start(),
             genesis,
@@ -362,6 +357,7 @@ impl View {
             heard: DashMap::new(),
             accused: DashMap::new(),
             listening: ArcSwap::from_pointee(Vec::new()),
+            surroundings: Arc::default(),
             restored: DashSet::new(),
             started_at,
             synced: AtomicBool::new(false),
@@ -392,15 +388,6 @@ impl View {
     pub fn is_far_behind(&self) -> bool {
         let height = self.state.load().height.0.saturating_add(KeptSnapshots::distance(&self.genesis));
         self.peers_height.load(Ordering::Relaxed) >= height
-    }
-
-    /// Returns the name of the signing state, and the reason if signing is not enabled.
-    pub(crate) fn signing(&self) -> (&'static str, Option<String>) {
-        let signing = self.gauges.load().signing;
-        match self.hold.load().as_deref() {
-            Some(reason) if self.validator.is_some() => ("disabled", Some(reason.clone())),
-            _ => (crate::signing::word(&signing), crate::signing::reason(&signing)),
-        }
     }
 
     /// Returns the time since the start in milliseconds, even if the date was set since.

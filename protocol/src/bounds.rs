@@ -40,6 +40,14 @@ pub const BLOCK_BYTES_MAX: usize = 8 * 1024 * 1024;
 pub const VALIDATORS_MAX: usize = 1_024;
 /// The total weight is divided by this to get the minimum weight of a voting validator (V-5).
 pub const VALIDATOR_SHARE_DIVISOR: u64 = 2_048;
+/// Number of seats: places in a set for bonded keys without weight (V-7).
+pub const SEATS: usize = 8;
+/// Number of seats that go to the newest bonds. The others are drawn by lot (V-7).
+pub const SEATS_FOR_NEW_BONDS: usize = 4;
+/// Minimum number of epochs in which a weight goes from 0 to the bond, or back (V-6).
+pub const WEIGHT_STEPS_MIN: u64 = 6;
+/// The unbonding time in epochs is divided by this to get the number of weight steps (V-6).
+pub const UNBONDING_EPOCHS_PER_WEIGHT_STEP: u64 = 24;
 
 /// Largest gossip message, in bytes (N-8). gossipsub compares its own limit with the whole read
 /// buffer, so its limit is 16 KiB above this one.
@@ -131,6 +139,10 @@ pub const SPENDS_PER_OUTPOINT_MAX: usize = 2;
 // Limits on peer data held by the engine. `Engine::kept` reports the usage, and simulations check
 // it after every turn.
 
+/// Room in the pool for final payments, beyond the configured number of transactions (P-5). Honest
+/// validators together finalize no more between two blocks, so only a node that lacks blocks fills
+/// it. It then takes further payments from the blocks.
+pub(crate) const POOL_FINALS_MAX: usize = 3 * SEAL_TXIDS_MAX;
 /// Maximum length of a chain of non-final ancestors (P-4).
 pub const ANCESTORS_MAX: usize = 64;
 /// Maximum number of transactions waiting for an unknown input. The oldest is dropped first (P-2).
@@ -210,3 +222,4 @@ const _: () = assert!(
     "any block fits a response"
 );
 const _: () = assert!(VALIDATORS_MAX <= crate::validator::ValidatorIndex::MAX as usize, "a validator has an index");
+const _: () = assert!(SEATS_FOR_NEW_BONDS < SEATS && SEATS < VALIDATORS_MAX, "every waiting key can get a seat");

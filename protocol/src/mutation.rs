@@ -5,15 +5,15 @@
 //! The feature requires debug assertions, so no release contains it.
 
 macro_rules! mutations {
-    ($($(#[$doc:meta])* $name:ident,)+) => {
-        /// A rule that can be broken.
+    ($(#[$meta:meta])* $kind:ident: $($(#[$doc:meta])* $name:ident,)+) => {
+        $(#[$meta])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(u8)]
-        pub enum Mutation {
+        pub enum $kind {
             $($(#[$doc])* $name,)+
         }
 
-        impl Mutation {
+        impl $kind {
             /// All mutations.
             pub const ALL: &[Self] = &[$(Self::$name,)+];
 
@@ -29,6 +29,8 @@ macro_rules! mutations {
 }
 
 mutations! {
+    /// A rule that can be broken.
+    Mutation:
     /// V-2: exactly two thirds are a quorum.
     QuorumOfTwoThirds,
     /// a repeated vote counts twice.
@@ -90,12 +92,34 @@ mutations! {
     SigningOnHold,
 }
 
+mutations! {
+    /// A further rule that can be broken. New ones go here, since [`Mutation`] cannot grow.
+    #[non_exhaustive]
+    AddedMutation:
+    /// D-16: the records of a history that is ahead of the chain are dropped.
+    HistoryDroppedWithBlocks,
+    /// D-16: a validator signs before its chain has reached its history's tip.
+    SigningBelowHistoryTip,
+    /// D-16: a moved history counts although a later block has a precommit that it lacks.
+    StaleHistoryAccepted,
+    /// V-6: a key gains weight in an epoch of which it is no member.
+    WeightWithoutSignature,
+    /// V-6: one signature restores the whole weight.
+    WeightReturnsAtOnce,
+    /// V-6: a member that did not sign keeps its weight.
+    AbsentWeightStays,
+    /// V-6: a weight may exceed the bond.
+    WeightAboveBond,
+    /// E-6: if no bonded key has weight, the seats alone are the set.
+    SeatsAloneVote,
+}
+
 #[cfg(all(feature = "mutations", not(debug_assertions)))]
 compile_error!("the feature `mutations` breaks rules: it is for checks, and nothing built for use may have it");
 
 #[cfg(feature = "mutations")]
 mod active {
-    use super::Mutation;
+    use super::{AddedMutation, Mutation};
     use core::sync::atomic::{AtomicU8, Ordering};
 
     /// The 1-based number of the broken rule, or 0 for none. Process-wide, since checkers are
@@ -109,6 +133,21 @@ mod active {
         }
     }
 
+    impl AddedMutation {
+        /// Breaks this rule for the whole process, until the next [`Mutation::set`].
+        pub fn set(self) {
+            BROKEN.store(self.number(), Ordering::SeqCst);
+        }
+
+        pub(crate) fn is_active(self) -> bool {
+            BROKEN.load(Ordering::Relaxed) == self.number()
+        }
+
+        const fn number(self) -> u8 {
+            u8::MAX - self as u8
+        }
+    }
+
     pub(crate) fn is_broken(mutation: Mutation) -> bool {
         BROKEN.load(Ordering::Relaxed) == mutation as u8 + 1
     }
@@ -116,7 +155,13 @@ mod active {
 
 #[cfg(not(feature = "mutations"))]
 mod active {
-    use super::Mutation;
+    use super::{AddedMutation, Mutation};
+
+    impl AddedMutation {
+        pub(crate) const fn is_active(self) -> bool {
+            false
+        }
+    }
 
     pub(crate) const fn is_broken(_: Mutation) -> bool {
         false

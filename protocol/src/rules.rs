@@ -6,7 +6,7 @@
 
 use crate::address::NetworkKind;
 use crate::bounds;
-use crate::codec::{Encode, encode};
+use crate::codec::{Encode, append, encode};
 use crate::genesis::{Genesis, Params};
 use crate::transaction::TransactionBody;
 use crate::validator::Height;
@@ -60,11 +60,18 @@ const LIMITS_1: Limits = Limits {
 /// Set 2: a memo holds the 140 characters of a bank transfer's remittance text.
 const LIMITS_2: Limits = Limits { memo_bytes_max: 256, ..LIMITS_1 };
 
+/// Set 3: weight follows presence. Its constants stand beside [`Limits`], whose encoding is part
+/// of the fingerprints of sets 1 and 2.
+const PRESENCE_CONSTANTS: (u64, u64, usize, usize) =
+    (bounds::WEIGHT_STEPS_MIN, bounds::UNBONDING_EPOCHS_PER_WEIGHT_STEP, bounds::SEATS, bounds::SEATS_FOR_NEW_BONDS);
+
 impl RuleSet {
     /// The rules of every network's first epoch.
     pub const FIRST: Self = Self(1);
     /// The latest rules that this program knows.
-    pub const NEWEST: Self = Self(2);
+    pub const NEWEST: Self = Self(3);
+    /// The first rules under which voting weight follows presence (V-6).
+    pub const PRESENCE: Self = Self(3);
 
     /// Returns the set with this number, if this program knows it.
     #[must_use]
@@ -98,8 +105,11 @@ impl RuleSet {
     pub const fn first_date_ms(self, network: NetworkKind) -> u64 {
         match (self.0, network) {
             (1, _) | (_, NetworkKind::Devnet) => 0,
-            (_, NetworkKind::Testnet) => 1_799_668_800_000, // 2027-01-11 12:00
-            (_, NetworkKind::Mainnet) => 1_801_483_200_000, // 2027-02-01 12:00
+            (2 | 3, NetworkKind::Testnet) => 1_799_668_800_000, // 2027-01-11 12:00
+            (2, NetworkKind::Mainnet) => 1_801_483_200_000,     // 2027-02-01 12:00
+            (3, NetworkKind::Mainnet) => 1_803_902_400_000,     // 2027-03-01 12:00
+            // A new set must get dates of its own; a test fails until it has them.
+            _ => u64::MAX,
         }
     }
 
@@ -153,11 +163,23 @@ impl Rules {
         Some(RuleSet::new(number)?.with(&genesis.params))
     }
 
+    /// Returns the number of epochs in which a weight goes from 0 to the bond, or back (V-6). `None`
+    /// if weight does not follow presence under these rules.
+    #[must_use]
+    pub fn weight_steps(&self) -> Option<u64> {
+        let unbonding_epochs = self.params.unbonding_blocks.checked_div(self.params.epoch_blocks).unwrap_or(0);
+        let steps = (unbonding_epochs / bounds::UNBONDING_EPOCHS_PER_WEIGHT_STEP).max(bounds::WEIGHT_STEPS_MIN);
+        (self.set >= RuleSet::PRESENCE).then_some(steps)
+    }
+
     /// Returns a short hash, by which programs notice that they mean different rules (U-4).
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
-        let [a, b, c, d, e, f, g, h, ..] =
-            blake3::derive_key("timecoin 1 rules", &encode(&(self.set.0, &self.params, self.limits)));
+        let mut bytes = encode(&(self.set.0, &self.params, self.limits));
+        if self.set >= RuleSet::PRESENCE {
+            append(&PRESENCE_CONSTANTS, &mut bytes);
+        }
+        let [a, b, c, d, e, f, g, h, ..] = blake3::derive_key("timecoin 1 rules", &bytes);
         u64::from_be_bytes([a, b, c, d, e, f, g, h])
     }
 }

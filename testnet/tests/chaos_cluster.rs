@@ -66,3 +66,39 @@ async fn nothing_is_lost_with_unwritable_logs_wrong_dates_and_joining_nodes() {
     assert_eq!(payments.committed, payments.planned - payments.pairs, "{report}");
     all_gone(directory.path());
 }
+
+/// Regression test: each of these accidents halted the network for good.
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread")]
+async fn blocks_go_on_after_two_validators_lose_their_data_and_after_a_date_a_year_ahead() {
+    use timecoin_testnet::chaos::{Accident, AnyDrill, run_with_any_drills};
+    let directory = tempfile::tempdir().unwrap();
+    // No epoch ends, so the validators must sign again in the same one.
+    let cluster = ClusterOptions { epoch_blocks: 10_000, ..cluster(directory.path()) };
+    let settle = Duration::from_secs(120);
+    let options = Options { seconds: 15, kills: 0, rate: 10.0, double_spends: 0.1, seed: 5, settle };
+    let drills = [Accident::LostData, Accident::FutureDate].map(AnyDrill::Accident);
+    let run = Box::pin(run_with_any_drills(&cluster, &options, &drills));
+    let report = tokio::time::timeout(PATIENCE, run).await.expect("the run ends in time").unwrap();
+
+    assert_eq!(report.violations, [] as [String; 0], "{report}");
+    assert_eq!(report.payments.committed, report.payments.planned - report.payments.pairs, "{report}");
+    all_gone(directory.path());
+}
+
+/// Regression test: before rule set 3, each of these halted the network for good (V-6, V-7).
+#[tokio::test(flavor = "multi_thread")]
+async fn blocks_go_on_after_a_bond_without_a_node_and_after_strangers_vanish_and_one_regains_its_vote() {
+    use timecoin_testnet::chaos::{Accident, AnyDrill, run_with_any_drills};
+    let directory = tempfile::tempdir().unwrap();
+    let cluster = ClusterOptions { block_time_ms: 100, epoch_blocks: 4, ..cluster(directory.path()) };
+    let settle = Duration::from_secs(120);
+    let options = Options { seconds: 20, kills: 0, rate: 5.0, double_spends: 0.1, seed: 5, settle };
+    let drills = [Accident::BondWithoutNode, Accident::Strangers].map(AnyDrill::Accident);
+    let run = Box::pin(run_with_any_drills(&cluster, &options, &drills));
+    let report = tokio::time::timeout(PATIENCE, run).await.expect("the run ends in time").unwrap();
+
+    assert_eq!(report.violations, [] as [String; 0], "{report}");
+    assert_eq!(report.payments.committed, report.payments.planned - report.payments.pairs, "{report}");
+    all_gone(directory.path());
+}

@@ -1,7 +1,7 @@
 //! A cluster under load is upgraded node by node, and then changes its rules by itself (U-3
 //! to U-7).
 //!
-//! By default the "old" program is this one with `consensus.rules_max = 1`. `testnet/upgrade-test`
+//! By default the "old" program is this one with `consensus.rules_max = 2`. `testnet/upgrade-test`
 //! runs the long test with the programs of a release.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 #![cfg(unix)]
@@ -39,8 +39,8 @@ async fn until(fleet: &Fleet, node: usize, what: &str, wanted: impl Fn(&Value) -
 }
 
 async fn next_epoch(fleet: &Fleet) -> Value {
-    let epoch = fleet.epoch().await.unwrap();
-    until(fleet, 0, "the next epoch", |info| info["epoch"].as_u64() > Some(epoch)).await
+    let epoch = ask(fleet, 0, "getblockchaininfo", json!([])).await["epoch"].as_u64();
+    until(fleet, 0, "the next epoch", |info| info["epoch"].as_u64() > epoch).await
 }
 
 /// Returns the receipt of a payment in a new block.
@@ -71,18 +71,18 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
         log_level: "info".into(),
         settings: vec!["node.archive=true".into()],
     };
-    let mut pinned = new.clone();
-    pinned.settings.push("consensus.rules_max=1".into());
     let is_0_1_0 = released.as_ref().is_some_and(|program| run(program, &["-V"]).stdout.starts_with(b"timed 0.1."));
-    // Later releases know rule set 2, so they have to postpone it.
-    let mut old = if is_0_1_0 { new.clone() } else { pinned.clone() };
-    old.program = released.unwrap_or(old.program);
+    let rules_before: u64 = if is_0_1_0 { 1 } else { 2 };
+    let mut pinned = new.clone();
+    pinned.settings.push(format!("consensus.rules_max={rules_before}"));
+    let old = released.clone().map_or(pinned.clone(), |program| ClusterOptions { program, ..new.clone() });
     let cluster = Cluster::start(&old).await.unwrap();
     let endpoints = cluster.endpoints().clone();
     let mut fleet = Fleet::new(cluster, &old).await.unwrap();
     let shape = Shape { rate, seconds: 300, nodes, accounts: 20, double_spends: 0.05, chains: 0.1, seed: 1 };
     let traffic = Traffic::start(fleet.doors(), &endpoints, &shape).await.unwrap();
     let board = traffic.board();
+    until(&fleet, 0, "the old program's rules", |info| is_0_1_0 || info["rules"]["set"] == rules_before).await;
     let receipt_before = receipt(&fleet).await;
 
     // One node goes back after it has written files with the new program.
@@ -91,32 +91,39 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
     fleet.install(0, &old).await.unwrap();
 
     let (first_late, last) = (nodes - nodes / 6, nodes - 1);
-    fleet.install(last, &pinned).await.unwrap();
+    if is_0_1_0 {
+        // That version neither warns nor holds.
+        fleet.install(last, &pinned).await.unwrap();
+    }
     for node in 0..first_late - 1 {
         fleet.install(node, &new).await.unwrap();
     }
     let warned = until(&fleet, last, "a warning", |info| info["upgrade"]["known"] == false).await;
-    assert!(warned["warnings"].to_string().contains("ready for rule set 2, and this node is not"), "{warned}");
+    let warning = format!("ready for rule set {}, and this node is not", rules_before + 1);
+    assert!(warned["warnings"].to_string().contains(&warning), "{warned}");
     let mut ordinary_us = Vec::new();
     for _ in 0..3 {
-        assert_eq!(next_epoch(&fleet).await["rules"]["set"], 1, "less than five sixths are ready");
+        assert_eq!(next_epoch(&fleet).await["rules"]["set"], rules_before, "less than five sixths are ready");
         ordinary_us.push(board.now_us());
     }
 
     fleet.install(first_late - 1, &new).await.unwrap();
-    until(&fleet, 0, "rule set 2", |info| info["rules"]["set"] == 2).await;
+    until(&fleet, 0, "the next rule set", |info| info["rules"]["set"].as_u64() > Some(rules_before)).await;
     let change_us = board.now_us();
     let held = until(&fleet, last, "the hold", |info| info["sync"] == "holding").await;
-    until(&fleet, 0, "blocks without the late nodes", |info| {
-        info["blocks"].as_u64() > held["blocks"].as_u64().map(|at| at + 6)
-    })
-    .await;
+    // The late nodes are absent, so the next receipt crosses sets in which their weight fades (V-6).
+    for epochs in 0.. {
+        let members = ask(&fleet, 0, "masternodelist", json!([])).await;
+        let is_faded = |member: &&Value| member["weight"].as_u64() < member["bond"].as_u64();
+        if members.as_array().unwrap().iter().filter(is_faded).count() >= nodes - first_late {
+            break;
+        }
+        assert!(epochs < 8, "{members}");
+        next_epoch(&fleet).await;
+    }
     for node in first_late..nodes {
         assert_eq!(ask(&fleet, node, "getblockcount", json!([])).await, held["blocks"]);
         fleet.install(node, &new).await.unwrap();
-    }
-    if !is_0_1_0 {
-        fleet.install(0, &ClusterOptions { program: old.program.clone(), ..new.clone() }).await.unwrap();
     }
     let receipt_after = receipt(&fleet).await;
 
@@ -138,11 +145,9 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
     let config = directory.path().join("node-1/config.toml");
     let verify = |program| run(program, &["db", "verify", "--config", config.to_str().unwrap()]);
     assert!(verify(&new.program).status.success(), "{:?}", verify(&new.program));
-    if is_0_1_0 {
+    if released.is_some() {
         let refused = format!("{:?}", verify(&old.program));
-        assert!(refused.contains("layout version 10"), "there is no way back after the change: {refused}");
-    } else {
-        assert!(verify(&old.program).status.success(), "{:?}", verify(&old.program));
+        assert!(refused.contains("layout version 11"), "there is no way back after the change: {refused}");
     }
 
     // Times are printed and not asserted: they depend on the machine.

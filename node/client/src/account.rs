@@ -169,12 +169,15 @@ pub struct Finality {
     reason: Option<String>,
     /// Human-readable reason for a rejection.
     reason_text: Option<String>,
+    /// Whether a rejection is for good. Nodes up to 0.2.0 do not say.
+    never_final: Option<bool>,
 }
 
 /// Waits until a transaction is final.
 ///
 /// # Errors
-/// It was rejected, or nothing was decided within `wait`.
+/// [`Error::Rejected`] if the node says that it can never be final, [`Error::NotFinal`] if the node
+/// only dropped it, and [`Error::Rpc`] if nothing was decided within `wait`.
 pub async fn wait_final(client: &Client, txid: &Txid, wait: Duration) -> Result<Finality, Error> {
     let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
     let finality: Finality = client.ask("waittransactionfinality", json!([txid, wait_ms])).await?;
@@ -186,11 +189,11 @@ fn rejected(finality: Finality, txid: &Txid) -> Result<Finality, Error> {
         return Ok(finality);
     }
     let reason = finality.reason_text.unwrap_or_else(|| "no reason given".to_owned());
-    match finality.reason.as_deref() {
-        // This node dropped the payment, but others may still have it.
-        Some("evicted" | "expired") => Err(Error::NotFinal { txid: *txid, reason, was_accepted: true }),
-        _ => Err(Error::Rejected { txid: *txid, reason }),
+    if finality.never_final.unwrap_or(finality.reason.as_deref() == Some("conflict")) {
+        return Err(Error::Rejected { txid: *txid, reason });
     }
+    // This node dropped the payment, but others may still have it.
+    Err(Error::NotFinal { txid: *txid, reason, was_accepted: true })
 }
 
 /// Returns the current status of a transaction.
@@ -266,4 +269,35 @@ pub(crate) async fn limits(client: &Client) -> Result<Limits, RpcFailure> {
         rules: Option<Limits>,
     }
     Ok(client.ask::<Info>("getblockchaininfo", json!([])).await?.rules.unwrap_or(Limits::FIRST))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Regression test: a payment that one node dropped with its ancestor, or for the fees of a new
+    /// epoch, was reported as one that will never be final.
+    #[test]
+    fn only_a_payment_that_can_never_be_final_has_failed() {
+        let cases = [
+            ("conflict", Some(true), true),
+            ("ancestor", Some(true), true),
+            ("ancestor", Some(false), false),
+            ("evicted", Some(false), false),
+            // Answers of released nodes.
+            ("conflict", None, true),
+            ("ancestor", None, false),
+            ("fee-too-low", None, false),
+            ("expired", None, false),
+        ];
+        for (reason, never_final, has_failed) in cases {
+            let mut answer = json!({"status": "rejected", "reason": reason});
+            never_final.into_iter().for_each(|never_final| answer["never_final"] = json!(never_final));
+            match rejected(serde_json::from_value(answer).unwrap(), &Txid([1; 32])) {
+                Err(Error::Rejected { .. }) if has_failed => {}
+                Err(Error::NotFinal { .. }) if !has_failed => {}
+                other => panic!("{reason}, {never_final:?}: {other:?}"),
+            }
+        }
+    }
 }

@@ -87,6 +87,13 @@ impl Trust {
         matches!(self.remembered(), Ok(Some(_)))
     }
 
+    /// Returns the network that the file remembers, if `genesis` is about to replace it.
+    pub(crate) fn replaced(&self) -> Option<GenesisHash> {
+        let given = self.genesis?;
+        let remembered = Self { file: self.file.clone(), ..Self::default() }.remembered().ok()??;
+        Some(remembered.genesis).filter(|remembered| *remembered != given)
+    }
+
     fn remembered(&self) -> Result<Option<Remembered>, PrivateFileError> {
         let Some(path) = self.file.clone().filter(|file| file.exists()) else { return Ok(None) };
         let remembered: Remembered = serde_json::from_str(&read_private_text(&path)?)

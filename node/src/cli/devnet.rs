@@ -9,7 +9,7 @@ use crate::config::{GenesisFile, history_beside};
 use crate::node::random_key;
 use crate::platform::make_public;
 use crate::store::{HistoryAt, create_history};
-use crate::wallet::{Phrase, create_key, create_private, read_key, read_private_text, sync_directory};
+use crate::wallet::{Phrase, create_key, create_private, directory_of, read_key, read_private_text, sync_directory};
 use libp2p::Multiaddr;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -76,7 +76,7 @@ pub fn create_directory(directory: &Path, fill: impl FnOnce(&Path) -> Result<(),
         true => Misuse::Irreplaceable { directory: directory.to_owned(), reason: source.to_string() }.into(),
         false => failed(source),
     };
-    let parent = directory.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let parent = directory_of(directory);
     std::fs::create_dir_all(parent).map_err(failed)?;
     let unfinished = tempfile::Builder::new().prefix(".timed-init-").tempdir_in(parent).map_err(irreplaceable)?;
     fill(unfinished.path())?;

@@ -1,13 +1,20 @@
 //! Advice for files that cannot be used: another owner, a dangling link, a read-only mount.
 
 use super::failure::Failure;
+use super::program::quoted;
+use super::remedy::is_validator_key;
 use crate::config::ConfigError;
 use crate::node::StartError;
 use crate::platform::{Ownership, ownership};
 use crate::store::StoreError;
 use crate::wallet::PrivateFileError;
+use std::fs::DirEntry;
 use std::io::ErrorKind;
 use std::path::Path;
+
+/// The contents of a directory from `timed init`.
+const NODE_FILES: [&str; 6] =
+    ["config.toml", "genesis.toml", "node.key", "validator.key", "validator.key.history", "data"];
 
 /// Inspects the file that `failure` is about, and returns the likely cause with its remedy.
 pub(super) fn advice(failure: &Failure) -> Option<String> {
@@ -18,6 +25,9 @@ pub(super) fn advice(failure: &Failure) -> Option<String> {
         | Failure::Start(StartError::Store(StoreError::Io { path, source, .. }))
         | Failure::Config(ConfigError::Unreadable { path, source } | ConfigError::GenesisUnreadable { path, source }) => {
             (path, source.kind())
+        }
+        Failure::File(PrivateFileError::Missing(path)) if is_validator_key(path) => {
+            return dangling_link(path).or_else(|| Some(missing_validator_key(path)));
         }
         Failure::File(PrivateFileError::Missing(path)) | Failure::Config(ConfigError::NoGenesis(path)) => {
             (path, ErrorKind::NotFound)
@@ -39,6 +49,14 @@ pub(super) fn advice(failure: &Failure) -> Option<String> {
     }
 }
 
+fn missing_validator_key(path: &Path) -> String {
+    format!(
+        "restore this validator key from its backup, create a new one with `timed keys --generate --validator-key {}`, \
+         or empty validator.key_file to follow without voting",
+        quoted(&path.to_string_lossy())
+    )
+}
+
 fn dangling_link(path: &Path) -> Option<String> {
     // A trailing slash would make the system follow the link.
     let mut missing = path.components().as_path().ancestors().take_while(|part| !part.exists());
@@ -49,17 +67,27 @@ fn dangling_link(path: &Path) -> Option<String> {
 /// Returns the advice for a denied `path`, of which `found` is the longest existing part.
 fn denied(path: &Path, found: &Path, Ownership { owner, mode, process }: &Ownership) -> String {
     if owner.uid == process.uid {
-        return format!("{} has mode {mode:o}; give its owner access with chmod", found.display());
+        let word = quoted(&found.to_string_lossy());
+        return format!("{} has mode {mode:o}; give its owner access with `chmod u+rwX {word}`", found.display());
     }
     // A mere ancestor may be a system directory, which must keep its owner.
     let lock = path.with_file_name(crate::store::LOCK_FILE);
-    let own = if path == lock || lock.exists() { path.parent() } else { (found == path).then_some(path) };
-    let own = own.map_or("NODE_DIRECTORY".to_owned(), |own| super::program::quoted(&own.to_string_lossy()));
+    let is_among_own = path == lock || lock.exists() || path.parent().is_some_and(is_node_directory);
+    let own = if is_among_own { path.parent() } else { (found == path).then_some(path) };
+    let own = own.map_or("NODE_DIRECTORY".to_owned(), |own| quoted(&own.to_string_lossy()));
     format!(
         "timed runs as {process}, but {} belongs to {owner}: run it as that user, or use `sudo chown -R {} {own}`",
         found.display(),
         process.uid
     )
+}
+
+/// Returns whether a directory holds the configuration of a node, and no unrelated file.
+fn is_node_directory(directory: &Path) -> bool {
+    let is_own = |entry: std::io::Result<DirEntry>| {
+        entry.is_ok_and(|entry| NODE_FILES.iter().any(|name| entry.file_name() == *name))
+    };
+    directory.join("config.toml").exists() && directory.read_dir().is_ok_and(|mut entries| entries.all(is_own))
 }
 
 #[cfg(all(test, unix))]
@@ -79,6 +107,20 @@ mod tests {
         for path in [data.clone(), data.join("LOCK")] {
             let said = denied(&path, &data, &stranger);
             assert!(said.ends_with(&format!("chown -R 54321 '{}'`", data.display())), "{said}");
+        }
+    }
+
+    /// Regression test: after `sudo timed init`, each start named one more file.
+    #[test]
+    fn chown_is_advised_for_the_directory_of_a_node_unless_it_holds_other_files() {
+        let directory = tempfile::tempdir().unwrap();
+        let config = directory.path().join("config.toml");
+        let process = User { uid: 54_321, name: None };
+        let stranger = Ownership { process, ..ownership(&directory.path().metadata().unwrap()).unwrap() };
+        for (added, advised) in [("config.toml", directory.path()), ("notes.txt", &config)] {
+            std::fs::write(directory.path().join(added), "").unwrap();
+            let said = denied(&config, &config, &stranger);
+            assert!(said.ends_with(&format!(" {}`", quoted(&advised.to_string_lossy()))), "{said}");
         }
     }
 }

@@ -7,6 +7,7 @@ mod dev;
 mod devnet;
 mod failure;
 mod file_advice;
+mod remedy;
 mod timed;
 
 pub use crate::compat::account;
@@ -51,5 +52,5 @@ fn hide_caught_panics() {
 }
 
 fn fail(output: Output, failure: &Failure) -> ExitCode {
-    output.failure(failure, failure.exit(), failure.hint())
+    output.failure(&remedy::completed(failure), failure.exit(), failure.hint())
 }

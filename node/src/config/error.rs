@@ -1,5 +1,6 @@
 //! Configuration errors and their messages.
 
+use super::addresses::{syntax_hint, transport_hint};
 use crate::bounds::EPOCHS_KEPT_MIN;
 use std::fmt;
 use std::path::PathBuf;
@@ -100,13 +101,13 @@ fn did_you_mean(near: Option<&str>) -> String {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
     /// Not a multiaddr.
-    #[error("\"{0}\" is not a multiaddr; one looks like /ip4/0.0.0.0/tcp/24100")]
+    #[error("\"{0}\" is not a multiaddr{hint}", hint = syntax_hint(.0))]
     Multiaddr(String),
     /// A multiaddr that nodes cannot use.
-    #[error("\"{0}\" is neither TCP (/ip4/…/tcp/…) nor QUIC (/ip4/…/udp/…/quic-v1)")]
+    #[error("\"{0}\" is neither TCP (/ip4/…/tcp/…) nor QUIC (/ip4/…/udp/…/quic-v1){hint}", hint = transport_hint(.0))]
     Transport(String),
     /// A bootstrap address without a peer id.
-    #[error("\"{0}\" must end with the peer's id: …/p2p/12D3KooW…")]
+    #[error("\"{0}\" must end with the peer's id: …/p2p/12D3KooW…, or be written as 12D3KooW…@HOST:PORT")]
     PeerId(String),
     /// Not a checkpoint.
     #[error("\"{text}\": {why}")]

@@ -1,8 +1,9 @@
 //! Genesis files: the protocol's genesis description, peers to join the network through, and
 //! checkpoints. TOML, or JSON if the name ends in `.json`.
 
+use super::addresses::bootstrap_list;
 use super::error::{ConfigError, Fault};
-use super::parse::{checkpoint, peer_address};
+use super::parse::checkpoint;
 use libp2p::Multiaddr;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
@@ -17,8 +18,8 @@ use timecoin_protocol::trust::Checkpoint;
 pub struct GenesisFile {
     /// Defines the network; its hash is the network's identity.
     pub genesis: Genesis,
-    /// Bootstrap peers, each ending in `/p2p/<peer id>`. They are not part of the genesis hash, so
-    /// they can be updated at any time.
+    /// Bootstrap peers, each `/dnsaddr/<name>` or ending in `/p2p/<peer id>`. They are not part of the
+    /// genesis hash, so they can be updated at any time.
     pub bootstrap: Vec<Multiaddr>,
     /// Blocks known to be on the chain (T-2). Not part of the genesis hash.
     pub checkpoints: Vec<Checkpoint>,
@@ -72,7 +73,7 @@ impl GenesisFile {
         let Fields { name, network, time_ms, bootstrap, checkpoints, params, outputs } = fields;
         Ok(Self {
             genesis: Genesis { name, network, time_ms, params, outputs },
-            bootstrap: parse_all("bootstrap", &bootstrap, peer_address)?,
+            bootstrap: parse_all("bootstrap", &bootstrap, bootstrap_list)?.concat(),
             checkpoints: parse_all("checkpoints", &checkpoints, checkpoint)?,
         })
     }
@@ -139,6 +140,14 @@ mod tests {
         let text = file.to_toml().unwrap().replace(PEER, "/ip4/192.0.2.1/tcp/24100");
         let error = GenesisFile::from_toml(&text).unwrap_err();
         assert!(error.contains("must end with the peer's id"), "{error}");
+    }
+
+    #[test]
+    fn a_pasted_list_of_bootstrap_addresses_is_read() {
+        let peer: Multiaddr = PEER.parse().unwrap();
+        let file = GenesisFile { genesis: sample(), bootstrap: vec![peer.clone()], checkpoints: Vec::new() };
+        let text = file.to_toml().unwrap().replace(PEER, &format!(" {PEER}/, {PEER}"));
+        assert_eq!(GenesisFile::from_toml(&text).unwrap().bootstrap, [peer.clone(), peer]);
     }
 
     #[test]

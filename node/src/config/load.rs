@@ -20,6 +20,16 @@ pub struct Sources {
     pub flags: Vec<Override>,
 }
 
+impl Sources {
+    /// Returns whether the last source that sets `key` sets it to `text`. Ignores all problems.
+    pub(crate) fn sets(&self, key: &str, text: &str) -> bool {
+        let file = self.file.as_deref().and_then(|path| read_file(path).ok()).unwrap_or_default();
+        let layers = [file, layers::environment(self.environment.iter().cloned()), layers::flags(&self.flags)];
+        let last = layers.into_iter().flat_map(|layer| layer.entries).rfind(|entry| entry.key.name == key);
+        last.is_some_and(|entry| entry.value == Value::Text(text.to_owned()))
+    }
+}
+
 /// Returns the environment of this process. Invalid UTF-8 becomes U+FFFD, which paths refuse.
 #[must_use]
 pub fn process_environment() -> Vec<(String, String)> {

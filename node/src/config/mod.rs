@@ -4,6 +4,7 @@
 //! validated into a [`NodeConfig`]. Unknown keys are errors. No setting holds a secret: keys and
 //! cookies are referenced by file name.
 
+mod addresses;
 mod error;
 mod genesis;
 mod keys;
@@ -16,13 +17,16 @@ mod ports;
 mod settings;
 mod values;
 
+pub(crate) use addresses::bootstrap_list;
+pub use addresses::peer_address;
 pub use error::{ConfigError, Fault, Origin, Problem};
 pub use genesis::{GenesisFile, read_genesis};
 pub use keys::{ENVIRONMENT_PREFIX, KEYS, Key, Kind, nearest_of};
 pub use layers::{Override, Value};
 pub use load::{Effective, Sources, load, process_environment};
 pub use networks::{public_genesis, public_network};
-pub use parse::{LogConfig, NodeConfig, RpcConfig, WebConfig, history_beside, parse, peer_address};
+pub use parse::{LogConfig, NodeConfig, RpcConfig, WebConfig, history_beside, parse};
+pub(crate) use ports::implied_ipv6;
 pub use settings::{
     ConsensusSection, LogSection, MempoolSection, MetricsSection, NetworkSection, NodeSection, RpcSection, Settings,
     ValidatorSection, WebSection,

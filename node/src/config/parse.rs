@@ -1,13 +1,13 @@
 //! Validates settings: parses addresses, resolves paths and checks relations between values.
 //! Reports all problems at once.
 
+use super::addresses::{bootstrap_address, external_address, listen_address, split_list};
 use super::error::{ConfigError, Fault, Origin, Problem};
 use super::load::Effective;
 use super::settings::RpcSection;
 use super::values::{WatchedValidator, host_name, watched_validator, web_origin};
 use crate::bounds::EPOCHS_KEPT_MIN;
 use libp2p::Multiaddr;
-use libp2p::multiaddr::Protocol;
 use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -156,8 +156,8 @@ impl Judge<'_> {
             archive: settings.node.archive,
             keep_epochs: self.keep_epochs(settings.node.keep_epochs, settings.node.archive),
             listen: self.listen(&settings.network.listen),
-            bootstrap: self.list("network.bootstrap", &settings.network.bootstrap, peer_address),
-            external: self.list("network.external", &settings.network.external, transport_address),
+            bootstrap: self.addresses("network.bootstrap", &settings.network.bootstrap, bootstrap_address),
+            external: self.addresses("network.external", &settings.network.external, external_address),
             checkpoints: self.list("network.checkpoints", &settings.network.checkpoints, checkpoint),
             rpc: self.rpc(&data_dir),
             metrics: self.metrics(),
@@ -207,11 +207,22 @@ impl Judge<'_> {
         values
     }
 
+    /// Parses addresses of peers. Each text may hold several.
+    fn addresses(
+        &mut self,
+        key: &'static str,
+        texts: &[String],
+        parse: fn(&str) -> Result<Multiaddr, Fault>,
+    ) -> Vec<Multiaddr> {
+        let items: Vec<String> = texts.iter().flat_map(|text| split_list(text)).map(str::to_owned).collect();
+        self.list(key, &items, parse)
+    }
+
     fn listen(&mut self, texts: &[String]) -> Vec<Multiaddr> {
         if texts.is_empty() {
             self.fault("network.listen", Fault::NothingToListenOn);
         }
-        self.list("network.listen", texts, transport_address)
+        self.list("network.listen", texts, listen_address)
     }
 
     fn socket(&mut self, key: &'static str, text: &str) -> Option<SocketAddr> {
@@ -303,47 +314,7 @@ fn is_filter(text: &str) -> bool {
     text.split(',').map(str::trim).all(is_directive) && tracing_subscriber::EnvFilter::builder().parse(text).is_ok()
 }
 
-/// Parses a multiaddr of a transport that nodes use: TCP or QUIC.
-fn transport_address(text: &str) -> Result<Multiaddr, Fault> {
-    let address: Multiaddr = text.parse().map_err(|_| Fault::Multiaddr(text.to_owned()))?;
-    if has_transport(&address) { Ok(address) } else { Err(Fault::Transport(text.to_owned())) }
-}
-
-/// Parses the multiaddr of a peer to join through: TCP or QUIC, ending in `/p2p/<peer id>`.
-///
-/// # Errors
-/// [`Fault`] says what is wrong with the text.
-pub fn peer_address(text: &str) -> Result<Multiaddr, Fault> {
-    let address = transport_address(text)?;
-    match address.iter().last() {
-        Some(Protocol::P2p(_)) => Ok(address),
-        _ => Err(Fault::PeerId(text.to_owned())),
-    }
-}
-
 /// Parses a checkpoint (T-2).
 pub(super) fn checkpoint(text: &str) -> Result<Checkpoint, Fault> {
     text.parse().map_err(|why| Fault::Checkpoint { text: text.to_owned(), why })
-}
-
-fn has_transport(address: &Multiaddr) -> bool {
-    let parts: Vec<_> = address.iter().collect();
-    let host = |part: &Protocol<'_>| {
-        matches!(
-            part,
-            Protocol::Ip4(_)
-                | Protocol::Ip6(_)
-                | Protocol::Dns(_)
-                | Protocol::Dns4(_)
-                | Protocol::Dns6(_)
-                | Protocol::Dnsaddr(_)
-        )
-    };
-    match parts.as_slice() {
-        [first, Protocol::Tcp(_)] | [first, Protocol::Tcp(_), Protocol::P2p(_)] => host(first),
-        [first, Protocol::Udp(_), Protocol::QuicV1] | [first, Protocol::Udp(_), Protocol::QuicV1, Protocol::P2p(_)] => {
-            host(first)
-        }
-        _ => false,
-    }
 }

@@ -1,10 +1,10 @@
-//! Finds servers of one node that are configured with the same port.
+//! The ports of a node: those that overlap, and those that it also opens on IPv6.
 
 use super::error::Fault;
 use super::parse::NodeConfig;
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 const PEERS: &str = "network.listen";
 
@@ -58,4 +58,49 @@ pub(super) fn overlaps(config: &NodeConfig) -> Vec<(&'static str, Fault)> {
         earlier.push(listener);
     }
     faults
+}
+
+/// Returns the IPv6 addresses to listen on as well, if the machine has IPv6. There are some only if
+/// `network.listen` has its default form: TCP and QUIC on one port of 0.0.0.0, and nothing else.
+pub(crate) fn implied_ipv6(config: &NodeConfig) -> Vec<Multiaddr> {
+    let Some(first) = config.listen.first().and_then(Listener::for_peers) else { return Vec::new() };
+    let port = first.address.port();
+    let both = |any: Multiaddr| {
+        vec![any.clone().with(Protocol::Tcp(port)), any.with(Protocol::Udp(port)).with(Protocol::QuicV1)]
+    };
+    let servers =
+        [config.rpc.as_ref().map(|rpc| rpc.listen), config.metrics, config.web.as_ref().map(|web| web.listen)];
+    let is_free = port != 0 && servers.into_iter().flatten().all(|server| server.port() != port);
+    if is_free && config.listen == both(Ipv4Addr::UNSPECIFIED.into()) {
+        both(Ipv6Addr::UNSPECIFIED.into())
+    } else {
+        Vec::new()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{Override, Sources, load, parse};
+
+    fn implied(key: &str, text: &str) -> Vec<String> {
+        let flags = vec![Override { key: key.into(), text: text.into(), flag: "--set".into() }];
+        let config = parse(&load(&Sources { flags, ..Sources::default() }).unwrap()).unwrap();
+        implied_ipv6(&config).iter().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn only_the_default_form_of_listen_implies_ipv6() {
+        assert_eq!(implied("log.level", "info"), ["/ip6/::/tcp/24100", "/ip6/::/udp/24100/quic-v1"]);
+        let other_port = implied(PEERS, "/ip4/0.0.0.0/tcp/7,/ip4/0.0.0.0/udp/7/quic-v1");
+        assert_eq!(other_port, ["/ip6/::/tcp/7", "/ip6/::/udp/7/quic-v1"]);
+        for (key, text) in [
+            (PEERS, "/ip4/0.0.0.0/tcp/7"),
+            (PEERS, "/ip4/127.0.0.1/tcp/7,/ip4/127.0.0.1/udp/7/quic-v1"),
+            (PEERS, "/ip4/0.0.0.0/tcp/0,/ip4/0.0.0.0/udp/0/quic-v1"),
+            ("rpc.listen", "[::1]:24100"),
+        ] {
+            assert!(implied(key, text).is_empty(), "{text}");
+        }
+    }
 }

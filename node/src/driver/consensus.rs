@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::engine::{Effect, Engine, Input, Record, Time, Turn};
-use timecoin_protocol::keys::PublicKey;
+use timecoin_protocol::keys::{PublicKey, Verified};
 use timecoin_protocol::ledger::Unavailable;
 use timecoin_protocol::rules::RuleSet;
+use timecoin_protocol::transaction::Transaction;
 
 /// A fatal consensus error.
 #[derive(Debug, thiserror::Error)]
@@ -46,11 +47,14 @@ impl Consensus {
     /// Storage failed.
     pub fn restore(
         mut engine: Engine<LedgerStore>,
-        journal: JournalFile,
+        mut journal: JournalFile,
         records: Vec<Record>,
     ) -> Result<Self, TurnError> {
         for record in records {
             engine.restore(record).map_err(|error| reason(&engine, error))?;
+        }
+        if let Some((tip, records)) = journal.take_ahead() {
+            engine.await_history(tip, records);
         }
         engine.ledger_mut().publish()?;
         let compacted_at = engine.chain_state().height.0;
@@ -65,13 +69,18 @@ impl Consensus {
         self.engine.restore_hold(block).map_err(|error| reason(&self.engine, error))
     }
 
+    /// Admits a payment that the last run saved (P-7). Call it before [`start`](Self::start).
+    pub(super) fn restore_local_payment(&mut self, payment: Verified<Transaction>) -> Result<(), TurnError> {
+        self.engine.restore_local_payment(payment).map_err(|error| reason(&self.engine, error))
+    }
+
     /// Sets the latest rule set that each validator claims to know (U-4).
     pub fn set_ready(&mut self, ready: BTreeMap<PublicKey, RuleSet>) {
         self.engine.set_ready(ready);
     }
 
     /// Corrects the date; see [`Engine::set_date_offset`].
-    pub(crate) fn set_date_offset(&mut self, now: Time, offset_ms: i64) {
+    pub fn set_date_offset(&mut self, now: Time, offset_ms: i64) {
         self.engine.set_date_offset(now, offset_ms);
     }
 
@@ -120,8 +129,10 @@ impl Consensus {
     /// # Errors
     /// Storage failed; the log is as it was, and the node must stop.
     pub fn compact(&mut self) -> Result<(), StoreError> {
-        let live = self.engine.live_records();
-        self.journal.compact(&live)?;
+        // A vote history that is ahead of the chain stays untouched (D-16).
+        if self.engine.awaited_tip().is_none() {
+            self.journal.compact(&self.engine.live_records())?;
+        }
         self.compacted_at = self.engine.chain_state().height.0;
         self.compacted_bytes = self.journal.bytes();
         Ok(())

@@ -16,7 +16,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 use timecoin_protocol::codec::encode;
-use timecoin_protocol::engine::{Admitted, Destination, Effect, Refusal, ReplyTag, RequestId, Status, Time};
+use timecoin_protocol::engine::{
+    Admitted, Destination, Effect, Event, Refusal, RejectReason, ReplyTag, RequestId, Status, Time,
+};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::wire::{Request, Topic, Vote};
@@ -95,17 +97,19 @@ impl EffectHandler {
         let failed = for_peers.into_iter().filter_map(|effect| self.carry_out(effect)).collect();
         bundles.into_iter().for_each(|bundle| self.send(Command::Publish(Topic::Votes, bundle)));
         for_readers.into_iter().for_each(|effect| _ = self.carry_out(effect));
+        self.readers.catch_up(now);
         failed
     }
 
-    /// Returns the time at which gossip is next due.
+    /// Returns the time at which gossip or statuses are next due.
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
         let rebroadcast = self.rebroadcast.deadline().map(|at| at.plus_ms(REBROADCAST_SLACK_MS));
-        [self.outbox.deadline(), rebroadcast].into_iter().flatten().min()
+        [self.outbox.deadline(), rebroadcast, self.readers.deadline()].into_iter().flatten().min()
     }
 
-    fn publish(&mut self, now: Time, transactions: Vec<Arc<Transaction>>) {
+    fn publish(&mut self, now: Time, mut transactions: Vec<Arc<Transaction>>) {
+        transactions.retain(|transaction| !self.rebroadcast.hasten(transaction.txid()));
         for transaction in &transactions {
             self.rebroadcast.watch(transaction.txid(), now);
         }
@@ -154,7 +158,10 @@ impl EffectHandler {
                     self.send(Command::Penalize(peer, offence));
                 }
             }
-            Effect::Event(event) => self.readers.tell(event),
+            // A late copy of a rejected payment waits in vain for its parent. The first reason stays.
+            Effect::Event(Event::Status { txid, status: Status::Rejected(RejectReason::Expired), .. })
+                if self.view.outcomes.contains_key(&txid) => {}
+            Effect::Event(event) => self.readers.tell_soon(event),
         }
         None
     }

@@ -19,11 +19,13 @@ pub mod intake;
 pub mod tags;
 
 pub mod blocks;
+mod local_payments;
 mod outbox;
 mod pace;
 mod readers;
 mod rebroadcast;
 mod recovery_quota;
+mod settled;
 mod surplus;
 
 #[doc(hidden)]
@@ -49,8 +51,9 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Instant;
 use surplus::{Surplus, is_surplus};
+use timecoin_protocol::block::BlockVote;
 use timecoin_protocol::engine::{Effect, Event, Fork, Input, RequestId, Source, Time};
-use timecoin_protocol::wire::Response;
+use timecoin_protocol::wire::{Response, Vote};
 
 /// Creates the driver's bounded queue.
 #[must_use]
@@ -146,6 +149,7 @@ impl Driver {
         if self.consensus.engine().hold().is_none() {
             hold::forget(&self.handler.view);
         }
+        local_payments::restore(&self.handler.view, &mut self.consensus)?;
         let effects = self.consensus.start(now)?;
         for effect in &effects {
             if let Effect::Event(Event::Admitted { admitted, .. }) = effect {
@@ -160,6 +164,7 @@ impl Driver {
                 std::thread::sleep(self.clock.instant(self.pace.next_turn()).saturating_duration_since(Instant::now()));
             }
         }
+        local_payments::save(&self.handler.view, &self.consensus);
         Ok(self.consensus.close().map_err(TurnError::from)?)
     }
 
@@ -208,7 +213,10 @@ impl Driver {
     /// Passes a jump of the system's date on to the engine and to readers.
     fn follow_date(&mut self, now: Time) {
         if let Some(jump_ms) = self.clock.take_jump() {
-            tracing::warn!(jump_ms, "the clock was set, or the machine slept; following the new date");
+            tracing::warn!(
+                jump_ms,
+                "the clock was set, or the machine slept; blocks follow the new date, after a minute if it is far ahead"
+            );
             self.consensus.set_date_offset(now, self.clock.date_offset_ms());
             self.handler.readers.date_offset_ms = self.clock.date_offset_ms();
         }
@@ -236,12 +244,7 @@ impl Driver {
     fn input(&mut self, item: DriverInput, questions: &mut Vec<Question>) -> Option<Input> {
         match item {
             DriverInput::Input(input) => {
-                if let Input::Answered(_, peer, response) = &input
-                    && let Response::Status(status) = &**response
-                {
-                    self.level.note(*peer, status.tip, |peer| self.handler.peers.peer(peer).is_some());
-                    self.level.publish(&self.handler.view, date().millis());
-                }
+                self.observe(&input);
                 Some(input)
             }
             DriverInput::Local { .. } if self.is_holding => None,
@@ -261,6 +264,39 @@ impl Driver {
         }
     }
 
+    /// Notes what an input shows about the heights of peers and the votes of validators.
+    fn observe(&mut self, input: &Input) {
+        let view = &self.handler.view;
+        match input {
+            Input::Votes(_, votes) => votes.iter().for_each(|vote| self.note_vote(vote)),
+            Input::Answered(_, peer, response) => match &**response {
+                Response::Status(status) => {
+                    let is_connected = |peer| self.handler.peers.peer(peer).is_some();
+                    self.level.note_status(*peer, status.tip, view.state.load().height, Instant::now(), is_connected);
+                    self.level.publish(view, date().millis());
+                    status.votes.iter().for_each(|vote| self.note_block_vote(vote));
+                }
+                Response::Blocks(blocks) if blocks.is_empty() => {
+                    self.level.note_no_blocks(*peer, view.state.load().height, Instant::now());
+                }
+                _ => {}
+            },
+            _ => {}
+        }
+    }
+
+    fn note_vote(&self, vote: &Vote) {
+        if let Vote::Block(vote) = vote {
+            self.note_block_vote(vote);
+        }
+    }
+
+    fn note_block_vote(&self, vote: &BlockVote) {
+        // A vote far ahead must not count for the heights in between.
+        let next = self.consensus.engine().chain_state().height.next();
+        self.handler.view.last_votes.note(&vote.voter, vote.height.min(next));
+    }
+
     fn handle(&mut self, now: Time, effects: Vec<Effect>) -> Result<(), DriverError> {
         if let Some(fork) = effects.iter().find_map(fork_in) {
             return Err(DriverError::Fork(fork));
@@ -268,6 +304,11 @@ impl Driver {
         self.handler.readers.refresh(now, &self.consensus, &self.level);
         if effects.iter().any(|effect| matches!(effect, Effect::Event(Event::Block { .. }))) {
             self.consensus.set_ready(crate::upgrade::ready(&self.handler.view));
+        }
+        for effect in &effects {
+            if let Effect::PublishVote(vote) = effect {
+                self.note_vote(vote);
+            }
         }
         self.failed = self.handler.perform(now, effects);
         if let Some(held) = self.consensus.engine().hold().filter(|_| !self.is_holding) {

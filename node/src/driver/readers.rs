@@ -2,14 +2,21 @@
 //! durable.
 
 use super::consensus::Consensus;
+use super::settled::{Report, Settled};
 use crate::bounds::{GAUGES_INTERVAL_MS, OUTCOMES_MAX};
+use crate::signing::Outlook;
 use crate::sync::Level;
-use crate::view::{News, Outcome, PoolEntry, View};
+use crate::view::{Arrival, News, Outcome, PoolEntry, View};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::engine::{Admitted, Event, Signing, Status, Time};
 use timecoin_protocol::hash::Txid;
+use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::Transaction;
+use timecoin_protocol::validator::ValidatorSet;
 
 /// The only writer of the view's pool, outcomes, state and gauges.
 #[derive(Debug)]
@@ -19,7 +26,10 @@ pub struct Readers {
     finished: VecDeque<Txid>,
     /// The transaction finalized by the last event.
     just_final: Option<(Txid, Outcome)>,
+    settled: Settled,
     gauges_at: Time,
+    /// The validators that decided the last reported block.
+    signers: Arc<ValidatorSet>,
     /// The date minus the time of the engine, in milliseconds.
     pub(super) date_offset_ms: i64,
 }
@@ -28,7 +38,16 @@ impl Readers {
     /// Creates the writer of `view`.
     #[must_use]
     pub fn new(view: Arc<View>) -> Self {
-        Self { view, finished: VecDeque::new(), just_final: None, gauges_at: Time(0), date_offset_ms: 0 }
+        let signers = Arc::clone(&view.state.load().signers.validators);
+        Self {
+            view,
+            signers,
+            finished: VecDeque::new(),
+            just_final: None,
+            settled: Settled::default(),
+            gauges_at: Time(0),
+            date_offset_ms: 0,
+        }
     }
 
     /// Publishes the consensus state. Called before the turn's events, so that a block is readable
@@ -40,16 +59,40 @@ impl Readers {
             tracing::info!(rule_set = %state.rules, height = %state.height, "the network changed its rules");
         }
         if moved {
+            self.view.arrival.store(Arc::new(self.arrival(state, level)));
+            self.view.last_votes.follow(state);
             self.view.state.store(Arc::new(state.clone()));
             self.view.participation.store(Arc::new(consensus.engine().participation()));
             self.view.accused.retain(|validator, _| state.is_accusable(validator));
             self.view.heard.retain(|validator, _| state.is_validator(validator));
         }
+        self.view.awaited_tip.store(consensus.engine().awaited_tip().unwrap_or_default().0, Ordering::Relaxed);
         if moved || now >= self.gauges_at {
             self.gauges_at = now.plus_ms(GAUGES_INTERVAL_MS);
             self.view.gauges.store(Arc::new(consensus.engine().gauges()));
             level.publish(&self.view, self.date(now).millis());
         }
+        if moved {
+            self.view.note_attendance(&shown);
+        }
+    }
+
+    /// Returns the arrival of the last block of `state`, which has just become the tip.
+    fn arrival(&self, state: &ChainState, level: &Level) -> Arrival {
+        let (at, signers) = (Instant::now(), &state.signers.validators);
+        // A validator that is a quorum by itself may have no peers to compare with.
+        let is_quorum = self.view.validator.is_some_and(|key| signers.is_quorum(signers.weight_of(&key)));
+        let is_own = is_quorum && level.height() < Some(state.height);
+        Arrival { at, made_after: if is_own { Some(at) } else { level.none_ahead_at() } }
+    }
+
+    /// Notes the precommits that come with a block. `state` is the chain state after it.
+    fn note_signers(&mut self, block: &CommittedBlock, state: &ChainState) {
+        let parent_signers = std::mem::replace(&mut self.signers, Arc::clone(&state.signers.validators));
+        if let Some(commit) = &block.block.parent_commit {
+            self.view.last_votes.note_commit(commit, &parent_signers);
+        }
+        self.view.last_votes.note_commit(&block.commit, &self.signers);
     }
 
     /// Converts a time of the engine to a date.
@@ -57,12 +100,35 @@ impl Readers {
         Time(at.0.saturating_add_signed(self.date_offset_ms.saturating_mul(1_000)))
     }
 
+    /// Returns the time at which [`catch_up`](Self::catch_up) has work.
+    pub(super) fn deadline(&self) -> Option<Time> {
+        self.settled.deadline()
+    }
+
+    /// Applies the next statuses of a large block.
+    pub(super) fn catch_up(&mut self, now: Time) {
+        self.settled.take_due(now).into_iter().for_each(|report| self.status(report));
+    }
+
+    /// Applies one event of a turn. Statuses of a large block wait for [`catch_up`](Self::catch_up).
+    pub(super) fn tell_soon(&mut self, event: Event) {
+        match event {
+            Event::Status { txid, status, at } => {
+                let report = self.settled.pass((txid, status, self.date(at)));
+                report.into_iter().for_each(|report| self.status(report));
+            }
+            event => self.tell(event),
+        }
+    }
+
     /// Applies one event to the view.
     pub fn tell(&mut self, event: Event) {
         match event {
             Event::Admitted { transaction, admitted, at } => self.admitted(transaction, admitted, self.date(at)),
-            Event::Status { txid, status, at } => self.status(txid, status, self.date(at)),
+            Event::Status { txid, status, at } => self.status((txid, status, self.date(at))),
             Event::Block { block, delta } => {
+                self.note_signers(&block, &delta.state);
+                self.settled.next_block(delta.txids.len()).into_iter().for_each(|report| self.status(report));
                 tracing::debug!(
                     height = delta.state.height.0,
                     hash = %delta.state.hash,
@@ -90,7 +156,7 @@ impl Readers {
 
     /// Reports a change of the signing state to the operator.
     fn signing(&mut self, signing: &Signing) {
-        match (crate::signing::reason(signing), signing) {
+        match (Outlook { signing: *signing, ..self.view.outlook() }.reason(), signing) {
             (Some(reason), Signing::Disabled(_)) => {
                 tracing::warn!(reason, "signing disabled")
             }
@@ -114,7 +180,7 @@ impl Readers {
         self.view.publish(News::Admitted(transaction, admitted));
     }
 
-    fn status(&mut self, txid: Txid, status: Status, at: Time) {
+    fn status(&mut self, (txid, status, at): Report) {
         // A block can finalize and commit a transaction at once, even one that was never in the
         // pool.
         let just_final = self.just_final.take_if(|(other, _)| *other == txid).map(|(_, outcome)| outcome);

@@ -9,7 +9,9 @@ use timecoin_protocol::hash::Txid;
 /// Local transactions scheduled for rebroadcast, earliest first.
 #[derive(Debug, Default)]
 pub struct Rebroadcast {
+    /// The pause between the last broadcast and the next one, in milliseconds.
     due: BTreeMap<(Time, Txid), u64>,
+    times: BTreeMap<Txid, Time>,
 }
 
 impl Rebroadcast {
@@ -17,13 +19,29 @@ impl Rebroadcast {
     /// one due last is dropped.
     pub fn watch(&mut self, txid: Txid, now: Time) {
         self.schedule(txid, now, REBROADCAST_FIRST_MS);
-        if self.due.len() > REBROADCAST_MAX {
-            self.due.pop_last();
+        if self.due.len() > REBROADCAST_MAX
+            && let Some(((_, dropped), _)) = self.due.pop_last()
+        {
+            self.times.remove(&dropped);
         }
     }
 
-    fn schedule(&mut self, txid: Txid, now: Time, pause_ms: u64) {
-        self.due.insert((now.plus_ms(pause_ms), txid), pause_ms);
+    /// Shortens the pause of a transaction that was submitted again to the first one, so users
+    /// cannot flood the network. Returns whether the transaction is tracked.
+    pub(super) fn hasten(&mut self, txid: Txid) -> bool {
+        let Some(at) = self.times.get(&txid).copied() else { return false };
+        let pause_ms = self.due.get(&(at, txid)).copied().unwrap_or_default();
+        let sent_at = Time(at.0.saturating_sub(pause_ms.saturating_mul(1_000)));
+        self.schedule(txid, sent_at, REBROADCAST_FIRST_MS);
+        true
+    }
+
+    fn schedule(&mut self, txid: Txid, sent_at: Time, pause_ms: u64) {
+        let at = sent_at.plus_ms(pause_ms);
+        if let Some(before) = self.times.insert(txid, at) {
+            self.due.remove(&(before, txid));
+        }
+        self.due.insert((at, txid), pause_ms);
     }
 
     /// Schedules all transactions anew, as if they had just been gossiped for the first time.
@@ -47,6 +65,7 @@ impl Rebroadcast {
             && entry.key().0 <= now
         {
             let ((_, txid), pause_ms) = entry.remove_entry();
+            self.times.remove(&txid);
             if is_unnoticed(&txid) {
                 again.push((txid, pause_ms.saturating_mul(2).min(REBROADCAST_MAX_MS)));
             }
@@ -92,17 +111,32 @@ mod tests {
     }
 
     #[test]
+    fn a_resent_transaction_comes_again_once_the_first_pause_has_passed_and_no_sooner() {
+        let mut rebroadcast = Rebroadcast::default();
+        assert!(!rebroadcast.hasten(txid(1)));
+        rebroadcast.watch(txid(1), Time(0));
+        let sent_at = Time(0).plus_ms(REBROADCAST_MAX_MS);
+        assert_eq!(rebroadcast.due(sent_at, |_| true), [txid(1)]);
+        for _ in 0..3 {
+            assert!(rebroadcast.hasten(txid(1)));
+            assert_eq!(rebroadcast.deadline(), Some(sent_at.plus_ms(REBROADCAST_FIRST_MS)));
+        }
+        assert_eq!(rebroadcast.due(Time(u64::MAX), |_| true), [txid(1)]);
+    }
+
+    #[test]
     fn a_transaction_that_was_noticed_is_forgotten() {
         let mut rebroadcast = Rebroadcast::default();
         rebroadcast.watch(txid(1), Time(0));
         assert!(rebroadcast.due(Time(u64::MAX), |_| false).is_empty());
-        assert_eq!(rebroadcast.deadline(), None);
+        assert_eq!((rebroadcast.deadline(), rebroadcast.times.len()), (None, 0));
     }
 
     #[test]
     fn the_number_looked_after_is_bounded() {
         let mut rebroadcast = Rebroadcast::default();
         (0..=REBROADCAST_MAX).for_each(|number| rebroadcast.watch(txid(number), Time(0)));
+        assert_eq!(rebroadcast.times.len(), REBROADCAST_MAX);
         assert_eq!(rebroadcast.due(Time(u64::MAX), |_| true).len(), REBROADCAST_MAX);
     }
 }

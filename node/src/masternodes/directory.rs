@@ -38,7 +38,12 @@ impl Directory {
     /// Creates an empty directory over `view`.
     #[must_use]
     pub fn new(view: Arc<View>) -> Self {
-        Self { view, ready: Mutex::default(), nodes: Arc::default() }
+        Self::sharing(view, Arc::default())
+    }
+
+    /// Creates an empty directory that keeps the nodes of validators in `nodes`.
+    pub(crate) fn sharing(view: Arc<View>, nodes: Arc<ArcSwap<HashSet<PeerId>>>) -> Self {
+        Self { view, ready: Mutex::default(), nodes }
     }
 
     /// Returns the node's view.

@@ -7,9 +7,8 @@ use crate::bounds::{
     ANNOUNCE_FIRST_MS, ANNOUNCE_MAX_MS, DIAL_FIRST_MS, DIAL_MAX_MS, DIAL_WITHOUT_QUORUM_MAX_MS, FOLLOWER_PATIENCE_MS,
 };
 use crate::clock::{self, Clock, ValidatorDates, date};
-use crate::network::{Command, GossipId, is_loopback};
+use crate::network::{Command, GossipId, Surroundings};
 use crate::view::{MasternodeEntry, View};
-use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 use rand::seq::IndexedRandom;
 use std::collections::HashMap;
@@ -17,7 +16,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use timecoin_protocol::bounds::{ANNOUNCED_ADDRESS_BYTES_MAX, ANNOUNCED_ADDRESSES_MAX};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::{Time, Verdict};
 use timecoin_protocol::keys::{SecretKey, Verified};
@@ -81,6 +79,8 @@ pub struct ValidatorDiscovery {
     external: Vec<Multiaddr>,
     file: KnownPeers,
     announcing: Pauses,
+    /// This node's addresses at the last refresh.
+    addresses: Vec<Multiaddr>,
     dialling: HashMap<PeerId, Pauses>,
     /// Dial backoff for a node that does not vote.
     seeking: Pauses,
@@ -120,6 +120,7 @@ impl ValidatorDiscovery {
             external,
             file: KnownPeers::new(data_dir),
             announcing: Pauses::new(ANNOUNCE_FIRST_MS, ANNOUNCE_MAX_MS),
+            addresses: Vec::new(),
             dialling: HashMap::new(),
             seeking: DIALLING,
             refresh_at: Time(0),
@@ -169,6 +170,7 @@ impl ValidatorDiscovery {
         self.dial_missing(now);
         if now >= self.refresh_at {
             self.refresh_at = now.plus_ms(REFRESH_MS);
+            self.follow_addresses(now);
             self.directory.renew_nodes();
             self.compare_dates();
             crate::upgrade::refresh(&self.view, date().millis());
@@ -181,7 +183,7 @@ impl ValidatorDiscovery {
         let state = self.view.state.load();
         let ahead_ms = self.dates.ahead_ms(self.clock.date_offset_ms(), &state.validators);
         self.view.clock_ahead_ms.store(ahead_ms, Ordering::Relaxed);
-        let problem = clock::problem(ahead_ms, state.time_ms, date().millis());
+        let problem = clock::problem(ahead_ms, clock::block_date_ms(&state), date().millis());
         match (std::mem::replace(&mut self.is_clock_wrong, problem.is_some()), problem) {
             (false, Some(problem)) => tracing::warn!("the clock is {problem}"),
             (true, None) => tracing::info!("the clock agrees with those of the validators"),
@@ -207,10 +209,32 @@ impl ValidatorDiscovery {
     }
 
     fn own_addresses(&self) -> Vec<Multiaddr> {
-        if !self.external.is_empty() {
-            return announced(&self.external);
+        let known = self.view.surroundings.load();
+        if !known.listening().is_empty() {
+            return known.announced();
         }
-        announced(&self.view.listening.load())
+        // The node does not listen, or a program has connected the parts itself.
+        let mut given = Surroundings::new(&self.external, &[]);
+        self.view.listening.load().iter().for_each(|address| given.listen(address.clone()));
+        given.announced()
+    }
+
+    /// Drops lost addresses from the view, and announces any change soon (N-34).
+    fn follow_addresses(&mut self, now: Time) {
+        let known = self.view.surroundings.load();
+        if !known.listening().is_empty() {
+            self.view.listening.store(Arc::new(known.listening().to_vec()));
+        }
+        let addresses = self.own_addresses();
+        if addresses != self.addresses {
+            self.addresses = addresses;
+            self.announcing.restart(now);
+        }
+    }
+
+    /// Returns the addresses of an announcement that this node believes (N-18).
+    fn believed(&self, peer: PeerId, addresses: Vec<Multiaddr>) -> Vec<Multiaddr> {
+        self.view.surroundings.load().believed(peer, addresses, None)
     }
 
     /// Dials validators (N-35). A validator dials all missing ones; a follower dials one at a time
@@ -228,7 +252,7 @@ impl ValidatorDiscovery {
         for (peer, addresses) in missing {
             let pauses = self.dialling.entry(peer).or_insert(DIALLING);
             if pauses.is_due(now, pause_ms_max) {
-                self.command(Command::Dial(peer, addresses));
+                self.command(Command::Dial(peer, self.believed(peer, addresses)));
             }
         }
     }
@@ -243,7 +267,7 @@ impl ValidatorDiscovery {
         } else if self.seeking.is_due(now, DIAL_MAX_MS)
             && let Some((peer, addresses)) = self.directory.missing().choose(&mut rand::rng())
         {
-            self.command(Command::Dial(*peer, addresses.clone()));
+            self.command(Command::Dial(*peer, self.believed(*peer, addresses.clone())));
         }
     }
 
@@ -265,7 +289,8 @@ impl ValidatorDiscovery {
     async fn save(&mut self) {
         let (own, state) = (self.view.peer_id, self.view.state.load_full());
         let others = self.view.masternodes.iter().filter(|entry| entry.peer != own && state.is_validator(entry.key()));
-        let mut known: Vec<KnownPeer> = others.map(|entry| (entry.peer, entry.addresses.clone())).collect();
+        let mut known: Vec<KnownPeer> =
+            others.map(|entry| (entry.peer, self.believed(entry.peer, entry.addresses.clone()))).collect();
         known.sort_unstable_by_key(|(peer, _)| *peer);
         if known.is_empty() || known == self.saved {
             return;
@@ -285,41 +310,9 @@ impl ValidatorDiscovery {
     }
 }
 
-/// Returns the addresses to announce, without their peer id. Skips overlong ones, and loopback ones
-/// unless there are no others.
-fn announced(addresses: &[Multiaddr]) -> Vec<Multiaddr> {
-    let plain = |address: &Multiaddr| -> Multiaddr {
-        address.iter().filter(|part| !matches!(part, Protocol::P2p(_))).collect()
-    };
-    let all: Vec<Multiaddr> =
-        addresses.iter().map(plain).filter(|address| address.len() <= ANNOUNCED_ADDRESS_BYTES_MAX).collect();
-    let (loopback, others): (Vec<Multiaddr>, Vec<Multiaddr>) = all.into_iter().partition(is_loopback);
-    let mut chosen = if others.is_empty() { loopback } else { others };
-    chosen.truncate(ANNOUNCED_ADDRESSES_MAX);
-    chosen
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn addresses(texts: &[&str]) -> Vec<Multiaddr> {
-        texts.iter().map(|text| text.parse().unwrap()).collect()
-    }
-
-    #[test]
-    fn n_34_loopback_addresses_are_announced_only_for_want_of_others() {
-        let mixed = addresses(&["/ip4/127.0.0.1/tcp/1", "/ip4/192.0.2.7/tcp/1", "/dns4/a.example/tcp/1"]);
-        assert_eq!(announced(&mixed), addresses(&["/ip4/192.0.2.7/tcp/1", "/dns4/a.example/tcp/1"]));
-        let local = addresses(&["/ip4/127.0.0.1/tcp/1", "/ip6/::1/udp/2/quic-v1"]);
-        assert_eq!(announced(&local), local);
-    }
-
-    #[test]
-    fn the_peer_id_is_not_part_of_an_announced_address() {
-        let named = vec![addresses(&["/ip4/192.0.2.7/tcp/1"])[0].clone().with(Protocol::P2p(PeerId::random()))];
-        assert_eq!(announced(&named), addresses(&["/ip4/192.0.2.7/tcp/1"]));
-    }
 
     #[test]
     fn n_34_n_35_pauses_double_up_to_their_limit_and_begin_anew() {

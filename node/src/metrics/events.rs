@@ -1,6 +1,7 @@
 //! Counters and histograms fed by the node's events.
 
 use super::own::OwnValidator;
+use super::replay::Replay;
 use crate::bounds::NEWS_COUNT_INTERVAL_MS;
 use crate::rpc::{fallback_name, path_name, reject_kind};
 use crate::view::{News, Outcome, View};
@@ -10,16 +11,23 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 use timecoin_protocol::engine::{Path, Status};
 use timecoin_protocol::ledger::BlockDelta;
 use tokio::sync::broadcast::Receiver;
 
-/// Upper bounds of the latency buckets, in seconds: 1 ms to 10 s.
-const LATENCY_SECONDS: [f64; 13] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
-/// Upper bounds of the block interval buckets, in seconds.
-const INTERVAL_SECONDS: [f64; 10] = [0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 45.0, 60.0, 120.0];
+/// Upper bounds of the latency buckets, in seconds. From 10 ms to 1 s, each is at most a third
+/// above the one before, which limits the error of a quantile.
+const LATENCY_SECONDS: [f64; 29] = [
+    0.001, 0.0025, 0.005, 0.0075, 0.01, 0.0125, 0.015, 0.02, 0.025, 0.03, 0.04, 0.05, 0.06, 0.08, 0.1, 0.125, 0.15,
+    0.2, 0.25, 0.3, 0.4, 0.5, 0.6, 0.8, 1.0, 1.5, 2.5, 5.0, 10.0,
+];
+/// Upper bounds of the block interval buckets on every network, in milliseconds.
+const INTERVAL_MS: [u64; 10] = [500, 1_000, 2_000, 5_000, 10_000, 20_000, 30_000, 45_000, 60_000, 120_000];
+/// Further bounds, in percent of the network's block time. Healthy blocks come just after 100.
+const INTERVAL_PERCENT: [u64; 10] = [95, 100, 105, 110, 125, 150, 175, 200, 225, 300];
 /// Label values for finality paths, fallback reasons and rejection reasons. All are exported from
 /// startup, so that the first event shows as a rise from 0.
 const PATHS: [&str; 2] = ["votes", "block"];
@@ -37,16 +45,23 @@ fn labelled(label: &'static str, values: &[&str]) -> Labelled {
     family
 }
 
+/// Returns the upper bounds of the block interval buckets, in seconds.
+fn interval_bounds(block_interval_ms: u64) -> impl Iterator<Item = f64> {
+    let near = INTERVAL_PERCENT.map(|percent| block_interval_ms.saturating_mul(percent) / 100);
+    let all_ms: BTreeSet<u64> = INTERVAL_MS.into_iter().chain(near).collect();
+    all_ms.into_iter().map(ms_as_seconds)
+}
+
 /// Feeds [`Events`] at intervals and before each scrape.
 #[derive(Clone, Debug)]
 pub struct Feed {
-    state: Arc<Mutex<(Events, Receiver<News>)>>,
+    state: Arc<Mutex<(Events, Replay, Receiver<News>)>>,
     view: Weak<View>,
 }
 
 impl Feed {
     pub fn new(events: Events, view: &Arc<View>) -> Self {
-        Self { state: Arc::new(Mutex::new((events, view.subscribe()))), view: Arc::downgrade(view) }
+        Self { state: Arc::new(Mutex::new((events, Replay::default(), view.subscribe()))), view: Arc::downgrade(view) }
     }
 
     /// Counts the events of the view until it is dropped.
@@ -58,11 +73,12 @@ impl Feed {
     }
 
     fn count(&self) {
-        let (events, news) = &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let lost = News::drain(news, |news| events.observe(news));
-        if let Some(view) = self.view.upgrade() {
-            view.overload.news.add(lost);
-        }
+        let Some(view) = self.view.upgrade() else { return };
+        let (events, replay, news) = &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let lost = News::drain(news, |news| {
+            if replay.includes(&view, news) { events.observe_replayed(news) } else { events.observe(news) }
+        });
+        view.overload.news.add(lost);
     }
 }
 
@@ -91,7 +107,12 @@ pub struct Events {
 
 impl Events {
     /// Registers the metrics. The next block's interval is measured from `last_block_ms`.
-    pub fn register(registry: &mut Registry, last_block_ms: u64, own: Option<OwnValidator>) -> Self {
+    pub fn register(
+        registry: &mut Registry,
+        last_block_ms: u64,
+        block_interval_ms: u64,
+        own: Option<OwnValidator>,
+    ) -> Self {
         let events = Self {
             admitted: Counter::default(),
             finalized: labelled("path", &PATHS),
@@ -100,7 +121,7 @@ impl Events {
             committed: Counter::default(),
             lost: Counter::default(),
             finality: Histogram::new(LATENCY_SECONDS),
-            block_interval: Histogram::new(INTERVAL_SECONDS),
+            block_interval: Histogram::new(interval_bounds(block_interval_ms)),
             last_block_ms,
             own,
         };
@@ -152,6 +173,15 @@ impl Events {
         }
     }
 
+    /// Follows the chain through its history, which counts in no rate of the network.
+    fn observe_replayed(&mut self, news: &News) {
+        let News::Block(block, delta) = news else { return };
+        self.last_block_ms = delta.state.time_ms;
+        if let Some(own) = &mut self.own {
+            own.observe_replayed(block, &delta.state);
+        }
+    }
+
     fn observe_status(&self, outcome: &Outcome) {
         match &outcome.status {
             Status::Final(path) => {
@@ -175,7 +205,7 @@ impl Events {
         let interval_ms = delta.state.time_ms.saturating_sub(self.last_block_ms);
         // The first block's interval would count from genesis, which may be long ago.
         if delta.state.height.0 > 1 {
-            self.block_interval.observe(seconds(interval_ms.saturating_mul(1_000)));
+            self.block_interval.observe(ms_as_seconds(interval_ms));
         }
         self.last_block_ms = delta.state.time_ms;
     }
@@ -183,6 +213,11 @@ impl Events {
 
 fn seconds(micros: u64) -> f64 {
     Duration::from_micros(micros).as_secs_f64()
+}
+
+/// Divides once, so that a bound prints as 1.14 and not as 1.1400000000000001.
+fn ms_as_seconds(ms: u64) -> f64 {
+    ms as f64 / 1e3
 }
 
 #[cfg(test)]
@@ -206,7 +241,7 @@ mod tests {
     #[test]
     fn finality_is_counted_by_path_and_timed_from_admission() {
         let mut registry = Registry::default();
-        let mut events = Events::register(registry.sub_registry_with_prefix("timecoin"), 0, None);
+        let mut events = Events::register(registry.sub_registry_with_prefix("timecoin"), 0, 1_000, None);
         let unseen = Outcome { final_at: Some(Time(1_240_000)), ..Outcome::new(Status::Final(Path::Votes)) };
         events.observe(&news(Outcome { admitted_at: Some(Time(1_000_000)), ..unseen.clone() }));
         events.observe(&news(unseen));
@@ -218,9 +253,26 @@ mod tests {
     }
 
     #[test]
+    fn buckets_keep_their_released_bounds_and_are_narrow_where_values_lie() {
+        let released = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
+        assert!(released.iter().all(|bound| LATENCY_SECONDS.contains(bound)));
+        let mut usual = LATENCY_SECONDS.windows(2).filter(|pair| (0.01..1.0).contains(&pair[0]));
+        assert!(usual.all(|pair| (1.1..1.34).contains(&(pair[1] / pair[0]))));
+
+        let released = [0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 45.0, 60.0, 120.0];
+        for (block_interval_ms, near) in
+            [(200, [0.19, 0.2, 0.21]), (1_000, [0.95, 1.0, 1.05]), (30_000, [28.5, 30.0, 31.5])]
+        {
+            let bounds: Vec<f64> = interval_bounds(block_interval_ms).collect();
+            assert!(released.iter().chain(&near).all(|bound| bounds.contains(bound)), "{bounds:?}");
+            assert!(bounds.is_sorted_by(|lower, upper| lower < upper), "{bounds:?}");
+        }
+    }
+
+    #[test]
     fn finality_by_blocks_is_counted_by_reason() {
         let mut registry = Registry::default();
-        let mut events = Events::register(&mut registry, 0, None);
+        let mut events = Events::register(&mut registry, 0, 1_000, None);
         for fallback in [Fallback::Contested, Fallback::Silent, Fallback::Contested] {
             let status = Status::Final(Path::Block(fallback));
             events.observe(&news(Outcome::new(status)));
@@ -233,7 +285,7 @@ mod tests {
     #[test]
     fn lost_finality_is_counted_e_8() {
         let mut registry = Registry::default();
-        let mut events = Events::register(&mut registry, 0, None);
+        let mut events = Events::register(&mut registry, 0, 1_000, None);
         assert!(text(&registry).contains("finality_lost_total 0"));
         events.observe(&News::FinalityLost);
         assert!(text(&registry).contains("finality_lost_total 1"));
@@ -242,7 +294,7 @@ mod tests {
     #[test]
     fn rejections_are_counted_by_reason() {
         let mut registry = Registry::default();
-        let mut events = Events::register(&mut registry, 0, None);
+        let mut events = Events::register(&mut registry, 0, 1_000, None);
         let status = Status::Rejected(RejectReason::Conflict(Txid([2; 32])));
         events.observe(&news(Outcome::new(status)));
         assert!(text(&registry).contains("transactions_rejected_total{reason=\"conflict\"} 1"));
@@ -252,7 +304,7 @@ mod tests {
     #[test]
     fn every_reason_is_shown_before_it_happens_under_the_name_that_it_has_then() {
         let mut registry = Registry::default();
-        let mut events = Events::register(&mut registry, 0, None);
+        let mut events = Events::register(&mut registry, 0, 1_000, None);
         let names = text(&registry).lines().count();
         let invalid = RejectReason::Invalid(timecoin_protocol::ledger::TransactionError::InputCount(0));
         let conflict = RejectReason::Conflict(Txid([2; 32]));

@@ -46,10 +46,19 @@ impl Families<'_> {
         label: &str,
         values: impl IntoIterator<Item = (String, V)>,
     ) -> Result<(), Error> {
+        self.labelled(family, values.into_iter().map(|(name, value)| ([(label, name)], value)))
+    }
+
+    /// Writes a gauge with one sample per set of labels.
+    pub fn labelled<'l, V: EncodeGaugeValue, const N: usize>(
+        &mut self,
+        family: &Family,
+        samples: impl IntoIterator<Item = ([(&'l str, String); N], V)>,
+    ) -> Result<(), Error> {
         let about = format!("{}.", family.about);
         let mut metric = self.0.encode_descriptor(family.name, &about, family.unit.as_ref(), MetricType::Gauge)?;
-        for (name, value) in values {
-            ConstGauge::new(value).encode(metric.encode_family(&[(label, name)])?)?;
+        for (labels, value) in samples {
+            ConstGauge::new(value).encode(metric.encode_family(&labels)?)?;
         }
         Ok(())
     }

@@ -1,9 +1,10 @@
 //! Gauges read from the view on each scrape.
 
 use super::families::{Families, Family};
-use crate::health::Report;
+use crate::health::{Margin, Report};
 use crate::network::{Counters, PeerInfo};
-use crate::quorum::Heard;
+use crate::quorum::{Heard, name};
+use crate::standing::{Standings, Vote};
 use crate::view::View;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
@@ -70,7 +71,7 @@ impl Gauges {
                 ),
             ),
             (Family::new("validators", "Validators of the epoch"), count(state.validators.len())),
-            (Family::new("voting_weight_units", "Voting weight of all validators"), heard.total.0),
+            (Family::new("voting_weight_units", "Voting weight of all validators"), state.validators.total().0),
             (
                 Family::new(
                     "heard_weight_units",
@@ -120,6 +121,24 @@ impl Gauges {
         ]
     }
 
+    /// Writes the results of the health checks, and the figures that they judge.
+    fn encode_health(&self, families: &mut Families<'_>) -> Result<(), Error> {
+        let report = Report::of(&self.view);
+        let checks = report.results().map(|(name, passed)| (name.to_owned(), u64::from(passed)));
+        let about = "1 for each check of `/healthz?verbose` that passes";
+        families.gauges(&Family::new("health", about), "check", checks)?;
+        let is_ready = report.status().is_success();
+        families.gauge(&Family::new("ready", "1 if `/readyz` answers 200"), Some(u64::from(is_ready)))?;
+        let age = Duration::from_millis(self.view.tip_age().millis()).as_secs_f64();
+        let about =
+            "Age of the last block as the check `tip` counts it, unaffected by restarts and changes of the date";
+        families.gauge(&Family::with_unit("block_age", about, Unit::Seconds), Some(age))?;
+        let watched = self.view.watched.load();
+        let sample = |key| ([("validator", format!("{key}")), ("name", name(&watched, &key))], 1_u64);
+        let about = "1 for each validator that is offline or does not vote, named as in `metrics.watch` or by its key";
+        families.labelled(&Family::new("validator_missing", about), Margin::of(&self.view).missing().map(sample))
+    }
+
     /// Writes the signing state and weight of this node's validator, if it has a key.
     fn encode_own(&self, families: &mut Families<'_>) -> Result<(), Error> {
         let Some(key) = self.view.validator else { return Ok(()) };
@@ -127,9 +146,19 @@ impl Gauges {
         let about = "1 for the signing state of this validator's key";
         let states = SIGNING.map(|word| (word.to_owned(), u64::from(word == state)));
         families.gauges(&Family::new("own_signing", about), "state", states)?;
-        let weight = self.view.state.load().validators.weight_of(&key);
+        let chain = self.view.state.load_full();
+        let weight = chain.validators.weight_of(&key);
         let about = "Voting weight of this validator in this epoch";
         families.gauge(&Family::new("own_weight_units", about), Some(weight.0))?;
+        let all = Standings::of(&chain, &self.view.genesis.params);
+        let about = "Sum of the bonds for this validator, which is the weight of its full vote";
+        families.gauge(&Family::new("own_bond_units", about), Some(all.bond(&key).0))?;
+        let vote = all.standing(&key).and_then(|standing| standing.vote);
+        let states = Vote::ALL.map(|state| (state.word().to_owned(), u64::from(vote == Some(state))));
+        let about = "1 for the state of this validator's vote: waiting, seat, gaining, full or fading";
+        families.gauges(&Family::new("own_vote", about), "state", states)?;
+        let about = "Epochs in which this validator was connected and signed, but no block has its precommit";
+        families.counter(&Family::new("own_omitted_epochs", about), self.view.omissions.epochs.total())?;
         let about = "Prepare and Commit votes for payments that this validator signed";
         families.counter(&Family::new("own_payment_votes", about), self.view.payment_votes.total())
     }
@@ -153,9 +182,10 @@ impl Gauges {
         let removed = self.view.state.load().offenders.len();
         let offenders = [("accused".to_owned(), self.view.accused.len()), ("removed".to_owned(), removed)];
         families.gauges(&Family::new("offenders", about), "state", offenders)?;
-        let participation = self.view.participation.load();
-        let seen = participation.iter().filter_map(|seen| Some((seen.key.to_string(), signed_share(seen)?)));
-        let about = "Share of the last 128 blocks that a validator signed in time";
+        let (state, participation) = (self.view.state.load(), self.view.participation.load());
+        let seen = participation.iter().filter(|seen| !state.validators.weight_of(&seen.key).is_seat());
+        let seen = seen.filter_map(|seen| Some((seen.key.to_string(), signed_share(seen)?)));
+        let about = "Share of the last 128 blocks that a validator with more than a seat signed in time";
         families.gauges(&Family::new("validator_participation_ratio", about), "validator", seen)
     }
 }
@@ -200,10 +230,7 @@ impl Collector for Gauges {
         let about =
             "How far the clock of this machine is ahead of those of the validators, according to the latest blocks";
         families.gauge(&Family::with_unit("clock_offset", about, Unit::Seconds), Some(ahead))?;
-        let report = Report::of(&self.view);
-        let checks = report.results().map(|(name, passed)| (name.to_owned(), u64::from(passed)));
-        let about = "1 for each check of `/healthz?verbose` that passes";
-        families.gauges(&Family::new("health", about), "check", checks.collect::<Vec<_>>())?;
+        self.encode_health(&mut families)?;
         self.encode_own(&mut families)?;
         self.encode_peers(&mut families)?;
         self.encode_validators(&mut families)?;

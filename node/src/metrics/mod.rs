@@ -9,6 +9,7 @@ mod families;
 mod gauges;
 mod own;
 mod process;
+pub(crate) mod replay;
 pub(crate) mod watched;
 
 use crate::health::Report;
@@ -26,7 +27,7 @@ use exposition::Format;
 use gauges::Gauges;
 use own::OwnValidator;
 pub use process::Databases;
-use process::ProcessFigures;
+use process::{DatabaseFigures, ProcessFigures};
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 use std::net::SocketAddr;
@@ -52,11 +53,15 @@ pub fn register(root: &mut Registry, view: &Arc<View>, network: Counters, databa
         ("genesis_hash", view.genesis_hash.to_string()),
     ];
     registry.register("build", "The running program and its network", Info::new(build));
+    if let Some(key) = view.validator {
+        let info = Info::new(vec![("validator", key.to_string())]);
+        registry.register("own_validator", "The key of this validator", info);
+    }
     registry.register_collector(Box::new(Gauges::new(Arc::clone(view), network)));
-    registry.register_collector(Box::new(databases));
+    registry.register_collector(Box::new(DatabaseFigures::new(databases)));
     let state = view.state.load();
     let own = view.validator.map(|key| OwnValidator::register(registry, key, &state));
-    let feed = Feed::new(Events::register(registry, state.time_ms, own), view);
+    let feed = Feed::new(Events::register(registry, state.time_ms, view.genesis.params.block_interval_ms, own), view);
     root.register_collector(Box::new(feed.clone()));
     tokio::spawn(feed.run());
 }
@@ -99,7 +104,7 @@ fn text(status: StatusCode, body: String) -> Response {
 /// Returns the metrics, in the format that the client prefers.
 async fn metrics(State(shared): State<Arc<Shared>>, headers: HeaderMap) -> Response {
     let format = Format::wanted(headers.get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default());
-    // Some metrics are read from disk.
+    // Some metrics wait briefly for the disk.
     let encoded = tokio::task::spawn_blocking(move || {
         let mut body = String::new();
         prometheus_client::encoding::text::encode(&mut body, &shared.registry).map(|()| format.text(body))

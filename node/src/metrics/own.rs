@@ -30,6 +30,8 @@ pub struct OwnValidator {
     rewards: Counter,
     /// Rewards that were due after the last block.
     due: Arc<Rewards>,
+    /// Whether the node started without blocks and has not caught up yet.
+    is_joining: bool,
 }
 
 impl OwnValidator {
@@ -53,6 +55,7 @@ impl OwnValidator {
             skipped: counter(&proposals, "missed"),
             rewards,
             due: Arc::clone(&state.rewards),
+            is_joining: state.height.0 == 0,
         }
     }
 
@@ -60,6 +63,17 @@ impl OwnValidator {
     pub fn observe(&mut self, block: &CommittedBlock, state: &ChainState) {
         self.observe_parent_commit(block, &state.rewards);
         self.observe_proposers(block, &state.signers.validators);
+        self.is_joining = false;
+        self.advance(state);
+    }
+
+    /// Like [`observe`](Self::observe), but skips the blocks from before the node's first start.
+    /// Blocks that the validator missed during a later absence still count.
+    pub fn observe_replayed(&mut self, block: &CommittedBlock, state: &ChainState) {
+        if self.is_joining { self.advance(state) } else { self.observe(block, state) }
+    }
+
+    fn advance(&mut self, state: &ChainState) {
         self.due = Arc::clone(&state.rewards);
         self.deciders = Arc::clone(&state.signers.validators);
         self.turns = state.turns(state.height.next());

@@ -3,6 +3,7 @@
 use super::families::{Families, Family};
 use crate::platform::free_bytes;
 use crate::store::SyncTimes;
+use crate::view::DiskRead;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
@@ -64,22 +65,54 @@ const DATABASE: Family = Family::with_unit("database", "Size of each database fi
 const DISK_FREE: Family =
     Family::with_unit("disk_free", "Room that is left on the disk with the data directory", Unit::Bytes);
 
-impl Databases {
-    /// Returns the free space on the first file's disk.
-    fn free_bytes(&self) -> Option<u64> {
-        self.files.first().and_then(|(_, path)| free_bytes(path))
+/// The size of each database file, and the free space on the first one's disk, in bytes.
+#[derive(Clone, Debug, Default)]
+struct Sizes {
+    files: Vec<(String, u64)>,
+    free: Option<u64>,
+}
+
+/// The figures of [`Databases`]. They keep their last values while the disk hangs.
+#[derive(Debug)]
+pub(super) struct DatabaseFigures {
+    databases: Arc<Databases>,
+    sizes: DiskRead<Sizes>,
+}
+
+impl DatabaseFigures {
+    pub(super) fn new(databases: Databases) -> Self {
+        Self { databases: Arc::new(databases), sizes: DiskRead::default() }
+    }
+}
+
+impl Collector for DatabaseFigures {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> Result<(), Error> {
+        let databases = Arc::clone(&self.databases);
+        let sizes = self.sizes.get(move || databases.sizes()).unwrap_or_default();
+        self.databases.encode_with(sizes, encoder)
     }
 }
 
 impl Collector for Databases {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> Result<(), Error> {
-        let mut families = Families(encoder);
-        let sizes = self.files.iter().filter_map(|(name, path)| {
+        self.encode_with(self.sizes(), encoder)
+    }
+}
+
+impl Databases {
+    /// Reads the sizes from the disk.
+    fn sizes(&self) -> Sizes {
+        let files = self.files.iter().filter_map(|(name, path)| {
             let size = std::fs::metadata(path).ok()?.len();
             Some(((*name).to_owned(), size))
         });
-        families.gauges(&DATABASE, "database", sizes)?;
-        families.gauge(&DISK_FREE, self.free_bytes())?;
+        Sizes { files: files.collect(), free: self.files.first().and_then(|(_, path)| free_bytes(path)) }
+    }
+
+    fn encode_with(&self, sizes: Sizes, encoder: DescriptorEncoder<'_>) -> Result<(), Error> {
+        let mut families = Families(encoder);
+        families.gauges(&DATABASE, "database", sizes.files)?;
+        families.gauge(&DISK_FREE, sizes.free)?;
         let about = "Time until the votes and blocks of a turn are on the disk; nothing leaves the node before.";
         let mut metric =
             families.0.encode_descriptor("journal_sync", about, Some(&Unit::Seconds), MetricType::Histogram)?;

@@ -1,26 +1,41 @@
 //! The state of the validators that the operator listed in `metrics.watch`.
 
 use super::families::{Families, Family};
-use crate::quorum::Heard;
+use crate::config::WatchedValidator;
+use crate::quorum::online;
+use crate::standing::Standings;
 use crate::view::View;
 use timecoin_protocol::engine::Participation;
 use timecoin_protocol::keys::PublicKey;
+use timecoin_protocol::validator::Weight;
 
 /// Minimum number of blocks from which a validator's participation is judged.
 const BLOCKS_MIN: u32 = 16;
 
-/// Returns the most serious problem of a validator, as the predicate of a sentence.
-pub(crate) fn problem(view: &View, heard: &Heard, key: &PublicKey) -> Option<&'static str> {
-    let misses_most = |seen: Participation| seen.blocks >= BLOCKS_MIN && seen.signed < seen.blocks / 2;
-    if view.accused.contains_key(key) {
-        Some("signed conflicting messages")
-    } else if view.state.load().validators.index_of(key).is_none() {
-        Some("has no vote in this epoch")
-    } else if heard.missing.contains(key) {
-        Some("is offline")
-    } else {
-        participation(view, key).is_some_and(misses_most).then_some("missed most recent blocks")
+/// The state of a validator as the predicate of a sentence; an error if it is a problem.
+pub(crate) type Condition = Result<&'static str, &'static str>;
+
+/// Returns the condition of each watched validator. Of several problems, the most serious counts.
+pub(crate) fn conditions(view: &View) -> Vec<(WatchedValidator, Condition)> {
+    let (watched, state) = (view.watched.load(), view.state.load_full());
+    if watched.is_empty() {
+        return Vec::new();
     }
+    let (all, is_online) = (Standings::of(&state, &view.genesis.params), online(view));
+    let misses_most = |seen: Participation| seen.blocks >= BLOCKS_MIN && seen.signed < seen.blocks / 2;
+    let condition = |key: &PublicKey| {
+        let is_waiting = all.steps.is_some() && all.standing(key).is_some_and(|standing| standing.vote.is_some());
+        match state.validators.weight_of(key) {
+            _ if view.accused.contains_key(key) => Err("signed conflicting messages"),
+            Weight(0) if is_waiting && is_online(key) => Ok("waits for a seat"),
+            Weight(0) => Err("has no vote in this epoch"),
+            _ if !is_online(key) => Err("is offline"),
+            _ if participation(view, key).is_some_and(misses_most) => Err("missed most recent blocks"),
+            Weight::SEAT => Ok("has a seat"),
+            _ => Ok("is voting"),
+        }
+    };
+    watched.iter().map(|validator| (validator.clone(), condition(&validator.key))).collect()
 }
 
 fn participation(view: &View, key: &PublicKey) -> Option<Participation> {
@@ -29,11 +44,11 @@ fn participation(view: &View, key: &PublicKey) -> Option<Participation> {
 
 /// Writes the metrics of all watched validators, labelled with their names.
 pub(super) fn encode(view: &View, families: &mut Families<'_>) -> std::fmt::Result {
-    let (watched, heard) = (view.watched.load(), Heard::of(view));
+    let watched = view.watched.load();
     let all = || watched.iter().map(|validator| (validator.name.clone(), &validator.key));
 
-    let about = "1 if a watched validator has a vote, is online, and signs at least half of the blocks";
-    let up = all().map(|(name, key)| (name, u64::from(problem(view, &heard, key).is_none())));
+    let about = "1 if a watched validator is online, and either signs at least half of the blocks or waits for a seat";
+    let up = conditions(view).into_iter().map(|(validator, condition)| (validator.name, u64::from(condition.is_ok())));
     families.gauges(&Family::new("watched_up", about), "name", up)?;
 
     let about = "Share of the last 128 blocks that a watched validator signed in time";

@@ -1,121 +1,372 @@
-//! All protocols of a node in one `NetworkBehaviour`.
+//! The node's `NetworkBehaviour`, which routes commands and events between libp2p and the other modules.
 
-use super::codec::BytesCodec;
-use super::config::{NetworkConfig, NetworkError};
-use super::gate::Gate;
-use super::gossip::{Channel, Gossip, gossip};
-use super::names::{SHORT_VOTES, kademlia_protocol, network_name, request_protocol};
-use crate::bounds::{
-    ADDRESSES_PER_PEER_MAX, PING_INTERVAL_MS, PING_TIMEOUT_MS, REQUEST_STREAMS_MAX, REQUEST_TIMEOUT_MS,
+use super::address_book::is_link_local;
+use super::config::{Extras, NetworkConfig, NetworkError};
+use super::gossip::Gossip;
+use super::names::SHORT_VOTES;
+use super::peers::{Action, PeerManager};
+use super::port::{Control, Port, Sink};
+use super::protocols::{Protocols, ProtocolsEvent};
+use super::requests::Requests;
+use super::{Command, Counters, Event, transport};
+use crate::bounds::{NETWORK_BURST_MAX, NETWORK_COMMANDS_MAX};
+use futures::stream::{BoxStream, unfold};
+use futures::{FutureExt, StreamExt};
+use libp2p::core::Endpoint;
+use libp2p::core::transport::PortUse;
+use libp2p::swarm::{
+    CloseConnection, ConnectionDenied, ConnectionId, FromSwarm, ListenOpts, NetworkBehaviour, THandler,
+    THandlerInEvent, THandlerOutEvent, ToSwarm,
 };
-use libp2p::kad::store::MemoryStore;
-use libp2p::request_response::{self, ProtocolSupport};
-use libp2p::swarm::NetworkBehaviour;
-use libp2p::{Multiaddr, PeerId, identify, kad, ping};
-use libp2p_allow_block_list as block_list;
-use std::time::Duration;
+use libp2p::{Multiaddr, PeerId, identify};
+use std::collections::VecDeque;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+use timecoin_protocol::wire::Topic;
+use tokio::sync::mpsc;
+use tokio::time::{Sleep, sleep_until};
 
-/// Requests and responses of all kinds.
-pub(super) type Requests = request_response::Behaviour<BytesCodec>;
+/// Interval of periodic maintenance other than dialling.
+const TICK: Duration = Duration::from_secs(1);
 
-/// The node's protocols. Limits and bans come first, so that refused connections cost the others
-/// nothing.
-#[derive(NetworkBehaviour)]
-pub(super) struct Behaviour {
-    pub(super) gate: Gate,
-    pub(super) blocked: block_list::Behaviour<block_list::BlockedPeers>,
-    pub(super) gossip: Gossip,
-    pub(super) votes: Gossip,
-    pub(super) requests: Requests,
-    pub(super) kademlia: kad::Behaviour<MemoryStore>,
-    pub(super) identify: identify::Behaviour,
-    pub(super) ping: ping::Behaviour,
+/// An event of [`Behaviour`] for the owner of the swarm.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Notice {
+    /// A connected peer has turned out to be a node of this network.
+    PeerReady(PeerId),
+    /// The node has stopped, and its handle is gone. The behaviour refuses all connections.
+    Stopped,
+}
+
+/// A TimeCoin node in a libp2p swarm, with its consensus and storage on threads behind it.
+///
+/// `NodeBuilder::embed` returns one. It speaks identify, ping and `/meshsub`, so other behaviours of
+/// the swarm must not. Its limits and bans apply to all connections of the swarm. It must be polled
+/// within a tokio runtime.
+pub struct Behaviour {
+    protocols: Protocols,
+    manager: PeerManager,
+    gossip: Gossip,
+    requests: Requests,
+    /// `None` once all senders are gone.
+    commands: Option<mpsc::Receiver<Command>>,
+    controls: mpsc::UnboundedReceiver<Control>,
+    /// Changes of [`NetworkConfig::active`].
+    switches: BoxStream<'static, bool>,
+    is_enabled: bool,
+    /// `None` while no node runs.
+    sink: Option<Sink>,
+    to_swarm: VecDeque<ToSwarm<Notice, THandlerInEvent<Self>>>,
+    tick_at: Instant,
+    timer: Pin<Box<Sleep>>,
 }
 
 impl Behaviour {
-    /// Sets up the protocols from `config`.
-    pub(super) fn new(config: &NetworkConfig) -> Result<Self, NetworkError> {
-        Ok(Self {
-            gate: Gate::new(*config.active.borrow()),
-            blocked: block_list::Behaviour::default(),
-            gossip: gossip(config, Channel::Main)?,
-            votes: gossip(config, Channel::Votes)?,
-            requests: requests(config),
-            kademlia: kademlia(config),
-            identify: identify(config),
-            ping: ping::Behaviour::new(
-                ping::Config::new()
-                    .with_interval(Duration::from_millis(PING_INTERVAL_MS))
-                    .with_timeout(Duration::from_millis(PING_TIMEOUT_MS)),
-            ),
-        })
+    /// Creates a behaviour that connects to no peer until a node is attached.
+    pub(crate) fn new(config: &NetworkConfig, extras: Extras) -> Result<(Self, Port), NetworkError> {
+        let optional = transport::available(&extras.optional_listen);
+        let to_swarm = optional.map(|address| ToSwarm::ListenOn { opts: ListenOpts::new(address.clone()) }).collect();
+        let (now, counters) = (Instant::now(), Counters::default());
+        let (command_sender, commands) = mpsc::channel(NETWORK_COMMANDS_MAX);
+        let (control_sender, controls) = mpsc::unbounded_channel();
+        let mut active = config.active.clone();
+        let is_enabled = *active.borrow_and_update();
+        let switches = unfold(active, async |mut active| {
+            active.changed().await.ok()?;
+            let is_enabled = *active.borrow_and_update();
+            Some((is_enabled, active))
+        });
+        let behaviour = Self {
+            protocols: Protocols::new(config)?,
+            manager: PeerManager::new(config, extras, counters.clone(), now),
+            gossip: Gossip::new(config, counters.clone()),
+            requests: Requests::new(counters.clone()),
+            commands: Some(commands),
+            controls,
+            switches: switches.fuse().boxed(),
+            is_enabled,
+            sink: None,
+            to_swarm,
+            tick_at: now,
+            timer: Box::pin(sleep_until(now.into())),
+        };
+        Ok((behaviour, Port { commands: command_sender, controls: control_sender, counters }))
     }
 
-    /// Replaces the addresses of a peer in the routing table, which has no limit of its own (N-18).
-    pub(super) fn set_addresses<'a>(&mut self, peer: &PeerId, addresses: impl Iterator<Item = &'a Multiaddr>) {
-        self.kademlia.remove_peer(peer);
-        for address in addresses.take(ADDRESSES_PER_PEER_MAX) {
-            self.kademlia.add_address(peer, address.clone());
+    /// Asks the swarm to listen on `addresses`.
+    pub(crate) fn listen_on(&mut self, addresses: &[Multiaddr]) -> Result<(), NetworkError> {
+        transport::check_free(addresses)?;
+        let listen = |address: &Multiaddr| ToSwarm::ListenOn { opts: ListenOpts::new(address.clone()) };
+        self.to_swarm.extend(addresses.iter().map(listen));
+        Ok(())
+    }
+
+    /// Follows the instructions that are waiting.
+    pub(crate) fn follow_controls(&mut self) {
+        while let Ok(control) = self.controls.try_recv() {
+            self.control(control);
         }
     }
+
+    /// Follows an instruction at once.
+    pub(super) fn control(&mut self, control: Control) {
+        match control {
+            Control::Attach(mut sink) => {
+                self.own_addresses_changed();
+                self.manager.book.own.listening().iter().for_each(|address| sink(Event::Listening(address.clone())));
+                self.sink = Some(sink);
+            }
+            Control::Detach => {
+                self.sink = None;
+                self.requests.forget_own();
+            }
+            Control::Drop(peer) => self.manager.drop_peer(peer),
+        }
+        self.open_or_close();
+    }
+
+    fn switch(&mut self, is_enabled: bool) {
+        match (std::mem::replace(&mut self.is_enabled, is_enabled), is_enabled) {
+            (false, true) => tracing::info!("networking resumed"),
+            (true, false) => tracing::warn!("networking is paused until it is enabled again"),
+            _ => {}
+        }
+        self.open_or_close();
+    }
+
+    fn open_or_close(&mut self) {
+        let is_open = self.is_enabled && self.sink.is_some();
+        self.protocols.gate.set_open(is_open);
+        self.manager.set_active(is_open, Instant::now());
+        self.act();
+    }
+
+    /// Handles a burst of commands and all instructions. Each poll of the protocols visits all of
+    /// them, so it is cheaper to poll them once afterwards.
+    fn poll_inputs(&mut self, cx: &mut Context<'_>) {
+        let mut handled = 0;
+        while let Some(Poll::Ready(command)) = self.commands.as_mut().map(|commands| commands.poll_recv(cx)) {
+            let Some(command) = command else {
+                self.commands = None;
+                self.control(Control::Detach);
+                return self.to_swarm.push_back(ToSwarm::GenerateEvent(Notice::Stopped));
+            };
+            self.on_command(command);
+            handled += 1;
+            if handled == NETWORK_BURST_MAX {
+                cx.waker().wake_by_ref(); // more may be waiting
+                break;
+            }
+        }
+        while let Poll::Ready(Some(control)) = self.controls.poll_recv(cx) {
+            self.control(control);
+        }
+        while let Poll::Ready(Some(is_enabled)) = self.switches.poll_next_unpin(cx) {
+            self.switch(is_enabled);
+        }
+    }
+
+    fn on_command(&mut self, command: Command) {
+        let Self { protocols, manager, gossip, requests, .. } = self;
+        match command {
+            Command::Publish(Topic::Votes, bytes) => gossip.publish(&mut protocols.votes, manager, Topic::Votes, bytes),
+            Command::Publish(topic, bytes) => gossip.publish(&mut protocols.gossip, manager, topic, bytes),
+            Command::Relay(votes) => gossip.relay.add(&mut protocols.votes, votes, Instant::now()),
+            Command::Verdict(id, verdict) => gossip.on_verdict(&mut protocols.gossip, id, verdict),
+            Command::Request { id, peer, kind, body } => {
+                if let Err(failure) = requests.send(&mut protocols.requests, manager, id, peer, (kind, body)) {
+                    self.report(Event::RequestFailed { id, failure });
+                }
+            }
+            Command::Respond(id, body) => requests.respond(&mut protocols.requests, manager, id, body),
+            Command::Refuse(id) => requests.refuse(id),
+            Command::Penalize(peer, offence) => manager.penalize(peer, offence, Instant::now()),
+            Command::Dial(peer, addresses) => manager.dial(peer, addresses, Instant::now()),
+            Command::Ban(peer) => manager.ban(peer),
+            Command::Unban(peer) => manager.unban(peer),
+        }
+        self.act();
+    }
+
+    fn on_protocol_event(&mut self, event: ProtocolsEvent) {
+        let Self { protocols, manager, gossip, requests, .. } = self;
+        let news = match event {
+            ProtocolsEvent::Gossip(event) => gossip.on_main_event(&mut protocols.gossip, manager, event),
+            ProtocolsEvent::Votes(event) => gossip.on_votes_event(&mut protocols.votes, manager, event),
+            ProtocolsEvent::Requests(event) => requests.on_event(manager, event),
+            ProtocolsEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
+                if manager.on_identified(peer_id, &info) && info.protocols.contains(&SHORT_VOTES) {
+                    gossip.short_votes.add_reader(peer_id);
+                }
+                None
+            }
+            ProtocolsEvent::Ping(event) => {
+                manager.on_ping(&event, Instant::now());
+                None
+            }
+            ProtocolsEvent::Identify(_) | ProtocolsEvent::Kademlia(_) => None,
+            ProtocolsEvent::Gate(never) | ProtocolsEvent::Blocked(never) => match never {},
+        };
+        news.into_iter().for_each(|event| self.report(event));
+        self.act();
+    }
+
+    /// Returns whether a deadline had passed, and does what was due.
+    fn poll_timer(&mut self, cx: &mut Context<'_>) -> bool {
+        let deadlines = [self.gossip.relay.deadline(), self.manager.next_dial()];
+        let deadline = deadlines.into_iter().flatten().fold(self.tick_at, Instant::min);
+        if self.timer.deadline() != deadline.into() {
+            self.timer.as_mut().reset(deadline.into());
+        }
+        if self.timer.poll_unpin(cx).is_pending() {
+            return false;
+        }
+        let now = Instant::now().max(deadline);
+        self.gossip.relay.send_if_due(&mut self.protocols.votes, now);
+        self.manager.make_dials(now);
+        if now >= self.tick_at {
+            self.tick_at = now + TICK;
+            self.manager.on_tick(now);
+            self.requests.forget_closed();
+            self.gossip.relay.renew(&mut self.protocols.votes, &self.manager, now);
+            self.own_addresses_changed();
+        }
+        self.act();
+        true
+    }
+
+    /// Takes the steps that the peer manager has decided on.
+    fn act(&mut self) {
+        while let Some(action) = self.manager.actions.pop_front() {
+            let mut close =
+                |peer_id, connection| self.to_swarm.push_back(ToSwarm::CloseConnection { peer_id, connection });
+            match action {
+                Action::Disconnect(peer) => close(peer, CloseConnection::All),
+                Action::Close(peer, id) => close(peer, CloseConnection::One(id)),
+                Action::Dial(opts) => self.to_swarm.push_back(ToSwarm::Dial { opts }),
+                Action::Block(peer) => _ = self.protocols.blocked.block_peer(peer),
+                Action::Unblock(peer) => _ = self.protocols.blocked.unblock_peer(peer),
+                Action::Score(peer, points) => {
+                    _ = self.protocols.gossip.set_application_score(&peer, -f64::from(points))
+                }
+                Action::Route(peer, addresses) => self.protocols.set_addresses(&peer, addresses.iter()),
+                Action::Report(event) => self.report(event),
+            }
+        }
+    }
+
+    fn report(&mut self, event: Event) {
+        if let Event::PeerReady(peer) = event {
+            self.to_swarm.push_back(ToSwarm::GenerateEvent(Notice::PeerReady(peer)));
+        }
+        if let Some(sink) = &mut self.sink {
+            sink(event);
+        }
+    }
+
+    /// Passes this node's addresses on to identify and to readers.
+    fn own_addresses_changed(&mut self) {
+        let addresses = self.manager.book.own.identified();
+        self.protocols.identify.set_addresses(addresses);
+        self.manager.publish_surroundings();
+    }
 }
 
-/// Sets up one protocol for all requests, since libp2p polls every protocol on any activity of a
-/// connection.
-fn requests(config: &NetworkConfig) -> Requests {
-    let genesis = &config.genesis_hash;
-    // identify lists every inbound protocol, so capabilities are aliases here (U-4, N-37).
-    let names = config.peer_rules.protocols(&network_name(genesis)).into_iter().chain([SHORT_VOTES]);
-    let aliases = names.map(|name| (name, ProtocolSupport::Inbound));
-    let config = request_response::Config::default()
-        .with_request_timeout(Duration::from_millis(REQUEST_TIMEOUT_MS))
-        .with_max_concurrent_streams(REQUEST_STREAMS_MAX);
-    Requests::new([(request_protocol(genesis), ProtocolSupport::Full)].into_iter().chain(aliases), config)
-}
+impl NetworkBehaviour for Behaviour {
+    type ConnectionHandler = THandler<Protocols>;
+    type ToSwarm = Notice;
 
-/// Sets up Kademlia for peer discovery only. It stores no records, and its table holds only
-/// identified nodes of this network.
-fn kademlia(config: &NetworkConfig) -> kad::Behaviour<MemoryStore> {
-    let peer_id = PeerId::from(config.keypair.public());
-    let mut settings = kad::Config::new(kademlia_protocol(&config.genesis_hash));
-    settings
-        .set_kbucket_inserts(kad::BucketInserts::Manual)
-        .set_record_filtering(kad::StoreInserts::FilterBoth)
-        .set_caching(kad::Caching::Disabled)
-        .set_query_timeout(Duration::from_secs(10))
-        .set_periodic_bootstrap_interval(config.discovery.then_some(Duration::from_secs(60)));
-    let mut behaviour = kad::Behaviour::with_config(peer_id, MemoryStore::new(peer_id), settings);
-    // Automatic mode waits for a confirmed external address, which few nodes ever have.
-    behaviour.set_mode(Some(kad::Mode::Server));
-    behaviour
-}
+    fn handle_pending_inbound_connection(
+        &mut self,
+        id: ConnectionId,
+        local: &Multiaddr,
+        remote: &Multiaddr,
+    ) -> Result<(), ConnectionDenied> {
+        self.protocols.handle_pending_inbound_connection(id, local, remote)
+    }
 
-fn identify(config: &NetworkConfig) -> identify::Behaviour {
-    let settings = identify::Config::new(network_name(&config.genesis_hash), config.keypair.public())
-        .with_agent_version(config.agent.clone())
-        .with_hide_listen_addrs(!config.external.is_empty())
-        // Addresses of peers are filtered and kept by the redialer.
-        .with_cache_size(0);
-    identify::Behaviour::new(settings)
-}
+    fn handle_established_inbound_connection(
+        &mut self,
+        id: ConnectionId,
+        peer: PeerId,
+        local: &Multiaddr,
+        remote: &Multiaddr,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.protocols.handle_established_inbound_connection(id, peer, local, remote)
+    }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use libp2p::identity::Keypair;
-    use timecoin_protocol::hash::GenesisHash;
+    fn handle_pending_outbound_connection(
+        &mut self,
+        id: ConnectionId,
+        peer: Option<PeerId>,
+        addresses: &[Multiaddr],
+        role: Endpoint,
+    ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
+        // Kademlia offers whatever other peers have answered.
+        let claimed = self.protocols.handle_pending_outbound_connection(id, peer, addresses, role)?;
+        Ok(peer.map(|peer| self.manager.book.own.believed(peer, claimed, None)).unwrap_or_default())
+    }
 
-    /// The routing table kept every address that a peer ever claimed, and the node dialled them
-    /// all.
-    #[tokio::test]
-    async fn new_addresses_of_a_peer_replace_the_old_ones_n_18() {
-        let config = NetworkConfig::new(GenesisHash([7; 32]), Keypair::generate_ed25519());
-        let (mut behaviour, peer) = (Behaviour::new(&config).unwrap(), PeerId::random());
-        let claimed: Vec<Multiaddr> =
-            (1..=100).map(|port| format!("/ip4/127.0.0.1/tcp/{port}").parse().unwrap()).collect();
-        claimed.chunks(10).for_each(|some| behaviour.set_addresses(&peer, some.iter()));
-        let kept = behaviour.kademlia.remove_peer(&peer).unwrap().node.value;
-        assert_eq!(kept.len(), ADDRESSES_PER_PEER_MAX);
-        assert_eq!(*kept.first(), claimed[90].clone().with_p2p(peer).unwrap());
+    fn handle_established_outbound_connection(
+        &mut self,
+        id: ConnectionId,
+        peer: PeerId,
+        address: &Multiaddr,
+        role: Endpoint,
+        port: PortUse,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.protocols.handle_established_outbound_connection(id, peer, address, role, port)
+    }
+
+    fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
+        self.protocols.on_swarm_event(event);
+        let now = Instant::now();
+        match event {
+            FromSwarm::ConnectionEstablished(made) => {
+                self.manager.on_connected(made.peer_id, made.connection_id, made.endpoint, now);
+            }
+            FromSwarm::ConnectionClosed(closed) if closed.remaining_established == 0 => {
+                self.gossip.forget(&closed.peer_id);
+                self.manager.on_gone(closed.peer_id, now);
+            }
+            FromSwarm::ConnectionClosed(closed) => self.manager.on_closed(closed.peer_id, closed.connection_id),
+            FromSwarm::DialFailure(dial) => {
+                self.manager.on_dial_failed(dial.connection_id, dial.peer_id, dial.error, now)
+            }
+            FromSwarm::NewListenAddr(new) if !is_link_local(new.addr) => {
+                self.manager.book.own.listen(new.addr.clone());
+                self.own_addresses_changed();
+                self.report(Event::Listening(new.addr.clone()));
+            }
+            FromSwarm::ExpiredListenAddr(expired) => self.manager.book.own.expire(expired.addr),
+            // Before a node is attached, its start reports the error.
+            FromSwarm::ListenerClosed(closed) if self.sink.is_some() => {
+                tracing::error!(reason = ?closed.reason, "no longer listening");
+            }
+            _ => {}
+        }
+        self.act();
+    }
+
+    fn on_connection_handler_event(&mut self, peer: PeerId, id: ConnectionId, event: THandlerOutEvent<Self>) {
+        self.protocols.on_connection_handler_event(peer, id, event);
+    }
+
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<Notice, THandlerInEvent<Self>>> {
+        self.poll_inputs(cx);
+        loop {
+            if let Some(action) = self.to_swarm.pop_front() {
+                return Poll::Ready(action);
+            }
+            match self.protocols.poll(cx) {
+                Poll::Ready(ToSwarm::GenerateEvent(event)) => self.on_protocol_event(event),
+                // The function is for events, and so is not called.
+                Poll::Ready(action) => return Poll::Ready(action.map_out(|_| Notice::Stopped)),
+                Poll::Pending if self.poll_timer(cx) => {}
+                Poll::Pending => return Poll::Pending,
+            }
+        }
     }
 }

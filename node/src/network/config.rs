@@ -1,12 +1,13 @@
 //! Network configuration and startup errors.
 
-use super::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds};
+use super::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds, Surroundings};
 use crate::bounds::{BAN_MS, PEERS_MAX};
 use arc_swap::ArcSwap;
 use libp2p::identity::Keypair;
 use libp2p::{Multiaddr, PeerId};
 use std::collections::HashSet;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use timecoin_protocol::hash::GenesisHash;
 use tokio::sync::watch;
@@ -74,6 +75,19 @@ impl NetworkConfig {
             bootstrap_state: Arc::default(),
         }
     }
+}
+
+/// The settings and outputs that [`NetworkConfig`] cannot gain.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Extras {
+    /// Whether peers of other networks stay connected, for other behaviours of the swarm (N-10).
+    pub(crate) keeps_other_peers: bool,
+    /// Further addresses to listen on. The node starts without those that the machine cannot bind.
+    pub(crate) optional_listen: Vec<Multiaddr>,
+    /// Set while another node seems to use this node's peer id.
+    pub(crate) is_id_in_use: Arc<AtomicBool>,
+    /// This node's addresses, refreshed every second.
+    pub(crate) surroundings: Arc<ArcSwap<Surroundings>>,
 }
 
 /// An error from starting the network.

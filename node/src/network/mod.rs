@@ -1,55 +1,53 @@
-//! The libp2p swarm, owned by one task that takes commands and reports events.
+//! The libp2p side of a node: one [`Behaviour`] that takes commands and reports events.
 //!
-//! [`listen`] binds the addresses, and [`Network::run`] spawns the task. The task never blocks:
-//! commands come from a bounded queue, events go to a non-blocking callback, and decoding,
-//! signature checks and storage happen elsewhere.
+//! [`listen`] puts it into a swarm of its own, and [`Network::run`] spawns that swarm's task.
+//! `NodeBuilder::embed` returns it for the swarm of another program. It never blocks: commands come
+//! from a bounded queue, events go to a non-blocking callback, and decoding, signature checks and
+//! storage happen elsewhere.
+//!
+//! | Module | Job |
+//! |---|---|
+//! | `transport` | TCP, QUIC and DNS, with their limits |
+//! | `address_book` | which addresses are announced, believed, dialled and forgotten |
+//! | `peers` | connections, limits, penalties and bans |
+//! | `gossip` | Gossipsub: transactions, proposals, announcements and votes |
+//! | `requests` | request-response: sampling queries, blocks and snapshots |
+//! | `identify`, `protocols` | libp2p's behaviours, including Kademlia and ping |
+//! | `behaviour` | routes between all of these |
 //!
 //! A peer is ready once identify shows the same protocol version and genesis
 //! ([`Event::PeerReady`]); other connections are closed. All of a peer's addresses are dialled at
 //! once, TCP with a head start, and the fastest wins.
 
-mod addresses;
+mod address_book;
 mod api;
 mod behaviour;
-mod bundle;
-mod codec;
 mod config;
-mod corked;
 mod counters;
-mod dial_errors;
-mod discovery;
-mod events;
-mod gate;
 mod gossip;
-mod muxer;
+mod identify;
 mod names;
-mod peer_rules;
 mod peers;
-mod penalties;
-mod quic;
-mod quota;
-mod relay;
+mod port;
+mod protocols;
 mod requests;
 mod room;
-mod short_ids;
 mod task;
 mod transport;
-mod unread;
-mod upkeep;
-mod verdicts;
-mod votes;
 
-pub(crate) use addresses::is_loopback;
+pub(crate) use address_book::{Surroundings, is_loopback, why_undialable};
 pub use api::*;
-pub use bundle::Bundle;
+pub use behaviour::{Behaviour, Notice};
+pub(crate) use config::Extras;
 pub use config::{NetworkConfig, NetworkError};
 pub use counters::Counters;
+pub(crate) use gossip::lone_batch;
+pub use gossip::{Bundle, RelayNeeds, ShortIds};
 pub use names::network_name;
-pub(crate) use peer_rules::Listing;
-pub use peer_rules::PeerRules;
-pub(crate) use quota::Bucket;
-pub use relay::RelayNeeds;
+pub use peers::PeerRules;
+pub(crate) use peers::{Bucket, Listing};
+pub(crate) use port::{Control, Port};
 pub use room::{Load, Room};
-pub use short_ids::ShortIds;
-pub(crate) use short_ids::lone_batch;
+pub(crate) use task::listen_with;
 pub use task::{Network, listen};
+pub use transport::{swarm_config, transport};

@@ -29,6 +29,11 @@ pub(super) fn topic_name(genesis: &GenesisHash, topic: Topic) -> IdentTopic {
     }
 }
 
+/// Returns the start of the protocol names of the gossipsub of votes, given the network's name.
+pub(super) fn votes_protocol_prefix(network: &str) -> String {
+    format!("{network}/votes")
+}
+
 /// Returns the topic on which a node relays votes (N-36).
 pub(super) fn relay_topic(relay: &PeerId) -> IdentTopic {
     IdentTopic::new(format!("{RELAY_PREFIX}{relay}"))

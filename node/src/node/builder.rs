@@ -1,10 +1,12 @@
 //! The options of a node, in a form that later versions can extend.
 
+use super::wiring::Wiring;
 use super::{Node, NodeOptions, StartError, start};
-use crate::config::{ConfigError, Effective, GenesisFile, RpcConfig, WatchedValidator, WebConfig, parse};
+use crate::config::{ConfigError, Effective, GenesisFile, RpcConfig, WatchedValidator, WebConfig, implied_ipv6, parse};
 use crate::rpc::{Pages, RpcOptions};
 use crate::wallet::{PrivateFileError, create_key, read_key};
 use crate::web::WebOptions;
+use libp2p::Multiaddr;
 use libp2p::identity::Keypair;
 use std::path::Path;
 use std::sync::Arc;
@@ -45,12 +47,20 @@ pub struct NodeBuilder {
     pub(super) options: NodeOptions,
     pub(super) watched: Arc<Vec<WatchedValidator>>,
     pub(super) is_rpc_open: bool,
+    pub(super) keeps_other_peers: bool,
+    pub(super) optional_listen: Vec<Multiaddr>,
 }
 
 impl Node {
     /// Returns a builder with `options`, and with defaults for everything else.
     pub fn builder(options: NodeOptions) -> NodeBuilder {
-        NodeBuilder { options, watched: Arc::default(), is_rpc_open: false }
+        NodeBuilder {
+            options,
+            watched: Arc::default(),
+            is_rpc_open: false,
+            keeps_other_peers: false,
+            optional_listen: Vec::new(),
+        }
     }
 }
 
@@ -70,6 +80,7 @@ impl NodeBuilder {
     /// The configuration or a key file is unusable.
     pub fn from_config_on(effective: &Effective, network: GenesisFile) -> Result<Self, NodeError> {
         let config = parse(effective)?;
+        let optional_listen = implied_ipv6(&config);
         let options = NodeOptions {
             genesis: Arc::new(network.genesis),
             data_dir: config.data_dir,
@@ -87,12 +98,24 @@ impl NodeBuilder {
             web: config.web.map(|WebConfig { listen, allowed_hosts }| WebOptions { listen, allowed_hosts }),
             tuning: config.tuning,
         };
-        Ok(Node::builder(options).watch(config.watch))
+        Ok(Self { optional_listen, ..Node::builder(options) }.watch(config.watch))
     }
 
     /// Sets the validators that the metrics report on by name (`metrics.watch`).
     pub fn watch(self, validators: Vec<WatchedValidator>) -> Self {
         Self { watched: Arc::new(validators), ..self }
+    }
+
+    /// Keeps peers of other networks connected, for the other behaviours of a program's swarm. They
+    /// count towards the limit on peers, and are the first to go.
+    pub fn keep_other_peers(self) -> Self {
+        Self { keeps_other_peers: true, ..self }
+    }
+
+    /// Returns the key behind the node's peer id.
+    #[must_use]
+    pub const fn keypair(&self) -> &Keypair {
+        &self.options.node_key
     }
 
     /// Copies the ports of `node`, so that the next start listens on the same ones.
@@ -116,7 +139,8 @@ impl NodeBuilder {
 
     /// Starts a node, with the error type of [`Node::start`].
     pub(crate) async fn launch(self) -> Result<Node, StartError> {
-        Box::pin(start::start(self)).await
+        let wiring = Wiring::new(&self);
+        Box::pin(start::start(self, wiring, None)).await
     }
 }
 

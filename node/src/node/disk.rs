@@ -1,12 +1,15 @@
-//! Stops the node before a disk is full.
+//! Watches the disks: reports one that hangs, and stops the node before one is full.
 
-use crate::bounds::DISK_CHECK_INTERVAL_MS;
+use crate::bounds::{DISK_CHECK_INTERVAL_MS, DISK_HANG_MS_MIN};
 use crate::failure::Failure;
 use crate::platform::{DiskSpace, free_bytes};
 use crate::store::StoreError;
+use crate::view::View;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 /// Returns an error if any of these paths is on a disk that is too full to run a node.
@@ -14,28 +17,49 @@ pub(super) fn check(places: &[PathBuf]) -> Result<(), StoreError> {
     places.iter().try_for_each(|place| look(place, free_bytes(place)).map(drop))
 }
 
-/// Checks the disks periodically, and reports a failure when one is nearly full, so that the node
-/// stops cleanly.
-pub(super) async fn watch(places: Vec<PathBuf>, failure: Failure, stop: CancellationToken) {
-    let look_at_all = move || places.iter().map(|place| look(place, free_bytes(place))).collect();
-    watch_by(look_at_all, Duration::from_millis(DISK_CHECK_INTERVAL_MS), failure, stop).await;
+/// Checks the disk of `place` periodically. Tells `view` while it hangs, and reports a failure when
+/// it is nearly full, so that the node stops cleanly.
+pub(super) async fn watch(place: PathBuf, view: Arc<View>, failure: Failure, stop: CancellationToken) {
+    let shown = std::path::absolute(&place).unwrap_or_else(|_| place.clone());
+    let probe = move || {
+        // Only the duration matters. The node's own writes report errors.
+        let _ = write_beside(&place);
+        look(&place, free_bytes(&place))
+    };
+    let set_hung = |is_hung| {
+        view.disks.set_hung(&shown, is_hung);
+        let path = shown.display();
+        match is_hung {
+            true => tracing::error!(%path, "the disk hangs; check it and its mount, the node resumes by itself"),
+            false => tracing::info!(%path, "the disk answers again"),
+        }
+    };
+    let interval = Duration::from_millis(DISK_CHECK_INTERVAL_MS);
+    stop.run_until_cancelled(watch_by(probe, set_hung, interval, failure)).await;
 }
 
-async fn watch_by<F>(look_at_all: F, interval: Duration, failure: Failure, stop: CancellationToken)
+async fn watch_by<F>(probe: F, set_hung: impl Fn(bool), interval: Duration, failure: Failure)
 where
-    F: Fn() -> Result<Vec<DiskSpace>, StoreError> + Send + Sync + 'static,
+    F: Fn() -> Result<DiskSpace, StoreError> + Send + Sync + 'static,
 {
-    let look_at_all = Arc::new(look_at_all);
+    let probe = Arc::new(probe);
     let mut was_low = false;
     loop {
-        tokio::select! {
-            () = tokio::time::sleep(interval) => {}
-            () = stop.cancelled() => return,
-        }
-        let look_at_all = Arc::clone(&look_at_all);
-        match tokio::task::spawn_blocking(move || look_at_all()).await {
-            Ok(Ok(spaces)) => {
-                let is_low = spaces.contains(&DiskSpace::Low);
+        sleep(interval).await;
+        let probe = Arc::clone(&probe);
+        let mut probing = tokio::task::spawn_blocking(move || probe());
+        let result = match timeout(Duration::from_millis(DISK_HANG_MS_MIN), &mut probing).await {
+            Ok(result) => result,
+            Err(_) => {
+                set_hung(true);
+                let result = probing.await;
+                set_hung(false);
+                result
+            }
+        };
+        match result {
+            Ok(Ok(space)) => {
+                let is_low = space == DiskSpace::Low;
                 if is_low && !was_low {
                     tracing::warn!("the disk is nearly full; free some space, or the node will stop");
                 }
@@ -45,6 +69,16 @@ where
             Err(_) => return,
         }
     }
+}
+
+/// Syncs a nameless file in the directory of `place`. The node's own writes may be a block interval
+/// apart, which is too long to notice a hang.
+fn write_beside(place: &Path) -> io::Result<()> {
+    let place = place.canonicalize()?;
+    let directory = place.parent().filter(|_| place.is_file()).unwrap_or(&place);
+    let mut file = tempfile::tempfile_in(directory)?;
+    file.write_all(&[0])?;
+    file.sync_data()
 }
 
 /// Classifies the free space on the disk of `place`. An unknown amount counts as enough.
@@ -79,11 +113,11 @@ mod tests {
     #[tokio::test]
     async fn a_node_stops_when_a_disk_fills_up_while_it_runs_d_23() {
         let (failure, free_bytes) = (Failure::default(), AtomicU64::new(DISK_FREE_BYTES_WARNED + 1));
-        let look_at_all = move || {
+        let probe = move || {
             let free = free_bytes.fetch_sub(DISK_FREE_BYTES_WARNED / 3, Ordering::Relaxed);
-            look("data".as_ref(), Some(free)).map(|space| vec![space])
+            look("data".as_ref(), Some(free))
         };
-        watch_by(look_at_all, Duration::from_millis(1), failure.clone(), CancellationToken::new()).await;
+        watch_by(probe, |_| {}, Duration::from_millis(1), failure.clone()).await;
         let reason = failure.reason().unwrap();
         assert!(reason.exit == Exit::Database && reason.text.starts_with("only 0 MB are left"), "{reason:?}");
     }

@@ -1,5 +1,6 @@
 //! Assembles and starts the components of a node.
 
+use super::wiring::Wiring;
 use super::{Node, NodeBuilder, NodeOptions, Running, StartError, Workers, disk, trust};
 use crate::bounds::{ANNOUNCEMENTS_PENDING_MAX, CALLS_MAX};
 use crate::clock::Clock;
@@ -12,7 +13,7 @@ use crate::driver::{self, Driver, Outbox, Readers, Rebroadcast, RecoveryQuota};
 use crate::failure::Failure;
 use crate::masternodes::{Directory, DiscoveryEvents, ValidatorDiscovery};
 use crate::metrics::{self, Databases};
-use crate::network::{self, Counters, Network, NetworkConfig};
+use crate::network::{self, Control, Counters, Network, Port};
 use crate::rpc::Calls;
 use crate::store::{ChainReader, HistoryAt, Opened, Store, StoreFile, SyncTimes, remove_unfinished};
 use crate::sync::SnapshotRequests;
@@ -52,13 +53,21 @@ struct Core {
     fetched: CancellationToken,
 }
 
-/// Starts a node. If a part does not start, dropping `Running` ends those that did.
-pub(super) async fn start(builder: NodeBuilder) -> Result<Node, StartError> {
-    let NodeBuilder { options, watched, is_rpc_open } = builder;
+/// The swarm that a node runs in.
+enum Host {
+    Own(Box<Network>),
+    /// The swarm of another program, with the node's behaviour in it.
+    Other(Port),
+}
+
+/// Starts a node, with a swarm of its own unless `port` leads to a behaviour that has `wiring`. If a
+/// part does not start, dropping `Running` ends those that did.
+pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Port>) -> Result<Node, StartError> {
+    let NodeBuilder { options, watched, is_rpc_open, .. } = builder;
     let clock = Clock::start();
     let (consensus, chain) = open(&options, clock.now()).await?;
     let (calls_sender, calls) = mpsc::channel(CALLS_MAX);
-    let view = Arc::new(View::new(
+    let view = Arc::new(wiring.connect(View::new(
         Arc::clone(&options.genesis),
         options.validator_key.as_ref().map(SecretKey::public),
         options.node_key.public().to_peer_id(),
@@ -66,12 +75,12 @@ pub(super) async fn start(builder: NodeBuilder) -> Result<Node, StartError> {
         chain,
         clock.now(),
         calls_sender,
-    ));
+    )));
     view.watched.store(watched);
-    view.peer_rules.set_own(&options.genesis, options.tuning.rules_max);
+    view.is_archive.store(options.archive, Ordering::Relaxed);
     view.participation.store(Arc::new(consensus.engine().participation()));
     let mut core = Core {
-        directory: Arc::new(Directory::new(Arc::clone(&view))),
+        directory: Arc::new(Directory::sharing(Arc::clone(&view), Arc::clone(&wiring.config.validators))),
         peers: Arc::default(),
         failure: Failure::default(),
         running: Running {
@@ -89,21 +98,20 @@ pub(super) async fn start(builder: NodeBuilder) -> Result<Node, StartError> {
         clock,
         view,
     };
-    let config = core.network_config();
-    let listen = async {
-        let mut registry = Registry::default();
-        // Boxed because the future holds the swarm, which is large.
-        let network = Box::pin(network::listen(config, &mut registry)).await;
-        network.map(|network| (Box::new(network), registry))
+    let (host, mut registry) = match port {
+        Some(port) => (Host::Other(port), Registry::default()),
+        None => core.running.swarm.run(listen(wiring)).await?,
     };
-    let (mut network, mut registry) = core.running.swarm.run(listen).await?;
-    network.report_duplicate_id(Arc::clone(&core.view.peer_id_in_use));
-    core.view.listening.store(Arc::new(network.listening.clone()));
-    let addresses = named(&network.listening, network.peer_id);
-    let (counters, databases) = (network.counters.clone(), databases(&core.options, consensus.syncs()));
+    let (listening, counters) = match &host {
+        Host::Own(network) => (network.listening.clone(), network.counters.clone()),
+        Host::Other(port) => (Vec::new(), port.counters.clone()),
+    };
+    let addresses = named(&listening, core.view.peer_id);
+    core.view.listening.store(Arc::new(listening));
+    let databases = databases(&core.options, consensus.syncs());
     let has_clients = core.options.rpc.is_some() || core.options.web.is_some();
     core.running.clients = has_clients.then(Workers::for_clients).transpose().map_err(StartError::Thread)?;
-    core.start_consensus(consensus, *network, calls)?;
+    core.start_consensus(consensus, host, calls)?;
     let stop_requests = core.running.stop.child_token();
     let calls = Calls::registered(&mut registry);
     let servers = async {
@@ -123,6 +131,14 @@ pub(super) async fn start(builder: NodeBuilder) -> Result<Node, StartError> {
         return Err(error);
     }
     Ok(node)
+}
+
+/// Starts a swarm with only the node's behaviour. Returns it with its metrics.
+async fn listen(Wiring { config, extras, .. }: Wiring) -> Result<(Host, Registry), StartError> {
+    let mut registry = Registry::default();
+    // Boxed because the future holds the swarm, which is large.
+    let network = Box::pin(network::listen_with(config, extras, &mut registry)).await?;
+    Ok((Host::Own(Box::new(network)), registry))
 }
 
 /// Opens storage and restores consensus on a blocking thread.
@@ -183,28 +199,16 @@ fn named(listening: &[Multiaddr], peer: PeerId) -> Vec<Multiaddr> {
 }
 
 impl Core {
-    fn network_config(&self) -> NetworkConfig {
-        NetworkConfig {
-            listen: self.options.listen.clone(),
-            bootstrap: self.options.bootstrap.clone(),
-            external: self.options.external.clone(),
-            validators: self.directory.nodes(),
-            active: self.view.network_active.subscribe(),
-            peers: Arc::clone(&self.view.peers),
-            bootstrap_state: Arc::clone(&self.view.bootstrap),
-            relay_needs: Arc::clone(&self.view.relay_needs),
-            peer_rules: Arc::clone(&self.view.peer_rules),
-            ..NetworkConfig::new(self.view.genesis_hash, self.options.node_key.clone())
-        }
-    }
-
     fn start_consensus(
         &mut self,
         consensus: Consensus,
-        network: Network,
+        host: Host,
         calls: mpsc::Receiver<Call>,
     ) -> Result<(), StartError> {
-        let commands = network.commands.clone();
+        let commands = match &host {
+            Host::Own(network) => network.commands.clone(),
+            Host::Other(port) => port.commands.clone(),
+        };
         let (announcement_sender, announcements) = mpsc::channel(ANNOUNCEMENTS_PENDING_MAX);
         let (arrival_sender, arrivals) = watch::channel(());
         let votes = Arc::new(SeenVotes::new(Instant::now()));
@@ -234,8 +238,10 @@ impl Core {
             arrivals: arrival_sender,
         });
         self.start_snapshots(snapshots, commands.clone());
-        let watch = disk::watch(places(&self.options), self.failure.clone(), self.running.stop.clone());
-        self.spawn("the disk monitor", watch);
+        for place in places(&self.options) {
+            let watch = disk::watch(place, Arc::clone(&self.view), self.failure.clone(), self.running.stop.clone());
+            self.spawn("the disk monitor", watch);
+        }
         let discovery = ValidatorDiscovery::new(
             Arc::clone(&self.directory),
             commands,
@@ -245,17 +251,34 @@ impl Core {
             &self.options.data_dir,
         );
         let stop = self.running.stop.clone();
-        let sorter = Arc::clone(&intake);
-        let task = {
-            let _runtime = self.running.swarm.enter();
-            network.run(move |event| sorter.event(event), stop.clone())
-        };
-        self.spawn("the network", swarm_ended(task, stop.clone(), self.failure.clone()));
+        self.start_network(host, &intake);
         self.spawn("the directory", discovery.run(DiscoveryEvents { announcements, arrivals }, stop.clone()));
         // On the callers' own threads, a call wakes only the driver.
         let _runtime = self.running.clients.as_ref().map(Workers::enter);
         self.spawn("the intake", intake.take_calls(calls, stop));
         Ok(())
+    }
+
+    fn start_network(&self, host: Host, intake: &Arc<Intake>) {
+        let stop = self.running.stop.clone();
+        match host {
+            Host::Own(network) => {
+                let (intake, runtime) = (Arc::clone(intake), self.running.swarm.enter());
+                let task = network.run(move |event| intake.event(event), stop.clone());
+                drop(runtime);
+                self.spawn("the network", swarm_ended(task, stop, self.failure.clone()));
+            }
+            Host::Other(port) => {
+                // A swarm that is no longer polled must not keep the node's files open.
+                let intake = Arc::downgrade(intake);
+                let sink = move |event| _ = intake.upgrade().map(|intake| intake.event(event));
+                port.control(Control::Attach(Box::new(sink)));
+                self.spawn("the network", async move {
+                    stop.cancelled().await;
+                    port.control(Control::Detach);
+                });
+            }
+        }
     }
 
     /// Starts the tasks that write and fetch snapshots.

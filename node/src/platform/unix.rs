@@ -3,10 +3,10 @@
 use super::{Ownership, ServiceState, User};
 use rustix::process::{Resource, geteuid, getrlimit};
 use sd_notify::NotifyState;
-use std::fs::{DirBuilder, File, Metadata, Permissions};
+use std::fs::{File, Metadata, Permissions};
 use std::io;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 use std::sync::Arc;
 use tokio::net::TcpSocket;
@@ -15,11 +15,6 @@ use tokio::sync::Notify;
 
 /// One in this many descriptors is reserved for outgoing connections and files.
 const RESERVED_PART: u64 = 4;
-
-/// Creates a directory that only its owner can enter, with its parents.
-pub(crate) fn create_private_directory(path: &Path) -> io::Result<()> {
-    DirBuilder::new().mode(0o700).recursive(true).create(path)
-}
 
 /// Creates a file that only its owner can read. Fails if the path exists, even as a link.
 pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {

@@ -9,11 +9,6 @@ use tokio::net::TcpSocket;
 use tokio::signal::windows::{ctrl_break, ctrl_c, ctrl_close, ctrl_shutdown};
 use tokio::sync::Notify;
 
-/// Creates a directory with its parents.
-pub(crate) fn create_private_directory(path: &Path) -> io::Result<()> {
-    std::fs::create_dir_all(path)
-}
-
 /// Creates a file. Fails if the path exists, even as a link.
 pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
     File::create_new(path)

@@ -4,14 +4,14 @@ use super::addresses::sum_up;
 use super::args::Args;
 use super::context::Context;
 use super::error::RpcError;
-use super::standing::{Facts, Place, Standing, bonded};
+use super::own_status::Facts;
 use super::table::{Access, Answer, Handler, Method};
 use crate::clock;
+use crate::quorum::{Heard, launch};
+use crate::standing::{Place, Standings, Vote};
 use crate::sync::SyncState;
 use crate::view::MasternodeEntry;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::engine::{Participation, Signing};
@@ -26,11 +26,13 @@ pub const METHODS: &[Method] = &[
         name: "masternodelist",
         about: "Returns the current and upcoming validators, with their announced addresses.",
         params: &[],
-        result: "list of objects: index (null before its first epoch), key, weight, tier, \
+        result: "list of objects: index (null before its first epoch), key, weight (1 for a seat), tier (by its bond), \
                  share_ppm (millionths of the total weight), payout, next_weight (in the next \
-                 epoch), bonded (projected weight in the epoch after that), status (active, \
+                 epoch), bonded (projected weight in the epoch after that, 0 for a seat), bond (sum of its bonds), vote \
+                 (waiting, seat, gaining, full or fading; null if it leaves or was removed), full_vote_epoch (from which \
+                 its weight is its bond if it keeps signing; null if unknown), status (active, \
                  joining, leaving, removed), since_epoch (the epoch in which it gains or loses \
-                 its vote), offender (null, or for a validator that double-signed: kind, namely \
+                 its vote; null while that depends on a lot, or on another key getting weight), offender (null, or for a validator that double-signed: kind, namely \
                  double_prevote, double_precommit, double_proposal, double_prepare, double_commit \
                  or double_seal, and height of the block that removes it, null while the evidence \
                  is pending), peer_id, addresses, announced_ms, connected, participation (for \
@@ -45,8 +47,8 @@ pub const METHODS: &[Method] = &[
         name: "masternodestatus",
         about: "Returns whether this node is a validator and whether its votes count.",
         params: &[],
-        result: "object: validator (its key or null), active (in the set of this epoch), status (a sentence: whether it votes, and if \
-                 not, why not and what to do next), index, weight, tier, \
+        result: "object: validator (its key or null), active (in the set of this epoch, if only in a seat), status (a sentence: whether it votes, and if \
+                 not, why not and what to do next), bond, vote and full_vote_epoch (as in masternodelist), index, weight, tier, \
                  share_ppm, payout, rewards (earned for the payout address and not paid yet), rewards_from (height of the first \
                  block that can pay them), signed_last_block, synced, peer_id, signing (no_key, enabled, recovering (after a \
                  start, until others have reported what this key signed) or disabled), signing_reason (why it is not \
@@ -62,7 +64,7 @@ pub const METHODS: &[Method] = &[
         about: "Returns the consensus state (height, round, proposer, quorum) and the network's \
                 fixed parameters.",
         params: &[],
-        result: "object: height, round, epoch, proposer, validators, total_weight, quorum_weight, last_block_time_ms, \
+        result: "object: height, round, epoch, proposer, validators (seats included), total_weight, quorum_weight, last_block_time_ms, \
                  polls, block_interval_ms, block_reward_units, unbonding_blocks, epoch_start, epoch_blocks, sealing \
                  (the epoch ends: payments wait for the next), next_validators (their number in the next epoch)",
         errors: &[],
@@ -78,47 +80,52 @@ fn share_ppm(weight: u64, total: u64) -> u64 {
     u64::try_from(share).unwrap_or(u64::MAX)
 }
 
-fn member(context: &Context, set: &ValidatorSet, validator: &Validator) -> Value {
+fn member(context: &Context, set: &ValidatorSet, validator: &Validator, all: &Standings<'_>) -> Value {
     json!({
         "index": set.index_of(&validator.key),
         "key": validator.key,
         "weight": validator.weight,
-        "tier": validator.weight.tier(),
+        // A withdrawn bond keeps its tier for as long as it has weight.
+        "tier": all.bond(&validator.key).max(validator.weight).tier(),
         "share_ppm": share_ppm(validator.weight.0, set.total().0),
         "payout": context.address(&validator.payout),
     })
 }
 
+/// Returns the bond of a key, and its way to a full vote.
+fn bond(key: &PublicKey, all: &Standings<'_>) -> Value {
+    let standing = all.standing(key);
+    json!({
+        "bond": all.bond(key),
+        "vote": standing.and_then(|standing| standing.vote).map(Vote::word),
+        "full_vote_epoch": standing.and_then(|standing| standing.full_epoch),
+    })
+}
+
 fn masternode_list(context: &Context, _: &Args) -> Answer {
     let state = context.view.state.load_full();
-    let (next, bonded) = (state.set_of_next_epoch(), bonded(&state));
+    let all = Standings::of(&state, &context.view.genesis.params);
     let (peers, attendance) = (context.view.peers.load(), context.view.participation.load());
-    let mut members: BTreeMap<PublicKey, Validator> = BTreeMap::new();
-    for set in [&*state.validators, &*next, &bonded] {
-        for validator in set.members() {
-            members.entry(validator.key).or_insert(*validator);
-        }
-    }
-    let list = members.into_values().map(|validator| {
+    let list = all.validators().into_iter().map(|validator| {
         let key = validator.key;
         let announced = context.view.masternodes.get(&key).map(|entry| entry.value().clone());
-        let validator = Validator { weight: state.validators.weight_of(&key), ..validator };
-        let mut fields = member(context, &state.validators, &validator);
+        let mut fields = member(context, &state.validators, &validator, &all);
+        super::shape::extend(&mut fields, bond(&key, &all));
         let own = context.view.validator == Some(key);
         let is_connected = |entry: &MasternodeEntry| {
             let peer_id = entry.peer.to_string();
             own || peers.iter().any(|peer| peer.peer_id == peer_id)
         };
         let seen = attendance.iter().find(|entry| entry.key == key).map(participation);
-        let standing = Standing::of(&key, &state, &bonded);
+        let standing = all.standing(&key);
         super::shape::extend(
             &mut fields,
             json!({
                 "participation": seen,
-                "next_weight": next.weight_of(&key),
-                "bonded": bonded.weight_of(&key),
+                "next_weight": all.next.weight_of(&key),
+                "bonded": all.later_weight(&key),
                 "status": standing.map(|standing| standing.place),
-                "since_epoch": standing.map(|standing| standing.epoch),
+                "since_epoch": standing.and_then(|standing| standing.epoch),
                 "offender": offender(context, &state, &key),
                 "peer_id": announced.as_ref().map(|entry| entry.peer.to_string()),
                 "addresses": announced.as_ref().map(addresses).unwrap_or_default(),
@@ -157,10 +164,14 @@ fn addresses(entry: &MasternodeEntry) -> Vec<String> {
 fn masternode_status(context: &Context, _: &Args) -> Answer {
     let state = context.view.state.load_full();
     let key = context.view.validator;
-    let mut fields = own_status(context, &state, key)?;
+    let all = Standings::of(&state, &context.view.genesis.params);
+    let mut fields = own_status(context, &state, &all)?;
+    if let Some(key) = &key {
+        super::shape::extend(&mut fields, bond(key, &all));
+    }
     let place = key.and_then(|key| state.validators.at(state.validators.index_of(&key)?));
     if let Some(validator) = place {
-        super::shape::extend(&mut fields, member(context, &state.validators, validator));
+        super::shape::extend(&mut fields, member(context, &state.validators, validator, &all));
         let last = if state.height.0 == 0 { None } else { context.view.chain.block(state.height)? };
         let signed = last.and_then(|block| signed(&block, &state, &validator.key));
         let rewards = state.rewards.get(&validator.payout).copied().unwrap_or_default();
@@ -173,22 +184,33 @@ fn masternode_status(context: &Context, _: &Args) -> Answer {
     Ok(fields)
 }
 
-fn own_status(context: &Context, state: &ChainState, key: Option<PublicKey>) -> Answer {
-    let signing = context.view.gauges.load().signing;
-    let suspension = if let Signing::Disabled(suspension) = signing { Some(suspension) } else { None };
+fn own_status(context: &Context, state: &ChainState, all: &Standings<'_>) -> Answer {
+    let key = context.view.validator;
+    let outlook = context.view.outlook();
+    let suspension = if let Signing::Disabled(suspension) = outlook.signing { Some(suspension) } else { None };
     let synced = context.synced();
-    let bond_free = key.and_then(|key| bond_free(context, state, &key).transpose()).transpose()?;
+    let bond_free = key.and_then(|key| bond_free(context, state, all, &key).transpose()).transpose()?;
     let bond_changes = key.is_some_and(|key| bond_changes(context, state, &key));
     let params = &context.view.genesis.params;
-    let mut status = match SyncState::of(&context.view) {
-        holding @ SyncState::Holding(_) => format!("This node does not vote. It is {holding}."),
-        _ => Facts { key, state, params, synced, signing, bond_free, bond_changes }.sentence(),
+    let heard = Heard::of(&context.view);
+    let has_peers = !context.view.peers.load().is_empty();
+    let has_quorum = heard.is_quorum();
+    let mut status = match (SyncState::of(&context.view), launch(&context.view, &heard)) {
+        (sync @ (SyncState::Holding(_) | SyncState::Stuck(_)), _) => format!("This node does not vote. It is {sync}."),
+        (_, Some(launch)) => format!("This node waits for the first block: {launch}."),
+        _ => Facts { key, state, params, synced, has_peers, has_quorum, outlook, bond_free, bond_changes }.sentence(),
     };
     let ahead_ms = context.view.clock_ahead_ms.load(Ordering::Relaxed);
-    if let Some(problem) = clock::problem(ahead_ms, state.time_ms, clock::date().millis()) {
+    if let Some(problem) = clock::problem(ahead_ms, clock::block_date_ms(state), clock::date().millis()) {
         status.push_str(&format!(" Its clock is {problem}."));
     }
     if let Some(warning) = context.view.upgrade.load().as_deref().and_then(crate::upgrade::warning) {
+        status.push_str(&format!(" Warning: {warning}."));
+    }
+    if let Some(warning) = context.view.omissions.warning() {
+        status.push_str(&format!(" Warning: {warning}."));
+    }
+    if let Some(warning) = crate::health::margin_warning(&context.view) {
         status.push_str(&format!(" Warning: {warning}."));
     }
     let (signing, signing_reason) = context.view.signing();
@@ -216,9 +238,14 @@ fn bond_changes(context: &Context, state: &ChainState, key: &PublicKey) -> bool 
 }
 
 /// Returns the first height at which a leaving validator's withdrawn bond can be spent.
-fn bond_free(context: &Context, state: &ChainState, key: &PublicKey) -> Result<Option<u64>, RpcError> {
-    let is_leaving = Standing::of(key, state, &bonded(state)).is_some_and(|standing| standing.place == Place::Leaving);
-    let sets = [Arc::clone(&state.validators), state.set_of_next_epoch()];
+fn bond_free(
+    context: &Context,
+    state: &ChainState,
+    all: &Standings<'_>,
+    key: &PublicKey,
+) -> Result<Option<u64>, RpcError> {
+    let is_leaving = all.standing(key).is_some_and(|standing| standing.place == Place::Leaving);
+    let sets = [&state.validators, &all.next];
     let payout = sets.iter().find_map(|set| Some(set.at(set.index_of(key)?)?.payout)).filter(|_| is_leaving);
     match payout {
         Some(payout) => Ok(sum_up(context, &payout, state)?.unbonding_until),

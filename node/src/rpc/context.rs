@@ -101,7 +101,7 @@ impl Context {
     /// Returns whether the node is in sync with its peers.
     #[must_use]
     pub fn synced(&self) -> bool {
-        self.view.synced.load(Ordering::Relaxed)
+        self.view.synced.load(Ordering::Relaxed) && !self.view.disks.is_any_hung()
     }
 
     /// Fails if the node holds, since it then takes no transactions (N-24).

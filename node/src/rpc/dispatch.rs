@@ -121,12 +121,12 @@ impl Caller {
                 ("closed to web pages", "closed-to-pages", "the operator can allow it with rpc.origins_may_send")
             }
             (Access::Operator | Access::Unsafe, Some(_)) => {
-                ("closed to web pages", "closed-to-pages", "it needs the node's password")
+                ("closed to web pages", "closed-to-pages", "call it from a program that has the node's cookie file")
             }
             (Access::Unsafe, None) if !self.context.unsafe_methods => (
                 "an unsafe method, and this node does not allow them over RPC",
                 "unsafe-method",
-                "allow unsafe methods in the node's configuration, or do it on the node's machine",
+                "the operator can allow it with rpc.unsafe_methods",
             ),
             (Access::Read | Access::Send, _) | (Access::Operator | Access::Unsafe, None) => return Ok(()),
         };

@@ -150,11 +150,11 @@ impl RpcError {
                 }
                 Refusal::TooManyConflicts(outpoint) => plain(
                     code::VERIFY_REJECTED,
-                    "wait until one of the conflicting transactions wins; `getmempoolentry` shows them",
+                    "wait until one of the conflicting transactions wins; `getrawmempool true` shows them",
                 )
                 .with("outpoint", outpoint.to_string()),
                 Refusal::ChainTooLong { max } => {
-                    plain(code::VERIFY_REJECTED, "wait until an ancestor is final, then send it again").with("max", *max)
+                    plain(code::VERIFY_REJECTED, "wait until its parents are final, then send it again").with("max", *max)
                 }
                 Refusal::PoolFull { needed_milli } => {
                     plain(code::VERIFY_REJECTED, "pay a higher fee, or send it again later")
@@ -218,20 +218,6 @@ pub const fn address_reason(error: &AddressError) -> &'static str {
         AddressError::Prefix => "address-prefix",
         AddressError::Network { .. } => "address-network",
         AddressError::Version => "address-version",
-    }
-}
-
-/// Returns advice for a wallet about a rejection.
-#[must_use]
-pub const fn reject_hint(reason: &RejectReason) -> &'static str {
-    match reason {
-        RejectReason::Conflict(_) => "another transaction spent the same money; build a new one with other inputs",
-        RejectReason::Ancestor(_) => "a transaction that it builds on was rejected; build a new one with other inputs",
-        RejectReason::Evicted => {
-            "the pool was full of transactions that pay more; send it again with a higher fee, or later"
-        }
-        RejectReason::Expired => "an input never became known; send its parent first, then send it again",
-        RejectReason::Invalid(_) => "it breaks a rule of the ledger; build a new one",
     }
 }
 

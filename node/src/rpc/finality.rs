@@ -3,9 +3,10 @@
 use super::args::Args;
 use super::bounds::{WAIT_MS_DEFAULT, WAIT_MS_MAX};
 use super::context::Context;
-use super::error::{RpcError, code, reject_hint, reject_reason};
+use super::error::{RpcError, code};
 use super::progress::explain_transaction;
 use super::receipts::receipt;
+use super::rejection;
 use super::shape;
 use super::table::{Access, Answer, Handler, Method, Param, optional, required};
 use super::vote_fee::{Shortfall, WAITING_HINT};
@@ -16,7 +17,7 @@ use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
-use timecoin_protocol::engine::{Fallback, Path, RejectReason, Status};
+use timecoin_protocol::engine::{Fallback, Path, Status};
 use timecoin_protocol::hash::Txid;
 
 /// The parameter that includes the receipt in the response.
@@ -28,11 +29,12 @@ pub const METHODS: &[Method] = &[
         name: "gettransactionfinality",
         about: "Returns the status of a transaction: pending, contested, prepared, final, \
                 committed or rejected. The field `final` is true for final and committed, which \
-                are irreversible.",
+                are irreversible. A rejected transaction can still become final unless \
+                `never_final` is true.",
         params: &[required("txid", "string", "the transaction"), RECEIPT],
         result: "object: txid, status, final, path (votes or block), path_reason (of a block: \
                  certified, contested, silent or unseen; both null if it became final before this \
-                 node started), conflict, height, reason, hint, admitted_ms, final_ms, \
+                 node started), conflict, height, reason, never_final, hint, admitted_ms, final_ms, \
                  finality_ms (from admission to finality at this node), receipt (as in \
                  getreceipt; null if it is not final)",
         errors: &[code::NOT_FOUND],
@@ -102,27 +104,10 @@ pub fn status(status: &Status) -> Value {
         }),
         Status::Final(path) => json!({"path": path_name(*path), "path_reason": path_reason(*path)}),
         Status::Committed(height) => json!({"height": height}),
-        Status::Rejected(reason) => json!({
-            "reason": reject_reason(reason),
-            "reason_text": reject_text(reason),
-            "hint": reject_hint(reason),
-            "conflict": if let RejectReason::Conflict(other) = reason { Some(other) } else { None },
-            "ancestor": if let RejectReason::Ancestor(other) = reason { Some(other) } else { None },
-        }),
+        Status::Rejected(reason) => rejection::fields(reason),
     };
     shape::extend(&mut fields, more);
     fields
-}
-
-/// Returns why a transaction was rejected.
-pub fn reject_text(reason: &RejectReason) -> String {
-    match reason {
-        RejectReason::Conflict(other) => format!("its money was spent by {other}"),
-        RejectReason::Ancestor(other) => format!("its ancestor {other} was rejected"),
-        RejectReason::Evicted => "pushed out of a full pool".to_owned(),
-        RejectReason::Expired => "waited too long for an unknown input".to_owned(),
-        RejectReason::Invalid(error) => error.to_string(),
-    }
 }
 
 /// Returns a transaction's status with its times.
@@ -153,9 +138,11 @@ pub(super) fn is_restarting(context: &Context, txid: &Txid, status: &Status) -> 
     !is_terminal(status) && context.view.restored.contains(txid)
 }
 
-/// Like [`outcome`], with the reason `restarting` or `fee` where one applies.
+/// Like [`outcome`], with the fate of a rejected ancestor, and the reason `restarting` or `fee`
+/// where one applies.
 pub(super) fn current(context: &Context, txid: &Txid, found: &Outcome) -> Value {
     let mut fields = outcome(txid, found);
+    rejection::trace_ancestor(&context.view, &mut fields);
     if is_restarting(context, txid, &found.status) {
         shape::extend(&mut fields, json!({"reason": "restarting", "hint": RESTARTING_HINT}));
     } else if found.status == Status::Pending
@@ -259,16 +246,16 @@ async fn wait(context: &Arc<Context>, txid: Txid, timeout: Duration) -> Answer {
     // Register before the lookup, so that no event is missed in between.
     let mut place = context.waiters.join(txid).ok_or_else(too_many)?;
     if let Some(found) = look_up(context, txid).await?.filter(|found| is_terminal(&found.status)) {
-        return Ok(outcome(&txid, &found));
+        return Ok(current(context, &txid, &found));
     }
     tokio::select! {
         () = context.stop.cancelled() => Err(RpcError::stopping()),
         told = &mut place.outcome => match told {
-            Ok(found) => Ok(outcome(&txid, &found)),
+            Ok(found) => Ok(current(context, &txid, &found)),
             Err(_) => Err(RpcError::stopping()),
         },
         () = tokio::time::sleep(timeout) => match look_up(context, txid).await? {
-            Some(found) if is_terminal(&found.status) => Ok(outcome(&txid, &found)),
+            Some(found) if is_terminal(&found.status) => Ok(current(context, &txid, &found)),
             Some(found) => Err(timed_out(&found.status)),
             None => Err(unknown()),
         },
@@ -293,7 +280,7 @@ fn timed_out(at: &Status) -> RpcError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use timecoin_protocol::engine::Time;
+    use timecoin_protocol::engine::{RejectReason, Time};
     use timecoin_protocol::validator::Height;
 
     const TXID: Txid = Txid([1; 32]);

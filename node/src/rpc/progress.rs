@@ -3,13 +3,15 @@
 
 use super::args::Args;
 use super::context::Context;
-use super::error::{RpcError, reject_hint, reject_reason};
-use super::finality::{self, look_up, reject_text};
+use super::error::{RpcError, reject_reason};
+use super::finality::{self, look_up};
+use super::rejection;
 use super::shape;
 use super::table::Answer;
 use super::vote_fee::{Shortfall, WAITING_HINT};
 use super::waiters::is_terminal;
 use crate::quorum::Heard;
+use crate::standing::{real_total, real_weight};
 use crate::view::Outcome;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -34,6 +36,8 @@ pub struct Progress {
     pub steps: [Step; 5],
     /// Reasons the payment is not final. Empty if it is.
     pub causes: Vec<Cause>,
+    /// Whether it or an ancestor conflicts with a final payment.
+    pub is_never_final: bool,
 }
 
 /// One stage of a payment.
@@ -81,17 +85,18 @@ impl Cause {
         Self { validators, ..self }
     }
 
-    fn rejected(reason: &RejectReason) -> Self {
+    fn rejected(reason: &RejectReason, is_never_final: bool) -> Self {
         let other = match reason {
             RejectReason::Conflict(other) | RejectReason::Ancestor(other) => Some(*other),
             RejectReason::Evicted | RejectReason::Expired | RejectReason::Invalid(_) => None,
         };
         let text = match reason {
             RejectReason::Conflict(_) => "another payment spent the same money".to_owned(),
-            RejectReason::Ancestor(_) => "a payment whose money it spends was rejected".to_owned(),
-            _ => reject_text(reason),
+            RejectReason::Ancestor(_) if is_never_final => "a payment whose money it spends was rejected".to_owned(),
+            RejectReason::Ancestor(_) => "this node dropped a payment whose money it spends".to_owned(),
+            _ => rejection::text(reason),
         };
-        Self { txid: other, ..Self::new(&reject_reason(reason), text, reject_hint(reason)) }
+        Self { txid: other, ..Self::new(&reject_reason(reason), text, rejection::hint(reason, is_never_final)) }
     }
 }
 
@@ -173,8 +178,8 @@ impl Facts<'_> {
         };
         let missing = self.support.map_or_else(Vec::new, |support| {
             let voted = if *self.status == Status::Prepared { &support.committed } else { &support.prepared };
-            let members = self.validators.members().iter().map(|member| member.key);
-            members.filter(|key| !voted.contains(key)).collect()
+            let members = self.validators.members().iter().filter(|member| !member.weight.is_seat());
+            members.map(|member| member.key).filter(|key| !voted.contains(key)).collect()
         });
         Cause::new("votes", text, hint).missing(missing)
     }
@@ -246,13 +251,15 @@ impl Progress {
         let is_orphan = support.as_ref().is_some_and(|support| support.missing_parent.is_some());
         let Some(outcome) = known.or_else(|| is_orphan.then(|| Outcome::new(Status::Pending))) else { return Ok(None) };
         let state = context.view.state.load_full();
+        let is_never_final =
+            matches!(&outcome.status, Status::Rejected(reason) if rejection::is_never_final(&context.view, reason));
         let causes = match &outcome.status {
             Status::Final(_) | Status::Committed(_) => Vec::new(),
-            Status::Rejected(reason) => vec![Cause::rejected(reason)],
+            Status::Rejected(reason) => vec![Cause::rejected(reason, is_never_final)],
             status => facts(context, &txid, status, support.as_ref(), &state).causes(),
         };
         let prepared = support.as_ref().and_then(|support| share(&support.prepared, &state.validators));
-        Ok(Some(Self { steps: steps(&outcome, prepared), causes, outcome }))
+        Ok(Some(Self { steps: steps(&outcome, prepared), causes, outcome, is_never_final }))
     }
 
     /// Returns the time from its arrival at this node to its finality, in microseconds.
@@ -268,7 +275,8 @@ impl Progress {
         match (&self.outcome.status, self.finality_micros()) {
             (Status::Final(_) | Status::Committed(_), Some(micros)) => format!("Final in {}", duration(micros)),
             (Status::Final(_) | Status::Committed(_), None) => "Final".to_owned(),
-            (Status::Rejected(_), _) => "Rejected".to_owned(),
+            (Status::Rejected(_), _) if self.is_never_final => "Rejected".to_owned(),
+            (Status::Rejected(_), _) => "Dropped by this node".to_owned(),
             _ => "Not final yet".to_owned(),
         }
     }
@@ -283,8 +291,8 @@ impl Progress {
 
 /// Returns these validators' share of the voting weight, or `None` if there are none.
 fn share(keys: &[PublicKey], validators: &ValidatorSet) -> Option<String> {
-    let weight = keys.iter().map(|key| validators.weight_of(key).0).sum();
-    (weight > 0).then(|| percent(weight, validators.total().0))
+    let weight = keys.iter().map(|key| real_weight(validators, key).0).sum();
+    (weight > 0).then(|| percent(weight, real_total(validators).0))
 }
 
 fn facts<'a>(
@@ -347,7 +355,8 @@ mod tests {
 
     fn validators() -> ValidatorSet {
         let member = |byte| Validator { key: key(byte), weight: Weight(10), payout: Owner([byte; 20]) };
-        ValidatorSet::new((1..=4).map(member).collect())
+        let absent_seat = Validator { weight: Weight::SEAT, ..member(5) };
+        ValidatorSet::new((1..=4).map(member).chain([absent_seat]).collect())
     }
 
     fn facts<'a>(status: &'a Status, validators: &'a ValidatorSet) -> Facts<'a> {
@@ -432,7 +441,7 @@ mod tests {
         let steps = steps(&outcome, None);
         assert!(steps.iter().all(|step| step.done));
         assert_eq!(steps.each_ref().map(|step| step.after_ms), [Some(0), None, Some(8), Some(14), None]);
-        let progress = Progress { outcome, steps, causes: Vec::new() };
+        let progress = Progress { outcome, steps, causes: Vec::new(), is_never_final: false };
         assert_eq!(progress.summary(), "Final in 14 ms: it cannot be undone.");
     }
 

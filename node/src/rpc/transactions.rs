@@ -273,6 +273,8 @@ async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Answ
                 check(trial.fee)?;
                 context.view.submit(transaction, false).await
             }
+            // It was accepted before, and may need to be gossiped again (P-7).
+            Err(SubmitError::Refused(Refusal::Known)) => context.view.submit(transaction, false).await,
             refused => refused,
         }
     } else {

@@ -9,14 +9,14 @@ use timecoin_protocol::ledger::fee_at;
 use timecoin_protocol::transaction::Transaction;
 
 /// Advice for an admitted payment with a [`Shortfall`].
-pub(super) const WAITING_HINT: &str = "nothing needs to be done: it is considered again after each block";
+pub(super) const WAITING_HINT: &str = "nothing needs to be done: it is considered again as soon as there is room";
 
-/// The reason why a payment's vote has to wait for a block.
+/// The reason why a payment's vote has to wait for room.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Shortfall {
     #[error("the pool is nearly full, and a vote now requires a fee of {} units", .0.units())]
     Fee(Amount),
-    #[error("the pool is full, and no fee buys a vote before the next block")]
+    #[error("the pool is full, and no fee buys a vote now")]
     Room,
 }
 

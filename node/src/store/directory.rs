@@ -1,7 +1,7 @@
 //! Identifies and locks the data directory (`SPEC.md` D-8).
 
 use super::{StoreError, StoreFile};
-use crate::platform::create_private_directory;
+use crate::wallet::create_private_directory;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};

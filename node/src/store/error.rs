@@ -58,7 +58,10 @@ pub enum StoreError {
     /// The data belongs to another network.
     #[error(
         "{file} belongs to the network with genesis {found}, this node is for {expected}; choose the right genesis \
-         file, or another data directory"
+         file, or another {}",
+        if *file == StoreFile::History {
+            "validator.history_file; if the key only ran on that network by mistake, follow RECOVERY.md"
+        } else { "data directory" }
     )]
     OtherGenesis {
         /// The file.
@@ -94,7 +97,8 @@ pub enum StoreError {
     /// The vote history belongs to another key.
     #[error(
         "the vote history {} belongs to validator {found}, this node's key is {expected}; copy the validator key \
-         that belongs to it, or set validator.history_file to another file (a missing file is created)",
+         that belongs to it, or set validator.history_file to another file (a missing file is created); \
+         if it is left over from a key that this node no longer uses, remove it",
         path.display()
     )]
     OtherKey {
@@ -108,8 +112,9 @@ pub enum StoreError {
     /// The history was exported.
     #[error(
         "the vote history {} was exported and ended: the validator continues where the export was imported. To bring it \
-         back, export it there and `timed history import` it here; for a node without a vote, empty \
-         validator.key_file; without any history, remove this file: the key then waits for a new epoch",
+         back, export it there and run `timed history import FILE` here; for a node without a vote, empty \
+         validator.key_file; without any history, remove this file: the key then waits for a new epoch. But if \
+         `timed relaunch export` ended it on this machine, go on with `timed relaunch switch`",
         path.display()
     )]
     Retired {
@@ -246,6 +251,11 @@ impl StoreError {
         }
     }
 
+    /// Returns whether the files may be those of another node, so that no repair may touch them.
+    pub(super) const fn forbids_repair(&self) -> bool {
+        matches!(self, Self::OtherGenesis { .. } | Self::HistoryInUse { .. })
+    }
+
     /// Returns the damaged file, if this error is about one.
     pub(super) fn damaged(&self) -> Option<StoreFile> {
         match self {
@@ -309,10 +319,9 @@ impl StoreFile {
             Self::History => {
                 "use the program that wrote it, and keep the file: it protects the validator from signing twice"
             }
-            Self::Journal | Self::Ledger => {
-                "use the program that wrote it, or run `timed db repair` to rebuild this file"
-            }
-            Self::Blocks => {
+            Self::Journal => "use the program that wrote it, or run `timed db repair` to rebuild this file",
+            // A ledger is refused only if the blocks cannot rebuild it.
+            Self::Blocks | Self::Ledger => {
                 "use the program that wrote it, or run `timed db repair --delete-blocks` to sync again from peers"
             }
         }

@@ -1,10 +1,10 @@
 //! Creates, opens, shows, exports and imports vote history files (`SPEC.md` D-14, D-16, D-19).
 
 use super::history::{HistoryAt, HistoryHead};
-use super::journal::{Exported, JournalHead, Owner, StoredJournal};
-use super::rename::{directory_of, rename_durably};
+use super::journal::{Exported, JournalHead, Origin, Owner, StoredJournal};
+use super::rename::rename_durably;
 use super::{StoreError, StoreFile};
-use crate::wallet::{PrivateFileError, read_private};
+use crate::wallet::{PrivateFileError, directory_of, read_private};
 use redb::StorageBackend;
 use std::fs::{OpenOptions, TryLockError};
 use std::io::Write;
@@ -35,23 +35,24 @@ pub fn create_history(at: &HistoryAt) -> Result<(), StoreError> {
 /// # Errors
 /// Storage failed.
 pub fn create_history_on(disk: impl StorageBackend, key: PublicKey) -> Result<(), StoreError> {
-    begin(StoredJournal::read(StoreFile::History, disk)?, key, None)
+    begin(&mut StoredJournal::read(StoreFile::History, disk)?, key, None)
 }
 
 /// Creates a complete history for an existing key, whose owner confirms that none of its signatures
-/// still counts. Never replaces a history that has votes.
+/// still counts. It continues at whatever blocks the node has. Never replaces a history that has votes.
 ///
 /// # Errors
 /// The file belongs to another key, is in use, is retired or has votes; or an I/O error occurred.
 pub fn vouch(at: &HistoryAt) -> Result<(), StoreError> {
     if !at.path.exists() {
-        return create_history(at);
+        create_history(at)?;
     }
-    let history = open_file(&at.path)?;
+    let mut history = open_file(&at.path)?;
     if head_of(&history, at)?.is_some_and(|found| found.voted.is_some() || found.is_retired) {
         return Err(StoreError::HistoryExists { path: at.path.clone() });
     }
-    begin(history, at.key, None)
+    begin(&mut history, at.key, None)?;
+    history.note_origin(Origin::Vouched)
 }
 
 /// Returns a summary of a history, or `None` if there is no history.
@@ -170,7 +171,7 @@ pub(super) fn create_file(path: &Path, key: PublicKey, doubt: Option<Cause>) -> 
     let making = |source| failed("create the vote history", path, source);
     let temporary = tempfile::NamedTempFile::new_in(directory).map_err(making)?; // mode 0600
     let file = temporary.reopen().map_err(making)?;
-    begin(StoredJournal::read_file(StoreFile::History, file)?, key, doubt)?;
+    begin(&mut StoredJournal::read_file(StoreFile::History, file)?, key, doubt)?;
     temporary.as_file().sync_all().map_err(making)?;
     temporary.persist_noclobber(path).map_err(|error| match error.error.kind() {
         std::io::ErrorKind::AlreadyExists => StoreError::HistoryExists { path: path.to_owned() },
@@ -180,7 +181,7 @@ pub(super) fn create_file(path: &Path, key: PublicKey, doubt: Option<Cause>) -> 
 }
 
 /// Resets a history to an empty one for `key`.
-fn begin(mut history: StoredJournal, key: PublicKey, doubt: Option<Cause>) -> Result<(), StoreError> {
+fn begin(history: &mut StoredJournal, key: PublicKey, doubt: Option<Cause>) -> Result<(), StoreError> {
     history.begin(Owner::Validator(HistoryHead::new(key, doubt)))
 }
 

@@ -12,9 +12,9 @@ use std::sync::Arc;
 use std::time::Instant;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::codec::{Decode, Encode};
-use timecoin_protocol::engine::{Journal, Record, Suspension};
-use timecoin_protocol::hash::GenesisHash;
-use timecoin_protocol::validator::Height;
+use timecoin_protocol::engine::{Cause, Journal, Record, Suspension};
+use timecoin_protocol::hash::{BlockHash, GenesisHash};
+use timecoin_protocol::validator::{Height, Round};
 
 /// A record of the log as it is read back (D-2).
 #[derive(Debug, Encode, Decode)]
@@ -50,6 +50,33 @@ pub(super) enum Owner {
     Validator(HistoryHead),
 }
 
+/// The command that last wrote a vote history, until a node has opened it (D-19). Such a history
+/// may be behind the blocks that it meets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// `timed history import`.
+    Imported,
+    /// `timed history create`.
+    Vouched,
+}
+
+impl Origin {
+    /// Returns its record, with a text in place of a hash. Height 0 has no prevotes, so no release
+    /// acts on it.
+    const fn record(self) -> Record {
+        let text = match self {
+            Self::Imported => b"timecoin history: was imported  ",
+            Self::Vouched => b"timecoin history: was vouched   ",
+        };
+        Record::Prevotes(Height(0), Round(0), BlockHash(*text), Vec::new())
+    }
+
+    fn of(item: &LogItem) -> Option<Self> {
+        let LogItem::Record(record) = item else { return None };
+        [Self::Imported, Self::Vouched].into_iter().find(|origin| origin.record() == **record)
+    }
+}
+
 /// The journal's state, stored at the start of each entry.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(super) struct JournalHead {
@@ -73,6 +100,15 @@ impl JournalHead {
             Owner::Node(network) => Owner::Node(*network),
             Owner::Validator(head) => Owner::Validator(head.after(records)),
         };
+        Self { owner, tip }
+    }
+
+    /// Returns the head of a log that starts again at `tip`, having lost its records for `cause`.
+    fn reset(&self, tip: Height, cause: Cause) -> Self {
+        let mut owner = self.owner.clone();
+        if let Owner::Validator(history) = &mut owner {
+            history.doubt = Some(history.doubt.filter(|before| *before != Cause::NewerThanBlocks).unwrap_or(cause));
+        }
         Self { owner, tip }
     }
 }
@@ -135,6 +171,42 @@ impl StoredJournal {
         })?
     }
 
+    /// Returns the records of the log, without blocks.
+    pub(super) fn records(&self) -> impl Iterator<Item = &Record> + Clone {
+        self.items.iter().filter_map(|item| match item {
+            LogItem::Record(record) => Some(record.as_ref()),
+            LogItem::Block(_) => None,
+        })
+    }
+
+    /// Returns the command that last wrote this history, if no node has opened it since.
+    pub(super) fn origin(&self) -> Option<Origin> {
+        self.items.iter().find_map(Origin::of)
+    }
+
+    /// Records the command that has written this history. An earlier one stays in effect.
+    pub(super) fn note_origin(&mut self, origin: Origin) -> Result<(), StoreError> {
+        let item = LogItem::Record(Box::new(origin.record()));
+        self.file.append(entry(self.filled_head()?, [&item]))?;
+        self.items.push(item);
+        Ok(())
+    }
+
+    /// Removes the origin, so that a backup of a history in use does not pass for a moved one.
+    pub(super) fn forget_origin(&mut self) -> Result<(), StoreError> {
+        if self.origin().is_none() {
+            return Ok(());
+        }
+        self.items.retain(|item| Origin::of(item).is_none());
+        self.rewrite(self.filled_head()?.clone())
+    }
+
+    /// Moves the tip up to blocks that this journal did not write. All records stay (D-5).
+    pub(super) fn continue_at(&mut self, tip: Height) -> Result<(), StoreError> {
+        self.items.retain(|item| matches!(item, LogItem::Record(_)) && Origin::of(item).is_none());
+        self.rewrite(JournalHead { tip, ..self.filled_head()?.clone() })
+    }
+
     /// Updates the head of a vote history, keeping its records.
     pub(super) fn update(&mut self, history: HistoryHead) -> Result<(), StoreError> {
         let tip = self.head.as_ref().map_or(Height(0), |head| head.tip);
@@ -146,13 +218,24 @@ impl StoredJournal {
 
     /// Initializes an empty journal at genesis.
     pub(super) fn begin(&mut self, owner: Owner) -> Result<(), StoreError> {
-        self.begin_at(JournalHead { owner, tip: Height(0) }, None)
+        self.items.clear();
+        self.rewrite(JournalHead { owner, tip: Height(0) })
     }
 
-    /// Resets the journal to the tip of `head`, keeping only a signing suspension.
-    pub(super) fn begin_at(&mut self, head: JournalHead, suspension: Option<Suspension>) -> Result<(), StoreError> {
-        let record = suspension.map(|suspension| Record::Suspension(Some(suspension)));
+    /// Resets the journal to `tip`, keeping only a signing suspension. A vote history is in doubt
+    /// afterwards, for `cause` unless it has a weightier one.
+    pub(super) fn reset(&mut self, tip: Height, cause: Cause) -> Result<(), StoreError> {
+        self.keep_only_suspension();
+        self.rewrite(self.filled_head()?.reset(tip, cause))
+    }
+
+    fn keep_only_suspension(&mut self) {
+        let record = self.suspension().map(|suspension| Record::Suspension(Some(suspension)));
         self.items = record.into_iter().map(|record| LogItem::Record(Box::new(record))).collect();
+    }
+
+    /// Atomically replaces the log with `head` and the items.
+    fn rewrite(&mut self, head: JournalHead) -> Result<(), StoreError> {
         self.file.replace(entry(&head, &self.items))?;
         self.head = Some(head);
         Ok(())
@@ -165,20 +248,26 @@ impl StoredJournal {
     }
 
     /// Replaces the content with an exported journal.
-    pub(super) fn import(&mut self, Exported { head, items, number }: Exported) -> Result<(), StoreError> {
+    pub(super) fn import(&mut self, Exported { head, mut items, number }: Exported) -> Result<(), StoreError> {
+        items.push(LogItem::Record(Box::new(Origin::Imported.record())));
         self.file.replace_numbered(entry(&head, &items), number)?;
         (self.head, self.items) = (Some(head), items);
         Ok(())
     }
 
-    /// Returns the open journal of a node, and the records that were in it.
+    /// Returns the open journal of a node, and the records that apply to its blocks.
     pub(super) fn opened(
-        self,
+        mut self,
         blocks: Arc<BlockFile>,
         lock: Option<Arc<DirectoryLock>>,
     ) -> Result<(JournalFile, Vec<LogItem>), StoreError> {
         let head = self.filled_head()?.clone();
-        Ok((JournalFile { file: self.file, head, blocks, syncs: Arc::default(), _lock: lock }, self.items))
+        let is_ahead = head.tip > blocks.tip();
+        let ahead = is_ahead.then(|| (self.records().cloned().collect(), self.suspension()));
+        if is_ahead {
+            self.keep_only_suspension();
+        }
+        Ok((JournalFile { file: self.file, head, ahead, blocks, syncs: Arc::default(), _lock: lock }, self.items))
     }
 }
 
@@ -206,12 +295,20 @@ impl Exported {
 pub struct JournalFile {
     file: LogFile,
     head: JournalHead,
+    /// The records and the suspension of a vote history that is ahead of the blocks, until taken.
+    ahead: Option<(Vec<Record>, Option<Suspension>)>,
     blocks: Arc<BlockFile>,
     syncs: Arc<SyncTimes>,
     _lock: Option<Arc<DirectoryLock>>,
 }
 
 impl JournalFile {
+    /// Takes the tip and the records of a vote history that is ahead of the blocks (D-16). The log
+    /// then stays as it is while the missing blocks are appended; do not compact it meanwhile.
+    pub(crate) fn take_ahead(&mut self) -> Option<(Height, Vec<Record>)> {
+        self.ahead.take().map(|(records, _)| (self.head.tip, records))
+    }
+
     /// Atomically replaces the log with `live` (D-4). Blocks are unaffected.
     ///
     /// # Errors
@@ -239,15 +336,26 @@ impl JournalFile {
         write: fn(&mut LogFile, Entry) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
         let started = Instant::now();
+        if let Some((_, suspension)) = self.ahead.take() {
+            // The caller knows nothing of the records, and has disabled signing instead.
+            self.head = self.head.reset(self.blocks.tip(), Cause::NewerThanBlocks);
+            let record = suspension.map(|suspension| Record::Suspension(Some(suspension)));
+            self.file.replace(entry(&self.head, record.iter().map(NewItem::of)))?;
+        }
         let tip = self.tip_after(records)?;
         if tip > self.blocks.tip() {
             // Write blocks first, so that the log never names a missing one (D-3).
             self.blocks.write(blocks_of(records))?;
         }
-        let head = self.head.after(records, tip);
-        // Succeed only after the sync (D-1).
-        write(&mut self.file, entry(&head, records.iter().map(NewItem::of)))?;
-        self.head = head;
+        // The log has already passed the blocks that were lost and have come back (D-16).
+        let is_new = |item: &NewItem<'_>| !matches!(item, NewItem::Block(height) if *height <= self.head.tip);
+        let items: Vec<NewItem<'_>> = records.iter().map(NewItem::of).filter(is_new).collect();
+        if !items.is_empty() || records.is_empty() {
+            let head = self.head.after(records, tip.max(self.head.tip));
+            // Succeed only after the sync (D-1).
+            write(&mut self.file, entry(&head, items))?;
+            self.head = head;
+        }
         blocks_of(records).for_each(|block| self.blocks.accept(block));
         self.syncs.note(started.elapsed());
         Ok(())

@@ -1,11 +1,15 @@
 //! Opening a data directory (`SPEC.md` D-5, D-8).
 
-use super::block_file::{self, BlockFile, Written};
+mod fit;
+
+pub(super) use fit::{last_durable, mismatch};
+
+use super::block_file::{self, BlockFile};
 use super::database::DatabaseFile;
 use super::directory::DirectoryLock;
 use super::history::{HistoryAt, HistoryHead};
 use super::history_files;
-use super::journal::{JournalFile, Owner, StoredJournal};
+use super::journal::{JournalFile, Origin, Owner, StoredJournal};
 use super::ledger_store::LedgerStore;
 use super::published::{CheckpointThread, Checkpoints, Published};
 use super::reader::ChainReader;
@@ -16,6 +20,7 @@ use super::snapshot::Snapshot;
 use super::take_over;
 use super::{StoreError, StoreFile};
 use crate::bounds::LAYERS_MAX;
+use fit::Fit;
 use redb::StorageBackend;
 use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
@@ -44,6 +49,10 @@ pub struct Opened {
     /// records of heights up to the checkpoint.
     pub records: Vec<Record>,
     /// State of the vote history (D-14…D-19). Empty for a node without a validator key.
+    ///
+    /// If the history is newer than the blocks, its records are not in `records`, and `doubt` says
+    /// so. `Consensus::restore` keeps them until the blocks are back. Any other user of the journal
+    /// drops them with its first write, and must disable signing.
     pub past: Past,
 }
 
@@ -120,6 +129,14 @@ impl Store {
         };
         files.open(genesis, |_| Ok(Checkpoints::Inline))
     }
+
+    /// Treats the vote history on a custom backend as just imported (D-19).
+    ///
+    /// # Errors
+    /// Storage failed, or holds no history.
+    pub fn import_history_on(disk: impl StorageBackend) -> Result<(), StoreError> {
+        StoredJournal::read(StoreFile::History, disk)?.note_origin(Origin::Imported)
+    }
 }
 
 /// Storage backends that replace the files of a data directory.
@@ -161,7 +178,8 @@ impl Files {
         let base = StoreFile::Ledger.tried(|| Snapshot::open(&self.ledger))?;
         let mut state = base.state().clone();
         let begin = StoreFile::Ledger.tried(|| base.begin())?;
-        let (tip, past) = self.fit_journal(&state, begin)?;
+        let written = StoreFile::Blocks.tried(|| block_file::written(&self.blocks))?;
+        let (fit, tip) = fit::fit(&mut self.journal, written, &state, begin)?;
         let first = StoreFile::Ledger.tried(|| base.first_block())?;
         let blocks = Arc::new(BlockFile::new(self.blocks, first, tip));
         let mut last_commit = commit_of(&blocks, &state)?;
@@ -173,40 +191,21 @@ impl Files {
         let published = Arc::new(Published::new(self.ledger, base));
         let checkpoints = checkpoints(&published)?;
         let mut ledger = LedgerStore::new(Arc::clone(&published), Arc::clone(&blocks), checkpoints, self.lock.clone());
-        if state.height < tip && (is_new_ledger || is_far_behind(&state, tip)) {
+        if state.height < tip && (is_new_ledger || is_far_behind(&state, tip) || matches!(fit, Fit::Moved(_))) {
             state = rebuild(&mut ledger, &blocks, &genesis.params, state)?;
             last_commit = commit_of(&blocks, &state)?;
         }
-        let (journal, log) = self.journal.opened(Arc::clone(&blocks), self.lock.clone())?;
-        Ok(Opened {
-            records: replay::records(&blocks, log, state.height)?,
-            journal,
-            past,
-            ledger,
-            reader: Arc::new(ChainReader::new(published, blocks, self.lock)),
-            state,
-            last_commit,
-        })
-    }
-
-    /// Returns the last height confirmed by the journal, and the state of the vote history. A
-    /// journal that is older or newer than the blocks is reset, which disables signing (D-16).
-    /// `begin` is the height of the ledger's initial snapshot, or 0.
-    fn fit_journal(&mut self, state: &ChainState, begin: Height) -> Result<(Height, Past), StoreError> {
-        let written = StoreFile::Blocks.tried(|| block_file::written(&self.blocks))?;
-        // Detect the first start after importing a snapshot (D-21).
-        let is_taken_over = begin.0 > 0 && begin == state.height && begin == written.last;
-        let mut head = self.journal.filled_head()?.clone();
-        if let Some(doubt) = mismatch(head.tip, written, state.height) {
-            head.tip = written.last;
-            if let Owner::Validator(history) = &mut head.owner
-                && !(is_taken_over && history.voted.is_none_or(|voted| voted.epoch < state.epoch))
-            {
-                history.doubt = Some(history.doubt.filter(|before| *before != Cause::NewerThanBlocks).unwrap_or(doubt));
-            }
-            self.journal.begin_at(head.clone(), self.journal.suspension())?;
+        let reader = Arc::new(ChainReader::new(published, Arc::clone(&blocks), self.lock.clone()));
+        if let Fit::Moved(origin) = fit {
+            fit::adopt(&mut self.journal, &reader, origin)?;
         }
-        Ok((head.tip, past_of(head.history())))
+        let mut past = past_of(self.journal.filled_head()?.history());
+        if fit == Fit::Ahead {
+            past.doubt = Some(Cause::NewerThanBlocks);
+        }
+        let (journal, log) = self.journal.opened(Arc::clone(&blocks), self.lock)?;
+        let records = replay::records(&blocks, log, state.height)?;
+        Ok(Opened { journal, ledger, reader, state, last_commit, records, past })
     }
 
     /// Initializes new files and refuses those of other networks (D-8). Returns whether the ledger
@@ -253,21 +252,6 @@ impl Files {
         let state = genesis_state(genesis)?;
         StoreFile::Ledger.tried(|| schema::fill_ledger(&self.ledger, genesis, &state))
     }
-}
-
-/// Returns whether the journal is older or newer than the blocks, if they differ (D-16). Blocks are
-/// written first (D-3), so those of the last turn may lack a journal entry.
-fn mismatch(tip: Height, written: Written, checkpoint: Height) -> Option<Cause> {
-    if written.last < tip {
-        return Some(Cause::NewerThanBlocks);
-    }
-    let is_behind = written.last > tip && written.batch.is_some_and(|first| first > tip.next());
-    (is_behind || checkpoint > tip).then_some(Cause::OlderThanBlocks)
-}
-
-/// Returns the height of the last usable block, given the journal's `tip`.
-pub(super) fn last_durable(tip: Height, written: Written, checkpoint: Height) -> Height {
-    if mismatch(tip, written, checkpoint).is_some() { written.last } else { tip }
 }
 
 fn past_of(head: Option<&HistoryHead>) -> Past {

@@ -1,6 +1,6 @@
 //! Renaming that survives a power failure.
 
-use crate::wallet::sync_directory;
+use crate::wallet::{directory_of, sync_directory};
 use std::io;
 use std::path::Path;
 
@@ -12,9 +12,4 @@ pub(super) fn rename_durably(from: &Path, to: &Path) -> io::Result<()> {
         sync_directory(directory_of(from))?;
     }
     Ok(())
-}
-
-/// Returns the directory of a file, which is `.` for a bare name.
-pub(super) fn directory_of(path: &Path) -> &Path {
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }

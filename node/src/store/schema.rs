@@ -88,8 +88,8 @@ pub fn can_update(file: StoreFile, version: u32) -> bool {
 /// version.
 pub fn layout_of(file: StoreFile, database: &Database, network: GenesisHash) -> Result<Layout, StoreError> {
     let Some((version, found)) = network_of(file, database)? else { return Ok(Layout::None) };
-    let is_first = version == file.first_version();
-    match if is_first { Ordering::Equal } else { version.cmp(&file.version()) } {
+    let is_current = (file.first_version()..=file.version()).contains(&version);
+    match if is_current { Ordering::Equal } else { version.cmp(&file.version()) } {
         Ordering::Equal if found == network => Ok(Layout::Current),
         Ordering::Equal => Err(StoreError::OtherGenesis { file, found, expected: network }),
         // The hash of a genesis description can differ between versions as well.
@@ -129,8 +129,8 @@ pub fn write_network(transaction: &WriteTransaction, file: StoreFile, network: G
 /// Stores a block, and raises the file's version if older programs cannot judge it (U-7).
 pub fn write_block(transaction: &WriteTransaction, block: &CommittedBlock) -> Result<(), redb::Error> {
     transaction.open_table(BLOCKS)?.insert(block.block.header.height.0, encode(block).as_slice())?;
-    if RuleSet::after(&block.block.coinbase) > Some(RuleSet::FIRST) {
-        write_version(transaction, BLOCKS_VERSION)?;
+    if let Some(rules) = RuleSet::after(&block.block.coinbase).filter(|rules| *rules > RuleSet::FIRST) {
+        write_version(transaction, BLOCKS_VERSION_RULES_1 + rules.number() - RuleSet::FIRST.number())?;
     }
     Ok(())
 }

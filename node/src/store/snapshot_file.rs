@@ -57,7 +57,7 @@ pub enum SnapshotError {
     #[error("the snapshot is of another chain: the block at height {} is {}, according to a checkpoint", .0.height, .0.hash)]
     OtherHistory(Checkpoint),
     /// The content does not match the block, or the block cannot have a snapshot.
-    #[error("{}: {}", if matches!(.0, HandoverError::Closing) { "no snapshot is possible" } else { "the snapshot is forged or damaged" }, .0)]
+    #[error("{}", forged_text(*.0))]
     Forged(#[from] HandoverError),
     /// The headers do not lead to its block.
     #[error("the snapshot is forged or damaged, or of another network: its headers do not lead to its block: {0}")]
@@ -77,6 +77,15 @@ pub enum SnapshotError {
     /// The node has received blocks in the meantime.
     #[error("continuing with block sync")]
     Unneeded,
+}
+
+fn forged_text(error: HandoverError) -> String {
+    match error {
+        HandoverError::Closing => "no snapshot is possible: the block closes an epoch; export again once the node has \
+                                   the next block. If none will come, `timed relaunch export` needs no snapshot"
+            .to_owned(),
+        _ => format!("the snapshot is forged or damaged: {error}"),
+    }
 }
 
 impl SnapshotError {

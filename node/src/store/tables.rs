@@ -10,14 +10,16 @@ use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::{BLOCK_BYTES_MAX, CLOSING_LISTED_BYTES_MAX, VALIDATORS_MAX};
 use timecoin_protocol::codec::{self, Decode, Encode};
 use timecoin_protocol::hash::Txid;
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{OutPoint, Utxo};
 use timecoin_protocol::validator::Height;
 
-/// Layout version of `blocks.redb`. Raising it requires a migration step in `schema.rs`.
-pub const BLOCKS_VERSION: u32 = 10;
-/// Version of `blocks.redb` until its first block under rule set 2. The layout is the same; the
-/// number lets older programs open the file for as long as they can judge it (U-7).
+/// Highest version of `blocks.redb`. A new layout requires a migration step in `schema.rs`.
+pub const BLOCKS_VERSION: u32 = 11;
+/// Version of `blocks.redb` under rule set 1. It rises with each later set while the layout stays,
+/// so that older programs open the file for as long as they can judge it (U-7).
 pub const BLOCKS_VERSION_RULES_1: u32 = 9;
+const _: () = assert!(BLOCKS_VERSION == BLOCKS_VERSION_RULES_1 + RuleSet::NEWEST.number() - 1);
 /// Layout version of `ledger.redb`. An older ledger is rebuilt from the blocks; nodes that lack
 /// early blocks need a migration step in `schema.rs`.
 pub const LEDGER_VERSION: u32 = 10;

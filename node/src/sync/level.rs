@@ -1,26 +1,92 @@
 //! Tracks whether this node is in sync with its peers.
 
+use crate::quorum::is_alone;
 use crate::view::View;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 use timecoin_protocol::engine::PeerTag;
 use timecoin_protocol::validator::Height;
+
+/// Time for which no peer must have had the next block before this is reported. A new node is still
+/// finding peers.
+const SOURCE_PATIENCE: Duration = Duration::from_secs(5);
+
+/// The peers that answered a request for blocks with none.
+#[derive(Debug)]
+struct Lacking {
+    /// This node's height at the time of their answers.
+    own: Height,
+    since: Instant,
+    peers: BTreeSet<PeerTag>,
+}
 
 /// The latest height claimed by each connected peer. Claims are unsigned, so they affect only a
 /// status flag and this node's requests.
 #[derive(Debug, Default)]
 pub struct Level {
     tips: BTreeMap<PeerTag, Height>,
+    /// Last time at which the peers had no block that this node lacked.
+    none_ahead_at: Option<Instant>,
+    lacking: Option<Lacking>,
 }
 
 impl Level {
     /// Shows readers the height of the peers, and whether this node is level with them.
     pub(crate) fn publish(&self, view: &View, date_ms: u64) {
         let state = view.state.load();
-        let alone = matches!(state.validators.members(), [only] if view.validator == Some(only.key));
+        let alone = is_alone(&state.validators, view.validator);
         let is_level = view.has_new_block(date_ms) || self.is_level(state.height, alone);
         view.peers_height.store(self.height().unwrap_or_default().0, Ordering::Relaxed);
         view.synced.store(is_level && view.hold.load().is_none(), Ordering::Relaxed);
+        let lacks_source = self.lacks_source(state.height, Instant::now());
+        if !view.lacks_source.swap(lacks_source, Ordering::Relaxed)
+            && let Some(reason) = super::missing_source(view)
+        {
+            tracing::warn!("this node is stuck: {reason}");
+        }
+    }
+
+    /// Notes a peer's answer to a status request. `own` is this node's height.
+    pub(crate) fn note_status(
+        &mut self,
+        peer: PeerTag,
+        tip: Height,
+        own: Height,
+        now: Instant,
+        is_connected: impl Fn(PeerTag) -> bool,
+    ) {
+        let is_first = !self.tips.contains_key(&peer);
+        self.note(peer, tip, is_connected);
+        if tip <= own && self.height() <= Some(own) {
+            self.none_ahead_at = Some(now);
+        } else if tip > own && is_first {
+            // The earlier peers may all have been behind.
+            self.none_ahead_at = None;
+        }
+    }
+
+    /// Returns the last time at which the peers had no block that this node lacked. Every later
+    /// block was made since then.
+    pub(crate) const fn none_ahead_at(&self) -> Option<Instant> {
+        self.none_ahead_at
+    }
+
+    /// Notes that a peer answered a request for blocks with none. `own` is this node's height.
+    pub(crate) fn note_no_blocks(&mut self, peer: PeerTag, own: Height, now: Instant) {
+        self.lacking.take_if(|lacking| lacking.own != own);
+        let lacking = self.lacking.get_or_insert_with(|| Lacking { own, since: now, peers: BTreeSet::new() });
+        lacking.peers.insert(peer);
+        lacking.peers.retain(|peer| self.tips.contains_key(peer));
+    }
+
+    /// Returns whether some peers are ahead of `own`, and none of them has the next block.
+    fn lacks_source(&self, own: Height, now: Instant) -> bool {
+        let Some(lacking) = self.lacking.as_ref().filter(|lacking| lacking.own == own) else { return false };
+        let mut ahead = self.tips.iter().filter(|(_, tip)| **tip > own).peekable();
+        now.saturating_duration_since(lacking.since) >= SOURCE_PATIENCE
+            && ahead.peek().is_some()
+            && ahead.all(|(peer, _)| lacking.peers.contains(peer))
     }
 
     /// Notes the height that a peer claims, and forgets the claims of peers that are no longer
@@ -64,6 +130,30 @@ mod tests {
         level.note(PeerTag(3), Height(u64::MAX), |_| true);
         assert!(level.is_level(Height(10), false), "one block behind is normal");
         assert!(!level.is_level(Height(9), false));
+    }
+
+    #[test]
+    fn blocks_count_as_new_only_after_the_peers_had_none() {
+        let (mut level, own, start) = (Level::default(), Height(10), Instant::now());
+        level.note_status(PeerTag(1), Height(10), own, start, |_| true);
+        level.note_status(PeerTag(1), Height(11), own, start + Duration::from_secs(1), |_| true);
+        assert_eq!(level.none_ahead_at(), Some(start));
+        level.note_status(PeerTag(2), Height(50), own, start + Duration::from_secs(2), |_| true);
+        assert_eq!(level.none_ahead_at(), None, "the first peer was behind too");
+    }
+
+    #[test]
+    fn a_source_is_lacking_while_all_peers_that_are_ahead_have_answered_with_no_blocks() {
+        let (mut level, own, start) = (Level::default(), Height(0), Instant::now());
+        let later = start + SOURCE_PATIENCE;
+        for (peer, tip) in [(1, 100), (2, 100), (3, 0)] {
+            level.note(PeerTag(peer), Height(tip), |_| true);
+        }
+        level.note_no_blocks(PeerTag(1), own, start);
+        assert!(!level.lacks_source(own, later), "the second peer may have them");
+        level.note_no_blocks(PeerTag(2), own, start);
+        assert!(level.lacks_source(own, later) && !level.lacks_source(own, start));
+        assert!(!level.lacks_source(own.next(), later), "a block has arrived");
     }
 
     /// Regression test: after a long partition, stale claims from departed peers made a node think

@@ -33,6 +33,8 @@ pub enum SyncState {
     FetchingSnapshot(Fetching),
     /// The network follows rules that this program does not know; the text has the details (N-24).
     Holding(Arc<String>),
+    /// The node cannot follow the network until its operator acts; the text has the reason and the remedy.
+    Stuck(Arc<String>),
 }
 
 impl SyncState {
@@ -41,8 +43,13 @@ impl SyncState {
     pub fn of(view: &View) -> Self {
         if let Some(reason) = view.hold.load_full() {
             Self::Holding(reason)
+        } else if view.disks.is_any_hung() {
+            // The driver is blocked, so `synced` is stale. Public pages show this text, so it has no path.
+            Self::Stuck(Arc::new("its disk hangs; `timed healthcheck` names it".to_owned()))
         } else if view.synced.load(Ordering::Relaxed) {
             Self::Following
+        } else if let Some(reason) = missing_source(view) {
+            Self::Stuck(Arc::new(reason))
         } else {
             view.fetching.load().as_deref().copied().map_or(Self::FetchingBlocks, Self::FetchingSnapshot)
         }
@@ -53,7 +60,7 @@ impl SyncState {
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Following => "following",
-            Self::FetchingBlocks => "fetching_blocks",
+            Self::FetchingBlocks | Self::Stuck(_) => "fetching_blocks",
             Self::FetchingSnapshot(_) => "fetching_snapshot",
             Self::Holding(_) => "holding",
         }
@@ -67,8 +74,22 @@ impl fmt::Display for SyncState {
             Self::FetchingBlocks => f.write_str("catching up with the network"),
             Self::FetchingSnapshot(snapshot) => write!(f, "fetching a snapshot, {} % is here", snapshot.percent()),
             Self::Holding(reason) => write!(f, "holding: {reason}; install a newer program and keep all files"),
+            Self::Stuck(reason) => write!(f, "stuck: {reason}"),
         }
     }
+}
+
+/// Returns the reason and the remedies if this is an archive node whose peers lack its next block.
+/// Other nodes fetch a snapshot instead.
+pub(crate) fn missing_source(view: &View) -> Option<String> {
+    let is_stuck = view.is_archive.load(Ordering::Relaxed) && view.lacks_source.load(Ordering::Relaxed);
+    (is_stuck && !view.peers.load().is_empty()).then(|| {
+        format!(
+            "no peer has block {}, since they keep only later blocks; name an archive peer in network.bootstrap, or \
+             set node.archive = false to start from a snapshot",
+            view.state.load().height.next()
+        )
+    })
 }
 
 /// Returns whether the engine's requests of a kind are skipped, because catching up brings the

@@ -44,7 +44,8 @@ impl Site {
                 None => 0,
                 Some(Status::Pending | Status::Contested(_)) => 1,
                 Some(Status::Prepared) => 2,
-                Some(Status::Final(_) | Status::Committed(_) | Status::Rejected(_)) => 3,
+                Some(Status::Final(_) | Status::Committed(_)) => 3,
+                Some(Status::Rejected(_)) => 4,
             },
             Subject::Address(owner) => self.activity.last_to(owner),
         };

@@ -101,7 +101,7 @@ fn a_damaged_database_is_repaired_and_the_vote_history_stays_d_22() {
     assert_eq!(node.db(&["repair"]).json()["done"], Value::Array(Vec::new()), "nothing is changed that is in order");
 
     node.damage("ledger.redb");
-    node.assert_refused("ledger.redb", "`timed db repair`");
+    node.assert_refused("ledger.redb", "`timed db repair --config ");
     assert_eq!(node.db(&["verify"]).code, 4);
     let repaired = node.db(&["repair"]);
     assert_eq!(repaired.code, 0, "{}{}", repaired.out, repaired.err);
@@ -110,7 +110,7 @@ fn a_damaged_database_is_repaired_and_the_vote_history_stays_d_22() {
 
     node.damage("blocks.redb");
     let history = std::fs::read(node.file("validator.key.history")).unwrap();
-    node.assert_refused("blocks.redb", "`timed db repair --delete-blocks`");
+    node.assert_refused("blocks.redb", "`timed db repair --delete-blocks --config ");
     let refused = node.db(&["repair"]);
     assert!(refused.code == 2 && refused.err.contains("nothing was changed"), "{}", refused.err);
     assert!(node.file("data/blocks.redb").exists());
@@ -118,10 +118,13 @@ fn a_damaged_database_is_repaired_and_the_vote_history_stays_d_22() {
     assert!(!node.file("data/blocks.redb").exists());
     assert!(std::fs::read(node.file("validator.key.history")).unwrap() == history, "not even a repair touches it");
     // The only validator must not replace the lost blocks with different ones (D-16).
-    node.run_until(|_| true);
     let config = node.file("config.toml");
-    let show = ["--json", "history", "show", "--config", text(&config)];
-    assert_eq!(run(command(env!("CARGO_BIN_EXE_timed")).args(show)).json()["signing"], "disabled");
+    node.run_until(|rpc| {
+        let listen = format!("rpc.listen={}", rpc.trim_start_matches("http://"));
+        let status = ["validator", "status", "--config", text(&config), "--set", &listen];
+        run(command(env!("CARGO_BIN_EXE_timed")).args(status)).out.contains("If no peer has that block")
+    });
+    assert!(std::fs::read(node.file("validator.key.history")).unwrap() == history, "it has signed nothing");
 }
 
 #[test]

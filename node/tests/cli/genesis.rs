@@ -128,3 +128,26 @@ fn a_mistake_in_a_declaration_is_found_where_it_is_made() {
     let ran = run(command(env!("CARGO_BIN_EXE_timed")).args(["genesis", "build", "/nonexistent.toml"]));
     assert!(ran.code == 2 && ran.err.contains("cannot read /nonexistent.toml"), "{}", ran.err);
 }
+
+#[test]
+fn a_build_states_the_start_time_and_the_capacity() {
+    let directory = tempfile::tempdir().unwrap();
+    let operator = Operator::new(directory.path().join("node"));
+    assert_eq!(operator.join(PAYOUT, &directory.path().join("declaration.toml")).code, 0);
+    let build = |start: &str| {
+        let mut timed = command(env!("CARGO_BIN_EXE_timed"));
+        timed.args(["genesis", "build", "declaration.toml", "--block-time", "30000", "--start", start]);
+        run(timed.current_dir(&directory))
+    };
+    for (start, cause) in [("2099-01-11 12:00", "the zone is missing"), ("2020-01-11 12:00 UTC", "is in the past")] {
+        let refused = build(start);
+        assert!(refused.code == 2 && refused.err.contains(cause), "{}", refused.err);
+    }
+    let built = build("2099-01-11 12:00 UTC");
+    assert!(built.out.contains("starts at Sun, 11 Jan 2099 12:00:00 GMT"), "{}{}", built.out, built.err);
+    assert!(built.out.contains("at most about 600 payments a second"), "{}", built.out);
+    assert!(built.err.contains("one absent validator stops this network"), "{}", built.err);
+    assert!(built.err.contains("days from now; check the date"), "{}", built.err);
+    let genesis = timecoin_node::config::read_genesis(&directory.path().join("genesis.toml")).unwrap();
+    assert_eq!(genesis.time_ms, 4_071_816_000_000);
+}

@@ -4,7 +4,7 @@ use crate::support::{Process, command, text};
 use crate::timed::{private, timed};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use timecoin_node::config::GenesisFile;
+use timecoin_node::config::{GenesisFile, Sources, load, parse};
 
 /// Returns the content of all files in a directory.
 fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
@@ -152,6 +152,25 @@ fn init_makes_the_directory_of_one_node_and_says_what_is_missing() {
     assert!(made.err.contains("put the network's genesis file at"), "{}", made.err);
     let shown = timed(&["--json", "config", "show", "--config", text(&node.join("config.toml"))]).json();
     assert_eq!(shown["rpc.listen"]["value"], "127.0.0.1:24101");
+}
+
+#[test]
+fn init_and_the_configuration_take_a_pasted_list_of_peers() {
+    let directory = tempfile::tempdir().unwrap();
+    let (network, node) = (directory.path().join("network"), directory.path().join("node"));
+    assert_eq!(timed(&["init", "--validators", "1", "--output", text(&network)]).code, 0);
+    let id = libp2p::PeerId::random();
+    let list = format!("{id}@192.0.2.1:1\n/dnsaddr/seed.test/");
+    let genesis = network.join("genesis.toml");
+    let made = timed(&["init", "--dir", text(&node), "--genesis", text(&genesis), "--bootstrap", &list]);
+    assert_eq!(made.code, 0, "{}", made.err);
+    let written = GenesisFile::read(&node.join("genesis.toml")).unwrap().bootstrap;
+    let added: Vec<String> = written[1..].iter().map(ToString::to_string).collect();
+    assert_eq!(added, [format!("/ip4/192.0.2.1/tcp/1/p2p/{id}"), "/dnsaddr/seed.test".to_owned()]);
+
+    let environment = vec![("TIMED_NETWORK__BOOTSTRAP".to_owned(), list)];
+    let effective = load(&Sources { environment, ..Sources::default() }).unwrap();
+    assert_eq!(parse(&effective).unwrap().bootstrap, written[1..]);
 }
 
 #[test]

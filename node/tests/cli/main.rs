@@ -3,14 +3,23 @@
 
 mod db;
 mod dev;
+mod example;
 mod genesis;
 mod history;
 mod init;
+mod json_log;
 mod misread;
 mod operating;
+mod outages;
+mod page;
 mod receipts;
+mod recovery_page;
+mod relaunch;
+mod release;
+mod remedies;
 mod run;
 mod stopped_node;
+mod stored_files;
 mod support;
 mod timed;
 mod validators_page;

@@ -15,16 +15,20 @@ use timecoin_node::config::GenesisFile;
 
 const TIMED: &str = env!("CARGO_BIN_EXE_timed");
 const PATIENCE: Duration = Duration::from_secs(240);
-const EPOCH_BLOCKS: u64 = 5;
+pub const EPOCH_BLOCKS: u64 = 5;
 
-/// The directories of a network with short epochs.
+/// The directories of a network, with short epochs by default.
 pub struct NetworkDirectory(tempfile::TempDir);
 
 impl NetworkDirectory {
     pub fn new(validators: u8) -> Self {
+        Self::with_epochs(validators, EPOCH_BLOCKS)
+    }
+
+    pub fn with_epochs(validators: u8, epoch_blocks: u64) -> Self {
         let network = Self(tempfile::tempdir().unwrap());
         let init =
-            format!("init --output net --block-time 200 --epoch-blocks {EPOCH_BLOCKS} --validators {validators}");
+            format!("init --output net --block-time 200 --epoch-blocks {epoch_blocks} --validators {validators}");
         assert_eq!(run(command(TIMED).args(init.split(' ')).current_dir(&network.0)).code, 0);
         // The genesis file names fixed ports, which tests must not dial.
         let path = network.path("genesis.toml");
@@ -55,18 +59,18 @@ impl NetworkDirectory {
         timed
     }
 
-    fn log(&self, name: &str) -> String {
+    pub fn log(&self, name: &str) -> String {
         read_to_string(self.path(name).join("node.log")).unwrap()
     }
 
-    fn await_log(&self, name: &str, line: &str) {
+    pub fn await_log(&self, name: &str, line: &str) {
         until(line, || self.log(name).contains(line));
     }
 }
 
 /// A running node.
 pub struct Node {
-    process: Process,
+    pub process: Process,
     pub ready: Value,
 }
 
@@ -77,25 +81,25 @@ impl Node {
         Self { process, ready: serde_json::from_str(&line).unwrap() }
     }
 
-    fn join(&self, mut timed: Command) -> Self {
+    pub fn join(&self, mut timed: Command) -> Self {
         Self::start(timed.args(["--bootstrap", self.ready["peers"][0].as_str().unwrap()]))
     }
 
-    fn get(&self, path: &str) -> String {
+    pub fn get(&self, path: &str) -> String {
         http(&self.ready["metrics"], &format!("GET {path} HTTP/1.0"))
     }
 
-    fn metric(&self, name: &str) -> u64 {
+    pub fn metric(&self, name: &str) -> u64 {
         let all = self.get("/metrics");
         all.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap_or(0)
     }
 
-    fn await_blocks(&self, count: u64) {
+    pub fn await_blocks(&self, count: u64) {
         let target = self.metric("timecoin_block_height") + count;
         until("new blocks", || self.metric("timecoin_block_height") >= target);
     }
 
-    fn stop(mut self, signal: &str) {
+    pub fn stop(mut self, signal: &str) {
         self.process.signal(signal);
         assert_eq!(self.process.wait().code(), Some(0), "{signal}");
     }
@@ -112,7 +116,7 @@ pub fn http(url: &Value, head: &str) -> String {
     ask().unwrap_or_default()
 }
 
-fn until(what: &str, mut holds: impl FnMut() -> bool) {
+pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !holds() {
         assert!(Instant::now() < deadline, "timed out waiting for: {what}");
@@ -230,6 +234,40 @@ fn ipv4_and_ipv6_share_a_port() {
 }
 
 #[test]
+fn the_default_form_of_listen_includes_ipv6_unless_that_is_taken() {
+    if TcpListener::bind("[::1]:0").is_err() {
+        return skip("this machine has no IPv6 loopback address");
+    }
+    let network = NetworkDirectory::new(1);
+    let listen = |port| format!("--listen=/ip4/0.0.0.0/tcp/{port},/ip4/0.0.0.0/udp/{port}/quic-v1");
+    let reserved = Port::reserve();
+    let port = reserved.address().port();
+    let node = Node::start(network.timed("node-1").arg(listen(port)));
+    assert!(TcpStream::connect(("::1", port)).is_ok());
+    node.stop("-TERM");
+
+    let _other_program = TcpListener::bind(("::1", port)).unwrap();
+    let node = Node::start(network.timed("node-1").arg(listen(port)));
+    assert!(TcpStream::connect(("127.0.0.1", port)).is_ok());
+    node.stop("-TERM");
+}
+
+#[test]
+fn addresses_that_lead_to_no_other_node_are_explained() {
+    let (network, reserved) = (NetworkDirectory::new(1), Port::reserve());
+    let own = format!("--bootstrap={}/p2p/{}", reserved.listen(), libp2p::PeerId::random());
+    let flags = ["--listen", &reserved.listen(), &own, "--external=/ip4/0.0.0.0/tcp/24100"];
+    let node = Node::start(network.timed("node-1").args(flags));
+    network.await_log("node-1", "network.external is ignored");
+    network.await_log("node-1", "this node itself listens there");
+    node.stop("-TERM");
+
+    let node = Node::start(network.timed("node-1").arg(format!("--external={}", reserved.address())));
+    assert!(!network.log("node-1").contains("network.external is ignored"));
+    node.stop("-TERM");
+}
+
+#[test]
 fn the_log_follows_the_quorum_and_watched_validators() {
     let network = NetworkDirectory::new(2);
     let key = timecoin_node::wallet::read_key(&network.path("node-2/validator.key")).unwrap().public();
@@ -258,13 +296,23 @@ fn a_node_with_a_copied_key_says_that_its_peer_id_is_in_use() {
     let validator = Node::start(&mut network.timed("node-1"));
     let follower = |name| {
         let mut timed = network.timed(name);
-        timed.args(["--set=node.key_file=../shared.key", "--set=node.archive=true"]);
+        timed.arg("--set=node.archive=true");
         validator.join(timed)
     };
     let original = follower("original");
     network.await_log("original", "quorum reached");
+    std::fs::create_dir(network.path("copy")).unwrap();
+    std::fs::copy(network.path("original/node.key"), network.path("copy/node.key")).unwrap();
     let copy = follower("copy");
     network.await_log("copy", "seems to be in use by another node");
     assert!(copy.get("/healthz?verbose").contains("identity: the peer id"));
     assert!(!original.get("/healthz?verbose").contains("identity"));
+
+    assert!(copy.get("/healthz?verbose").contains("delete the copy and restart"));
+    copy.stop("-TERM");
+    std::fs::remove_file(network.path("copy/node.key")).unwrap();
+    let copy = follower("copy");
+    network.await_log("copy", "quorum reached");
+    copy.await_blocks(2 * EPOCH_BLOCKS);
+    assert!(!copy.get("/healthz?verbose").contains("identity"));
 }

@@ -4,10 +4,10 @@
 #[path = "../process_support/mod.rs"]
 mod process_support;
 
-pub use process_support::Process;
 #[cfg(unix)]
 pub use process_support::let_children_hang_up;
 pub use process_support::skipping::{is_installed, skip};
+pub use process_support::{Process, build_beside};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};

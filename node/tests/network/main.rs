@@ -4,6 +4,7 @@
 mod cluster;
 mod gossip;
 mod peers;
+mod reconnection;
 mod requests;
 mod short_votes;
 mod strangers;

@@ -245,6 +245,11 @@ impl Cluster {
         spend([(input, units)], [output], note, &[&self.user], &self.genesis.hash())
     }
 
+    /// Returns a payment that spends the output of `parent`.
+    pub fn child(&self, parent: &Transaction) -> Transaction {
+        self.pay(OutPoint { txid: parent.txid(), index: 0 }, parent.body.outputs[0].amount.units(), "")
+    }
+
     /// Waits until the status of `txid` satisfies `holds` on every running node.
     pub async fn everywhere(&self, txid: Txid, what: &str, holds: impl Fn(&Status) -> bool) {
         for index in self.running() {

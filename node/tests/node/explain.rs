@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use timecoin_node::node::Node;
 use timecoin_node::rpc::{Calls, Pages, RpcOptions, RpcServer, serve};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::Status;
@@ -34,8 +35,8 @@ fn missing(cause: &Value) -> BTreeSet<PublicKey> {
     serde_json::from_value(cause["validators"].clone()).unwrap()
 }
 
-/// Starts an RPC server for the first node.
-async fn server_of(cluster: &Cluster, stop: &CancellationToken) -> RpcServer {
+/// Starts an RPC server for a node.
+pub async fn server_of(node: &Node, stop: &CancellationToken) -> RpcServer {
     let options = RpcOptions {
         listen: "127.0.0.1:0".parse().unwrap(),
         cookie: None,
@@ -43,7 +44,7 @@ async fn server_of(cluster: &Cluster, stop: &CancellationToken) -> RpcServer {
         allowed_hosts: Vec::new(),
         pages: Pages::default(),
     };
-    serve(options, Arc::clone(&cluster.node(0).view), Calls::default(), stop.clone()).await.unwrap()
+    serve(options, Arc::clone(&node.view), Calls::default(), stop.clone()).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -59,7 +60,7 @@ async fn an_open_payment_from_before_a_restart_says_restarting_d_12() {
     cluster.restart(0).await;
     cluster.submit(0, new.clone()).await;
     let stop = CancellationToken::new();
-    let server = server_of(&cluster, &stop).await;
+    let server = server_of(cluster.node(0), &stop).await;
     let reason = async |txid: Txid| {
         let body = json!({"method": "gettransactionfinality", "params": [txid]}).to_string();
         http::post(server.address, &body).await.json()["result"]["reason"].clone()
@@ -80,7 +81,7 @@ async fn a_payment_names_validators_that_are_gone_then_those_that_are_silent_and
     let mut cluster = Cluster::start(4).await;
     cluster.connected().await;
     let stop = CancellationToken::new();
-    let server = server_of(&cluster, &stop).await;
+    let server = server_of(cluster.node(0), &stop).await;
     let half = BTreeSet::from([2, 3].map(|index| validator_key(index).public()));
 
     // To the others, a power failure, a partition and a full disk all look like this.
@@ -133,10 +134,10 @@ async fn a_nearly_full_pool_tells_cheap_payments_at_once_and_serves_dear_ones_p_
     let mut cluster = Cluster::start_with_pace(1, 60, 600_000).await;
     cluster.reaches(0, Height(1)).await;
     cluster.stop(0).await;
-    cluster.tuning.pool_transactions_max = 40;
+    cluster.tuning.pool_bytes_max = 40 * cluster.payment(0, "").encoded_len(); // final payments count as bytes
     cluster.restart(0).await;
     let stop = CancellationToken::new();
-    let server = server_of(&cluster, &stop).await;
+    let server = server_of(cluster.node(0), &stop).await;
     let call = async |method: &str, params: Value| {
         let body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
         http::post(server.address, &body.to_string()).await.json()

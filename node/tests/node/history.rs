@@ -50,27 +50,25 @@ async fn signs(cluster: &Cluster, index: usize, from: Height) -> BTreeSet<Height
     .await
 }
 
-/// Returns whether the block at `height` is in `epoch` or a later one.
-fn is_of(cluster: &Cluster, height: Height, epoch: Epoch) -> bool {
-    cluster.node(0).view.chain.block(height).unwrap().unwrap().block.header.epoch >= epoch
-}
-
+/// Regression test: the network halted for good, even with the old directories back.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_validator_whose_data_are_wiped_syncs_and_votes_again_after_its_last_epoch_d_16() {
-    let mut cluster = Cluster::start_with_epochs(4, EPOCH_BLOCKS).await;
-    cluster.reaches(3, Height(EPOCH_BLOCKS + 2)).await;
-    cluster.stop(3).await;
+async fn half_of_the_validators_lose_their_data_and_sign_again_in_the_same_epoch_d_16() {
+    let mut cluster = Cluster::start_with_epochs(4, 10_000).await;
+    for index in 0..4 {
+        cluster.reaches(index, Height(3)).await;
+    }
+    for index in [2, 3] {
+        cluster.stop(index).await;
+        std::fs::remove_dir_all(cluster.dir(index)).unwrap();
+    }
     let last = cluster.node(0).view.state.load().height;
-    std::fs::remove_dir_all(cluster.dir(3)).unwrap();
-
-    cluster.restart(3).await;
-    let suspension = suspension(&cluster, 3).await;
-    assert_eq!((suspension.cause, suspension.after_ms), (Cause::NewerThanBlocks, 0));
-    assert!(suspension.after_epoch >= Epoch(1));
-    let epoch = speaks(&cluster, 3).await;
-    assert!(epoch > suspension.after_epoch);
-    let signed = signs(&cluster, 3, Height(last.0 + 2)).await;
-    assert!(signed.iter().all(|height| is_of(&cluster, *height, suspension.after_epoch.next())));
+    for index in [2, 3] {
+        cluster.restart(index).await;
+    }
+    for index in [2, 3] {
+        assert_eq!(speaks(&cluster, index).await, Epoch(0));
+        signs(&cluster, index, Height(last.0 + 2)).await;
+    }
     cluster.stop_all().await;
 }
 

@@ -8,9 +8,11 @@ mod directory;
 #[path = "../store/support/disk.rs"]
 mod disk;
 mod driver;
+mod embedded;
 mod epochs;
 mod explain;
 mod forks;
+mod hints;
 mod history;
 #[allow(dead_code, reason = "RPC has tests of its own")]
 #[path = "../rpc/support/http.rs"]
@@ -18,7 +20,9 @@ mod http;
 mod intake;
 mod joining;
 mod later_rules;
+mod local_payments;
 mod payments;
+mod rejections;
 mod restart;
 mod snapshot;
 mod support;

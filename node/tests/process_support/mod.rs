@@ -5,6 +5,7 @@
 pub mod skipping;
 
 use std::io::{BufRead, BufReader, Read};
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
@@ -13,6 +14,29 @@ use std::time::{Duration, Instant};
 pub const PATIENCE: Duration = Duration::from_secs(120);
 /// Interval between checks whether a process has exited.
 const PERIOD: Duration = Duration::from_millis(2);
+
+/// Runs Cargo on the workspace, in the profile and directory of the program `known`. Returns the path
+/// of the program `name` in that directory.
+pub fn build_beside(known: &Path, arguments: &[&str], name: &str) -> PathBuf {
+    let directory = known.parent().unwrap();
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(arguments).args(["--quiet", "--workspace"]);
+    // Clear the package variables that cargo sets for tests. Build scripts such as ring's watch
+    // them, and would trigger a rebuild.
+    for (name, _) in std::env::vars_os() {
+        if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+            cargo.env_remove(name);
+        }
+    }
+    cargo.arg("--target-dir").arg(directory.parent().unwrap()).current_dir(env!("CARGO_MANIFEST_DIR"));
+    match directory.file_name().unwrap().to_str().unwrap() {
+        "debug" => {}
+        profile => drop(cargo.args(["--profile", profile])),
+    }
+    // No timeout, since build times vary widely.
+    assert!(cargo.status().unwrap().success(), "{name} is not built");
+    directory.join(format!("{name}{}", std::env::consts::EXE_SUFFIX))
+}
 
 /// A running child, killed when this is dropped.
 pub struct Process {

@@ -81,6 +81,49 @@ async fn who_waits_for_what_is_already_decided_is_answered_at_once() {
     assert_eq!(told["conflict"], json!(committed.txid()));
 }
 
+/// Regression test: nothing told a payment that was dropped here from one that can never be final.
+#[tokio::test]
+async fn every_report_of_a_rejection_says_whether_the_payment_can_never_be_final() {
+    let node = Node::new();
+    let server = node.serve().await;
+    let client = connect(&server).await;
+    let [lost, evicted, forgotten] = [5, 6, 7].map(|byte| Txid([byte; 32]));
+    for (txid, reason) in [(lost, RejectReason::Conflict(forgotten)), (evicted, RejectReason::Evicted)] {
+        node.view.outcomes.insert(txid, Outcome::new(Status::Rejected(reason)));
+    }
+    let paid = payment(&node, 0);
+    let txid = paid.txid();
+    let mut subscriptions = [
+        subscribe(&client, "finality", rpc_params![]).await,
+        subscribe(&client, "finality", rpc_params![[txid]]).await,
+        subscribe(&client, "address", rpc_params![address(3)]).await,
+    ];
+    let cases = [
+        (RejectReason::Conflict(forgotten), true),
+        (RejectReason::Ancestor(lost), true),
+        (RejectReason::Ancestor(evicted), false),
+        (RejectReason::Ancestor(forgotten), false),
+        (RejectReason::Evicted, false),
+        (RejectReason::Expired, false),
+    ];
+    for (reason, never_final) in cases {
+        node.admit(&paid, Status::Pending);
+        node.set_status(txid, Status::Rejected(reason.clone()));
+        let mut reports = Vec::new();
+        for method in ["gettransactionfinality", "waittransactionfinality", "explaintransaction"] {
+            reports.push(call(&server, method, json!([txid])).await.unwrap());
+        }
+        assert_eq!(next(&mut subscriptions[2]).await["status"], "pending");
+        for subscription in &mut subscriptions {
+            reports.push(next(subscription).await);
+        }
+        for report in reports {
+            assert_eq!(report["never_final"], never_final, "{reason:?}: {report}");
+            assert_eq!(report["hint"].as_str().unwrap().contains("with other inputs"), never_final, "{report}");
+        }
+    }
+}
+
 #[tokio::test]
 async fn thousands_wait_and_all_are_told() {
     const CLIENTS: usize = 3_000;
@@ -325,9 +368,12 @@ async fn an_address_subscription_follows_a_payment_to_its_block() {
 }
 
 #[tokio::test]
-async fn a_subscriber_that_falls_behind_is_closed_and_told_why() {
-    let node = Node::new();
+async fn a_subscriber_that_falls_behind_is_closed_and_told_how_to_catch_up() {
+    let mut node = Node::new();
+    let received = node.commit(&[]).commit.height;
     let server = node.serve().await;
+    let refused = call(&server, "subscribefinality", json!([])).await.unwrap_err();
+    assert!(refused["data"]["hint"].as_str().unwrap().contains("by WebSocket to the same address"), "{refused}");
     let url = format!("ws://{}", server.address).parse().unwrap();
     let (mut sender, mut receiver) = WsTransportClientBuilder::default().build(url).await.unwrap();
     sender.send(r#"{"jsonrpc":"2.0","id":1,"method":"subscribefinality"}"#.to_owned()).await.unwrap();
@@ -336,6 +382,8 @@ async fn a_subscriber_that_falls_behind_is_closed_and_told_why() {
     };
     assert!(accepted.contains("\"result\""), "{accepted}");
     // The test is single-threaded, so the subscription sees none of this until the next await.
+    let missed = payment(&node, 0);
+    node.commit(std::slice::from_ref(&missed));
     for number in 0..=timecoin_node::bounds::NEWS_MAX as u64 + 1_000 {
         let mut txid = [0; 32];
         txid[..8].copy_from_slice(&number.to_le_bytes());
@@ -348,6 +396,11 @@ async fn a_subscriber_that_falls_behind_is_closed_and_told_why() {
     let error = &last["params"]["error"];
     assert_eq!((&last["method"], &error["data"]["reason"]), (&json!("finality"), &json!("lagged")));
     assert!(error["data"]["missed"].as_u64().unwrap() >= 1_000, "{error}");
+
+    assert!(error["data"]["hint"].as_str().unwrap().contains("subscribe again with `from`"), "{error}");
+    let client = connect(&server).await;
+    let mut again = subscribe(&client, "finality", rpc_params![Value::Null, false, received]).await;
+    while next(&mut again).await["txid"] != json!(missed.txid()) {}
 }
 
 #[tokio::test]

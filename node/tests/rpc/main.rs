@@ -12,5 +12,6 @@ mod metrics;
 mod node;
 #[path = "../process_support/mod.rs"]
 mod process_support;
+mod replay;
 mod schemas;
 mod support;

@@ -13,6 +13,8 @@ use timecoin_node::metrics::{self, Databases};
 use timecoin_node::network::{Counters, PeerInfo};
 use timecoin_node::rpc::{self, Calls};
 use timecoin_protocol::engine::{Gauges, Participation, Path, Status};
+use timecoin_protocol::ledger::ChainState;
+use timecoin_protocol::validator::{Validator, ValidatorSet, Weight};
 
 /// Serves the metrics of a node, and those of an RPC server that counts in `calls`.
 async fn serve_with(node: &Node, mut registry: Registry) -> SocketAddr {
@@ -24,6 +26,16 @@ async fn serve_with(node: &Node, mut registry: Registry) -> SocketAddr {
 
 async fn serve(node: &Node) -> SocketAddr {
     serve_with(node, Registry::default()).await
+}
+
+/// Adds key 2 to the validators of this epoch.
+fn add_absent_validator(node: &Node, weight: Weight) -> Validator {
+    let state = node.view.state.load_full();
+    let own = state.validators.members()[0];
+    let absent = Validator { key: key(2).public(), weight, ..own };
+    let validators = Arc::new(ValidatorSet::new(vec![own, absent]));
+    node.view.state.store(Arc::new(ChainState { validators, ..ChainState::clone(&state) }));
+    absent
 }
 
 /// Reads the metrics until they contain `line`.
@@ -59,10 +71,16 @@ async fn numbers_of_the_view_are_metrics() {
         "timecoin_block_round 2",
         "timecoin_health{check=\"sync\"} 1",
         "timecoin_health{check=\"quorum\"} 1",
+        "timecoin_health{check=\"margin\"} 1",
+        "timecoin_ready 0",
+        &format!("timecoin_own_validator_info{{validator=\"{}\"}} 1", key(1).public()),
         "timecoin_peers{direction=\"inbound\"} 0",
         "timecoin_dropped_total{kind=\"gossip\"} 1",
         "timecoin_own_payment_votes_total 4",
         "timecoin_own_weight_units 100000000000",
+        "timecoin_own_bond_units 100000000000",
+        "timecoin_own_vote{state=\"full\"} 1",
+        "timecoin_own_omitted_epochs_total 0",
         "process_start_time_seconds 0",
     ] {
         assert!(response.body.lines().any(|found| found == line), "{line} is missing in\n{}", response.body);
@@ -140,6 +158,7 @@ async fn the_reference_describes_every_metric_as_it_is() {
         connected_at: 0,
         penalty: 0,
     }]));
+    add_absent_validator(&node, Weight(2));
     let address = serve_with(&node, registry).await;
     let shown = shown(&get(address, "/metrics").await.body);
     let documented = documented();
@@ -191,8 +210,17 @@ async fn the_verbose_report_has_a_line_for_each_check() {
     let report = get(address, "/healthz?verbose").await;
     let marks: Vec<&str> = report.body.lines().map(|line| line.split(':').next().unwrap()).collect();
     // Genesis is dated 1970, so the tip is too old. A sole validator needs no peers.
-    let expected =
-        ["[+] database", "[+] disk", "[+] sync", "[!] tip", "[+] peers", "[+] quorum", "[+] clock", "[+] signing"];
+    let expected = [
+        "[+] database",
+        "[+] disk",
+        "[+] sync",
+        "[!] tip",
+        "[+] peers",
+        "[+] quorum",
+        "[+] clock",
+        "[+] margin",
+        "[+] signing",
+    ];
     assert_eq!(marks, expected);
     assert_eq!(report.status, 503);
 }
@@ -215,4 +243,15 @@ async fn watched_validators_are_reported_under_the_operators_names() {
             assert!(body.lines().any(|found| found == line), "{line} is missing in\n{body}");
         }
     }
+}
+
+#[tokio::test]
+async fn an_absent_seat_is_no_trouble_for_a_sole_validator_v_7() {
+    let node = Node::new();
+    let seat = add_absent_validator(&node, Weight::SEAT);
+    node.view.participation.store(Arc::new(vec![Participation { key: seat.key, blocks: 100, signed: 0 }]));
+    let address = serve(&node).await;
+    let report = get(address, "/healthz?verbose").await.body;
+    assert!(report.contains("[+] peers: none, and none needed") && report.contains("[+] quorum: 100 %"), "{report}");
+    assert!(!get(address, "/metrics").await.body.contains(&seat.key.to_string()));
 }

@@ -87,6 +87,7 @@ async fn a_payment_sent_over_rpc_becomes_final_and_then_part_of_a_block() {
     assert!(metrics.contains("timecoin_transactions_committed_total 1"), "{metrics}");
     let ready = http::get(node.metrics.unwrap(), "/readyz").await;
     assert_eq!((ready.status, ready.body.as_str()), (200, "ok\n"));
+    assert!(metrics.contains("\ntimecoin_ready 1\n"), "{metrics}");
     assert!(node.stop(PATIENCE).await);
 }
 

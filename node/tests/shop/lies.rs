@@ -168,6 +168,34 @@ fn receipt_in_block(net: &Net) -> Receipt {
 }
 
 #[test]
+fn a_dropped_payment_is_not_called_failed_and_its_retry_spends_the_same_coin() {
+    let net = Net::new();
+    let sent = Arc::new(Mutex::new(Vec::<Transaction>::new()));
+    let seen = Arc::clone(&sent);
+    let url = liar(&net, move |request, honest| match request["method"].as_str() {
+        Some("sendrawtransaction") => {
+            let payment: Transaction =
+                decode(&hex::decode(request["params"][0].as_str().unwrap()).unwrap(), 16_384).unwrap();
+            seen.lock().unwrap().push(payment.clone());
+            json!({"result": payment.txid()})
+        }
+        Some("waittransactionfinality") => {
+            json!({"result": {"status": "rejected", "final": false, "reason": "evicted", "reason_text": "pushed out"}})
+        }
+        _ => honest(),
+    });
+    let send = format!("send {} 1", net.address(SHOP));
+    net.cli(&format!("{} --rpc {url} {send} --wait 1", by(ANN))).fails_with("may still become final");
+    let before = net.money(&net.address(SHOP));
+    net.cli(&format!("{} {send} --fee-rate 2", by(ANN))).ok();
+    for dropped in sent.lock().unwrap().iter() {
+        let tried = net.call("testmempoolaccept", json!([[hex::encode(encode(dropped))]]));
+        assert_eq!(tried[0]["reject-reason"], "spent-by-final");
+    }
+    assert_eq!(net.money(&net.address(SHOP)), before + TIME);
+}
+
+#[test]
 fn a_payment_that_went_nowhere_is_not_called_final() {
     let net = Net::new();
     let genuine = receipt_in_block(&net);

@@ -6,6 +6,7 @@ mod directory;
 mod history;
 mod journal;
 mod model;
+mod moved;
 mod power_loss;
 mod pruning;
 mod rebuild;

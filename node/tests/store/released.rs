@@ -18,6 +18,10 @@ const NETWORK_0_2_0: &[u8] = include_bytes!("../data/network-0.2.0.tar.zst");
 /// Four validators of dd84637 at height 43, under rule set 2. Node 4 was killed.
 const NETWORK_DD84637: &[u8] = include_bytes!("../data/network-dd84637.tar.zst");
 
+/// Two of four validators at height 45, under rule set 3 (blocks 11). Node 2 was killed. The weight of
+/// a third validator has faded by two steps.
+const NETWORK_RULES_3: &[u8] = include_bytes!("../data/network-rules-3.tar.zst");
+
 fn unpack(archive: &[u8], dir: &Path) {
     tar::Archive::new(ruzstd::decoding::StreamingDecoder::new(archive).unwrap()).unpack(dir).unwrap();
 }
@@ -88,4 +92,23 @@ fn files_of_0_2_0_open_across_their_change_of_rules_u_7() {
     let trust = Trust { block: None, checkpoints: &[], known: None, now_ms: 0 };
     let imported = import_snapshot(&dir.path().join("new"), &genesis, &dir.path().join("chain-27.snapshot"), trust);
     assert_eq!(imported.unwrap().block.height.0, 27);
+}
+
+#[test]
+fn files_of_rule_set_3_open_with_their_weights_and_signers_v_6() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack(NETWORK_RULES_3, dir.path());
+    let genesis = Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
+    let trust = Trust { block: None, checkpoints: &[], known: None, now_ms: 0 };
+    import_snapshot(&dir.path().join("new"), &genesis, &dir.path().join("chain-45.snapshot"), trust).unwrap();
+    let imported = Store::open(&dir.path().join("new"), &genesis).unwrap().state;
+    assert_eq!(imported.hash.to_string(), "54eb7ab5f61e1736218f88ab43c1964fd96fa752e1f56dfbe02b61c05bc385cc");
+    let members = imported.validators.members().iter();
+    let mut members: Vec<_> = members.map(|member| (member.weight.0, imported.has_signed(&member.key))).collect();
+    members.sort_unstable();
+    let present = (1_000_000_000_000, true);
+    assert_eq!(members, [(666_666_666_666, false), present, present, present]);
+    for node in ["net/node-1", "net/node-2"] {
+        assert_eq!(restore(&dir.path().join(node), &genesis).engine().chain_state(), &imported, "{node}");
+    }
 }

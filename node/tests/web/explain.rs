@@ -105,3 +105,18 @@ async fn a_rejected_payment_says_why_for_good() {
     assert!(page.contains("Another payment spent the same money."), "{page}");
     assert!(page.contains("aria-label=\"Warning\"") && !page.contains("will hold it"), "{page}");
 }
+
+#[tokio::test]
+async fn a_dropped_payment_is_not_shown_as_failed_unless_its_ancestor_lost_a_conflict() {
+    let site = Site::new(Support::default()).await;
+    let (txid, ancestor) = (Txid([5; 32]), Txid([6; 32]));
+    let reject =
+        |txid, why| site.node.view.outcomes.insert(txid, timecoin_node::view::Outcome::new(Status::Rejected(why)));
+    reject(txid, RejectReason::Ancestor(ancestor));
+    for (why, has_failed) in [(RejectReason::Evicted, false), (RejectReason::Conflict(Txid([7; 32])), true)] {
+        reject(ancestor, why);
+        let (page, _) = reason(&site, txid, "ancestor").await;
+        let shown = [">Rejected<", "aria-label=\"Warning\"", ">Dropped by this node<", "can still become final"];
+        assert_eq!(shown.map(|text| page.contains(text)), [has_failed, has_failed, !has_failed, !has_failed], "{page}");
+    }
+}

@@ -27,6 +27,9 @@ impl<L: Ledger> Engine<L> {
     /// Runs the current height's timers: proposal re-evaluation, the start of the height, and
     /// timeouts.
     pub(super) fn run_due(&mut self, now: Time, turn: &mut Turn) {
+        if self.blocks.resume_if_due(now) {
+            self.run(now, turn);
+        }
         if self.blocks.rejudge_if_due(now) {
             self.run(now, turn);
         }
@@ -53,6 +56,7 @@ impl<L: Ledger> Engine<L> {
         let transactions = &block.block.transactions;
         self.ledger.push(&delta);
         self.chain.push(transactions, &delta);
+        self.chain.dates.note_block(&delta.state, now);
         self.detector.note_block(&self.chain.state);
         let ended = (self.chain.state.epoch != ended).then_some(ended);
 

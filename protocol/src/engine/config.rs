@@ -10,7 +10,7 @@ use alloc::sync::Arc;
 /// Local timeouts and limits. None of them affects safety.
 #[derive(Clone, Debug)]
 pub struct Tuning {
-    /// Maximum number of transactions in the pool.
+    /// Maximum number of transactions in the pool that are not final (P-5).
     pub pool_transactions_max: usize,
     /// Maximum total size of the transactions in the pool, in bytes.
     pub pool_bytes_max: usize,
@@ -59,7 +59,7 @@ pub struct Config {
 /// Numbers for gauges and status lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Gauges {
-    /// Transactions in the pool.
+    /// Transactions in the pool, including final ones.
     pub pool_transactions: usize,
     /// Total size of the transactions in the pool, in bytes.
     pub pool_bytes: usize,
@@ -67,8 +67,7 @@ pub struct Gauges {
     pub pool_final: usize,
     /// Transactions in the pool that have a conflict.
     pub pool_contested: usize,
-    /// Fee rate that a payment needs for a vote now (P-6); `None` if there is no room for any
-    /// before the next block.
+    /// Fee rate that a payment needs for a vote now (P-6); `None` if there is no room for any.
     pub vote_rate: Option<u64>,
     /// Transactions waiting for unknown inputs.
     pub orphans: usize,

@@ -1,6 +1,8 @@
 //! State shared by the engine's components during a step.
 
 use super::api::{Effect, Event, Status, Time};
+use super::comparing::Unhashed;
+use super::date::Dates;
 use super::detector::Detector;
 use super::forks::KnownBlocks;
 use super::peers::Peers;
@@ -33,8 +35,8 @@ pub(super) struct Chain {
     pub known_blocks: KnownBlocks,
     /// The decided block after the tip, if it breaks the known rules (N-24).
     pub hold: Option<Hold>,
-    /// The date minus the time of the steps, in milliseconds.
-    pub date_offset_ms: i64,
+    /// Models set no date and end within a minute, so this never tells their states apart.
+    pub dates: Unhashed<Dates>,
     /// Spenders of outputs in recent blocks.
     recent_spends: Recent<OutPoint, Txid>,
     /// Heights of transactions in recent blocks.
@@ -51,7 +53,7 @@ impl Chain {
             known_blocks: KnownBlocks::new(&state),
             state,
             hold: None,
-            date_offset_ms: 0,
+            dates: Unhashed(Dates::new(&genesis.params)),
             recent_spends: Recent::new(RECENT_SPENDS_MAX),
             recent_transactions: Recent::new(RECENT_TRANSACTIONS_MAX),
         }
@@ -61,6 +63,8 @@ impl Chain {
     pub fn push(&mut self, transactions: &[Transaction], delta: &BlockDelta) {
         self.state = delta.state.clone();
         self.known_blocks.note(&self.state);
+        self.recent_transactions.reserve(transactions.len());
+        self.recent_spends.reserve(transactions.len());
         for (txid, transaction) in delta.txids.iter().zip(transactions) {
             self.recent_transactions.insert(*txid, self.state.height);
             for input in transaction.body.outpoints() {
@@ -131,9 +135,9 @@ pub(super) struct StepContext<'a> {
 }
 
 impl StepContext<'_> {
-    /// Returns the date, in milliseconds since 1970 UTC. Unlike `now`, it can go back.
-    pub const fn date_ms(&self) -> u64 {
-        self.now.millis().saturating_add_signed(self.chain.date_offset_ms)
+    /// Returns the date for blocks, in milliseconds since 1970 UTC. Unlike `now`, it can go back.
+    pub fn date_ms(&self) -> u64 {
+        self.now.millis().saturating_add_signed(self.chain.dates.offset_ms(self.now))
     }
 
     /// Adds a record to persist before any effect of the turn is released (D-1).

@@ -68,9 +68,14 @@ impl<L: Ledger> Engine<L> {
         if cx.is_of_other_history(block.commit.block, block.block.header.parent) {
             return false;
         }
-        blocks.recognize_commit(&block, &mut cx);
+        if cx.signer.awaited().is_none() {
+            blocks.recognize_commit(&block, &mut cx);
+        }
         let Some(Some(delta)) = turn.note(self.judge_decided(&block)) else { return false };
         self.commit((block, Arc::new(delta)), now, turn);
+        if self.replay_awaited(turn) {
+            self.resume(now, turn);
+        }
         true
     }
 

@@ -9,6 +9,7 @@ use crate::bounds::{REQUEST_CERTIFICATES_MAX, REQUEST_TRANSACTIONS_MAX, RESPONSE
 use crate::hash::Txid;
 use crate::keys::Verified;
 use crate::transaction::Transaction;
+use crate::validator::Epoch;
 use crate::wire::{Request, Response, SnapshotPiece, StatusRequest, StatusResponse, Vote};
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -58,7 +59,7 @@ impl<L: Ledger> Engine<L> {
             (Purpose::Blocks(request), Response::Blocks(given)) => cx.on_given_blocks(id, peer, request, given),
             (Purpose::Status, Response::Status(status)) => {
                 cx.compare_tip(peer, status.tip, status.hash);
-                if status.tip == cx.chain.state.height {
+                if status.tip == cx.chain.state.height && cx.signer.awaited().is_none() {
                     on_status(peer, status, payments, blocks, &mut cx);
                 } else {
                     cx.behind(status.tip, peer);
@@ -195,7 +196,10 @@ fn status_for(request: &StatusRequest, payments: &Payments, blocks: &Blocks, cx:
         evidence: Vec::new(),
         batches: Vec::new(),
     };
-    if let Some(voter) = &request.voter {
+    if request.voter.is_some() && cx.signer.awaited().is_some() {
+        // The records that are set aside may hold the voter's signatures, so this must not count.
+        status.epoch = Epoch(u64::MAX);
+    } else if let Some(voter) = &request.voter {
         (status.proposals, status.votes) = blocks.signed_by(voter, cx);
         if let Some(index) = cx.chain.validators().index_of(voter) {
             status.seals = blocks.seals_of(index);

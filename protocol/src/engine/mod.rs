@@ -9,15 +9,18 @@
 //! tracks requests. Services never call components, and payments know nothing of blocks.
 //!
 //! The engine itself routes peer [`messages`], fetched blocks ([`following`]), decided blocks
-//! ([`commit`]) and journal records ([`restore`]). [`forks`] compares the chain with those of
-//! peers, [`kept`] reports memory use, and [`comparing`] supports model checking.
+//! ([`commit`]) and journal records ([`restore`], [`awaiting`]). [`forks`] compares the chain with
+//! those of peers, [`date`] guards block times, [`kept`] reports memory use, and
+//! [`comparing`] supports model checking.
 
 mod api;
+mod awaiting;
 mod blocks;
 mod commit;
 mod comparing;
 mod config;
 mod context;
+mod date;
 mod detector;
 mod following;
 mod forks;
@@ -37,7 +40,7 @@ pub use config::{Config, Gauges, Tuning};
 pub use forks::Fork;
 pub use kept::Kept;
 pub use memory::MemoryLedger;
-pub use signer::{Cause, Past, Signing, Suspension};
+pub use signer::{Cause, Past, Signing, Suspension, has_unrecorded_precommit};
 pub use turn::{Journal, Ledger, Record, Turn};
 
 use crate::block::Commit;
@@ -104,6 +107,10 @@ impl<L: Ledger> Engine<L> {
     /// # Errors
     /// Storage failed; the node must stop without committing the turn.
     pub fn step(&mut self, now: Time, input: Input, turn: &mut Turn) -> Result<(), Unavailable> {
+        if self.awaited_tip().is_some() && !self.chain.is_holding() {
+            self.step_awaiting(now, input, turn);
+            return turn.check();
+        }
         let (payments, blocks, mut cx) = self.parts(now, turn);
         match input {
             // A node that holds only answers requests (N-24).
@@ -135,14 +142,18 @@ impl<L: Ledger> Engine<L> {
     pub fn finish(&mut self, now: Time, turn: &mut Turn) -> Result<(), Unavailable> {
         self.take_given_blocks(now, turn);
         if !self.chain.is_holding() {
-            self.run_timers(now, turn);
+            if self.awaited_tip().is_none() {
+                self.run_timers(now, turn);
+            }
+            self.parts(now, turn).2.run_catch_up();
+            self.request_status(now, turn);
         }
         let (payments, _, mut cx) = self.parts(now, turn);
         payments.end_turn(&mut cx);
         turn.check()
     }
 
-    /// Runs the timeouts, polls, votes and requests that are due.
+    /// Runs the timeouts, polls and votes that are due, and requests what they lack.
     fn run_timers(&mut self, now: Time, turn: &mut Turn) {
         let (payments, blocks, mut cx) = self.parts(now, turn);
         if cx.run_recovery() {
@@ -169,8 +180,6 @@ impl<L: Ledger> Engine<L> {
         blocks.request_proposal(&mut cx);
         cx.request_bodies();
         payments.request_lost_votes(&mut cx);
-        cx.run_catch_up();
-        self.request_status(now, turn);
     }
 
     /// Sets the latest rule set that each validator claims to know (U-4).
@@ -179,15 +188,22 @@ impl<L: Ledger> Engine<L> {
     }
 
     /// Sets the date to `offset_ms` after the time of the steps, because the system's date was set
-    /// or the machine slept. Block times follow the date (B-12); timeouts do not.
+    /// or the machine slept. Block times follow the date, a large forward jump only after a
+    /// minute (B-12); timeouts do not.
     pub fn set_date_offset(&mut self, now: Time, offset_ms: i64) {
-        self.chain.date_offset_ms = offset_ms;
+        self.chain.dates.set_system_offset(offset_ms, now);
         self.blocks.schedule_start(&self.chain, now);
     }
 
     /// Returns the time by which the engine needs [`Input::Wake`] or any other input.
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
+        if self.chain.is_holding() {
+            return None;
+        }
+        if self.awaited_tip().is_some() {
+            return earlier(self.peers.blocks_deadline(self.chain.next_height()), Some(self.next_status));
+        }
         let is_sealing = self.signer.is_sealing(&self.chain);
         let awaited_until = self.peers.votes_awaited_until().unwrap_or_default();
         let deadlines = [
@@ -197,7 +213,7 @@ impl<L: Ledger> Engine<L> {
             self.signer.deadline(),
             Some(self.next_status),
         ];
-        deadlines.into_iter().flatten().min().filter(|_| !self.chain.is_holding())
+        deadlines.into_iter().flatten().min()
     }
 
     /// Returns numbers for gauges and status lines.

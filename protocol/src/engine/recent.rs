@@ -23,6 +23,14 @@ impl<K: Eq + Hash, V> Recent<K, V> {
         Self { ring: Vec::new(), next: 0, max, positions: Unhashed::default(), hasher: Unhashed::default() }
     }
 
+    /// Makes room for `count` more keys at once, instead of rehashing repeatedly.
+    pub fn reserve(&mut self, count: usize) {
+        let count = count.min(self.max - self.ring.len());
+        self.ring.reserve(count);
+        let hash_at = |at: &usize| self.ring.get(*at).map_or(0, |(key, _)| self.hasher.hash_one(key));
+        self.positions.reserve(count, hash_at);
+    }
+
     pub fn insert(&mut self, key: K, value: V) {
         if let Some(known) = self.position(&key).and_then(|at| self.ring.get_mut(at)) {
             known.1 = value;

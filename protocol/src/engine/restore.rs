@@ -64,20 +64,30 @@ impl<L: Ledger> Engine<L> {
     /// Storage failed.
     pub fn start(&mut self, now: Time) -> Result<Turn, Unavailable> {
         let mut turn = Turn::default();
-        let (payments, blocks, mut cx) = self.parts(now, &mut turn);
+        self.chain.dates.start(&self.chain.state, now);
+        self.replay_awaited(&mut turn);
+        self.resume(now, &mut turn);
+        self.run(now, &mut turn);
+        turn.check().map(|()| turn)
+    }
+
+    /// Resumes from the records that were replayed.
+    pub(super) fn resume(&mut self, now: Time, turn: &mut Turn) {
+        let (payments, blocks, mut cx) = self.parts(now, turn);
         cx.open_history();
         payments.start(&mut cx);
         blocks.start(&mut cx);
         let held: Vec<_> = cx.detector.held().cloned().collect();
         held.into_iter().for_each(|evidence| cx.effect(Effect::Event(Event::Evidence(evidence))));
-        self.run(now, &mut turn);
-        turn.check().map(|()| turn)
     }
 
     /// Returns every record that a restart would still need; the journal may forget all
     /// others (D-4).
     #[must_use]
     pub fn live_records(&self) -> Vec<Record> {
+        if let Some(history) = self.signer.awaited() {
+            return history.records.clone();
+        }
         let (state, height) = (&self.chain.state, self.chain.next_height());
         let own = self.signer.public();
         let index = own.as_ref().and_then(|own| state.validators.index_of(own));

@@ -211,7 +211,7 @@ fn settle<U: UtxoSet>(
     let effect = execution.finish(reward.coinbase.txid(), &reward.coinbase.outputs);
     let transactions_root = Block::transactions_root(&reward.coinbase, &effect.txids);
     let rules = if is_broken(Mutation::OldRulesAfterChange) { state.rules } else { rules };
-    let next = ChainState { rules, ..state.advance(params, &effect, closing, &reward) };
+    let next = ChainState { rules, ..state.advance(params, &effect, parent_commit, closing, &reward) };
     Settled { coinbase: reward.coinbase, effect, transactions_root, next }
 }
 

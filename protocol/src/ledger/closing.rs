@@ -2,6 +2,7 @@
 //! vote, and the next validator set.
 
 use super::transfer::bond_validator;
+use super::weights::Weighing;
 use super::{ChainState, Offender, validators_from_bonds};
 use crate::bitmap::Bitmap;
 use crate::block::{Closing, CommitError, Evidence, EvidenceError, SealSignature};
@@ -11,7 +12,7 @@ use crate::genesis::Params;
 use crate::hash::{Hash, Txid};
 use crate::keys::PublicKey;
 use crate::mutation::{Mutation, is_broken};
-use crate::transaction::{OutPoint, Utxo};
+use crate::transaction::Utxo;
 use crate::validator::{Height, ValidatorIndex, ValidatorSet, Weight};
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -221,15 +222,15 @@ pub(super) fn without(set: &Arc<ValidatorSet>, offenders: &BTreeMap<PublicKey, O
     if rest.is_empty() { Arc::clone(set) } else { Arc::new(rest) }
 }
 
-/// Derives a validator set from the non-offenders' bonds after a closing block. Falls back to the
-/// previous set if there are none (E-6).
-pub(super) fn set_of_bonds(
-    bonds: &BTreeMap<OutPoint, Utxo>,
-    before: &Arc<ValidatorSet>,
-    offenders: &BTreeMap<PublicKey, Offender>,
-) -> Arc<ValidatorSet> {
-    let has_vote = |utxo: &Utxo| bond_validator(&utxo.output).is_some_and(|key| !offenders.contains_key(&key));
-    let bonds = bonds.iter().filter(|(_, utxo)| has_vote(utxo));
-    let set = validators_from_bonds(bonds.map(|(outpoint, utxo)| (*outpoint, *utxo)));
-    if set.is_empty() { without(before, offenders) } else { Arc::new(set) }
+/// Derives the set that follows the next one, from the non-offenders' bonds (E-6). `after` is the
+/// state after the closing block at `height`, still with the rules that judge this block.
+pub(super) fn set_after_next(after: &ChainState, params: &Params, height: Height) -> Arc<ValidatorSet> {
+    let has_vote = |utxo: &Utxo| bond_validator(&utxo.output).is_some_and(|key| !after.offenders.contains_key(&key));
+    let bonds = after.bonds.iter().filter(|(_, utxo)| has_vote(utxo)).map(|(outpoint, utxo)| (*outpoint, *utxo));
+    let (closing, next) = (&*after.signers.validators, &*after.validators);
+    let set = match after.rules.with(params).weight_steps() {
+        Some(steps) => Weighing { closing, next, steps, lots: after.turns(height) }.set_of(bonds),
+        None => validators_from_bonds(bonds),
+    };
+    if set.is_empty() { Arc::clone(&after.validators) } else { Arc::new(set) }
 }

@@ -71,12 +71,16 @@ pub(super) struct Effect {
 impl<'a, U: UtxoSet> Execution<'a, U> {
     /// Starts an empty block with capacity for `expected` transfers.
     pub(super) fn new(utxos: &'a U, state: &'a ChainState, params: &Params, expected: usize) -> Self {
+        let expected = expected.min(BLOCK_TRANSACTIONS_MAX);
+        // A typical payment has one input and two outputs.
+        let created = Vec::with_capacity(expected.saturating_mul(2));
+        let (spent, txids) = (Vec::with_capacity(expected), Vec::with_capacity(expected));
         Self {
             utxos,
             state,
             unbonding_blocks: state.rules.with(params).params.unbonding_blocks,
-            touched: HashMap::with_capacity(expected.min(BLOCK_TRANSACTIONS_MAX).saturating_mul(3)),
-            effect: Effect::default(),
+            touched: HashMap::with_capacity(expected.saturating_mul(3)),
+            effect: Effect { created, spent, txids, ..Effect::default() },
         }
     }
 

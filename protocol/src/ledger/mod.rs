@@ -12,8 +12,10 @@ mod error;
 mod execution;
 mod fee;
 mod multiset;
+mod signers;
 mod state;
 mod transfer;
+mod weights;
 
 pub use crate::genesis::GenesisError;
 pub use block::{BlockParts, apply_block, build_block, build_block_with_rules};
@@ -24,7 +26,8 @@ pub use error::{BlockError, TransactionError};
 pub(crate) use fee::policy;
 pub use fee::{fee_at, fee_ceiling, fee_rate_milli, priced_bytes};
 pub use multiset::UtxoSetHash;
-pub use state::{BlockDelta, CarriedState, ChainState, Offender, Signers, genesis_state};
+pub use signers::Signers;
+pub use state::{BlockDelta, CarriedState, ChainState, Offender, genesis_state};
 pub(crate) use transfer::form;
 pub use transfer::{Transfer, check_transfer};
 

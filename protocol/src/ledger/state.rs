@@ -2,9 +2,9 @@
 
 use super::coinbase::{BlockReward, Rewards};
 use super::execution::Effect;
-use super::{UtxoSetHash, closing, validators_from_bonds};
+use super::{Signers, UtxoSetHash, bonds, closing, validators_from_bonds};
 use crate::amount::Amount;
-use crate::block::{Closing, EvidenceKind};
+use crate::block::{Closing, Commit, EvidenceKind};
 use crate::bounds::FEE_RATE_MIN;
 use crate::codec::{Decode, Encode};
 use crate::genesis::{Genesis, GenesisError, Params};
@@ -125,15 +125,6 @@ pub struct Offender {
     pub height: Height,
 }
 
-/// The validators that decided a block.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
-pub struct Signers {
-    /// The block's epoch.
-    pub epoch: Epoch,
-    /// The validators of that epoch.
-    pub validators: Arc<ValidatorSet>,
-}
-
 impl ChainState {
     /// Returns the part of this state that headers commit to as `state` (B-8).
     #[must_use]
@@ -244,6 +235,22 @@ impl ChainState {
         self.validators.index_of(key).is_some() || self.next_validators.index_of(key).is_some()
     }
 
+    /// Returns every bonded key in ascending order, with the sum of its bonds as its weight and
+    /// with its payout (V-5). Keys without a vote are included.
+    #[must_use]
+    pub fn bonded(&self) -> Vec<Validator> {
+        let bonds = self.bonds.iter().map(|(outpoint, utxo)| (*outpoint, *utxo));
+        bonds::backings(bonds).into_iter().map(|key| key.validator).collect()
+    }
+
+    /// Returns whether a block of this epoch carries a precommit that `key` made in it (V-6). Always
+    /// false before rule set 3, which keeps no such record.
+    #[must_use]
+    pub fn has_signed(&self, key: &PublicKey) -> bool {
+        let Signers { epoch, validators } = &self.signers;
+        *epoch == self.epoch && validators.index_of(key).is_some_and(|index| validators.has_signed(index))
+    }
+
     /// Returns whether a key can be punished. It must not be an offender already, and must
     /// have bonded money or be a validator of this epoch or the next.
     #[must_use]
@@ -267,9 +274,26 @@ impl ChainState {
         })
     }
 
-    /// Returns the state after a block with this `effect`, `closing` and
-    /// `reward` (B-6, B-7, E-1, E-6). Leaves height, hash and time unchanged.
-    pub(super) fn advance(&self, params: &Params, effect: &Effect, closing: &Closing, reward: &BlockReward) -> Self {
+    /// Returns the signers of the next block, which carries `parent_commit`.
+    fn signers_after(&self, params: &Params, parent_commit: Option<&Commit>) -> Signers {
+        // The first block of an epoch carries a commit of the epoch before, which does not count.
+        if self.signers.epoch == self.epoch && self.rules.with(params).weight_steps().is_some() {
+            self.signers.with_commit(parent_commit)
+        } else {
+            Signers { epoch: self.epoch, validators: Arc::clone(&self.validators) }
+        }
+    }
+
+    /// Returns the state after a block with these parts (B-6, B-7, E-1, E-6). Leaves height, hash
+    /// and time unchanged.
+    pub(super) fn advance(
+        &self,
+        params: &Params,
+        effect: &Effect,
+        parent_commit: Option<&Commit>,
+        closing: &Closing,
+        reward: &BlockReward,
+    ) -> Self {
         let due_ms = self.next_due_ms(params);
         let mut next = Self { due_ms, rewards: Arc::clone(&reward.due), ..self.clone() };
         // Burned money leaves the supply (L-12).
@@ -279,7 +303,7 @@ impl ChainState {
         next.utxo_set = self.utxo_set.after(&effect.created, &effect.spent);
         let count = |entries: &[_]| u64::try_from(entries.len()).unwrap_or(u64::MAX);
         next.utxo_count = self.utxo_count.saturating_add(count(&effect.created)).saturating_sub(count(&effect.spent));
-        next.signers = Signers { epoch: self.epoch, validators: Arc::clone(&self.validators) };
+        next.signers = self.signers_after(params, parent_commit);
         let is_bond = |(_, utxo): &&(OutPoint, Utxo)| !matches!(utxo.output.lock, Lock::Address(_));
         if effect.created.iter().chain(&effect.spent).any(|entry| is_bond(&entry)) {
             let bonds = Arc::make_mut(&mut next.bonds);
@@ -294,7 +318,7 @@ impl ChainState {
             next.epoch_start = self.height.next().next();
             next.seed = self.hash; // the closing block's parent seeds the proposer draw (V-3)
             next.validators = closing::without(&self.next_validators, &next.offenders);
-            next.next_validators = closing::set_of_bonds(&next.bonds, &self.next_validators, &next.offenders);
+            next.next_validators = closing::set_after_next(&next, params, self.height.next());
             next.sealed_txids = Arc::default();
         } else if self.is_sealing(params) && !effect.txids.is_empty() {
             Arc::make_mut(&mut next.sealed_txids).extend_from_slice(&effect.txids);

@@ -51,7 +51,7 @@ counter!(
     Epoch(u64)
 );
 counter!(
-    /// Voting weight: bonded units.
+    /// Voting weight, in units of a bond.
     Weight(u64)
 );
 
@@ -70,6 +70,15 @@ pub enum Tier {
 }
 
 impl Weight {
+    /// The weight of a seat, in which a key without weight can show that it signs (V-7).
+    pub const SEAT: Self = Self(1);
+
+    /// Returns whether this is the weight of a seat.
+    #[must_use]
+    pub const fn is_seat(self) -> bool {
+        self.0 == Self::SEAT.0
+    }
+
     /// Returns the tier of this much collateral.
     #[must_use]
     pub const fn tier(self) -> Tier {

@@ -1,6 +1,7 @@
 //! The validators of one epoch: quorums and proposers (`SPEC.md` V-1…V-3).
 
 use super::{Height, Round, Validator, Weight};
+use crate::bitmap::Bitmap;
 use crate::bounds::VALIDATORS_MAX;
 use crate::codec::{encode_as_field, first_bytes};
 use crate::hash::{BlockHash, Domain, Hash, hash_bytes, hash_of};
@@ -27,15 +28,37 @@ impl Turns {
         let hash = hash_bytes(Domain::Proposer, &first_bytes::<44>(bytes));
         u128::from_le_bytes(first_bytes(hash)) % u128::from(total.0)
     }
+
+    /// Draws a position in a list of `length` for `round`; `None` if the list is empty.
+    pub(crate) fn draw_below(self, round: Round, length: usize) -> Option<usize> {
+        let length = u64::try_from(length).ok().filter(|length| *length > 0)?;
+        usize::try_from(self.draw(round, Weight(length))).ok()
+    }
 }
 
 /// The validators of one epoch, sorted by key. Encoded as a list of members; decoding rejects lists
 /// that violate V-1.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Debug, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(from = "Members")]
 pub struct ValidatorSet {
     validators: Vec<Validator>,
     total: Weight,
+    /// Members that have signed in the epoch (V-6). It belongs to [`crate::ledger::Signers`], whose
+    /// released fields cannot grow, and is no part of the set's encoding, hash or equality.
+    #[serde(skip)]
+    signed: Bitmap,
+}
+
+impl PartialEq for ValidatorSet {
+    fn eq(&self, other: &Self) -> bool {
+        self.validators == other.validators
+    }
+}
+
+impl core::hash::Hash for ValidatorSet {
+    fn hash<H: core::hash::Hasher>(&self, state: &mut H) {
+        self.validators.hash(state);
+    }
 }
 
 encode_as_field!(ValidatorSet, validators: Vec<Validator>, ValidatorSet::in_form);
@@ -61,11 +84,11 @@ impl ValidatorSet {
         validators.sort_by_key(|validator| validator.key);
         validators.dedup_by_key(|validator| validator.key);
         let total = validators.iter().fold(0_u64, |sum, validator| sum.saturating_add(validator.weight.0));
-        Self { validators, total: Weight(total) }
+        Self { validators, total: Weight(total), signed: Bitmap::default() }
     }
 
     /// Creates a set from a list that is already in canonical form (V-1), or returns `None`.
-    fn in_form(validators: Vec<Validator>) -> Option<Self> {
+    pub(crate) fn in_form(validators: Vec<Validator>) -> Option<Self> {
         let known = validators.len();
         let sorted = validators.is_sorted_by(|a, b| a.key < b.key);
         validators.iter().try_fold(0_u64, |sum, validator| sum.checked_add(validator.weight.0))?;
@@ -83,6 +106,12 @@ impl ValidatorSet {
     #[must_use]
     pub const fn len(&self) -> usize {
         self.validators.len()
+    }
+
+    /// Returns the number of members that have more than a seat (V-7).
+    #[must_use]
+    pub fn weighted_len(&self) -> usize {
+        self.validators.iter().filter(|member| !member.weight.is_seat()).count()
     }
 
     /// Returns whether the set has no members.
@@ -164,6 +193,21 @@ impl ValidatorSet {
     #[must_use]
     pub fn hash(&self) -> Hash {
         Hash(hash_of(Domain::Validators, &self.validators))
+    }
+
+    /// Returns the positions of the members that have signed in the epoch.
+    pub(crate) const fn signed(&self) -> &Bitmap {
+        &self.signed
+    }
+
+    /// Returns whether the member at `index` has signed in the epoch.
+    pub(crate) fn has_signed(&self, index: ValidatorIndex) -> bool {
+        self.signed.contains(index.into())
+    }
+
+    /// Returns the set with this record of the members that have signed.
+    pub(crate) fn with_signed(self, signed: Bitmap) -> Self {
+        Self { signed, ..self }
     }
 }
 

@@ -41,6 +41,19 @@ impl<L: Ledger> Host<L> {
         self.start()
     }
 
+    /// Restarts after the blocks were lost: `fresh`, an engine at genesis, gets the other records
+    /// as a history that is ahead (D-16). The journal then holds only what is recorded afterwards.
+    ///
+    /// # Errors
+    /// The ledger failed.
+    pub fn restart_without_blocks(&mut self, fresh: Engine<L>) -> Result<Vec<Effect>, Unavailable> {
+        let records = std::mem::take(&mut self.journal);
+        let heights = crate::select!(records, Record::Block(block) => block.commit.height);
+        self.engine = fresh;
+        self.engine.await_history(heights.into_iter().max().unwrap_or_default(), records);
+        self.start()
+    }
+
     /// Processes inputs in one turn and makes its records durable.
     ///
     /// # Errors

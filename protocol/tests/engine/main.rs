@@ -3,10 +3,12 @@
 
 mod blocks;
 mod catch_up;
+mod dates;
 mod epochs;
 mod evidence;
 mod forks;
 mod history;
+mod lost_blocks;
 mod payments;
 mod polls;
 mod proposals;

@@ -1,5 +1,9 @@
 //! Tests of the pool, and of which payments get votes (`SPEC.md` P-1…P-6, F-8).
 
+mod capacity;
+mod local;
+mod room;
+
 use crate::epochs;
 use crate::support::{COIN, FEE, Node, child, coin, genesis, keys, payment, requests, spend, voted};
 use std::sync::Arc;
@@ -163,6 +167,7 @@ fn what_has_a_certificate_is_not_dropped_with_a_cheap_parent() {
     let child = child(1, &parent);
     node.gossip(&[parent, child.clone()]);
     node.votes(Phase::Commit, &[child.txid()], &[1, 2, 3]);
+    assert_eq!(refusal(&node.submit(&payment(3, ""))), None, "the final child has left its place");
     let rich = spend(2, coin(2), COIN, 10 * FEE, "");
     assert!(matches!(refusal(&node.submit(&rich)), Some(Refusal::PoolFull { .. })));
     assert_eq!(node.engine.gauges().pool_final, 1);

@@ -158,6 +158,12 @@ fn in_a_large_set_a_sample_is_asked() {
     assert!(polls(&contested(Tuning::default()).2) == 3);
 }
 
+#[test]
+fn seats_do_not_make_a_set_large_s_14() {
+    let effects = Node::with_seats(0, 40).gossip(&[payment(1, "a"), payment(1, "b")]);
+    assert_eq!(polls(&effects), 43, "everybody else is asked");
+}
+
 /// Covers penalties (N-17).
 #[test]
 fn an_answer_about_another_number_of_payments_is_an_offence() {

@@ -66,6 +66,22 @@ fn a_late_proposal_at_most_doubles_the_timeout_and_blocks_shorten_it_again_r_17(
     }
 }
 
+/// Regression test: the last proposer always timed out too early for the next slow proposal.
+#[test]
+fn a_validators_own_turn_does_not_shorten_its_timeout_r_17() {
+    let mut node = node_that(|me| turn(1) != me && turn(2) == me && turn(3) != me);
+    node.begin_height();
+    node.pass_ms(900);
+    let proposal = node.proposal(0, &[], None);
+    let (hash, others) = (proposal.block.header.hash(), node.others());
+    node.propose(proposal);
+    node.block_votes(0, BlockPhase::Precommit, Some(hash), &others);
+    node.grow_to(2);
+    let due_ms = node.engine.chain_state().next_due_ms(&crate::support::genesis().params);
+    node.pass_ms(due_ms.saturating_sub(node.now.millis()));
+    assert_eq!(wait_ms(&mut node, 0), 1_200, "1,800 ms, shortened once");
+}
+
 /// A validator kept the date of its start, and voted for no block after its clock was corrected.
 #[test]
 fn blocks_follow_a_date_that_is_corrected_in_either_direction_b_12() {

@@ -6,15 +6,16 @@ use std::sync::Arc;
 use timecoin_protocol::bitmap::Bitmap;
 use timecoin_protocol::block::{BlockPhase, BlockVote, Commit, CommitSignature, Evidence, Proposal};
 use timecoin_protocol::engine::{
-    Config, Effect, Engine, GossipTag, Input, MemoryLedger, Past, PeerTag, ReplyTag, RequestId, Source, Tuning,
+    Cause, Config, Effect, Engine, GossipTag, Input, MemoryLedger, Past, PeerTag, Record, ReplyTag, RequestId, Source,
+    Tuning,
 };
 use timecoin_protocol::finality::{Phase, Seal, VoteBatch};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{BlockHash, Txid};
 use timecoin_protocol::keys::{SecretKey, Verified};
-use timecoin_protocol::ledger::{BlockParts, build_block};
+use timecoin_protocol::ledger::{BlockParts, ChainState, build_block};
 use timecoin_protocol::transaction::{OutPoint, Transaction};
-use timecoin_protocol::validator::{Epoch, Height, Round, ValidatorIndex};
+use timecoin_protocol::validator::{Epoch, Height, Round, Validator, ValidatorIndex, ValidatorSet, Weight};
 use timecoin_protocol::wire::{Answer, Opinion, Request, Response, StatusRequest, StatusResponse, Vote};
 use timecoin_testkit::{Host, Network, bond, compact, devnet, genesis_output, heard, key, select};
 
@@ -137,6 +138,21 @@ impl Node {
 
     /// Validator `me`, whose ledger has lost an output of genesis.
     pub fn with_damaged_ledger(me: usize, lost: &OutPoint) -> Self {
+        let ledger = MemoryLedger::new(genesis().utxos().filter(|(outpoint, _)| outpoint != lost));
+        Self::upon(me, network().state, ledger)
+    }
+
+    /// Validator `me` of a set that also has this many absent seats (V-7).
+    pub fn with_seats(me: usize, seats: u8) -> Self {
+        let mut state = network().state;
+        let founder = state.validators.members()[0];
+        let seat = |n| Validator { key: SecretKey::from_seed(&[n; 32]).public(), weight: Weight::SEAT, ..founder };
+        let members = state.validators.members().iter().copied().chain((200..200 + seats).map(seat));
+        state.validators = Arc::new(ValidatorSet::new(members.collect()));
+        Self::upon(me, state, MemoryLedger::new(genesis().utxos()))
+    }
+
+    fn upon(me: usize, state: ChainState, ledger: MemoryLedger) -> Self {
         let network = network();
         let config = Config {
             genesis: Arc::clone(&network.genesis),
@@ -145,9 +161,8 @@ impl Node {
             past: Past::default(),
             seed: [7; 32],
         };
-        let ledger = MemoryLedger::new(network.genesis.utxos().filter(|(outpoint, _)| outpoint != lost));
         let mut node = Self::new(me);
-        node.host = Host::new(Engine::new(config, network.state.clone(), None, ledger), network.start());
+        node.host = Host::new(Engine::new(config, state, None, ledger), network.start());
         node.host.start().unwrap();
         node
     }
@@ -161,6 +176,14 @@ impl Node {
     pub fn restart_with(&mut self, past: Past) -> Vec<Effect> {
         let fresh = network().engine(&keys()[self.me], self.tuning.clone(), past);
         self.host.restart(fresh).unwrap()
+    }
+
+    /// Restarts with the journal but without its blocks. Returns the records that are set aside.
+    pub fn restart_without_blocks(&mut self) -> Vec<Record> {
+        let past = Past { doubt: Some(Cause::NewerThanBlocks), voted: None, asks_quorum: true };
+        let fresh = network().engine(&keys()[self.me], self.tuning.clone(), past);
+        self.host.restart_without_blocks(fresh).unwrap();
+        self.engine.live_records()
     }
 
     pub fn turn(&mut self, inputs: Vec<Input>) -> Vec<Effect> {

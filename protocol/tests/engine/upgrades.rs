@@ -34,17 +34,20 @@ fn a_change_waits_for_five_sixths_of_the_active_weight_but_not_for_a_dead_node_u
 fn no_change_is_proposed_before_its_date_u_5() {
     use timecoin_protocol::address::NetworkKind;
     use timecoin_testkit::{Host, Network, bond, devnet};
-    let date_ms = RuleSet::FIRST.next().unwrap().first_date_ms(NetworkKind::Mainnet);
-    let bonds = keys().into_iter().zip([100, 1, 1]).map(|(key, weight)| bond(key.public(), weight * 100_000_000_000));
-    let mut genesis = devnet("dated", 2, bonds);
-    (genesis.network, genesis.time_ms) = (NetworkKind::Mainnet, date_ms - 10_000);
-    let network = Network::new(genesis, keys());
-    let mut host = Host::new(network.engine(&keys()[0], Default::default(), Default::default()), network.start());
-    host.start().unwrap();
-    while host.engine.chain_state().rules == RuleSet::FIRST {
-        assert!(host.now.millis() < date_ms + 10_000, "the rules did not change");
-        host.now = host.now.plus_ms(100);
-        host.turn([]).unwrap();
+    for rules in (2..).map_while(RuleSet::new) {
+        let date_ms = rules.first_date_ms(NetworkKind::Mainnet);
+        let bonds =
+            keys().into_iter().zip([100, 1, 1]).map(|(key, weight)| bond(key.public(), weight * 100_000_000_000));
+        let mut genesis = devnet("dated", 2, bonds);
+        (genesis.network, genesis.time_ms) = (NetworkKind::Mainnet, date_ms - 10_000);
+        let network = Network::new(genesis, keys());
+        let mut host = Host::new(network.engine(&keys()[0], Default::default(), Default::default()), network.start());
+        host.start().unwrap();
+        while host.engine.chain_state().rules < rules {
+            assert!(host.now.millis() < date_ms + 10_000, "the rules did not change to set {rules}");
+            host.now = host.now.plus_ms(100);
+            host.turn([]).unwrap();
+        }
+        assert!(host.now.millis() >= date_ms, "{rules}");
     }
-    assert!(host.now.millis() >= date_ms);
 }

@@ -178,6 +178,14 @@ fn votes_that_got_lost_are_asked_for_again_and_again() {
     }
 }
 
+#[test]
+fn seats_do_not_lengthen_the_vote_interval_f_6() {
+    let mut node = Node::with_seats(0, 8);
+    node.gossip(&[payment(1, "")]);
+    assert_eq!(voted(&node.gossip(&[payment(2, "")]), Phase::Prepare), []);
+    assert_eq!(voted(&node.pass_ms(4), Phase::Prepare), [payment(2, "").txid()]);
+}
+
 /// A vote interval of zero is allowed and does not panic (F-6).
 #[test]
 fn a_node_without_a_vote_interval_votes_at_once() {

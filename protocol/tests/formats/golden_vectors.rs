@@ -182,6 +182,7 @@ fn released_rule_sets_are_never_edited_u_1() {
     let describe = |rules: Rules| {
         let dates =
             [NetworkKind::Devnet, NetworkKind::Testnet, NetworkKind::Mainnet].map(|kind| rules.set.first_date_ms(kind));
+        assert!(!dates.contains(&u64::MAX), "rule set {} needs dates of its own", rules.set);
         (
             rules.set.to_string(),
             json!({"fingerprint": format!("{:016x}", rules.fingerprint()), "first_dates_ms": dates}),

@@ -17,3 +17,4 @@ mod support;
 mod transactions;
 mod trust;
 mod vectors;
+mod weights;

@@ -33,8 +33,13 @@ fn the_golden_vectors_hold() {
         lines.push(format!("block {} state {}", block.header.height, hex::encode(encode(&delta.state.carried()))));
         chain.advance(&delta);
     }
+    check_against("ledger.txt", &lines);
+}
+
+/// Compares lines with a file of `tests/vectors`, or writes it if `TIMECOIN_WRITE_VECTORS` is set.
+pub fn check_against(file: &str, lines: &[String]) {
     let found = lines.join("\n") + "\n";
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/ledger.txt");
+    let path = &format!("{}/tests/vectors/{file}", env!("CARGO_MANIFEST_DIR"));
     if std::env::var_os("TIMECOIN_WRITE_VECTORS").is_some() {
         std::fs::write(path, &found).unwrap();
     }

@@ -102,41 +102,71 @@ pub trait Network: Model + Send + Sync + 'static {
     fn limit(&self) -> &Limit;
 }
 
+/// The order in which states are visited. A fingerprint that merges states which differ shows as a
+/// count that depends on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// Finds the shortest counterexamples.
+    BreadthFirst,
+    /// Keeps fewer states waiting.
+    DepthFirst,
+}
+
 /// Visits every reachable state of `host`, breadth first.
 pub fn check<H: Host>(host: H, limits: Limits) -> Outcome {
-    visit(Product::new(host).ending_after(limits.time), limits)
+    check_in(Order::BreadthFirst, host, limits)
+}
+
+/// Visits every reachable state of `host` in the given order.
+pub fn check_in<H: Host>(order: Order, host: H, limits: Limits) -> Outcome {
+    visit(order, Product::new(host).ending_after(limits.time), limits)
 }
 
 /// Visits every reachable state, after exploring each node separately; see
 /// [`compose`](crate::compose).
 pub fn check_composed<H: Parts>(host: H, limits: Limits) -> Outcome {
+    check_composed_in(Order::BreadthFirst, host, limits)
+}
+
+/// Like [`check_composed`], in the given order.
+pub fn check_composed_in<H: Parts>(order: Order, host: H, limits: Limits) -> Outcome {
     let began = Instant::now();
     match Composed::new(host, Limit::after(Some(limits.time))) {
         Some(network) => {
-            let outcome = visit(network, limits);
+            let outcome = visit(order, network, limits);
             Outcome { time: began.elapsed(), ..outcome }
         }
         None => Outcome { time: began.elapsed(), ..Outcome::default() },
     }
 }
 
-/// Visits every state of a network, breadth first.
-fn visit<N>(network: N, limits: Limits) -> Outcome
+/// Visits every state of a network.
+fn visit<N>(order: Order, network: N, limits: Limits) -> Outcome
 where
     N: Network,
     N::State: Clone + PartialEq + Hash + Send + Sync,
     N::Action: Clone + PartialEq + Send + Sync,
 {
     let began = Instant::now();
-    let properties = network.properties();
-    let builder = network.checker().threads(limits.threads);
     let finish_when = match limits.until_broken {
         true => HasDiscoveries::AnyFailures,
         false => HasDiscoveries::AnyOf([IN_TIME].into()),
     };
-    let checker = builder.finish_when(finish_when).spawn_bfs().join();
+    let builder = network.checker().threads(limits.threads).finish_when(finish_when);
+    match order {
+        Order::BreadthFirst => conclude(&builder.spawn_bfs().join(), limits, began),
+        Order::DepthFirst => conclude(&builder.spawn_dfs().join(), limits, began),
+    }
+}
+
+fn conclude<N>(checker: &impl Checker<N>, limits: Limits, began: Instant) -> Outcome
+where
+    N: Network,
+    N::State: Clone + PartialEq + Hash,
+    N::Action: Clone + PartialEq,
+{
     checker.model().limit().lift();
-    let outcome = gather(&checker, &properties, began.elapsed());
+    let outcome = gather(checker, &checker.model().properties(), began.elapsed());
     let cut_short = checker.model().limit().is_cut() || (limits.until_broken && !outcome.broken.is_empty());
     Outcome { exhaustive: !cut_short, ..outcome }
 }

@@ -4,10 +4,12 @@ use clap::{Parser, Subcommand};
 use std::process::ExitCode;
 use std::time::Duration;
 use timecoin_model::agreement::{Agreeing, Bounds};
-use timecoin_model::check::{Limits, Outcome, check, check_composed};
+use timecoin_model::check::{Limits, Order, Outcome, check_composed_in, check_in};
+use timecoin_model::losing::Losing;
 use timecoin_model::paying::{self, Begin, Paying};
 use timecoin_model::upgrading::Upgrading;
 use timecoin_model::walk::walk;
+use timecoin_model::weights::Weighing;
 
 /// Visits every state of small networks of TimeCoin's state machines.
 #[derive(Debug, Parser)]
@@ -19,6 +21,9 @@ struct Args {
     /// Time limit, in seconds.
     #[arg(long, global = true, default_value_t = 3_600)]
     seconds: u64,
+    /// Search depth first. The number of states must not depend on this.
+    #[arg(long, global = true)]
+    depth_first: bool,
     #[command(subcommand)]
     what: What,
 }
@@ -76,23 +81,34 @@ enum What {
         #[arg(long)]
         faulty_proposes: bool,
     },
+    /// Checks a validator that loses its blocks, or moves with a stale export.
+    LostBlocks,
+    /// Checks weights and seats under rule set 3, with three keys.
+    Weights {
+        /// Maximum number of bonds that are made or withdrawn.
+        #[arg(long, default_value_t = 1)]
+        changes: u8,
+    },
 }
 
 fn main() -> ExitCode {
     let args = Args::parse();
     let limits = Limits { threads: args.threads, time: Duration::from_secs(args.seconds), until_broken: false };
+    let order = if args.depth_first { Order::DepthFirst } else { Order::BreadthFirst };
     let outcome: Outcome = match args.what {
         What::Agreement { rounds, crashes, byzantine_turn, weights, noise } => {
             let Ok(weights) = weights.try_into() else { return ExitCode::FAILURE };
-            check(Agreeing::new(Bounds { weights, byzantine_turn, rounds, crashes, noise }), limits)
+            check_in(order, Agreeing::new(Bounds { weights, byzantine_turn, rounds, crashes, noise }), limits)
         }
-        What::Upgrade { faulty_proposes } => check(Upgrading::new(faulty_proposes), limits),
+        What::Upgrade { faulty_proposes } => check_in(order, Upgrading::new(faulty_proposes), limits),
+        What::LostBlocks => check_in(order, Losing::default(), limits),
+        What::Weights { changes } => check_in(order, Weighing::new(changes), limits),
         What::Payments { begin, payments, blocks, rounds, crashes, noise, exact, walk: seed } => {
             let paying = Paying::new(paying::Bounds { begin, payments, blocks, rounds, crashes, noise, exact });
             match seed {
                 Some(seed) => walk(paying, seed, limits),
-                None if rounds == 0 => check_composed(paying, limits),
-                None => check(paying, limits),
+                None if rounds == 0 => check_composed_in(order, paying, limits),
+                None => check_in(order, paying, limits),
             }
         }
     };

@@ -39,3 +39,23 @@ pub fn print(value: impl Hash) -> u128 {
     value.hash(&mut printer);
     printer.print()
 }
+
+/// Implements equality and hashing of a local state by its field `print` alone.
+macro_rules! compared_by_print {
+    ($name:ty) => {
+        impl PartialEq for $name {
+            fn eq(&self, other: &Self) -> bool {
+                self.print == other.print
+            }
+        }
+
+        impl Eq for $name {}
+
+        impl std::hash::Hash for $name {
+            fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
+                std::hash::Hash::hash(&self.print, state);
+            }
+        }
+    };
+}
+pub(crate) use compared_by_print;

@@ -9,7 +9,6 @@ use crate::print::print;
 use crate::product::{self, Product};
 use stateright::Property;
 use std::collections::BTreeSet;
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use timecoin_protocol::bitmap::Bitmap;
 use timecoin_protocol::block::{
@@ -25,7 +24,7 @@ use timecoin_protocol::ledger::{BlockParts, build_block, build_block_with_rules}
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::{Epoch, Height, Round};
-use timecoin_protocol::wire::{Request, Response, Vote};
+use timecoin_protocol::wire::{Request, Response, StatusRequest, Vote};
 use timecoin_testkit::{Host, Network, bond, coin, compact, devnet, genesis_output, heard, key, select, spend};
 
 /// Height of the closing block.
@@ -46,7 +45,7 @@ pub enum Message {
 pub struct Local {
     host: Host<MemoryLedger>,
     facts: Facts,
-    /// Hash of the engine and the facts, which include all that it signed.
+    /// Hash of the engine, clock, votes and journal, and of the facts.
     print: u128,
 }
 
@@ -63,19 +62,7 @@ struct Facts {
     said: BTreeSet<Message>,
 }
 
-impl PartialEq for Local {
-    fn eq(&self, other: &Self) -> bool {
-        self.print == other.print
-    }
-}
-
-impl Eq for Local {}
-
-impl Hash for Local {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.print.hash(state);
-    }
-}
+crate::print::compared_by_print!(Local);
 
 impl Local {
     /// Returns the hash of the closing block and whether it changed the rules, once it is applied.
@@ -174,7 +161,9 @@ impl Upgrading {
             None => {
                 let mut engine = next.host.engine.clone();
                 engine.forget_voters();
-                print((engine, &next.facts))
+                // The engine has no clock, a restart reads the journal, and held votes still count.
+                let journal: BTreeSet<u128> = next.host.journal.iter().map(print).collect();
+                print((engine, &next.facts, next.host.now, held_votes(&next.host), journal))
             }
         };
         next
@@ -320,6 +309,14 @@ impl product::Host for Upgrading {
 
 fn turn(host: &mut Host<MemoryLedger>, inputs: impl IntoIterator<Item = Input>) -> Vec<Effect> {
     host.turn(inputs).expect("in memory")
+}
+
+/// Returns the block votes that a validator holds.
+fn held_votes(host: &Host<MemoryLedger>) -> Vec<Vec<BlockVote>> {
+    let (seals, evidence) = (Bitmap::default(), Bitmap::default());
+    let request = StatusRequest { tip: Height(1), round: Round(0), seals, evidence, voter: None };
+    let effects = turn(&mut host.clone(), [Input::Asked(PEER, ReplyTag(0), Request::Status(request))]);
+    select!(effects, Effect::Respond(_, Response::Status(status)) => status.votes.clone())
 }
 
 fn vote(network: &Network, height: Height, phase: BlockPhase, block: BlockHash, voter: usize) -> BlockVote {

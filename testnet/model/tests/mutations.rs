@@ -3,15 +3,16 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use clap::ValueEnum;
-use std::fmt::Write;
 use std::path::Path;
 use std::time::Duration;
 use timecoin_model::agreement::{Agreeing, Bounds};
 use timecoin_model::check::{Limits, Outcome, check, check_composed};
+use timecoin_model::losing::Losing;
 use timecoin_model::paying::{self, Begin, Paying};
 use timecoin_model::upgrading::Upgrading;
 use timecoin_model::walk::walk;
-use timecoin_protocol::mutation::Mutation;
+use timecoin_model::weights::Weighing;
+use timecoin_protocol::mutation::{AddedMutation, Mutation};
 
 /// A mutation that is not caught within this time counts as missed.
 const LIMITS: Limits = Limits { threads: 1, time: Duration::from_secs(120), until_broken: true };
@@ -44,6 +45,10 @@ enum Look {
     Composed(paying::Bounds),
     /// All states of a change of the rules.
     Upgrading,
+    /// All states of a validator that loses its blocks.
+    Losing,
+    /// All states of three keys under rule set 3.
+    Weighing,
 }
 
 impl Look {
@@ -53,6 +58,8 @@ impl Look {
             Self::Walking(bounds) => walk(Agreeing::new(bounds), SEED, LIMITS),
             Self::Paying(bounds) => check(Paying::new(bounds), LIMITS),
             Self::Upgrading => check(Upgrading::new(false), LIMITS),
+            Self::Losing => check(Losing::default(), LIMITS),
+            Self::Weighing => check(Weighing::new(1), LIMITS),
             Self::Composed(bounds) => check_composed(Paying::new(bounds), LIMITS),
         }
     }
@@ -62,6 +69,8 @@ impl Look {
             Self::Everywhere(_) => "`model agreement`".to_owned(),
             Self::Walking(_) => "`model agreement`, random walk".to_owned(),
             Self::Upgrading => "`model upgrade`".to_owned(),
+            Self::Losing => "`model lost-blocks`".to_owned(),
+            Self::Weighing => "`model weights`".to_owned(),
             Self::Composed(_) => "`model payments`, all states".to_owned(),
             Self::Paying(bounds) if bounds.begin == Begin::Genesis => "`model payments`".to_owned(),
             Self::Paying(bounds) => {
@@ -109,21 +118,41 @@ const fn look(mutation: Mutation) -> (&'static str, Look) {
     }
 }
 
+/// Returns the rule and search strategy of an added mutation.
+fn look_added(mutation: AddedMutation) -> (&'static str, Look) {
+    match mutation {
+        AddedMutation::HistoryDroppedWithBlocks
+        | AddedMutation::SigningBelowHistoryTip
+        | AddedMutation::StaleHistoryAccepted => ("D-16", Look::Losing),
+        AddedMutation::WeightWithoutSignature
+        | AddedMutation::WeightReturnsAtOnce
+        | AddedMutation::AbsentWeightStays
+        | AddedMutation::WeightAboveBond => ("V-6", Look::Weighing),
+        AddedMutation::SeatsAloneVote => ("E-6", Look::Weighing),
+        other => panic!("no check is named for {other:?}"),
+    }
+}
+
+/// Searches while the rule `name` is broken, restores it, and returns its row of the table.
+fn noticed(name: &str, (rule, look): (&str, Look)) -> String {
+    let outcome = look.run();
+    Mutation::set(None);
+    eprintln!("{name}: {outcome}");
+    let Some(caught) = outcome.broken.first() else { panic!("nothing notices {name} ({rule}): {outcome}") };
+    format!("| `{name}` | {rule} | {} | {} | {} |\n", look.name(), caught.property, caught.steps.len())
+}
+
 /// This is a single test because mutations are process-wide.
 #[test]
 fn every_broken_rule_is_noticed() {
     let mut table = String::new();
     for &mutation in Mutation::ALL {
-        let (rule, look) = look(mutation);
         Mutation::set(Some(mutation));
-        let outcome = look.run();
-        Mutation::set(None);
-        let caught = outcome.broken.first();
-        eprintln!("{mutation:?}: {outcome}");
-        let Some(caught) = caught else { panic!("nothing notices {mutation:?} ({rule}): {outcome}") };
-        let steps = caught.steps.len();
-        writeln!(table, "| `{}` | {rule} | {} | {} | {steps} |", mutation.name(), look.name(), caught.property)
-            .unwrap();
+        table += &noticed(mutation.name(), look(mutation));
+    }
+    for &mutation in AddedMutation::ALL {
+        mutation.set();
+        table += &noticed(mutation.name(), look_added(mutation));
     }
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../protocol/MUTATIONS.md");
     let text = std::fs::read_to_string(&path).unwrap();

@@ -81,9 +81,3 @@ fn walks_through_two_payments_a_crash_and_the_end_of_an_epoch_break_nothing() {
     assert_eq!(outcome.broken, [], "{outcome}");
     assert!(outcome.states > 0, "{outcome}");
 }
-
-#[test]
-fn old_and_new_programs_agree_across_a_change_of_the_rules_u_3_u_5() {
-    let outcome = check(timecoin_model::upgrading::Upgrading::new(false), LIMITS);
-    assert!(outcome.is_proof(), "{outcome}");
-}

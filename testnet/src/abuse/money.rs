@@ -3,8 +3,7 @@
 use crate::endpoints::Endpoints;
 use crate::failure::Failure;
 use crate::load::funding::{fee_rate, fund};
-use crate::load::plan::{Plan, Shape};
-use crate::load::sign::{account_keys, send_params, sign};
+use crate::load::sign::{account_keys, send_params};
 use crate::rpc::{NodeClient, Params};
 use serde::de::IgnoredAny;
 use std::sync::Arc;
@@ -19,49 +18,25 @@ use timecoin_protocol::transaction::{Input, Lock, OutPoint, Output, Transaction,
 
 /// Number of owners that fit in one payment, each with an input and a signature.
 pub const SIGNERS: usize = 122;
+/// Number of owners that fit in a payment with the minimum fee (L-5).
+pub const CHEAP_SIGNERS: usize = 7;
 
 /// Signed payments, in sending order.
 pub type Payments = Vec<Params>;
 
-/// Builds minimum-fee payments.
-///
-/// # Errors
-/// A node does not answer, or the funded accounts are too poor.
-pub async fn cheap(
-    clients: &[Arc<NodeClient>],
-    endpoints: &Endpoints,
-    count: usize,
-    seed: u64,
-) -> Result<Payments, Failure> {
-    let shape = Shape {
-        rate: count as f64,
-        seconds: 1,
-        nodes: clients.len(),
-        accounts: 100,
-        double_spends: 0.0,
-        chains: 0.0,
-        seed,
-    };
-    let (plan, keys) = (Plan::new(&shape), account_keys(seed, shape.accounts));
-    let rate = fee_rate(clients).await?;
-    let coins = fund(clients, endpoints, &keys, plan.coins, rate).await?;
-    let signed = sign(&plan, &coins, &keys, &endpoints.genesis_hash, rate)?;
-    Ok(signed.into_iter().map(|one| one.params).collect())
-}
-
-/// Makes payments with as many signers as fit.
+/// Makes payments with `signers` signers each, at the minimum fee rate.
 ///
 /// # Errors
 /// A node does not answer, or the funded accounts are too poor.
 pub async fn many_signers(
     clients: &[Arc<NodeClient>],
     endpoints: &Endpoints,
-    count: usize,
+    (count, signers): (usize, usize),
     seed: u64,
 ) -> Result<Payments, Failure> {
-    let (keys, rate) = (account_keys(seed, SIGNERS), fee_rate(clients).await?);
-    let coins = fund(clients, endpoints, &keys, count * SIGNERS, rate).await?;
-    let payments = coins.chunks(SIGNERS).map(|coins| send_params(&gather(coins, &keys, rate, &endpoints.genesis_hash)));
+    let (keys, rate) = (account_keys(seed, signers), fee_rate(clients).await?);
+    let coins = fund(clients, endpoints, &keys, count * signers, rate).await?;
+    let payments = coins.chunks(signers).map(|coins| send_params(&gather(coins, &keys, rate, &endpoints.genesis_hash)));
     payments.collect()
 }
 
@@ -78,7 +53,7 @@ pub fn forged(count: usize, seed: u64) -> Result<Payments, Failure> {
 /// Returns a payment of one coin from each key to the first key.
 fn gather(coins: &[Input], keys: &[SecretKey], fee_rate: u64, genesis: &GenesisHash) -> Transaction {
     let sum: u64 = coins.iter().map(|coin| coin.amount.units()).sum();
-    let fee = fee_at(fee_rate, TRANSACTION_BYTES_MAX, 0).units();
+    let fee = fee_at(fee_rate, TRANSACTION_BYTES_MAX * coins.len() / SIGNERS, 0).units();
     let lock = Lock::Address(keys.first().map(|key| Owner::from(&key.public())).unwrap_or(Owner([0; 20])));
     let outputs = vec![Output { amount: Amount(sum.saturating_sub(fee)), lock }];
     let body = TransactionBody { inputs: coins.to_vec(), outputs, memo: Vec::new(), signers: Vec::new() };
@@ -111,5 +86,6 @@ mod tests {
             gather(&coins, &account_keys(1, signers), 1, &GenesisHash([9; 32])).encoded_len()
         };
         assert!(bytes(SIGNERS) <= TRANSACTION_BYTES_MAX && bytes(SIGNERS + 1) > TRANSACTION_BYTES_MAX);
+        assert!(bytes(CHEAP_SIGNERS) <= 1_000 && bytes(CHEAP_SIGNERS + 1) > 1_000);
     }
 }

@@ -27,8 +27,10 @@ const SETTLE: Duration = Duration::from_secs(60);
 const NEWCOMER_TIMEOUT: Duration = Duration::from_secs(20);
 /// Payments per second before the first attack.
 const FILLING_RATE: f64 = 1_000.0;
-/// Setting that shrinks the pool for the full-pool attack.
-const SMALL_POOL: &str = "mempool.transactions_max=400";
+/// Setting that shrinks the pool for the full-pool attack. Only its bytes count final payments (P-5).
+const SMALL_POOL: &str = "mempool.bytes_max=1000000";
+/// Shortest block interval during the full-pool attack, in which the attackers overfill the pool.
+const FULL_POOL_BLOCK_MS: u64 = 3_000;
 /// Honest fee during the full-pool attack, as a multiple of the minimum.
 const FULL_POOL_FEES: u64 = 16;
 /// Setting that allows disconnecting the follower over RPC.
@@ -66,7 +68,8 @@ pub async fn run(cluster: &ClusterOptions, options: &Options) -> Result<Report, 
     nodes.stop().await;
 
     let directory = cluster.directory.join("small-pool");
-    let small = ClusterOptions { settings: vec![SMALL_POOL.to_owned()], directory, ..cluster.clone() };
+    let block_time_ms = cluster.block_time_ms.max(FULL_POOL_BLOCK_MS);
+    let small = ClusterOptions { settings: vec![SMALL_POOL.to_owned()], directory, block_time_ms, ..cluster.clone() };
     let mut nodes = Cluster::start(&small).await?;
     rows.extend(suffer(&mut nodes, options, &[Some(Attack::FullPool)]).await?);
     nodes.stop().await;
@@ -182,8 +185,8 @@ async fn strangers_payments(
     let seconds = usize::try_from(options.seconds).unwrap_or(usize::MAX);
     let count = attack.map_or(0, Attack::payments_per_second) * seconds;
     let mut payments = match attack {
-        Some(Attack::Signers) => money::many_signers(clients, endpoints, count, seed).await?,
-        Some(Attack::FullPool) => money::cheap(clients, endpoints, count, seed).await?,
+        Some(Attack::Signers) => money::many_signers(clients, endpoints, (count, money::SIGNERS), seed).await?,
+        Some(Attack::FullPool) => money::many_signers(clients, endpoints, (count, money::CHEAP_SIGNERS), seed).await?,
         Some(Attack::Forgeries) => money::forged(count, seed)?,
         _ => return Ok(Vec::new()),
     };

@@ -1,14 +1,20 @@
-//! Optional scenarios between the episodes: unwritable logs, wrong dates, and new nodes.
+//! Optional scenarios between the episodes: unwritable logs, wrong dates, new nodes, and the
+//! accidents of [`halts`](super::halts).
 //!
 //! Logs and dates hit more validators than the network can spare. New blocks therefore prove that
 //! an affected validator still votes.
 
 use super::dates::DateShift;
 use super::fleet::Fleet;
+use super::halts::{Accident, future_date, lost_data};
 use super::logs::complaints;
+use super::strangers::Stage;
 use crate::cluster::{ClusterOptions, NodeProcess, node_arguments};
+use crate::endpoints::Endpoints;
 use crate::failure::Failure;
 use crate::rpc::{BlockInfo, NodeClient};
+use clap::ValueEnum;
+use clap::builder::PossibleValue;
 use serde_json::json;
 use std::io::Write as _;
 use std::path::Path;
@@ -28,7 +34,7 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(90);
 const JOIN_PERIOD: Duration = Duration::from_millis(100);
 
 /// An optional scenario of a chaos run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Drill {
     /// Validators log to a pipe that is full, and then closed.
     Logs,
@@ -38,22 +44,68 @@ pub enum Drill {
     Joins,
 }
 
-impl Drill {
-    /// Runs the drill. `round` counts earlier runs of it, and selects nodes and variants.
-    pub(super) async fn run(self, fleet: &mut Fleet, cluster: &ClusterOptions, round: usize) -> Result<(), Failure> {
-        let count = cluster.nodes.div_ceil(3);
-        let victims: Vec<usize> = (0..cluster.nodes).cycle().skip(round).take(count).collect();
+/// Anything that a run stages between episodes. [`Drill`] is released and cannot grow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum AnyDrill {
+    /// A drill.
+    Drill(Drill),
+    /// An accident.
+    Accident(Accident),
+}
+
+impl ValueEnum for AnyDrill {
+    fn value_variants<'a>() -> &'a [Self] {
+        &[
+            Self::Drill(Drill::Logs),
+            Self::Drill(Drill::Dates),
+            Self::Drill(Drill::Joins),
+            Self::Accident(Accident::LostData),
+            Self::Accident(Accident::FutureDate),
+            Self::Accident(Accident::Strangers),
+            Self::Accident(Accident::BondWithoutNode),
+        ]
+    }
+
+    fn to_possible_value(&self) -> Option<PossibleValue> {
         match self {
-            Self::Logs => logs(fleet, &victims).await,
-            Self::Dates => {
-                dates(fleet, &victims, if round.is_multiple_of(2) { SHIFT_SECONDS } else { -SHIFT_SECONDS }).await
-            }
-            Self::Joins => join(fleet, cluster).await,
+            Self::Drill(drill) => drill.to_possible_value(),
+            Self::Accident(accident) => accident.to_possible_value(),
         }
     }
 }
 
-async fn blocks(fleet: &Fleet, what: &'static str) -> Result<(), Failure> {
+impl AnyDrill {
+    /// Runs the drill. `round` counts earlier runs of it, and selects nodes and variants.
+    pub(super) async fn run(
+        self,
+        fleet: &mut Fleet,
+        cluster: &ClusterOptions,
+        endpoints: &Endpoints,
+        round: usize,
+    ) -> Result<(), Failure> {
+        let count = cluster.nodes.div_ceil(3);
+        let victims: Vec<usize> = (0..cluster.nodes).cycle().skip(round).take(count).collect();
+        let is_even = round.is_multiple_of(2);
+        match self {
+            Self::Drill(Drill::Logs) => logs(fleet, &victims).await,
+            Self::Drill(Drill::Dates) => {
+                dates(fleet, &victims, if is_even { SHIFT_SECONDS } else { -SHIFT_SECONDS }).await
+            }
+            Self::Drill(Drill::Joins) => join(fleet, cluster).await,
+            // The only validator has no peer to fetch blocks from.
+            Self::Accident(Accident::LostData) => lost_data(fleet, &victims, !is_even || cluster.nodes == 1).await,
+            Self::Accident(Accident::FutureDate) => {
+                future_date(fleet, cluster.nodes, Duration::from_millis(cluster.block_time_ms)).await
+            }
+            Self::Accident(Accident::Strangers) => Stage { fleet, cluster, endpoints }.vanishing_strangers().await,
+            Self::Accident(Accident::BondWithoutNode) => Stage { fleet, cluster, endpoints }.bond_without_node().await,
+        }
+    }
+}
+
+/// Waits for enough blocks to prove that the network runs.
+pub(super) async fn blocks(fleet: &Fleet, what: &'static str) -> Result<(), Failure> {
     for _ in 0..BLOCKS {
         fleet.next_block(what).await?;
     }

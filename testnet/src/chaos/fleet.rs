@@ -7,7 +7,7 @@ use crate::failure::Failure;
 use crate::rpc::{CallError, NodeClient};
 use futures::future::join_all;
 use serde_json::{Value, json};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::process::Command;
@@ -149,12 +149,25 @@ impl Fleet {
     /// Stops a node cleanly and starts it again with a command that `adjust` has changed.
     pub async fn restart(&mut self, node: usize, adjust: impl FnOnce(&mut Command)) -> Result<(), Failure> {
         let Some(ship) = self.ships.get_mut(node) else { return Ok(()) };
-        ship.process.check_running()?;
-        ship.open_door(None);
-        if !ship.process.stop(STOP_GRACE).await {
-            return Err(ship.process.not_ready("has not stopped cleanly", STOP_GRACE));
-        }
+        ship.stop().await?;
         ship.start(adjust).await
+    }
+
+    /// Stops `nodes` cleanly, lets `change` edit the directory of each, and starts them again.
+    pub(super) async fn restart_together(
+        &mut self,
+        nodes: &[usize],
+        change: impl Fn(&Path) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let mut ships: Vec<&mut Ship> = self.ships.iter_mut().filter(|ship| nodes.contains(&ship.index)).collect();
+        for ship in &mut ships {
+            ship.stop().await?;
+            change(&ship.process.directory)?;
+        }
+        for ship in ships {
+            ship.start(|_| {}).await?;
+        }
+        Ok(())
     }
 
     /// Stops all nodes. Returns whether they all stopped cleanly.
@@ -226,6 +239,15 @@ impl Ship {
         self.level().await?;
         tally.recovered(fault.kind, struck.elapsed(), returned.elapsed());
         Ok(())
+    }
+
+    async fn stop(&mut self) -> Result<(), Failure> {
+        self.process.check_running()?;
+        self.open_door(None);
+        match self.process.stop(STOP_GRACE).await {
+            true => Ok(()),
+            false => Err(self.process.not_ready("has not stopped cleanly", STOP_GRACE)),
+        }
     }
 
     async fn kill(&mut self, tally: &Tally) -> Result<(), Failure> {

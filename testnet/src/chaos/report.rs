@@ -1,7 +1,8 @@
 //! The faults and results of a chaos run.
 
-use super::drills::Drill;
+use super::drills::{AnyDrill, Drill};
 use super::faults::Kind;
+use super::halts::Accident;
 use crate::load::Latency;
 use comfy_table::{Table, presets::UTF8_BORDERS_ONLY};
 use serde::Serialize;
@@ -66,12 +67,13 @@ impl Tally {
         self.counts().harm.cut_off += 1;
     }
 
-    pub fn drill(&self, drill: Drill) {
+    pub fn drill(&self, drill: AnyDrill) {
         let harm = &mut self.counts().harm;
         match drill {
-            Drill::Logs => harm.broken_logs += 1,
-            Drill::Dates => harm.wrong_dates += 1,
-            Drill::Joins => harm.joins += 1,
+            AnyDrill::Drill(Drill::Logs) => harm.broken_logs += 1,
+            AnyDrill::Drill(Drill::Dates) | AnyDrill::Accident(Accident::FutureDate) => harm.wrong_dates += 1,
+            AnyDrill::Drill(Drill::Joins) => harm.joins += 1,
+            AnyDrill::Accident(_) => {} // `Harm` is released and cannot grow
         }
     }
 

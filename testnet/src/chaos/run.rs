@@ -1,6 +1,6 @@
 //! Runs a chaos test from funding to the final checks.
 
-use super::drills::Drill;
+use super::drills::{AnyDrill, Drill};
 use super::faults::Faults;
 use super::fleet::Fleet;
 use super::logs::complaints;
@@ -49,6 +49,19 @@ pub async fn run(cluster: &ClusterOptions, options: &Options) -> Result<Report, 
 /// # Errors
 /// As [`run`], or the network did not get through a drill.
 pub async fn run_with_drills(cluster: &ClusterOptions, options: &Options, drills: &[Drill]) -> Result<Report, Failure> {
+    let drills: Vec<AnyDrill> = drills.iter().copied().map(AnyDrill::Drill).collect();
+    run_with_any_drills(cluster, options, &drills).await
+}
+
+/// Like [`run_with_drills`], with accidents among the drills.
+///
+/// # Errors
+/// As [`run_with_drills`].
+pub async fn run_with_any_drills(
+    cluster: &ClusterOptions,
+    options: &Options,
+    drills: &[AnyDrill],
+) -> Result<Report, Failure> {
     // Drills use short epochs, and the checks need all blocks: validators must not skip any.
     let archive = (!drills.is_empty()).then(|| "node.archive=true".to_owned());
     let settings = cluster.settings.iter().cloned().chain(archive).collect();
@@ -56,7 +69,7 @@ pub async fn run_with_drills(cluster: &ClusterOptions, options: &Options, drills
     let started = Cluster::start(cluster).await?;
     let endpoints = started.endpoints().clone();
     let fleet = Fleet::new(started, cluster).await?;
-    Box::pin(Run::new(fleet, &endpoints, *options).await?.finish(cluster, drills)).await
+    Box::pin(Run::new(fleet, endpoints, *options).await?.finish(cluster, drills)).await
 }
 
 struct Run {
@@ -64,12 +77,12 @@ struct Run {
     fleet: Fleet,
     tally: Tally,
     traffic: Traffic,
-    nodes: usize,
+    endpoints: Endpoints,
 }
 
 impl Run {
     /// Begins to send payments.
-    async fn new(fleet: Fleet, endpoints: &Endpoints, options: Options) -> Result<Self, Failure> {
+    async fn new(fleet: Fleet, endpoints: Endpoints, options: Options) -> Result<Self, Failure> {
         let nodes = endpoints.nodes.len();
         let shape = Shape {
             rate: options.rate,
@@ -80,11 +93,11 @@ impl Run {
             chains: CHAINED,
             seed: options.seed,
         };
-        let traffic = Traffic::start(fleet.doors(), endpoints, &shape).await?;
-        Ok(Self { options, fleet, tally: Tally::default(), traffic, nodes })
+        let traffic = Traffic::start(fleet.doors(), &endpoints, &shape).await?;
+        Ok(Self { options, fleet, tally: Tally::default(), traffic, endpoints })
     }
 
-    async fn finish(mut self, cluster: &ClusterOptions, drills: &[Drill]) -> Result<Report, Failure> {
+    async fn finish(mut self, cluster: &ClusterOptions, drills: &[AnyDrill]) -> Result<Report, Failure> {
         let begin = Instant::now();
         self.faults(begin, cluster, drills).await?;
         let seconds = begin.elapsed().as_secs_f64();
@@ -96,7 +109,7 @@ impl Run {
         let clean = self.fleet.stop().await;
         violations.extend((!clean).then(|| "a node did not stop cleanly".to_owned()));
         Ok(Report {
-            nodes: self.nodes,
+            nodes: self.endpoints.nodes.len(),
             seconds,
             rate: self.options.rate,
             seed: self.options.seed,
@@ -109,11 +122,11 @@ impl Run {
     }
 
     /// Runs episodes until both the duration and the kill count are reached.
-    async fn faults(&mut self, begin: Instant, cluster: &ClusterOptions, drills: &[Drill]) -> Result<(), Failure> {
+    async fn faults(&mut self, begin: Instant, cluster: &ClusterOptions, drills: &[AnyDrill]) -> Result<(), Failure> {
         let least = Duration::from_secs(self.options.seconds);
         let mut most = least * SECONDS_FACTOR_MAX;
         let mut next_drills = drills.iter().cycle();
-        for (number, episode) in Faults::new(self.options.seed, self.nodes).enumerate() {
+        for (number, episode) in Faults::new(self.options.seed, self.endpoints.nodes.len()).enumerate() {
             let (passed, kills) = (begin.elapsed(), self.tally.harm().kills);
             if passed >= least && kills >= self.options.kills && number >= drills.len() {
                 break;
@@ -127,8 +140,11 @@ impl Run {
             self.tally.episode(episode.storm, stall);
             if let Some(drill) = next_drills.next() {
                 let started = Instant::now();
-                drill.run(&mut self.fleet, cluster, number / drills.len()).await?;
+                drill.run(&mut self.fleet, cluster, &self.endpoints, number / drills.len()).await?;
                 self.tally.drill(*drill);
+                if let AnyDrill::Accident(accident) = drill {
+                    eprintln!("{accident:?}: blocks went on, after {:.1} s", started.elapsed().as_secs_f64());
+                }
                 most += started.elapsed();
             }
         }

@@ -2,7 +2,7 @@
 
 use super::up::{ClusterArgs, Home};
 use super::write_report;
-use crate::chaos::{Drill, Options, run_with_drills};
+use crate::chaos::{AnyDrill, Options, run_with_any_drills};
 use crate::cluster::ClusterOptions;
 use crate::failure::{Failure, Misuse};
 use crate::load::{PAYMENTS_MAX, RATE_MAX};
@@ -17,6 +17,8 @@ use timecoin_node::signals::StopSignals;
 #[command(after_help = "Examples:\n  \
     testnet chaos --seconds 60 --kills 10\n  \
     testnet chaos --drills logs,dates,joins --block-time 200 --epoch-blocks 5\n  \
+    testnet chaos --drills lost-data,future-date --seconds 30\n  \
+    testnet chaos --drills strangers,bond-without-node --block-time 200 --epoch-blocks 5\n  \
     testnet chaos --nodes 4 --seconds 600 --kills 100 --rate 50 --double-spends 0.05 --json chaos.json\n\n\
     Most episodes affect less than a third of the nodes, and the network continues. Some affect more, up to all,\n\
     and the network must halt and recover by itself. The seed chooses the nodes, the fault and its duration.\n\
@@ -35,7 +37,7 @@ pub struct ChaosArgs {
     kills: u64,
     /// Further scenarios, separated by commas; one runs after each episode.
     #[arg(long, value_delimiter = ',')]
-    drills: Vec<Drill>,
+    drills: Vec<AnyDrill>,
     /// Transactions per second.
     #[arg(long, default_value_t = 20.0)]
     rate: f64,
@@ -64,7 +66,7 @@ impl ChaosArgs {
         let cluster = ClusterOptions { settings, ..self.cluster.options(home.path())? };
         eprintln!("{} nodes, {} s, seed {}", cluster.nodes, options.seconds, options.seed);
         let report = tokio::select! {
-            report = Box::pin(run_with_drills(&cluster, &options, &self.drills)) => report,
+            report = Box::pin(run_with_any_drills(&cluster, &options, &self.drills)) => report,
             () = stop.requested() => return Err(Failure::Interrupted),
         };
         if report.as_ref().map_or(true, |report| !report.violations.is_empty()) {

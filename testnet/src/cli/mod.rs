@@ -29,6 +29,7 @@ use timecoin_node::exit::Exit;
         testnet abuse                                attacks on nodes under payment load\n  \
         testnet faucet --mnemonic-file faucet.txt    test money on a web page\n  \
         testnet sim --seeds 100                      simulated networks in virtual time\n  \
+        testnet sim --life 1000                      a testnet in which strangers bond and vanish\n  \
         testnet sim --validators 1000                finality and messages with many validators\n\n\
         Exit codes: 0 ok, 1 failed while running or a check failed, 2 wrong command line or file, 5 node unreachable."
 )]

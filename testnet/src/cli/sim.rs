@@ -1,14 +1,21 @@
 //! `testnet sim`: simulated networks in virtual time.
 
 use super::scale::ScaleArgs;
+use super::write_report;
 use crate::failure::Failure;
-use crate::sim::seeds::{Outcome, run_all};
-use crate::sim::{Report, Scenario, Violation, run_traced};
+use crate::sim::seeds::{Outcome, run_each};
+use crate::sim::{Accidents, Print, Report, Scenario, SetFigures, Violation, life, run_with_sets};
 use clap::Args;
 use std::io::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
+
+/// Default seed of a life.
+const LIFE_SEED: u64 = 1;
+/// Default minimum number of blocks per epoch in a life.
+const LIFE_EPOCH_BLOCKS: u64 = 3;
 
 /// Arguments of `sim`.
 #[derive(Clone, Debug, Args)]
@@ -31,6 +38,12 @@ pub struct SimArgs {
     /// Number of threads; one per core by default.
     #[arg(long)]
     threads: Option<usize>,
+    /// Simulate a public testnet for this many epochs, in which strangers bond and vanish.
+    #[arg(long, value_name = "EPOCHS", conflicts_with_all = ["seeds", "from", "trace", "threads", "scale"])]
+    life: Option<u64>,
+    /// Write the genesis file and the last receipts of --life into this directory.
+    #[arg(long, value_name = "DIRECTORY", requires = "life")]
+    receipts: Option<PathBuf>,
     #[command(flatten)]
     scale: ScaleArgs,
 }
@@ -41,16 +54,54 @@ impl SimArgs {
         if self.scale.is_asked_for() {
             return self.scale.run(self.seed);
         }
-        let started = Instant::now();
-        let outcome = match self.seed {
-            Some(seed) => self.one(seed),
-            None => self.several(),
-        };
-        if let Err(failure) = self.write(&outcome, started) {
-            eprintln!("error: {failure}");
-            return failure.exit().into();
+        match self.life.map_or_else(|| self.run_seeds(), |epochs| self.run_life(epochs)) {
+            Ok(exit) => exit,
+            Err(failure) => {
+                eprintln!("error: {failure}");
+                failure.exit().into()
+            }
         }
-        if outcome.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    }
+
+    fn run_seeds(&self) -> Result<ExitCode, Failure> {
+        let (started, sets) = (Instant::now(), Mutex::default());
+        let outcome = match self.seed {
+            Some(seed) => self.one(seed, &sets),
+            None => self.several(&sets),
+        };
+        self.write(&outcome, &sets.into_inner().unwrap_or_else(PoisonError::into_inner), started)?;
+        Ok(if outcome.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    }
+
+    fn run_life(&self, epochs: u64) -> Result<ExitCode, Failure> {
+        if let Some(directory) = &self.receipts {
+            std::fs::create_dir_all(directory).map_err(Failure::io("create", directory))?;
+        }
+        let life =
+            match life::run(self.seed.unwrap_or(LIFE_SEED), epochs, self.epoch_blocks.unwrap_or(LIFE_EPOCH_BLOCKS)) {
+                Ok(life) => life,
+                Err(violation) => {
+                    eprintln!("{violation}");
+                    return Ok(ExitCode::FAILURE);
+                }
+            };
+        write_report(self.scale.json.as_deref(), &life.json(), &life)?;
+        if let Some(directory) = &self.receipts {
+            let genesis = ("genesis.json".to_owned(), serde_json::json!(life.genesis).to_string());
+            let receipts = (1..).zip(&life.receipts).map(|(n, receipt)| (format!("receipt-{n}.txt"), receipt.text()));
+            for (name, text) in receipts.chain([genesis]) {
+                let path = directory.join(name);
+                std::fs::write(&path, text + "\n").map_err(Failure::io("write", &path))?;
+            }
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+
+    /// Runs a seed, and adds the figures of its validator sets to `sets`.
+    fn run_seed(&self, seed: u64, print: Option<Print>, sets: &Mutex<SetFigures>) -> Result<Report, Violation> {
+        let (report, figures) = run_with_sets(&self.scenario(seed), &Accidents::from_seed(seed), print)?;
+        sets.lock().unwrap_or_else(PoisonError::into_inner).add(figures);
+        Ok(report)
     }
 
     /// Returns the seed's scenario with the command line's overrides.
@@ -59,13 +110,11 @@ impl SimArgs {
         Scenario { epoch_blocks: self.epoch_blocks.unwrap_or(drawn.epoch_blocks), ..drawn }
     }
 
-    fn one(&self, seed: u64) -> Outcome {
-        let scenario = self.scenario(seed);
+    fn one(&self, seed: u64, sets: &Mutex<SetFigures>) -> Outcome {
         if self.trace {
-            line(&format!("{scenario:?}"));
+            line(&format!("{:?}\n{:?}", self.scenario(seed), Accidents::from_seed(seed)));
         }
-        let result = run_traced(&scenario, if self.trace { line } else { |_| {} });
-        match result {
+        match self.run_seed(seed, self.trace.then_some(line), sets) {
             Ok(report) => Outcome { report, violations: Vec::new() },
             Err(violation) => {
                 self.complain(&violation);
@@ -74,13 +123,13 @@ impl SimArgs {
         }
     }
 
-    fn several(&self) -> Outcome {
+    fn several(&self, sets: &Mutex<SetFigures>) -> Outcome {
         let threads = self.threads.or_else(|| std::thread::available_parallelism().ok().map(Into::into)).unwrap_or(1);
         let seeds = self.from..self.from.saturating_add(self.seeds);
-        run_all(
+        run_each(
             seeds,
             threads,
-            |seed| self.scenario(seed),
+            |seed| self.run_seed(seed, None, sets),
             |result| {
                 if let Err(violation) = result {
                     self.complain(violation);
@@ -95,13 +144,14 @@ impl SimArgs {
         eprintln!("{violation}\n  replay: testnet sim --seed {}{epochs} --trace", violation.seed);
     }
 
-    fn write(&self, outcome: &Outcome, started: Instant) -> Result<(), Failure> {
+    fn write(&self, outcome: &Outcome, sets: &SetFigures, started: Instant) -> Result<(), Failure> {
         let seconds = started.elapsed().as_secs_f64();
         let failed: Vec<u64> = outcome.violations.iter().map(|violation| violation.seed).collect();
         if let Some(path) = &self.scale.json {
             let mut figures = outcome.report.json();
             if let Some(fields) = figures.as_object_mut() {
                 fields.insert("violations".to_owned(), serde_json::json!(failed));
+                fields.insert("sets".to_owned(), sets.json());
                 fields.insert("seconds".to_owned(), serde_json::json!(seconds));
             }
             if path == Path::new("-") {
@@ -111,7 +161,12 @@ impl SimArgs {
             std::fs::write(path, figures.to_string()).map_err(Failure::io("write", path))?;
         }
         let runs = outcome.report.runs + u64::try_from(failed.len()).unwrap_or(u64::MAX);
-        line(&format!("{}\n{runs} runs in {seconds:.1} s, {} with a violation", outcome.report, failed.len()));
+        line(&format!("{sets}\n{}", outcome.report));
+        if sets.runs_outside() > 0 {
+            let (count, seeds) = (sets.runs_outside(), [&sets.lost_to_liars[..], &sets.without_quorum].concat());
+            line(&format!("{count} runs ended early, since a third of a set became faulty (V-8): seeds {seeds:?}"));
+        }
+        line(&format!("{runs} runs in {seconds:.1} s, {} with a violation", failed.len()));
         Ok(())
     }
 }

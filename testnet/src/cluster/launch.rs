@@ -79,14 +79,22 @@ fn check_size(options: &ClusterOptions) -> Result<(), Misuse> {
 }
 
 async fn found(options: &ClusterOptions) -> Result<(), Failure> {
-    let mut command = Command::new(&options.program);
-    command.arg("init").arg("--validators").arg(options.nodes.to_string()).arg("--output").arg(&options.directory);
-    command.arg("--block-time").arg(options.block_time_ms.to_string()).kill_on_drop(true);
-    command.arg("--epoch-blocks").arg(options.epoch_blocks.to_string());
-    if let Some(port) = options.base_port {
-        command.arg("--base-port").arg(port.to_string());
-    }
-    let output = command.output().await.map_err(Failure::io("start", &options.program))?;
+    run_init(&options.program, |command| {
+        command.arg("--validators").arg(options.nodes.to_string()).arg("--output").arg(&options.directory);
+        command.arg("--block-time").arg(options.block_time_ms.to_string());
+        command.arg("--epoch-blocks").arg(options.epoch_blocks.to_string());
+        if let Some(port) = options.base_port {
+            command.arg("--base-port").arg(port.to_string());
+        }
+    })
+    .await
+}
+
+/// Runs `timed init` with the arguments that `arguments` adds.
+pub(crate) async fn run_init(program: &Path, arguments: impl FnOnce(&mut Command)) -> Result<(), Failure> {
+    let mut command = Command::new(program);
+    arguments(command.arg("init").kill_on_drop(true));
+    let output = command.output().await.map_err(Failure::io("start", program))?;
     if output.status.success() {
         return Ok(());
     }

@@ -3,6 +3,7 @@
 mod launch;
 mod process;
 
+pub(crate) use launch::run_init;
 pub use launch::{NODES_MAX, node_arguments, node_program};
 pub use process::{Announcement, NodeProcess};
 

@@ -144,13 +144,13 @@ async fn spread(
     if change >= DUST_UNITS {
         outputs.push(output(change, own));
     }
-    let parent = finish(purse, purse.coin, outputs, genesis).await?;
+    let parent = finish(purse, purse.coin, outputs, None, genesis).await?;
     let children = share.iter().zip(0..).map(|(batch, index)| async move {
         let owner = |coin: usize| owners.get(coin % owners.len().max(1)).copied().unwrap_or(own);
         let outputs =
             (batch.first..batch.first + batch.count).map(|coin| output(at_rate(COIN_UNITS), owner(coin))).collect();
         let input = Input { outpoint: OutPoint { txid: parent, index }, amount: Amount(at_rate(batch.units())) };
-        let txid = finish(purse, input, outputs, genesis).await?;
+        let txid = finish(purse, input, outputs, None, genesis).await?;
         Ok((*batch, txid))
     });
     futures::stream::iter(children).buffer_unordered(AT_ONCE).try_collect().await
@@ -160,10 +160,36 @@ const fn output(units: u64, owner: Owner) -> Output {
     Output { amount: Amount(units), lock: Lock::Address(owner) }
 }
 
-/// Sends a transaction and waits until it is final.
-async fn finish(purse: &Purse, input: Input, outputs: Vec<Output>, genesis: &GenesisHash) -> Result<Txid, Failure> {
+/// Bonds `amount` of the richest funded account for `validator`, and waits until that is final.
+pub(crate) async fn bond(
+    client: Arc<NodeClient>,
+    endpoints: &Endpoints,
+    validator: &SecretKey,
+    amount: Amount,
+) -> Result<(), Failure> {
+    let clients = [client];
+    let fee = FAN_OUT_FEE_UNITS.saturating_mul(fee_rate(&clients).await?);
+    let purses = purses(&clients, endpoints).await?;
+    let poor = || Failure::Funds { found: 0, needed: 1 };
+    let purse = purses.iter().max_by_key(|purse| purse.coin.amount).ok_or_else(poor)?;
+    let change = purse.coin.amount.units().checked_sub(amount.units().saturating_add(fee)).ok_or_else(poor)?;
+    let owner = Owner::from(&purse.key.public());
+    let outputs =
+        vec![Output { amount, lock: Lock::Bond { validator: validator.public(), owner } }, output(change, owner)];
+    finish(purse, purse.coin, outputs, Some(validator), &endpoints.genesis_hash).await.map(drop)
+}
+
+/// Sends a transaction, with a validator's consent if it bonds, and waits until it is final.
+async fn finish(
+    purse: &Purse,
+    input: Input,
+    outputs: Vec<Output>,
+    validator: Option<&SecretKey>,
+    genesis: &GenesisHash,
+) -> Result<Txid, Failure> {
     let body = TransactionBody { inputs: vec![input], outputs, memo: Vec::new(), signers: Vec::new() };
-    let transaction = Transaction::sign(body, &[&purse.key], genesis);
+    let keys: Vec<&SecretKey> = [&purse.key].into_iter().chain(validator).collect();
+    let transaction = Transaction::sign(body, &keys, genesis);
     // Runs at a multiple of the minimum fee exceed the node's default ceiling on purpose.
     let max_fee = transaction.body.fee();
     Ok(purse.chain.send(&transaction, max_fee, FINAL_TIMEOUT).await.map_err(NodeFailure::from)?.txid)

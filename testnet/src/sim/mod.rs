@@ -6,28 +6,38 @@
 //! is a `Consensus` from `timecoin_node::driver` over `Store::open_on` with a simulated disk. As in
 //! the real driver, a turn takes all waiting inputs, and its effects are released after the sync.
 //!
-//! The parts are [`Scenario`] (parameters), `world` (the event queue), `node`, `disk`, `network`,
-//! `byzantine`, `workload` (payments), `checks` (invariants), [`Report`], `trace` and [`seeds`]
-//! (parallel runs). [`regions`] has measured network delays. [`scale`] is a separate simulation of
-//! hundreds of validators.
+//! The parts are [`Scenario`] and [`Accidents`] (parameters), `world` (the event queue), `node`, `disk`, `network`,
+//! `byzantine`, `workload` (payments), [`strangers`], `checks` (invariants), [`Report`], `trace` and
+//! [`seeds`] (parallel runs). [`life`] runs the same nodes for a thousand epochs. [`regions`] has
+//! measured network delays. [`scale`] is a separate simulation of hundreds of validators.
+//!
+//! Under rule set 3 a run can leave the protocol's assumption, that less than a third of each set
+//! is faulty. That is no [`Violation`]; [`run_with_sets`] reports it.
 
+mod accidents;
 mod byzantine;
 mod chance;
 mod checks;
 #[expect(clippy::indexing_slicing, reason = "its positions are checked or its own")]
 mod disk;
+mod figures;
+pub mod life;
 mod network;
 mod node;
+mod purse;
 pub mod regions;
 mod report;
 pub mod scale;
 mod scenario;
 pub mod seeds;
+pub mod strangers;
 mod trace;
 mod workload;
 #[expect(clippy::indexing_slicing, reason = "a simulation indexes only what it made itself")]
 mod world;
 
+pub use accidents::Accidents;
+pub use figures::SetFigures;
 pub use report::{Fault, Invariant, Report, Violation};
 pub use scenario::{DiskFaults, NetworkFaults, Scenario};
 pub use trace::Print;
@@ -37,7 +47,7 @@ pub use trace::Print;
 /// # Errors
 /// The first [`Violation`] of an invariant.
 pub fn run(scenario: &Scenario) -> Result<Report, Violation> {
-    world::World::new(scenario.clone(), None)?.run()
+    run_with(scenario, &Accidents::default(), None)
 }
 
 /// Runs a scenario and prints a trace of its events.
@@ -45,5 +55,25 @@ pub fn run(scenario: &Scenario) -> Result<Report, Violation> {
 /// # Errors
 /// As [`run`].
 pub fn run_traced(scenario: &Scenario, print: Print) -> Result<Report, Violation> {
-    world::World::new(scenario.clone(), Some(print))?.run()
+    run_with(scenario, &Accidents::default(), Some(print))
+}
+
+/// Runs a scenario with accidents. `print` gets a trace of its events.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_with(scenario: &Scenario, accidents: &Accidents, print: Option<Print>) -> Result<Report, Violation> {
+    run_with_sets(scenario, accidents, print).map(|(report, _)| report)
+}
+
+/// Like [`run_with`], and also returns the course of the validator sets.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_with_sets(
+    scenario: &Scenario,
+    accidents: &Accidents,
+    print: Option<Print>,
+) -> Result<(Report, SetFigures), Violation> {
+    world::World::new(scenario.clone(), accidents.clone(), print)?.run()
 }

@@ -54,19 +54,17 @@ impl Cut {
 pub(super) struct FaultyLinks {
     faults: NetworkFaults,
     regions: Regions,
-    places: Vec<Region>,
+    /// Region of the first node.
+    first: usize,
     pub cut: Option<Cut>,
     /// Whether all network faults have ended.
     pub healed: bool,
 }
 
 impl FaultyLinks {
-    pub fn new(faults: NetworkFaults, regions: Regions, nodes: usize, chance: &mut Chance) -> Self {
+    pub fn new(faults: NetworkFaults, regions: Regions, chance: &mut Chance) -> Self {
         let first = chance.index(regions.len());
-        let places = (0..nodes)
-            .map(|node| Region((first + regions.of_node(node, faults.regions).0) % regions.len().max(1)))
-            .collect();
-        Self { faults, regions, places, cut: None, healed: false }
+        Self { faults, regions, first, cut: None, healed: false }
     }
 
     /// Returns the zero, one or two arrival times of a message sent now.
@@ -89,7 +87,8 @@ impl FaultyLinks {
     }
 
     fn arrival(&self, now: Time, (from, to): (usize, usize), chance: &mut Chance, report: &mut Report) -> Time {
-        let place = |node: usize| self.places.get(node).copied().unwrap_or(Region(0));
+        let Self { regions, first, faults, .. } = self;
+        let place = |node: usize| Region((first + regions.of_node(node, faults.regions).0) % regions.len().max(1));
         let mut delay_us = self.regions.one_way_us(place(from), place(to), chance.bits());
         if !self.healed && chance.happens(self.faults.late) {
             report.fault(Fault::Late);

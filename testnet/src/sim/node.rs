@@ -1,18 +1,20 @@
 //! A simulated node: real consensus and storage, with a simulated disk, a clock and an inbox.
 
-use super::disk::Disk;
+use super::disk::{Backup, Disk};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use timecoin_node::driver::consensus::{Consensus, TurnError};
-use timecoin_node::store::{ChainReader, Opened, Store, StoreError, create_history_on};
+use timecoin_node::store::{ChainReader, LedgerStore, Opened, Store, StoreError, create_history_on};
 use timecoin_protocol::block::{BlockPhase, CommittedBlock};
 use timecoin_protocol::bounds::REQUEST_BLOCKS_MAX;
 use timecoin_protocol::engine::{Config, Effect, Engine, Input, Past, Record, Signing, Time, Tuning};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{BlockHash, Txid};
 use timecoin_protocol::keys::{PublicKey, SecretKey};
+use timecoin_protocol::receipt::{Receipt, ReceiptNetwork, ReceiptProof};
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::OutPoint;
+use timecoin_protocol::trust::TrustedSet;
 use timecoin_protocol::validator::{Epoch, Height, Round};
 use timecoin_protocol::wire::BlocksRequest;
 
@@ -54,6 +56,14 @@ pub(super) struct History {
 }
 
 impl History {
+    /// Returns the state of an engine that has replayed its history.
+    pub fn of(engine: &Engine<LedgerStore>) -> Self {
+        let state = engine.chain_state();
+        let mut history = Self { epoch: state.epoch, height: state.height, ..Self::default() };
+        engine.live_records().iter().for_each(|record| history.note(record));
+        history
+    }
+
     fn note(&mut self, record: &Record) {
         match record {
             Record::Locked { epoch, locks } => {
@@ -94,9 +104,16 @@ pub(super) struct Node {
     pub busy_until: Time,
     /// Number of effects that its next turn releases before it crashes.
     pub dies_after: Option<usize>,
-    /// Whether its history was lost, rolled back, or is newer than its blocks, so that it may have
-    /// forgotten votes.
+    /// Whether its history was lost or rolled back, so that it may have forgotten votes.
     pub is_set_back: bool,
+    /// Whether its blocks were ever lost or rolled back.
+    pub has_lost_blocks: bool,
+    /// The files from before its data directory was lost.
+    pub unmounted_data: Option<Box<Backup>>,
+    /// The files from before its vote history was left behind, until its key signs again.
+    pub real_history: Option<Box<Backup>>,
+    /// Its date minus its clock, in milliseconds.
+    date_offset_ms: i64,
     /// Whether it has lost files that are not yet recreated.
     pub is_bare: bool,
     /// Whether it treats every history as complete.
@@ -138,6 +155,10 @@ impl Node {
             busy_until: Time(0),
             dies_after: None,
             is_set_back: false,
+            has_lost_blocks: false,
+            unmounted_data: None,
+            real_history: None,
+            date_offset_ms: 0,
             is_bare: false,
             believes_all: false,
             is_silent: false,
@@ -156,6 +177,24 @@ impl Node {
     /// Installs a program for the next start.
     pub const fn install(&mut self, rules_max: RuleSet) {
         self.config.tuning.rules_max = rules_max;
+    }
+
+    /// Limits the pool from the next start on.
+    pub const fn limit_pool(&mut self, transactions_max: usize) {
+        self.config.tuning.pool_transactions_max = transactions_max;
+    }
+
+    /// Sets the date of the machine, also for later starts.
+    pub fn set_date_offset(&mut self, now: Time, offset_ms: i64) {
+        self.date_offset_ms = offset_ms;
+        if let Some(life) = &mut self.life {
+            life.consensus.set_date_offset(self.clock.shows(now), offset_ms);
+        }
+    }
+
+    /// Returns the tip of its vote history, while that is ahead of its chain (D-16).
+    pub fn awaited_tip(&self) -> Option<Height> {
+        self.engine()?.awaited_tip()
     }
 
     /// Passes on the rule sets that the validators list.
@@ -194,10 +233,10 @@ impl Node {
     /// Stops the process cleanly, as `timed` does.
     pub fn stop(&mut self) -> Result<(), StoreError> {
         let Some(Life { consensus, reader }) = self.life.take() else { return Ok(()) };
-        let live = consensus.engine().live_records();
+        let live = consensus.engine().awaited_tip().is_none().then(|| consensus.engine().live_records());
         consensus.close()?;
         drop(reader);
-        self.left = Some(live);
+        self.left = live;
         self.kill();
         Ok(())
     }
@@ -222,6 +261,7 @@ impl Node {
         let state = consensus.engine().chain_state();
         (history.epoch, history.height) = (state.epoch, state.height);
         self.tidied_at = state.height.0;
+        consensus.set_date_offset(self.clock.shows(now), self.date_offset_ms);
         let effects = consensus.start(self.clock.shows(now))?;
         self.life = Some(Life { consensus, reader });
         Ok((effects, history))
@@ -258,7 +298,7 @@ impl Node {
     }
 
     /// Returns the engine, or `None` if the node is down.
-    pub fn engine(&self) -> Option<&Engine<timecoin_node::store::LedgerStore>> {
+    pub fn engine(&self) -> Option<&Engine<LedgerStore>> {
         Some(self.life.as_ref()?.consensus.engine())
     }
 
@@ -274,6 +314,17 @@ impl Node {
     /// Returns a stored block.
     pub fn block(&self, height: Height) -> Result<Option<Arc<CommittedBlock>>, StoreError> {
         self.life.as_ref().map_or(Ok(None), |life| life.reader.block(height))
+    }
+
+    /// Returns the receipt from genesis of a payment in a stored block, as `getreceipt` builds it.
+    pub fn receipt(&self, txid: &Txid) -> Result<Option<Receipt>, StoreError> {
+        let Some(Life { reader, .. }) = &self.life else { return Ok(None) };
+        let Some(stored) = reader.transaction(txid)? else { return Ok(None) };
+        let first = TrustedSet::of_genesis(&self.config.genesis);
+        let headers = reader.path_to(stored.height, &first, None)?;
+        let network = ReceiptNetwork::Description(Genesis::clone(&self.config.genesis));
+        let payment = stored.transaction.body.clone();
+        Ok(stored.path().map(|path| Receipt::new(network, payment, ReceiptProof::Block(path), &first, headers)))
     }
 
     /// Answers a block request from the disk.

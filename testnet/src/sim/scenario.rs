@@ -1,6 +1,7 @@
 //! The parameters of a simulation run.
 
 use super::chance::mix;
+use super::strangers;
 
 /// The parameters of a run. The seed determines everything else.
 #[derive(Clone, Debug, PartialEq)]
@@ -35,8 +36,8 @@ pub struct Scenario {
     /// Start delay of one non-essential validator, in milliseconds, which forces it to fetch many
     /// blocks.
     pub late_start_ms: u64,
-    /// Time within which nodes with the old program upgrade, in milliseconds. With 0, no node lists
-    /// its rules and they do not change.
+    /// Time within which nodes with an older program upgrade, in milliseconds. With 0, no node lists
+    /// its rules and they do not change, unless the run has strangers.
     pub upgrade_ms: u64,
     /// Duration of faults and new payments, in milliseconds. Everything heals afterwards.
     pub faulty_ms: u64,
@@ -146,6 +147,23 @@ impl Scenario {
     /// liars, a joiner, a leaver and all kinds of faults.
     #[must_use]
     pub fn from_seed(seed: u64) -> Self {
+        let drawn = Self::draw(seed);
+        if !strangers::come_in(seed) {
+            return drawn;
+        }
+        // The faults last until weights have moved, and founders outweigh the smaller strangers.
+        let epoch_blocks = 2 + drawn.epoch_blocks % 3;
+        Self {
+            weights: drawn.weights.iter().map(|weight| weight * 10).collect(),
+            epoch_blocks,
+            late_half_ms: 2_000 * epoch_blocks,
+            upgrade_ms: drawn.upgrade_ms.min(4_000),
+            faulty_ms: 8_000 * epoch_blocks,
+            ..drawn
+        }
+    }
+
+    fn draw(seed: u64) -> Self {
         let pick = |salt: u64, range: u64| mix(seed, salt) % range;
         let small = |salt: u64, range: u64| u32::try_from(pick(salt, range)).unwrap_or_default();
         let (joiners, leavers) = one_of([(0, 0), (1, 0), (0, 1), (1, 1)], pick(17, 4));
@@ -157,9 +175,12 @@ impl Scenario {
         let [joiners, leavers] = [joiners, leavers].map(|count| usize::try_from(count).unwrap_or_default());
         let epoch_blocks = 2 + pick(16, 5);
         let most = liars_max(weights.get(joiners + leavers..).unwrap_or_default());
+        let byzantine = usize::try_from(pick(2, 2)).unwrap_or_default() * most;
+        let delay_ms = one_of([400, 1_100, 0], pick(21, 16));
+        let silent_mesh = pick(22, 12) == 0;
         Self {
             seed,
-            byzantine: usize::try_from(pick(2, 2)).unwrap_or_default() * most,
+            byzantine,
             joiners,
             leavers,
             weights,
@@ -171,7 +192,10 @@ impl Scenario {
                 partitions: small(5, 4),
                 skew_ms: one_of([0, 50, 1_500], pick(8, 3)),
                 drift_ppm: one_of([0, 50, 2_000], pick(12, 3)),
-                ..Self::calm(seed).network
+                delay_ms,
+                silent_mesh,
+                // The first liar has a part in the workload.
+                absent: if pick(23, 4) == 0 { byzantine.saturating_sub(leavers) } else { 0 },
             },
             disks: DiskFaults {
                 sync_us: one_of([0, 200, 1_000, 6_000], pick(13, 4)),
@@ -194,12 +218,13 @@ impl Scenario {
             late_start_ms: one_of([0, 0, 0, 20_000], pick(19, 4)),
             upgrade_ms: one_of([0, 4_000, 12_000, 24_000], pick(20, 4)),
             faulty_ms: 8_000,
-            settle_ms: 60_000,
+            // Slow links and a silent mesh outlast the faults.
+            settle_ms: if delay_ms > 0 || silent_mesh { 600_000 } else { 60_000 },
         }
     }
 
     /// Returns permanent honest validators that can all be absent, along with the liars, without
-    /// halting the network.
+    /// halting the network while weights equal bonds.
     #[must_use]
     pub fn spare(&self) -> Vec<usize> {
         let movers = self.joiners + self.leavers;

@@ -22,6 +22,16 @@ pub fn run_all(
     seeds: Range<u64>,
     threads: usize,
     scenario: impl Fn(u64) -> Scenario + Sync,
+    done: impl FnMut(&Result<Report, Violation>),
+) -> Outcome {
+    run_each(seeds, threads, |seed| run(&scenario(seed)), done)
+}
+
+/// Like [`run_all`], with a function that runs one seed.
+pub fn run_each(
+    seeds: Range<u64>,
+    threads: usize,
+    run_seed: impl Fn(u64) -> Result<Report, Violation> + Sync,
     mut done: impl FnMut(&Result<Report, Violation>),
 ) -> Outcome {
     let next = AtomicU64::new(seeds.start);
@@ -29,11 +39,11 @@ pub fn run_all(
     let mut outcome = Outcome::default();
     thread::scope(|scope| {
         for _ in 0..threads.max(1) {
-            let (sender, next, scenario) = (sender.clone(), &next, &scenario);
+            let (sender, next, run_seed) = (sender.clone(), &next, &run_seed);
             let work = move || {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= seeds.end || sender.send((seed, run(&scenario(seed)))).is_err() {
+                    if seed >= seeds.end || sender.send((seed, run_seed(seed))).is_err() {
                         return;
                     }
                 }

@@ -15,6 +15,7 @@ const COIN_UNITS: u64 = 10_000_000_000;
 const FEE_UNITS: u64 = 12_000;
 /// Smallest change that can pay the fee and two outputs above dust.
 const SPENDABLE_UNITS_MIN: u64 = 2 * FEE_UNITS;
+const LONG_MEMO_BYTES: usize = 140;
 const BOND_UNITS: u64 = 1_000 * 100_000_000;
 
 /// Returns the bond of a validator, which it owns itself.
@@ -66,6 +67,8 @@ pub(super) struct Workload {
     pub outstanding: usize,
     /// Uncontested payments and bonds, all of which must become final.
     pub lone: Vec<Txid>,
+    /// Payments that are valid only from rule set 2 on.
+    pub long_memos: Vec<Txid>,
     /// Bonds that are made and withdrawn.
     pub moves: Vec<BondMove>,
     /// Double spends. Exactly one side of each must become final.
@@ -76,13 +79,22 @@ pub(super) struct Workload {
 
 impl Workload {
     /// Draws payments, a third of which spend unconfirmed change, and double spends with chains of
-    /// descendants.
-    pub fn draw(genesis: &Genesis, scenario: &Scenario, chance: &mut Chance) -> Self {
+    /// descendants. The first `long_memos` payments have a memo that only rule set 2 allows.
+    pub fn draw(genesis: &Genesis, scenario: &Scenario, long_memos: usize, chance: &mut Chance) -> Self {
         let mut workload = Self::default();
         let coins = Coins { genesis: genesis.hash(), bonds: scenario.weights.len() - scenario.joiners };
         let honest = scenario.honest();
         let mut change: VecDeque<(usize, u64, OutPoint, u64)> = VecDeque::new();
-        for index in 0..scenario.payments {
+        let long_memos = long_memos.min(scenario.payments);
+        for index in 0..long_memos {
+            let (payer, input) = (key(2, index), (coins.coin(index), COIN_UNITS));
+            let output = coin(&payer.public(), COIN_UNITS - FEE_UNITS);
+            let transaction = spend([input], [output], &"m".repeat(LONG_MEMO_BYTES), &[&payer], &coins.genesis);
+            workload.long_memos.push(transaction.txid());
+            let at_ms = chance.below(scenario.faulty_ms);
+            workload.submissions.push(Submission::new(at_ms, chance.index(honest), transaction));
+        }
+        for index in long_memos..scenario.payments {
             let (payer, at_ms, input, amount) = match change.pop_front() {
                 Some((payer, at_ms, input, amount)) if chance.below(3) == 0 && amount >= SPENDABLE_UNITS_MIN => {
                     (payer, at_ms + chance.below(50), input, amount)
@@ -115,6 +127,14 @@ impl Workload {
         workload.move_bonds(&coins, scenario, chance);
         workload.outstanding = workload.submissions.len();
         workload
+    }
+
+    /// Adds an uncontested payment during the run, and returns the index of its submission.
+    pub fn add(&mut self, node: usize, transaction: Transaction) -> usize {
+        self.lone.push(transaction.txid());
+        self.submissions.push(Submission::new(0, node, transaction));
+        self.outstanding += 1;
+        self.submissions.len() - 1
     }
 
     /// Plans bonds and withdrawals, spending withdrawn money as early as possible. One liar

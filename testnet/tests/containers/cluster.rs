@@ -1,9 +1,9 @@
 //! The cluster of `docker/cluster.yaml`, with a unique name and address.
 
-use crate::engine::{build, run, unique_name_and_address};
+use crate::engine::{build, copy_files, run, unique_name_and_address};
 use crate::support::PATIENCE;
 use serde_json::json;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,8 +20,11 @@ pub const PERIOD: Duration = Duration::from_millis(100);
 
 /// Containers, volumes and an image, all of which are removed when this is dropped.
 pub struct Cluster {
-    project: String,
-    address: String,
+    /// Name of the Compose project and of the image.
+    pub project: String,
+    /// Address of the published ports.
+    pub address: String,
+    /// Working directory, with a copy of `docker/`.
     directory: tempfile::TempDir,
     /// A connection with each node that is up, in the order of [`SERVICES`].
     pub doors: Doors,
@@ -33,7 +36,18 @@ impl Cluster {
         let (project, address) = unique_name_and_address();
         build(programs, &project);
         let doors = SERVICES.iter().map(|_| watch::Sender::new(None)).collect();
-        Self { project, address, directory: tempfile::tempdir().unwrap(), doors: Arc::new(doors) }
+        Self { project, address, directory: copy_files(), doors: Arc::new(doors) }
+    }
+
+    /// Returns a path in the working directory.
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    /// Returns the directory of a volume on this machine.
+    pub fn volume(&self, name: &str) -> PathBuf {
+        let name = format!("{}_{name}", self.project);
+        run(Command::new("docker").args(["volume", "inspect", "--format", "{{.Mountpoint}}", &name])).into()
     }
 
     /// Runs a command of Compose on this cluster, and returns its output.
@@ -43,16 +57,23 @@ impl Cluster {
 
     /// Returns the command `docker/compose NAME`.
     pub fn script(&self, name: &str) -> Command {
-        let mut command = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docker/compose"));
+        let mut command = self.command(self.path("docker/compose"));
+        command.arg(name);
+        command
+    }
+
+    /// Returns a command in the working directory, for which `docker/compose` means this cluster.
+    pub fn command(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
+        let mut command = Command::new(program);
         command.env("TIMECOIN_IMAGE", &self.project).env("TIMECOIN_ADDRESS", &self.address);
         command.env("COMPOSE_PROJECT_NAME", &self.project).env("TIMECOIN_OLD_PROJECT", self.old_project());
-        command.arg(name);
+        command.current_dir(&self.directory);
         command
     }
 
     /// Runs Compose without the script, under another project name.
     pub fn plain_compose(&self, arguments: &[&str]) -> String {
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docker/cluster.yaml");
+        let file = self.path("docker/cluster.yaml");
         let mut command = Command::new("docker");
         command.env("TIMECOIN_IMAGE", &self.project).env("TIMECOIN_ADDRESS", &self.address);
         run(command.args(["compose", "--file"]).arg(file).args(["--project-name", &self.old_project()]).args(arguments))
@@ -68,8 +89,8 @@ impl Cluster {
         run(Command::new("docker").args(["ps", "--quiet", &filter])).lines().map(str::to_owned).collect()
     }
 
-    /// Returns the id of a service's container. Asking Compose would take ten times as long.
-    fn container(&self, service: &str) -> String {
+    /// Returns the ids of a service's containers. Asking Compose would take ten times as long.
+    pub fn container(&self, service: &str) -> String {
         let labels = [("project", self.project.as_str()), ("service", service)];
         let filters = labels.map(|(name, value)| format!("--filter=label=com.docker.compose.{name}={value}"));
         run(Command::new("docker").args(["ps", "--all", "--quiet"]).args(filters))
@@ -78,6 +99,35 @@ impl Cluster {
     /// Returns a property of a service's container.
     pub fn inspect(&self, service: &str, format: &str) -> String {
         run(Command::new("docker").args(["inspect", "--format", format, &self.container(service)]))
+    }
+
+    /// Returns this machine's address in the cluster's network.
+    pub fn gateway(&self) -> String {
+        let network = format!("{}_default", self.project);
+        run(Command::new("docker").args([
+            "network",
+            "inspect",
+            "--format={{(index .IPAM.Config 0).Gateway}}",
+            &network,
+        ]))
+    }
+
+    /// Returns a command that runs its arguments in the network of a service's container.
+    pub fn in_network(&self, service: &str) -> Command {
+        let mut command = Command::new("nsenter");
+        command.args(["--target", &self.inspect(service, "{{.State.Pid}}"), "--net"]);
+        command
+    }
+
+    /// Runs `iptables` in the network of a service's container.
+    pub fn iptables(&self, service: &str, arguments: &[&str]) {
+        run(self.in_network(service).args(["iptables", "--wait"]).args(arguments));
+    }
+
+    /// Kills the process of a service. `docker kill` would count as a manual stop, which disables
+    /// the restart policy.
+    pub fn kill(&self, service: &str) {
+        run(Command::new("kill").args(["-KILL", &self.inspect(service, "{{.State.Pid}}")]));
     }
 
     /// Copies a file out of a service's container.

@@ -11,6 +11,21 @@ pub fn build(programs: &Path, tag: &str) {
     run(Command::new("docker").env("DOCKER_BUILDKIT", "0").args(["build", "--tag", tag]).arg(context.path()));
 }
 
+/// Returns a directory with a copy of the repository's `docker/`, without its user's variables.
+pub fn copy_files() -> tempfile::TempDir {
+    let home = tempfile::tempdir().unwrap();
+    run(Command::new("cp").arg("-r").arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docker")).arg(home.path()));
+    std::fs::write(home.path().join("docker/.env"), "").unwrap();
+    home
+}
+
+/// Replaces text in a file, which must contain it. Containers that have mounted the file see the change.
+pub fn edit(file: &Path, old: &str, new: &str) {
+    let text = std::fs::read_to_string(file).unwrap();
+    assert!(text.contains(old), "{} lacks {old}", file.display());
+    std::fs::write(file, text.replace(old, new)).unwrap();
+}
+
 /// Returns a name for images and projects, and a loopback address, which no other test uses.
 pub fn unique_name_and_address() -> (String, String) {
     let id: [u8; 4] = rand::random();

@@ -1,11 +1,13 @@
 //! Runs the shipped Compose files, while killing, disconnecting and restarting their nodes. Needs
-//! Docker with Compose, root, `iptables`, `nsenter` and `script`.
+//! Docker with Compose, root, `iptables`, `nsenter` and `script`; the fire drill needs more.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 #![cfg(target_os = "linux")]
 
 mod cluster;
 mod engine;
+mod fire_drill;
 mod readme;
+mod stand_ins;
 #[path = "../support/mod.rs"]
 mod support;
 mod terminal;
@@ -152,8 +154,7 @@ async fn a_payment_through_one_node_is_final_at_another(cluster: &Cluster) {
 
 async fn a_killed_node_comes_back_by_itself(cluster: &Cluster, service: &str) {
     cluster.close(service);
-    // `docker kill` counts as a manual stop, which disables the restart policy.
-    run(Command::new("kill").args(["-KILL", &cluster.inspect(service, "{{.State.Pid}}")]));
+    cluster.kill(service);
     while cluster.inspect(service, "{{.RestartCount}}") == "0" {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -162,13 +163,10 @@ async fn a_killed_node_comes_back_by_itself(cluster: &Cluster, service: &str) {
 }
 
 async fn a_node_without_packets_falls_behind_and_catches_up(cluster: &Cluster, service: &str) {
-    let pid = cluster.inspect(service, "{{.State.Pid}}");
     // The test reaches the node through the host, which is its gateway.
-    let gateway = cluster.inspect(service, "{{range .NetworkSettings.Networks}}{{.Gateway}}{{end}}");
-    let rule = |action: &str, direction: [&str; 3]| {
-        let mut command = Command::new("nsenter");
-        command.args(["--target", &pid, "--net", "iptables", "--wait", action, direction[0]]);
-        run(command.args([direction[1], "eth0", "!", direction[2], &gateway, "--jump", "DROP"]));
+    let gateway = cluster.gateway();
+    let rule = |action: &str, [chain, interface, side]: [&str; 3]| {
+        cluster.iptables(service, &[action, chain, interface, "eth0", "!", side, &gateway, "--jump", "DROP"]);
     };
     let directions = [["INPUT", "--in-interface", "--source"], ["OUTPUT", "--out-interface", "--destination"]];
     directions.iter().for_each(|direction| rule("--append", *direction));

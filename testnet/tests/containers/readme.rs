@@ -4,7 +4,8 @@
 //! this machine's own containers alone. The image exists beforehand; `.ci/long image` builds it from
 //! source.
 
-use crate::engine::{build, run, unique_name_and_address};
+use crate::engine::{build, copy_files, edit, run, unique_name_and_address};
+use crate::stand_ins::StandIns;
 use crate::support::{output, timed};
 use crate::terminal::{at_terminal, attend};
 use std::path::Path;
@@ -23,29 +24,28 @@ const EXPECTED: [(&str, &str); 7] = [
     ("timecoin dev", "final in"),
 ];
 
-/// Commands of the page's table that need a registry's images.
-const NEEDS_IMAGES: [&str; 2] = ["build", "--profile monitoring up -d"];
+/// The command of the page's table that needs a registry's image.
+const NEEDS_IMAGE: &str = "build";
 
 /// A copy of the repository's `docker/`. Its containers and images are removed when it is dropped.
 struct Reader {
     home: tempfile::TempDir,
     name: String,
     address: String,
+    _monitoring: StandIns,
 }
 
 impl Reader {
     fn new() -> Self {
         let (name, address) = unique_name_and_address();
-        let home = tempfile::tempdir().unwrap();
+        let home = copy_files();
         let programs = timed().parent().unwrap();
         build(programs, &name);
-        run(Command::new("cp").arg("-r").arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docker")).arg(home.path()));
-        std::fs::write(home.path().join("docker/.env"), "").unwrap();
-        let script = home.path().join("docker/compose");
-        std::fs::write(&script, std::fs::read_to_string(&script).unwrap().replace("timecoin", &name)).unwrap();
+        let monitoring = StandIns::import(home.path(), &name);
+        edit(&home.path().join("docker/compose"), "timecoin", &name);
         std::fs::create_dir(home.path().join("target")).unwrap();
         std::os::unix::fs::symlink(programs, home.path().join("target/release")).unwrap();
-        Self { home, name, address }
+        Self { home, name, address, _monitoring: monitoring }
     }
 
     fn command(&self, script: &str) -> Command {
@@ -115,9 +115,13 @@ fn every_command_of_the_docker_page_works() {
     // The node was in an earlier network of the same name.
     reader.run("docker/compose cluster up -d; docker/compose node up -d; docker/compose node stop");
     reader.run("docker/compose cluster down; docker/compose cluster up -d; docker/compose node up -d --wait");
+    let targets = "promtool query instant http://127.0.0.1:9090 'up == 1'";
+    reader.run(&format!(
+        "docker/compose node --profile monitoring up -d; until {targets} | grep my-node; do sleep 1; done"
+    ));
     reader.run("docker/compose node down; ! docker/compose cluster renew --help");
 
-    for task in tasks().filter(|task| !NEEDS_IMAGES.contains(task)) {
+    for task in tasks().filter(|task| *task != NEEDS_IMAGE) {
         // Without `-f` the log ends.
         reader.run(&format!("docker/compose cluster {}", task.replace("logs -f", "logs")));
     }

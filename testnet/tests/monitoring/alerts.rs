@@ -16,20 +16,47 @@ pub fn rules() -> String {
 }
 
 /// Returns the names of all alerts.
-pub fn names() -> Vec<String> {
-    rules().lines().filter_map(|line| line.trim().strip_prefix("- alert: ").map(str::to_owned)).collect()
+fn names() -> Vec<String> {
+    let mut names: Vec<String> = alerts().into_iter().map(|(name, _)| name).collect();
+    names.dedup();
+    names
+}
+
+/// Returns the name and the text of each alerting rule.
+pub fn alerts() -> Vec<(String, String)> {
+    let parts = |alert: &str| alert.split_once('\n').map(|(name, text)| (name.to_owned(), text.to_owned()));
+    rules().split("- alert: ").skip(1).filter_map(parts).collect()
 }
 
 #[test]
 fn every_alert_is_explained_and_has_a_test_in_which_it_fires() {
     let (guide, tests, names) = (read("ALERTS.md"), read("alerts_test.yml"), names());
-    assert!((10..=16).contains(&names.len()), "{} alerts: few enough to be taken seriously?", names.len());
+    assert!((10..=21).contains(&names.len()), "{} alerts: few enough to be taken seriously?", names.len());
     for name in &names {
         assert!(guide.contains(&format!("\n### {name}\n")), "ALERTS.md does not explain {name}");
         assert!(tests.contains(&format!("alertname=\"{name}\"")), "alerts_test.yml has no case in which {name} fires");
     }
     let explained = guide.lines().filter(|line| line.starts_with("### ")).count();
     assert_eq!(explained, names.len(), "ALERTS.md explains an alert that does not exist");
+}
+
+#[test]
+fn every_critical_alert_has_its_times_and_is_in_the_fire_drill() {
+    let (guide, drill) = (read("ALERTS.md"), include_str!("../containers/fire_drill/outages.rs"));
+    for (name, text) in alerts() {
+        let is_critical = text.contains("severity: critical");
+        assert_eq!(guide.contains(&format!("\n### {name}\n\nCritical.")), is_critical, "{name}");
+        assert_eq!(guide.contains(&format!("\n| {name} | ")), is_critical, "{name}");
+        assert!(!is_critical || drill.contains(&format!("arrives(\"{name}\"")), "the drill does not cause {name}");
+    }
+}
+
+/// Regression test: a healthy network hid the halt of another one.
+#[test]
+fn every_alert_about_nodes_is_per_network() {
+    let without: Vec<String> =
+        alerts().into_iter().filter(|(_, text)| !text.contains("timecoin:node")).map(|(name, _)| name).collect();
+    assert_eq!(without, ["NotWatched"]);
 }
 
 #[test]

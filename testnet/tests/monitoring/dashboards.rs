@@ -12,8 +12,16 @@ pub const NAMES: [&str; 2] = ["network", "my-node"];
 /// Columns of Grafana's grid.
 const COLUMNS: usize = 24;
 
-/// The query that lists the selectable nodes.
-pub const NODES_QUERY: &str = "label_values(timecoin_build_info, instance)";
+/// Name, label and query of each selector. Each depends on the one before.
+pub const SELECTORS: [(&str, &str, &str); 3] = [
+    ("network", "Network", "label_values(timecoin_build_info, network)"),
+    ("genesis", "Genesis", r#"label_values(timecoin_build_info{network="$network"}, genesis_hash)"#),
+    ("node", "Node", r#"label_values(timecoin_build_info{genesis_hash="$genesis"}, instance)"#),
+];
+/// Keeps the series of the nodes that run in the selected network.
+const IN_NETWORK: &str = r#"and on (instance) timecoin_build_info{genesis_hash="$genesis"}"#;
+/// Color of a missing value.
+const GRAY: &str = "#808080";
 
 /// The description of a dashboard.
 #[derive(Debug, Deserialize)]
@@ -45,6 +53,8 @@ enum Kind {
     /// Lines over time; with `steps`, one large value.
     #[default]
     Auto,
+    /// The legend of each series in place of its value.
+    Names,
     StateTimeline,
 }
 
@@ -60,8 +70,8 @@ pub struct Panel {
     unit: Option<String>,
     decimals: Option<u8>,
     max: Option<f64>,
-    /// PromQL and legend of each query.
-    pub queries: Vec<(String, String)>,
+    /// PromQL with placeholders, and legend of each query.
+    queries: Vec<(String, String)>,
     /// Color thresholds.
     steps: Option<Vec<(String, f64)>>,
     /// Labels that replace numeric values.
@@ -69,6 +79,8 @@ pub struct Panel {
     words: BTreeMap<String, String>,
     /// Text in place of a missing value.
     none: Option<String>,
+    /// Color of a missing value, if it is worse than unknown.
+    none_color: Option<String>,
     #[serde(default)]
     stack: bool,
     /// Fixed colors of series by their legend.
@@ -86,6 +98,33 @@ pub fn read(name: &str) -> Dashboard {
     let path = directory().join(format!("dashboards/{name}.toml"));
     let text = read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     toml::from_str(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+/// Returns the queries of the panel with this title.
+pub fn queries_of(dashboard: &str, title: &str) -> Vec<String> {
+    let mut panels = read(dashboard).rows.into_iter().flat_map(|row| row.panels);
+    panels.find(|panel| panel.title == title).unwrap_or_else(|| panic!("no panel {title}")).queries()
+}
+
+/// Returns a query as Grafana sends it for a network, its node `node-1`, and a rate interval.
+pub fn as_sent(query: &str, genesis: &str, rate_interval_s: u64) -> String {
+    let query = query.replace("$__rate_interval", &format!("{rate_interval_s}s"));
+    query.replace("$genesis", genesis).replace("$node", "node-1")
+}
+
+/// Puts a query on one line, and replaces `IN_NETWORK` and `RATE(selector)`.
+///
+/// A rate falls back to the last two samples if Grafana's interval holds fewer, as it does when the
+/// data source assumes a shorter scrape interval than Prometheus has.
+fn expanded(query: &str) -> String {
+    let query = query.split_whitespace().collect::<Vec<_>>().join(" ");
+    let mut parts = query.split("RATE(");
+    let start = parts.next().unwrap().to_owned();
+    let rates = parts.map(|part| {
+        let (selector, rest) = part.split_once(')').unwrap();
+        format!("((rate({selector}[$__rate_interval]) or irate({selector}[5m])) IN_NETWORK){rest}")
+    });
+    (start + &rates.collect::<String>()).replace("IN_NETWORK", IN_NETWORK)
 }
 
 impl Dashboard {
@@ -110,7 +149,7 @@ impl Dashboard {
         }
         let links = json!([{
             "type": "dashboards", "tags": ["timecoin"], "title": "", "keepTime": true, "icon": "external link",
-            "asDropdown": false, "includeVars": false, "targetBlank": false, "tooltip": "", "url": "",
+            "asDropdown": false, "includeVars": true, "targetBlank": false, "tooltip": "", "url": "",
         }]);
         json!({
             "uid": self.uid,
@@ -133,10 +172,10 @@ impl Dashboard {
         let mut variables = vec![json!({
             "name": "datasource", "label": "Data source", "type": "datasource", "query": "prometheus",
         })];
-        if self.node {
+        for (name, label, query) in SELECTORS.into_iter().filter(|(name, ..)| self.node || *name != "node") {
             variables.push(json!({
-                "name": "node", "label": "Node", "type": "query", "datasource": datasource(),
-                "query": { "query": NODES_QUERY, "refId": "node" }, "refresh": 2, "sort": 7,
+                "name": name, "label": label, "type": "query", "datasource": datasource(),
+                "query": { "query": query, "refId": name }, "refresh": 2, "sort": 7,
             }));
         }
         variables
@@ -148,10 +187,15 @@ fn datasource() -> Value {
 }
 
 impl Panel {
+    /// Returns the PromQL of each query.
+    pub fn queries(&self) -> Vec<String> {
+        self.queries.iter().map(|(query, _)| expanded(query)).collect()
+    }
+
     fn type_name(&self) -> &'static str {
         match (self.kind, &self.steps) {
             (Kind::StateTimeline, _) => "state-timeline",
-            (Kind::Auto, Some(_)) => "stat",
+            (Kind::Names, _) | (Kind::Auto, Some(_)) => "stat",
             (Kind::Auto, None) => "timeseries",
         }
     }
@@ -160,8 +204,8 @@ impl Panel {
         let is_stat = self.type_name() == "stat";
         let targets = self.queries.iter().zip('A'..).map(|((query, legend), name)| {
             json!({
-                "refId": name, "datasource": datasource(), "expr": query, "legendFormat": legend, "editorMode": "code",
-                "instant": is_stat, "range": !is_stat,
+                "refId": name, "datasource": datasource(), "expr": expanded(query), "legendFormat": legend,
+                "editorMode": "code", "instant": is_stat, "range": !is_stat,
             })
         });
         json!({
@@ -193,15 +237,23 @@ impl Panel {
             fields.insert("min".into(), 0.into());
             fields.insert("max".into(), max.into());
         }
-        if let Some(none) = &self.none {
-            fields.insert("noValue".into(), none.as_str().into());
-        }
+        fields.insert("mappings".into(), self.mappings().into());
+        defaults
+    }
+
+    fn mappings(&self) -> Vec<Value> {
+        let mut mappings = Vec::new();
         if !self.words.is_empty() {
             let words = self.words.iter().map(|(value, text)| (value.clone(), json!({ "text": text })));
-            let words: serde_json::Map<String, Value> = words.collect();
-            fields.insert("mappings".into(), json!([{ "type": "value", "options": words }]));
+            mappings.push(json!({ "type": "value", "options": words.collect::<Value>() }));
         }
-        defaults
+        // Otherwise a missing value has the color of the first threshold, which may be green.
+        if self.type_name() == "stat" {
+            let text = self.none.as_deref().unwrap_or("no data");
+            let result = json!({ "text": text, "color": self.none_color.as_deref().unwrap_or(GRAY) });
+            mappings.push(json!({ "type": "special", "options": { "match": "null+nan", "result": result } }));
+        }
+        mappings
     }
 
     /// Returns the thresholds. The first applies to all values below the second.
@@ -246,6 +298,14 @@ impl Panel {
         has_keys.then(|| json!({ "id": "renameByRegex", "options": options })).into_iter().collect()
     }
 
+    fn text_mode(&self) -> &'static str {
+        match self.kind {
+            Kind::Names => "name",
+            _ if self.queries.iter().any(|(_, legend)| !legend.is_empty()) => "value_and_name",
+            _ => "value",
+        }
+    }
+
     fn options(&self) -> Value {
         let legend = json!({ "displayMode": "list", "placement": "bottom", "showLegend": true, "calcs": [] });
         let tooltip = json!({ "mode": "multi", "sort": "desc" });
@@ -256,7 +316,7 @@ impl Panel {
                 "graphMode": "none",
                 "justifyMode": "center",
                 "orientation": "auto",
-                "textMode": "value",
+                "textMode": self.text_mode(),
             }),
             "state-timeline" => json!({
                 "mergeValues": true, "showValue": "never", "rowHeight": 0.8, "legend": legend, "tooltip": tooltip,
@@ -289,4 +349,32 @@ fn every_panel_says_what_it_shows_and_what_to_do() {
         assert!(!panel.queries.is_empty(), "{}", panel.title);
     }
     assert!((35..=48).contains(&panels.len()), "{} panels: readable at a glance?", panels.len());
+}
+
+#[test]
+fn every_query_is_limited_to_the_selected_network_or_node_and_has_no_short_fixed_window() {
+    for (name, limit) in [("network", IN_NETWORK), ("my-node", r#"instance="$node""#)] {
+        for panel in read(name).rows.iter().flat_map(|row| &row.panels) {
+            for query in panel.queries() {
+                assert!(query.contains(limit), "{}: {query}", panel.title);
+            }
+            let has_own_rate = panel.queries.iter().any(|(query, _)| query.contains("rate("));
+            assert!(!has_own_rate, "{}: write RATE(selector), which works at any scrape interval", panel.title);
+        }
+    }
+}
+
+#[test]
+fn no_panel_is_green_without_data() {
+    let models = NAMES.map(|name| read(name).model());
+    let panels = models.iter().flat_map(|model| model["panels"].as_array().unwrap());
+    for panel in panels.filter(|panel| panel["type"] == "stat") {
+        let missing = &panel["fieldConfig"]["defaults"]["mappings"].as_array().unwrap().last().unwrap()["options"];
+        assert_eq!(missing["match"], "null+nan", "{panel}");
+        assert!([GRAY, "red"].contains(&missing["result"]["color"].as_str().unwrap()), "{panel}");
+        // A range query would show an old value, and a constant would hide that there is none.
+        for target in panel["targets"].as_array().unwrap() {
+            assert!(target["instant"] == true && !target["expr"].as_str().unwrap().contains("vector("), "{panel}");
+        }
+    }
 }

@@ -2,9 +2,14 @@
 //! real Prometheus.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
+mod agreement;
 mod alerts;
 mod dashboards;
 mod live;
+mod outages;
 mod prometheus;
 #[path = "../support/mod.rs"]
 mod support;
+
+/// Held by each test that measures a load, which another one would slow down.
+static LOAD: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());

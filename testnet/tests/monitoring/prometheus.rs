@@ -8,11 +8,25 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use timecoin_testnet::endpoints::Endpoints;
 
 /// Returns whether Prometheus and `promtool` are installed, and skips the test if not.
 pub fn has_prometheus() -> bool {
     is_installed("prometheus") && is_installed("promtool")
+}
+
+/// The name of a node, and the URL of its metrics.
+pub type Target = (String, String);
+
+/// Returns the nodes of a cluster, named `PREFIX-1` and so on.
+pub fn targets(prefix: &str, endpoints: &Endpoints) -> Vec<Target> {
+    endpoints.nodes.iter().map(|node| (format!("{prefix}-{}", node.number), node.metrics.clone().unwrap())).collect()
+}
+
+/// Returns the date, in seconds since 1970 UTC.
+pub fn now() -> f64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs_f64()
 }
 
 /// A running Prometheus.
@@ -22,15 +36,15 @@ pub struct Prometheus {
 }
 
 impl Prometheus {
-    /// Starts a Prometheus that scrapes each node once a second and evaluates all alerts.
-    pub fn start(home: &Path, endpoints: &Endpoints) -> Self {
-        let mut settings = "global: { scrape_interval: 1s, evaluation_interval: 1s }\n".to_owned();
+    /// Starts a Prometheus that scrapes each target at an interval and evaluates all alerts.
+    pub fn start(home: &Path, targets: &[Target], scrape_s: u64) -> Self {
+        std::fs::create_dir_all(home).unwrap();
+        let mut settings = format!("global: {{ scrape_interval: {scrape_s}s, evaluation_interval: {scrape_s}s }}\n");
         let alerts = directory().join("alerts.yml").canonicalize().unwrap();
         settings += &format!("rule_files: ['{}']\n", alerts.display());
         settings += "scrape_configs:\n  - job_name: timed\n    static_configs:\n";
-        for node in &endpoints.nodes {
-            let target = host(node.metrics.as_ref().unwrap());
-            settings += &format!("      - {{ targets: ['{target}'], labels: {{ instance: node-{} }} }}\n", node.number);
+        for (instance, url) in targets {
+            settings += &format!("      - {{ targets: ['{}'], labels: {{ instance: {instance} }} }}\n", host(url));
         }
         std::fs::write(home.join("prometheus.yml"), settings).unwrap();
         // Prometheus picks a port and prints it on standard error.
@@ -55,6 +69,40 @@ impl Prometheus {
         let answer: Value = serde_json::from_str(&get(&self.address, &path)).unwrap();
         assert_eq!(answer["status"], "success", "{path}: {answer}");
         answer["data"].clone()
+    }
+
+    /// Returns the series of a query at a date.
+    pub fn series(&self, query: &str, at: f64) -> Vec<Value> {
+        self.ask("query", &[("query", query), ("time", &at.to_string())])["result"].as_array().unwrap().clone()
+    }
+
+    /// Returns the value of a query with at most one series at a date.
+    pub fn value(&self, query: &str, at: f64) -> Option<f64> {
+        let series = self.series(query, at);
+        assert!(series.len() <= 1, "{query}: {series:?}");
+        series.first().map(|series| series["value"][1].as_str().unwrap().parse().unwrap())
+    }
+
+    /// Returns the values of a query for each second between two dates, without those that are NaN.
+    pub fn values(&self, query: &str, from: f64, to: f64) -> Vec<f64> {
+        let parameters = [("query", query), ("start", &from.to_string()), ("end", &to.to_string()), ("step", "1")];
+        let data = self.ask("query_range", &parameters);
+        let points = data["result"].as_array().unwrap().iter().flat_map(|series| series["values"].as_array().unwrap());
+        points.map(|point| point[1].as_str().unwrap().parse::<f64>().unwrap()).filter(|value| !value.is_nan()).collect()
+    }
+
+    /// Waits until a query has a value.
+    pub fn await_value(&self, query: &str, expected: f64) {
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let value =
+                if get(&self.address, "/-/ready").contains("is Ready") { self.value(query, now()) } else { None };
+            if value == Some(expected) {
+                return;
+            }
+            assert!(Instant::now() < deadline, "{query}: {value:?}, not {expected}");
+            std::thread::sleep(Duration::from_millis(200));
+        }
     }
 }
 

@@ -17,28 +17,9 @@ pub const TESTNET: &str = env!("CARGO_BIN_EXE_testnet");
 /// for a test, so an existing one may be stale.
 pub fn timed() -> &'static Path {
     static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
-    PROGRAM.get_or_init(|| {
-        let directory = Path::new(TESTNET).parent().unwrap();
-        let mut cargo = Command::new(env!("CARGO"));
-        // Build it as `cargo test --workspace` does. `cargo build` uses different features, and
-        // would rebuild hundreds of dependencies.
-        cargo.args(["test", "--quiet", "--workspace", "--no-run", "--test", "cli"]);
-        // Clear the package variables that cargo sets for tests. Build scripts such as ring's watch
-        // them, and would trigger a rebuild.
-        for (name, _) in std::env::vars_os() {
-            if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
-                cargo.env_remove(name);
-            }
-        }
-        cargo.arg("--target-dir").arg(directory.parent().unwrap()).current_dir(env!("CARGO_MANIFEST_DIR"));
-        match directory.file_name().unwrap().to_str().unwrap() {
-            "debug" => {}
-            profile => drop(cargo.args(["--profile", profile])),
-        }
-        // No timeout, since build times vary widely.
-        assert!(cargo.status().unwrap().success(), "timed is not built");
-        directory.join(format!("timed{}", std::env::consts::EXE_SUFFIX))
-    })
+    // Build it as `cargo test --workspace` does. `cargo build` uses different features, and would
+    // rebuild hundreds of dependencies.
+    PROGRAM.get_or_init(|| build_beside(Path::new(TESTNET), &["test", "--no-run", "--test", "cli"], "timed"))
 }
 
 /// Runs `testnet` to completion.

@@ -130,7 +130,18 @@ impl WalletSource {
                 output.note(&format!("first use: the wallet trusts the network of {} from now on", client.url()));
             }
         }
-        let chain = Chain::connect(client, trust).await?;
+        let replaced = trust.replaced();
+        let connected = Chain::connect(client, trust.clone()).await;
+        // The file may change even if the connection fails.
+        if let (Some(before), Some(now)) = (replaced, trust.genesis)
+            && trust.is_remembered()
+        {
+            output.warn(&format!(
+                "the wallet has changed its network to {now}, also for later commands; to go back, run one with \
+                 `--genesis {before}` at a node of that network"
+            ));
+        }
+        let chain = connected?;
         if chain.network().kind != kind {
             return Err(chain.unproven("it names two different networks"));
         }

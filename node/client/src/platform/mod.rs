@@ -6,7 +6,7 @@
 #[cfg_attr(windows, path = "windows.rs")]
 mod system;
 
-pub(crate) use system::{claim, create_private_directory, lock_directory, permissions, quote, without_echo};
+pub(crate) use system::{claim, lock_directory, permissions, quote, without_echo};
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -25,6 +25,14 @@ pub(crate) struct Permissions {
 /// The system refused.
 pub fn sync_directory(directory: &Path) -> io::Result<()> {
     system::sync_directory(directory)
+}
+
+/// Creates a directory with its parents. On Unix, only their owner can enter the new ones.
+///
+/// # Errors
+/// The system refused.
+pub fn create_private_directory(path: &Path) -> io::Result<()> {
+    system::create_private_directory(path)
 }
 
 /// Opens or creates a file that exists only to be locked.

@@ -15,7 +15,7 @@ mod private_file;
 mod request;
 mod sign;
 
-pub use crate::platform::sync_directory;
+pub use crate::platform::{create_private_directory, sync_directory};
 pub use address::read_address;
 pub use amount::{AmountError, format_time, parse_amount};
 pub use build::{BuildError, Payment, Plan, bond, pay, withdraw};
@@ -25,7 +25,7 @@ pub use keystore::{Keystore, KeystoreError, UnlockedWallet};
 pub use payees::{PAYEES_MAX, PayeesError, parse_payees};
 pub use phrase::{COIN_TYPE_MAINNET, COIN_TYPE_TEST, Phrase, PhraseError, path_text};
 pub use private_file::{
-    PrivateFileError, create_private, read_private, read_private_text, replace_private, state_beside,
+    PrivateFileError, create_private, directory_of, read_private, read_private_text, replace_private, state_beside,
 };
 pub use request::{PaymentRequest, RequestError};
 pub use sign::{FEE_MAX, Fees, fee_limit};
@@ -33,5 +33,5 @@ pub use sign::{FEE_MAX, Fees, fee_limit};
 pub(crate) use build::check_target;
 pub(crate) use coins::{Limits, Target, choose_all, choose_with};
 pub(crate) use keystore::ADDRESSES_MAX;
-pub(crate) use private_file::{directory_of, link_target};
+pub(crate) use private_file::link_target;
 pub(crate) use request::link_parameters;

@@ -17,7 +17,7 @@ pub enum PrivateFileError {
     #[error("{} does not exist", .0.display())]
     Missing(PathBuf),
     /// The file is readable by other users.
-    #[error("{} is readable by others (mode {mode:o}); run `chmod 600 {}`", path.display(), path.display())]
+    #[error("{} is readable by others (mode {mode:o}); run `chmod 600 {}`", path.display(), crate::cli::program::quoted(&path.to_string_lossy()))]
     Open {
         /// The file.
         path: PathBuf,
@@ -107,7 +107,8 @@ pub fn state_beside(file: &Path) -> PathBuf {
 }
 
 /// Returns the directory of a file, which is `.` for a bare name.
-pub(crate) fn directory_of(path: &Path) -> &Path {
+#[must_use]
+pub fn directory_of(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 

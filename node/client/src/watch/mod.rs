@@ -158,7 +158,7 @@ impl Watcher {
         let mut trust = self.trust.clone();
         trust.file.get_or_insert_with(|| state.join(TRUST_FILE));
         let mut progress = match (Progress::read(&self.progress, &self.address)?, self.from) {
-            (Some(progress), _) => progress,
+            (Some(progress), _) => self.check_network(&trust).map(|()| progress)?,
             (None, Some(from)) => Progress::create(&self.progress, &self.address, from)?,
             (None, None) => Progress::create(&self.progress, &self.address, self.next_block(&trust, &mut note).await?)?,
         };
@@ -178,6 +178,17 @@ impl Watcher {
             failures = if progress == before && started.elapsed() < RECONNECT_LONGEST { failures + 1 } else { 0 };
             delivery.retry_until(sleep(delay(failures, RECONNECT_LONGEST))).await?;
         }
+    }
+
+    /// Refuses the progress of another network, whose heights would make the watcher skip payments.
+    fn check_network(&self, trust: &Trust) -> Result<(), Error> {
+        // The caller's own trust file may serve others too, so it says nothing about the progress.
+        let Some(before) = trust.replaced().filter(|_| self.trust.file.is_none()) else { return Ok(()) };
+        Err(Error::input(format!(
+            "{} counts the blocks of the network {before}, so it would skip payments on another one; check --genesis, \
+             or begin a new file with `--progress FILE --from 1`",
+            self.progress.display()
+        )))
     }
 
     async fn connect(&self, trust: &Trust) -> Result<Chain, Error> {

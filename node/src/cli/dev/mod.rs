@@ -49,7 +49,7 @@ pub struct DevArgs {
     /// Minimum time between blocks, in milliseconds [default: 1000].
     #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(50..=600_000))]
     block_time: Option<u64>,
-    /// Blocks per epoch; a new validator votes two epochs after it bonds [default: 60].
+    /// Blocks per epoch; a new validator has its full vote nine epochs after it bonds [default: 60].
     #[arg(long, value_name = "BLOCKS", value_parser = clap::value_parser!(u64).range(EPOCH_BLOCKS_MIN..=1_000_000))]
     epoch_blocks: Option<u64>,
     /// Keep keys and chain in this directory, and resume an existing chain; without it, everything

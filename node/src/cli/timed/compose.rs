@@ -31,7 +31,13 @@ pub fn file(validators: Option<u8>, block_time_ms: Option<u64>, epoch_blocks: Op
         let service = service.replace(&FIRST_PORT.to_string(), &port.to_string());
         text.push_str(&service.replace(&(FIRST_PORT + 2).to_string(), &(port + 2).to_string()));
     }
-    text + tail
+    text + &tail.replace(&watched(VALIDATORS), &watched(validators))
+}
+
+/// Returns the mounts that name the validators to Prometheus.
+fn watched(validators: u8) -> String {
+    let mount = |number| format!("      - ./monitoring/node.yml:/etc/prometheus/nodes/node-{number}.yml:ro\n");
+    (1..=validators).map(mount).collect::<Vec<String>>().concat()
 }
 
 /// Splits `text` before `mark`.
@@ -42,6 +48,7 @@ fn split<'a>(text: &'a str, mark: &str) -> (&'a str, &'a str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::{KEYS, Key};
 
     #[test]
     fn the_file_for_four_validators_is_that_of_the_repository() {
@@ -68,6 +75,18 @@ mod tests {
             "the checks of many nodes would cost more than the nodes"
         );
         assert_eq!(text.matches("<<: *node").count(), 101, "100 validators and the follower");
+        assert_eq!(text.matches("/etc/prometheus/nodes/").count(), 100);
         assert!(!file(Some(1), None, None).contains("node-2"));
+    }
+
+    /// Regression test: `TIMED_LOG__LEVEL` was silently ignored.
+    #[test]
+    fn every_setting_reaches_the_single_node_unless_its_container_fixes_it() {
+        let files = [include_str!("../../../../docker/settings.yaml"), include_str!("../../../../docker/compose.yaml")];
+        let is_passed = |key: &&Key| files.iter().any(|file| file.contains(&format!(" {}:\n", key.variable())));
+        let fixed: Vec<&str> = KEYS.iter().filter(|key| !is_passed(key)).map(|key| key.name).collect();
+        let is_fixed =
+            |name: &str| ["_dir", "genesis", "_file", "listen", "enabled"].iter().any(|end| name.ends_with(end));
+        assert!(fixed.iter().all(|name| is_fixed(name)), "add these to docker/settings.yaml: {fixed:?}");
     }
 }

@@ -4,6 +4,7 @@
 //! bounded queue and a thread that writes it. Lines that do not fit or cannot be written are
 //! dropped and counted.
 
+use super::json_log;
 use crate::cli::failure::Failure;
 use crate::cli::output::Output;
 use crate::exit::Exit;
@@ -14,6 +15,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
+use tracing::Level;
 
 /// Maximum number of bytes that wait for one stream.
 const QUEUE_BYTES_MAX: usize = 1024 * 1024;
@@ -30,6 +32,8 @@ static STDERR: LazyLock<Queue> = LazyLock::new(|| {
 });
 /// Whether the cursor is at the end of a status line.
 static IS_LINE_OPEN: AtomicBool = AtomicBool::new(false);
+/// Whether all output is JSON, because the log is.
+static IS_JSON_LOG: AtomicBool = AtomicBool::new(false);
 
 #[derive(Clone)]
 struct Queue {
@@ -84,6 +88,21 @@ impl Write for Log {
     }
 }
 
+/// Makes the last error and a panic of the main thread lines of the JSON log.
+pub fn use_json_log() {
+    IS_JSON_LOG.store(true, Ordering::Relaxed);
+}
+
+/// Returns whether [`use_json_log`] was called.
+pub fn is_json_log() -> bool {
+    IS_JSON_LOG.load(Ordering::Relaxed)
+}
+
+/// Prints a line, which includes its end, on standard output.
+pub fn print(line: String) {
+    STDOUT.push(line);
+}
+
 /// Prints an event on standard output: `value` for programs, `text` for people.
 pub fn event(output: Output, value: &Value, text: impl FnOnce() -> String) {
     static IS_PLAIN: LazyLock<bool> =
@@ -115,17 +134,32 @@ fn close_line(with: &str) {
 
 /// Writes the queues and the error, if any, within a time limit. Returns the exit code.
 pub fn finish(output: Output, result: Result<Exit, Failure>) -> Exit {
-    wait_until(|| STDOUT.is_empty() && STDERR.is_empty());
+    flush();
     result.unwrap_or_else(|failure| {
         let exit = failure.exit();
+        if is_json_log() && !output.json {
+            let fields = [("exit", Some(exit.code().to_string())), ("hint", failure.hint())];
+            last_words(json_log::line(Level::ERROR, &crate::cli::remedy::completed(&failure), &fields));
+            return exit;
+        }
         let failure = Arc::new(failure);
-        let print = move || _ = output.failure(&*failure, exit, failure.hint());
+        let print = move || _ = output.failure(&crate::cli::remedy::completed(&failure), exit, failure.hint());
         match std::thread::Builder::new().spawn(print.clone()) {
             Ok(printing) => wait_until(|| printing.is_finished()),
             Err(_) => print(),
         }
         exit
     })
+}
+
+/// Writes the queues and then a line on standard error, within a time limit.
+pub fn last_words(line: String) {
+    STDERR.push(line);
+    flush();
+}
+
+fn flush() {
+    wait_until(|| STDOUT.is_empty() && STDERR.is_empty());
 }
 
 fn wait_until(is_done: impl Fn() -> bool) {

@@ -2,12 +2,15 @@
 
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{BAD, GOOD, Output, styled, table};
+use crate::cli::remedy::completed;
 use crate::cli::timed::flags::FileFlags;
 use crate::config::{NodeConfig, read_genesis};
 use crate::exit::Exit;
 use crate::store::{FileUse, Remedy, Statistics, StoreError, StoreFile, Upkeep, UpkeepReport};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
+use std::path::Path;
+use timecoin_protocol::hash::GenesisHash;
 
 /// Database commands. Stop the node first, since it locks its directory.
 #[derive(Clone, Debug, Subcommand)]
@@ -69,8 +72,10 @@ impl DbCommand {
 }
 
 fn stats(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
-    let (_, upkeep) = open(flags)?;
+    let (config, upkeep) = open(flags)?;
     let Statistics { genesis, blocks, checkpoint, files } = upkeep.statistics()?;
+    let warning = genesis.and_then(|found| network_warning(found, &config.genesis));
+    warning.iter().for_each(|warning| output.note(warning));
     let described = |file: &FileUse| {
         let tables = file.tables.iter().map(|table| {
             let value = json!({"rows": table.rows, "bytes": table.bytes});
@@ -82,6 +87,7 @@ fn stats(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
     };
     let value = json!({
         "genesis": genesis,
+        "warning": warning,
         "first_block": blocks.map(|(first, _)| first),
         "last_block": blocks.map(|(_, last)| last),
         "checkpoint": checkpoint,
@@ -101,27 +107,43 @@ fn stats(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
                 tables.map(|table| vec![format!("  {}", table.name), table.rows.to_string(), size(table.bytes)]);
             std::iter::once(whole).chain(tables).collect::<Vec<_>>()
         });
-        format!("{heights}{}\n\n{}", checkpoint.unwrap_or_default(), table(&["FILE", "ROWS", "SIZE"], rows))
+        let network = genesis.map(|hash| format!("\ngenesis {hash}")).unwrap_or_default();
+        format!("{heights}{}{network}\n\n{}", checkpoint.unwrap_or_default(), table(&["FILE", "ROWS", "SIZE"], rows))
     });
     Ok(Exit::Ok)
+}
+
+/// Returns a warning unless `file` describes the network `found`. Sizes need no genesis file, so
+/// this is no error.
+fn network_warning(found: GenesisHash, file: &Path) -> Option<String> {
+    match read_genesis(file).map(|genesis| genesis.hash()) {
+        Ok(expected) if expected == found => None,
+        Ok(expected) => Some(StoreError::OtherGenesis { file: StoreFile::Blocks, found, expected }.to_string()),
+        Err(error) => Some(format!("the network of these files was not checked: {error}")),
+    }
 }
 
 fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
     let (config, upkeep) = open(&arguments.files)?;
     let genesis = read_genesis(&config.genesis)?;
     let UpkeepReport { sound, faults } = upkeep.verify(&genesis, arguments.signatures, &|text| output.detail(text));
-    let value = json!({
-        "event": if faults.is_empty() { "sound" } else { "damaged" }, "sound": sound, "faults": texts(&faults),
-    });
+    let exit = faults.first().map_or(Exit::Ok, StoreError::exit);
+    let texts = texts(&faults);
+    let (remedies, _) = upkeep.remedies(faults);
+    let value = json!({"event": if texts.is_empty() { "sound" } else { "damaged" }, "sound": sound, "faults": texts});
     output.result(&value, || {
         let sound = sound.iter().map(|text| format!("{} {text}", styled(GOOD, "ok:")));
-        let end = match faults.len() {
-            0 => styled(GOOD, "all files are in order"),
-            _ => "nothing was changed; `timed db repair` takes the same --config".to_owned(),
+        let end = match remedies.as_slice() {
+            [] if texts.is_empty() => styled(GOOD, "all files are in order"),
+            [] => "nothing was changed".to_owned(),
+            all if all.contains(&Remedy::DeleteBlocks) => {
+                completed(&"nothing was changed; run `timed db repair --delete-blocks`")
+            }
+            _ => completed(&"nothing was changed; run `timed db repair`"),
         };
-        sound.chain(fault_lines(&faults)).chain([end]).collect::<Vec<_>>().join("\n")
+        sound.chain(fault_lines(&texts)).chain([end]).collect::<Vec<_>>().join("\n")
     });
-    Ok(faults.first().map_or(Exit::Ok, StoreError::exit))
+    Ok(exit)
 }
 
 fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
@@ -145,7 +167,7 @@ fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
             (false, true) => styled(GOOD, "the node can start"),
             (_, false) => "manual action is needed".to_owned(),
         };
-        done.iter().cloned().chain(fault_lines(&left)).chain([end]).collect::<Vec<_>>().join("\n")
+        done.iter().cloned().chain(fault_lines(&texts(&left))).chain([end]).collect::<Vec<_>>().join("\n")
     });
     Ok(left.first().map_or(Exit::Ok, StoreError::exit))
 }
@@ -183,10 +205,10 @@ fn compact(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
 }
 
 fn texts(faults: &[StoreError]) -> Vec<String> {
-    faults.iter().map(ToString::to_string).collect()
+    faults.iter().map(|fault| completed(fault)).collect()
 }
 
-fn fault_lines(faults: &[StoreError]) -> impl Iterator<Item = String> {
+fn fault_lines(faults: &[String]) -> impl Iterator<Item = String> {
     faults.iter().map(|fault| format!("{} {fault}", styled(BAD, "error:")))
 }
 

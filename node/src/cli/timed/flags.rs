@@ -1,6 +1,7 @@
 //! The flags that override configuration keys.
 
 use crate::cli::failure::{Failure, Misuse};
+use crate::cli::remedy::NamedNode;
 use crate::config::{Effective, NodeConfig, Override, Sources, load, parse, process_environment};
 use clap::Args;
 use std::path::PathBuf;
@@ -88,26 +89,49 @@ impl FileFlags {
     }
 
     fn load_with(&self, further: Vec<Named>) -> Result<Effective, Failure> {
-        let named = [
+        let file = self.config.iter().map(|file| ("--config", file.display().to_string()));
+        let settings = self.set.iter().map(|text| ("--set", text.clone()));
+        let given = self.named().into_iter().filter_map(|(_, flag, text)| Some((flag, text?)));
+        let given = file.chain(settings).chain(given).collect();
+        let effective = load(&self.sources(further)?)?;
+        let validator_key = parse(&effective).ok().and_then(|config| config.validator_key_file);
+        NamedNode { flags: given, validator_key }.remember();
+        Ok(effective)
+    }
+
+    fn sources(&self, further: Vec<Named>) -> Result<Sources, Misuse> {
+        let mut flags: Vec<Override> = self.set.iter().map(|text| setting(text)).collect::<Result<_, _>>()?;
+        flags.extend(self.named().into_iter().chain(further).filter_map(|(key, flag, text)| {
+            Some(Override { key: key.to_owned(), text: text?, flag: flag.to_owned() })
+        }));
+        Ok(Sources { file: self.config.clone(), environment: process_environment(), flags })
+    }
+
+    fn named(&self) -> [Named; 4] {
+        [
             ("node.data_dir", "--data-dir", self.data_dir.clone()),
             ("node.genesis", "--genesis", self.genesis.clone()),
             ("validator.key_file", "--validator-key", self.validator_key.clone()),
             ("validator.history_file", "--history-file", self.history_file.clone()),
-        ];
-        let mut flags: Vec<Override> = self.set.iter().map(|text| setting(text)).collect::<Result<_, _>>()?;
-        flags.extend(named.into_iter().chain(further).filter_map(|(key, flag, text)| {
-            Some(Override { key: key.to_owned(), text: text?, flag: flag.to_owned() })
-        }));
-        Ok(load(&Sources { file: self.config.clone(), environment: process_environment(), flags })?)
+        ]
     }
 }
 
 impl NodeFlags {
     /// Reads the configuration file and the environment, then applies the flags.
     pub fn load(&self) -> Result<Effective, Failure> {
+        self.files.load_with(self.named())
+    }
+
+    /// Returns whether `log.format` is `json`, even if other settings are wrong.
+    pub fn wants_json_log(&self) -> bool {
+        self.files.sources(self.named()).is_ok_and(|sources| sources.sets("log.format", "json"))
+    }
+
+    fn named(&self) -> Vec<Named> {
         let list = |texts: &[String]| (!texts.is_empty()).then(|| texts.join(","));
         let off = |flag: bool| flag.then(|| "false".to_owned());
-        self.files.load_with(vec![
+        vec![
             ("network.listen", "--listen", list(&self.listen)),
             ("network.bootstrap", "--bootstrap", list(&self.bootstrap)),
             ("network.external", "--external", list(&self.external)),
@@ -120,7 +144,7 @@ impl NodeFlags {
             ("log.level", "--log-level", self.log_level.clone()),
             ("log.level", "--verbose", self.verbose.then(|| "info,timecoin_node=debug".to_owned())),
             ("log.format", "--log-format", self.log_format.clone()),
-        ])
+        ]
     }
 }
 

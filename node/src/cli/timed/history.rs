@@ -21,8 +21,9 @@ use timecoin_protocol::engine::Cause;
     timed history show --config my-node/config.toml\n  \
     timed history export --config old/config.toml moved.history     on the old machine\n  \
     timed history import --config new/config.toml moved.history     on the new one\n\n\
-    Back up the key only. Never copy the history, and never restore it from a backup: a validator that forgot votes\n\
-    could contradict them and be punished. A lost history only means waiting for a new epoch.")]
+    Back up the key only. Never copy the history, and never restore it from a backup: a validator that forgot votes \
+    could contradict them and be punished. A lost history means waiting for a new epoch. If a third of the voting \
+    weight loses it at once, follow RECOVERY.md.")]
 pub enum HistoryCommand {
     /// Show the history's key, its last votes, and whether signing is enabled.
     Show(FileFlags),
@@ -124,6 +125,9 @@ fn described(at: &HistoryAt, head: &HistoryHead) -> serde_json::Value {
 fn signing_after_start(summary: &HistorySummary) -> (&'static str, Option<String>) {
     let HistorySummary { head, suspension } = summary;
     match (head.is_retired, head.doubt, suspension) {
+        (true, ..) if head.is_relaunched() => {
+            ("disabled", Some("a relaunch has ended it: go on with `timed relaunch switch`".to_owned()))
+        }
         (true, ..) => ("disabled", Some("it was exported: the validator continues where it was imported".to_owned())),
         (_, Some(doubt), _) => {
             let wait = match doubt {
@@ -141,10 +145,13 @@ fn signing_after_start(summary: &HistorySummary) -> (&'static str, Option<String
 
 fn show(files: &FileFlags, output: Output) -> Result<Exit, Failure> {
     let (_, at) = find(files)?;
-    let Some(summary) = show_history(&at)? else {
+    let Some(mut summary) = show_history(&at)? else {
         return Err(StoreError::NoHistory { path: at.path }.into());
     };
     let (word, reason) = signing_after_start(&summary);
+    if summary.head.is_relaunched() {
+        summary.head.voted = None; // it holds a mark in place of votes
+    }
     let mut value = described(&at, &summary.head);
     if let Some(fields) = value.as_object_mut() {
         fields.insert("signing".into(), word.into());

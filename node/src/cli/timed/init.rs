@@ -10,7 +10,7 @@ use crate::cli::devnet::{
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{BOLD, Output, WARN, print, styled};
 use crate::cli::program::{program, quoted};
-use crate::config::{GenesisFile, peer_address, public_network, read_genesis};
+use crate::config::{GenesisFile, bootstrap_list, public_network, read_genesis};
 use crate::exit::Exit;
 use crate::node::StartError;
 use crate::node::keypair;
@@ -30,6 +30,9 @@ pub(super) const VALIDATORS: u8 = 4;
 const BLOCK_TIME_MS: u64 = 1_000;
 /// Maximum number of bootstrap nodes in a new network.
 const BOOTSTRAP_MAX: usize = 8;
+
+/// The addresses in one argument. The alias keeps clap from parsing each as an argument of its own.
+type AddressList = Vec<Multiaddr>;
 /// The configuration that the service of the Debian package runs.
 const SERVICE_CONFIG: &str = "/var/lib/timecoin/node/config.toml";
 /// The unit file of the Debian package.
@@ -54,8 +57,8 @@ pub struct InitArgs {
     network: Option<String>,
     /// Peer to join through, ending in /p2p/PEER_ID; may be repeated. Those in the genesis file
     /// need not be named.
-    #[arg(long, value_name = "MULTIADDR", help_heading = "One node", requires = "genesis", value_parser = peer_address)]
-    bootstrap: Vec<Multiaddr>,
+    #[arg(long, value_name = "MULTIADDR", help_heading = "One node", requires = "genesis", value_parser = bootstrap_list)]
+    bootstrap: Vec<AddressList>,
     /// Directory for a new development network: genesis, funded addresses, and node-1 to node-N.
     #[arg(long, value_name = "DIR", help_heading = "A new development network")]
     output: Option<PathBuf>,
@@ -78,7 +81,7 @@ pub struct InitArgs {
     #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(100..=3_600_000),
           conflicts_with = "dir", help_heading = "A new development network")]
     block_time: Option<u64>,
-    /// Blocks per epoch; a new validator votes two epochs after it bonds [default: 60].
+    /// Blocks per epoch; a new validator has its full vote nine epochs after it bonds [default: 60].
     #[arg(long, value_name = "BLOCKS", value_parser = clap::value_parser!(u64).range(EPOCH_BLOCKS_MIN..=1_000_000),
           conflicts_with = "dir", help_heading = "A new development network")]
     epoch_blocks: Option<u64>,
@@ -114,7 +117,7 @@ impl InitArgs {
             let is_complete = file.exists() || network.is_none();
             match &mut network {
                 Some(network) if !file.exists() => {
-                    network.bootstrap.extend(self.bootstrap.iter().cloned());
+                    network.bootstrap.extend(self.bootstrap.concat());
                     write_genesis(&file, network)?;
                 }
                 Some(network) if read_genesis(&file)?.hash() != network.genesis.hash() => {
@@ -129,7 +132,7 @@ impl InitArgs {
         create_directory(directory, |directory| {
             keys.create(directory)?;
             if let Some(network) = &mut network {
-                network.bootstrap.extend(self.bootstrap.iter().cloned());
+                network.bootstrap.extend(self.bootstrap.concat());
                 write_genesis(&genesis_file(directory), network)?;
             }
             let listen_ip = Ipv4Addr::UNSPECIFIED;

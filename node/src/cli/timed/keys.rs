@@ -4,12 +4,14 @@ use super::flags::FileFlags;
 use crate::cli::devnet::create_validator_key;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{Output, table};
+use crate::config::history_beside;
 use crate::exit::Exit;
 use crate::node::{keypair, random_key};
 use crate::wallet::{PrivateFileError, create_key, read_key};
 use clap::Args;
 use serde_json::json;
 use std::path::{Path, PathBuf};
+use timecoin_client::Error as ClientError;
 use timecoin_protocol::keys::SecretKey;
 
 /// Arguments of `keys`.
@@ -42,7 +44,7 @@ impl KeysArgs {
     pub fn run(&self, output: Output) -> Result<Exit, Failure> {
         let KeyFiles { node: node_file, validator: validator_file, history: history_file } = self.files()?;
         let node = node_file.as_deref().map(|file| self.key(file, create_node_key)).transpose()?;
-        let create = |file: &Path, key: &SecretKey| create_validator_key(file, history_file.as_deref(), key);
+        let create = |file: &Path, key: &SecretKey| create_with_history(file, history_file.as_deref(), key);
         let validator = validator_file.as_deref().map(|file| self.key(file, create)).transpose()?;
         let peer_id = node.as_ref().map(keypair).transpose()?.map(|pair| pair.public().to_peer_id().to_string());
         let validator_key = validator.as_ref().map(|key| key.public().to_string());
@@ -94,4 +96,19 @@ impl KeysArgs {
 
 fn create_node_key(file: &Path, key: &SecretKey) -> Result<(), Failure> {
     Ok(create_key(file, key)?)
+}
+
+/// Creates a validator key, unless the vote history of an earlier key is in the way. A new key
+/// beside that history could not start, and would be mistaken for the earlier one.
+fn create_with_history(file: &Path, history: Option<&Path>, key: &SecretKey) -> Result<(), Failure> {
+    let history = history.map_or_else(|| history_beside(file), Path::to_owned);
+    if history.exists() {
+        return Err(Failure::Client(ClientError::Input(format!(
+            "{} is the vote history of an earlier key, so no key was created; restore {} from its backup, or move the \
+             history away if that key is lost",
+            history.display(),
+            file.display()
+        ))));
+    }
+    create_validator_key(file, Some(&history), key)
 }

@@ -1,6 +1,7 @@
 //! The log on standard error, and panics.
 
-use super::console::Log;
+use super::console::{self, Log};
+use super::json_log::{self, JsonLines};
 use crate::cli::failure::Failure;
 use crate::config::LogConfig;
 use crate::failure::panic_text;
@@ -8,6 +9,7 @@ use crate::store::is_panic_caught;
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::IsTerminal;
 use std::sync::LazyLock;
+use tracing::Level;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::util::SubscriberInitExt;
 
@@ -23,7 +25,7 @@ static DEAD_THREAD: LazyLock<crate::failure::Failure> = LazyLock::new(Default::d
 pub fn start(log: &LogConfig) -> Result<(), Failure> {
     let format = tracing_subscriber::fmt().with_env_filter(filter(&log.filter)).with_writer(|| Log);
     let started = if log.json {
-        format.json().flatten_event(true).finish().try_init()
+        format.json().event_format(JsonLines).finish().try_init()
     } else {
         let color = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
         format.with_ansi(color).finish().try_init()
@@ -50,12 +52,17 @@ fn log_panics() {
     std::panic::set_hook(Box::new(move |panic| {
         let thread = std::thread::current();
         let name = thread.name().unwrap_or("unnamed");
-        if is_panic_caught() || name == "main" {
+        if is_panic_caught() || (name == "main" && !console::is_json_log()) {
             return previous(panic);
         }
         let place = panic.location().map(ToString::to_string).unwrap_or_default();
         let text = format!("thread '{name}' panicked at {place}: {}", panic_text(panic.payload()));
         let trace = Some(Backtrace::capture()).filter(|trace| trace.status() == BacktraceStatus::Captured);
+        if name == "main" {
+            // The process ends, so the line must not wait in a queue.
+            let trace = trace.as_ref().map(ToString::to_string);
+            return console::last_words(json_log::line(Level::ERROR, &text, &[("backtrace", trace)]));
+        }
         tracing::error!(backtrace = trace.map(tracing::field::display), "{text}");
         if tokio::task::try_id().is_none() {
             DEAD_THREAD.report(text);
@@ -66,7 +73,7 @@ fn log_panics() {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tracing::{Level, enabled};
+    use tracing::enabled;
 
     #[test]
     fn lines_that_peers_can_cause_are_muted_unless_the_filter_names_them() {
@@ -100,5 +107,28 @@ mod tests {
         assert!(thread.unwrap().join().is_err());
         let text = DEAD_THREAD.reason().unwrap().text;
         assert!(text.starts_with("thread 'snapshot' panicked at") && text.ends_with(": broken"));
+    }
+
+    #[test]
+    fn panics_are_lines_of_a_json_log() {
+        const CHILD: &str = "TIMECOIN_TEST_CHILD";
+        if std::env::var_os(CHILD).is_some() {
+            console::use_json_log();
+            start(&LogConfig { filter: "info".to_owned(), json: true }).unwrap();
+            for name in ["snapshot", "main"] {
+                let thread = std::thread::Builder::new().name(name.into()).spawn(|| panic!("broken"));
+                assert!(thread.unwrap().join().is_err());
+            }
+            return;
+        }
+        let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+        let ran = child.env(CHILD, "1").env("RUST_BACKTRACE", "1").arg("panics_are_lines").output().unwrap();
+        let log = String::from_utf8(ran.stderr).unwrap();
+        let lines = log.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+        let panics: Vec<_> = lines.filter(|line| line["backtrace"].is_string()).collect();
+        assert_eq!(panics.len(), 2, "{log}");
+        for (line, name) in panics.iter().zip(["snapshot", "main"]) {
+            assert!(line["message"].as_str().unwrap().starts_with(&format!("thread '{name}' panicked")), "{line}");
+        }
     }
 }

@@ -9,11 +9,13 @@ mod genesis;
 mod healthcheck;
 mod history;
 mod init;
+mod json_log;
 mod keys;
 pub(super) mod logging;
 mod monitor;
 mod new_config;
 mod progress;
+mod relaunch;
 mod run;
 mod snapshot;
 mod validator;
@@ -65,6 +67,9 @@ enum Command {
     /// Launch a network together with other operators.
     #[command(subcommand)]
     Genesis(genesis::GenesisCommand),
+    /// Carry the money of a network that has stopped for good into a new one.
+    #[command(subcommand)]
+    Relaunch(relaunch::RelaunchCommand),
     /// Run a node.
     Run(Box<run::RunArgs>),
     /// Ask the running node about its validator.
@@ -121,6 +126,7 @@ async fn dispatch(line: Timed, output: Output) -> Result<Exit, Failure> {
         Command::Dev(args) => Ok(console::finish(output, args.run(output).await)),
         Command::Init(args) => args.run(output),
         Command::Genesis(command) => command.run(output),
+        Command::Relaunch(command) => command.run(output),
         Command::Run(args) => Ok(console::finish(output, run::run(&args, output).await)),
         Command::Validator(command) => command.run(output).await,
         Command::Keys(args) => args.run(output),

@@ -1,9 +1,12 @@
 //! Log lines about the state of a running node: a summary each minute, and changes as they happen.
 
 use crate::bounds::NEWS_COUNT_INTERVAL_MS;
+use crate::health::margin_warning;
+use crate::metrics::replay::Replay;
 use crate::metrics::{LOG_LINES_DROPPED, watched};
-use crate::quorum::{Heard, duplicate_peer_id};
+use crate::quorum::{Heard, duplicate_peer_id, launch, names};
 use crate::rpc::{duration, percent};
+use crate::standing::{Standings, Vote};
 use crate::view::{News, View};
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -11,6 +14,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::keys::PublicKey;
+use timecoin_protocol::validator::Height;
 use tokio::time::MissedTickBehavior;
 
 /// Interval between checks, in milliseconds.
@@ -19,18 +23,29 @@ const TICK_MS: u64 = 1_000;
 const SUMMARY_TICKS: u64 = 60;
 /// Number of checks after the start during which missing validators are expected.
 const STARTUP_TICKS: u64 = 15;
+/// Number of checks in a row with a thin margin before it is logged. A restart takes fewer.
+const THIN_TICKS: u64 = 15;
 /// Maximum number of finality times from which a summary takes the median.
 const SAMPLES_MAX: usize = 100_000;
-/// Maximum number of missing validators that a line names.
-const NAMES_MAX: usize = 5;
 
 /// The last reported state, and the payments since the last summary.
 #[derive(Default)]
 struct Monitor {
     ticks: u64,
     had_quorum: Option<bool>,
+    /// Number of checks with a quorum since the margin became thin.
+    thin_ticks: u64,
     was_duplicate: bool,
-    problems: HashMap<PublicKey, Option<&'static str>>,
+    /// The missing validators in the last line about the launch.
+    missing_at_launch: Option<Vec<PublicKey>>,
+    /// Number of checks in a row at which the validator did not sign.
+    unsigned_ticks: u64,
+    /// The vote of this node's validator, if it has one.
+    vote: Option<Vote>,
+    /// Height at which `vote` was computed.
+    vote_height: Option<Height>,
+    conditions: HashMap<PublicKey, watched::Condition>,
+    replay: Replay,
     payments: usize,
     finality_us: Vec<u64>,
 }
@@ -44,13 +59,16 @@ pub async fn run(view: &View) -> Infallible {
         monitor.tick(view);
         for _ in 0..TICK_MS / NEWS_COUNT_INTERVAL_MS {
             reads.tick().await;
-            News::drain(&mut news, |news| monitor.count(news));
+            News::drain(&mut news, |news| monitor.count(view, news));
         }
     }
 }
 
 impl Monitor {
-    fn count(&mut self, news: &News) {
+    fn count(&mut self, view: &View, news: &News) {
+        if self.replay.includes(view, news) {
+            return;
+        }
         match news {
             News::Block(_, delta) => self.payments += delta.txids.len(),
             News::Status { outcome, .. } if matches!(outcome.status, Status::Final(_)) => {
@@ -71,23 +89,72 @@ impl Monitor {
         if let Some(advice) = duplicate.filter(|_| !was_duplicate) {
             tracing::warn!("{advice}");
         }
-        self.log_quorum(view, &heard);
-        self.log_watched(view, &heard);
+        match launch(view, &heard) {
+            Some(text) => self.log_launch(&text, &heard),
+            None => {
+                self.log_quorum(view, &heard);
+                self.log_margin(view, &heard);
+                self.log_signing(view);
+                self.log_vote(view);
+            }
+        }
+        self.log_watched(view);
         if self.ticks.is_multiple_of(SUMMARY_TICKS) {
             self.log_summary(view, &heard);
         }
     }
 
+    fn log_launch(&mut self, text: &str, heard: &Heard) {
+        let before = self.missing_at_launch.replace(heard.missing.clone());
+        if before != self.missing_at_launch || self.ticks.is_multiple_of(SUMMARY_TICKS) {
+            tracing::info!("{text}");
+        }
+    }
+
+    /// Logs the remedy each minute while a validator with a vote does not sign.
+    fn log_signing(&mut self, view: &View) {
+        let outlook = view.outlook();
+        let has_vote = view.validator.is_some_and(|key| view.state.load().validators.index_of(&key).is_some());
+        let reason = outlook.reason().filter(|_| has_vote);
+        self.unsigned_ticks = if reason.is_some() { self.unsigned_ticks + 1 } else { 0 };
+        if self.unsigned_ticks % SUMMARY_TICKS == STARTUP_TICKS {
+            tracing::warn!(reason, remedy = outlook.advice(), "this validator does not sign");
+        }
+    }
+
+    /// Logs each change of the validator's vote, but not those in the history that it replays.
+    fn log_vote(&mut self, view: &View) {
+        let Some(key) = view.validator.filter(|_| view.synced.load(Ordering::Relaxed)) else { return };
+        let state = view.state.load_full();
+        if self.vote_height.replace(state.height) == Some(state.height) {
+            return;
+        }
+        let now = Standings::of(&state, &view.genesis.params).standing(&key).and_then(|standing| standing.vote);
+        if std::mem::replace(&mut self.vote, now) == now {
+            return;
+        }
+        let (vote, height) = (now.map_or("none", Vote::word), state.height.0);
+        match now {
+            Some(Vote::Waiting) => tracing::info!(vote, height, "this validator waits for a seat"),
+            Some(Vote::Seat) => tracing::info!(vote, height, "this validator has a seat"),
+            Some(Vote::Gaining) => tracing::info!(vote, height, "this validator gains weight"),
+            Some(Vote::Full) => tracing::info!(vote, height, "this validator has its full vote"),
+            Some(Vote::Fading) => tracing::warn!(vote, height, "this validator loses weight"),
+            None => tracing::warn!(vote, height, "this validator loses its vote"),
+        }
+    }
+
     fn log_quorum(&mut self, view: &View, heard: &Heard) {
-        let share = percent(heard.weight.0, heard.total.0);
+        let (share, heard_percent) = (percent(heard.weight.0, heard.total.0), heard_percent(heard));
         match (self.had_quorum, heard.is_quorum()) {
             (Some(true), true) | (Some(false), false) => return,
             (None, false) if self.ticks < STARTUP_TICKS => return,
-            (None, true) => tracing::info!(heard = share, "quorum reached"),
-            (Some(false), true) => tracing::info!(heard = share, "quorum restored"),
+            (None, true) => tracing::info!(heard = share, heard_percent, "quorum reached"),
+            (Some(false), true) => tracing::info!(heard = share, heard_percent, "quorum restored"),
             (before, false) => tracing::warn!(
                 heard = share,
-                missing = names(view, &heard.missing),
+                missing = names(&view.watched.load(), &heard.missing),
+                heard_percent,
                 "{}: payments wait until more than two thirds of the voting weight is online",
                 if before.is_some() { "quorum lost" } else { "no quorum" }
             ),
@@ -95,46 +162,55 @@ impl Monitor {
         self.had_quorum = Some(heard.is_quorum());
     }
 
-    fn log_watched(&mut self, view: &View, heard: &Heard) {
-        for validator in view.watched.load().iter() {
-            let (name, key) = (validator.name.as_str(), validator.key);
-            let problem = watched::problem(view, heard, &key);
-            match (self.problems.get(&key), problem) {
-                (Some(known), _) if *known == problem => continue,
-                (None, Some(_)) if self.ticks < STARTUP_TICKS => continue,
-                (_, Some(problem)) => tracing::warn!(name, %key, "watched validator {problem}"),
-                (_, None) => tracing::info!(name, %key, "watched validator is voting"),
+    /// Logs a margin that stays thin, and its recovery. It is unknown without a quorum or the last block.
+    fn log_margin(&mut self, view: &View, heard: &Heard) {
+        if !heard.is_quorum() || !view.synced.load(Ordering::Relaxed) {
+            return;
+        }
+        if let Some(warning) = margin_warning(view) {
+            self.thin_ticks += 1;
+            if self.thin_ticks == THIN_TICKS {
+                tracing::warn!("{warning}");
             }
-            self.problems.insert(key, problem);
+        } else if std::mem::take(&mut self.thin_ticks) >= THIN_TICKS {
+            tracing::info!("margin restored");
+        }
+    }
+
+    fn log_watched(&mut self, view: &View) {
+        for (validator, condition) in watched::conditions(view) {
+            let (name, key) = (validator.name.as_str(), validator.key);
+            match (self.conditions.get(&key), condition) {
+                (Some(known), _) if *known == condition => continue,
+                (None, Err(_)) if self.ticks < STARTUP_TICKS => continue,
+                (_, Err(problem)) => tracing::warn!(name, %key, "watched validator {problem}"),
+                (_, Ok(state)) => tracing::info!(name, %key, "watched validator {state}"),
+            }
+            self.conditions.insert(key, condition);
         }
     }
 
     fn log_summary(&mut self, view: &View, heard: &Heard) {
         let mut times = std::mem::take(&mut self.finality_us);
         times.sort_unstable();
+        let median_us = times.get(times.len() / 2).copied();
         let payments = std::mem::take(&mut self.payments);
         tracing::info!(
             height = view.state.load().height.0,
             peers = view.peers.load().len(),
             heard = percent(heard.weight.0, heard.total.0),
             payments,
-            finality_p50 = times.get(times.len() / 2).copied().map(duration),
+            finality_p50 = median_us.map(duration),
+            heard_percent = heard_percent(heard),
+            finality_p50_ms = median_us.map(|micros| micros as f64 / 1e3),
             log_lines_dropped = Some(LOG_LINES_DROPPED.load(Ordering::Relaxed)).filter(|lines| *lines > 0),
             "status"
         );
     }
 }
 
-/// Returns the operator's names for validators, or the start of their keys.
-fn names(view: &View, keys: &[PublicKey]) -> String {
-    let watched = view.watched.load();
-    let name = |key: &PublicKey| match watched.iter().find(|validator| validator.key == *key) {
-        Some(validator) => validator.name.clone(),
-        None => key.to_string().chars().take(12).collect(),
-    };
-    let mut names: Vec<String> = keys.iter().take(NAMES_MAX).map(name).collect();
-    if keys.len() > NAMES_MAX {
-        names.push(format!("and {} more", keys.len() - NAMES_MAX));
-    }
-    names.join(", ")
+/// Returns the online share of the weight in percent, rounded down to a tenth.
+fn heard_percent(heard: &Heard) -> f64 {
+    let permille = u128::from(heard.weight.0) * 1_000 / u128::from(heard.total.0.max(1));
+    permille as f64 / 10.0
 }

@@ -32,6 +32,7 @@ fn config_text(plan: &NodePlan) -> String {
          key_file = \"node.key\"\n\
          \n\
          [network]\n\
+         # On 0.0.0.0, this pair also listens on IPv6 if the machine has it.\n\
          listen = [\"/ip4/{listen_ip}/tcp/{port}\", \"/ip4/{listen_ip}/udp/{port}/quic-v1\"]\n\
          # Peers to join through besides those in the genesis file, each ending in /p2p/<peer id>.\n\
          bootstrap = []\n\
@@ -67,6 +68,7 @@ mod tests {
         let sources = crate::config::Sources { file, ..Default::default() };
         let config = crate::config::parse(&crate::config::load(&sources).unwrap()).unwrap();
         assert_eq!(config.listen[0], "/ip4/0.0.0.0/tcp/65000".parse().unwrap());
+        assert_eq!(crate::config::implied_ipv6(&config)[0], "/ip6/::/tcp/65000".parse().unwrap());
         assert_eq!(config.rpc.unwrap().listen, "127.0.0.1:65001".parse().unwrap());
         assert_eq!(config.web.unwrap().listen, "127.0.0.1:65003".parse().unwrap());
     }

@@ -24,6 +24,11 @@ pub async fn show(view: &View, output: Output) -> Infallible {
         let state = SyncState::of(view);
         let text = if matches!(state, SyncState::Holding(_)) {
             state.to_string()
+        } else if matches!(state, SyncState::Stuck(_)) {
+            // The node has logged the reason.
+            seen.clear();
+            end_line();
+            continue;
         } else if state == SyncState::Following || peers <= height {
             if std::mem::take(&mut seen).is_empty() {
                 continue;

@@ -2,7 +2,7 @@
 
 use super::console::{self, end_line};
 use super::flags::NodeFlags;
-use super::{logging, monitor, progress};
+use super::{json_log, logging, monitor, progress};
 use crate::cli::failure::Failure;
 use crate::cli::output::{GOOD, Output, styled};
 use crate::config::{GenesisFile, parse, public_network};
@@ -13,12 +13,16 @@ use clap::Args;
 use serde_json::json;
 use std::path::Path;
 use std::time::Duration;
+use tracing::Level;
 
 /// Time allowed for the node to stop.
 const STOP_GRACE: Duration = Duration::from_secs(2);
 
 /// Time allowed for the node to stop before it restarts from a snapshot.
 const RESTART_GRACE: Duration = Duration::from_secs(30);
+
+/// The last line of the banner.
+const READY: &str = "timed is ready";
 
 /// Arguments of `run`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
@@ -36,13 +40,18 @@ pub struct RunArgs {
 
 /// Runs a node.
 pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
-    let effective = args.node.load()?;
+    let loaded = args.node.load();
+    if loaded.as_ref().map_or_else(|_| args.node.wants_json_log(), |effective| effective.settings.log.format == "json")
+    {
+        console::use_json_log();
+    }
+    let effective = loaded?;
     let config = parse(&effective)?;
+    logging::start(&config.log)?;
     let network = match &args.network {
         Some(name) => public_network(name)?,
         None => GenesisFile::read(&config.genesis)?,
     };
-    logging::start(&config.log)?;
     allow_many_files();
     // Installed before the start, so that a signal during the start is not lost.
     let mut signals = StopSignals::listen().map_err(Failure::Runtime)?;
@@ -51,7 +60,12 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
     }
     let mut builder = NodeBuilder::from_config_on(&effective, network)?;
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or(config.data_dir);
-    tracing::info!(version = env!("CARGO_PKG_VERSION"), commit = crate::version::commit(), ?data_dir, "starting");
+    tracing::info!(
+        version = env!("CARGO_PKG_VERSION"),
+        commit = crate::version::commit(),
+        data_dir = &*data_dir.to_string_lossy(),
+        "starting"
+    );
     let mut node = tokio::select! {
         node = Box::pin(builder.start()) => node?,
         () = signals.requested() => return Ok(Exit::Ok),
@@ -66,7 +80,7 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
             failure = logging::thread_died() => break Some(failure),
             never = monitor::run(&node.view) => match never {},
             () = node.snapshot_fetched() => {}
-            never = progress::show(&node.view, output) => match never {},
+            never = progress::show(&node.view, Output { json: output.json || config.log.json }) => match never {},
         }
         builder = builder.listen_as(&node);
         let restart = async {
@@ -99,6 +113,21 @@ fn announce(node: &Node, data_dir: &Path, output: Output) {
     let rpc = node.rpc.map(|address| format!("http://{address}"));
     let metrics = node.metrics.map(|address| format!("http://{address}/metrics"));
     let web = node.web.map(|address| format!("http://{address}/"));
+    if console::is_json_log() && !output.json {
+        // In the log, `peers` is a count.
+        let fields = [
+            ("network", Some(node.view.genesis.name.clone())),
+            ("genesis_hash", Some(node.view.genesis_hash.to_string())),
+            ("peer_id", Some(node.view.peer_id.to_string())),
+            ("validator", node.view.validator.map(|key| key.to_string())),
+            ("data_dir", Some(data_dir.display().to_string())),
+            ("addresses", Some(peers.join(","))),
+            ("rpc", rpc),
+            ("metrics", metrics),
+            ("web", web),
+        ];
+        return console::print(json_log::line(Level::INFO, READY, &fields));
+    }
     let value = json!({
         "event": "ready",
         "network": node.view.genesis.name,
@@ -118,7 +147,7 @@ fn announce(node: &Node, data_dir: &Path, output: Output) {
         lines.extend(rpc.iter().map(|url| format!("rpc     {url}")));
         lines.extend(metrics.iter().map(|url| format!("metrics {url}")));
         lines.extend(web.iter().map(|url| format!("pages   {url}")));
-        lines.push(styled(GOOD, "timed is ready"));
+        lines.push(styled(GOOD, READY));
         lines.join("\n")
     });
 }

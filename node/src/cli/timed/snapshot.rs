@@ -17,9 +17,9 @@ use timecoin_protocol::hash::BlockHash;
 #[command(after_help = "Examples:\n  \
     timed snapshot export --config my-node/config.toml chain.snapshot\n  \
     timed snapshot import --config new-node/config.toml --block HASH chain.snapshot\n\n\
-    A running node writes one with `time-cli exportsnapshot`. Its source need not be trusted: it is checked against its block.\n\
-    In a young network the first validators prove that block; later, give --block or a checkpoint.\n\
-    A node started from a snapshot has no older blocks or transactions.")]
+    A running node writes one with `time-cli exportsnapshot`. Its source need not be trusted: it is checked against \
+    its block. In a young network the first validators prove that block; later, give --block or a checkpoint. A node \
+    started from a snapshot has no older blocks or transactions.")]
 pub enum SnapshotCommand {
     /// Write all unspent outputs, as of the last block, into a file.
     Export(Export),

@@ -34,7 +34,7 @@ pub struct Gate {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
     /// The `Host` header does not name this node.
-    #[error("the Host header `{0}` is not a name of this node; add it to the allowed hosts if it is one")]
+    #[error("the Host header `{0}` is not a name of this node; add it to rpc.allowed_hosts if it is one")]
     Host(String),
     /// The origin is not allowed.
     #[error("requests from web pages of {0} are refused")]

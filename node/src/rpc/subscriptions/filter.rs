@@ -15,7 +15,7 @@ use std::collections::HashSet;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::CommittedBlock;
-use timecoin_protocol::engine::Status;
+use timecoin_protocol::engine::{RejectReason, Status};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::BlockDelta;
 use timecoin_protocol::transaction::Transaction;
@@ -84,10 +84,11 @@ impl Filter {
     }
 
     /// Returns an event's notification for subscribers to all payments. It is serialized once and
-    /// shared.
+    /// shared, unless it depends on the fate of an ancestor.
     pub fn select_shared<'a>(&self, news: &'a News) -> Option<&'a JsonRawValue> {
-        let News::Status { text, .. } = news else { return None };
-        if !matches!(self, Self::Finality { wanted: None, receipts: false }) {
+        let News::Status { text, outcome, .. } = news else { return None };
+        let has_ancestor = matches!(outcome.status, Status::Rejected(RejectReason::Ancestor(_)));
+        if has_ancestor || !matches!(self, Self::Finality { wanted: None, receipts: false }) {
             return None;
         }
         if text.get().is_none() {

@@ -15,6 +15,7 @@ use super::context::Context;
 use super::error::{RpcError, code};
 use super::finality;
 use super::headers::not_here;
+use super::rejection;
 use super::schema::add_amount_texts;
 use super::table::{Access, Handler, Method, Param, optional, required};
 use crate::view::News;
@@ -282,6 +283,7 @@ impl Subscriber {
 
     async fn send(&self, messages: Vec<Value>) -> Result<(), RpcError> {
         for mut message in messages {
+            rejection::trace_ancestor(&self.context.view, &mut message);
             if matches!(self.filter, Filter::Finality { receipts: true, .. }) {
                 finality::add_receipt(&self.context, &mut message).await?;
             }

@@ -18,6 +18,7 @@ use super::journal::StoredJournal;
 use super::{StoreError, StoreFile};
 use scratch::Scratch;
 use std::fs::{File, TryLockError};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 /// The files of a stopped node, locked until this is dropped.
@@ -34,7 +35,7 @@ impl Upkeep {
     /// # Errors
     /// [`StoreError::NoData`], or [`StoreError::InUse`].
     pub fn of(dir: &Path, history: Option<PathBuf>) -> Result<Self, StoreError> {
-        if !dir.join(LOCK_FILE).exists() {
+        if is_missing(&dir.join(LOCK_FILE)) {
             return Err(StoreError::NoData { dir: dir.to_owned() });
         }
         Ok(Self { lock: DirectoryLock::acquire(dir)?, history })
@@ -68,9 +69,14 @@ impl Upkeep {
     }
 }
 
+/// Returns whether a file is known not to exist. One in a forbidden directory may exist.
+fn is_missing(path: &Path) -> bool {
+    path.metadata().is_err_and(|error| error.kind() != ErrorKind::PermissionDenied)
+}
+
 /// Opens a file for inspection, if it exists.
 fn opened(path: &Path) -> Result<Option<Scratch>, StoreError> {
-    if !path.exists() {
+    if is_missing(path) {
         return Ok(None);
     }
     let failed = |source| StoreError::Io { what: "read", path: path.to_owned(), source };

@@ -28,9 +28,13 @@ pub enum Remedy {
 }
 
 impl Upkeep {
-    /// Returns the remedies for these faults, and the faults that need manual repair.
+    /// Returns the remedies for these faults, and the faults that need manual repair. There
+    /// are no remedies while the genesis is wrong or the vote history is in use.
     #[must_use]
     pub fn remedies(&self, faults: Vec<StoreError>) -> (Vec<Remedy>, Vec<StoreError>) {
+        if faults.iter().any(StoreError::forbids_repair) {
+            return (Vec::new(), faults);
+        }
         let mut remedies = Vec::new();
         let mut left = Vec::new();
         for fault in faults {

@@ -62,7 +62,7 @@ pub async fn show(State(site): State<Arc<Site>>, headers: HeaderMap) -> Result<R
         SyncState::FetchingBlocks if peers.is_empty() => {
             format!("This node has no connection; its last block is {}.", state.height)
         }
-        holding @ SyncState::Holding(_) => format!("This node is {holding}."),
+        sync @ (SyncState::Holding(_) | SyncState::Stuck(_)) => format!("This node is {sync}."),
         sync => format!("This node is {sync}, at block {}.", state.height),
     };
     Ok(page(

@@ -24,6 +24,8 @@ const LATEST: usize = 10;
 struct Overview {
     frame: Frame,
     problems: Vec<String>,
+    /// The warning of a thin margin.
+    margin: Option<String>,
     plot: Option<Plot>,
     payments: Vec<Payment>,
     blocks: Vec<Block>,
@@ -73,8 +75,9 @@ async fn read(site: &Site, version: String) -> Result<Bytes> {
     let plot = Plot::new(site.activity.spans(now), now);
     let payments = site.activity.payments(LATEST).iter().map(payment).collect();
     let blocks = site.context.blocking(latest_blocks).await?;
-    let quorum = quorum(&Heard::of(&site.context.view), site.context.view.state.load().validators.len());
-    let overview = Overview { frame, problems: problems(&site.context), plot, payments, blocks, quorum };
+    let quorum = quorum(&Heard::of(&site.context.view), site.context.view.state.load().validators.weighted_len());
+    let margin = crate::health::margin_warning(&site.context.view).as_deref().map(sentence);
+    let overview = Overview { frame, problems: problems(&site.context), margin, plot, payments, blocks, quorum };
     Ok(overview.render().map_err(|error| failed(&error))?.into())
 }
 

@@ -27,7 +27,7 @@ struct Payment {
     txid: Id,
     verdict: String,
     is_final: bool,
-    is_rejected: bool,
+    is_never_final: bool,
     causes: Vec<Obstacle>,
     steps: Vec<Stage>,
     height: Option<u64>,
@@ -115,7 +115,7 @@ pub async fn show(State(site): State<Arc<Site>>, Path(text): Path<String>, heade
             // Any causes of delay are listed separately.
             verdict: if progress.causes.is_empty() { progress.summary() } else { progress.verdict() },
             is_final: matches!(progress.outcome.status, Status::Final(_) | Status::Committed(_)),
-            is_rejected,
+            is_never_final: progress.is_never_final,
             causes: progress.causes.into_iter().map(obstacle).collect(),
             steps: if is_reward || is_rejected {
                 Vec::new()

@@ -1,8 +1,9 @@
-//! The page of validators: weight, presence, blocks signed, evidence.
+//! The page of validators: weight, bond, presence, blocks signed, evidence.
 
 use super::{Frame, parameter};
-use crate::quorum::Heard;
-use crate::rpc::{Place, Standing, bonded, percent};
+use crate::quorum::online;
+use crate::rpc::percent;
+use crate::standing::{Place, Standing, Standings, Vote, real_total, real_weight};
 use crate::view::View;
 use crate::web::bounds::PAGE_MEMBERS_MAX;
 use crate::web::live::Subject;
@@ -12,11 +13,11 @@ use askama::Template;
 use axum::extract::{RawQuery, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{Response, Result};
-use std::collections::HashSet;
+use std::cmp::Reverse;
 use std::sync::Arc;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::PublicKey;
-use timecoin_protocol::validator::Weight;
+use timecoin_protocol::ledger::ChainState;
 
 #[derive(Debug, Template)]
 #[template(path = "validators.html")]
@@ -33,6 +34,8 @@ struct Member {
     state: String,
     evidence: Option<String>,
     weight: Money,
+    /// The bond, unless it equals the weight.
+    bond: Option<Money>,
     share: String,
     signed: String,
 }
@@ -43,41 +46,57 @@ pub async fn show(State(site): State<Arc<Site>>, RawQuery(query): RawQuery, head
     let number = parameter(query.as_deref(), "page").and_then(|page| page.parse().ok()).unwrap_or(1_usize).max(1);
     let from = (number - 1).saturating_mul(PAGE_MEMBERS_MAX);
     let view = &site.context.view;
-    let all = ranked(view);
+    let state = view.state.load_full();
+    let standings = Standings::of(&state, &view.genesis.params);
+    let all = ranked(&state, &standings);
     if from >= all.len() && number > 1 {
         return Ok(site.missing("There is no such page", &format!("There are {} validators.", all.len()), ""));
     }
-    let members = members(view, all.iter().skip(from).take(PAGE_MEMBERS_MAX));
+    let members = members(view, &state, &standings, all.iter().skip(from).take(PAGE_MEMBERS_MAX));
     let more = from.saturating_add(PAGE_MEMBERS_MAX) < all.len();
     Ok(page(StatusCode::OK, &Validators { frame, members, number, more }))
 }
 
 /// Returns the current and upcoming validators, heaviest first.
-fn ranked(view: &View) -> Vec<(PublicKey, Weight)> {
-    let state = view.state.load_full();
-    let (next, later) = (state.set_of_next_epoch(), bonded(&state));
-    let mut seen = HashSet::new();
-    let sets = [&*state.validators, &*next, &later];
-    let members = sets.into_iter().flat_map(|set| set.members()).filter(|member| seen.insert(member.key));
-    let mut ranked: Vec<_> = members.map(|member| (member.key, member.weight)).collect();
-    ranked
-        .sort_by_key(|(key, weight)| (std::cmp::Reverse(state.validators.weight_of(key)), std::cmp::Reverse(*weight)));
+fn ranked(state: &ChainState, all: &Standings<'_>) -> Vec<PublicKey> {
+    let mut ranked: Vec<PublicKey> = all.validators().iter().map(|validator| validator.key).collect();
+    ranked.sort_by_cached_key(|key| Reverse((state.validators.weight_of(key), all.bond(key))));
     ranked
 }
 
-fn members<'a>(view: &View, shown: impl Iterator<Item = &'a (PublicKey, Weight)>) -> Vec<Member> {
-    let (state, seen, missing) = (view.state.load_full(), view.participation.load(), Heard::of(view).missing);
-    let bonded = bonded(&state);
-    let member = |(key, weight): &(PublicKey, Weight)| {
-        let place = Standing::of(key, &state, &bonded);
-        let mut words = match place {
-            Some(Standing { place: Place::Active, .. }) if missing.contains(key) => "offline".to_owned(),
-            Some(Standing { place: Place::Active, .. }) => "votes".to_owned(),
-            Some(Standing { place: Place::Joining, epoch }) => format!("votes from epoch {epoch} on"),
-            Some(Standing { place: Place::Leaving, epoch }) => format!("leaves before epoch {epoch}"),
-            Some(Standing { place: Place::Removed, .. }) => "lost its vote".to_owned(),
-            None => "has no vote".to_owned(),
-        };
+/// Describes the standing of a validator.
+fn words(key: &PublicKey, all: &Standings<'_>, is_missing: bool) -> String {
+    let Some(Standing { place, epoch, vote, full_epoch }) = all.standing(key) else { return "has no vote".to_owned() };
+    let stage = match (place, vote, epoch) {
+        (Place::Removed, ..) => return "lost its vote".to_owned(),
+        (Place::Leaving, _, Some(epoch)) => return format!("leaves before epoch {epoch}"),
+        (Place::Leaving, _, None) => return "leaves once another key has weight".to_owned(),
+        (_, Some(Vote::Fading), _) if is_missing => return "offline, its weight is fading".to_owned(),
+        (_, Some(Vote::Seat), _) if is_missing => return "offline, has only a seat".to_owned(),
+        _ if is_missing => return "offline".to_owned(),
+        (_, Some(Vote::Full) | None, _) => return "votes".to_owned(),
+        (_, Some(Vote::Waiting), Some(first)) if epoch == full_epoch => return format!("votes from epoch {first} on"),
+        (_, Some(Vote::Waiting), _) if real_weight(&all.next, key).0 > 0 => "votes from the next epoch on",
+        (_, Some(Vote::Waiting), _) => "waits for a seat",
+        (_, Some(Vote::Seat), _) => "has a seat",
+        (_, Some(Vote::Gaining), _) => "votes and gains weight",
+        (_, Some(Vote::Fading), _) => "votes, but its weight is fading",
+    };
+    full_epoch.map_or_else(|| stage.to_owned(), |full| format!("{stage}; full vote in epoch {full} if it signs"))
+}
+
+fn members<'a>(
+    view: &View,
+    state: &ChainState,
+    all: &Standings<'_>,
+    shown: impl Iterator<Item = &'a PublicKey>,
+) -> Vec<Member> {
+    let (seen, is_online) = (view.participation.load(), online(view));
+    let total = real_total(&state.validators);
+    let member = |key: &PublicKey| {
+        let (weight, bond) = (real_weight(&state.validators, key), all.bond(key));
+        let is_missing = state.validators.index_of(key).is_some() && !is_online(key);
+        let mut words = words(key, all, is_missing);
         if view.validator == Some(*key) {
             words.push_str(", this node");
         }
@@ -87,7 +106,8 @@ fn members<'a>(view: &View, shown: impl Iterator<Item = &'a (PublicKey, Weight)>
             state: words,
             evidence: evidence(view, key),
             weight: Money(Amount(weight.0)),
-            share: percent(state.validators.weight_of(key).0, state.validators.total().0),
+            bond: (bond != weight).then_some(Money(Amount(bond.0))),
+            share: percent(weight.0, total.0),
             signed: blocks.map_or_else(|| "–".to_owned(), |seen| format!("{} of {}", seen.signed, seen.blocks)),
         }
     };
@@ -100,4 +120,29 @@ fn evidence(view: &View, key: &PublicKey) -> Option<String> {
         return Some(format!("contradicted itself: {}, block {}", offender.kind, offender.height));
     }
     view.accused.get(key).map(|kind| format!("contradicted itself: {}", *kind))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::standing::tests::{Chain, key};
+    use timecoin_protocol::rules::RuleSet;
+
+    #[test]
+    fn each_stage_has_its_words() {
+        let said = |chain: &Chain, number, is_missing| words(&key(number), &chain.standings(), is_missing);
+        let mut chain = Chain::under(RuleSet::new(2).unwrap());
+        chain.bond(8, 1_000);
+        assert_eq!([said(&chain, 1, false), said(&chain, 8, false)], ["votes", "votes from epoch 3 on"]);
+        chain.epochs(1, &[]);
+        chain.bond(9, 1_000);
+        assert_eq!(said(&chain, 9, false), "waits for a seat; full vote in epoch 11 if it signs");
+        chain.epochs(2, &[1]);
+        assert_eq!(said(&chain, 9, false), "has a seat; full vote in epoch 11 if it signs");
+        assert_eq!(said(&chain, 9, true), "offline, has only a seat");
+        assert_eq!(said(&chain, 1, true), "offline, its weight is fading");
+        assert_eq!(said(&chain, 1, false), "votes, but its weight is fading; full vote in epoch 7 if it signs");
+        chain.epochs(2, &[]);
+        assert_eq!(said(&chain, 9, false), "votes and gains weight; full vote in epoch 11 if it signs");
+    }
 }

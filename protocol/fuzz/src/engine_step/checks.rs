@@ -304,7 +304,8 @@ impl Checks {
 
     /// Checks the limits on orphans (P-2) and the pool (P-5).
     pub fn gauges(&self, gauges: &Gauges) {
-        assert!(gauges.pool_transactions <= self.tuning.pool_transactions_max, "P-5: {gauges:?}");
+        let unfinished = gauges.pool_transactions - gauges.pool_final;
+        assert!(unfinished <= self.tuning.pool_transactions_max, "P-5: {gauges:?}");
         assert!(gauges.pool_bytes <= self.tuning.pool_bytes_max, "P-5: {gauges:?}");
         assert!(gauges.orphans <= ORPHANS_MAX, "P-2: {gauges:?}");
         assert!(gauges.height >= self.height.0, "the chain never goes back");

@@ -2,7 +2,7 @@
 //! tracks its timeouts.
 
 use super::Blocks;
-use super::rounds::Task;
+use super::rounds::{Pause, Task};
 use crate::bft::{Action, Event as RoundEvent, Step, timeout_ms};
 use crate::block::{BlockPhase, Proposal};
 use crate::engine::api::{Effect, Event};
@@ -13,7 +13,18 @@ use crate::hash::BlockHash;
 use crate::validator::Round;
 use alloc::sync::Arc;
 
+/// Length of a [`Pause`], in milliseconds: time for the two votes of the waiting payments.
+const PAUSE_MS: u64 = 15;
+
 impl Blocks {
+    /// Advances the pause after a large proposal. Returns whether there is work to [run](Self::run).
+    pub fn resume_if_due(&mut self, now: Time) -> bool {
+        if matches!(self.rounds.pause, Some(Pause::After(built_at)) if built_at < now) {
+            self.rounds.pause = Some(Pause::Until(now.plus_ms(PAUSE_MS)));
+        }
+        self.rounds.pause.take_if(|pause| matches!(pause, Pause::Until(end) if *end <= now)).is_some()
+    }
+
     /// Re-evaluates candidates whose missing data may have arrived. Returns whether there is work
     /// to [run](Self::run).
     pub fn rejudge_if_due(&mut self, now: Time) -> bool {

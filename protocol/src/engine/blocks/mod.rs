@@ -142,7 +142,9 @@ impl Blocks {
     /// Runs queued tasks until a block is decided, and returns it for the engine to apply.
     /// Remaining tasks are dropped with the height.
     pub fn run(&mut self, payments: &mut Payments, cx: &mut StepContext<'_>) -> Option<Decided> {
-        while let Some(task) = self.rounds.tasks.pop_front() {
+        while self.rounds.pause.is_none()
+            && let Some(task) = self.rounds.tasks.pop_front()
+        {
             match task {
                 Task::Agree(event) => self.agree(event, payments, cx),
                 Task::Judge(round) => self.judge(round, payments, cx),
@@ -159,7 +161,7 @@ impl Blocks {
     /// Returns the decided block if it is available, and requests it otherwise.
     fn take_decided(&mut self, cx: &mut StepContext<'_>) -> Option<Decided> {
         let (round, hash) = self.rounds.decided?;
-        if let Some((block, delta)) = self.rounds.checked.get(&hash) {
+        if let Some((block, _)) = self.rounds.checked.get(&hash) {
             if cx.is_of_other_history(hash, block.header.parent) {
                 return None; // T-2: a checkpoint names another block
             }
@@ -168,8 +170,8 @@ impl Blocks {
             let weight = validators.weight_at(commit.signers());
             // Apply a block only with a commit that others can verify (B-3).
             if validators.is_quorum(weight) {
-                let committed = CommittedBlock { block: block.as_ref().clone(), commit };
-                return Some((Arc::new(committed), Arc::clone(delta)));
+                let (block, delta) = self.rounds.checked.remove(&hash)?;
+                return Some((Arc::new(CommittedBlock { block: Arc::unwrap_or_clone(block), commit }), delta));
             }
         }
         // After a restart, our journal may hold the only copy of the block.
@@ -199,11 +201,13 @@ impl Blocks {
         let commit = &block.commit;
         self.compare_with_kept((commit.round, BlockPhase::Precommit, commit.block), &commit.signatures, cx);
         self.note_participation(block.block.parent_commit.as_ref(), &cx.chain.state);
-        if cx.chain.state.is_sealing(&cx.chain.params) {
+        let is_sealing = cx.chain.state.is_sealing(&cx.chain.params);
+        if is_sealing {
             self.sealing.note_block(&delta.txids);
         }
         self.last_commit = Some(commit.clone());
-        self.pacing.end_height();
+        let was_proposer = cx.chain.state.proposer(Round(0)).is_some_and(|member| cx.signer.is_own(&member.key));
+        self.pacing.end_height(!is_sealing && !was_proposer);
     }
 
     /// Records participation from a block's parent commit (S-15). Our own commit stops at the first
@@ -236,7 +240,7 @@ impl Blocks {
 
     /// Schedules the start of the height for the date at which its block is due (B-14).
     pub fn schedule_start(&mut self, chain: &Chain, now: Time) {
-        let due_ms = chain.state.next_due_ms(&chain.params).saturating_sub_signed(chain.date_offset_ms);
+        let due_ms = chain.state.next_due_ms(&chain.params).saturating_sub_signed(chain.dates.offset_ms(now));
         self.rounds.start_at = now.max(Time(0).plus_ms(due_ms));
     }
 }

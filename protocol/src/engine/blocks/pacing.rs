@@ -50,8 +50,11 @@ impl Pacing {
         true
     }
 
-    /// Shortens the timeout by a third, so that it recovers together with the network.
-    pub fn end_height(&mut self) {
-        *self = Self { timeout_ms: self.timeout_ms * 2 / 3, ..Self::default() };
+    /// Shortens the timeout by a third, so that it recovers together with the network. A height that
+    /// could not have shown a slow proposal in round 0 leaves it alone: otherwise some validator would
+    /// always be too hasty for the only round that settles split votes (B-11).
+    pub fn end_height(&mut self, could_measure: bool) {
+        let timeout_ms = if could_measure { self.timeout_ms * 2 / 3 } else { self.timeout_ms };
+        *self = Self { timeout_ms, ..Self::default() };
     }
 }

@@ -1,7 +1,7 @@
 //! Makes and receives proposals (`SPEC.md` B-10).
 
 use super::Blocks;
-use super::rounds::{Candidate, Checked, Task};
+use super::rounds::{Candidate, Checked, Pause, Task};
 use crate::bft::{Event as RoundEvent, Step};
 use crate::block::{CompactBlock, Proposal};
 use crate::bounds::BLOCK_TRANSACTIONS_MAX;
@@ -24,6 +24,8 @@ use core::cmp::Reverse;
 /// Time after which a block may settle a transaction that has no certificate, in
 /// milliseconds (B-10).
 const FALLBACK_MS: u64 = 1_500;
+/// Number of transactions from which building a block takes some 50 ms, and a [`Pause`] follows.
+const LARGE_BLOCK_TRANSACTIONS: usize = 4_000;
 
 impl Blocks {
     /// Re-proposes `valid`, or proposes a new block, on this validator's turn (B-10).
@@ -45,6 +47,9 @@ impl Blocks {
         let Some(compact) = compact else { return };
         let valid = valid.map(|(valid_round, hash)| (valid_round, self.rounds.proof_of(valid_round, hash)));
         if let Some(proposal) = cx.propose(round, valid, compact) {
+            if proposal.block.txids.len() >= LARGE_BLOCK_TRANSACTIONS {
+                self.rounds.pause = Some(Pause::After(cx.now));
+            }
             self.take_candidate(None, proposal, cx);
         }
     }

@@ -38,6 +38,16 @@ pub(super) enum Task {
     Commit,
 }
 
+/// A break in the tasks after a large block was built. Building and applying it each take long, and
+/// the payments that arrived during the first should not wait for the second.
+#[derive(Clone, Copy, Debug, Hash)]
+pub(super) enum Pause {
+    /// The block was built in the turn of this time. The break starts with the next turn.
+    After(Time),
+    /// The break ends at this time.
+    Until(Time),
+}
+
 /// A proposal and its validation state.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Candidate {
@@ -57,6 +67,7 @@ pub(super) struct Candidate {
 pub(super) struct Rounds {
     pub agreement: Agreement,
     pub tasks: VecDeque<Task>,
+    pub pause: Option<Pause>,
     /// Earliest start of the height: one block interval after the last block.
     pub start_at: Time,
     pub started: bool,
@@ -88,6 +99,7 @@ impl Rounds {
         Self {
             agreement: Agreement::new(state.turns(state.height.next()), Arc::clone(&state.validators), own),
             tasks: VecDeque::new(),
+            pause: None,
             start_at: Time(0),
             started: false,
             timeouts: BTreeMap::new(),
@@ -152,6 +164,11 @@ impl Rounds {
     }
 
     pub fn deadline(&self) -> Option<Time> {
+        match self.pause {
+            Some(Pause::After(built_at)) => return Some(built_at.plus_ms(1)),
+            Some(Pause::Until(end)) => return Some(end),
+            None => {}
+        }
         if self.decided.is_some() {
             return self.rejudge_at;
         }

@@ -1,11 +1,13 @@
 //! Admits transactions to the pool (`SPEC.md` P-1 to P-5).
 
 use super::Payments;
-use super::pool::{Entry, Stage, Worth};
+use super::pool::{Entry, Size, Stage, Worth};
 use crate::bounds::{ANCESTORS_MAX, SPENDS_PER_OUTPOINT_MAX};
 use crate::engine::Tuning;
 use crate::engine::api::{Admitted, Effect, Event, Offence, Refusal, RejectReason, ReplyTag, Source, Status, Verdict};
+use crate::engine::comparing::Unhashed;
 use crate::engine::context::StepContext;
+use crate::finality::Phase;
 use crate::hash::Txid;
 use crate::keys::Verified;
 use crate::ledger::{TransactionError, Transfer, check_transfer, fee_rate_milli, policy};
@@ -46,12 +48,12 @@ impl Payments {
         let way = if matches!(source, Source::Gossip(..)) { Way::Peer } else { Way::User };
         let (count, mut admitted_any, mut invalid) = (bodies.len(), false, 0);
         for transaction in bodies {
+            let txid = transaction.txid();
             let result = self.admit(transaction, way, cx);
             admitted_any |= result.is_ok();
             invalid += usize::from(matches!(&result, Err(Refusal::Invalid(error)) if !depends_on_height(error)));
             if let Source::Local(tag) = source {
-                let entry = result.as_ref().ok().and_then(|admitted| self.pool.get(&admitted.txid));
-                self.outbox.extend(entry.map(|entry| Arc::clone(&entry.transaction)));
+                self.on_submitted(&txid, result.is_ok());
                 cx.effect(Effect::Admission(tag, result));
             }
         }
@@ -112,6 +114,8 @@ impl Payments {
             snowball: None,
             is_polled: false,
             recorded: false,
+            is_underpaid: false,
+            is_local: Unhashed(false),
         });
         self.open_if_ready(&txid, cx.now);
         cx.peers.no_longer_wanted(&txid);
@@ -154,7 +158,7 @@ impl Payments {
             return Err(Refusal::ChainTooLong { max: ANCESTORS_MAX });
         }
         let worth = (self.pool.are_final(&parents), fee_rate_milli(fee, bytes, body.new_outputs()));
-        let evict = if is_limited { self.room_for(bytes, worth, &parents, cx.tuning)? } else { Vec::new() };
+        let evict = if is_limited { self.room_for(transaction, worth, &parents, cx.tuning)? } else { Vec::new() };
         let conflict = self.pool.conflicts(transaction).first().copied();
         Ok(Place { admitted: Admitted { txid, fee, bytes, conflict }, parents, depth, evict })
     }
@@ -172,22 +176,28 @@ impl Payments {
         Ok(cx.read(checked).ok_or(Refusal::Known)??) // `find` cannot fail
     }
 
-    /// Returns the payments of lower worth to evict for a new one, sparing its parents (P-5).
+    /// Returns the payments of lower worth to evict for a new one, sparing its parents (P-5). A
+    /// payment with a finality certificate is worth more than any other.
     fn room_for(
         &self,
-        size: usize,
+        transaction: &Transaction,
         worth: Worth,
         parents: &BTreeSet<Txid>,
         tuning: &Tuning,
     ) -> Result<Vec<Txid>, Refusal> {
-        let (mut victims, mut bytes) = (Vec::new(), self.pool.bytes() + size);
+        let is_final = self.is_certified(&transaction.txid(), Phase::Commit);
+        let Size { unfinished, all, bytes } = self.pool.size();
+        // The limit on payments that are not final does not concern a final one.
+        let unfinished = if is_final { 0 } else { unfinished + 1 };
+        let mut size = Size { unfinished, all: all + 1, bytes: bytes + transaction.encoded_len() };
+        let mut victims = Vec::new();
         let mut cheapest = self.pool.cheapest_first().filter(|(_, victim)| !parents.contains(victim));
-        while self.pool.len() - victims.len() >= tuning.pool_transactions_max || bytes > tuning.pool_bytes_max {
+        while !size.fits(tuning) {
             let (least, victim) = cheapest.next().ok_or(Refusal::PoolFull { needed_milli: u64::MAX })?;
-            if worth <= least {
+            if worth <= least && !is_final {
                 return Err(Refusal::PoolFull { needed_milli: least.1 });
             }
-            bytes -= self.pool.get(&victim).map_or(0, |entry| entry.transaction.encoded_len());
+            size = self.pool.get(&victim).map_or(size, |entry| size.without(entry));
             victims.push(victim);
         }
         Ok(victims)

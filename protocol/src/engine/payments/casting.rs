@@ -7,7 +7,7 @@ use crate::engine::context::{Chain, StepContext};
 use crate::engine::{Record, Time, Tuning, earlier};
 use crate::finality::Phase;
 use crate::hash::Txid;
-use crate::ledger::policy;
+use crate::ledger::policy::{self, Room};
 use crate::mutation::{Mutation, is_broken};
 use crate::transaction::{OutPoint, Transaction};
 use alloc::collections::BTreeSet;
@@ -20,6 +20,11 @@ const VOTE_INTERVAL_MS_PER_VALIDATOR: u64 = 1;
 /// Validators per millisecond of interval in large sets, which then send at most 10,000 batches per
 /// phase and second.
 const VALIDATORS_PER_VOTE_INTERVAL_MS: u64 = 10;
+/// Share of each of the pool's limits that votes fill at the minimum rate, in thousandths (P-6).
+const CHEAP_POOL_PERMILLE: usize = 750;
+/// Share of a seal's list that votes fill at the minimum rate, in thousandths (P-6). It limits the
+/// payments per block, so little of it is held back.
+const CHEAP_SEAL_PERMILLE: usize = 900;
 
 /// Our votes that wait for the next batch.
 #[derive(Clone, Debug, Default, Hash)]
@@ -53,7 +58,7 @@ struct Paced {
 impl Paced {
     /// Takes the votes, and adapts the interval to their number and the size of the set (F-6).
     fn take(&mut self, cx: &StepContext<'_>) -> Vec<Txid> {
-        let members = u64::try_from(cx.chain.validators().len()).unwrap_or(u64::MAX);
+        let members = u64::try_from(cx.chain.validators().weighted_len()).unwrap_or(u64::MAX);
         let (usual, large) = (cx.tuning.vote_interval_ms, members / VALIDATORS_PER_VOTE_INTERVAL_MS);
         let least = members.saturating_mul(VOTE_INTERVAL_MS_PER_VALIDATOR).min(usual.max(large));
         // Small sets check few batches, so waiting longer would only delay finality.
@@ -84,9 +89,12 @@ impl Payments {
     /// Durably locks the inputs of an open payment and queues a Prepare vote, if the rules allow.
     pub(super) fn vote_prepare(&mut self, txid: &Txid, cx: &mut StepContext<'_>) {
         let Some(entry) = self.pool.get(txid).filter(|entry| entry.stage == Stage::Open) else { return };
-        let pays = policy::buys_vote(entry.rate_milli(), self.vote_rate(cx.chain, cx.tuning));
-        if !cx.may_vote() || !pays || self.pool.locked_conflict(&entry.transaction).is_some() {
-            return; // the epoch is sealed (E-4), room is short (P-6), or an input is locked (F-1)
+        if !cx.may_vote() || self.pool.locked_conflict(&entry.transaction).is_some() {
+            return; // the epoch is sealed (E-4), or an input is locked (F-1)
+        }
+        if !policy::buys_vote(entry.rate_milli(), self.vote_rate(cx.chain, cx.tuning)) {
+            self.pool.edit(txid, |entry| entry.is_underpaid = true); // room is short (P-6)
+            return;
         }
         let mut locks: Vec<_> = spends(&entry.transaction).collect();
         self.record_body(txid, cx);
@@ -106,8 +114,24 @@ impl Payments {
         // Honest validators together certify at most three times this number, and their lists must
         // fit a closing block (E-5).
         let listed = CLOSING_LISTED_BYTES_MAX / chain.validators().len().max(1) * 8 / 3;
-        let room = [(voted, tuning.pool_transactions_max.min(listed)), (bytes, tuning.pool_bytes_max)];
-        policy::vote_rate(chain.state.fee_rate, room)
+        let of_pool = |used, limit| Room { used, limit, cheap_permille: CHEAP_POOL_PERMILLE };
+        let rooms = [
+            of_pool(voted - self.pool.finals(), tuning.pool_transactions_max),
+            of_pool(bytes, tuning.pool_bytes_max),
+            of_pool(voted, listed),
+            Room { used: voted, limit: SEAL_TXIDS_MAX, cheap_permille: CHEAP_SEAL_PERMILLE },
+        ];
+        policy::vote_rate(chain.state.fee_rate, &rooms)
+    }
+
+    /// Ends the wait of the best-paying payment whose fee now buys a vote, and returns it (P-6).
+    pub(super) fn take_affordable(&mut self, cx: &StepContext<'_>) -> Option<Txid> {
+        let (rate_milli, txid) = self.pool.best_underpaid()?;
+        if !policy::buys_vote(rate_milli, self.vote_rate(cx.chain, cx.tuning)) {
+            return None;
+        }
+        self.pool.edit(&txid, |entry| entry.is_underpaid = false);
+        Some(txid)
     }
 
     /// Queues the Commit vote for a payment with a prepare certificate, unless it was cast.

@@ -3,11 +3,13 @@
 //! The [`pool`] holds the data: one row for each payment and one for each coin. The other modules
 //! hold the rules, in the order of a payment's life: [`admission`] lets it in, [`polls`] chooses
 //! between conflicting payments, [`casting`] locks inputs and votes, [`voting`] counts votes, and
-//! [`settling`] removes it. [`conflicts`] finds double votes, and [`restore`] replays the journal.
+//! [`settling`] removes it. [`conflicts`] finds double votes, [`restore`] replays the journal, and
+//! [`local`] looks after the payments of this node's users.
 
 mod admission;
 mod casting;
 mod conflicts;
+mod local;
 mod polls;
 mod pool;
 mod restore;
@@ -46,7 +48,7 @@ pub(super) struct Payments {
     outgoing: Outgoing,
     /// Times at which to request the votes for payments that are not final by then (F-6).
     reminders: BTreeSet<(Time, Txid)>,
-    /// Transactions of local users, gossiped at the end of the turn.
+    /// Transactions of local users or from the journal, gossiped at the end of the turn.
     outbox: Vec<Arc<Transaction>>,
     /// Whether a certificate or a body has arrived that a proposal may be waiting for.
     has_news: bool,

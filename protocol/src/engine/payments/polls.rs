@@ -84,7 +84,7 @@ impl Polls {
 /// Returns whether polls ask every validator (S-14).
 fn is_full_poll(cx: &StepContext<'_>) -> bool {
     let sample_size = usize::try_from(cx.tuning.sampling.size).unwrap_or(usize::MAX);
-    cx.chain.validators().len() <= sample_size.saturating_mul(2)
+    cx.chain.validators().weighted_len() <= sample_size.saturating_mul(2)
 }
 
 fn thresholds(cx: &StepContext<'_>) -> Thresholds {
@@ -113,7 +113,7 @@ impl Payments {
             self.close_poll(at, cx);
         }
         let mut contested = Vec::new();
-        while let Some(txid) = self.pool.take_due(now) {
+        while let Some(txid) = self.take_affordable(cx).or_else(|| self.pool.take_due(now)) {
             let is_due = |entry: &&Entry| entry.stage == Stage::Open && !entry.is_polled;
             let Some(entry) = self.pool.get(&txid).filter(is_due) else { continue };
             if !cx.may_vote() || self.pool.locked_conflict(&entry.transaction).is_some() {

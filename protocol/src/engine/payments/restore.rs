@@ -57,12 +57,14 @@ impl Payments {
         }
     }
 
-    /// Resumes after the replay, and reports the restored payments like new ones.
+    /// Resumes after the replay, and reports the restored payments like new ones. Those without
+    /// a certificate are gossiped again, since no peer may have heard of them.
     pub fn start(&mut self, cx: &mut StepContext<'_>) {
-        while self.pool.len() > cx.tuning.pool_transactions_max || self.pool.bytes() > cx.tuning.pool_bytes_max {
+        while !self.pool.size().fits(cx.tuning) {
             let Some((_, victim)) = self.pool.cheapest_first().next() else { break };
             self.drop_family(&victim, &RejectReason::Evicted, cx);
         }
+        self.pool.note_restored();
         self.outgoing.clear();
         let locked: BTreeSet<Txid> = self.pool.locks().into_iter().map(|(_, txid)| txid).collect();
         locked.iter().for_each(|txid| self.pool.prefer(txid)); // prefer our own votes (S-10)
@@ -76,7 +78,7 @@ impl Payments {
             match entry.stage {
                 Stage::Final => cx.status(txid, Status::Final(Path::Votes)),
                 Stage::Prepared => cx.status(txid, Status::Prepared),
-                _ => {}
+                _ => self.outbox.push(Arc::clone(&entry.transaction)),
             }
             if matches!(entry.stage, Stage::Accepted | Stage::Prepared) {
                 self.remind_voter(txid, cx.now);

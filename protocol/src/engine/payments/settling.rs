@@ -52,10 +52,11 @@ impl Payments {
         }
     }
 
-    /// Rejects a payment and its descendants, children first.
+    /// Rejects a payment and its descendants. Its own status comes first, since it explains theirs.
     pub(super) fn drop_family(&mut self, txid: &Txid, reason: &RejectReason, cx: &mut StepContext<'_>) {
-        for member in self.pool.family(txid, |entry| Some(&entry.children)).into_iter().rev() {
-            self.pool.reject(member, cx.own_index());
+        let family = self.pool.family(txid, |entry| Some(&entry.children));
+        family.iter().rev().for_each(|member| self.pool.reject(*member, cx.own_index()));
+        for member in family {
             let reason = if member == *txid { reason.clone() } else { RejectReason::Ancestor(*txid) };
             cx.status(member, Status::Rejected(reason));
         }

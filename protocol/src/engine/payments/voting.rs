@@ -182,6 +182,11 @@ impl Payments {
             cx.turn.record_first(self.batches.take_deferred().into_iter().filter(is_live).map(Record::Votes));
         }
         self.pool.trim_strays();
+        self.pool.note_size();
+        // Our own votes in this turn may have finalized payments, and so made room (P-6).
+        if let Some(txid) = self.take_affordable(cx) {
+            self.pool.schedule(txid, cx.now);
+        }
         // Reminders of finished payments would wake the node for nothing.
         while self.reminders.first().is_some_and(|(_, txid)| !self.lacks_votes(txid)) {
             self.reminders.pop_first();

@@ -82,7 +82,12 @@ impl Peers {
 
     /// Returns the time at which the next request is due. `next` is the height after our tip.
     pub fn deadline(&self, next: Height) -> Option<Time> {
-        earlier(self.bodies.deadline(), self.catch_up.deadline(next))
+        earlier(self.bodies.deadline(), self.blocks_deadline(next))
+    }
+
+    /// Returns the time at which the next request for blocks is due.
+    pub fn blocks_deadline(&self, next: Height) -> Option<Time> {
+        self.catch_up.deadline(next)
     }
 }
 

@@ -4,10 +4,11 @@
 mod recovery;
 mod suspension;
 
-pub use suspension::{Cause, Past, Signing, Suspension};
+pub use suspension::{Cause, Past, Signing, Suspension, has_unrecorded_precommit};
 
 use super::Record;
 use super::api::Effect;
+use super::awaiting::AwaitedHistory;
 use super::comparing::Unhashed;
 use super::context::{Chain, StepContext};
 use crate::bft::Locks;
@@ -33,6 +34,8 @@ pub(super) struct Signer {
     past: Past,
     suspension: Option<Suspension>,
     recovery: Option<Recovery>,
+    /// The vote history, while it is ahead of the chain (D-16).
+    awaited: Option<AwaitedHistory>,
 }
 
 impl Signer {
@@ -48,6 +51,23 @@ impl Signer {
 
     pub fn is_own(&self, key: &PublicKey) -> bool {
         self.public.as_ref() == Some(key)
+    }
+
+    /// Sets a complete history aside. A suspension returns with its records.
+    pub fn await_history(&mut self, history: AwaitedHistory) {
+        self.past.doubt.take_if(|doubt| *doubt == Cause::NewerThanBlocks);
+        self.suspension = None;
+        self.awaited = Some(history);
+    }
+
+    /// Returns the vote history that is set aside.
+    pub const fn awaited(&self) -> Option<&AwaitedHistory> {
+        self.awaited.as_ref()
+    }
+
+    /// Takes the vote history that is set aside, if a chain of `height` has reached its tip.
+    pub fn take_awaited(&mut self, height: Height) -> Option<AwaitedHistory> {
+        self.awaited.take_if(|history| history.tip <= height)
     }
 
     /// Records that we sealed the epoch, which ends our Prepare and Commit votes in it (E-4).
@@ -68,10 +88,10 @@ impl StepContext<'_> {
         self.chain.validators().index_of(self.signer.public.as_ref()?)
     }
 
-    /// Returns this node's position among the validators, if it may sign (D-15, D-18).
+    /// Returns this node's position among the validators, if it may sign (D-15, D-16, D-18).
     pub fn signing_index(&self) -> Option<ValidatorIndex> {
         let is_enabled = self.signer.suspension.is_none() && self.signer.recovery.is_none();
-        self.own_index().filter(|_| is_enabled && !self.chain.is_holding())
+        self.own_index().filter(|_| is_enabled && self.signer.awaited.is_none() && !self.chain.is_holding())
     }
 
     /// Returns whether this node has stopped casting Prepare and Commit votes in this

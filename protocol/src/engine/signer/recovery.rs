@@ -44,7 +44,10 @@ impl Signer {
 
     /// Returns the time of the next round of requests.
     pub fn deadline(&self) -> Option<Time> {
-        self.recovery.as_ref().filter(|_| self.suspension.is_none()).map(|recovery| recovery.next_at)
+        self.recovery
+            .as_ref()
+            .filter(|_| self.suspension.is_none() && self.awaited.is_none())
+            .map(|recovery| recovery.next_at)
     }
 
     /// Clears the seal and the recovery responses (D-18) of the epoch that ended.

@@ -3,12 +3,14 @@
 
 use super::Signer;
 use super::recovery::Recovery;
+use crate::block::Commit;
 use crate::bounds::HISTORY_MARGIN_MS;
 use crate::codec::{Decode, Encode};
 use crate::engine::Record;
 use crate::engine::api::{Effect, Event};
 use crate::engine::context::StepContext;
-use crate::validator::{Epoch, ValidatorSet, Weight};
+use crate::mutation::AddedMutation;
+use crate::validator::{Epoch, ValidatorIndex, ValidatorSet, Weight};
 
 /// Smallest extension of a suspension worth recording, in milliseconds. Without it, a key used on
 /// two nodes would cause a record for every message from the other node.
@@ -62,6 +64,7 @@ pub enum Signing {
     /// The key signs in every epoch in which it belongs to a validator.
     Enabled,
     /// The node asks other validators for signatures of its key before it signs anything (D-18).
+    /// Before that, it fetches the blocks up to its history's tip (D-16).
     Recovering {
         /// Voting weight that has answered, including the node's own.
         heard: Weight,
@@ -70,6 +73,15 @@ pub enum Signing {
     },
     /// The key signs nothing until the suspension ends (D-15).
     Disabled(Suspension),
+}
+
+/// Returns whether `commit` has a precommit of the validator at `own` that `records` lack. The
+/// records are then a stale copy of its vote history (D-16).
+#[must_use]
+pub fn has_unrecorded_precommit(commit: &Commit, own: ValidatorIndex, records: &[Record]) -> bool {
+    let Some(entry) = commit.signatures.iter().find(|entry| entry.validator == own) else { return false };
+    let is_it = |record: &Record| matches!(record, Record::BlockVote(vote, _) if vote.signature == entry.signature);
+    !records.iter().any(is_it) && !AddedMutation::StaleHistoryAccepted.is_active()
 }
 
 impl Signer {
@@ -85,8 +97,8 @@ impl Signer {
         }
         match (self.suspension, &self.recovery) {
             (Some(suspension), _) => Signing::Disabled(suspension),
-            (None, Some(_)) => Signing::Recovering { heard: self.heard_weight(validators), total: validators.total() },
-            (None, None) => Signing::Enabled,
+            (None, None) if self.awaited.is_none() => Signing::Enabled,
+            (None, _) => Signing::Recovering { heard: self.heard_weight(validators), total: validators.total() },
         }
     }
 
@@ -127,7 +139,8 @@ impl StepContext<'_> {
             *self.signer = Signer::default();
             return;
         }
-        let was_reported = self.signer.past.doubt.take().is_some_and(|doubt| {
+        let is_open = self.signer.awaited.is_none();
+        let was_reported = self.signer.past.doubt.take_if(|_| is_open).is_some_and(|doubt| {
             let voted = self.signer.past.voted.unwrap_or_default();
             self.suspend_signing(doubt, voted)
         });
@@ -141,7 +154,7 @@ impl StepContext<'_> {
     fn suspend_signing(&mut self, cause: Cause, epoch: Epoch) -> bool {
         let tip = &self.chain.state;
         // The chain's time is a lower bound, in case the local clock is behind.
-        let now_ms = self.date_ms().max(tip.time_ms);
+        let now_ms = self.chain.dates.system_ms(self.now).max(tip.time_ms);
         // D-16: a history newer than the blocks knows the last epoch that the key voted in.
         let until_ms = if cause == Cause::NewerThanBlocks { 0 } else { now_ms.saturating_add(HISTORY_MARGIN_MS) };
         let before = self.signer.suspension;

@@ -5,19 +5,32 @@ use super::fee_at;
 use crate::amount::Amount;
 use crate::bounds::FEE_RATE_MIN;
 
-/// Share of the room for voted payments that is available at the minimum rate, in thousandths.
-const CHEAP_ROOM_PERMILLE: usize = 750;
-/// Doublings of the required fee rate while the rest of the room fills.
+/// Doublings of the required fee rate while the priced part of a [`Room`] fills.
 const VOTE_RATE_DOUBLINGS: usize = 10;
 
-/// Returns the fee rate that one more vote requires, or `None` if there is no room. `room` has the
-/// used amount and the limit, in payments and in bytes.
+/// One limit on voted payments, as a number or in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Room {
+    pub(crate) used: usize,
+    pub(crate) limit: usize,
+    /// Share of the limit that is available at the minimum rate, in thousandths.
+    pub(crate) cheap_permille: usize,
+}
+
+impl Room {
+    /// Returns how often the required rate has doubled, or `None` if the room is full.
+    fn doublings(self) -> Option<usize> {
+        let filled = self.used.saturating_mul(1_000).checked_div(self.limit).filter(|filled| *filled < 1_000)?;
+        let priced = filled.saturating_sub(self.cheap_permille);
+        (priced * VOTE_RATE_DOUBLINGS).checked_div(1_000_usize.saturating_sub(self.cheap_permille))
+    }
+}
+
+/// Returns the fee rate that one more vote requires, or `None` if one of the `rooms` is full.
 ///
-/// Voted payments are never evicted, so the last part of the room is kept for higher fees.
-pub(crate) fn vote_rate(minimum: u64, room: [(usize, usize); 2]) -> Option<u64> {
-    let [count, bytes] = room.map(|(used, limit)| used.saturating_mul(1_000).checked_div(limit));
-    let filled = Some(count?.max(bytes?)).filter(|filled| *filled < 1_000)?;
-    let doublings = filled.saturating_sub(CHEAP_ROOM_PERMILLE) * VOTE_RATE_DOUBLINGS / (1_000 - CHEAP_ROOM_PERMILLE);
+/// Voted payments are never evicted, so the last part of each room is kept for higher fees.
+pub(crate) fn vote_rate(minimum: u64, rooms: &[Room]) -> Option<u64> {
+    let doublings = rooms.iter().try_fold(0, |most, room| Some(room.doublings()?.max(most)))?;
     Some(minimum.saturating_mul(1 << doublings))
 }
 

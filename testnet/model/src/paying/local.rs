@@ -9,7 +9,7 @@ use super::setting::SETTING;
 use crate::print::print;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::hash::{Hash, Hasher};
+use std::hash::Hash;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use timecoin_protocol::block::{BlockPhase, Proposal};
@@ -218,19 +218,7 @@ impl DerefMut for Local {
     }
 }
 
-impl PartialEq for Local {
-    fn eq(&self, other: &Self) -> bool {
-        self.print == other.print
-    }
-}
-
-impl Eq for Local {}
-
-impl Hash for Local {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.print.hash(state);
-    }
-}
+crate::print::compared_by_print!(Local);
 
 impl fmt::Debug for Local {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

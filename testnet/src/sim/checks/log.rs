@@ -17,7 +17,7 @@ use timecoin_protocol::keys::{PublicKey, SecretKey};
 impl Checks {
     /// Checks the records left after a node's log was compacted.
     pub fn compacted(&mut self, index: usize, node: &Node) -> Checked {
-        let Some(engine) = node.engine() else { return Ok(()) };
+        let Some(engine) = node.engine().filter(|engine| engine.awaited_tip().is_none()) else { return Ok(()) };
         self.report.check(Invariant::LiveLog);
         let records = engine.live_records();
         let own = node.key().map(SecretKey::public);

@@ -4,15 +4,19 @@ mod evidence;
 mod log;
 mod members;
 mod nodes;
+mod sets;
 mod votes;
 
+pub(super) use sets::Set;
+
 use super::node::Node;
-use super::report::{Fault, Invariant, Report, Violation};
+use super::report::{Invariant, Report, Violation};
 use super::scenario::Scenario;
 use super::workload::Workload;
 use evidence::Accusations;
-use members::Members;
+use members::Member;
 use nodes::Marks;
+use sets::Sets;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use timecoin_protocol::block::CommittedBlock;
@@ -36,11 +40,10 @@ pub(super) struct Checks {
     winners: BTreeMap<OutPoint, Txid>,
     finals: BTreeSet<Txid>,
     blocks: BTreeMap<Height, BlockHash>,
-    /// Height of the first known block after which the new rules hold.
-    changed_at: Option<Height>,
+    pub sets: Sets,
     said: Said,
     accusations: Accusations,
-    members: Members,
+    members: Vec<Member>,
     marks: BTreeMap<usize, Marks>,
     /// The last block that each node is known to have.
     told: BTreeMap<usize, Height>,
@@ -49,6 +52,8 @@ pub(super) struct Checks {
     submitted_at: BTreeMap<Txid, Time>,
     /// Time of the last block or the end of the faults. `None` while faults last.
     quiet_since: Option<Time>,
+    /// Number of blocks when the faults ended.
+    blocks_when_healed: u64,
     pub report: Report,
 }
 
@@ -65,15 +70,16 @@ impl Checks {
             winners: BTreeMap::new(),
             finals: BTreeSet::new(),
             blocks: BTreeMap::new(),
-            changed_at: None,
+            sets: Sets::new(genesis),
             said: Said::default(),
             accusations: Accusations::new(scenario, genesis.hash()),
-            members: Members::new(&workload.moves),
+            members: workload.moves.iter().copied().map(Member::new).collect(),
             marks: BTreeMap::new(),
             told: BTreeMap::new(),
             committed: BTreeMap::new(),
             submitted_at: BTreeMap::new(),
             quiet_since: None,
+            blocks_when_healed: 0,
             report: Report { runs: 1, ..Report::default() },
         }
     }
@@ -119,6 +125,23 @@ impl Checks {
     /// Records the end of the faults. From now on, only liars can delay blocks.
     pub fn healed(&mut self, now: Time) {
         self.quiet_since = Some(now);
+        self.blocks_when_healed = self.report.blocks;
+    }
+
+    /// Checks that blocks resumed after the faults and the remedies. The first block proves nothing,
+    /// since it may have been decided before.
+    pub fn resumed(&self) -> Checked {
+        if self.report.blocks > self.blocks_when_healed + 1 { Ok(()) } else { Err(self.halt()) }
+    }
+
+    /// Describes a halt at the newest block.
+    pub fn halt(&self) -> String {
+        format!("the chain halts at block {}", self.report.blocks)
+    }
+
+    /// Returns the time since the last block or the end of the faults, in milliseconds.
+    pub fn blockless_ms(&self, now: Time) -> u64 {
+        self.quiet_since.map_or(0, |since| now.micros_since(since) / 1_000)
     }
 
     /// Records that a node has reached this height.
@@ -141,8 +164,7 @@ impl Checks {
                 self.has_block(node, block)?;
                 self.offenders(node, &delta.state)?;
                 self.supply(delta)?;
-                self.rules(node, block, delta)?;
-                self.validators_after(block, &delta.state)
+                self.validators_after(node, block, &delta.state)
             }
             Event::Epoch { epoch, .. } => {
                 self.report.epochs = self.report.epochs.max(epoch.0);
@@ -178,20 +200,6 @@ impl Checks {
         Ok(())
     }
 
-    /// Checks that a node follows the rules that the block names, and that a change is final (U-3).
-    fn rules(&mut self, node: usize, block: &CommittedBlock, delta: &BlockDelta) -> Checked {
-        let (height, rules) = (delta.state.height, delta.state.rules);
-        if rules > RuleSet::FIRST && self.changed_at.is_none() {
-            self.changed_at = Some(height);
-            self.report.fault(Fault::RulesChanged);
-        }
-        let went_back = rules == RuleSet::FIRST && self.changed_at.is_some_and(|changed_at| changed_at <= height);
-        if went_back || RuleSet::after(&block.block.coinbase) != Some(rules) {
-            return Err(format!("node {node} follows rule set {rules} after block {height}"));
-        }
-        Ok(())
-    }
-
     /// Checks a block that a node holds.
     fn has_block(&mut self, node: usize, block: &CommittedBlock) -> Checked {
         let (height, hash) = (block.block.header.height, block.commit.block);
@@ -202,7 +210,7 @@ impl Checks {
         }
         self.report.blocks = self.report.blocks.max(height.0);
         self.told.insert(node, height);
-        self.members.note_moves(block);
+        self.follow(block)?;
         for transaction in &block.block.transactions {
             let txid = transaction.txid();
             self.committed.entry(txid).or_default().insert(node);
@@ -246,12 +254,18 @@ impl Checks {
     /// Checks that, after healing, all payments have the same final status on every node. Blocks
     /// settle split votes (B-11).
     pub fn settled(&self, workload: &Workload, honest: usize) -> Checked {
-        let everywhere = |txid: &Txid| self.committed.get(txid).is_some_and(|nodes| nodes.len() >= honest);
+        let everywhere =
+            |txid: &Txid| self.committed.get(txid).is_some_and(|nodes| nodes.range(..honest).count() == honest);
         for txid in &workload.lone {
             if !everywhere(txid) {
                 let nodes = self.committed.get(txid);
                 return Err(format!("payment {txid} is committed on {nodes:?} only"));
             }
+        }
+        // A payment with a long memo must be settled once the rules have changed, and not before (U-1).
+        let has_changed = self.sets.now.rules > RuleSet::FIRST;
+        if let Some(txid) = workload.long_memos.iter().find(|txid| has_changed != everywhere(txid)) {
+            return Err(format!("payment {txid} with a long memo is committed on {:?}", self.committed.get(txid)));
         }
         for (left, right) in &workload.pairs {
             let (left_seen, right_seen) = (self.committed.contains_key(left), self.committed.contains_key(right));
@@ -262,9 +276,7 @@ impl Checks {
                 return Err(format!("double spend {left} / {right} is not settled everywhere"));
             }
         }
-        if let Some(missing) = self.members.missing() {
-            return Err(missing);
-        }
+        self.members_moved()?;
         for (parent, child) in &workload.chained {
             if everywhere(parent) && !everywhere(child) {
                 let nodes = self.committed.get(child);
@@ -272,6 +284,11 @@ impl Checks {
             }
         }
         Ok(())
+    }
+
+    /// Records that a new node starts with the blocks of `source`, which are checked already.
+    pub fn copied(&mut self, source: usize, node: usize) {
+        self.told.insert(node, self.told.get(&source).copied().unwrap_or_default());
     }
 
     /// Checks blocks that a node stored but crashed before reporting.

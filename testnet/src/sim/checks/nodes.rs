@@ -25,11 +25,17 @@ impl Checks {
         self.marks.remove(&index);
     }
 
-    /// Records a rollback of the vote history. The node must still not contradict anything that
+    /// Records a rollback of the vote history to `backup`, or its loss.
+    pub fn history_set_back(&mut self, index: usize, backup: Option<usize>) {
+        self.said.set_back(index, backup.unwrap_or(0), backup.is_some());
+    }
+
+    /// Records that a node stopped. Nodes after a rollback must still not contradict anything that
     /// recovery is certain to find (D-18). `is_missed` returns whether a recovery quorum can avoid
     /// all the given nodes.
-    pub fn history_set_back(&mut self, index: usize, backup: usize, is_missed: impl Fn(&BTreeSet<usize>) -> bool) {
-        self.said.set_back(index, backup, is_missed);
+    pub fn stopped(&mut self, index: usize, is_missed: impl Fn(&BTreeSet<usize>) -> bool) {
+        self.said.stopped(index);
+        self.said.excuse(is_missed);
     }
 
     /// Checks a node after each turn and each start.
@@ -43,6 +49,9 @@ impl Checks {
         let round_back = before.height == now.height && before.round.0 == now.round.0 && before.round.1 > now.round.1;
         if before.height > now.height || before.epoch > now.epoch || round_back {
             return Err(format!("node {index} went back from {before:?} to {now:?}"));
+        }
+        if state.rules > node.program() {
+            return Err(format!("node {index} follows rule set {}, which its program does not know", state.rules));
         }
         self.report.check(Invariant::Bounds);
         match exceeded(node) {

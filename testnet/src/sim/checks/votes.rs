@@ -18,8 +18,10 @@ pub(super) struct Said {
     seals: BTreeMap<(usize, Epoch), Vec<Txid>>,
     block_votes: BTreeMap<(usize, Height, Round, BlockPhase), Option<BlockHash>>,
     proposals: BTreeMap<(usize, Height, Round), BlockHash>,
-    /// The nodes that received each statement.
-    hearers: BTreeMap<(usize, Word), BTreeSet<usize>>,
+    /// The nodes that hold each statement, with the number of statements when they first heard it.
+    hearers: BTreeMap<(usize, Word), BTreeMap<usize, usize>>,
+    /// Nodes that have signed nothing since a rollback, with the date of their oldest backup.
+    recovering: BTreeMap<usize, usize>,
     /// Statements from before a rollback that recovery may miss (D-18). Contradicting them is
     /// excused (D-19).
     unlearned: BTreeSet<(usize, Word)>,
@@ -37,14 +39,34 @@ enum Word {
 }
 
 impl Said {
-    /// Records a rollback, excusing the statements that a recovery quorum may not have
-    /// heard (D-18).
-    pub fn set_back(&mut self, node: usize, backup: usize, is_missed: impl Fn(&BTreeSet<usize>) -> bool) {
-        // Statements from before the backup are in it, and are never excused.
-        let is_forgotten = |said: &(usize, Word)| said.0 == node && self.order.get(said) >= Some(&backup);
-        let own = self.hearers.iter().filter(|(said, hearers)| is_forgotten(said) && is_missed(hearers));
-        let lost: Vec<Word> = own.map(|((_, word), _)| *word).collect();
-        for word in lost {
+    /// Records that a node's history went back to `backup`, so that it forgot what it heard since.
+    /// With `is_unnoticed`, only recovery (D-18) keeps the node from contradicting itself.
+    pub fn set_back(&mut self, node: usize, backup: usize, is_unnoticed: bool) {
+        for hearers in self.hearers.values_mut() {
+            hearers.retain(|hearer, heard| *hearer != node || *heard < backup);
+        }
+        if is_unnoticed {
+            let oldest = self.recovering.entry(node).or_insert(backup);
+            *oldest = backup.min(*oldest);
+        }
+    }
+
+    /// Records that a node stopped. Of what it heard, it must keep only votes for payments (D-12).
+    pub fn stopped(&mut self, node: usize) {
+        let about_blocks = self.hearers.iter_mut().filter(|((_, word), _)| !matches!(word, Word::Spend(..)));
+        about_blocks.for_each(|(_, hearers)| _ = hearers.remove(&node));
+    }
+
+    /// Excuses the forgotten statements of recovering nodes, if `is_missed` holds for the other nodes
+    /// that still have them.
+    pub fn excuse(&mut self, is_missed: impl Fn(&BTreeSet<usize>) -> bool) {
+        let is_lost = |said: &(usize, Word), hearers: &BTreeMap<usize, usize>| {
+            // Statements from before the backup are in it, and are never excused.
+            let is_forgotten = self.recovering.get(&said.0).is_some_and(|backup| self.order.get(said) >= Some(backup));
+            is_forgotten && is_missed(&hearers.keys().copied().filter(|hearer| *hearer != said.0).collect())
+        };
+        let lost = self.hearers.iter().filter(|(said, hearers)| is_lost(said, hearers));
+        for (node, word) in lost.map(|(said, _)| *said).collect::<Vec<_>>() {
             self.hearers.remove(&(node, word));
             self.unlearned.insert((node, word));
             match word {
@@ -73,12 +95,16 @@ impl Said {
 
     fn heard(&mut self, node: usize, word: Word, hearer: usize) {
         if let Some(hearers) = self.hearers.get_mut(&(node, word)) {
-            hearers.insert(hearer);
+            hearers.entry(hearer).or_insert(self.order.len());
         }
     }
 
     fn says(&mut self, node: usize, word: Word) {
         let position = self.order.len();
+        // A new signature shows that the recovery has ended.
+        if !self.order.contains_key(&(node, word)) {
+            self.recovering.remove(&node);
+        }
         self.order.entry((node, word)).or_insert(position);
         self.hearers.entry((node, word)).or_default();
     }
@@ -188,5 +214,69 @@ impl Checks {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const VOTE: Word = Word::Vote(Height(1), Round(0), BlockPhase::Prevote);
+
+    /// Returns the statements after node 0, whose vote nodes 1 and 2 heard, was rolled back.
+    fn rolled_back() -> Said {
+        let mut said = Said::default();
+        said.says(0, VOTE);
+        said.heard(0, VOTE, 1);
+        said.heard(0, VOTE, 2);
+        said.set_back(0, 0, true);
+        said.excuse(is_missed);
+        said
+    }
+
+    /// Three of four nodes are a quorum, so a recovery can avoid one hearer.
+    fn is_missed(hearers: &BTreeSet<usize>) -> bool {
+        hearers.len() <= 1
+    }
+
+    #[test]
+    fn a_vote_is_excused_once_its_hearers_have_lost_it_too_d_19() {
+        let mut said = rolled_back();
+        assert!(said.unlearned.is_empty());
+        said.set_back(1, 0, false);
+        said.excuse(is_missed);
+        assert_eq!(said.unlearned, [(0, VOTE)].into());
+    }
+
+    #[test]
+    fn a_restart_of_its_hearers_excuses_a_block_vote_and_no_payment_vote_d_12() {
+        let spend = Word::Spend(Epoch(0), Phase::Prepare, OutPoint { txid: Txid([1; 32]), index: 0 });
+        let mut said = Said::default();
+        for word in [VOTE, spend] {
+            said.says(0, word);
+            (1..3).for_each(|hearer| said.heard(0, word, hearer));
+        }
+        said.set_back(0, 0, true);
+        said.stopped(1);
+        said.excuse(is_missed);
+        assert_eq!(said.unlearned, [(0, VOTE)].into());
+    }
+
+    #[test]
+    fn a_hearer_keeps_what_its_backup_has() {
+        let mut said = rolled_back();
+        said.says(3, VOTE);
+        said.set_back(1, 2, true);
+        said.excuse(is_missed);
+        assert!(said.unlearned.is_empty());
+    }
+
+    #[test]
+    fn a_loss_after_the_recovery_excuses_nothing() {
+        let mut said = rolled_back();
+        said.says(0, Word::Seal(Epoch(0)));
+        said.set_back(1, 0, false);
+        said.excuse(is_missed);
+        assert!(said.unlearned.is_empty());
     }
 }

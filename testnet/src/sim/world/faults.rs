@@ -3,13 +3,11 @@
 use super::{Happening, START_MS, World};
 use crate::sim::disk::{Backup, FileName, Loss};
 use crate::sim::network::Cut;
-use crate::sim::node::{LocalClock, Node};
+use crate::sim::node::LocalClock;
 use crate::sim::report::Fault;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use timecoin_node::driver::consensus::TurnError;
 use timecoin_protocol::engine::Time;
-use timecoin_protocol::validator::Weight;
 
 /// Maximum downtime after a crash, in milliseconds.
 const DOWN_MS_MAX: u64 = 3_000;
@@ -114,7 +112,10 @@ impl World {
             }
             // Skip this after another rollback: a ledger that is ahead of its blocks is
             // refused (D-8).
-            NodeFault::OldImage { of: SetBack::Ledger, .. } if self.nodes[index].is_set_back => {}
+            NodeFault::OldImage { of: SetBack::Ledger, .. } if self.nodes[index].has_lost_blocks => {}
+            // Weights may have moved since the plan chose this node.
+            NodeFault::OldImage { of: SetBack::Data | SetBack::Machine, .. } | NodeFault::HistoryLost(_)
+                if !self.can_spare(index) => {}
             NodeFault::OldImage { backup, of, statements } => {
                 self.checks.report.fault(of.fault());
                 if of == SetBack::Ledger {
@@ -123,7 +124,7 @@ impl World {
                     self.set_back(index);
                 }
                 if of == SetBack::Machine {
-                    self.history_set_back(index, statements);
+                    self.history_set_back(index, Some(statements));
                 }
                 self.nodes[index].disk.restore(&backup, of.files());
             }
@@ -133,6 +134,7 @@ impl World {
                 let files = [FileName::Journal, FileName::Ledger, FileName::Blocks];
                 self.nodes[index].disk.lose(if all { &files } else { &files[..1] });
                 self.nodes[index].is_bare = true;
+                self.history_set_back(index, None);
             }
             NodeFault::Full => {
                 self.checks.report.fault(Fault::DiskFull);
@@ -183,21 +185,25 @@ impl World {
     fn set_back(&mut self, index: usize) {
         let down_ms = 1 + self.chance.below(SET_BACK_DOWN_MS_MAX);
         self.crash_for(index, Loss::Nothing, down_ms);
-        self.nodes[index].is_set_back = true;
+        self.nodes[index].has_lost_blocks = true;
         self.checks.set_back(index);
     }
 
-    /// Records that the vote history was rolled back too, so the node must recover its
-    /// signatures (D-18).
-    fn history_set_back(&mut self, index: usize, backup: usize) {
-        let newest = self.nodes.iter().filter_map(Node::engine).max_by_key(|engine| engine.chain_state().height);
-        let Some(validators) = newest.map(|engine| Arc::clone(&engine.chain_state().validators)) else { return };
-        let weight = |node: &usize| self.nodes[*node].key().map_or(0, |key| validators.weight_of(&key.public()).0);
-        let is_missed = |hearers: &BTreeSet<usize>| {
-            let heard: u64 = hearers.iter().filter(|node| **node != index).map(weight).sum();
-            validators.is_quorum(Weight(validators.total().0 - heard))
-        };
-        self.checks.history_set_back(index, backup, is_missed);
+    /// Records that the vote history went back to `backup`, or was lost. The node must recover its
+    /// signatures (D-18), and cannot report those of others.
+    pub(super) fn history_set_back(&mut self, index: usize, backup: Option<usize>) {
+        self.nodes[index].is_set_back = true;
+        self.checks.history_set_back(index, backup);
+        self.note_stop(index);
+    }
+
+    /// Tells the checks that a node has lost its memory.
+    fn note_stop(&mut self, index: usize) {
+        let set = self.checks.sets.now.set.clone();
+        let total: u64 = set.values().sum();
+        let weight = |node: &usize| self.nodes[*node].key().and_then(|key| set.get(&key.public()));
+        let is_missed = |hearers: &BTreeSet<usize>| 3 * hearers.iter().filter_map(weight).sum::<u64>() < total;
+        self.checks.stopped(index, is_missed);
     }
 
     pub(super) fn cut(&mut self, cut: Cut) {
@@ -222,6 +228,7 @@ impl World {
     pub(super) fn heal_all(&mut self) {
         self.network.healed = true;
         self.checks.healed(self.now);
+        self.start_watching();
         self.trace.note(self.now, "heal", || "faults are over".into());
         for node in 0..self.nodes.len() {
             self.disk_again(node);
@@ -238,6 +245,7 @@ impl World {
 
     fn crash_for(&mut self, index: usize, loss: Loss, down_ms: u64) {
         self.nodes[index].kill();
+        self.note_stop(index);
         self.open.retain(|(node, _), _| *node != index);
         self.asked.retain(|(node, _), _| *node != index);
         let (chance, node) = (&mut self.chance, &self.nodes[index]);
@@ -262,7 +270,7 @@ impl World {
     }
 
     pub(super) fn start(&mut self, index: usize) -> Result<(), String> {
-        if self.nodes[index].is_up() {
+        if self.nodes[index].is_up() || !self.online.contains(&index) {
             return Ok(());
         }
         let faults = &self.scenario.network;
@@ -299,7 +307,7 @@ impl World {
                     }
                     // Check the blocks first, since the node may have crashed before reporting one.
                     self.checks.catch_up(index, &self.nodes[index])?;
-                    if !self.nodes[index].is_set_back {
+                    if !self.nodes[index].is_set_back && self.nodes[index].awaited_tip().is_none() {
                         self.checks.remembers(index, &history)?;
                     }
                     self.checks.stands(index, &self.nodes[index])?;

@@ -34,8 +34,8 @@ pub(super) struct Question {
 }
 
 impl World {
-    fn peers(&self, of: usize) -> impl Iterator<Item = usize> + use<> {
-        (0..self.nodes.len()).filter(move |peer| *peer != of)
+    fn peers(&self, of: usize) -> Vec<usize> {
+        self.online.iter().copied().filter(|peer| *peer != of).collect()
     }
 
     fn gossip(&mut self, from: usize, message: Message) {
@@ -143,7 +143,7 @@ impl World {
         for (half, told) in halves.into_iter().enumerate() {
             let Some(told) = told.map(|told| Envelope::new(Message::Proposal(told), 0)) else { continue };
             let leaves = self.dawdle(node);
-            for to in self.peers(node).filter(|to| to % 2 == half) {
+            for to in self.peers(node).into_iter().filter(|to| to % 2 == half) {
                 self.send_at(leaves, node, to, &told);
             }
         }
@@ -155,14 +155,12 @@ impl World {
 
     pub(super) fn request(&mut self, node: usize, id: RequestId, to: Destination, request: Request) {
         let peer = match to {
-            Destination::Validator(key) => {
-                self.nodes.iter().position(|other| other.key().is_some_and(|own| own.public() == key))
-            }
+            Destination::Validator(key) => self.node_of(&key),
             Destination::Peer(peer) => usize::try_from(peer.0).ok(),
             Destination::Any if self.scenario.network.silent_mesh && self.chance.below(2) == 0 => None,
             Destination::Any => {
-                let other = self.chance.index(self.nodes.len() - 1);
-                Some(if other >= node { other + 1 } else { other })
+                let peers = self.peers(node);
+                peers.get(self.chance.index(peers.len())).copied()
             }
         };
         let process = (node, RequestId(0))..=(node, RequestId(u64::MAX));

@@ -1,39 +1,52 @@
 //! The event queue and virtual clock.
 
+mod accidents;
 mod envelope;
 mod faults;
+mod life;
 mod messages;
 mod plan;
+mod strangers;
 mod turns;
 mod upgrades;
 
+use super::accidents::Accidents;
 use super::byzantine::{Habits, Knowledge, Liar};
 use super::chance::Chance;
 use super::checks::Checks;
+use super::figures::SetFigures;
 use super::network::{Cut, FaultyLinks};
 use super::node::Node;
+use super::purse::Purse;
 use super::regions::Regions;
 use super::report::{Invariant, Report, Violation};
 use super::scenario::Scenario;
 use super::trace::{Print, Trace, short};
 use super::workload::{self, Workload};
+use accidents::Accident;
 use envelope::Envelope;
 use faults::NodeFault;
 use messages::{OnTheWay, Question};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
+use strangers::Script;
 use timecoin_protocol::engine::{Effect, Input, ReplyTag, RequestId, Source, Time};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::Verified;
+use timecoin_protocol::validator::Epoch;
 
 /// Start time of each run, in milliseconds since 1970 UTC.
 const START_MS: u64 = 1_700_000_000_000;
 /// Delay before payments and faults begin, in milliseconds.
 const WARM_UP_MS: u64 = 1_000;
+/// Further time for settling with small pools, in milliseconds. A block then takes a few payments.
+const SMALL_POOLS_MS: u64 = 120_000;
 /// Minimum number of epochs that each run completes.
 const EPOCHS_MIN: u64 = 2;
+/// Time without a block, at the end of a run, that counts as a halt, in milliseconds.
+const HALT_MS: u64 = 15_000;
 /// Delay before a wallet resubmits a payment, in milliseconds.
 const RESUBMIT_MS: u64 = 1_500;
 
@@ -59,6 +72,7 @@ enum Happening {
     },
     Submit(usize),
     Strike(usize, NodeFault),
+    Accident(Accident),
     Cut(Cut),
     Mend,
     Start(usize),
@@ -71,14 +85,23 @@ enum Happening {
 #[derive(Debug)]
 pub(super) struct World {
     scenario: Scenario,
+    accidents: Accidents,
+    genesis: Arc<Genesis>,
     hash: GenesisHash,
+    /// The scenario's validators, then the strangers' nodes.
     nodes: Vec<Node>,
+    /// The nodes that have not vanished, in ascending order. They may be down for a fault.
+    online: Vec<usize>,
+    scripts: Vec<Script>,
+    purse: Option<Purse>,
     habits: BTreeMap<usize, Habits>,
     knowledge: Knowledge,
     workload: Workload,
     queue: BTreeMap<(Time, u64), Happening>,
     sequence: u64,
     now: Time,
+    /// Time of the operators' last remedy. The time to settle counts from it, if it follows the faults.
+    remedied: Time,
     network: FaultyLinks,
     /// Requests without a reply, by node and tag.
     asked: BTreeMap<(usize, ReplyTag), Question>,
@@ -91,10 +114,12 @@ pub(super) struct World {
 }
 
 impl World {
-    pub fn new(scenario: Scenario, print: Option<Print>) -> Result<Self, Violation> {
+    pub fn new(scenario: Scenario, accidents: Accidents, print: Option<Print>) -> Result<Self, Violation> {
         let mut chance = Chance::new(scenario.seed);
-        let genesis: Arc<Genesis> = Arc::new(workload::genesis(&scenario, START_MS));
-        let workload = Workload::draw(&genesis, &scenario, &mut chance);
+        let mut genesis = workload::genesis(&scenario, START_MS);
+        let purse = (!accidents.strangers.is_empty()).then(|| Purse::add_to(&mut genesis));
+        let genesis = Arc::new(genesis);
+        let workload = Workload::draw(&genesis, &scenario, accidents.long_memos, &mut chance);
         let count = scenario.weights.len();
         let nodes =
             (0..count).map(|index| Node::new(Arc::clone(&genesis), timecoin_testkit::key(1, index), chance.bytes()));
@@ -104,21 +129,27 @@ impl World {
         let now = Time(START_MS * 1_000);
         let mut world = Self {
             habits: (scenario.honest()..count).map(|index| (index, Habits::draw(&mut chance))).collect(),
-            network: FaultyLinks::new(scenario.network.clone(), regions, count, &mut chance),
+            network: FaultyLinks::new(scenario.network.clone(), regions, &mut chance),
             trace: Trace::new(now, print),
             knowledge: Knowledge::default(),
             hash: genesis.hash(),
+            genesis,
             nodes,
+            online: (0..count).collect(),
+            scripts: accidents.strangers.iter().map(|steps| Script::new(steps)).collect(),
+            purse,
             workload,
             queue: BTreeMap::new(),
             sequence: 0,
             now,
+            remedied: now,
             asked: BTreeMap::new(),
             open: BTreeMap::new(),
             tags: 0,
             chance,
             checks,
             scenario,
+            accidents,
         };
         world.plan();
         Ok(world)
@@ -144,51 +175,90 @@ impl World {
         }
         self.plan_faults();
         self.plan_upgrades();
+        self.plan_accidents();
         self.after_ms(WARM_UP_MS + self.scenario.faulty_ms, Happening::HealAll);
         let late = self.scenario.spare().first().copied();
         for node in 0..self.nodes.len() - self.scenario.network.absent {
-            self.nodes[node].sync_us = self.scenario.disks.sync_us;
-            self.nodes[node].peers = self.nodes.len() - 1;
-            self.nodes[node].believes_all = self.scenario.disks.believes_all;
-            if self.scenario.disks.forgets_syncs {
-                self.nodes[node].disk.forget_syncs();
-            }
-            let start_ms = if late == Some(node) { self.scenario.late_start_ms } else { 0 };
-            self.after_ms(start_ms, Happening::Start(node));
+            self.launch(node, if late == Some(node) { self.scenario.late_start_ms } else { 0 });
         }
+    }
+
+    /// Sets a node up, and schedules its first start.
+    fn launch(&mut self, index: usize, start_ms: u64) {
+        let peers = self.nodes.len() - 1;
+        let node = &mut self.nodes[index];
+        node.peers = peers;
+        node.sync_us = self.scenario.disks.sync_us;
+        node.believes_all = self.scenario.disks.believes_all;
+        if self.scenario.disks.forgets_syncs {
+            node.disk.forget_syncs();
+        }
+        self.after_ms(start_ms, Happening::Start(index));
     }
 
     /// Runs to the end.
-    pub fn run(mut self) -> Result<Report, Violation> {
-        let end = self.now.plus_ms(WARM_UP_MS + self.scenario.faulty_ms + self.scenario.settle_ms);
-        while let Some(((at, _), happening)) = self.queue.pop_first() {
-            self.now = at;
-            self.happen(happening).map_err(|what| self.violation(what))?;
-            if at > end || (self.network.healed && self.is_settled()) {
-                break;
-            }
-        }
-        let epochs = self.checks.report.epochs;
-        if epochs < EPOCHS_MIN {
-            return Err(self.violation(format!("only {epochs} epochs ended")));
-        }
-        self.checks.settled(&self.workload, self.scenario.honest()).map_err(|what| self.violation(what))?;
-        Ok(self.report())
-    }
-
-    fn report(mut self) -> Report {
-        let ended = self.workload.lone.len() + self.workload.pairs.len() + self.workload.chained.len();
+    pub fn run(mut self) -> Result<(Report, SetFigures), Violation> {
+        self.run_checked().map_err(|what| self.violation(what))?;
         let report = &mut self.checks.report;
-        *report.checks.entry(Invariant::Settled).or_default() += u64::try_from(ended).unwrap_or(u64::MAX);
         report.syncs = self.nodes.iter().map(|node| node.disk.syncs()).sum();
         report.finality_ms.sort_unstable();
         report.trace = self.trace.fingerprint();
-        self.checks.report
+        Ok((self.checks.report, self.checks.sets.figures))
+    }
+
+    fn run_checked(&mut self) -> Result<(), String> {
+        let settle_ms = self.scenario.settle_ms + self.accidents.pool_transactions_max.map_or(0, |_| SMALL_POOLS_MS);
+        let mut end = self.now.plus_ms(WARM_UP_MS + self.scenario.faulty_ms + settle_ms);
+        let mut epoch = Epoch(0);
+        while let Some(((at, _), happening)) = self.queue.pop_first() {
+            self.now = at;
+            self.happen(happening)?;
+            if epoch != self.checks.sets.now.epoch {
+                let now = &self.checks.sets.now;
+                epoch = now.epoch;
+                self.trace.note(at, epoch.0, || format!("epoch {epoch} begins: {now:?}"));
+                if self.liars_hold_a_third() {
+                    self.checks.sets.figures.lost_to_liars.push(self.scenario.seed);
+                    return Ok(());
+                }
+                if self.strangers_are_busy() {
+                    self.move_strangers()?;
+                    end = end.max(at.plus_ms(settle_ms));
+                }
+                self.note_absence();
+            }
+            if at > end.max(self.remedied.plus_ms(settle_ms)) || (self.network.healed && self.is_settled()) {
+                break;
+            }
+        }
+        if self.checks.blockless_ms(self.now) >= HALT_MS && self.lacks_quorum() {
+            self.checks.sets.figures.without_quorum.push(self.scenario.seed);
+            return Ok(());
+        }
+        self.check_end()
+    }
+
+    /// Checks that the chain went on, and that everything is settled.
+    fn check_end(&mut self) -> Result<(), String> {
+        self.checks.resumed()?;
+        if self.strangers_are_busy() {
+            return Err(self.checks.halt());
+        }
+        let epochs = self.checks.report.epochs;
+        if epochs < EPOCHS_MIN {
+            return Err(format!("only {epochs} epochs ended"));
+        }
+        self.checks.settled(&self.workload, self.scenario.honest())?;
+        let ended = self.workload.lone.len() + self.workload.pairs.len() + self.workload.chained.len();
+        *self.checks.report.checks.entry(Invariant::Settled).or_default() += ended as u64;
+        Ok(())
     }
 
     fn is_settled(&self) -> bool {
         let honest = self.scenario.honest();
         self.checks.report.epochs >= EPOCHS_MIN
+            && !self.strangers_are_busy()
+            && self.checks.resumed().is_ok()
             && self.workload.outstanding == 0
             && self.nodes.iter().take(honest).all(Node::speaks)
             && self.checks.settled(&self.workload, honest).is_ok()
@@ -205,6 +275,7 @@ impl World {
             Happening::Release { node, life, effects } => return self.release(node, life, effects),
             Happening::Start(node) => return self.start(node),
             Happening::Strike(node, fault) => return self.strike(node, fault),
+            Happening::Accident(accident) => return self.suffer(accident),
             Happening::Unanswered { node, request, serial } => self.unanswered(node, request, serial),
             Happening::Submit(index) => self.submit(index),
             Happening::Cut(cut) => self.cut(cut),
@@ -228,7 +299,7 @@ impl World {
         }
         self.checks.submitted(&submission.transaction, self.now);
         let node = submission.node;
-        self.workload.submissions[index].node = (node + 1) % self.scenario.honest();
+        self.workload.submissions[index].node = self.next_honest(node + 1);
         self.after_ms(RESUBMIT_MS, Happening::Submit(index));
         let txid = submission.transaction.txid().0;
         self.trace.note(self.now, (node, txid), || format!("n{node} gets {} from its wallet", short(&txid)));
@@ -249,6 +320,6 @@ impl World {
     }
 
     fn is_honest(&self, node: usize) -> bool {
-        node < self.scenario.honest()
+        !self.habits.contains_key(&node)
     }
 }

@@ -10,7 +10,7 @@ const CUT_MS_MAX: u64 = 3_000;
 const POWER_OPERATIONS_MAX: u64 = 120;
 
 impl World {
-    fn faulty_moment(&mut self) -> u64 {
+    pub(super) fn faulty_moment(&mut self) -> u64 {
         WARM_UP_MS + self.chance.below(self.scenario.faulty_ms)
     }
 

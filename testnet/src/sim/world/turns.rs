@@ -2,7 +2,7 @@
 
 use super::{Happening, World};
 use crate::sim::disk::{FileName, Loss};
-use crate::sim::node::Tidied;
+use crate::sim::node::{History, Tidied};
 use crate::sim::report::{Fault, Invariant};
 use crate::sim::trace::short;
 use timecoin_node::bounds::{DRIVER_INPUTS_MAX, TURN_INPUTS_MAX};
@@ -41,7 +41,11 @@ impl World {
         let count = node.inbox.len().min(TURN_INPUTS_MAX);
         let inputs: Vec<Input> = node.inbox.drain(..count).collect();
         let syncs = node.disk.syncs();
+        let was_awaiting = node.awaited_tip().is_some();
         let outcome = node.turn(now, inputs);
+        if node.speaks() {
+            node.real_history = None;
+        }
         let tidied = outcome.and_then(|effects| Ok((effects, node.tidy(self.scenario.disks.tidy_blocks)?)));
         let syncs = node.disk.syncs() - syncs;
         self.checks.report.turns += 1;
@@ -53,8 +57,13 @@ impl World {
                 if !self.is_honest(index) {
                     return Ok(());
                 }
+                let node = &self.nodes[index];
                 if tidied == Tidied::Log {
-                    self.checks.compacted(index, &self.nodes[index])?;
+                    self.checks.compacted(index, node)?;
+                }
+                let has_replayed = was_awaiting && node.awaited_tip().is_none() && !node.is_set_back;
+                if let Some(engine) = node.engine().filter(|_| has_replayed) {
+                    self.checks.remembers(index, &History::of(engine))?;
                 }
                 self.checks.stands(index, &self.nodes[index])
             }

@@ -1,7 +1,9 @@
 //! Builds a genesis file from declarations. The result does not depend on their order.
 
 use super::declaration::{Declaration, DeclarationError, Founder};
+use super::start::Start;
 use crate::config::GenesisFile;
+use crate::relaunch::RelaunchError;
 use libp2p::multiaddr::Protocol;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -58,6 +60,17 @@ pub enum Problem {
     /// The declarations are valid, but the resulting genesis is not.
     #[error("{0}")]
     Genesis(#[from] GenesisError),
+    /// The start time is earlier than a declaration.
+    #[error("--start {start} is in the past: the latest declaration was made at {declared}")]
+    Past {
+        /// The requested time.
+        start: String,
+        /// Time of the latest declaration.
+        declared: String,
+    },
+    /// A step of a relaunch was refused.
+    #[error("{0}")]
+    Relaunch(RelaunchError),
 }
 
 /// All problems that prevent building a network from declarations.
@@ -72,6 +85,8 @@ pub struct Terms {
     pub bond: Amount,
     /// Addresses funded at genesis.
     pub funds: Vec<(Owner, NetworkKind, Amount)>,
+    /// The genesis time.
+    pub start: Start,
     /// Fixed rules.
     pub params: Params,
 }
@@ -99,15 +114,14 @@ fn read_one(path: &Path, now_ms: u64) -> Result<Founder, Problem> {
     declaration.check(now_ms).map_err(refused)
 }
 
-/// Builds the genesis file for these validators. The genesis time is that of the latest
-/// declaration, so the same declarations always produce the same file.
+/// Builds the genesis file for these validators. The same declarations and terms always produce the
+/// same file.
 ///
 /// # Errors
 /// [`Problems`]: they are for different networks, share a key or address, or are too few.
 pub fn assemble(mut founders: Vec<(PathBuf, Founder)>, terms: &Terms) -> Result<GenesisFile, Problems> {
     founders.sort_by_key(|(_, founder)| founder.validator);
-    let mut problems = duplicates(&founders);
-    problems.extend(other_networks(&founders));
+    let mut problems = disagreements(&founders);
     let kind = founders.first().map_or(NetworkKind::Devnet, |(_, founder)| founder.kind);
     let strays = terms.funds.iter().filter(|(_, found, _)| *found != kind);
     problems.extend(strays.map(|(_, found, _)| Problem::Fund(AddressError::Network { found: *found, expected: kind })));
@@ -124,13 +138,20 @@ pub fn assemble(mut founders: Vec<(PathBuf, Founder)>, terms: &Terms) -> Result<
     let genesis = Genesis {
         name: founders.first().map(|(_, founder)| founder.network.clone()).unwrap_or_default(),
         network: kind,
-        time_ms: founders.iter().map(|(_, founder)| founder.time_ms).max().unwrap_or_default(),
+        time_ms: terms.start.time_ms(&founders).map_err(|problem| Problems(vec![problem]))?,
         params: terms.params.clone(),
         outputs: bonds.chain(funds).collect(),
     };
     genesis.check().map_err(|error| Problems(vec![error.into()]))?;
     let bootstrap = founders.into_iter().map(|(_, founder)| founder.node).collect();
     Ok(GenesisFile { genesis, bootstrap, checkpoints: Vec::new() })
+}
+
+/// Returns the reasons why these validators cannot be in one network.
+pub fn disagreements(founders: &[(PathBuf, Founder)]) -> Vec<Problem> {
+    let mut problems = duplicates(founders);
+    problems.extend(other_networks(founders));
+    problems
 }
 
 fn other_networks(founders: &[(PathBuf, Founder)]) -> Vec<Problem> {

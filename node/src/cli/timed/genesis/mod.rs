@@ -2,9 +2,13 @@
 
 mod assembly;
 mod declaration;
+mod start;
 
 pub use assembly::Problems;
+pub(super) use assembly::{Problem, disagreements, read};
 pub use declaration::DeclarationError;
+pub(super) use declaration::Founder;
+pub(super) use start::{Start, capacity_text, payments_per_second};
 
 use super::flags::FileFlags;
 use crate::cli::devnet::now_ms;
@@ -14,7 +18,7 @@ use crate::config::GenesisFile;
 use crate::exit::Exit;
 use crate::node::keypair;
 use crate::wallet::{format_time, parse_amount, read_key};
-use assembly::{Terms, assemble, read};
+use assembly::{Terms, assemble};
 use clap::{Args, Subcommand};
 use declaration::Declaration;
 use libp2p::Multiaddr;
@@ -32,6 +36,10 @@ use timecoin_protocol::transaction::Lock;
 
 /// Longest name of a network, in characters.
 const NAME_CHARS_MAX: usize = 32;
+/// Smallest number of equal validators that keep a quorum while one is absent (V-2).
+const VALIDATORS_ADVISED_MIN: usize = 4;
+/// Shortest epoch in which faulty proposers cannot hide an honest validator's presence (V-8).
+const EPOCH_BLOCKS_ADVISED_MIN: u64 = 60;
 
 /// Commands that launch a network.
 #[derive(Clone, Debug, Subcommand)]
@@ -90,13 +98,16 @@ pub struct BuildArgs {
     /// Initial balance of an address, such as a faucet; may be repeated.
     #[arg(long, value_name = "ADDRESS=AMOUNT", value_parser = fund)]
     fund: Vec<(Owner, NetworkKind, Amount)>,
-    /// Minimum time between blocks, in milliseconds.
+    #[command(flatten)]
+    start: Start,
+    /// Minimum time between blocks, in milliseconds. Longer times lower the capacity.
     #[arg(long, value_name = "MS", default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(100..=3_600_000))]
     block_time: u64,
     /// Reward minted by each block, in TIME.
     #[arg(long, value_name = "AMOUNT", default_value = "1", value_parser = parse_amount)]
     reward: Amount,
-    /// Blocks per epoch; a new validator votes two epochs after it bonds.
+    /// Blocks per epoch; a new validator votes four epochs after it bonds, and then gains weight with
+    /// each epoch. Use at least 60.
     #[arg(long, value_name = "BLOCKS", default_value_t = 600,
           value_parser = clap::value_parser!(u64).range(EPOCH_BLOCKS_MIN..=1_000_000))]
     epoch_blocks: u64,
@@ -114,7 +125,8 @@ fn network_name(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-fn fund(text: &str) -> Result<(Owner, NetworkKind, Amount), String> {
+/// Parses `ADDRESS=AMOUNT`.
+pub(super) fn fund(text: &str) -> Result<(Owner, NetworkKind, Amount), String> {
     let (address, amount) = text.split_once('=').ok_or("write an address, = and an amount, like ttime1…=1000000")?;
     let (owner, kind) = parse_any_address(address).map_err(|error| error.to_string())?;
     Ok((owner, kind, parse_amount(amount).map_err(|error| error.to_string())?))
@@ -136,7 +148,7 @@ impl JoinArgs {
         let validator = read_key(config.validator_key_file.as_deref().ok_or(Misuse::NoValidator)?)?;
         let peer_id = keypair(&read_key(&config.node_key_file)?)?.public().to_peer_id();
         let host = host_part(&self.host)?;
-        let port = tcp_port(&config.listen, &host)?;
+        let port = tcp_port(&[crate::config::implied_ipv6(&config), config.listen].concat(), &host)?;
         let node = Multiaddr::empty().with(host).with(Protocol::Tcp(port)).with(Protocol::P2p(peer_id));
         let now_ms = now_ms();
         let declaration = Declaration::sign(&validator, &self.network, &self.payout, &node, now_ms);
@@ -158,7 +170,7 @@ impl JoinArgs {
 }
 
 /// Returns the first digits of a validator key, which name its declaration.
-fn short(key: &PublicKey) -> String {
+pub(super) fn short(key: &PublicKey) -> String {
     key.to_string().chars().take(8).collect()
 }
 
@@ -196,6 +208,25 @@ fn create(path: &Path, text: &str) -> Result<(), Failure> {
     }
 }
 
+/// Returns the weaknesses of a network whose `validators` have equal bonds.
+fn warnings(validators: usize, params: &Params) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if validators < VALIDATORS_ADVISED_MIN {
+        warnings.push(format!(
+            "one absent validator stops this network, and one that is lost forces a relaunch; it takes \
+             {VALIDATORS_ADVISED_MIN} validators to go on without one"
+        ));
+    }
+    if params.epoch_blocks < EPOCH_BLOCKS_ADVISED_MIN {
+        warnings.push(format!(
+            "in epochs of {} blocks, an honest validator can lose weight by chance or through faulty proposers; use \
+             --epoch-blocks {EPOCH_BLOCKS_ADVISED_MIN} or more",
+            params.epoch_blocks
+        ));
+    }
+    warnings
+}
+
 impl BuildArgs {
     fn run(&self, output: Output) -> Result<Exit, Failure> {
         // `build *.toml` also matches the genesis file from an earlier run.
@@ -205,6 +236,7 @@ impl BuildArgs {
         let terms = Terms {
             bond: self.bond,
             funds: self.fund.clone(),
+            start: self.start,
             params: Params {
                 block_interval_ms: self.block_time,
                 block_reward_units: self.reward.units(),
@@ -214,6 +246,7 @@ impl BuildArgs {
         };
         let file = assemble(read(&declarations, now_ms())?, &terms)?;
         create(&self.output, &file.to_toml()?)?;
+        self.start.warn_if_odd(output);
         self.report(&file, output);
         Ok(Exit::Ok)
     }
@@ -227,17 +260,23 @@ impl BuildArgs {
         let rows = bonds.zip(bootstrap).map(|((key, payout), node)| vec![short(&key), payout, node.to_string()]);
         let rows: Vec<Vec<String>> = rows.collect();
         let (hash, supply) = (genesis.hash(), genesis.supply().unwrap_or_default());
+        let warnings = warnings(rows.len(), &genesis.params);
+        warnings.iter().for_each(|warning| output.note(warning));
         let value = json!({
             "genesis": self.output, "genesis_hash": hash, "network": genesis.name, "validators": rows.len(),
             "supply": supply, "bootstrap": bootstrap.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            "time_ms": genesis.time_ms, "payments_per_second_max": payments_per_second(&genesis.params),
+            "warnings": warnings,
         });
         output.result(&value, || {
             let heading = styled(BOLD, &format!("Network {} ({:?}), {} TIME", genesis.name, genesis.network, format_time(supply)));
             let validators = table(&["VALIDATOR", "PAYOUT", "NODE"], rows);
             format!(
-                "{heading}\n\n{validators}\n\n{} has the hash {hash}.\nEvery build from the same declarations \
+                "{heading}\n\n{validators}\n\n{}{}\n{} has the hash {hash}.\nEvery build from the same declarations \
                  with the same flags gets this hash.\nPut it beside the configuration of each node, then start the nodes: \
                  timed --config my-node/config.toml",
+                self.start.line(),
+                capacity_text(&genesis.params),
                 self.output.display()
             )
         });

@@ -6,7 +6,7 @@ const NOW_MS: u64 = 1_800_000_000_000;
 
 fn terms() -> Terms {
     let params = Params { block_interval_ms: 1_000, block_reward_units: 5, unbonding_blocks: 180, epoch_blocks: 60 };
-    Terms { bond: parse_amount("10000").unwrap(), funds: Vec::new(), params }
+    Terms { bond: parse_amount("10000").unwrap(), funds: Vec::new(), start: Start::default(), params }
 }
 
 fn payout(kind: NetworkKind) -> String {
@@ -112,4 +112,23 @@ fn every_problem_is_named_with_its_files() {
     }
     let few = build(&[declared(1), declared(2)], &terms()).unwrap_err();
     assert!(few.contains("bonds of 2 validators, a Testnet network needs at least 3"), "{few}");
+}
+
+#[test]
+fn the_start_time_is_the_genesis_time_unless_it_precedes_a_declaration() {
+    let from =
+        |start_ms| build(&[1, 2, 3].map(declared), &Terms { start: Start { start_ms: Some(start_ms) }, ..terms() });
+    assert_eq!(from(NOW_MS + 7_200_000).unwrap().genesis.time_ms, NOW_MS + 7_200_000);
+    assert_eq!(
+        from(NOW_MS - 60_000).unwrap_err(),
+        "--start Fri, 15 Jan 2027 07:59:00 GMT is in the past: the latest declaration was made at Fri, 15 Jan 2027 \
+         08:00:00 GMT"
+    );
+}
+
+#[test]
+fn a_set_that_one_absence_stops_and_short_epochs_are_warned_of_v_8() {
+    assert_eq!(warnings(4, &terms().params), [""; 0]);
+    let both = warnings(3, &Params { epoch_blocks: 59, ..terms().params });
+    assert!(both[0].starts_with("one absent validator stops") && both[1].contains("--epoch-blocks 60"), "{both:?}");
 }

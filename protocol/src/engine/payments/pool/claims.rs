@@ -11,6 +11,7 @@ use core::mem::{replace, take};
 impl Pool {
     /// Locks a coin to `txid` unless it is locked already. Returns whether the lock is new.
     pub fn lock(&mut self, (outpoint, txid): &(OutPoint, Txid)) -> bool {
+        self.allowances.claims += usize::from(!self.contains(txid));
         self.coins.update(outpoint, |coin| {
             let is_free = coin.lock.is_none();
             coin.lock.get_or_insert(*txid);
@@ -29,6 +30,7 @@ impl Pool {
 
     /// Notes our Commit vote. `is_open` says that no block has spent any of `inputs`.
     pub fn commit(&mut self, txid: Txid, inputs: Vec<OutPoint>, is_open: bool) {
+        self.allowances.claims += if self.contains(&txid) { 0 } else { inputs.len() };
         inputs.iter().for_each(|input| self.coins.update(input, |coin| coin.commit = Some(txid)));
         self.payments.update(&txid, |payment| {
             payment.committed = Some(inputs);
@@ -59,6 +61,7 @@ impl Pool {
     }
 
     pub fn promise(&mut self, spends: &[(OutPoint, Txid)]) {
+        self.allowances.promises += spends.len();
         for (outpoint, txid) in spends {
             self.coins.update(outpoint, |coin| coin.promised.insert(*txid));
         }
@@ -106,6 +109,7 @@ impl Pool {
     /// Ends the promises of a decided height, and its need for certificates.
     pub fn end_height(&mut self) {
         self.coins.update_all(|coin| coin.promised.clear());
+        self.allowances.promises = 0;
         for txid in take(&mut self.strays.needed) {
             self.payments.update(&txid, |payment| self.strays.add(txid, payment));
         }
@@ -119,6 +123,7 @@ impl Pool {
             (payment.committed, payment.is_listed, payment.is_forgone, payment.due) = (None, false, false, None);
         });
         self.listed = 0;
+        (self.allowances.forgone, self.allowances.claims) = (0, 0);
         self.due.clear();
     }
 }

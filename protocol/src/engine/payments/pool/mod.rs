@@ -1,25 +1,29 @@
 //! The table of payments and the table of coins ([`rows`]). All other fields index or count them.
 //!
 //! This file handles admitted payments (`SPEC.md` P-1 to P-6), [`claims`] our locks, Commit votes
-//! and promises, and [`outside`] the bounded memory of payments that are not admitted.
+//! and promises, [`outside`] the bounded memory of payments that are not admitted, and [`kept`] the
+//! bounds of all these.
 
 mod claims;
+mod kept;
 mod outside;
 mod rows;
 mod table;
 #[cfg(test)]
 mod tests;
 
+pub(super) use kept::Size;
 pub(in crate::engine) use rows::{Entry, Stage, Worth};
 
-use crate::bounds::{EARLY_TALLIES_MAX, EARLY_VOTES_MAX, LOSERS_MAX, OPPOSED_MAX, ORPHANS_MAX, SEAL_TXIDS_MAX};
-use crate::engine::{Kept, Time, Tuning};
+use crate::engine::Time;
+use crate::engine::comparing::Unhashed;
 use crate::hash::Txid;
 use crate::ledger::HEIGHT_UNCOMMITTED;
 use crate::transaction::{OutPoint, Transaction, Utxo};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
+use kept::Allowances;
 use outside::Strays;
 use rows::{Coin, Payment};
 use table::{Queue, Table};
@@ -42,16 +46,20 @@ pub(in crate::engine) struct Pool {
     listed: usize,
     /// Number of coins with more than one spender.
     contested: usize,
+    allowances: Unhashed<Allowances>,
 }
 
 /// Sums over all entries, and their order of eviction.
 #[derive(Clone, Debug, Default, Hash)]
 struct Totals {
     bytes: usize,
+    inputs: usize,
     voted: usize,
     voted_bytes: usize,
     finals: usize,
     evictable: BTreeMap<(Worth, Reverse<u64>), Txid>,
+    /// Open payments that pay too little for a vote, by fee rate and age (P-6).
+    underpaid: BTreeMap<(u64, Reverse<u64>), Txid>,
 }
 
 impl Totals {
@@ -59,19 +67,28 @@ impl Totals {
     fn count(&mut self, entry: &Entry, is_added: bool) {
         let apply = |total: &mut usize, amount| *total = if is_added { *total + amount } else { *total - amount };
         apply(&mut self.bytes, entry.transaction.encoded_len());
+        apply(&mut self.inputs, entry.transaction.body.inputs.len());
         apply(&mut self.finals, usize::from(entry.stage == Stage::Final));
         if entry.stage >= Stage::Accepted {
             apply(&mut self.voted, 1);
             apply(&mut self.voted_bytes, entry.transaction.encoded_len());
         } else if entry.children.is_empty() {
             let key = ((entry.stage == Stage::Open, entry.rate_milli()), Reverse(entry.number));
-            _ = if is_added {
-                self.evictable.insert(key, entry.transaction.txid())
-            } else {
-                self.evictable.remove(&key)
-            };
+            set(&mut self.evictable, key, is_added.then(|| entry.transaction.txid()));
+        }
+        if entry.is_underpaid && entry.stage == Stage::Open {
+            let key = (entry.rate_milli(), Reverse(entry.number));
+            set(&mut self.underpaid, key, is_added.then(|| entry.transaction.txid()));
         }
     }
+}
+
+/// Sets or removes a value of an index.
+fn set<K: Ord>(index: &mut BTreeMap<K, Txid>, key: K, txid: Option<Txid>) {
+    match txid {
+        Some(txid) => index.insert(key, txid),
+        None => index.remove(&key),
+    };
 }
 
 impl Pool {
@@ -94,20 +111,6 @@ impl Pool {
     /// Returns the number and the bytes of payments that this node or a quorum voted for.
     pub const fn voted(&self) -> (usize, usize) {
         (self.totals.voted, self.totals.voted_bytes)
-    }
-
-    pub fn kept(&self, tuning: &Tuning) -> [Kept; 8] {
-        let strays = self.strays.queue.txids.len();
-        [
-            Kept::new("transactions in the pool", self.len(), tuning.pool_transactions_max),
-            Kept::new("bytes in the pool", self.bytes(), tuning.pool_bytes_max),
-            Kept::new("transactions that wait for a parent", self.orphans(), ORPHANS_MAX),
-            Kept::new("own Commit votes for what is in no block", self.listed, SEAL_TXIDS_MAX),
-            Kept::new("payments with a conflict that are watched", self.watched.txids.len(), OPPOSED_MAX),
-            Kept::new("transactions with votes that are not in the pool", strays, EARLY_TALLIES_MAX),
-            Kept::new("votes in batches that these keep", self.strays.votes, EARLY_VOTES_MAX),
-            Kept::new("remembered losers of conflicts", self.losers.txids.len(), LOSERS_MAX),
-        ]
     }
 
     pub fn get(&self, txid: &Txid) -> Option<&Entry> {
@@ -136,6 +139,11 @@ impl Pool {
     /// Returns the payments without votes or children, in order of eviction (P-5).
     pub fn cheapest_first(&self) -> impl Iterator<Item = (Worth, Txid)> {
         self.totals.evictable.iter().map(|((worth, _), txid)| (*worth, *txid))
+    }
+
+    /// Returns the best-paying payment that waits for a cheaper vote, and its fee rate (P-6).
+    pub fn best_underpaid(&self) -> Option<(u64, Txid)> {
+        self.totals.underpaid.last_key_value().map(|((rate_milli, _), txid)| (*rate_milli, *txid))
     }
 
     /// Returns `txid` and all entries reached through `links`, in order of admission. Entries for
@@ -240,6 +248,7 @@ impl Pool {
         self.edit(txid, |entry| {
             entry.stage = if entry.parents.is_empty() { Stage::Open } else { Stage::Waiting };
             (entry.snowball, entry.is_polled, entry.recorded) = (None, false, false);
+            entry.is_underpaid = false;
         });
     }
 

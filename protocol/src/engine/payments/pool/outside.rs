@@ -114,15 +114,19 @@ impl Pool {
 
     /// Removes a payment that no block took, and remembers whether validator `own` voted for it.
     pub fn reject(&mut self, txid: Txid, own: Option<ValidatorIndex>) {
-        self.remove(&txid);
-        self.payments.update(&txid, |payment| {
-            payment.is_forgone |= own.is_some_and(|own| payment.has_vote_of(own));
-            self.strays.add(txid, payment);
-        });
+        if let Some(entry) = self.remove(&txid) {
+            let coins = entry.transaction.body.outpoints().filter_map(|input| self.coins.get(input));
+            self.allowances.claims += coins.filter(|coin| [coin.lock, coin.commit].contains(&Some(txid))).count();
+        }
+        if own.zip(self.payments.get(&txid)).is_some_and(|(own, payment)| payment.has_vote_of(own)) {
+            self.forgo(&txid);
+        }
+        self.payments.update(&txid, |payment| self.strays.add(txid, payment));
     }
 
     pub fn forgo(&mut self, txid: &Txid) {
-        self.payments.update(txid, |payment| payment.is_forgone = true);
+        let was_forgone = self.payments.update(txid, |payment| core::mem::replace(&mut payment.is_forgone, true));
+        self.allowances.forgone += usize::from(!was_forgone);
     }
 
     pub fn is_forgone(&self, txid: &Txid) -> bool {

@@ -3,6 +3,7 @@
 use super::table::Row;
 use crate::amount::Amount;
 use crate::engine::Time;
+use crate::engine::comparing::Unhashed;
 use crate::finality::Tally;
 use crate::hash::Txid;
 use crate::keys::Verified;
@@ -52,6 +53,10 @@ pub(in crate::engine) struct Entry {
     pub is_polled: bool,
     /// Whether the journal has the body.
     pub recorded: bool,
+    /// Whether our Prepare vote waits for the required fee rate to fall (P-6).
+    pub is_underpaid: bool,
+    /// Whether a user of this node submitted the payment.
+    pub is_local: Unhashed<bool>,
 }
 
 impl Entry {

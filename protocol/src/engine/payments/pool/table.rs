@@ -25,6 +25,10 @@ impl<K, R> Default for Table<K, R> {
 }
 
 impl<K: Copy + Ord + Hash, R: Row> Table<K, R> {
+    pub fn len(&self) -> usize {
+        self.0.len()
+    }
+
     pub fn get(&self, key: &K) -> Option<&R> {
         self.0.get(key).map(Box::as_ref)
     }

@@ -3,6 +3,7 @@
 use super::*;
 use crate::address::Owner;
 use crate::amount::Amount;
+use crate::bounds::{EARLY_TALLIES_MAX, OPPOSED_MAX};
 use crate::finality::{Phase, VoteBatch};
 use crate::hash::GenesisHash;
 use crate::keys::{SecretKey, Verified};

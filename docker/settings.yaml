@@ -1,0 +1,23 @@
+# The settings that all nodes take from the shell, or from the file .env in this directory.
+# `timed config default` explains them. Paths and listening addresses are fixed in the containers.
+
+services:
+  node:
+    environment:
+      TIMED_NODE__ARCHIVE:
+      TIMED_NODE__KEEP_EPOCHS:
+      TIMED_NETWORK__CHECKPOINTS:
+      TIMED_RPC__UNSAFE_METHODS:
+      TIMED_RPC__ALLOWED_HOSTS:
+      TIMED_RPC__ALLOWED_ORIGINS:
+      TIMED_RPC__ORIGINS_MAY_SEND:
+      TIMED_METRICS__WATCH:
+      TIMED_WEB__ALLOWED_HOSTS:
+      TIMED_CONSENSUS__VOTE_INTERVAL_MS:
+      TIMED_CONSENSUS__PROPOSE_TIMEOUT_MS:
+      TIMED_CONSENSUS__VOTE_TIMEOUT_MS:
+      TIMED_CONSENSUS__RULES_MAX:
+      TIMED_MEMPOOL__TRANSACTIONS_MAX:
+      TIMED_MEMPOOL__BYTES_MAX:
+      TIMED_LOG__LEVEL:
+      TIMED_LOG__FORMAT:

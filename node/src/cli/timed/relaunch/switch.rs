@@ -1,0 +1,170 @@
+//! `timed relaunch switch`: moves a node to the new network, and sets the old chain aside.
+//!
+//! The old genesis file is saved before the new one replaces it. From then on the node refuses to
+//! start with any file of the old network, so an interrupted switch is safe, and can be repeated.
+
+use super::{ARCHIVE, failed, open_history, publish, refused, validator_of};
+use crate::cli::devnet::genesis_file;
+use crate::cli::failure::{Failure, Misuse};
+use crate::cli::output::Output;
+use crate::cli::timed::flags::FileFlags;
+use crate::config::{GenesisFile, NodeConfig};
+use crate::exit::Exit;
+use crate::relaunch::{Carried, RelaunchError};
+use crate::store::{DirectoryLock, HistoryAt, OldHistory, StoreError, last_block, show_history};
+use crate::wallet::sync_directory;
+use clap::Args;
+use serde_json::json;
+use std::path::{Path, PathBuf};
+use timecoin_client::text::read_text;
+use timecoin_protocol::hash::GenesisHash;
+use timecoin_protocol::trust::Checkpoint;
+use timecoin_protocol::validator::Height;
+
+/// Name of [`ARCHIVE`] until it is complete.
+const UNFINISHED: &str = "old-chain.part";
+/// Files of the old network in a data directory. Without the last two, the node can start again.
+const CHAIN_FILES: [&str; 10] = [
+    ARCHIVE,
+    "held.block",
+    "journal.log",
+    "local.payments",
+    "next",
+    "next.part",
+    "peers.json",
+    "snapshots",
+    "ledger.redb",
+    "blocks.redb",
+];
+
+/// Arguments of `relaunch switch`.
+#[derive(Clone, Debug, Args)]
+pub struct SwitchArgs {
+    #[command(flatten)]
+    files: FileFlags,
+    /// The directory that `timed relaunch build` wrote.
+    #[arg(value_name = "DIR", default_value = "relaunch")]
+    relaunch: PathBuf,
+}
+
+impl SwitchArgs {
+    pub(super) fn run(&self, output: Output) -> Result<Exit, Failure> {
+        let config = self.files.read()?;
+        if !config.checkpoints.is_empty() {
+            return Err(refused(RelaunchError::Checkpoints));
+        }
+        if config.genesis.extension().is_some_and(|suffix| suffix.eq_ignore_ascii_case("json")) {
+            return Err(Misuse::Other("node.genesis names a JSON file, but a relaunch writes TOML").into());
+        }
+        let (new, carried) = self.read()?;
+        let network = new.genesis.hash();
+        let present = GenesisFile::read(&config.genesis)?;
+        let found = present.genesis.hash();
+        if ![carried.old_genesis, network].contains(&found) {
+            return Err(refused(RelaunchError::NotOnOld { found, expected: carried.old_genesis }));
+        }
+        let lock = DirectoryLock::acquire(&config.data_dir)?;
+        let history = validator_of(&config)?.map(|(_, at)| at);
+        let unfinished = lock.dir().join(UNFINISHED);
+        if found != network {
+            let last = last_block(&lock, &present.genesis)?;
+            old_history(history.as_ref(), &carried, network)?.as_mut().map(OldHistory::retire).transpose()?;
+            begin_archive(&unfinished, &config, present, last)?;
+            publish(&config.genesis.with_file_name(Carried::FILE), carried.to_json().as_bytes())?;
+            let source = genesis_file(&self.relaunch);
+            publish(&config.genesis, read_text(&source).map_err(failed("read", &source))?.as_bytes())?;
+            if let Some(last) = last.filter(|last| last.height > carried.old_height) {
+                output.note(&format!(
+                    "this node has block {}, but the relaunch knows only {}: later payments count only if {} lists them",
+                    last.height,
+                    carried.old_height,
+                    Carried::FILE
+                ));
+            }
+        }
+        let archive = lock.dir().join(ARCHIVE);
+        if unfinished.exists() {
+            old_history(history.as_ref(), &carried, network)?.map(|old| old.renew(network)).transpose()?;
+            move_chain(lock.dir(), &unfinished.join("data"))?;
+            rename(&unfinished, &archive)?;
+        } else if has_old_files(&lock, &new, history.as_ref(), &carried)? {
+            return Err(Misuse::Other(
+                "the new genesis file was copied by hand, and the node still has files of the old network; put the old \
+                 genesis file back, then switch again",
+            )
+            .into());
+        }
+        if history.is_some_and(|at| !at.path.exists()) {
+            output.note("this validator has no vote history, so it will not sign at once");
+        }
+        let archive = Some(archive).filter(|archive| archive.exists());
+        let value = json!({"network": new.genesis.name, "genesis_hash": network, "old_chain": archive});
+        output.result(&value, || {
+            let old = archive.iter().map(|archive| format!("\nThe old chain is in {}.", archive.display()));
+            format!("This node is on the network {} ({network}).{}", new.genesis.name, old.collect::<String>())
+        });
+        Ok(Exit::Ok)
+    }
+
+    /// Reads the result of `relaunch build`.
+    fn read(&self) -> Result<(GenesisFile, Carried), Failure> {
+        let file = GenesisFile::read(&genesis_file(&self.relaunch))?;
+        file.genesis.check().map_err(StoreError::Genesis)?;
+        let path = self.relaunch.join(Carried::FILE);
+        let carried = serde_json::from_str(&read_text(&path).map_err(failed("read", &path))?).ok();
+        let carried = carried.filter(|carried: &Carried| carried.is_of(&file.genesis));
+        Ok((file, carried.ok_or_else(|| refused(RelaunchError::Carried(path)))?))
+    }
+}
+
+/// Opens the vote history, unless it is missing or belongs to the `new` network already.
+fn old_history(at: Option<&HistoryAt>, carried: &Carried, new: GenesisHash) -> Result<Option<OldHistory>, Failure> {
+    let Some(at) = at else { return Ok(None) };
+    let is_old = show_history(at)?.is_some_and(|summary| summary.head.genesis != Some(new));
+    is_old.then(|| open_history(at, carried.old_genesis)).transpose()
+}
+
+/// Returns whether blocks or vote history still belong to the old network.
+fn has_old_files(
+    lock: &DirectoryLock,
+    new: &GenesisFile,
+    history: Option<&HistoryAt>,
+    carried: &Carried,
+) -> Result<bool, Failure> {
+    let summary = history.map(show_history).transpose()?.flatten();
+    match last_block(lock, &new.genesis) {
+        Err(StoreError::OtherGenesis { .. }) => Ok(true),
+        Err(error) => Err(error.into()),
+        Ok(_) => Ok(summary.is_some_and(|summary| summary.head.genesis == Some(carried.old_genesis))),
+    }
+}
+
+/// Writes the files of a node that only serves the old chain, which ends with `last`.
+fn begin_archive(archive: &Path, node: &NodeConfig, old: GenesisFile, last: Option<Checkpoint>) -> Result<(), Failure> {
+    drop(DirectoryLock::acquire(&archive.join("data"))?);
+    // The chain never grows, so its last block stays trusted (T-3). Its peers have moved on.
+    let last = last.unwrap_or(Checkpoint { height: Height(0), hash: old.genesis.hash().as_block(), time_ms: 0 });
+    let checkpoints = vec![Checkpoint { time_ms: u64::MAX, ..last }];
+    let old = GenesisFile { bootstrap: Vec::new(), checkpoints, ..old };
+    publish(&genesis_file(archive), old.to_toml()?.as_bytes())?;
+    // A network that was itself relaunched keeps its list, which the new one is about to replace.
+    let earlier = read_text(&node.genesis.with_file_name(Carried::FILE)).ok();
+    let is_its_own = |text: &String| serde_json::from_str::<Carried>(text).is_ok_and(|it| it.is_of(&old.genesis));
+    if let Some(text) = earlier.filter(is_its_own) {
+        publish(&archive.join(Carried::FILE), text.as_bytes())?;
+    }
+    publish(&archive.join("config.toml"), include_bytes!("old-chain.toml"))?;
+    sync_directory(&node.data_dir).map_err(failed("sync", &node.data_dir))
+}
+
+/// Moves the files of the old network. A file that is in both places is one of the new network.
+fn move_chain(from: &Path, to: &Path) -> Result<(), Failure> {
+    let mut left = CHAIN_FILES.into_iter().filter(|name| from.join(name).exists() && !to.join(name).exists());
+    left.try_for_each(|name| rename(&from.join(name), &to.join(name)))
+}
+
+fn rename(from: &Path, to: &Path) -> Result<(), Failure> {
+    std::fs::rename(from, to).map_err(failed("move", from))?;
+    let mut directories = [to, from].into_iter().filter_map(Path::parent);
+    directories.try_for_each(|directory| sync_directory(directory).map_err(failed("sync", directory)))
+}

@@ -1,0 +1,277 @@
+//! Health checks over the view. Each failure says what is wrong and what to do.
+
+mod margin;
+mod storage;
+
+pub(crate) use margin::{Margin, margin_warning};
+
+use crate::clock;
+use crate::quorum::{Heard, is_alone, names};
+use crate::sync::SyncState;
+use crate::view::{TipAge, View};
+use axum::http::StatusCode;
+use std::sync::atomic::Ordering;
+
+/// Maximum age of the tip, in block intervals.
+const TIP_AGE_INTERVALS_MAX: u64 = 10;
+/// Lower bound on the maximum tip age, in milliseconds. With short intervals, an absent proposer
+/// can cost more than ten of them.
+const TIP_AGE_MS_MIN: u64 = 60_000;
+
+/// Result of a check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum CheckStatus {
+    Passed,
+    /// The operator should act, but clients are still served.
+    Degraded,
+    Failed,
+}
+
+/// One check.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Check {
+    name: &'static str,
+    outcome: CheckStatus,
+    text: String,
+}
+
+impl Check {
+    /// Creates a check that either passes or fails.
+    fn new(name: &'static str, passed: bool, text: impl Into<String>) -> Self {
+        Self { name, outcome: if passed { CheckStatus::Passed } else { CheckStatus::Failed }, text: text.into() }
+    }
+}
+
+/// All checks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report(Vec<Check>);
+
+/// The inputs of the checks, separated so that they can be tested without a node.
+#[derive(Clone, Debug)]
+struct Facts {
+    now_ms: u64,
+    tip_ms: u64,
+    tip_age: TipAge,
+    height: u64,
+    interval_ms: u64,
+    sync: SyncState,
+    peers: usize,
+    /// Unreachable bootstrap addresses, each with the reason.
+    unreachable: Vec<String>,
+    heard: Heard,
+    /// Names of the validators that are online and do not vote; empty if there are none.
+    silent: String,
+    /// Whether this node is the only validator with weight, and so needs no peers.
+    alone: bool,
+    clock_ahead_ms: i64,
+}
+
+impl Report {
+    /// Checks the node. Waits briefly for the disk, so call it where that may block.
+    pub fn of(view: &View) -> Self {
+        let mut checks = storage::checks(view);
+        checks.extend(identity(view));
+        checks.extend(Facts::of(view).checks());
+        checks.extend(margin::check(view));
+        checks.extend(launch(view));
+        checks.extend(rules(view));
+        checks.extend(signing(view));
+        checks.extend(weight(view));
+        Self(checks)
+    }
+
+    /// Returns a report saying that the checks could not run.
+    pub fn failed(text: &str) -> Self {
+        Self(vec![Check::new("checks", false, text)])
+    }
+
+    /// Returns 503 if a check failed, else 200.
+    pub fn status(&self) -> StatusCode {
+        let failed = self.0.iter().any(|check| check.outcome == CheckStatus::Failed);
+        if failed { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK }
+    }
+
+    /// Returns the name of each check, and whether it passed.
+    pub fn results(&self) -> impl Iterator<Item = (&'static str, bool)> {
+        self.0.iter().map(|check| (check.name, check.outcome == CheckStatus::Passed))
+    }
+
+    /// Returns `ok`, or a list of the failures.
+    pub fn summary(&self) -> String {
+        let failed: Vec<String> = self
+            .0
+            .iter()
+            .filter(|check| check.outcome == CheckStatus::Failed)
+            .map(|check| format!("{}: {}\n", check.name, check.text))
+            .collect();
+        if failed.is_empty() { "ok\n".to_owned() } else { failed.concat() }
+    }
+
+    /// Returns one line for each check.
+    pub fn lines(&self) -> String {
+        let line = |check: &Check| {
+            let mark = match check.outcome {
+                CheckStatus::Passed => "[+]",
+                CheckStatus::Degraded => "[-]",
+                CheckStatus::Failed => "[!]",
+            };
+            format!("{mark} {}: {}\n", check.name, check.text)
+        };
+        self.0.iter().map(line).collect()
+    }
+}
+
+/// Reports a duplicate peer id. Peers can fake the symptom, so it fails only a node without quorum.
+fn identity(view: &View) -> Option<Check> {
+    let text = crate::quorum::duplicate_peer_id(view)?;
+    let outcome = if Heard::of(view).is_quorum() { CheckStatus::Degraded } else { CheckStatus::Failed };
+    Some(Check { name: "identity", outcome, text })
+}
+
+/// Returns the bootstrap addresses to which the last connection failed, each with the reason.
+fn unreachable(view: &View) -> Vec<String> {
+    let all = view.bootstrap.load();
+    all.iter().filter_map(|one| Some(format!("{}: {}", one.address, one.error.as_ref()?))).collect()
+}
+
+/// Checks whether the validator signs. Returns `None` without a validator key.
+fn signing(view: &View) -> Option<Check> {
+    let key = view.validator?;
+    let weight = view.state.load().validators.weight_of(&key);
+    let (word, reason) = view.signing();
+    let (outcome, text) = match reason {
+        Some(reason) => (CheckStatus::Degraded, format!("{word}: {reason}")),
+        None if weight.is_seat() => (
+            CheckStatus::Passed,
+            format!("{word}, but this key has only a seat; `timed validator status` says when it votes"),
+        ),
+        None if weight.0 > 0 => (CheckStatus::Passed, word.to_owned()),
+        None => (
+            CheckStatus::Passed,
+            format!("{word}, but this key has no vote in this epoch; `timed validator status` says what to do"),
+        ),
+    };
+    Some(Check { name: "signing", outcome, text })
+}
+
+/// Warns if the blocks of the last epoch left this validator out (V-8).
+fn weight(view: &View) -> Option<Check> {
+    Some(Check { name: "weight", outcome: CheckStatus::Degraded, text: view.omissions.warning()? })
+}
+
+/// Returns warnings about this node's connection to the network. Does not read the database.
+pub fn warnings(view: &View) -> Vec<String> {
+    let checks = Facts::of(view).checks().into_iter().chain(launch(view)).chain(rules(view));
+    let checks = checks.filter(|check| check.outcome != CheckStatus::Passed);
+    checks.map(|check| format!("{}: {}", check.name, check.text)).collect()
+}
+
+/// Reports a network whose start time lies ahead.
+fn launch(view: &View) -> Option<Check> {
+    let text = crate::quorum::launch(view, &Heard::of(view))?;
+    Some(Check { name: "launch", outcome: CheckStatus::Degraded, text })
+}
+
+/// Warns of a coming change of the rules that this node is not ready for (U-4).
+fn rules(view: &View) -> Option<Check> {
+    let text = crate::upgrade::warning(view.upgrade.load().as_deref()?)?;
+    Some(Check { name: "rules", outcome: CheckStatus::Degraded, text })
+}
+
+impl Facts {
+    fn of(view: &View) -> Self {
+        let state = view.state.load();
+        Self {
+            now_ms: clock::date().millis(),
+            tip_ms: state.time_ms,
+            tip_age: view.tip_age(),
+            height: state.height.0,
+            interval_ms: view.genesis.params.block_interval_ms,
+            sync: SyncState::of(view),
+            peers: view.peers.load().len(),
+            unreachable: unreachable(view),
+            heard: Heard::of(view),
+            silent: names(&view.watched.load(), &margin::silent(view)),
+            alone: is_alone(&state.validators, view.validator),
+            clock_ahead_ms: view.clock_ahead_ms.load(Ordering::Relaxed),
+        }
+    }
+
+    fn checks(&self) -> [Check; 5] {
+        [self.sync(), self.tip(), self.connected(), self.quorum(), self.clock()]
+    }
+
+    fn clock(&self) -> Check {
+        match clock::problem(self.clock_ahead_ms, (self.height > 0).then_some(self.tip_ms), self.now_ms) {
+            Some(text) => Check { name: "clock", outcome: CheckStatus::Degraded, text },
+            None => Check::new("clock", true, "agrees with those of the validators"),
+        }
+    }
+
+    fn sync(&self) -> Check {
+        let text = match &self.sync {
+            SyncState::FetchingBlocks if self.peers == 0 => "unknown without a peer".to_owned(),
+            state => state.to_string(),
+        };
+        Check::new("sync", self.sync == SyncState::Following, text)
+    }
+
+    fn tip(&self) -> Check {
+        let age_ms = self.tip_age.millis();
+        let most_ms = self.interval_ms.saturating_mul(TIP_AGE_INTERVALS_MAX).max(TIP_AGE_MS_MIN);
+        let early_ms = self.tip_ms.saturating_sub(self.now_ms.saturating_sub_signed(self.clock_ahead_ms));
+        if self.height == 0 && self.tip_ms > self.now_ms {
+            return Check::new("tip", true, "no block is due yet");
+        }
+        // While blocks arrive, it is this machine's date that is wrong.
+        let is_new = self.tip_age.max_ms.is_some_and(|max_ms| max_ms <= most_ms);
+        if early_ms > most_ms && !is_new {
+            let text = format!(
+                "block {} is dated {} in the future, and no block comes before then; if this machine's date is right, \
+                 wait or relaunch the network (RELAUNCH.md)",
+                self.height,
+                clock::span_text(early_ms)
+            );
+            return Check::new("tip", false, text);
+        }
+        let passed = age_ms <= most_ms;
+        let mut text = format!("block {} is {} s old", self.height, age_ms / 1_000);
+        if !passed {
+            text.push_str(&format!(", a new one was due after {} s", self.interval_ms.div_ceil(1_000)));
+            if self.heard.is_quorum() && self.sync == SyncState::Following {
+                text.push_str("; too few validators sign (RECOVERY.md)");
+                if !self.silent.is_empty() {
+                    text.push_str(&format!("; online, but not voting: {}", self.silent));
+                }
+            }
+        }
+        Check::new("tip", passed, text)
+    }
+
+    fn connected(&self) -> Check {
+        let passed = self.peers > 0 || self.alone;
+        let text = match self.peers {
+            0 if self.alone => "none, and none needed: this is the only validator".to_owned(),
+            0 if self.unreachable.is_empty() => "none yet; `network.bootstrap` names peers to join through".to_owned(),
+            0 => format!("none; {}", self.unreachable.join("; ")),
+            peers => format!("{peers} connected"),
+        };
+        Check::new("peers", passed, text)
+    }
+
+    fn quorum(&self) -> Check {
+        let mut text = format!("{} % of the voting weight is heard from", self.heard.percent());
+        if self.heard.is_quorum() {
+            return Check::new("quorum", true, text);
+        }
+        text.push_str(&format!(
+            ", more than two thirds are needed: no payment becomes final until then; not heard: validators {}; if other \
+             nodes hear them, check this node's connection, else ask their operators",
+            names(&[], &self.heard.missing)
+        ));
+        Check::new("quorum", false, text)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,68 @@
+//! The checks `database` and `disk`. They answer even while a disk hangs.
+
+use super::{Check, CheckStatus};
+use crate::bounds::DISK_FREE_BYTES_MIN;
+use crate::platform::{DiskSpace, free_bytes};
+use crate::store::ChainReader;
+use crate::view::{DataRead, View};
+use std::path::PathBuf;
+use std::sync::Arc;
+use timecoin_protocol::genesis::Genesis;
+use timecoin_protocol::validator::Height;
+
+/// Returns `database`, and `disk` if the free space is known.
+pub(super) fn checks(view: &View) -> Vec<Check> {
+    let (chain, genesis) = (Arc::clone(&view.chain), Arc::clone(&view.genesis));
+    let height = view.state.load().height;
+    let read = view.disks.data.get(move || DataRead {
+        error: read_error(&chain, &genesis, height),
+        free_bytes: chain.dir().and_then(free_bytes),
+    });
+    let space = read.as_ref().and_then(|read| read.free_bytes).map(disk);
+    let database = match (hang(view), read) {
+        (Some(text), _) | (None, Some(DataRead { error: Some(text), .. })) => Check::new("database", false, text),
+        (None, Some(_)) => Check::new("database", true, "readable"),
+        (None, None) => Check::new("database", true, "the first read is slow"),
+    };
+    std::iter::once(database).chain(space).collect()
+}
+
+/// Reads the last block, or a genesis output at height 0. Returns the reason if that fails.
+fn read_error(chain: &ChainReader, genesis: &Genesis, height: Height) -> Option<String> {
+    let read = if height.0 == 0 {
+        let first = genesis.utxos().next();
+        first.map_or(Ok(true), |(outpoint, _)| chain.utxo(&outpoint).map(|found| found.is_some()))
+    } else {
+        chain.block(height).map(|found| found.is_some())
+    };
+    match read {
+        Ok(true) => None,
+        Ok(false) => Some(format!("block {height} is missing")),
+        Err(error) => Some(error.to_string()),
+    }
+}
+
+/// Returns the paths and the remedy if a disk hangs.
+fn hang(view: &View) -> Option<String> {
+    let mut places: Vec<PathBuf> = view.disks.hung();
+    if places.is_empty() && view.disks.data.is_hung() {
+        places.extend(view.chain.dir().and_then(|dir| std::path::absolute(dir).ok()));
+    }
+    let places: Vec<String> = places.iter().map(|place| place.display().to_string()).collect();
+    (!places.is_empty()).then(|| {
+        format!("the disk with {} hangs; check it and its mount, the node resumes by itself", places.join(" and "))
+    })
+}
+
+/// Checks the free space on the data directory's disk.
+pub(super) fn disk(free_bytes: u64) -> Check {
+    let left = format!("{} MB are left", free_bytes / 1_000_000);
+    let (outcome, text) = match DiskSpace::of(free_bytes) {
+        DiskSpace::Enough => (CheckStatus::Passed, left),
+        DiskSpace::Low | DiskSpace::Exhausted => {
+            let needed = DISK_FREE_BYTES_MIN / 1_000_000;
+            (CheckStatus::Degraded, format!("{left}; make room, since the node stops below {needed} MB"))
+        }
+    };
+    Check { name: "disk", outcome, text }
+}

@@ -1,0 +1,44 @@
+//! Separates new blocks from the history that a node replays while it catches up.
+//!
+//! Rates that counted history would show old payments as new ones.
+
+use crate::bounds::LIVE_BLOCK_AGE_MS_MAX;
+use crate::clock::date;
+use crate::view::{News, View};
+use std::sync::atomic::Ordering;
+use timecoin_protocol::engine::{Path, Status};
+use timecoin_protocol::ledger::ChainState;
+
+/// Classifies the events of one subscription, in their order.
+#[derive(Debug, Default)]
+pub(crate) struct Replay {
+    is_last_block_live: bool,
+}
+
+impl Replay {
+    /// Returns whether an event is a replayed block, or a payment that such a block made final.
+    pub(crate) fn includes(&mut self, view: &View, news: &News) -> bool {
+        match news {
+            News::Block(_, delta) => {
+                self.is_last_block_live = is_at_tip(view, &delta.state) || is_recent(view, &delta.state);
+                !self.is_last_block_live
+            }
+            // The statuses that a block causes come between it and the next block.
+            News::Status { outcome, .. } => {
+                matches!(outcome.status, Status::Final(Path::Block(_))) && !self.is_last_block_live
+            }
+            News::Admitted(..) | News::FinalityLost => false,
+        }
+    }
+}
+
+/// Returns whether the peers lacked a block at their last report. A wrong date cannot affect this.
+fn is_at_tip(view: &View, block: &ChainState) -> bool {
+    view.synced.load(Ordering::Relaxed) && block.height.0 > view.peers_height.load(Ordering::Relaxed)
+}
+
+/// Returns whether a block was made just now, and after this node's start. Peers cannot affect this.
+fn is_recent(view: &View, block: &ChainState) -> bool {
+    let now_ms = date().millis().saturating_sub_signed(view.clock_ahead_ms.load(Ordering::Relaxed));
+    now_ms.abs_diff(block.time_ms) <= view.uptime_ms().min(LIVE_BLOCK_AGE_MS_MAX)
+}

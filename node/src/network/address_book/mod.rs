@@ -1,0 +1,298 @@
+//! The address book. It has no I/O, and decides which addresses are announced, believed, dialled
+//! and forgotten (`SPEC.md` N-18, N-34).
+//!
+//! [`Surroundings`] has this node's own addresses. [`AddressBook`] adds those of peers, and schedules
+//! dials with exponential backoff. An unreachable peer never delays another.
+
+mod kinds;
+mod own;
+
+pub(super) use kinds::{is_link_local, split_peer, subnet};
+pub(crate) use kinds::{is_loopback, why_undialable};
+pub(crate) use own::Surroundings;
+
+use super::BootstrapInfo;
+use crate::bounds::{KNOWN_PEERS_MAX, PEERS_WANTED, REDIAL_FIRST_MS, REDIAL_MAX_MS, REDIALS_MAX};
+use libp2p::multiaddr::Protocol;
+use libp2p::{Multiaddr, PeerId};
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+/// The target of a dial.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(super) enum Target {
+    /// A known peer.
+    Peer(PeerId),
+    /// A bootstrap address without a peer id.
+    Address(Multiaddr),
+}
+
+/// An address that the operator configured.
+#[derive(Clone, Debug)]
+struct Given {
+    address: Multiaddr,
+    /// Error of the last dial.
+    error: Option<String>,
+    /// Whether the error has been logged.
+    is_reported: bool,
+}
+
+/// Addresses and dial state of a target.
+#[derive(Clone, Debug, Default)]
+struct Known {
+    /// Configured addresses; only a bootstrap peer has any.
+    given: Vec<Given>,
+    /// Addresses learned from the peer or from others.
+    learned: Vec<Multiaddr>,
+    failures: u32,
+    /// Number of connections in a row on which the peer sent no subscriptions.
+    mute_connections: u32,
+    /// Time of the next dial, or `None` while connected or dialling.
+    next_dial: Option<Instant>,
+}
+
+impl Known {
+    fn is_bootstrap(&self) -> bool {
+        !self.given.is_empty()
+    }
+
+    fn addresses(&self) -> Vec<Multiaddr> {
+        let given = self.given.iter().map(|given| &given.address);
+        let learned = self.learned.iter().filter(|address| given.clone().all(|given| given != *address));
+        given.clone().chain(learned).cloned().collect()
+    }
+
+    /// Adds a configured address.
+    fn give(&mut self, address: Multiaddr) {
+        if self.given.iter().all(|given| given.address != address) {
+            self.given.push(Given { address, error: None, is_reported: false });
+        }
+    }
+}
+
+/// A dial that is due.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Dial {
+    /// The peer or address to dial.
+    pub(super) target: Target,
+    /// The addresses to try.
+    pub(super) addresses: Vec<Multiaddr>,
+}
+
+/// Number of failed dials before a bootstrap address is reported. This takes a few seconds.
+const REPORTED_FAILURES: u32 = 5;
+
+/// Number of mute connections in a row that no dead connection explains: they take 20 s, and a peer
+/// drops a dead one within 16 s.
+const MUTE_CONNECTIONS_MIN: u32 = 4;
+
+/// The known addresses, and the next dials.
+#[derive(Debug)]
+pub(super) struct AddressBook {
+    pub(super) own: Surroundings,
+    known: HashMap<Target, Known>,
+    /// A lower bound on the time of the next dial.
+    next: Option<Instant>,
+}
+
+/// Returns the capped exponential backoff after `failures`. Jitter of ±25 % keeps two nodes from
+/// redialling in lockstep; `chance` is a random number from 0 to 1.
+fn pause(failures: u32, chance: f64) -> Duration {
+    let doubled = REDIAL_FIRST_MS.saturating_mul(1_u64.checked_shl(failures.min(16)).unwrap_or(u64::MAX));
+    Duration::from_millis(doubled.min(REDIAL_MAX_MS)).mul_f64(0.75 + chance / 2.0)
+}
+
+/// Returns the earlier of two moments, where either may be missing.
+fn earlier(left: Option<Instant>, right: Option<Instant>) -> Option<Instant> {
+    left.into_iter().chain(right).min()
+}
+
+impl AddressBook {
+    /// Returns the time at which to call [`due`](Self::due).
+    pub(super) const fn next(&self) -> Option<Instant> {
+        self.next
+    }
+
+    /// Schedules immediate dials to all bootstrap addresses except those of `own`, this node.
+    pub(super) fn new(bootstrap: &[Multiaddr], own: PeerId, now: Instant) -> Self {
+        let mut known: HashMap<Target, Known> = HashMap::new();
+        for address in bootstrap {
+            let (plain, peer) = split_peer(address.clone());
+            if peer == Some(own) {
+                continue;
+            }
+            let target = peer.map_or_else(|| Target::Address(plain.clone()), Target::Peer);
+            let entry = Known { next_dial: Some(now), ..Known::default() };
+            known.entry(target).or_insert(entry).give(plain);
+        }
+        Self { own: Surroundings::default(), next: (!known.is_empty()).then_some(now), known }
+    }
+
+    /// Returns whether this is a bootstrap peer.
+    pub(super) fn is_bootstrap(&self, peer: &PeerId) -> bool {
+        self.known.get(&Target::Peer(*peer)).is_some_and(Known::is_bootstrap)
+    }
+
+    /// Takes the dials that are due, except to peers for which `skip` holds (connected or banned).
+    pub(super) fn due(&mut self, now: Instant, skip: impl Fn(&PeerId) -> bool) -> Vec<Dial> {
+        let mut dials = Vec::new();
+        if self.next.is_none_or(|at| at > now) {
+            return dials;
+        }
+        self.next = None;
+        for (target, known) in &mut self.known {
+            let skipped = matches!(target, Target::Peer(peer) if skip(peer));
+            let Some(at) = known.next_dial.filter(|_| !skipped) else { continue };
+            if at > now {
+                self.next = earlier(self.next, Some(at));
+                continue;
+            }
+            known.next_dial = None;
+            dials.push(Dial { target: target.clone(), addresses: known.addresses() });
+        }
+        dials
+    }
+
+    /// Notes that a peer is connected and where it can be reached.
+    pub(super) fn connected(&mut self, peer: PeerId, addresses: Vec<Multiaddr>) {
+        let known = self.learn(peer, addresses);
+        known.failures = 0;
+        known.next_dial = None;
+        known.given.iter_mut().for_each(|given| given.error = None);
+    }
+
+    /// Replaces the addresses of a peer with those that the caller believes.
+    fn learn(&mut self, peer: PeerId, addresses: Vec<Multiaddr>) -> &mut Known {
+        if self.known.len() >= KNOWN_PEERS_MAX && !self.known.contains_key(&Target::Peer(peer)) {
+            self.forget_worst();
+        }
+        let known = self.known.entry(Target::Peer(peer)).or_default();
+        let learned = self.own.usable(peer, addresses, |_| true);
+        if !learned.is_empty() {
+            known.learned = learned;
+        }
+        known
+    }
+
+    /// Schedules a prompt redial of a disconnected peer.
+    pub(super) fn lost(&mut self, peer: PeerId, now: Instant, chance: f64) {
+        if let Some(known) = self.known.get_mut(&Target::Peer(peer)) {
+            known.next_dial = now.checked_add(pause(0, chance));
+            self.next = earlier(self.next, known.next_dial);
+        }
+    }
+
+    /// Records a failed dial. Forgets peers that never answer, unless this node `is_alone`: its own
+    /// line may be down.
+    pub(super) fn failed(&mut self, target: &Target, is_alone: bool, now: Instant, chance: f64) {
+        let Some(known) = self.known.get_mut(target) else { return };
+        known.failures = known.failures.saturating_add(1);
+        known.mute_connections = 0;
+        if !is_alone && !known.is_bootstrap() && known.failures >= REDIALS_MAX {
+            self.known.remove(target);
+            return;
+        }
+        known.next_dial = now.checked_add(pause(known.failures, chance));
+        self.next = earlier(self.next, known.next_dial);
+    }
+
+    /// Notes whether a peer has sent its subscriptions on a connection.
+    pub(super) fn note_gossip(&mut self, peer: &PeerId, has_subscribed: bool) {
+        if let Some(known) = self.known.get_mut(&Target::Peer(*peer)) {
+            known.mute_connections = if has_subscribed { 0 } else { known.mute_connections.saturating_add(1) };
+        }
+    }
+
+    /// Returns the number of peers that send no subscriptions, however often they are dialled.
+    pub(super) fn always_mute(&self) -> usize {
+        self.known.values().filter(|known| known.mute_connections >= MUTE_CONNECTIONS_MIN).count()
+    }
+
+    /// Records the error of a bootstrap address, and returns whether to log it. Each error is
+    /// logged once, and only after several failures, since the peer may still be starting.
+    pub(super) fn explain(&mut self, target: &Target, address: &Multiaddr, error: &str) -> bool {
+        let Some(known) = self.known.get_mut(target) else { return false };
+        let is_lasting = known.failures >= REPORTED_FAILURES;
+        let Some(given) = known.given.iter_mut().find(|given| given.address == *address) else { return false };
+        if given.error.replace(error.to_owned()).as_deref() != Some(error) {
+            given.is_reported = false;
+        }
+        is_lasting && !std::mem::replace(&mut given.is_reported, true)
+    }
+
+    /// Returns the state of each bootstrap address.
+    pub(super) fn bootstrap(&self, is_connected: impl Fn(&PeerId) -> bool) -> Vec<BootstrapInfo> {
+        let mut infos = Vec::new();
+        for (target, known) in &self.known {
+            let connected = matches!(target, Target::Peer(peer) if is_connected(peer));
+            for Given { address, error, .. } in &known.given {
+                let address = match target {
+                    Target::Peer(peer) => address.clone().with(Protocol::P2p(*peer)),
+                    Target::Address(_) => address.clone(),
+                };
+                let error = error.clone().filter(|_| !connected);
+                infos.push(BootstrapInfo { address: address.to_string(), connected, error });
+            }
+        }
+        infos.sort_by(|one, two| one.address.cmp(&two.address));
+        infos
+    }
+
+    /// Records the peer found at a bootstrap address that had no peer id.
+    pub(super) fn resolved(&mut self, address: &Multiaddr, peer: PeerId) {
+        let Some(known) = self.known.remove(&Target::Address(address.clone())) else { return };
+        let entry = self.known.entry(Target::Peer(peer)).or_default();
+        for given in known.given {
+            entry.give(given.address);
+        }
+    }
+
+    /// Records a peer's addresses and schedules a dial as soon as possible.
+    pub(super) fn wanted(&mut self, peer: PeerId, addresses: Vec<Multiaddr>, now: Instant) {
+        self.learn(peer, addresses).next_dial = Some(now);
+        self.next = Some(now);
+    }
+
+    /// Forgets a peer that is not wanted, unless it is a bootstrap peer.
+    pub(super) fn forget(&mut self, peer: &PeerId) {
+        if !self.is_bootstrap(peer) {
+            self.known.remove(&Target::Peer(*peer));
+        }
+    }
+
+    /// Schedules dials to idle bootstrap peers, and to all other idle known peers if few are
+    /// connected.
+    pub(super) fn reschedule(&mut self, connected: usize, now: Instant, is_connected: impl Fn(&PeerId) -> bool) {
+        for (target, known) in &mut self.known {
+            let wanted = known.is_bootstrap() || connected < PEERS_WANTED;
+            let absent = match target {
+                Target::Peer(peer) => !is_connected(peer),
+                Target::Address(_) => connected < PEERS_WANTED,
+            };
+            if wanted && absent && known.next_dial.is_none() {
+                known.next_dial = now.checked_add(Duration::from_millis(REDIAL_MAX_MS));
+            }
+            self.next = earlier(self.next, known.next_dial.filter(|_| absent));
+        }
+    }
+
+    /// Makes all known peers due at once, after networking is re-enabled.
+    pub(super) fn awake(&mut self, now: Instant) {
+        for known in self.known.values_mut() {
+            known.failures = 0;
+            known.next_dial = Some(now);
+        }
+        self.next = Some(now);
+    }
+
+    fn forget_worst(&mut self) {
+        let worst =
+            self.known.iter().filter(|(_, known)| !known.is_bootstrap()).max_by_key(|(_, known)| known.failures);
+        if let Some(target) = worst.map(|(target, _)| target.clone()) {
+            self.known.remove(&target);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,199 @@
+//! This node's addresses, and the conclusions from them: what it announces (`SPEC.md` N-34), and which
+//! addresses of others it believes (N-18).
+
+use super::kinds::{PrivateRange, ip, is_dialable, is_loopback, is_public, private_range, split_peer, subnet, with_ip};
+use crate::bounds::{ADDRESS_BYTES_MAX, ADDRESSES_PER_PEER_MAX};
+use libp2p::{Multiaddr, PeerId};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::IpAddr;
+use timecoin_protocol::bounds::{ANNOUNCED_ADDRESS_BYTES_MAX, ANNOUNCED_ADDRESSES_MAX};
+
+/// Number of subnets that must report a public address, unless the peers are all in one.
+const WITNESSES_MIN: usize = 2;
+
+/// A peer's report of this node's public address.
+#[derive(Clone, Copy, Debug)]
+struct Report {
+    /// The peer's subnet; `None` for all peers that were dialled by name.
+    witness: Option<IpAddr>,
+    observed: IpAddr,
+}
+
+/// This node's place in the network.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Surroundings {
+    /// The addresses of this machine's interfaces that the node listens on.
+    listening: Vec<Multiaddr>,
+    /// The operator's replacement for all other addresses.
+    external: Vec<Multiaddr>,
+    /// The reports of connected peers.
+    reports: HashMap<PeerId, Report>,
+    /// The public address that most peers report, for each IP version.
+    confirmed: Vec<IpAddr>,
+    /// Whether the node has had a public address. Until then, it may be in a closed network.
+    is_on_internet: bool,
+    /// The private ranges of configured addresses and of peers.
+    ranges: BTreeSet<PrivateRange>,
+}
+
+impl Surroundings {
+    /// Starts with the configured addresses. External ones that cannot be dialled are left out.
+    pub(crate) fn new(external: &[Multiaddr], bootstrap: &[Multiaddr]) -> Self {
+        let plain = external.iter().map(|address| split_peer(address.clone()).0);
+        let external: Vec<Multiaddr> = plain.filter(is_dialable).collect();
+        let ranges = external.iter().chain(bootstrap).filter_map(|address| private_range(ip(address)?)).collect();
+        let is_on_internet = external.iter().chain(bootstrap).filter_map(ip).any(is_public);
+        Self { external, is_on_internet, ranges, ..Self::default() }
+    }
+
+    /// Returns the listening addresses, oldest first.
+    pub(crate) fn listening(&self) -> &[Multiaddr] {
+        &self.listening
+    }
+
+    /// Adds a listening address.
+    pub(crate) fn listen(&mut self, address: Multiaddr) {
+        self.is_on_internet |= ip(&address).is_some_and(is_public);
+        if !self.listening.contains(&address) {
+            self.listening.push(address);
+        }
+    }
+
+    /// Removes a listening address that its interface has lost.
+    pub(in crate::network) fn expire(&mut self, address: &Multiaddr) {
+        self.listening.retain(|other| other != address);
+    }
+
+    /// Notes that a peer at `remote` sees this node at `observed`.
+    pub(in crate::network) fn observe(&mut self, peer: PeerId, remote: &Multiaddr, observed: &Multiaddr) {
+        let Some(observed) = ip(observed) else { return };
+        if is_public(observed) {
+            self.is_on_internet = true;
+            self.reports.insert(peer, Report { witness: subnet(remote), observed });
+            self.confirm();
+        } else if let Some(range) = private_range(observed).filter(|_| !ip(remote).is_some_and(is_public)) {
+            // Both ends are private. A container engine's gateway, which hides public peers, is not such a peer.
+            self.ranges.insert(range);
+            self.ranges.extend(ip(remote).and_then(private_range));
+        }
+    }
+
+    /// Withdraws the report of a peer that has gone.
+    pub(in crate::network) fn forget_report(&mut self, peer: &PeerId) {
+        if self.reports.remove(peer).is_some() {
+            self.confirm();
+        }
+    }
+
+    /// Confirms the addresses that more than half of the reporting subnets name.
+    fn confirm(&mut self) {
+        let mut witnesses: BTreeMap<IpAddr, BTreeSet<Option<IpAddr>>> = BTreeMap::new();
+        for report in self.reports.values() {
+            witnesses.entry(report.observed).or_default().insert(report.witness);
+        }
+        let is_confirmed = |observed: &IpAddr, count: usize| {
+            let alike = witnesses.iter().filter(|(other, _)| other.is_ipv4() == observed.is_ipv4());
+            let all: usize = alike.map(|(_, subnets)| subnets.len()).sum();
+            count >= WITNESSES_MIN.min(all) && 2 * count > all
+        };
+        let confirmed = witnesses.iter().filter(|(observed, subnets)| is_confirmed(observed, subnets.len()));
+        self.confirmed = confirmed.map(|(observed, _)| *observed).collect();
+    }
+
+    /// Returns the addresses to announce, the most useful first (N-34).
+    pub(crate) fn announced(&self) -> Vec<Multiaddr> {
+        let mut all = self.external.clone();
+        if all.is_empty() {
+            all.extend(self.translated());
+            all.extend(self.listening.iter().filter(|address| self.is_useful(address)).cloned());
+            all.sort_by_key(|address| self.rank(address));
+        }
+        all.retain(|address| address.len() <= ANNOUNCED_ADDRESS_BYTES_MAX);
+        if !all.iter().all(is_loopback) {
+            all.retain(|address| !is_loopback(address));
+        }
+        all.truncate(ANNOUNCED_ADDRESSES_MAX);
+        all
+    }
+
+    /// Returns the addresses for identify: those announced, and loopback for peers on this machine.
+    pub(in crate::network) fn identified(&self) -> Vec<Multiaddr> {
+        let mut all = self.announced();
+        if self.external.is_empty() && !all.iter().any(is_loopback) {
+            all.extend(
+                self.listening.iter().filter(|address| is_loopback(address)).take(ADDRESSES_PER_PEER_MAX).cloned(),
+            );
+        }
+        all
+    }
+
+    /// Returns whether an interface has a public address of the IP version of `alike`.
+    fn has_public(&self, alike: IpAddr) -> bool {
+        self.listening.iter().filter_map(ip).any(|own| is_public(own) && own.is_ipv4() == alike.is_ipv4())
+    }
+
+    /// Returns the listening ports at each confirmed address that a NAT may forward.
+    fn translated(&self) -> BTreeSet<Multiaddr> {
+        let ports = |public: IpAddr| {
+            let is_inner = move |own: IpAddr| private_range(own).is_some() && own.is_ipv4() == public.is_ipv4();
+            let inner = self.listening.iter().filter(move |address| ip(address).is_some_and(is_inner));
+            inner.map(move |address| with_ip(address, public))
+        };
+        self.confirmed.iter().copied().filter(|public| !self.has_public(*public)).flat_map(ports).collect()
+    }
+
+    /// Returns whether peers may need a listening address. Those of a public server's bridges they do not.
+    fn is_useful(&self, address: &Multiaddr) -> bool {
+        let Some(own) = ip(address) else { return true };
+        private_range(own).is_none_or(|range| self.ranges.contains(&range) || !self.has_public(own))
+    }
+
+    fn rank(&self, address: &Multiaddr) -> u8 {
+        let Some(own) = ip(address) else { return 0 };
+        match private_range(own) {
+            _ if self.confirmed.contains(&own) => 0,
+            Some(range) if self.ranges.contains(&range) => 1,
+            None => 2,
+            Some(_) => 3,
+        }
+    }
+
+    /// Returns a few of the addresses that others claim for `peer` (N-18). `remote` is the address
+    /// of the connection if the peer itself claims them.
+    pub(crate) fn believed(&self, peer: PeerId, claimed: Vec<Multiaddr>, remote: Option<&Multiaddr>) -> Vec<Multiaddr> {
+        let is_local = remote.is_none_or(is_loopback);
+        let is_behind_nat = !self.listening.iter().filter_map(ip).any(is_public);
+        let shares_nat = is_behind_nat && claimed.iter().filter_map(ip).any(|other| self.confirmed.contains(&other));
+        let is_near = |other: IpAddr| {
+            private_range(other).is_none_or(|range| !self.is_on_internet || shares_nat || self.ranges.contains(&range))
+                || self.listening.iter().filter_map(ip).any(|own| own == other)
+        };
+        self.usable(peer, claimed, |address| (is_local || !is_loopback(address)) && ip(address).is_none_or(is_near))
+    }
+
+    /// Returns a few short, dialable addresses of `peer` that pass `is_wanted` and do not lead to this node.
+    pub(super) fn usable(
+        &self,
+        peer: PeerId,
+        addresses: Vec<Multiaddr>,
+        is_wanted: impl Fn(&Multiaddr) -> bool,
+    ) -> Vec<Multiaddr> {
+        let translated = self.translated();
+        let is_own = |address: &Multiaddr| {
+            self.listening.contains(address) || self.external.contains(address) || translated.contains(address)
+        };
+        let mut kept: Vec<Multiaddr> = Vec::new();
+        for (address, named) in
+            addresses.into_iter().filter(|address| address.len() <= ADDRESS_BYTES_MAX).map(split_peer)
+        {
+            let is_right = named.is_none_or(|named| named == peer) && is_dialable(&address) && !is_own(&address);
+            if is_right && is_wanted(&address) && kept.len() < ADDRESSES_PER_PEER_MAX && !kept.contains(&address) {
+                kept.push(address);
+            }
+        }
+        kept
+    }
+}
+
+#[cfg(test)]
+mod tests;

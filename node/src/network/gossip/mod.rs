@@ -1,0 +1,181 @@
+//! Gossip: transactions, proposals and announcements through a mesh, and votes in one hop.
+
+mod bundle;
+mod relay;
+mod setup;
+mod short_ids;
+mod verdicts;
+mod votes;
+
+pub use bundle::Bundle;
+pub use relay::RelayNeeds;
+pub(super) use setup::{Channel, Gossipsub, gossipsub};
+pub use short_ids::ShortIds;
+pub(crate) use short_ids::lone_batch;
+
+use super::config::NetworkConfig;
+use super::names::{is_relay_topic, topic_name};
+use super::peers::PeerManager;
+use super::{Counters, Event, GossipId};
+use libp2p::PeerId;
+use libp2p::gossipsub::{self, Message, MessageAcceptance, MessageId, PublishError, TopicHash};
+use relay::Relay;
+use std::sync::Arc;
+use std::time::Instant;
+use timecoin_protocol::bounds::GOSSIP_BYTES_MAX;
+use timecoin_protocol::engine::Verdict;
+use timecoin_protocol::wire::Topic;
+use verdicts::{Verdicts, Waiting};
+use votes::ShortVotes;
+
+/// The state beside the two gossipsub instances, which are arguments: `main`, and `votes`.
+#[derive(Debug)]
+pub(super) struct Gossip {
+    pub(super) relay: Relay,
+    pub(super) short_votes: ShortVotes,
+    topics: [(TopicHash, Topic); Topic::ALL.len()],
+    verdicts: Verdicts,
+    counters: Counters,
+}
+
+impl Gossip {
+    pub(super) fn new(config: &NetworkConfig, counters: Counters) -> Self {
+        Self {
+            relay: Relay::new(&config.keypair.public().to_peer_id(), Arc::clone(&config.relay_needs)),
+            short_votes: ShortVotes::default(),
+            topics: Topic::ALL.map(|topic| (topic_name(&config.genesis_hash, topic).hash(), topic)),
+            verdicts: Verdicts::default(),
+            counters,
+        }
+    }
+
+    /// Publishes a message with the gossipsub of its topic.
+    pub(super) fn publish(&mut self, gossipsub: &mut Gossipsub, manager: &PeerManager, topic: Topic, bytes: Vec<u8>) {
+        let name = self.topics.iter().find(|(_, each)| *each == topic).map(|(name, _)| name.clone());
+        let Some(name) = name.filter(|_| bytes.len() <= GOSSIP_BYTES_MAX) else {
+            tracing::error!(?topic, bytes = bytes.len(), "a message is too large to be gossiped");
+            self.counters.publish_failed.inc();
+            return;
+        };
+        let published = match topic {
+            Topic::Votes => self.short_votes.publish(gossipsub, &manager.validators.load(), &name, bytes),
+            _ => gossipsub.publish(name, bytes),
+        };
+        match published {
+            // The network has it already: another node published the same content.
+            Ok(_) | Err(PublishError::Duplicate) => {}
+            Err(error) => {
+                tracing::debug!(?topic, %error, "no peer received the message");
+                self.counters.publish_failed.inc();
+            }
+        }
+    }
+
+    /// Passes the verdict on a message to gossipsub.
+    pub(super) fn on_verdict(&mut self, main: &mut Gossipsub, id: GossipId, verdict: Verdict) {
+        if let Some(message) = self.verdicts.take(id) {
+            judge(main, &message, verdict);
+        }
+    }
+
+    /// Handles an event of the main gossipsub, and returns the message to report.
+    pub(super) fn on_main_event(
+        &mut self,
+        main: &mut Gossipsub,
+        manager: &mut PeerManager,
+        event: gossipsub::Event,
+    ) -> Option<Event> {
+        let gossipsub::Event::Message { propagation_source: peer, message_id, message } = event else {
+            on_peer_event(manager, &event);
+            return None;
+        };
+        // Other topics are not subscribed to.
+        let &(_, topic) = self.topics.iter().find(|(name, _)| *name == message.topic)?;
+        let (now, waiting) = (Instant::now(), (message_id, peer));
+        let mut room = None;
+        if topic == Topic::Transactions {
+            room = manager.peers.room_for_transactions(&peer, message.data.len());
+            if room.is_none() {
+                self.counters.gossip_dropped.inc();
+                judge(main, &waiting, Verdict::Ignore);
+                return None;
+            }
+        }
+        let id = self.verdicts.wait_for(waiting, room, now);
+        while let Some(overdue) = self.verdicts.take_overdue(now) {
+            self.counters.verdicts_overdue.inc();
+            judge(main, &overdue, Verdict::Ignore);
+        }
+        Some(Event::Gossip { id, peer, topic, bytes: message.data })
+    }
+
+    /// Handles an event of the gossipsub of votes, and returns the bundle to report.
+    pub(super) fn on_votes_event(
+        &mut self,
+        votes: &mut Gossipsub,
+        manager: &mut PeerManager,
+        event: gossipsub::Event,
+    ) -> Option<Event> {
+        match event {
+            gossipsub::Event::Message { propagation_source, message_id, message } => {
+                return self.on_votes(votes, manager, propagation_source, &message_id, message);
+            }
+            gossipsub::Event::Subscribed { peer_id, topic } if is_relay_topic(&topic) => {
+                self.relay.set_taker(peer_id, &topic, manager.peers.contains(&peer_id));
+            }
+            gossipsub::Event::Unsubscribed { peer_id, topic } => self.relay.set_taker(peer_id, &topic, false),
+            event => on_peer_event(manager, &event),
+        }
+        None
+    }
+
+    /// Returns a full bundle. It needs no verdict, since gossipsub never forwards votes (N-36).
+    fn on_votes(
+        &mut self,
+        votes: &mut Gossipsub,
+        manager: &PeerManager,
+        peer: PeerId,
+        id: &MessageId,
+        Message { topic, data, .. }: Message,
+    ) -> Option<Event> {
+        votes.report_message_validation_result(id, &peer, MessageAcceptance::Ignore);
+        let bytes = if is_relay_topic(&topic) {
+            self.relay.note_votes(&peer);
+            data
+        } else {
+            self.short_votes.unpack(votes, &manager.validators.load(), peer, &topic, data)?
+        };
+        let Some(room) = manager.peers.room_for_votes(&peer, bytes.len()) else {
+            self.counters.gossip_dropped.inc();
+            return None;
+        };
+        Some(Event::Votes { peer, bytes, room })
+    }
+
+    /// Forgets a peer whose last connection has closed.
+    pub(super) fn forget(&mut self, peer: &PeerId) {
+        self.relay.forget_taker(peer);
+        self.short_votes.forget(peer);
+    }
+}
+
+fn on_peer_event(manager: &mut PeerManager, event: &gossipsub::Event) {
+    match event {
+        gossipsub::Event::Subscribed { peer_id, .. } => manager.on_subscribed(*peer_id),
+        // No penalty here: the main gossipsub lowers the score itself, and the one for votes has no scores.
+        gossipsub::Event::SlowPeer { peer_id, .. } => {
+            tracing::debug!(peer = %peer_id, "a peer reads too slowly and loses gossip");
+        }
+        _ => {}
+    }
+}
+
+/// Passes a verdict to gossipsub (N-13).
+fn judge(main: &mut Gossipsub, (message, peer): &Waiting, verdict: Verdict) {
+    let acceptance = match verdict {
+        Verdict::Accept => MessageAcceptance::Accept,
+        Verdict::Ignore => MessageAcceptance::Ignore,
+        Verdict::Reject => MessageAcceptance::Reject,
+    };
+    main.report_message_validation_result(message, peer, acceptance);
+}

@@ -1,0 +1,97 @@
+//! Gossip messages awaiting a verdict (N-13). Votes need none, since they are never forwarded.
+
+use crate::bounds::{VERDICT_MS_MAX, VERDICTS_PENDING_MAX};
+use crate::network::{GossipId, Room};
+use libp2p::PeerId;
+use libp2p::gossipsub::MessageId;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// A message, and the peer that it came from.
+pub(super) type Waiting = (MessageId, PeerId);
+
+/// Messages awaiting a verdict, by id.
+#[derive(Debug, Default)]
+pub(super) struct Verdicts {
+    next: u64,
+    waiting: BTreeMap<u64, Pending>,
+}
+
+#[derive(Debug)]
+struct Pending {
+    message: Waiting,
+    since: Instant,
+    /// The message's reservation in its peer's budget.
+    _room: Option<Room>,
+}
+
+impl Verdicts {
+    /// Registers a message and returns its id. `room` is held until the verdict.
+    pub(super) fn wait_for(&mut self, message: Waiting, room: Option<Room>, now: Instant) -> GossipId {
+        let id = self.next;
+        self.next = self.next.wrapping_add(1);
+        self.waiting.insert(id, Pending { message, since: now, _room: room });
+        GossipId(id)
+    }
+
+    /// Removes the message that a verdict is for. Returns `None` for a duplicate or late verdict.
+    pub(super) fn take(&mut self, id: GossipId) -> Option<Waiting> {
+        self.waiting.remove(&id.0).map(|pending| pending.message)
+    }
+
+    /// Removes the oldest message if its verdict is overdue, and so perhaps lost, or if too many
+    /// are waiting. The caller should ignore that message.
+    pub(super) fn take_overdue(&mut self, now: Instant) -> Option<Waiting> {
+        let is_full = self.waiting.len() > VERDICTS_PENDING_MAX;
+        let longest = Duration::from_millis(VERDICT_MS_MAX);
+        let first = self.waiting.first_entry()?;
+        let is_overdue = is_full || now.saturating_duration_since(first.get().since) >= longest;
+        is_overdue.then(|| first.remove().message)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn message(name: u64) -> Waiting {
+        (MessageId::new(&name.to_le_bytes()), PeerId::random())
+    }
+
+    #[test]
+    fn a_verdict_is_taken_once() {
+        // A message gets one verdict (N-13).
+        let mut verdicts = Verdicts::default();
+        let id = verdicts.wait_for(message(1), None, Instant::now());
+        assert!(verdicts.take(id).is_some());
+        assert!(verdicts.take(id).is_none());
+    }
+
+    /// Verdicts are lost when the command queue is full.
+    #[test]
+    fn a_message_whose_verdict_is_lost_is_ignored_after_seven_seconds_n_13() {
+        let (mut verdicts, begin) = (Verdicts::default(), Instant::now());
+        let after = |ms| begin + Duration::from_millis(ms);
+        let first = message(1);
+        verdicts.wait_for(first.clone(), None, begin);
+        verdicts.wait_for(message(2), None, after(1));
+        assert!(verdicts.take_overdue(after(VERDICT_MS_MAX - 1)).is_none());
+        assert_eq!(verdicts.take_overdue(after(VERDICT_MS_MAX)), Some(first));
+        assert!(verdicts.take_overdue(after(VERDICT_MS_MAX)).is_none(), "the second came later");
+    }
+
+    #[test]
+    fn the_oldest_message_is_overdue_when_too_many_wait() {
+        // The oldest message is ignored on overflow (N-13).
+        let (mut verdicts, now) = (Verdicts::default(), Instant::now());
+        let first = message(0);
+        verdicts.wait_for(first.clone(), None, now);
+        for name in (1..).take(VERDICTS_PENDING_MAX - 1) {
+            verdicts.wait_for(message(name), None, now);
+        }
+        assert!(verdicts.take_overdue(now).is_none());
+        verdicts.wait_for(message(u64::MAX), None, now);
+        assert_eq!(verdicts.take_overdue(now), Some(first));
+        assert!(verdicts.take_overdue(now).is_none());
+    }
+}

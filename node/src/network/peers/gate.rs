@@ -1,0 +1,252 @@
+//! Limits on connections per peer and on pending handshakes (`SPEC.md` N-19). They keep an attacker
+//! from blocking others with stalled handshakes or flooding the node with connections.
+
+use super::quota::Bucket;
+use crate::bounds::{
+    CONNECTIONS_PER_PEER_MAX, HANDSHAKES_MAX, HANDSHAKES_PER_SUBNET_MAX, SUBNET_CONNECTIONS_PER_SECOND_MAX,
+};
+use crate::network::address_book::subnet;
+use crate::platform::has_free_descriptors;
+use libp2p::core::Endpoint;
+use libp2p::core::transport::PortUse;
+use libp2p::multiaddr::Protocol;
+use libp2p::swarm::{
+    ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
+    dummy,
+};
+use libp2p::{Multiaddr, PeerId};
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::task::{Context, Poll};
+use std::time::Instant;
+
+/// Tracks established connections and incoming handshakes.
+#[derive(Debug)]
+pub struct Gate {
+    /// Whether connections are allowed at all.
+    is_open: bool,
+    connections: HashMap<PeerId, usize>,
+    pending: HashMap<ConnectionId, Caller>,
+    /// Connection rate limit of each public subnet.
+    recent: HashMap<Caller, Bucket>,
+}
+
+/// The origin of an incoming connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Caller {
+    /// The caller's subnet. `None` for an address that all callers may share, such as a container
+    /// engine's gateway.
+    subnet: Option<IpAddr>,
+    /// UDP source addresses can be spoofed, so QUIC and TCP have separate limits.
+    is_quic: bool,
+}
+
+/// One of the limits is reached.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("too many connections")]
+struct Crowded;
+
+impl Gate {
+    /// Creates a gate. A closed gate refuses all connections.
+    pub(in crate::network) fn new(is_open: bool) -> Self {
+        Self { is_open, connections: HashMap::new(), pending: HashMap::new(), recent: HashMap::new() }
+    }
+
+    /// Opens or closes the gate.
+    pub(in crate::network) const fn set_open(&mut self, is_open: bool) {
+        self.is_open = is_open;
+    }
+
+    /// Returns whether a caller is within its limits.
+    fn admits(&mut self, caller: Caller, now: Instant) -> bool {
+        let count = |alike: &dyn Fn(&Caller) -> bool| self.pending.values().filter(|other| alike(other)).count();
+        if count(&|other| other.is_quic == caller.is_quic) >= HANDSHAKES_MAX {
+            return false;
+        }
+        if caller.subnet.is_none() {
+            return true;
+        }
+        if count(&|other| *other == caller) >= HANDSHAKES_PER_SUBNET_MAX {
+            return false;
+        }
+        if self.recent.len() >= HANDSHAKES_MAX {
+            self.recent.clear();
+        }
+        let rate = f64::from(SUBNET_CONNECTIONS_PER_SECOND_MAX);
+        self.recent.entry(caller).or_insert(Bucket::full(2.0 * rate, now)).take(now, rate, 2.0 * rate)
+    }
+
+    fn check_peer(&self, peer: &PeerId) -> Result<THandler<Self>, ConnectionDenied> {
+        let count = self.connections.get(peer).copied().unwrap_or_default();
+        if self.is_open && count < CONNECTIONS_PER_PEER_MAX {
+            Ok(dummy::ConnectionHandler)
+        } else {
+            Err(ConnectionDenied::new(Crowded))
+        }
+    }
+}
+
+/// Returns whether a subnet is private. Only the usual loopback addresses count as private, so that
+/// `testnet abuse` can use the others to simulate many public subnets.
+const fn is_private(subnet: IpAddr) -> bool {
+    match subnet {
+        IpAddr::V4(ip) => ip.is_private() || ip.is_link_local() || matches!(ip.octets(), [127, 0, 0, _]),
+        IpAddr::V6(ip) => ip.is_unique_local() || ip.is_unicast_link_local() || matches!(ip.segments(), [0, 0, 0, ..]),
+    }
+}
+
+impl NetworkBehaviour for Gate {
+    type ConnectionHandler = dummy::ConnectionHandler;
+    type ToSwarm = Infallible;
+
+    fn handle_pending_inbound_connection(
+        &mut self,
+        id: ConnectionId,
+        _: &Multiaddr,
+        remote: &Multiaddr,
+    ) -> Result<(), ConnectionDenied> {
+        let is_quic = remote.iter().any(|part| matches!(part, Protocol::Udp(_)));
+        let caller = Caller { subnet: subnet(remote).filter(|subnet| !is_private(*subnet)), is_quic };
+        let has_file = is_quic || has_free_descriptors();
+        if !self.is_open || !has_file || !self.admits(caller, Instant::now()) {
+            return Err(ConnectionDenied::new(Crowded));
+        }
+        self.pending.insert(id, caller);
+        Ok(())
+    }
+
+    fn handle_established_inbound_connection(
+        &mut self,
+        id: ConnectionId,
+        peer: PeerId,
+        _: &Multiaddr,
+        _: &Multiaddr,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.pending.remove(&id);
+        self.check_peer(&peer)
+    }
+
+    fn handle_pending_outbound_connection(
+        &mut self,
+        _: ConnectionId,
+        _: Option<PeerId>,
+        _: &[Multiaddr],
+        _: Endpoint,
+    ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
+        if self.is_open { Ok(Vec::new()) } else { Err(ConnectionDenied::new(Crowded)) }
+    }
+
+    fn handle_established_outbound_connection(
+        &mut self,
+        _: ConnectionId,
+        peer: PeerId,
+        _: &Multiaddr,
+        _: Endpoint,
+        _: PortUse,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.check_peer(&peer)
+    }
+
+    fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
+        match event {
+            FromSwarm::ListenFailure(failure) => _ = self.pending.remove(&failure.connection_id),
+            FromSwarm::ConnectionEstablished(made) => {
+                self.connections.insert(made.peer_id, made.other_established.saturating_add(1));
+            }
+            FromSwarm::ConnectionClosed(closed) if closed.remaining_established == 0 => {
+                self.connections.remove(&closed.peer_id);
+            }
+            FromSwarm::ConnectionClosed(closed) => {
+                self.connections.insert(closed.peer_id, closed.remaining_established);
+            }
+            _ => {}
+        }
+    }
+
+    fn on_connection_handler_event(&mut self, _: PeerId, _: ConnectionId, event: THandlerOutEvent<Self>) {
+        match event {}
+    }
+
+    fn poll(&mut self, _: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
+        Poll::Pending
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    //! Tests of connection limits (N-19).
+
+    use super::*;
+    use std::time::Duration;
+
+    fn caller(address: &str) -> Caller {
+        let address: Multiaddr = address.parse().unwrap();
+        let is_quic = address.iter().any(|part| matches!(part, Protocol::Udp(_)));
+        Caller { subnet: subnet(&address).filter(|subnet| !is_private(*subnet)), is_quic }
+    }
+
+    /// Counts the callers admitted when they arrive one second apart.
+    fn admitted(gate: &mut Gate, callers: impl Iterator<Item = String>) -> usize {
+        let mut now = Instant::now();
+        let mut next = gate.pending.len();
+        callers
+            .filter(|address| {
+                let caller = caller(address);
+                now += Duration::from_secs(1);
+                next += 1;
+                let admits = gate.admits(caller, now);
+                if admits {
+                    gate.pending.insert(ConnectionId::new_unchecked(next), caller);
+                }
+                admits
+            })
+            .count()
+    }
+
+    #[test]
+    fn a_subnet_has_a_part_of_the_handshakes_and_quic_does_not_use_up_those_of_tcp() {
+        let mut gate = Gate::new(true);
+        let crowd = (0..200).map(|host| format!("/ip4/9.1.1.{host}/tcp/1"));
+        assert_eq!(admitted(&mut gate, crowd), HANDSHAKES_PER_SUBNET_MAX);
+        let container = (0..200).map(|_| "/ip4/172.17.0.1/tcp/1".to_owned());
+        assert_eq!(admitted(&mut gate, container), 200, "a container engine stands for many");
+        let spoofed = (0..3_000).map(|n| format!("/ip4/11.{}.{}.1/udp/1/quic-v1", n / 250, n % 250));
+        assert_eq!(admitted(&mut gate, spoofed), HANDSHAKES_MAX);
+        assert_eq!(admitted(&mut gate, std::iter::once("/ip4/9.1.3.1/tcp/1".to_owned())), 1);
+    }
+
+    /// Regression test: 300 identities in one subnet reconnected constantly, at 0.5 ms per
+    /// handshake. Spoofed QUIC packets could also lock out a chosen subnet.
+    #[test]
+    fn a_subnet_opens_few_connections_in_a_second_and_others_do_not_suffer() {
+        let (mut gate, start) = (Gate::new(true), Instant::now());
+        let mut opened = |address: &str| {
+            let times = (0..1_000).map(|number| start + Duration::from_millis(10) * number);
+            times.filter(|now| gate.admits(caller(address), *now)).count()
+        };
+        let most = 12 * SUBNET_CONNECTIONS_PER_SECOND_MAX as usize;
+        assert!((most - 1..=most).contains(&opened("/ip4/9.1.1.1/udp/1/quic-v1")));
+        assert!((most - 1..=most).contains(&opened("/ip4/9.1.1.2/tcp/1")), "over TCP from the same subnet");
+        assert_eq!(opened("/ip4/10.0.0.1/tcp/1"), 1_000, "a gateway stands for many");
+    }
+
+    #[test]
+    fn a_peer_has_few_connections_and_none_is_made_while_the_gate_is_closed() {
+        let (mut gate, peer) = (Gate::new(true), PeerId::random());
+        gate.connections.insert(peer, CONNECTIONS_PER_PEER_MAX - 1);
+        assert!(gate.check_peer(&peer).is_ok());
+        gate.connections.insert(peer, CONNECTIONS_PER_PEER_MAX);
+        assert!(gate.check_peer(&peer).is_err());
+        assert!(gate.check_peer(&PeerId::random()).is_ok());
+        gate.set_open(false);
+        assert!(gate.check_peer(&PeerId::random()).is_err());
+        let dial = gate.handle_pending_outbound_connection(
+            ConnectionId::new_unchecked(1),
+            Some(PeerId::random()),
+            &[],
+            Endpoint::Dialer,
+        );
+        assert!(dial.is_err());
+    }
+}

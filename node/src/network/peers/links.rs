@@ -1,0 +1,130 @@
+//! The connections with one peer, of which only one is needed (`SPEC.md` N-38).
+
+use crate::bounds::{CONNECT_TIMEOUT_MS, PING_INTERVAL_MS, PING_TIMEOUT_MS};
+use libp2p::swarm::ConnectionId;
+use std::time::{Duration, Instant};
+
+/// Time within which a working connection answers a ping.
+const PROBE_TIME: Duration = Duration::from_millis(PING_INTERVAL_MS + PING_TIMEOUT_MS);
+/// Maximum time between two connections whose dials have overlapped.
+const OVERLAP_MAX: Duration = Duration::from_millis(CONNECT_TIMEOUT_MS);
+
+#[derive(Clone, Copy, Debug)]
+struct Link {
+    id: ConnectionId,
+    is_inbound: bool,
+    since: Instant,
+    /// Time of the last answer to a ping.
+    answered: Option<Instant>,
+}
+
+/// The remedy for several connections with one peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Surplus {
+    /// Close one of two that were dialled at the same time.
+    Duplicate(ConnectionId),
+    /// Close all, so that both sides start afresh. The peer has replaced a connection that is dead.
+    Stale,
+}
+
+/// The connections with one peer, oldest first.
+#[derive(Debug, Default)]
+pub(super) struct Links(Vec<Link>);
+
+impl Links {
+    pub(super) fn add(&mut self, id: ConnectionId, is_inbound: bool, now: Instant) {
+        self.0.push(Link { id, is_inbound, since: now, answered: None });
+    }
+
+    pub(super) fn answered(&mut self, id: ConnectionId, now: Instant) {
+        self.0.iter_mut().filter(|link| link.id == id).for_each(|link| link.answered = Some(now));
+    }
+
+    /// Removes a closed connection. Returns whether it has been dead since a newer one was made.
+    pub(super) fn remove(&mut self, id: ConnectionId) -> bool {
+        let was_stale = self.0.iter().any(|link| link.id == id && self.is_unanswered(link));
+        self.0.retain(|link| link.id != id);
+        was_stale
+    }
+
+    /// Returns the remedy that is due. `is_lower` tells whether this node has the lower peer id.
+    pub(super) fn surplus(&self, is_lower: bool, now: Instant) -> Option<Surplus> {
+        let [.., older, newest] = self.0.as_slice() else { return None };
+        let is_long_ago = |time: Instant| now.saturating_duration_since(time) >= PROBE_TIME;
+        let is_dead = |link: &Link| self.is_unanswered(link) && is_long_ago(link.answered.unwrap_or(link.since));
+        newest.answered?;
+        if self.0.iter().any(is_dead) {
+            return Some(Surplus::Stale);
+        }
+        // A later connection that works beside the first is of a second node with the same key.
+        let has_overlapped = newest.since.saturating_duration_since(older.since) <= OVERLAP_MAX;
+        if !has_overlapped || !is_long_ago(newest.since) {
+            return None;
+        }
+        // Each side closes only its own dials, and that of the lower id stays. So one always remains.
+        match (older.is_inbound, newest.is_inbound) {
+            (false, false) => Some(newest.id),
+            (true, false) if !is_lower => Some(newest.id),
+            (false, true) if !is_lower => Some(older.id),
+            _ => None,
+        }
+        .map(Surplus::Duplicate)
+    }
+
+    /// Returns whether a connection has answered no ping since a newer one was made.
+    fn is_unanswered(&self, link: &Link) -> bool {
+        self.0.last().is_some_and(|newest| newest.id != link.id && link.answered < Some(newest.since))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FIRST: usize = 1;
+    const SECOND: usize = 2;
+
+    fn id(number: usize) -> ConnectionId {
+        ConnectionId::new_unchecked(number)
+    }
+
+    /// Returns two connections, of which the second has answered, and the time of the second.
+    fn two(is_inbound: [bool; 2], distance_seconds: u64) -> (Links, Instant) {
+        let (mut links, start) = (Links::default(), Instant::now());
+        let second = start + Duration::from_secs(distance_seconds);
+        links.add(id(FIRST), is_inbound[0], start);
+        links.answered(id(FIRST), start);
+        links.add(id(SECOND), is_inbound[1], second);
+        links.answered(id(SECOND), second);
+        (links, second)
+    }
+
+    #[test]
+    fn a_dead_connection_beside_a_new_one_ends_both_n_38() {
+        let (mut links, since) = two([true, true], 60);
+        let last_answer = since - Duration::from_secs(2);
+        links.answered(id(FIRST), last_answer);
+        assert_eq!(links.surplus(true, last_answer + PROBE_TIME / 2), None);
+        assert_eq!(links.surplus(true, last_answer + PROBE_TIME), Some(Surplus::Stale));
+        assert!(links.remove(id(FIRST)), "also if it closes by itself");
+    }
+
+    #[test]
+    fn a_copy_of_a_node_does_not_displace_the_original_n_38() {
+        let (mut links, since) = two([false, true], 60);
+        links.answered(id(FIRST), since + PROBE_TIME);
+        assert_eq!([true, false].map(|is_lower| links.surplus(is_lower, since + PROBE_TIME)), [None, None]);
+        assert!(!links.remove(id(SECOND)));
+    }
+
+    #[test]
+    fn of_two_crossing_dials_exactly_one_is_closed_in_any_order_n_38() {
+        for (is_inbound, own_dial) in [([false, true], FIRST), ([true, false], SECOND)] {
+            let (mut links, since) = two(is_inbound, 1);
+            links.answered(id(FIRST), since + PROBE_TIME);
+            assert_eq!(links.surplus(true, since + PROBE_TIME), None);
+            assert_eq!(links.surplus(false, since + PROBE_TIME), Some(Surplus::Duplicate(id(own_dial))));
+            assert!(!links.remove(id(own_dial)));
+        }
+    }
+}

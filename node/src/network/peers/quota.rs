@@ -1,0 +1,157 @@
+//! Request quotas (`SPEC.md` N-16), which libp2p lacks: one token bucket per peer and request kind,
+//! and one for txids.
+//!
+//! The quotas exceed an honest node's needs, except for a validator facing thousands of double
+//! spends. Its excess requests are refused and retried.
+
+use crate::bounds;
+use crate::network::RequestKind;
+use std::time::Instant;
+
+/// A token bucket: `rate` tokens a second, at most `burst` of them saved up.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Bucket {
+    tokens: f64,
+    refilled: Instant,
+}
+
+impl Bucket {
+    /// Creates a full bucket.
+    pub(crate) const fn full(burst: f64, now: Instant) -> Self {
+        Self { tokens: burst, refilled: now }
+    }
+
+    /// Takes a token, if there is one.
+    pub(crate) fn take(&mut self, now: Instant, rate: f64, burst: f64) -> bool {
+        self.take_many(1.0, now, rate, burst)
+    }
+
+    /// Takes `tokens` tokens, if available.
+    pub(crate) fn take_many(&mut self, tokens: f64, now: Instant, rate: f64, burst: f64) -> bool {
+        let elapsed = now.saturating_duration_since(self.refilled).as_secs_f64();
+        self.tokens = (self.tokens + elapsed * rate).min(burst);
+        self.refilled = now;
+        if self.tokens < tokens {
+            return false;
+        }
+        self.tokens -= tokens;
+        true
+    }
+}
+
+/// The request quotas of one peer.
+#[derive(Clone, Debug)]
+pub(super) struct Quotas {
+    requests: [Bucket; RequestKind::ALL.len()],
+    txids: Bucket,
+}
+
+/// Returns the allowed requests per second for a kind. The burst is twice that (N-16).
+const fn per_second(kind: RequestKind) -> u32 {
+    match kind {
+        RequestKind::Query => bounds::QUERIES_PER_SECOND_MAX,
+        RequestKind::Transactions | RequestKind::Certificates => bounds::REPAIRS_PER_SECOND_MAX,
+        RequestKind::Blocks | RequestKind::Snapshot => bounds::BLOCK_REQUESTS_PER_SECOND_MAX,
+        RequestKind::Status => bounds::STATUS_REQUESTS_PER_SECOND_MAX,
+    }
+}
+
+/// Number of response bytes charged as one txid.
+const ANSWER_BYTES_PER_TXID: usize = 256;
+
+/// Returns the maximum number of txids in a request of this size.
+const fn txids(kind: RequestKind, bytes: usize) -> usize {
+    match kind {
+        RequestKind::Query | RequestKind::Transactions | RequestKind::Certificates => bytes / 32,
+        RequestKind::Blocks | RequestKind::Status | RequestKind::Snapshot => 0,
+    }
+}
+
+/// Returns whether answers cost no more than reading them from the disk.
+const fn is_cheap(kind: RequestKind) -> bool {
+    matches!(kind, RequestKind::Blocks | RequestKind::Snapshot)
+}
+
+impl Quotas {
+    /// Creates full buckets.
+    pub(super) fn new(now: Instant) -> Self {
+        let requests = RequestKind::ALL.map(|kind| Bucket::full(f64::from(per_second(kind)) * 2.0, now));
+        Self { requests, txids: Bucket::full(f64::from(bounds::STRANGER_TXIDS_PER_SECOND_MAX) * 2.0, now) }
+    }
+
+    /// Counts a request of this size against the quota, and returns whether it is allowed.
+    pub(super) fn allow(&mut self, kind: RequestKind, bytes: usize, is_validator: bool, now: Instant) -> bool {
+        let rate = f64::from(per_second(kind));
+        let index = RequestKind::ALL.iter().position(|each| *each == kind);
+        let bucket = index.and_then(|index| self.requests.get_mut(index));
+        if !bucket.is_some_and(|bucket| bucket.take(now, rate, rate * 2.0)) {
+            return false;
+        }
+        let rate = f64::from(if is_validator {
+            bounds::VALIDATOR_TXIDS_PER_SECOND_MAX
+        } else {
+            bounds::STRANGER_TXIDS_PER_SECOND_MAX
+        });
+        let txids = u32::try_from(txids(kind, bytes)).unwrap_or(u32::MAX);
+        is_cheap(kind) || self.txids.take_many(f64::from(txids), now, rate, rate * 2.0)
+    }
+
+    /// Charges the size of a response to the quota, since one txid can yield many bytes.
+    pub(super) fn charge(&mut self, kind: RequestKind, bytes: usize) {
+        if !is_cheap(kind) {
+            self.txids.tokens -= f64::from(u32::try_from(bytes / ANSWER_BYTES_PER_TXID).unwrap_or(u32::MAX));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[test]
+    fn a_burst_is_allowed_and_then_the_rate() {
+        // The burst is twice the rate (N-16).
+        let start = Instant::now();
+        let mut quotas = Quotas::new(start);
+        let burst = bounds::STATUS_REQUESTS_PER_SECOND_MAX * 2;
+        assert!((0..burst).all(|_| quotas.allow(RequestKind::Status, 9, false, start)));
+        assert!(!quotas.allow(RequestKind::Status, 9, false, start));
+        let later = start + Duration::from_secs(1);
+        let allowed = (0..burst).filter(|_| quotas.allow(RequestKind::Status, 9, false, later)).count();
+        assert_eq!(allowed, bounds::STATUS_REQUESTS_PER_SECOND_MAX as usize);
+    }
+
+    #[test]
+    fn each_kind_of_request_has_a_quota_of_its_own() {
+        // Each kind of request has its own quota (N-16).
+        let now = Instant::now();
+        let mut quotas = Quotas::new(now);
+        while quotas.allow(RequestKind::Status, 9, false, now) {}
+        assert!(quotas.allow(RequestKind::Query, 33, false, now));
+    }
+
+    /// Regression test: status responses of several megabytes did not count against the quota.
+    #[test]
+    fn the_next_request_waits_for_a_long_answer_n_16() {
+        let start = Instant::now();
+        let mut quotas = Quotas::new(start);
+        assert!(quotas.allow(RequestKind::Status, 9, false, start));
+        quotas.charge(RequestKind::Status, 4 * 1024 * 1024);
+        let allows_after =
+            |seconds| quotas.clone().allow(RequestKind::Status, 9, false, start + Duration::from_secs(seconds));
+        assert_eq!([1, 3].map(allows_after), [false, true]);
+    }
+
+    /// Regression test: a hundred queries of 4,096 txids per second kept a core busy.
+    #[test]
+    fn txids_have_a_quota_and_nodes_of_validators_a_larger_one_n_16() {
+        let start = Instant::now();
+        let answered = |is_validator| {
+            let mut quotas = Quotas::new(start);
+            let times = (0..1_000).map(|number| start + Duration::from_millis(10 * number));
+            times.filter(|now| quotas.allow(RequestKind::Query, 4_096 * 32, is_validator, *now)).count()
+        };
+        assert_eq!([answered(false), answered(true)], [11, 101], "in ten seconds");
+    }
+}

@@ -1,0 +1,310 @@
+//! The table of connected peers.
+
+use super::links::{Links, Surplus};
+use super::quota::Quotas;
+use crate::bounds::{
+    AGENT_CHARS_MAX, IDENTIFY_TIMEOUT_MS, MUTE_TIMEOUT_MS, STRANGER_ANSWERS_BYTES_MAX, SUBSCRIBE_TIMEOUT_MS,
+    TRANSACTIONS_PEER_BYTES_MAX, TRANSACTIONS_ROOM_BYTES_MIN, VALIDATOR_ANSWERS_BYTES_MAX, VOTES_PEER_BYTES_MAX,
+    VOTES_ROOM_BYTES_MIN,
+};
+use crate::network::address_book::subnet;
+use crate::network::{Load, PeerInfo, RequestKind, Room};
+use libp2p::core::ConnectedPoint;
+use libp2p::swarm::ConnectionId;
+use libp2p::{Multiaddr, PeerId};
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use timecoin_protocol::wire::Topic;
+
+/// One connected peer.
+#[derive(Debug)]
+pub(in crate::network) struct Peer {
+    /// Address of its first connection.
+    pub(in crate::network) address: Multiaddr,
+    /// Whether the peer opened the connection.
+    pub(in crate::network) inbound: bool,
+    /// Whether it can be used: identified as a node of this network, and taking part in gossip.
+    pub(in crate::network) ready: bool,
+    identified: bool,
+    /// Whether it lists the gossipsub of votes in identify, and so will subscribe.
+    has_gossip: bool,
+    links: Links,
+    subscriptions: usize,
+    agent: String,
+    ping: Option<Duration>,
+    connected: Instant,
+    connected_at: u64,
+    quotas: Quotas,
+    /// Bytes of its votes awaiting verification.
+    votes: Load,
+    /// Bytes of its transactions awaiting a verdict.
+    transactions: Load,
+    /// Bytes of answers that it has not read yet.
+    unread: Load,
+    /// Bytes of unread responses to the kinds of request that may run concurrently.
+    answers: Load,
+    /// Block and snapshot requests with unread responses.
+    blocks: Load,
+    /// Certificate requests with unread responses. Not counted for validators.
+    certificates: Load,
+}
+
+/// The connected peers.
+#[derive(Debug, Default)]
+pub(in crate::network) struct Peers(HashMap<PeerId, Peer>);
+
+impl Peers {
+    pub(in crate::network) fn ids(&self) -> impl Iterator<Item = PeerId> {
+        self.0.keys().copied()
+    }
+
+    /// Returns the number of peers that are identified as nodes of this network.
+    pub(in crate::network) fn members(&self) -> usize {
+        self.0.values().filter(|peer| peer.identified).count()
+    }
+
+    /// Returns whether a peer is connected.
+    pub(in crate::network) fn contains(&self, peer: &PeerId) -> bool {
+        self.0.contains_key(peer)
+    }
+
+    /// Returns a connected peer.
+    pub(in crate::network) fn peer(&self, peer: &PeerId) -> Option<&Peer> {
+        self.0.get(peer)
+    }
+
+    /// Notes a connection; the first one of a peer gives it its address and direction.
+    pub(in crate::network) fn connected(
+        &mut self,
+        peer: PeerId,
+        id: ConnectionId,
+        endpoint: &ConnectedPoint,
+        now: Instant,
+    ) {
+        let peer = self.0.entry(peer).or_insert_with(|| Peer {
+            address: endpoint.get_remote_address().clone(),
+            inbound: endpoint.is_listener(),
+            ready: false,
+            identified: false,
+            has_gossip: false,
+            links: Links::default(),
+            subscriptions: 0,
+            agent: String::new(),
+            ping: None,
+            connected: now,
+            connected_at: SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |elapsed| elapsed.as_secs()),
+            quotas: Quotas::new(now),
+            votes: Load::default(),
+            transactions: Load::default(),
+            unread: Load::default(),
+            answers: Load::default(),
+            blocks: Load::default(),
+            certificates: Load::default(),
+        });
+        peer.links.add(id, endpoint.is_listener(), now);
+    }
+
+    /// Removes one of a peer's connections. Returns whether the peer had replaced it (N-38).
+    pub(in crate::network) fn closed(&mut self, peer: &PeerId, id: ConnectionId) -> bool {
+        self.0.get_mut(peer).is_some_and(|peer| peer.links.remove(id) && peer.identified)
+    }
+
+    /// Returns the nodes of this network with too many connections, each with the remedy (N-38).
+    pub(super) fn surplus_links(&self, own: &PeerId, now: Instant) -> Vec<(PeerId, Surplus)> {
+        let members = self.0.iter().filter(|(_, peer)| peer.takes_part_in_gossip());
+        members.filter_map(|(id, peer)| Some((*id, peer.links.surplus(own < id, now)?))).collect()
+    }
+
+    /// Returns the peers whose subscriptions are overdue, and whether this node dialled them (N-38).
+    pub(in crate::network) fn mute(&self, now: Instant) -> Vec<(PeerId, bool)> {
+        let is_overdue =
+            |peer: &Peer| now.saturating_duration_since(peer.connected) > Duration::from_millis(MUTE_TIMEOUT_MS);
+        let mute =
+            self.0.iter().filter(|(_, peer)| peer.has_gossip && !peer.takes_part_in_gossip() && is_overdue(peer));
+        mute.map(|(id, peer)| (*id, !peer.inbound)).collect()
+    }
+
+    /// Removes a disconnected peer and returns its entry.
+    pub(in crate::network) fn gone(&mut self, peer: &PeerId) -> Option<Peer> {
+        self.0.remove(peer)
+    }
+
+    /// Marks a peer as identified (N-10).
+    pub(in crate::network) fn identified(&mut self, peer: &PeerId, agent: &str, has_gossip: bool) {
+        let Some(peer) = self.0.get_mut(peer) else { return };
+        // Strip control characters, since the user agent is displayed.
+        peer.agent = agent.chars().filter(|char| !char.is_control()).take(AGENT_CHARS_MAX).collect();
+        peer.identified = true;
+        peer.has_gossip = has_gossip;
+    }
+
+    /// Notes that a peer subscribed to one more topic.
+    pub(in crate::network) fn subscribed(&mut self, peer: &PeerId) {
+        if let Some(peer) = self.0.get_mut(peer) {
+            peer.subscriptions = peer.subscriptions.saturating_add(1);
+        }
+    }
+
+    /// Returns whether a peer has just become ready: identified and subscribed to all topics.
+    pub(in crate::network) fn becomes_ready(&mut self, peer: &PeerId) -> bool {
+        let Some(peer) = self.0.get_mut(peer) else { return false };
+        let usable = peer.takes_part_in_gossip();
+        usable && !std::mem::replace(&mut peer.ready, true)
+    }
+
+    /// Marks peers that did not subscribe in time as ready for requests, and returns them.
+    pub(in crate::network) fn ready_without_gossip(&mut self, now: Instant) -> Vec<PeerId> {
+        let limit = Duration::from_millis(SUBSCRIBE_TIMEOUT_MS);
+        let waits =
+            |peer: &Peer| peer.identified && !peer.ready && now.saturating_duration_since(peer.connected) > limit;
+        let waiting = self.0.iter_mut().filter(|(_, peer)| waits(peer));
+        waiting
+            .map(|(id, peer)| {
+                peer.ready = true;
+                *id
+            })
+            .collect()
+    }
+
+    /// Notes a round-trip time.
+    pub(in crate::network) fn pinged(&mut self, peer: &PeerId, id: ConnectionId, time: Duration, now: Instant) {
+        if let Some(peer) = self.0.get_mut(peer) {
+            peer.links.answered(id, now);
+            peer.ping = Some(time);
+        }
+    }
+
+    /// Reserves queue space for a peer's votes, unless it has too many awaiting
+    /// verification (N-13).
+    pub(in crate::network) fn room_for_votes(&self, peer: &PeerId, bytes: usize) -> Option<Room> {
+        self.0.get(peer)?.votes.room(bytes.max(VOTES_ROOM_BYTES_MIN), VOTES_PEER_BYTES_MAX)
+    }
+
+    /// Reserves queue space for a peer's transactions, unless it has too many awaiting a
+    /// verdict (N-13).
+    pub(in crate::network) fn room_for_transactions(&self, peer: &PeerId, bytes: usize) -> Option<Room> {
+        self.0.get(peer)?.transactions.room(bytes.max(TRANSACTIONS_ROOM_BYTES_MIN), TRANSACTIONS_PEER_BYTES_MAX)
+    }
+
+    /// Returns whether a peer is connected, identified, and takes part in gossip.
+    pub(in crate::network) fn takes_part_in_gossip(&self, peer: &PeerId) -> bool {
+        self.0.get(peer).is_some_and(Peer::takes_part_in_gossip)
+    }
+
+    /// Returns the peers that are identified and take part in gossip.
+    pub(in crate::network) fn gossiping(&self) -> impl Iterator<Item = PeerId> {
+        self.0.iter().filter(|(_, peer)| peer.takes_part_in_gossip()).map(|(id, _)| *id)
+    }
+
+    /// Returns whether a request of this size is within the peer's quota (N-16).
+    pub(in crate::network) fn allow_request(
+        &mut self,
+        peer: &PeerId,
+        kind: RequestKind,
+        bytes: usize,
+        is_validator: bool,
+        now: Instant,
+    ) -> bool {
+        self.0.get_mut(peer).is_some_and(|peer| peer.quotas.allow(kind, bytes, is_validator, now))
+    }
+
+    /// Returns the count of a peer's requests of a kind, if only one is allowed at a time (N-16).
+    pub(in crate::network) fn single_requests(
+        &self,
+        peer: &PeerId,
+        kind: RequestKind,
+        is_validator: bool,
+    ) -> Option<&Load> {
+        let known = self.0.get(peer)?;
+        match kind {
+            RequestKind::Blocks | RequestKind::Snapshot => Some(&known.blocks),
+            RequestKind::Certificates if !is_validator => Some(&known.certificates),
+            _ => None,
+        }
+    }
+
+    /// Reserves space for a response, unless the peer has too many unread bytes (N-16). The
+    /// response takes over its request's reservation and is charged to the peer's quota.
+    pub(in crate::network) fn rooms_for_answer(
+        &mut self,
+        peer: &PeerId,
+        kind: RequestKind,
+        bytes: usize,
+        only: Option<Room>,
+        is_validator: bool,
+    ) -> Option<Vec<Room>> {
+        let peer = self.0.get_mut(peer)?;
+        let max = if is_validator { VALIDATOR_ANSWERS_BYTES_MAX } else { STRANGER_ANSWERS_BYTES_MAX };
+        let own = match only {
+            Some(only) => only,
+            None => peer.answers.room(bytes, max)?,
+        };
+        peer.quotas.charge(kind, bytes);
+        Some(vec![own, peer.unread.room(bytes, usize::MAX)?])
+    }
+
+    /// Returns the peer with the most unread response bytes, excluding `kept` peers.
+    pub(in crate::network) fn greediest(&self, kept: impl Fn(&PeerId) -> bool) -> Option<PeerId> {
+        let others = self.0.iter().filter(|(id, peer)| !kept(id) && peer.unread.amount() > 0);
+        others.max_by_key(|(_, peer)| peer.unread.amount()).map(|(id, _)| *id)
+    }
+
+    /// Returns the peers that have not identified themselves in time.
+    pub(in crate::network) fn silent(&self, now: Instant) -> Vec<PeerId> {
+        let limit = Duration::from_millis(IDENTIFY_TIMEOUT_MS);
+        let silent = |peer: &Peer| !peer.identified && now.saturating_duration_since(peer.connected) > limit;
+        self.0.iter().filter(|(_, peer)| silent(peer)).map(|(id, _)| *id).collect()
+    }
+
+    /// Returns the peer to disconnect when there are too many (N-19): one that failed to identify
+    /// itself, else the highest penalty, else the newest from the most crowded subnet. `kept` peers
+    /// are exempt. Outbound peers are not, since an attacker can make a node dial them.
+    pub(in crate::network) fn dispensable(
+        &self,
+        kept: impl Fn(&PeerId) -> bool,
+        penalty: impl Fn(&PeerId) -> u32,
+        now: Instant,
+    ) -> Option<PeerId> {
+        let candidates: Vec<_> = self.0.iter().filter(|(id, _)| !kept(id)).collect();
+        let mut crowds: HashMap<Option<IpAddr>, usize> = HashMap::new();
+        for (_, peer) in &candidates {
+            *crowds.entry(subnet(&peer.address)).or_default() += 1;
+        }
+        let limit = Duration::from_millis(SUBSCRIBE_TIMEOUT_MS);
+        let is_silent = |peer: &Peer| !peer.identified && now.saturating_duration_since(peer.connected) > limit;
+        let crowd = |peer: &Peer| crowds.get(&subnet(&peer.address)).copied();
+        let first =
+            candidates.into_iter().max_by_key(|(id, peer)| (is_silent(peer), penalty(id), crowd(peer), peer.connected));
+        first.map(|(id, _)| *id)
+    }
+
+    /// Returns all peers, or `only_members` of this network, for RPC.
+    pub(in crate::network) fn snapshot(&self, only_members: bool, penalty: impl Fn(&PeerId) -> u32) -> Vec<PeerInfo> {
+        let shown = self.0.iter().filter(|(_, peer)| peer.identified || !only_members);
+        let mut infos: Vec<_> = shown.map(|(id, peer)| peer.info(id, penalty(id))).collect();
+        infos.sort_by(|one, two| one.peer_id.cmp(&two.peer_id));
+        infos
+    }
+}
+
+impl Peer {
+    const fn takes_part_in_gossip(&self) -> bool {
+        self.identified && self.subscriptions >= Topic::ALL.len()
+    }
+
+    fn info(&self, id: &PeerId, penalty: u32) -> PeerInfo {
+        PeerInfo {
+            peer_id: id.to_base58(),
+            address: self.address.to_string(),
+            inbound: self.inbound,
+            agent: self.agent.clone(),
+            ping_us: self.ping.map(|time| u64::try_from(time.as_micros()).unwrap_or(u64::MAX)),
+            connected_at: self.connected_at,
+            penalty,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

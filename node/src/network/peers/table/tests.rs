@@ -1,0 +1,114 @@
+use super::*;
+
+fn inbound() -> ConnectedPoint {
+    inbound_from("10.0.0.1")
+}
+
+fn inbound_from(ip: &str) -> ConnectedPoint {
+    let address: Multiaddr = format!("/ip4/{ip}/tcp/1").parse().unwrap();
+    ConnectedPoint::Listener { local_addr: address.clone(), send_back_addr: address }
+}
+
+#[test]
+fn a_peer_is_ready_once_when_identified_and_subscribed_to_every_topic() {
+    // A peer must identify itself to become ready (N-10).
+    let (mut peers, peer, now) = (Peers::default(), PeerId::random(), Instant::now());
+    peers.identified(&peer, "too early", false);
+    peers.connected(peer, ConnectionId::new_unchecked(1), &inbound(), now);
+    for _ in Topic::ALL {
+        assert!(!peers.becomes_ready(&peer));
+        peers.subscribed(&peer);
+    }
+    assert!(!peers.becomes_ready(&peer));
+    peers.identified(&peer, "now", false);
+    assert!(peers.becomes_ready(&peer));
+    assert!(!peers.becomes_ready(&peer));
+}
+
+#[test]
+fn a_peer_without_gossip_is_ready_after_a_while() {
+    // A peer must identify itself to become ready (N-10).
+    let (mut peers, peer, now) = (Peers::default(), PeerId::random(), Instant::now());
+    peers.connected(peer, ConnectionId::new_unchecked(1), &inbound(), now);
+    let later = now + Duration::from_millis(SUBSCRIBE_TIMEOUT_MS + 1);
+    assert!(peers.ready_without_gossip(later).is_empty(), "it has not said who it is");
+    peers.identified(&peer, "agent", false);
+    assert!(peers.ready_without_gossip(now).is_empty());
+    assert_eq!(peers.ready_without_gossip(later), vec![peer]);
+    assert!(peers.ready_without_gossip(later).is_empty());
+}
+
+#[test]
+fn the_name_of_a_peer_is_cleaned_and_cut_off() {
+    let (mut peers, peer) = (Peers::default(), PeerId::random());
+    peers.connected(peer, ConnectionId::new_unchecked(1), &inbound(), Instant::now());
+    peers.identified(&peer, &format!("bad\nname{}", "x".repeat(1_000)), false);
+    let infos = peers.snapshot(false, |_| 7);
+    assert_eq!((infos[0].agent.chars().count(), infos[0].penalty), (AGENT_CHARS_MAX, 7));
+    assert!(infos[0].agent.starts_with("badname"));
+}
+
+#[test]
+fn the_first_to_go_is_who_never_identified_then_who_offended_then_who_came_last() {
+    // The eviction order (N-19).
+    let (mut peers, now) = (Peers::default(), Instant::now());
+    let [old, new, silent] = [0, 1, 0].map(|second| {
+        let peer = PeerId::random();
+        peers.connected(peer, ConnectionId::new_unchecked(1), &inbound(), now + Duration::from_secs(second));
+        peer
+    });
+    peers.identified(&old, "old", false);
+    peers.identified(&new, "new", false);
+    let later = now + Duration::from_millis(SUBSCRIBE_TIMEOUT_MS + 1);
+    assert_eq!(peers.dispensable(|_| false, |_| 0, later), Some(silent));
+    peers.gone(&silent);
+    assert_eq!(peers.dispensable(|_| false, |peer| u32::from(*peer == old), later), Some(old));
+    assert_eq!(peers.dispensable(|_| false, |_| 0, later), Some(new));
+    assert_eq!(peers.dispensable(|_| true, |_| 0, later), None);
+}
+
+/// Regression test: 256 identities from one address locked out all others, because each
+/// newcomer was still unidentified and so was evicted first.
+#[test]
+fn of_a_crowd_from_one_subnet_one_goes_and_not_the_newcomer_from_elsewhere_n_19() {
+    let (mut peers, now) = (Peers::default(), Instant::now());
+    let crowd: Vec<PeerId> = (0..10)
+        .map(|host| {
+            let peer = PeerId::random();
+            peers.connected(
+                peer,
+                ConnectionId::new_unchecked(1),
+                &inbound_from(&format!("10.0.0.{host}")),
+                now + Duration::from_millis(host),
+            );
+            peers.identified(&peer, "crowd", false);
+            peer
+        })
+        .collect();
+    let (newcomer, later) = (PeerId::random(), now + Duration::from_secs(60));
+    peers.connected(newcomer, ConnectionId::new_unchecked(1), &inbound_from("10.0.1.1"), later);
+    assert_eq!(peers.dispensable(|_| false, |_| 0, later), crowd.last().copied());
+}
+
+#[test]
+fn a_peer_that_does_not_say_who_it_is_is_silent_after_a_while() {
+    let (mut peers, peer, now) = (Peers::default(), PeerId::random(), Instant::now());
+    peers.connected(peer, ConnectionId::new_unchecked(1), &inbound(), now);
+    assert!(peers.silent(now).is_empty());
+    assert_eq!(peers.silent(now + Duration::from_millis(IDENTIFY_TIMEOUT_MS + 1)), vec![peer]);
+}
+
+#[test]
+fn only_a_peer_that_offers_gossip_is_expected_to_subscribe_n_38() {
+    let (mut peers, now) = (Peers::default(), Instant::now());
+    let [node, _] = [true, false].map(|has_gossip| {
+        let peer = PeerId::random();
+        peers.connected(peer, ConnectionId::new_unchecked(1), &inbound(), now);
+        peers.identified(&peer, "agent", has_gossip);
+        peer
+    });
+    let later = now + Duration::from_millis(MUTE_TIMEOUT_MS + 1);
+    assert_eq!((peers.mute(now), peers.mute(later)), (vec![], vec![(node, false)]));
+    Topic::ALL.iter().for_each(|_| peers.subscribed(&node));
+    assert_eq!(peers.mute(later), []);
+}

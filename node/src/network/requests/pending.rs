@@ -1,0 +1,128 @@
+//! Outgoing and incoming requests in flight.
+
+use crate::bounds::{ANSWERS_BYTES_MAX, INBOUND_REQUESTS_MAX, REQUESTS_PER_PEER_MAX, STRANGERS_REQUESTS_MAX};
+use crate::network::{InboundId, Load, OutboundId, RequestFailure, RequestKind, Room};
+use libp2p::PeerId;
+use libp2p::request_response::{OutboundFailure, OutboundRequestId, ResponseChannel};
+use std::collections::HashMap;
+
+/// Outgoing requests awaiting a response.
+#[derive(Debug, Default)]
+pub(super) struct Outbound {
+    waiting: HashMap<OutboundRequestId, (OutboundId, PeerId)>,
+    per_peer: HashMap<PeerId, usize>,
+}
+
+impl Outbound {
+    /// Returns whether another request may be sent to this peer, which silently drops any beyond
+    /// the limit.
+    pub(super) fn has_room(&self, peer: &PeerId) -> bool {
+        self.per_peer.get(peer).copied().unwrap_or(0) < REQUESTS_PER_PEER_MAX
+    }
+
+    /// Notes a request that was sent.
+    pub(super) fn sent(&mut self, request: OutboundRequestId, id: OutboundId, peer: PeerId) {
+        self.waiting.insert(request, (id, peer));
+        let count = self.per_peer.entry(peer).or_insert(0);
+        *count = count.saturating_add(1);
+    }
+
+    /// Removes a finished request and returns its id and peer.
+    pub(super) fn done(&mut self, request: OutboundRequestId) -> Option<(OutboundId, PeerId)> {
+        let (id, peer) = self.waiting.remove(&request)?;
+        if let Some(count) = self.per_peer.get_mut(&peer) {
+            *count = count.saturating_sub(1);
+            if *count == 0 {
+                self.per_peer.remove(&peer);
+            }
+        }
+        Some((id, peer))
+    }
+}
+
+/// Converts a libp2p failure.
+pub(super) fn failure(error: &OutboundFailure) -> RequestFailure {
+    match error {
+        OutboundFailure::DialFailure => RequestFailure::Unreachable,
+        OutboundFailure::Timeout => RequestFailure::Timeout,
+        OutboundFailure::ConnectionClosed | OutboundFailure::UnsupportedProtocols | OutboundFailure::Io(_) => {
+            RequestFailure::Refused
+        }
+    }
+}
+
+/// The answer to a request.
+#[derive(Debug)]
+pub struct Answer {
+    /// The body of the response.
+    pub(super) body: Vec<u8>,
+    /// Reservations held until the response is sent or dropped.
+    pub(super) rooms: Vec<Room>,
+}
+
+/// A peer's request that waits for an answer.
+#[derive(Debug)]
+pub(super) struct Asked {
+    /// The peer.
+    pub(super) peer: PeerId,
+    /// The kind of the request.
+    pub(super) kind: RequestKind,
+    /// Channel for the response. Dropping it refuses the request.
+    pub(super) channel: ResponseChannel<Answer>,
+    /// Reservation for a kind of request limited to one at a time (N-16).
+    pub(super) only: Option<Room>,
+}
+
+/// Pending incoming requests and unread responses.
+#[derive(Debug, Default)]
+pub(super) struct Inbound {
+    next: u64,
+    /// Requests from validators.
+    validators: HashMap<InboundId, Asked>,
+    /// Requests from all other peers.
+    strangers: HashMap<InboundId, Asked>,
+    /// Bytes of all answers that are not sent yet.
+    unread: Load,
+}
+
+impl Inbound {
+    /// Registers a request and returns its id, or `None` if too many are pending.
+    pub(super) fn wait_for(&mut self, asked: Asked, is_validator: bool) -> Option<InboundId> {
+        if !self.has_room(&asked.peer, is_validator) {
+            self.forget_closed();
+        }
+        if !self.has_room(&asked.peer, is_validator) {
+            return None;
+        }
+        let id = InboundId(self.next);
+        self.next = self.next.wrapping_add(1);
+        let waiting = if is_validator { &mut self.validators } else { &mut self.strangers };
+        waiting.insert(id, asked);
+        Some(id)
+    }
+
+    fn has_room(&self, peer: &PeerId, is_validator: bool) -> bool {
+        if is_validator {
+            return self.validators.len() < INBOUND_REQUESTS_MAX;
+        }
+        // A peer may not hold more slots than remain free.
+        let of_peer = self.strangers.values().filter(|asked| asked.peer == *peer).count();
+        of_peer < STRANGERS_REQUESTS_MAX.saturating_sub(self.strangers.len())
+    }
+
+    /// Removes a request to answer it. Returns `None` if it was already answered or has expired.
+    pub(super) fn take(&mut self, id: InboundId) -> Option<Asked> {
+        self.strangers.remove(&id).or_else(|| self.validators.remove(&id))
+    }
+
+    /// Reserves space in the global response budget. Non-validators may use half of it.
+    pub(super) fn room_for_answer(&self, bytes: usize, is_validator: bool) -> Option<Room> {
+        self.unread.room(bytes, if is_validator { ANSWERS_BYTES_MAX } else { ANSWERS_BYTES_MAX / 2 })
+    }
+
+    /// Forgets requests that timed out or whose connection is gone.
+    pub(super) fn forget_closed(&mut self) {
+        self.strangers.retain(|_, asked| asked.channel.is_open());
+        self.validators.retain(|_, asked| asked.channel.is_open());
+    }
+}

@@ -1,0 +1,49 @@
+//! The state that a node shares with its behaviour. In another program's swarm, it outlives a restart.
+
+use super::NodeBuilder;
+use crate::network::{Extras, NetworkConfig};
+use crate::view::View;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+#[derive(Clone, Debug)]
+pub(super) struct Wiring {
+    pub(super) config: NetworkConfig,
+    pub(super) extras: Extras,
+    /// The sender of `config.active`.
+    active: watch::Sender<bool>,
+}
+
+impl Wiring {
+    pub(super) fn new(builder: &NodeBuilder) -> Self {
+        let (options, active) = (&builder.options, watch::Sender::new(true));
+        let config = NetworkConfig {
+            listen: options.listen.clone(),
+            bootstrap: options.bootstrap.clone(),
+            external: options.external.clone(),
+            active: active.subscribe(),
+            ..NetworkConfig::new(options.genesis.hash(), options.node_key.clone())
+        };
+        config.peer_rules.set_own(&options.genesis, options.tuning.rules_max);
+        for address in &options.external {
+            if let Some(reason) = crate::network::why_undialable(address) {
+                tracing::warn!(%address, reason, "an address in network.external is ignored; write the address and port at which others reach this node, or remove it");
+            }
+        }
+        let optional_listen = builder.optional_listen.clone();
+        let extras = Extras { keeps_other_peers: builder.keeps_other_peers, optional_listen, ..Extras::default() };
+        Self { config, extras, active }
+    }
+
+    /// Returns a new view with the shared state in place of its own.
+    pub(super) fn connect(&self, mut view: View) -> View {
+        view.peers = Arc::clone(&self.config.peers);
+        view.bootstrap = Arc::clone(&self.config.bootstrap_state);
+        view.relay_needs = Arc::clone(&self.config.relay_needs);
+        view.peer_rules = Arc::clone(&self.config.peer_rules);
+        view.peer_id_in_use = Arc::clone(&self.extras.is_id_in_use);
+        view.surroundings = Arc::clone(&self.extras.surroundings);
+        view.network_active = self.active.clone();
+        view
+    }
+}

@@ -1,0 +1,24 @@
+//! Carries the money of a halted network into a new genesis (`RELAUNCH.md`).
+//!
+//! This is a tool and no consensus rule: the result is an ordinary genesis description. Each
+//! survivor writes an [`Export`]. [`Survivors`] checks exports against one another, finds the
+//! payments that may be final, and yields the balances and the [`Carried`] txids. Nothing here
+//! depends on the clock or on the order of its inputs.
+
+mod balances;
+mod carried;
+mod error;
+mod export;
+mod export_file;
+mod payments;
+mod receipts;
+mod survivors;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use balances::Bond;
+pub(crate) use carried::Carried;
+pub(crate) use error::RelaunchError;
+pub(crate) use export::Export;
+pub(crate) use export_file::MAGIC;
+pub(crate) use survivors::{Outcome, Survivors};

@@ -1,0 +1,210 @@
+//! The sentences of `timed validator status`: whether this node votes, and what comes next.
+
+use crate::signing::Outlook;
+use crate::standing::{Place, Standing, Standings, Vote, real_total, real_weight};
+use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
+use timecoin_protocol::bounds::{BOND_UNITS_MIN, SEATS, SEATS_FOR_NEW_BONDS, VALIDATOR_SHARE_DIVISOR};
+use timecoin_protocol::genesis::Params;
+use timecoin_protocol::keys::PublicKey;
+use timecoin_protocol::ledger::ChainState;
+use timecoin_protocol::validator::Weight;
+
+/// Facts that decide whether this node votes.
+#[derive(Clone, Copy, Debug)]
+pub struct Facts<'a> {
+    /// Its validator key.
+    pub key: Option<PublicKey>,
+    /// State after the last block.
+    pub state: &'a ChainState,
+    /// The network's fixed rules.
+    pub params: &'a Params,
+    /// Whether the node is in sync with the network.
+    pub synced: bool,
+    /// Whether the node has a connection.
+    pub has_peers: bool,
+    /// Whether the node hears from a quorum.
+    pub has_quorum: bool,
+    /// Signing state of the key, and its prospects.
+    pub outlook: Outlook,
+    /// Height from which a withdrawn bond can be spent, if it is known.
+    pub bond_free: Option<u64>,
+    /// Whether a transaction in the pool changes the key's bond.
+    pub bond_changes: bool,
+}
+
+impl Facts<'_> {
+    /// Returns whether this node votes, and if not, why not and what to do next.
+    pub fn sentence(&self) -> String {
+        let Some(key) = &self.key else {
+            return "This node does not vote: it has no validator key. To make one, run `timed keys --generate \
+                    --validator-key FILE` and set validator.key_file."
+                .to_owned();
+        };
+        if let Some(sentence) = self.not_signing().filter(|_| self.outlook.awaited_tip.is_some()) {
+            return sentence;
+        }
+        let needs_no_peers = self.synced && self.has_quorum;
+        if !self.has_peers && !needs_no_peers {
+            return "This node does not vote at the moment: it has no peers. `timed healthcheck` says why.".to_owned();
+        }
+        if !self.synced {
+            return format!(
+                "This node does not vote at the moment: it is behind the network, at block {}, and is catching up.",
+                self.state.height
+            );
+        }
+        if self.bond_changes {
+            return "The bond for this node's key changes with the next block: ask again then.".to_owned();
+        }
+        let all = Standings::of(self.state, self.params);
+        let Some(standing) = all.standing(key) else { return without_bond(key, &all) };
+        let has_weight = [&*self.state.validators, &*all.next].iter().any(|set| real_weight(set, key).0 > 0);
+        match (standing.place, self.not_signing()) {
+            (Place::Removed, _) => "This node lost its vote for good, because its key signed messages that contradict \
+                                    each other. Withdraw the bond with `time-cli unbond`, and bond it for a new key; a \
+                                    tenth of it burns."
+                .to_owned(),
+            (Place::Leaving, _) if !has_weight => without_bond(key, &all),
+            _ if standing.vote == Some(Vote::Waiting) => self.joining(key, &standing, &all),
+            (_, Some(sentence)) => sentence,
+            _ if !self.has_quorum => "This node signs, but hears too few other validators, so nothing becomes final. \
+                                      `timed healthcheck` names the missing ones."
+                .to_owned(),
+            (Place::Joining, _) => self.joining(key, &standing, &all),
+            (Place::Leaving, _) => self.leaving(&standing),
+            (Place::Active, _) => self.voting(key, &standing, &all),
+        }
+    }
+
+    /// Describes a key whose bond has no weight yet.
+    fn joining(&self, key: &PublicKey, standing: &Standing, all: &Standings<'_>) -> String {
+        let (bond, is_seated) = (time(all.bond(key)), standing.vote == Some(Vote::Seat));
+        let Some(epoch) = standing.epoch else {
+            return format!(
+                "This node does not vote yet: its bond of {bond} TIME waits for a seat. Each epoch, {} of the {} \
+                 waiting keys get one by lot. Keep the node running: it gains weight once it has signed in a seat.",
+                SEATS - SEATS_FOR_NEW_BONDS,
+                all.waiting().saturating_sub(SEATS_FOR_NEW_BONDS)
+            );
+        };
+        let start = self.start_of(epoch);
+        if standing.full_epoch == Some(epoch) {
+            return format!("This node does not vote yet: it votes {start}.");
+        }
+        let stage = match is_seated {
+            true => "has a seat, in which the node shows that it signs",
+            false if real_weight(&all.next, key).0 > 0 => "has earned its first weight",
+            false => "waits for a seat, in which the node shows that it signs",
+        };
+        let full = standing
+            .full_epoch
+            .map_or_else(String::new, |full| format!(", and has its full vote {}", self.start_of(full)));
+        format!(
+            "This node does not vote yet: its bond of {bond} TIME {stage}. If it keeps signing, it votes {start}{full}."
+        )
+    }
+
+    /// Describes a key that has weight and a bond.
+    fn voting(&self, key: &PublicKey, standing: &Standing, all: &Standings<'_>) -> String {
+        let weight = self.state.validators.weight_of(key);
+        let share = u128::from(weight.0) * 1_000 / u128::from(real_total(&self.state.validators).0.max(1));
+        let (weight, bond) = (time(weight), time(all.bond(key)));
+        let stage = match standing.vote {
+            Some(Vote::Fading) => format!(
+                "Its weight is fading, as after an epoch without its signature: {weight} of its bond of {bond} TIME \
+                 count now, and {} in the next epoch.",
+                time(real_weight(&all.next, key))
+            ),
+            Some(Vote::Gaining) => format!("It is gaining weight: {weight} of its bond of {bond} TIME count now."),
+            _ => format!("It has its full vote, for a bond of {bond} TIME."),
+        };
+        let full = standing.full_epoch.filter(|full| *full > self.state.epoch.0);
+        let full = full.map_or_else(String::new, |full| {
+            format!(" If it keeps signing, its full vote comes {}.", self.start_of(full))
+        });
+        let rewards = self.rewards(key);
+        format!("This node votes, with {}.{} % of the voting weight. {stage}{full}{rewards}", share / 10, share % 10)
+    }
+
+    /// Describes a key that has weight, but no bond that is enough for it.
+    fn leaving(&self, standing: &Standing) -> String {
+        let free =
+            self.bond_free.map_or_else(String::new, |height| format!(" The bond can be spent from block {height} on."));
+        let Some(epoch) = standing.epoch else {
+            return format!(
+                "This node votes without a bond until another key has weight; keep it running, or the chain halts.{free}"
+            );
+        };
+        let (last, rest) = (epoch.saturating_sub(1), self.minutes_to(epoch));
+        format!("This node votes to the end of epoch {last}, for about {rest}; keep it running until then.{free}")
+    }
+
+    /// Returns the remedy and the reason if signing is not enabled.
+    fn not_signing(&self) -> Option<String> {
+        let reason = self.outlook.reason()?;
+        let (state, remedy) = (crate::signing::word(&self.outlook.signing), self.outlook.advice());
+        Some(format!("This node does not vote at the moment: signing is {state}. The reason: {reason}. {remedy}"))
+    }
+
+    /// Returns a sentence about the unpaid rewards of `key`, or an empty string if there are none.
+    fn rewards(&self, key: &PublicKey) -> String {
+        let set = &self.state.validators;
+        let payout = set.index_of(key).and_then(|index| set.at(index)).map(|validator| validator.payout);
+        let due = payout.and_then(|payout| self.state.rewards.get(&payout)).copied().unwrap_or_default();
+        if due == Amount(0) {
+            return String::new();
+        }
+        let (due, end) = (crate::wallet::format_time(due), self.minutes_to(self.state.epoch.0 + 1));
+        let is_shared = set.members().iter().any(|other| other.key != *key && Some(other.payout) == payout);
+        let others = if is_shared { " That includes other validators with the same payout address." } else { "" };
+        format!(" It has earned {due} TIME, which are paid when the epoch ends, in about {end}.{others}")
+    }
+
+    /// Returns the words for the start of a later epoch.
+    fn start_of(&self, epoch: u64) -> String {
+        format!("from epoch {epoch} on, in about {}", self.minutes_to(epoch))
+    }
+
+    /// Returns the minimum time until an epoch starts.
+    fn minutes_to(&self, epoch: u64) -> String {
+        let ChainState { height, epoch: present, epoch_start, .. } = self.state;
+        let length = self.params.epoch_blocks;
+        let rest = epoch_start.0.saturating_add(length).saturating_sub(height.0.saturating_add(1));
+        let more = epoch.saturating_sub(present.0 + 1).saturating_mul(length);
+        let blocks = rest.saturating_add(more).max(1);
+        crate::clock::span_text(blocks.saturating_mul(self.params.block_interval_ms))
+    }
+}
+
+/// Explains why a key has no vote.
+fn without_bond(key: &PublicKey, all: &Standings<'_>) -> String {
+    if all.bond(key).0 == 0 {
+        return format!(
+            "This node does not vote: no money is bonded for its key. Bond at least {} TIME with `time-cli bond \
+             AMOUNT --validator-key FILE`.",
+            time(Weight(BOND_UNITS_MIN))
+        );
+    }
+    let (bond, lasting) = (time(all.bond(key)), all.lasting_bond(key));
+    let minimum = time(Weight(BOND_UNITS_MIN));
+    match all.last_bond().filter(|last| *last >= lasting) {
+        Some(last) => format!(
+            "This node does not vote: its bond of {bond} TIME is too small, because {} validators have larger ones. \
+             Bond more: it takes over {} TIME in all. Each bond must be at least {minimum} TIME.",
+            all.places(),
+            time(last)
+        ),
+        None => format!(
+            "This node does not vote: its bond of {bond} TIME is less than one part in {VALIDATOR_SHARE_DIVISOR} of the \
+             voting weight. Bond more: it takes about {} TIME in all. Each bond must be at least {minimum} TIME.",
+            time(Weight(lasting.0.next_multiple_of(UNITS_PER_TIME)))
+        ),
+    }
+}
+
+fn time(weight: Weight) -> String {
+    crate::wallet::format_time(Amount(weight.0))
+}
+
+#[cfg(test)]
+mod tests;

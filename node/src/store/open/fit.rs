@@ -1,0 +1,107 @@
+//! Fits a journal to blocks that are not of the same moment (`SPEC.md` D-16).
+
+use crate::store::block_file::Written;
+use crate::store::journal::{JournalHead, Origin, Owner, StoredJournal};
+use crate::store::{ChainReader, StoreError, StoreFile};
+use timecoin_protocol::engine::{Cause, has_unrecorded_precommit};
+use timecoin_protocol::keys::PublicKey;
+use timecoin_protocol::ledger::ChainState;
+use timecoin_protocol::validator::Height;
+
+/// The relation of a journal to the stored blocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fit {
+    /// The journal continues the blocks.
+    Level,
+    /// The vote history is complete, but its latest blocks are missing.
+    Ahead,
+    /// The vote history is behind blocks that came from elsewhere; see [`adopt`].
+    Moved(Origin),
+}
+
+/// Returns the relation of a journal to the blocks, and the last usable height. A journal that
+/// cannot be continued is reset, which disables signing. `state` is that of the checkpoint, and
+/// `begin` the height of the ledger's initial snapshot, or 0.
+pub(super) fn fit(
+    journal: &mut StoredJournal,
+    written: Written,
+    state: &ChainState,
+    begin: Height,
+) -> Result<(Fit, Height), StoreError> {
+    let head = journal.filled_head()?;
+    let is_complete = head.history().is_some_and(|history| history.doubt.is_none());
+    // The blocks of a snapshot are newer only because they came from others (D-21).
+    let is_snapshot = begin.0 > 0 && begin == state.height && begin == written.last;
+    let origin = journal.origin().or(is_snapshot.then_some(Origin::Imported));
+    let tip = last_durable(head.tip, written, state.height);
+    let fit = match (mismatch(head.tip, written, state.height), origin) {
+        (None, _) => Fit::Level,
+        (Some(Cause::NewerThanBlocks), _) if is_complete => Fit::Ahead,
+        (Some(Cause::OlderThanBlocks), Some(origin)) if is_complete => return Ok((Fit::Moved(origin), tip)),
+        (Some(cause), _) => {
+            journal.reset(tip, cause)?;
+            Fit::Level
+        }
+    };
+    journal.forget_origin()?;
+    Ok((fit, tip))
+}
+
+/// Continues a moved vote history at the last block, with all its records. If a block shows that
+/// the history is stale, it is reset instead, which disables signing.
+///
+/// The ledger behind `chain` must hold all stored blocks.
+pub(super) fn adopt(journal: &mut StoredJournal, chain: &ChainReader, origin: Origin) -> Result<(), StoreError> {
+    let stale_at = match (origin, journal.filled_head()?) {
+        (Origin::Imported, JournalHead { owner: Owner::Validator(history), tip }) => {
+            unrecorded_precommit(journal, chain, &history.key, tip.next())?
+        }
+        _ => None,
+    };
+    let Some(height) = stale_at else { return journal.continue_at(chain.tip()) };
+    tracing::warn!(%height, "the vote history is stale: this key signed a later block, which the history lacks");
+    journal.reset(chain.tip(), Cause::OlderThanBlocks)
+}
+
+/// Returns the first stored height, from `from` on, with a precommit of `key` that the journal
+/// lacks.
+fn unrecorded_precommit(
+    journal: &StoredJournal,
+    chain: &ChainReader,
+    key: &PublicKey,
+    from: Height,
+) -> Result<Option<Height>, StoreError> {
+    let records: Vec<_> = journal.records().cloned().collect();
+    // Signatures from before a suspension are expected (D-15).
+    let excused_ms = journal.suspension().map_or(0, |suspension| suspension.after_ms);
+    for height in (from.max(chain.first_block()).0..=chain.tip().0).map(Height) {
+        let missing = || StoreFile::Blocks.corrupt(format!("block {height} or its validators are missing"));
+        let block = chain.block(height)?.ok_or_else(missing)?;
+        let epoch = chain.epoch(block.block.header.epoch)?.ok_or_else(missing)?;
+        let Some(own) = epoch.validators.index_of(key) else { continue };
+        // The next block carries the late precommits, too.
+        let next = chain.block(height.next())?;
+        let mut commits = next.iter().flat_map(|next| &next.block.parent_commit).chain([&block.commit]);
+        if block.block.header.time_ms > excused_ms
+            && commits.any(|commit| has_unrecorded_precommit(commit, own, &records))
+        {
+            return Ok(Some(height));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns whether the journal is older or newer than the blocks, if they differ (D-16). Blocks are
+/// written first (D-3), so those of the last turn may lack a journal entry.
+pub(in crate::store) fn mismatch(tip: Height, written: Written, checkpoint: Height) -> Option<Cause> {
+    if written.last < tip {
+        return Some(Cause::NewerThanBlocks);
+    }
+    let is_behind = written.last > tip && written.batch.is_some_and(|first| first > tip.next());
+    (is_behind || checkpoint > tip).then_some(Cause::OlderThanBlocks)
+}
+
+/// Returns the height of the last usable block, given the journal's `tip`.
+pub(in crate::store) fn last_durable(tip: Height, written: Written, checkpoint: Height) -> Height {
+    if mismatch(tip, written, checkpoint).is_some() { written.last } else { tip }
+}

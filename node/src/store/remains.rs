@@ -1,0 +1,136 @@
+//! Reads the chain of a stopped node for a relaunch, without touching its journal.
+
+use super::database::DatabaseFile;
+use super::directory::DirectoryLock;
+use super::open::{block_gone, mismatch};
+use super::overlay::Overlay;
+use super::schema::{Layout, layout_of, rules_after};
+use super::snapshot::Snapshot;
+use super::{StoreError, StoreFile, block_file, headers};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use timecoin_protocol::block::CommittedBlock;
+use timecoin_protocol::engine::{Cause, Ledger, MemoryLedger};
+use timecoin_protocol::genesis::Genesis;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::ledger::{ChainState, apply_block};
+use timecoin_protocol::transaction::{OutPoint, Utxo};
+use timecoin_protocol::trust::{Checkpoint, SignedHeader, TrustedSet};
+use timecoin_protocol::validator::{Epoch, Height};
+
+/// Number of past epochs from which the validators of any height can check the last block.
+pub(crate) const LINKED_EPOCHS: u64 = 64;
+
+/// The chain of a stopped node after its last stored block. The directory stays locked until this
+/// is dropped.
+#[derive(Debug)]
+pub(crate) struct Remains {
+    /// The state after the last block.
+    pub state: ChainState,
+    /// Headers that lead to the last block (T-5): from genesis, and from any recent epoch.
+    pub headers: BTreeMap<Height, SignedHeader>,
+    /// The unspent outputs, and the transactions above the checkpoint.
+    ledger: MemoryLedger,
+    checkpoint: Overlay,
+    pub(super) written: block_file::Written,
+    _database: DatabaseFile,
+    _lock: DirectoryLock,
+}
+
+impl Remains {
+    /// Reads the ledger in `dir`, and applies the blocks above its checkpoint in memory.
+    pub(crate) fn read(dir: &Path, genesis: &Genesis) -> Result<Self, StoreError> {
+        if ![StoreFile::Ledger, StoreFile::Blocks].iter().all(|file| dir.join(file.name()).exists()) {
+            return Err(StoreError::NoData { dir: dir.to_owned() });
+        }
+        let lock = DirectoryLock::acquire(dir)?;
+        let database = open(dir, StoreFile::Ledger, genesis)?;
+        let blocks = open(dir, StoreFile::Blocks, genesis)?;
+        let block = |height| Ok(StoreFile::Blocks.tried(|| block_file::read(&blocks, height))?.map(Arc::new));
+        let written = StoreFile::Blocks.tried(|| block_file::written(&blocks))?;
+        let checkpoint = Overlay::new(StoreFile::Ledger.tried(|| Snapshot::open(&database))?);
+        let mut state = checkpoint.state().clone();
+        if state.height.0 > 0 {
+            state.rules = rules_after(&*block(state.height)?.ok_or_else(|| block_gone(&state))?)?;
+        }
+        let headers = headers_to(&checkpoint, genesis, block)?;
+        let outputs: Vec<_> = StoreFile::Ledger.tried(|| checkpoint.outputs()?.collect::<Result<_, _>>())?;
+        let ledger = MemoryLedger::new(outputs);
+        let mut remains = Self { state, headers, ledger, checkpoint, written, _database: database, _lock: lock };
+        while remains.state.height < written.last {
+            let height = remains.state.height.next();
+            let next = block(height)?.ok_or_else(|| StoreFile::Blocks.corrupt(format!("block {height} is missing")))?;
+            remains.apply(&next, genesis)?;
+        }
+        Ok(remains)
+    }
+
+    fn apply(&mut self, next: &CommittedBlock, genesis: &Genesis) -> Result<(), StoreError> {
+        let header = next.block.header.clone();
+        let height = header.height;
+        let delta = apply_block(&self.state, &genesis.params, &self.ledger, &next.block)
+            .map_err(|error| StoreFile::Ledger.corrupt(error.to_string()))?
+            .map_err(|error| StoreFile::Blocks.corrupt(format!("block {height}: {error}")))?;
+        self.state = delta.state.clone();
+        self.ledger.push(&Arc::new(delta));
+        if header.closes_epoch() || height == self.written.last {
+            let next_validators = Arc::clone(&self.state.validators);
+            self.headers.insert(height, SignedHeader { header, commit: next.commit.clone(), next_validators });
+        }
+        Ok(())
+    }
+
+    /// Returns all unspent outputs, in order of outpoint.
+    pub(crate) fn outputs(&self) -> Vec<(OutPoint, Utxo)> {
+        self.ledger.utxos().map(|(outpoint, utxo)| (*outpoint, *utxo)).collect()
+    }
+
+    /// Returns whether a transaction is in a stored block.
+    pub(crate) fn has_transaction(&self, txid: &Txid) -> Result<bool, StoreError> {
+        let is_recent = self.ledger.committed_at(txid).is_ok_and(|height| height.is_some());
+        Ok(is_recent || StoreFile::Ledger.tried(|| self.checkpoint.place_of(txid))?.is_some())
+    }
+
+    /// Returns whether a journal that ends at `tip` has missed turns of this chain (D-16).
+    pub(super) fn is_newer_than(&self, tip: Height) -> bool {
+        mismatch(tip, self.written, self.checkpoint.tip()) == Some(Cause::OlderThanBlocks)
+    }
+}
+
+/// Returns the last block in the locked directory, if it has any.
+pub(crate) fn last_block(lock: &DirectoryLock, genesis: &Genesis) -> Result<Option<Checkpoint>, StoreError> {
+    if !lock.dir().join(StoreFile::Blocks.name()).exists() {
+        return Ok(None);
+    }
+    let blocks = open(lock.dir(), StoreFile::Blocks, genesis)?;
+    let last = StoreFile::Blocks.tried(|| block_file::read(&blocks, block_file::written(&blocks)?.last))?;
+    Ok(last.map(|last| Checkpoint::of_header(&last.block.header)))
+}
+
+fn open(dir: &Path, file: StoreFile, genesis: &Genesis) -> Result<DatabaseFile, StoreError> {
+    let database = DatabaseFile::open(file, &dir.join(file.name()))?;
+    match layout_of(file, &database, genesis.hash())? {
+        Layout::Current => Ok(database),
+        Layout::None => Err(StoreError::NoData { dir: dir.to_owned() }),
+        Layout::Earlier(version) => Err(file.other_version(version)),
+    }
+}
+
+/// Returns the path from genesis to the ledger's tip, and the stored closing headers of recent
+/// epochs, each of which leads from one validator set to the next (T-5).
+fn headers_to(
+    ledger: &Overlay,
+    genesis: &Genesis,
+    block: impl Fn(Height) -> Result<Option<Arc<CommittedBlock>>, StoreError>,
+) -> Result<BTreeMap<Height, SignedHeader>, StoreError> {
+    let mut found = headers::path_to(ledger.tip(), &TrustedSet::of_genesis(genesis), None, ledger, &block)?;
+    let present = ledger.state().epoch.0;
+    for epoch in present.saturating_sub(LINKED_EPOCHS)..=present {
+        let Some(stored) = StoreFile::Ledger.tried(|| ledger.epoch(Epoch(epoch)))? else { continue };
+        if let Some(closing) = block(Height(stored.first.0.saturating_sub(1)))? {
+            found.push(headers::signed_header(ledger, &closing)?);
+        }
+    }
+    Ok(found.into_iter().map(|signed| (signed.header.height, signed)).collect())
+}

@@ -1,0 +1,96 @@
+//! The state of the node's disks, which readers get even while a disk hangs.
+
+use crate::bounds::{DISK_HANG_MS_MIN, DISK_READ_WAIT_MS_MAX};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The result of the health checks' read of the data directory.
+#[derive(Clone, Debug)]
+pub(crate) struct DataRead {
+    /// The reason why the database cannot be read, if it cannot.
+    pub(crate) error: Option<String>,
+    pub(crate) free_bytes: Option<u64>,
+}
+
+/// The disks of the data directory and the vote history.
+#[derive(Debug, Default)]
+pub(crate) struct Disks {
+    /// Paths whose disks do not complete a write.
+    hung: Mutex<BTreeSet<PathBuf>>,
+    pub(crate) data: DiskRead<DataRead>,
+}
+
+impl Disks {
+    /// Records whether the disk of `place` hangs.
+    pub(crate) fn set_hung(&self, place: &Path, is_hung: bool) {
+        let mut hung = lock(&self.hung);
+        if is_hung {
+            hung.insert(place.to_owned());
+        } else {
+            hung.remove(place);
+        }
+    }
+
+    /// Returns the paths whose disks do not complete a write.
+    pub(crate) fn hung(&self) -> Vec<PathBuf> {
+        lock(&self.hung).iter().cloned().collect()
+    }
+
+    /// Returns whether a write or a read hangs.
+    pub(crate) fn is_any_hung(&self) -> bool {
+        !lock(&self.hung).is_empty() || self.data.is_hung()
+    }
+}
+
+/// A repeated read that may hang. It occupies at most one thread, and callers wait only briefly.
+#[derive(Debug)]
+pub(crate) struct DiskRead<T> {
+    progress: Arc<Mutex<Progress<T>>>,
+    ended: Arc<Condvar>,
+}
+
+#[derive(Debug)]
+struct Progress<T> {
+    /// Start of the read in progress.
+    since: Option<Instant>,
+    last: Option<T>,
+}
+
+impl<T> Default for DiskRead<T> {
+    fn default() -> Self {
+        Self { progress: Arc::new(Mutex::new(Progress { since: None, last: None })), ended: Arc::default() }
+    }
+}
+
+impl<T: Clone + Send + 'static> DiskRead<T> {
+    /// Starts `read` unless an earlier one still runs. Returns its result, or the previous result
+    /// if it is slow.
+    pub(crate) fn get(&self, read: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+        let mut progress = lock(&self.progress);
+        if progress.since.is_none() {
+            let (shared, ended) = (Arc::clone(&self.progress), Arc::clone(&self.ended));
+            let thread = std::thread::Builder::new().name("disk read".to_owned()).spawn(move || {
+                let result = read();
+                *lock(&shared) = Progress { since: None, last: Some(result) };
+                ended.notify_all();
+            });
+            progress.since = thread.is_ok().then(Instant::now);
+        }
+        let since = progress.since;
+        let waited = since.map_or(Duration::MAX, |since| since.elapsed());
+        let left = Duration::from_millis(DISK_READ_WAIT_MS_MAX).saturating_sub(waited);
+        let waiting = self.ended.wait_timeout_while(progress, left, |progress| progress.since == since);
+        waiting.unwrap_or_else(PoisonError::into_inner).0.last.clone()
+    }
+
+    /// Returns whether the read in progress has taken so long that the disk counts as hung.
+    pub(crate) fn is_hung(&self) -> bool {
+        lock(&self.progress).since.is_some_and(|since| since.elapsed() >= Duration::from_millis(DISK_HANG_MS_MIN))
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,29 @@
+//! Runs `examples/embedded.rs`.
+
+use crate::operating::{NetworkDirectory, Node};
+use crate::support::{Process, build_beside, command, run};
+use std::path::Path;
+
+#[test]
+fn a_program_with_a_swarm_of_its_own_joins_and_prints_a_final_payment() {
+    let example =
+        build_beside(Path::new(env!("CARGO_BIN_EXE_timed")), &["build", "--example", "embedded"], "examples/embedded");
+    let network = NetworkDirectory::new(1);
+    let validator = Node::start(&mut network.timed("node-1"));
+    let config = format!(
+        "node.genesis = 'genesis.toml'\nnetwork.bootstrap = [{}]\nnetwork.listen = ['/ip4/127.0.0.1/tcp/0']\n\
+         rpc.enabled = false\nmetrics.enabled = false\nweb.enabled = false\nnode.archive = true",
+        validator.ready["peers"][0]
+    );
+    std::fs::write(network.path("example.toml"), config).unwrap();
+    let mut example = Process::start(command(example.to_str().unwrap()).arg(network.path("example.toml")));
+    while !example.line().unwrap().starts_with("PeerReady") {}
+
+    let mut send = command(env!("CARGO_BIN_EXE_time-cli"));
+    send.args(["--rpc", validator.ready["rpc"].as_str().unwrap(), "--cookie", "node-1/data/rpc.cookie"]);
+    send.args(["--mnemonic-file", "mnemonic.txt", "send", "dtime1qr8fs9lhha2wensjh2fs6shayhssfm70kc9c8vla", "1"]);
+    let sent = run(send.current_dir(network.path("")));
+    assert_eq!(sent.code, 0, "{}", sent.err);
+    let expected = format!("final {}", sent.out.lines().next().unwrap());
+    while example.line().unwrap() != expected {}
+}

@@ -1,0 +1,39 @@
+//! An archive node among peers that have removed their old blocks.
+
+use crate::operating::{NetworkDirectory, Node, http, until};
+
+/// Regression test: the node stayed at block 0 and said that it was catching up.
+#[test]
+fn an_archive_node_with_only_pruned_peers_says_why_and_both_remedies_work() {
+    let network = NetworkDirectory::new(1);
+    let archive = |name| {
+        let mut timed = network.timed(name);
+        timed.arg("--set=node.archive=true");
+        timed
+    };
+    let validator = Node::start(&mut network.timed("node-1"));
+    let mut timed = network.timed("pruned");
+    timed.arg("--set=node.keep_epochs=12");
+    let pruned = validator.join(timed);
+    let first_block = |node: &Node| http(&node.ready["web"], "GET /block/1 HTTP/1.0");
+    until("pruning", || first_block(&pruned).contains("only later blocks"));
+    validator.stop("-TERM");
+
+    let stuck = ["first", "second"].map(|name| (name, pruned.join(archive(name))));
+    let reason = "stuck: no peer has block 1, since they keep only later blocks; name an archive peer in \
+                  network.bootstrap, or set node.archive = false";
+    for (name, node) in stuck {
+        node.await_health(&format!("[!] sync: {reason}"));
+        network.await_log(name, reason);
+        assert!(network.status(name, &node).contains(reason));
+        node.stop("-TERM");
+    }
+
+    let from_snapshot = pruned.join(network.timed("first"));
+    from_snapshot.await_health("[+] sync: ");
+
+    let validator = Node::start(&mut network.timed("node-1"));
+    let complete = validator.join(archive("second"));
+    complete.await_ready();
+    assert!(first_block(&complete).starts_with("HTTP/1.0 200 "));
+}

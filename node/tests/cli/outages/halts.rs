@@ -1,0 +1,126 @@
+//! The age of the last block, across restarts and changes of the date.
+#![cfg(target_os = "linux")]
+
+use crate::operating::{NetworkDirectory, Node, until};
+use crate::support::{command, run};
+use std::io::Write;
+use std::process::Command;
+
+const HOUR_SECONDS: i64 = 3_600;
+
+/// The date of all nodes of a network, shifted by a preloaded library.
+struct Date<'a>(&'a NetworkDirectory);
+
+impl<'a> Date<'a> {
+    fn of(network: &'a NetworkDirectory) -> Self {
+        std::fs::write(network.path("shift.c"), include_str!("../../../../testnet/src/chaos/shift_date.c")).unwrap();
+        let arguments = ["-shared", "-fPIC", "-o", "shift.so", "shift.c", "-ldl"];
+        assert_eq!(run(command("cc").args(arguments).current_dir(network.path(""))).code, 0);
+        let date = Self(network);
+        date.shift(0);
+        date
+    }
+
+    fn shift(&self, seconds: i64) {
+        // The nodes have mapped the file, so it must not be truncated.
+        let file = std::fs::File::options().write(true).create(true).truncate(false).open(self.0.path("shift"));
+        file.unwrap().write_all(&seconds.to_ne_bytes()).unwrap();
+    }
+
+    fn timed(&self, name: &str) -> Command {
+        let mut timed = self.0.timed(name);
+        timed.env("LD_PRELOAD", self.0.path("shift.so")).env("SHIFT_DATE_FILE", self.0.path("shift"));
+        timed
+    }
+}
+
+fn block_age(node: &Node) -> f64 {
+    let metrics = node.get("/metrics");
+    metrics.lines().find_map(|line| line.strip_prefix("timecoin_block_age_seconds ")).unwrap().parse().unwrap()
+}
+
+/// Asserts that the tip passes at every look during the next ten blocks.
+fn stays_fresh(node: &Node) {
+    let target = node.metric("timecoin_block_height") + 10;
+    until("ten blocks", || {
+        let health = node.get("/healthz?verbose");
+        assert!(health.contains("[+] tip: ") && block_age(node) < 60.0, "{health}");
+        node.metric("timecoin_block_height") >= target
+    });
+}
+
+/// Regression test: after a restart, `/readyz` said ok beside "block 91 is 334 s old".
+#[test]
+fn a_restart_hides_no_halt_and_the_validator_that_does_not_vote_is_named() {
+    let network = NetworkDirectory::new(2);
+    let (date, key) = (Date::of(&network), network.key("node-2"));
+    let first = Node::start(&mut date.timed("node-1"));
+    let second = first.join(date.timed("node-2"));
+    first.await_blocks(2);
+    second.stop("-TERM");
+    until("a missing validator", || !first.missing().is_empty());
+    assert_eq!(first.missing(), [(key.clone(), key[..12].to_owned())]);
+    assert!(!first.await_health("[!] quorum").contains("margin"));
+    first.stop("-TERM");
+
+    // An hour later a quorum is online, but one validator has lost its vote history.
+    date.shift(HOUR_SECONDS);
+    let (history, backup) = (network.path("node-2/validator.key.history"), network.path("history"));
+    std::fs::rename(&history, &backup).unwrap();
+    let first = Node::start(&mut date.timed("node-1"));
+    assert!(first.get("/healthz?verbose").contains("[!] tip: ") && block_age(&first) >= 3_600.0);
+    let second = first.join(date.timed("node-2"));
+    let health =
+        first.await_health(&format!("too few validators sign (RECOVERY.md); online, but not voting: {}\n", &key[..12]));
+    assert!(health.contains("[+] quorum: 100 %") && !first.is_ready(), "{health}");
+    assert_eq!(first.missing(), [(key.clone(), key[..12].to_owned())]);
+
+    // The first blocks continue the old dates (B-12), and are new all the same.
+    second.stop("-TERM");
+    std::fs::rename(&backup, &history).unwrap();
+    let second = first.join(date.timed("node-2"));
+    second.await_blocks(10);
+    stays_fresh(&first);
+    stays_fresh(&second);
+    assert!(first.is_ready() && second.is_ready());
+}
+
+#[test]
+fn a_changed_date_neither_fakes_nor_hides_a_halt() {
+    let network = NetworkDirectory::new(1);
+    let date = Date::of(&network);
+    let validator = Node::start(&mut date.timed("node-1"));
+    let follower = validator.join(date.timed("follower"));
+    follower.await_ready();
+    follower.await_blocks(10);
+    for seconds in [HOUR_SECONDS, 0] {
+        date.shift(seconds);
+        stays_fresh(&follower);
+        stays_fresh(&validator);
+    }
+
+    validator.stop("-TERM");
+    until("an aging block", || block_age(&follower) > 1.0);
+    let mut before = block_age(&follower);
+    for seconds in [-HOUR_SECONDS, HOUR_SECONDS] {
+        date.shift(seconds);
+        // The bounds of the age are a status request apart.
+        until("a growing age", || block_age(&follower) > before + 1.0);
+        before = block_age(&follower);
+        assert!(before < 1_800.0, "{before}");
+    }
+}
+
+#[test]
+fn the_date_of_one_machine_fakes_no_halt() {
+    let network = NetworkDirectory::new(1);
+    let date = Date::of(&network);
+    let validator = Node::start(&mut network.timed("node-1"));
+    let follower = validator.join(date.timed("follower"));
+    follower.await_ready();
+    follower.await_blocks(10);
+    for seconds in [-HOUR_SECONDS, HOUR_SECONDS] {
+        date.shift(seconds);
+        stays_fresh(&follower);
+    }
+}

@@ -1,0 +1,26 @@
+/* Makes a disk hang, when loaded with LD_PRELOAD: calls on files below the directory HANG_DISK
+ * block for as long as the file HANG_SWITCH exists. */
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+static void wait_at(const char *path) {
+    const char *disk = getenv("HANG_DISK");
+    while (strncmp(path, disk, strlen(disk)) == 0 && access(getenv("HANG_SWITCH"), F_OK) == 0) usleep(20000);
+}
+
+int fdatasync(int file) {
+    char link[64], path[4096] = "";
+    snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+    if (readlink(link, path, sizeof path - 1) > 0) wait_at(path);
+    return ((int (*)(int))dlsym(RTLD_NEXT, "fdatasync"))(file);
+}
+
+int statx(int directory, const char *name, int flags, unsigned mask, void *status) {
+    char path[4096];
+    if (name && realpath(name, path)) wait_at(path);
+    return ((int (*)(int, const char *, int, unsigned, void *))dlsym(RTLD_NEXT, "statx"))(directory, name, flags, mask, status);
+}

@@ -1,0 +1,68 @@
+//! A validator that has lost its vote (`SPEC.md` X-7, L-12).
+
+use super::site::{SHORT, Site, command_in, time, word_after};
+use libp2p::identity::Keypair;
+use prometheus_client::registry::Registry;
+use std::sync::Arc;
+use std::time::Duration;
+use timecoin_node::config::read_genesis;
+use timecoin_node::network::{self, Command, Event, NetworkConfig};
+use timecoin_node::wallet::read_key;
+use timecoin_protocol::block::evidence::TwoBlockVotes;
+use timecoin_protocol::block::{BlockPhase, BlockVote, Evidence};
+use timecoin_protocol::codec::encode;
+use timecoin_protocol::hash::BlockHash;
+use timecoin_protocol::validator::{Epoch, Height, Round};
+use timecoin_protocol::wire::{Topic, Vote, VoteBundle};
+use tokio_util::sync::CancellationToken;
+
+/// Gossips two contradicting votes of `my-node` to `founder`, from a peer that lives as long as
+/// the runtime.
+async fn accuse(site: &Site) {
+    let genesis = read_genesis(&site.path("genesis.toml")).unwrap().hash();
+    let key = read_key(&site.path("my-node/validator.key")).unwrap();
+    let vote = |block| BlockVote::sign(Epoch(0), Height(1), Round(90), BlockPhase::Prevote, block, &key, &genesis);
+    let evidence = Evidence::BlockVotes(TwoBlockVotes::of(&vote(None), &vote(Some(BlockHash([1; 32])))).unwrap());
+
+    let mut config = NetworkConfig::new(genesis, Keypair::generate_ed25519());
+    config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse().unwrap()];
+    config.bootstrap = vec![site.address("founder").parse().unwrap()];
+    let network = Box::pin(network::listen(config, &mut Registry::default())).await.unwrap();
+    let (sender, mut events) = tokio::sync::mpsc::unbounded_channel();
+    let commands = network.commands.clone();
+    drop(network.run(move |event| drop(sender.send(event)), CancellationToken::new()));
+    let ready = async { while !matches!(events.recv().await.unwrap(), Event::PeerReady(_)) {} };
+    tokio::time::timeout(Duration::from_secs(120), ready).await.unwrap();
+    let bundle = encode(&VoteBundle { votes: vec![Vote::Evidence(Arc::new(evidence))] });
+    commands.send(Command::Publish(Topic::Votes, bundle)).await.unwrap();
+    tokio::spawn(async move {
+        let _commands = commands;
+        while events.recv().await.is_some() {}
+    });
+}
+
+#[test]
+fn an_offender_withdraws_nine_tenths_and_votes_with_a_new_key_l_12() {
+    let mut site = Site::with_wallet(SHORT);
+    site.run("export TIME_CLI_COOKIE=my-node/data/rpc.cookie");
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    runtime.block_on(accuse(&site));
+    let status = "timed validator status --config my-node/config.toml";
+    site.until(status, |status| status.contains("lost its vote for good"));
+    let unbond = command_in(&site.output(status), "time-cli");
+    site.run(&unbond);
+
+    site.run("timed init --dir new-node --genesis genesis.toml");
+    site.start("new-node");
+    site.run("time-cli bond 1000 --validator-key new-node/validator.key");
+    site.await_votes("new-node");
+    site.until("time-cli balance", |balance| !balance.contains("unbonding"));
+    let send = "time-cli send \"$(time-cli address)\" all";
+    let said = site.refused(send, 1, &["a tenth of a bond burns"]);
+    site.run(&format!("{send} --max-fee {}", word_after(&said, "add --max-fee ")));
+    let txid = site.ran.out.lines().next().unwrap().to_owned();
+    let spent = site.ask("my-node", &format!("gettransaction {txid}"));
+    let sum = |side: &str| spent[side].as_array().unwrap().iter().map(|one| one["amount"].as_u64().unwrap()).sum();
+    let (taken, left): (u64, u64) = (sum("vin"), sum("vout"));
+    assert!((time(99)..time(101)).contains(&(taken - left)), "{spent}");
+}

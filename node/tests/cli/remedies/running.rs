@@ -1,0 +1,98 @@
+//! Ports, peers and passwords.
+
+use super::OPERATIONS;
+use super::site::{Site, toml_block, word_after};
+use crate::page::section;
+use std::net::TcpListener;
+
+#[test]
+fn the_flag_in_the_message_moves_a_server_off_a_port_in_use() {
+    let mut site = Site::solo();
+    let other_program = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = other_program.local_addr().unwrap().port();
+    for (section, address) in
+        [("NETWORK", "/ip4/127.0.0.1/tcp/"), ("RPC", "127.0.0.1:"), ("METRICS", "127.0.0.1:"), ("WEB", "127.0.0.1:")]
+    {
+        let variable = format!("TIMED_{section}__LISTEN");
+        site.environment.insert(variable.clone(), format!("{address}{port}"));
+        let said = site.refused(super::site::START, 3, &["another program uses this port"]);
+        let flag = word_after(&said, ".listen (").trim_end_matches([';', ')']);
+        site.start_with("my-node", &format!("{flag} {address}0"));
+        site.stop("my-node");
+        site.environment.remove(&variable);
+    }
+}
+
+#[test]
+fn the_cookie_in_the_message_gives_access_also_after_a_restart() {
+    let mut site = Site::solo();
+    site.start("my-node");
+    site.run("cp my-node/data/rpc.cookie stale.cookie");
+    site.stop("my-node");
+    site.start("my-node");
+    for given in ["", "--cookie stale.cookie"] {
+        let said = site.refused(&format!("time-cli {given} getblockcount"), 2, &["refuses access"]);
+        let cookie = word_after(&said, "--cookie ").trim_end_matches(';').replace("DATA_DIR", "my-node/data");
+        site.run(&format!("time-cli --cookie {cookie} getblockcount; TIME_CLI_COOKIE={cookie} time-cli getblockcount"));
+    }
+}
+
+#[test]
+fn a_node_without_peers_joins_through_the_current_address() {
+    let mut site = Site::solo();
+    site.start("my-node");
+    let outdated = site.address("my-node").to_owned();
+    site.stop("my-node");
+    site.run("rm my-node/node.key");
+    site.start("my-node");
+
+    site.add_follower("follower");
+    site.start_with("follower", &format!("--bootstrap {outdated}"));
+    let health = "timed healthcheck --config follower/config.toml";
+    site.until(health, |said| said.contains("peers: none") && said.contains("the node there has the peer id"));
+    site.stop("follower");
+    let current = site.address("my-node").to_owned();
+    site.start_with("follower", &format!("--bootstrap {current}"));
+    site.until(health, |said| said == "ready: ok");
+}
+
+/// Regression test: pasted into the file from `timed init`, the example repeated a heading.
+#[test]
+fn the_example_for_watched_validators_can_be_pasted() {
+    let mut site = Site::of(&["my-node", "partner"]);
+    let line = toml_block(section(OPERATIONS, "Monitoring"));
+    let keys = ["my-node", "partner"].map(|node| format!("={}", site.key(node)));
+    site.paste("my-node", "[metrics]", &line.replacen("=KEY", &keys[0], 1).replacen("=KEY", &keys[1], 1));
+    assert!(site.output("timed config show --config my-node/config.toml").contains(&format!("partner{}", keys[1])));
+}
+
+#[test]
+fn the_commands_for_a_release_accept_only_its_signed_files() {
+    let mut site = Site::of(&[]);
+    if site.attempt("command -v ssh-keygen sha256sum").out.lines().count() < 2 {
+        return crate::support::skip("ssh-keygen or sha256sum is not installed");
+    }
+    let page = section(include_str!("../../../UPGRADES.md"), "Rolling upgrade");
+    let script = page.split_once("```sh\n").unwrap().1.split_once("\n```").unwrap().0;
+    site.run("ssh-keygen -q -t ed25519 -N '' -f releaser; echo program > timed; sha256sum timed > SHA256SUMS");
+    site.run("ssh-keygen -Y sign -q -n timecoin-release -f releaser SHA256SUMS");
+    site.run(script);
+    for forgery in ["echo forged > timed", "sha256sum timed > SHA256SUMS"] {
+        site.run(forgery);
+        assert_ne!(site.attempt(script).code, 0, "{forgery}");
+    }
+}
+
+#[test]
+fn a_server_that_is_off_answers_after_the_setting_in_the_message() {
+    let mut site = Site::solo();
+    for (key, command) in [("metrics.enabled", "healthcheck"), ("rpc.enabled", "validator status")] {
+        let command = format!("timed {command} --config my-node/config.toml");
+        site.set("my-node", key, false);
+        let said = site.refused(&command, 2, &[]);
+        site.set("my-node", word_after(&said, "; set "), true);
+        site.start("my-node");
+        site.until(&command, |said| said == "ready: ok" || said.starts_with("This node votes"));
+        site.stop("my-node");
+    }
+}

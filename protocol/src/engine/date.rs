@@ -1,0 +1,65 @@
+//! The date that block times follow (`SPEC.md` B-12).
+//!
+//! A block that a quorum dated in the future stops the chain until then. So a system's date that
+//! has jumped far ahead of the chain counts only once it has lasted.
+
+use super::api::Time;
+use crate::genesis::Params;
+use crate::ledger::ChainState;
+
+/// Largest lead of the system's date over the chain that counts at once, and the time after which
+/// any date counts, in milliseconds.
+const DATE_PATIENCE_MS: u64 = 60_000;
+
+/// The system's date and the chain's, each as an offset from the time of the steps.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Dates {
+    system_offset_ms: i64,
+    /// Time of the start, or of the last forward jump of the system's date.
+    jumped_at: Time,
+    /// The date of the last block, counted on since it was applied.
+    chain_offset_ms: i64,
+    /// Largest lead of the system's date over that of the chain that counts at once.
+    lead_ms_max: u64,
+}
+
+impl Dates {
+    pub fn new(params: &Params) -> Self {
+        Self { lead_ms_max: DATE_PATIENCE_MS.saturating_add(params.block_interval_ms), ..Self::default() }
+    }
+
+    /// Notes the start, which counts as a jump: a machine may boot with a wrong date.
+    pub fn start(&mut self, state: &ChainState, now: Time) {
+        self.jumped_at = now;
+        self.note_block(state, now);
+        if state.height.0 == 0 {
+            // A network may be launched long after the date of its genesis.
+            self.chain_offset_ms = self.chain_offset_ms.max(self.system_offset_ms);
+        }
+    }
+
+    /// Notes that the block of `state` was applied.
+    pub const fn note_block(&mut self, state: &ChainState, now: Time) {
+        self.chain_offset_ms = state.time_ms.cast_signed().saturating_sub_unsigned(now.millis());
+    }
+
+    /// Notes that the system's date was set, or that the machine slept.
+    pub const fn set_system_offset(&mut self, offset_ms: i64, now: Time) {
+        if offset_ms > self.system_offset_ms {
+            self.jumped_at = now;
+        }
+        self.system_offset_ms = offset_ms;
+    }
+
+    /// Returns the system's date, in milliseconds since 1970 UTC.
+    pub const fn system_ms(&self, now: Time) -> u64 {
+        now.millis().saturating_add_signed(self.system_offset_ms)
+    }
+
+    /// Returns the date for blocks minus `now`, in milliseconds.
+    pub fn offset_ms(&self, now: Time) -> i64 {
+        let has_lasted = now >= self.jumped_at.plus_ms(DATE_PATIENCE_MS);
+        let is_near = self.system_offset_ms <= self.chain_offset_ms.saturating_add_unsigned(self.lead_ms_max);
+        if has_lasted || is_near { self.system_offset_ms } else { self.chain_offset_ms }
+    }
+}

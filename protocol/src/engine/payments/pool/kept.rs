@@ -1,0 +1,104 @@
+//! The size of the pool and its bounds (`SPEC.md` P-5).
+
+use super::{Entry, Pool};
+use crate::bounds::{
+    EARLY_TALLIES_MAX, EARLY_VOTES_MAX, LOSERS_MAX, OPPOSED_MAX, ORPHANS_MAX, POOL_FINALS_MAX, SEAL_TXIDS_MAX,
+};
+use crate::engine::{Kept, Tuning};
+
+/// The three measures that P-5 limits.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::engine) struct Size {
+    /// Number of payments that are not final.
+    pub unfinished: usize,
+    pub all: usize,
+    pub bytes: usize,
+}
+
+impl Size {
+    const fn limit(tuning: &Tuning) -> Self {
+        let unfinished = tuning.pool_transactions_max;
+        Self { unfinished, all: unfinished.saturating_add(POOL_FINALS_MAX), bytes: tuning.pool_bytes_max }
+    }
+
+    pub const fn fits(self, tuning: &Tuning) -> bool {
+        let limit = Self::limit(tuning);
+        self.unfinished <= limit.unfinished && self.all <= limit.all && self.bytes <= limit.bytes
+    }
+
+    /// Returns the size after the eviction of `victim`, which is not final.
+    pub fn without(self, victim: &Entry) -> Self {
+        Self {
+            unfinished: self.unfinished.saturating_sub(1),
+            all: self.all.saturating_sub(1),
+            bytes: self.bytes.saturating_sub(victim.transaction.encoded_len()),
+        }
+    }
+
+    /// Combines two sizes, measure by measure.
+    fn merge(self, other: Self, pick: fn(usize, usize) -> usize) -> Self {
+        Self {
+            unfinished: pick(self.unfinished, other.unfinished),
+            all: pick(self.all, other.all),
+            bytes: pick(self.bytes, other.bytes),
+        }
+    }
+}
+
+/// Memory that the rules need beyond the fixed bounds. It only informs [`Pool::kept`].
+#[derive(Clone, Debug, Default)]
+pub(super) struct Allowances {
+    /// Smallest size of the pool since the start. The journal may restore more than fits (D-12),
+    /// but such a pool only shrinks.
+    restored: Size,
+    /// Payments that we voted for in this epoch and that left the pool without a block (D-17).
+    pub forgone: usize,
+    /// Locks and Commit claims of this epoch whose payment is not in the pool (F-1, F-7).
+    pub claims: usize,
+    /// Promises of this height (B-11).
+    pub promises: usize,
+}
+
+impl Pool {
+    pub fn size(&self) -> Size {
+        Size { unfinished: self.len() - self.finals(), all: self.len(), bytes: self.bytes() }
+    }
+
+    /// Notes the size that the journal has left.
+    pub fn note_restored(&mut self) {
+        self.allowances.restored = self.size();
+    }
+
+    /// Notes the size at the end of a turn.
+    pub fn note_size(&mut self) {
+        self.allowances.restored = self.allowances.restored.merge(self.size(), usize::min);
+    }
+
+    /// Returns usage and limits. The limit of each table is the present size of all parts that may
+    /// hold its rows, so a row that no part would ever remove exceeds it.
+    pub fn kept(&self, tuning: &Tuning) -> [Kept; 11] {
+        let size = self.size();
+        let limit = Size::limit(tuning).merge(self.allowances.restored, usize::max);
+        let strays = self.strays.queue.txids.len();
+        let (watched, losers) = (self.watched.txids.len(), self.losers.txids.len());
+        let Allowances { forgone, claims, promises, .. } = *self.allowances;
+        let votes = strays + self.strays.needed.len() + self.listed + forgone;
+        let payments = size.all + self.orphans() + self.due.len() + watched + losers + votes;
+        let bodies = self.watched.txids.values().filter_map(|txid| self.watched(txid));
+        let watched_inputs: usize = bodies.map(|transaction| transaction.body.inputs.len()).sum();
+        let coins = self.totals.inputs + watched_inputs + claims + promises;
+        [
+            Kept::new("transactions in the pool", size.all, limit.all),
+            Kept::new("transactions in the pool that are not final", size.unfinished, limit.unfinished),
+            Kept::new("bytes in the pool", size.bytes, limit.bytes),
+            Kept::new("transactions that wait for a parent", self.orphans(), ORPHANS_MAX),
+            Kept::new("own Commit votes for what is in no block", self.listed, SEAL_TXIDS_MAX),
+            Kept::new("payments with a conflict that are watched", watched, OPPOSED_MAX),
+            Kept::new("transactions with votes that are not in the pool", strays, EARLY_TALLIES_MAX),
+            Kept::new("votes in batches that these keep", self.strays.votes, EARLY_VOTES_MAX),
+            Kept::new("remembered losers of conflicts", losers, LOSERS_MAX),
+            Kept::new("rows in the table of payments", self.payments.len(), payments),
+            Kept::new("rows in the table of coins", self.coins.len(), coins),
+        ]
+    }
+}

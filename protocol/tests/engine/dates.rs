@@ -1,0 +1,80 @@
+//! Tests of dates that jump far ahead (`SPEC.md` B-12).
+
+use crate::support::{Node, block_votes_of, node_that, proposals_of, turn};
+use timecoin_protocol::block::BlockPhase;
+
+const YEAR_MS: u64 = 365 * 86_400_000;
+
+fn set_date(node: &mut Node, offset_ms: i64) {
+    let now = node.now;
+    node.engine.set_date_offset(now, offset_ms);
+}
+
+/// Returns a validator after block 1, whose turn it is.
+fn proposer() -> Node {
+    let mut node = node_that(|me| turn(2) == me);
+    node.grow_to(1);
+    node
+}
+
+/// Returns the date of the node's next proposal minus its steady clock, in milliseconds.
+fn lead_ms(node: &mut Node) -> u64 {
+    let proposal = proposals_of(&node.pass_ms(1_100)).remove(0);
+    proposal.block.header.time_ms.saturating_sub(node.now.millis())
+}
+
+/// Regression test: two seconds of a wrong date at a quorum stopped the chain for a year.
+#[test]
+fn a_date_that_has_just_jumped_far_ahead_dates_no_block_b_12() {
+    let mut node = proposer();
+    set_date(&mut node, YEAR_MS.cast_signed());
+    assert_eq!(lead_ms(&mut node), 0);
+}
+
+#[test]
+fn a_date_that_has_just_jumped_far_ahead_admits_no_block_b_12() {
+    let mut node = node_that(|me| turn(1) != me);
+    set_date(&mut node, YEAR_MS.cast_signed());
+    let now = node.now;
+    node.now = now.plus_ms(YEAR_MS);
+    let proposal = node.proposal(0, &[], None);
+    node.now = now;
+    node.propose(proposal);
+    let votes = block_votes_of(&node.pass_ms(3_000));
+    assert_eq!((votes.len(), votes[0].phase, votes[0].block), (1, BlockPhase::Prevote, None));
+}
+
+#[test]
+fn a_machine_that_boots_with_a_date_far_ahead_dates_no_block_by_it_b_12() {
+    let mut node = proposer();
+    let date = node.now;
+    node.now = date.plus_ms(YEAR_MS);
+    node.restart();
+    let proposal = proposals_of(&node.pass_ms(1_100)).remove(0);
+    assert!(proposal.block.header.time_ms < date.millis() + 2_000);
+}
+
+#[test]
+fn a_small_jump_counts_at_once_b_12() {
+    let mut node = proposer();
+    set_date(&mut node, 50_000);
+    assert!(lead_ms(&mut node) > 48_000);
+}
+
+/// The machine slept for a year.
+#[test]
+fn a_date_far_ahead_counts_after_a_minute_b_12() {
+    let mut node = proposer();
+    set_date(&mut node, YEAR_MS.cast_signed());
+    node.now = node.now.plus_ms(60_000);
+    assert!(lead_ms(&mut node) > YEAR_MS - 2_000);
+}
+
+/// The clock of this node was behind those of the others.
+#[test]
+fn a_jump_to_the_date_of_the_chain_counts_at_once_b_12() {
+    let mut node = proposer();
+    set_date(&mut node, -YEAR_MS.cast_signed());
+    set_date(&mut node, 30_000);
+    assert!(lead_ms(&mut node) > 28_000);
+}

@@ -1,0 +1,41 @@
+"""The form of a scenario."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from netlab.lab import Lab
+
+
+@dataclass(frozen=True)
+class Verdict:
+    """Whether the product behaved well, and the figure that shows it."""
+
+    good: bool
+    figure: str
+
+
+@dataclass(frozen=True)
+class Scenario:
+    """A function that builds a setting, causes a fault and judges the product."""
+
+    play: Callable[[Lab], Verdict]
+    needs_old: bool
+
+    @property
+    def name(self) -> str:
+        return self.play.__name__.replace("_", "-")
+
+    @property
+    def summary(self) -> str:
+        """The first line of the function's docstring."""
+        return (self.play.__doc__ or "").partition("\n")[0]
+
+
+def scenario(play: Callable[[Lab], Verdict]) -> Scenario:
+    """Declares a scenario."""
+    return Scenario(play, needs_old=False)
+
+
+def scenario_with_old(play: Callable[[Lab], Verdict]) -> Scenario:
+    """Declares a scenario that has nodes of an older release."""
+    return Scenario(play, needs_old=True)

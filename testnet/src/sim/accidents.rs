@@ -1,0 +1,50 @@
+//! Everyday accidents that may hit any number of validators at once.
+
+use super::chance::mix;
+use super::strangers::{self, Step};
+use timecoin_protocol::rules::RuleSet;
+
+/// The accidents of a run, in addition to the faults of its [`Scenario`](super::Scenario). Those
+/// hit only as many validators as the network can spare; these may need an operator's remedy.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Accidents {
+    /// Number of times that several validators start with an empty data directory.
+    pub lost_data: u32,
+    /// Number of times that several validators start without their vote history, as after a move
+    /// without `timed history import`.
+    pub histories_left_behind: u32,
+    /// Number of times that the date of several validators is wrong for a few seconds.
+    pub date_steps: u32,
+    /// Largest pool, in transactions; each node draws its own limit. `None` is the default pool.
+    pub pool_transactions_max: Option<u64>,
+    /// Number of payments whose memo only rule set 2 allows.
+    pub long_memos: usize,
+    /// The steps of each stranger. With strangers the nodes always list their rules, which then
+    /// change.
+    pub strangers: Vec<Vec<Step>>,
+    /// Newest rule set that any node's program knows. `None` is [`RuleSet::NEWEST`].
+    pub rules_max: Option<RuleSet>,
+}
+
+impl Accidents {
+    /// Draws the accidents of a seed.
+    #[must_use]
+    pub fn from_seed(seed: u64) -> Self {
+        // Each kind hits one run in `odds`, once or twice.
+        let count = |salt: u64, odds: u64| match mix(seed, salt) % (2 * odds) {
+            0 => 1,
+            1 => 2,
+            _ => 0,
+        };
+        Self {
+            lost_data: count(200, 3),
+            histories_left_behind: count(201, 6),
+            date_steps: count(202, 3),
+            pool_transactions_max: (count(203, 4) > 0).then_some(12),
+            long_memos: if count(204, 2) > 0 { 3 } else { 0 },
+            strangers: strangers::draw(seed),
+            rules_max: None,
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Statistics of the validator sets of simulation runs.
+
+use std::fmt;
+
+/// The course of the validator sets in one or more runs.
+///
+/// The protocol assumes that less than a third of each set is faulty. The scenarios keep to that at
+/// genesis, but honest weight can fade (V-8). The last two fields name the runs in which it did so
+/// too far.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SetFigures {
+    /// Epochs that ended under rule set 3 or later.
+    pub epochs: u64,
+    /// Times that a key gained weight by signing.
+    pub steps_up: u64,
+    /// Times that a key lost weight by not signing.
+    pub steps_down: u64,
+    /// Seats in all sets together.
+    pub seats: u64,
+    /// Bonds that strangers sent.
+    pub bonds: u64,
+    /// Nodes that were switched off.
+    pub vanished: u64,
+    /// Nodes that were switched on again.
+    pub returned: u64,
+    /// Largest share of a set in force that had no node or had vanished, in parts per thousand.
+    pub absent_permille: u64,
+    /// Seeds in which liars came to hold a third of a set. Such a run ends when the set takes effect.
+    pub lost_to_liars: Vec<u64>,
+    /// Seeds that halted at a set of which a third was lying, absent, or disabled by a rollback.
+    pub without_quorum: Vec<u64>,
+}
+
+impl SetFigures {
+    /// Adds the figures of other runs. The result does not depend on their order.
+    pub fn add(&mut self, other: Self) {
+        self.epochs += other.epochs;
+        self.steps_up += other.steps_up;
+        self.steps_down += other.steps_down;
+        self.seats += other.seats;
+        self.bonds += other.bonds;
+        self.vanished += other.vanished;
+        self.returned += other.returned;
+        self.absent_permille = self.absent_permille.max(other.absent_permille);
+        self.lost_to_liars.extend(other.lost_to_liars);
+        self.lost_to_liars.sort_unstable();
+        self.without_quorum.extend(other.without_quorum);
+        self.without_quorum.sort_unstable();
+    }
+
+    /// Returns the number of runs that left the protocol's assumption.
+    #[must_use]
+    pub const fn runs_outside(&self) -> usize {
+        self.lost_to_liars.len() + self.without_quorum.len()
+    }
+
+    fn rows(&self) -> [(&'static str, u64); 10] {
+        [
+            ("epochs under rule set 3", self.epochs),
+            ("steps of weight gained", self.steps_up),
+            ("steps of weight lost", self.steps_down),
+            ("seats", self.seats),
+            ("bonds of strangers", self.bonds),
+            ("nodes that vanished", self.vanished),
+            ("nodes that returned", self.returned),
+            ("most absent weight, per thousand", self.absent_permille),
+            ("runs ended: a third lies", self.lost_to_liars.len() as u64),
+            ("runs halted: a third is faulty", self.without_quorum.len() as u64),
+        ]
+    }
+
+    /// Returns all figures as JSON.
+    #[must_use]
+    pub fn json(&self) -> serde_json::Value {
+        let results: std::collections::BTreeMap<_, _> = self.rows().into_iter().collect();
+        serde_json::json!({
+            "results": results, "lost_to_liars": self.lost_to_liars, "without_quorum": self.without_quorum,
+        })
+    }
+}
+
+/// Formats rows like those of a [`Report`](super::Report).
+impl fmt::Display for SetFigures {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let rows = self.rows().map(|(what, count)| format!("{:<7} {what:<34} {count:>14}", "sets"));
+        f.write_str(&rows.join("\n"))
+    }
+}

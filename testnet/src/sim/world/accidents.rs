@@ -1,0 +1,152 @@
+//! Accidents at several validators at once, and the remedies of `node/RECOVERY.md`.
+//!
+//! Operators apply a remedy only after the faults have ended and blocks have stopped. Blocks must
+//! resume then.
+
+use super::{Happening, WARM_UP_MS, World};
+use crate::sim::disk::{FileName, Loss};
+use crate::sim::report::Fault;
+use timecoin_node::store::Store;
+use timecoin_protocol::validator::Height;
+
+const DATA: [FileName; 2] = [FileName::Ledger, FileName::Blocks];
+/// Sizes of a wrong date, in milliseconds: a year or two hours ahead, and two hours behind.
+const STEPS_MS: [i64; 3] = [365 * 86_400_000, 7_200_000, -7_200_000];
+/// Maximum duration of a wrong date, in milliseconds.
+const WRONG_DATE_MS_MAX: u64 = 4_000;
+/// Time without a block after which operators apply remedies, in milliseconds.
+const OPERATOR_PATIENCE_MS: u64 = 10_000;
+/// Smallest pool, in transactions.
+const POOL_TRANSACTIONS_MIN: u64 = 2;
+
+/// An accident of one node, or a step of the operators.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Accident {
+    /// The node restarts with an empty data directory.
+    DataLost(usize),
+    /// The node restarts without its vote history.
+    HistoryLeftBehind(usize),
+    /// The node's date is wrong by this many milliseconds from now on.
+    DateSet(usize, i64),
+    /// The operators look whether the chain has passed this height.
+    Watched(Height),
+}
+
+impl World {
+    pub(super) fn plan_accidents(&mut self) {
+        if let Some(most) = self.accidents.pool_transactions_max {
+            for node in &mut self.nodes {
+                let range = most.saturating_sub(POOL_TRANSACTIONS_MIN) + 1;
+                node.limit_pool(
+                    usize::try_from(POOL_TRANSACTIONS_MIN + self.chance.below(range)).unwrap_or(usize::MAX),
+                );
+            }
+        }
+        for _ in 0..self.accidents.lost_data {
+            let (at_ms, victims) = self.moment_and_victims();
+            victims.into_iter().for_each(|node| self.plan_accident(at_ms, Accident::DataLost(node)));
+        }
+        // Spare validators may lose their history for good, which would leave two sets of files.
+        let spare = self.scenario.spare();
+        for _ in 0..self.accidents.histories_left_behind {
+            let (at_ms, victims) = self.moment_and_victims();
+            let needed = victims.into_iter().filter(|node| !spare.contains(node));
+            needed.for_each(|node| self.plan_accident(at_ms, Accident::HistoryLeftBehind(node)));
+        }
+        for _ in 0..self.accidents.date_steps {
+            let (at_ms, victims) = self.moment_and_victims();
+            let step_ms = STEPS_MS[self.chance.index(STEPS_MS.len())];
+            let end_ms = (at_ms + 1 + self.chance.below(WRONG_DATE_MS_MAX)).min(WARM_UP_MS + self.scenario.faulty_ms);
+            for node in victims {
+                self.plan_accident(at_ms, Accident::DateSet(node, step_ms));
+                self.plan_accident(end_ms, Accident::DateSet(node, 0));
+            }
+        }
+    }
+
+    fn plan_accident(&mut self, after_ms: u64, accident: Accident) {
+        self.after_ms(after_ms, Happening::Accident(accident));
+    }
+
+    /// Draws a moment, and from one to all of the honest nodes.
+    fn moment_and_victims(&mut self) -> (u64, Vec<usize>) {
+        let honest = self.scenario.honest();
+        let (first, count) = (self.chance.index(honest), 1 + self.chance.index(honest));
+        (self.faulty_moment(), (0..honest).cycle().skip(first).take(count).collect())
+    }
+
+    pub(super) fn suffer(&mut self, accident: Accident) -> Result<(), String> {
+        self.trace.note(self.now, "accident", || format!("{accident:?}"));
+        match accident {
+            Accident::DataLost(index) if self.nodes[index].is_up() => self.lose_data(index),
+            Accident::HistoryLeftBehind(index) if self.nodes[index].speaks() => self.leave_history_behind(index),
+            Accident::DataLost(_) | Accident::HistoryLeftBehind(_) => {}
+            Accident::DateSet(index, offset_ms) => {
+                self.nodes[index].set_date_offset(self.now, offset_ms);
+                self.receive(index, timecoin_protocol::engine::Input::Wake);
+            }
+            Accident::Watched(height) => return self.watch(height),
+        }
+        Ok(())
+    }
+
+    fn lose_data(&mut self, index: usize) {
+        self.checks.report.fault(Fault::OldImage);
+        let is_whole = self.nodes[index].awaited_tip().is_none();
+        self.crash(index, Loss::Nothing);
+        self.checks.set_back(index);
+        let node = &mut self.nodes[index];
+        if is_whole {
+            node.unmounted_data = Some(Box::new(node.disk.backup()));
+        }
+        node.disk.lose(&DATA);
+        (node.is_bare, node.has_lost_blocks) = (true, true);
+    }
+
+    fn leave_history_behind(&mut self, index: usize) {
+        self.checks.report.fault(Fault::HistoryLost);
+        self.crash(index, Loss::Nothing);
+        self.checks.set_back(index);
+        let node = &mut self.nodes[index];
+        node.real_history = Some(Box::new(node.disk.backup()));
+        node.disk.lose(&[FileName::Journal]);
+        node.is_bare = true;
+        self.history_set_back(index, None);
+    }
+
+    /// Lets the operators watch the chain from now on.
+    pub(super) fn start_watching(&mut self) {
+        self.plan_accident(OPERATOR_PATIENCE_MS, Accident::Watched(Height(self.checks.report.blocks)));
+    }
+
+    /// Applies the remedies if no block has come since `height`.
+    fn watch(&mut self, height: Height) -> Result<(), String> {
+        self.start_watching();
+        if self.checks.report.blocks > height.0 {
+            return Ok(());
+        }
+        let highest = self.nodes.iter().take(self.scenario.honest()).map(|node| node.height()).max();
+        for index in 0..self.scenario.honest() {
+            let node = &mut self.nodes[index];
+            // A node whose blocks a peer has gets no help: it must fetch them.
+            if node.awaited_tip() > highest
+                && let Some(data) = node.unmounted_data.take()
+            {
+                self.trace.note(self.now, index, || format!("n{index} gets its data directory back"));
+                self.crash(index, Loss::Nothing);
+                self.checks.set_back(index);
+                self.nodes[index].disk.restore(&data, &DATA);
+                self.remedied = self.now;
+            } else if let Some(history) = self.nodes[index].real_history.take() {
+                self.trace.note(self.now, index, || format!("n{index} imports its real history"));
+                self.crash(index, Loss::Nothing);
+                self.checks.set_back(index);
+                self.remedied = self.now;
+                let disk = &self.nodes[index].disk;
+                disk.restore(&history, &[FileName::Journal]);
+                Store::import_history_on(disk.files().journal).map_err(|error| format!("node {index}: {error}"))?;
+            }
+        }
+        Ok(())
+    }
+}
