@@ -8,7 +8,7 @@ use libp2p::kad::{self, store::MemoryStore};
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{StreamProtocol, Swarm};
 use timecoin_node::config::{Sources, load};
-use timecoin_node::network::{self, swarm_config, transport};
+use timecoin_node::network::{self, swarm_config};
 use timecoin_node::node::{NodeBuilder, NodeEvent};
 use timecoin_node::view::News;
 use timecoin_protocol::engine::Status;
@@ -25,13 +25,14 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let file = std::env::args_os().nth(1).ok_or("usage: embedded CONFIG_FILE")?;
     let sources = Sources { file: Some(file.into()), ..Sources::default() };
     let builder = NodeBuilder::from_config(&load(&sources)?)?.keep_other_peers();
-    let (timecoin, mut node) = builder.embed().await?;
+    let (mut timecoin, mut node) = builder.embed().await?;
+    let transport = timecoin.transport()?;
 
     let id = builder.keypair().public().to_peer_id();
     let mut dht =
         kad::Behaviour::with_config(id, MemoryStore::new(id), kad::Config::new(StreamProtocol::new("/example/kad")));
     dht.set_mode(Some(kad::Mode::Server));
-    let mut swarm = Swarm::new(transport(builder.keypair())?, App { timecoin, dht }, id, swarm_config());
+    let mut swarm = Swarm::new(transport, App { timecoin, dht }, id, swarm_config());
 
     loop {
         tokio::select! {

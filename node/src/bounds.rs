@@ -174,6 +174,28 @@ pub const PING_INTERVAL_MS: u64 = 2_000;
 pub const PING_TIMEOUT_MS: u64 = 3_000;
 /// Time after which a node that has sent no subscriptions is dialled anew, in milliseconds (N-38).
 pub(crate) const MUTE_TIMEOUT_MS: u64 = 5_000;
+/// Age below which a connection that falls silent casts doubt on its transport, in milliseconds (N-18).
+pub(crate) const EARLY_STALL_MS: u64 = 60_000;
+/// Number of relays with which a validator keeps a reservation (N-39).
+pub(crate) const RELAYS_WANTED: usize = 2;
+/// Maximum pause before a relay that has refused is asked again, in milliseconds.
+pub(crate) const RESERVE_PAUSE_MS_MAX: u64 = 30_000;
+/// Maximum number of circuits through one relay.
+pub(crate) const CIRCUITS_MAX: usize = 256;
+/// Number of a validator's circuits through one relay above which it can open no more.
+pub(crate) const CIRCUITS_PER_PEER_MAX: usize = 64;
+/// Delay of the handshake on a circuit, in milliseconds, so that a direct dial wins.
+pub(crate) const DIRECT_HEAD_START_MS: u64 = 1_000;
+/// Interval between direct dials of a peer that is connected through a relay, in milliseconds.
+pub(crate) const DIRECT_RETRY_MS: u64 = 30_000;
+/// Interval between a relay's probes of a validator, in milliseconds (N-40).
+pub(crate) const PROBE_INTERVAL_MS: u64 = 30_000;
+/// Time after a reservation by which its first probe has arrived, in milliseconds.
+pub(crate) const PROBE_PATIENCE_MS: u64 = CONNECT_TIMEOUT_MS + 3_000;
+/// Time for which a probe shows a node to be reachable, in milliseconds. One probe may be lost.
+pub(crate) const PROBE_VALID_MS: u64 = 2 * PROBE_INTERVAL_MS + PROBE_PATIENCE_MS;
+/// Highest value of `network.peers_max`.
+pub(crate) const PEERS_SETTING_MAX: usize = 2_000;
 /// Number of failed dials after which a non-bootstrap peer is forgotten.
 pub const REDIALS_MAX: u32 = 10;
 /// Time a peer has to identify itself before it is disconnected, in milliseconds.
@@ -196,7 +218,8 @@ const _: () = assert!(
     BLOCKS_CACHED_MAX >= timecoin_protocol::bounds::REQUEST_BLOCKS_MAX,
     "blocks of one answer, which are put on the chain in one turn, are not read back from the disk"
 );
-const _: () = assert!(KNOWN_PEERS_MAX > PEERS_MAX + VALIDATOR_PEERS_MAX, "who is connected is known");
+const _: () = assert!(KNOWN_PEERS_MAX > PEERS_SETTING_MAX + VALIDATOR_PEERS_MAX, "every connected peer is known");
+const _: () = assert!(PEER_TAGS_MAX > PEERS_SETTING_MAX + VALIDATOR_PEERS_MAX, "every connected peer has a tag");
 /// Sampling queries allowed per peer and second, with a burst of twice that.
 pub const QUERIES_PER_SECOND_MAX: u32 = 2_000;
 /// Transaction requests allowed per peer and second, with a burst of twice that. Certificate

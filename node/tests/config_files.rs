@@ -31,7 +31,8 @@ fn the_default_file_says_what_the_code_does() {
 
 #[test]
 fn the_default_file_has_every_key_and_a_comment_for_each_section() {
-    let (_directory, sources) = file_with(DEFAULT_FILE);
+    let (_directory, sources) =
+        file_with(&DEFAULT_FILE.replace("\n#reserved", "\nreserved").replace("\n#peers", "\npeers"));
     let effective = load(&sources).unwrap();
     for key in KEYS {
         assert!(effective.origin(key.name).to_string().contains("config.toml:"), "{} is not in default.toml", key.name);
@@ -156,6 +157,18 @@ fn values_that_do_not_fit_together_are_told_at_once() {
     ] {
         assert!(said.contains(expected), "{expected} is not in:\n{said}");
     }
+}
+
+#[test]
+fn reserved_peers_need_an_id_and_the_mode_with_only_them_needs_one_of_them() {
+    let said = problems("[network]\nreserved_only = true\n");
+    assert!(
+        said.ends_with("config.toml:2: network.reserved, which network.reserved_only needs: must not be empty"),
+        "{said}"
+    );
+    let said = problems("[network]\nreserved_only = true\nreserved = [\"10.0.0.1:24100\"]\n");
+    assert!(said.contains("must end with the peer's id") && said.lines().count() == 1, "{said}");
+    assert!(problems("[network]\npeers_max = 7\n").ends_with("must be from 8 to 2000, not 7"));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! All configuration keys and their types, with suggestions for misspelled names.
 
+use crate::bounds::{PEERS_SETTING_MAX, PEERS_WANTED};
+
 /// The type of a key's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -83,6 +85,9 @@ pub const KEYS: &[Key] = &[
     list("network.listen"),
     list("network.bootstrap"),
     list("network.external"),
+    list("network.reserved"),
+    switch("network.reserved_only"),
+    number("network.peers_max", PEERS_WANTED as u64, PEERS_SETTING_MAX as u64),
     list("network.checkpoints"),
     text("validator.key_file"),
     text("validator.history_file"),

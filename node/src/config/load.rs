@@ -88,9 +88,15 @@ pub fn load(sources: &Sources) -> Result<Effective, ConfigError> {
         return Err(ConfigError::Problems(problems));
     }
     let entries: Vec<Entry> = [file, environment, flags].into_iter().flat_map(|layer| layer.entries).collect();
-    let defaults = layers::file(Path::new("default.toml"), DEFAULT_FILE)?.entries;
+    let defaults = layers::file(Path::new("default.toml"), &all_defaults())?.entries;
     let directory = sources.file.as_deref().and_then(Path::parent).map(Path::to_owned).unwrap_or_default();
     merge(&defaults, &entries, directory)
+}
+
+/// Returns the default file with the keys that are commented out in it.
+fn all_defaults() -> String {
+    let is_key = |rest: &&str| rest.starts_with(|first: char| first.is_ascii_lowercase());
+    DEFAULT_FILE.split_inclusive('\n').map(|line| line.strip_prefix('#').filter(is_key).unwrap_or(line)).collect()
 }
 
 fn read_file(path: &Path) -> Result<Layer, ConfigError> {

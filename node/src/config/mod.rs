@@ -26,6 +26,7 @@ pub use layers::{Override, Value};
 pub use load::{Effective, Sources, load, process_environment};
 pub use networks::{public_genesis, public_network};
 pub use parse::{LogConfig, NodeConfig, RpcConfig, WebConfig, history_beside, parse};
+pub(crate) use parse::{PeerPolicy, peer_policy};
 pub(crate) use ports::implied_ipv6;
 pub use settings::{
     ConsensusSection, LogSection, MempoolSection, MetricsSection, NetworkSection, NodeSection, RpcSection, Settings,
@@ -34,5 +35,6 @@ pub use settings::{
 pub use values::WatchedValidator;
 pub(crate) use values::{host_name, web_origin};
 
-/// The commented file with every key at its default: `config/default.toml`.
+/// The commented file with every key at its default: `config/default.toml`. Keys that [`Settings`]
+/// lacks are written as `#key = value`, so that the file still parses as one.
 pub const DEFAULT_FILE: &str = include_str!("../../../config/default.toml");

@@ -1,12 +1,13 @@
 //! Validates settings: parses addresses, resolves paths and checks relations between values.
 //! Reports all problems at once.
 
-use super::addresses::{bootstrap_address, external_address, listen_address, split_list};
+use super::addresses::{bootstrap_address, external_address, listen_address, peer_address, split_list};
 use super::error::{ConfigError, Fault, Origin, Problem};
+use super::layers::Value;
 use super::load::Effective;
 use super::settings::RpcSection;
 use super::values::{WatchedValidator, host_name, watched_validator, web_origin};
-use crate::bounds::EPOCHS_KEPT_MIN;
+use crate::bounds::{EPOCHS_KEPT_MIN, PEERS_MAX};
 use libp2p::Multiaddr;
 use std::collections::HashSet;
 use std::net::SocketAddr;
@@ -124,13 +125,54 @@ struct Judge<'a> {
 pub fn parse(effective: &Effective) -> Result<NodeConfig, ConfigError> {
     let mut judge = Judge { effective, problems: Vec::new() };
     let config = judge.node_config();
+    judge.peer_policy();
     for (key, fault) in super::ports::overlaps(&config) {
         judge.fault(key, fault);
     }
     if judge.problems.is_empty() { Ok(config) } else { Err(ConfigError::Problems(judge.problems)) }
 }
 
+/// The settings of peers that [`NodeConfig`] cannot gain.
+#[derive(Clone, Debug)]
+pub(crate) struct PeerPolicy {
+    /// Addresses of the reserved peers, each with its peer id (N-41).
+    pub(crate) reserved: Vec<Multiaddr>,
+    /// Whether the node connects to no other peers.
+    pub(crate) is_reserved_only: bool,
+    /// Maximum number of peers besides validators and reserved peers (N-19).
+    pub(crate) peers_max: usize,
+}
+
+impl Default for PeerPolicy {
+    fn default() -> Self {
+        Self { reserved: Vec::new(), is_reserved_only: false, peers_max: PEERS_MAX }
+    }
+}
+
+/// Returns the settings of peers in a configuration that [`parse`] accepts.
+pub(crate) fn peer_policy(effective: &Effective) -> PeerPolicy {
+    Judge { effective, problems: Vec::new() }.peer_policy()
+}
+
 impl Judge<'_> {
+    fn peer_policy(&mut self) -> PeerPolicy {
+        let mut policy = PeerPolicy::default();
+        if let Some(Value::Number(peers)) = self.effective.added("network.peers_max") {
+            policy.peers_max = usize::try_from(*peers).unwrap_or(PEERS_MAX);
+        }
+        policy.is_reserved_only = self.effective.added("network.reserved_only") == Some(&Value::Switch(true));
+        if let Some(Value::List(texts)) = self.effective.added("network.reserved") {
+            policy.reserved = self.addresses("network.reserved", texts, peer_address);
+            if policy.is_reserved_only && texts.iter().all(|text| split_list(text).is_empty()) {
+                // The origin is that of the switch, which is the key that the operator has set.
+                let origin = self.effective.origin("network.reserved_only");
+                let key = "network.reserved, which network.reserved_only needs";
+                self.problems.push(Problem::Unusable { origin, key, why: Fault::Empty });
+            }
+        }
+        policy
+    }
+
     fn fault(&mut self, key: &'static str, why: Fault) {
         self.problems.push(Problem::Unusable { origin: self.effective.origin(key), key, why });
     }

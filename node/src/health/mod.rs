@@ -6,6 +6,7 @@ mod storage;
 pub(crate) use margin::{Margin, margin_warning};
 
 use crate::clock;
+use crate::network::Reach;
 use crate::quorum::{Heard, is_alone, names};
 use crate::sync::SyncState;
 use crate::view::{TipAge, View};
@@ -77,6 +78,7 @@ impl Report {
         checks.extend(rules(view));
         checks.extend(signing(view));
         checks.extend(weight(view));
+        checks.extend(reachable(view));
         Self(checks)
     }
 
@@ -157,6 +159,24 @@ fn signing(view: &View) -> Option<Check> {
 /// Warns if the blocks of the last epoch left this validator out (V-8).
 fn weight(view: &View) -> Option<Check> {
     Some(Check { name: "weight", outcome: CheckStatus::Degraded, text: view.omissions.warning()? })
+}
+
+/// Checks whether other validators can dial this one (N-40). Returns `None` while that is unknown.
+fn reachable(view: &View) -> Option<Check> {
+    let own = view.surroundings.load();
+    let is_member = view.validator.is_some_and(|key| view.state.load().is_validator(&key));
+    let (outcome, text) = match (own.is_hidden(), own.circuits.len()) {
+        _ if !is_member => return None,
+        (true, 0) => (
+            CheckStatus::Degraded,
+            "no reserved peer relays for this validator; each must be connected, in sync and up to date (NETWORK.md)"
+                .to_owned(),
+        ),
+        (true, relays) => (CheckStatus::Passed, format!("through {relays} of its reserved peers")),
+        _ if own.reach == Reach::Reachable => (CheckStatus::Passed, "other nodes can dial this validator".to_owned()),
+        _ => (CheckStatus::Degraded, own.warning()?),
+    };
+    Some(Check { name: "reachable", outcome, text })
 }
 
 /// Returns warnings about this node's connection to the network. Does not read the database.

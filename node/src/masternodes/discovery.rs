@@ -5,6 +5,7 @@ use super::directory::Directory;
 use super::known_peers::{KnownPeer, KnownPeers};
 use crate::bounds::{
     ANNOUNCE_FIRST_MS, ANNOUNCE_MAX_MS, DIAL_FIRST_MS, DIAL_MAX_MS, DIAL_WITHOUT_QUORUM_MAX_MS, FOLLOWER_PATIENCE_MS,
+    REDIAL_MAX_MS,
 };
 use crate::clock::{self, Clock, ValidatorDates, date};
 use crate::network::{Command, GossipId, Surroundings};
@@ -158,6 +159,11 @@ impl ValidatorDiscovery {
         if is_new && self.view.state.load().is_validator(&validator) {
             self.dates.note(validator, time_ms, self.clock.now());
         }
+        // The node is running, and may be at a new relay (N-35).
+        let peer = PeerId::from_bytes(&announcement.peer_id).ok().filter(|_| verdict == Verdict::Accept);
+        if let Some(pauses) = peer.and_then(|peer| self.dialling.get_mut(&peer)) {
+            pauses.pause_ms = pauses.pause_ms.min(REDIAL_MAX_MS);
+        }
         self.command(Command::Verdict(id, verdict));
     }
 
@@ -210,7 +216,7 @@ impl ValidatorDiscovery {
 
     fn own_addresses(&self) -> Vec<Multiaddr> {
         let known = self.view.surroundings.load();
-        if !known.listening().is_empty() {
+        if !known.listening().is_empty() || known.is_hidden() {
             return known.announced();
         }
         // The node does not listen, or a program has connected the parts itself.

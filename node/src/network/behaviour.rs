@@ -1,6 +1,7 @@
 //! The node's `NetworkBehaviour`, which routes commands and events between libp2p and the other modules.
 
-use super::address_book::is_link_local;
+use super::address_book::{is_circuit, is_link_local};
+use super::circuits::Circuits;
 use super::config::{Extras, NetworkConfig, NetworkError};
 use super::gossip::Gossip;
 use super::names::SHORT_VOTES;
@@ -13,7 +14,9 @@ use crate::bounds::{NETWORK_BURST_MAX, NETWORK_COMMANDS_MAX};
 use futures::stream::{BoxStream, unfold};
 use futures::{FutureExt, StreamExt};
 use libp2p::core::Endpoint;
-use libp2p::core::transport::PortUse;
+use libp2p::core::muxing::StreamMuxerBox;
+use libp2p::core::transport::{Boxed, PortUse};
+use libp2p::identity::Keypair;
 use libp2p::swarm::{
     CloseConnection, ConnectionDenied, ConnectionId, FromSwarm, ListenOpts, NetworkBehaviour, THandler,
     THandlerInEvent, THandlerOutEvent, ToSwarm,
@@ -40,16 +43,23 @@ pub enum Notice {
     Stopped,
 }
 
+/// The reason for refusing a connection that is within the limits.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("the connection is not wanted")]
+struct Unwanted;
+
 /// A TimeCoin node in a libp2p swarm, with its consensus and storage on threads behind it.
 ///
-/// `NodeBuilder::embed` returns one. It speaks identify, ping and `/meshsub`, so other behaviours of
-/// the swarm must not. Its limits and bans apply to all connections of the swarm. It must be polled
-/// within a tokio runtime.
+/// `NodeBuilder::embed` returns one. It speaks identify, ping, circuit relay and `/meshsub`, so other
+/// behaviours of the swarm must not. Its limits and bans apply to all connections of the swarm. It
+/// must be polled within a tokio runtime.
 pub struct Behaviour {
+    keypair: Keypair,
     protocols: Protocols,
     manager: PeerManager,
     gossip: Gossip,
     requests: Requests,
+    circuits: Circuits,
     /// `None` once all senders are gone.
     commands: Option<mpsc::Receiver<Command>>,
     controls: mpsc::UnboundedReceiver<Control>,
@@ -79,7 +89,9 @@ impl Behaviour {
             Some((is_enabled, active))
         });
         let behaviour = Self {
-            protocols: Protocols::new(config)?,
+            keypair: config.keypair.clone(),
+            protocols: Protocols::new(config, &extras)?,
+            circuits: Circuits::new()?,
             manager: PeerManager::new(config, extras, counters.clone(), now),
             gossip: Gossip::new(config, counters.clone()),
             requests: Requests::new(counters.clone()),
@@ -92,7 +104,21 @@ impl Behaviour {
             tick_at: now,
             timer: Box::pin(sleep_until(now.into())),
         };
+        behaviour.manager.publish_surroundings();
         Ok((behaviour, Port { commands: command_sender, controls: control_sender, counters }))
+    }
+
+    /// Returns the transport for the swarm of this behaviour: [`transport`](super::transport()), and
+    /// circuits through relays. Call it once, before the swarm is made; libp2p panics if the
+    /// behaviour is polled after the transport was dropped.
+    ///
+    /// # Errors
+    /// The key cannot sign a Noise handshake.
+    pub fn transport(&mut self) -> Result<Boxed<(PeerId, StreamMuxerBox)>, NetworkError> {
+        let (circuits, client) = libp2p_relay::client::new(self.keypair.public().to_peer_id());
+        let transport = transport::with_circuits(&self.keypair, circuits)?;
+        self.protocols.relay_client = Some(client).into();
+        Ok(transport)
     }
 
     /// Asks the swarm to listen on `addresses`.
@@ -191,15 +217,26 @@ impl Behaviour {
     }
 
     fn on_protocol_event(&mut self, event: ProtocolsEvent) {
-        let Self { protocols, manager, gossip, requests, .. } = self;
+        let Self { protocols, manager, gossip, requests, circuits, .. } = self;
         let news = match event {
             ProtocolsEvent::Gossip(event) => gossip.on_main_event(&mut protocols.gossip, manager, event),
             ProtocolsEvent::Votes(event) => gossip.on_votes_event(&mut protocols.votes, manager, event),
             ProtocolsEvent::Requests(event) => requests.on_event(manager, event),
             ProtocolsEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
-                if manager.on_identified(peer_id, &info) && info.protocols.contains(&SHORT_VOTES) {
-                    gossip.short_votes.add_reader(peer_id);
+                if manager.on_identified(peer_id, &info) {
+                    circuits.on_identified(manager, peer_id, &info);
+                    if info.protocols.contains(&SHORT_VOTES) {
+                        gossip.short_votes.add_reader(peer_id);
+                    }
                 }
+                None
+            }
+            ProtocolsEvent::RelayClient(event) => {
+                circuits.on_client_event(manager, &event, Instant::now());
+                None
+            }
+            ProtocolsEvent::RelayServer(event) => {
+                circuits.on_server_event(&event, Instant::now());
                 None
             }
             ProtocolsEvent::Ping(event) => {
@@ -231,10 +268,24 @@ impl Behaviour {
             self.manager.on_tick(now);
             self.requests.forget_closed();
             self.gossip.relay.renew(&mut self.protocols.votes, &self.manager, now);
+            self.maintain_circuits(now);
             self.own_addresses_changed();
         }
         self.act();
         true
+    }
+
+    fn maintain_circuits(&mut self, now: Instant) {
+        self.circuits.on_tick(&mut self.manager, now);
+        if self.protocols.relay_client.is_enabled() {
+            self.to_swarm.extend(self.circuits.reserve(&self.manager, now).map(|opts| ToSwarm::ListenOn { opts }));
+        }
+    }
+
+    /// Refuses a connection that the node does not want. `address` tells whether it is a circuit.
+    fn check_wanted(&self, peer: &PeerId, address: &Multiaddr) -> Result<(), ConnectionDenied> {
+        let is_wanted = *peer != self.circuits.probes.id && self.manager.admits(peer, is_circuit(address));
+        if is_wanted { Ok(()) } else { Err(ConnectionDenied::new(Unwanted)) }
     }
 
     /// Takes the steps that the peer manager has decided on.
@@ -294,6 +345,10 @@ impl NetworkBehaviour for Behaviour {
         local: &Multiaddr,
         remote: &Multiaddr,
     ) -> Result<THandler<Self>, ConnectionDenied> {
+        if peer == self.circuits.probes.id && !is_circuit(local) {
+            self.circuits.on_probed(Instant::now());
+        }
+        self.check_wanted(&peer, local)?;
         self.protocols.handle_established_inbound_connection(id, peer, local, remote)
     }
 
@@ -306,7 +361,7 @@ impl NetworkBehaviour for Behaviour {
     ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
         // Kademlia offers whatever other peers have answered.
         let claimed = self.protocols.handle_pending_outbound_connection(id, peer, addresses, role)?;
-        Ok(peer.map(|peer| self.manager.book.own.believed(peer, claimed, None)).unwrap_or_default())
+        Ok(peer.map(|peer| self.manager.book.hearsay(peer, claimed)).unwrap_or_default())
     }
 
     fn handle_established_outbound_connection(
@@ -317,25 +372,33 @@ impl NetworkBehaviour for Behaviour {
         role: Endpoint,
         port: PortUse,
     ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.check_wanted(&peer, address)?;
         self.protocols.handle_established_outbound_connection(id, peer, address, role, port)
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
-        self.protocols.on_swarm_event(event);
         let now = Instant::now();
+        if let FromSwarm::ListenerClosed(closed) = event
+            && self.circuits.owns(closed.listener_id)
+        {
+            // The relay client is not told: it would panic on an acceptance that is still under way.
+            return self.circuits.on_listener_closed(closed.listener_id, now);
+        }
+        self.protocols.on_swarm_event(event);
         match event {
             FromSwarm::ConnectionEstablished(made) => {
                 self.manager.on_connected(made.peer_id, made.connection_id, made.endpoint, now);
             }
             FromSwarm::ConnectionClosed(closed) if closed.remaining_established == 0 => {
                 self.gossip.forget(&closed.peer_id);
+                self.circuits.forget(&closed.peer_id);
                 self.manager.on_gone(closed.peer_id, now);
             }
             FromSwarm::ConnectionClosed(closed) => self.manager.on_closed(closed.peer_id, closed.connection_id),
             FromSwarm::DialFailure(dial) => {
                 self.manager.on_dial_failed(dial.connection_id, dial.peer_id, dial.error, now)
             }
-            FromSwarm::NewListenAddr(new) if !is_link_local(new.addr) => {
+            FromSwarm::NewListenAddr(new) if !is_link_local(new.addr) && !is_circuit(new.addr) => {
                 self.manager.book.own.listen(new.addr.clone());
                 self.own_addresses_changed();
                 self.report(Event::Listening(new.addr.clone()));

@@ -10,6 +10,7 @@
 //! | `transport` | TCP, QUIC and DNS, with their limits |
 //! | `address_book` | which addresses are announced, believed, dialled and forgotten |
 //! | `peers` | connections, limits, penalties and bans |
+//! | `circuits` | relays for validators that cannot be dialled, and the probes that show it |
 //! | `gossip` | Gossipsub: transactions, proposals, announcements and votes |
 //! | `requests` | request-response: sampling queries, blocks and snapshots |
 //! | `identify`, `protocols` | libp2p's behaviours, including Kademlia and ping |
@@ -22,6 +23,7 @@
 mod address_book;
 mod api;
 mod behaviour;
+mod circuits;
 mod config;
 mod counters;
 mod gossip;
@@ -35,7 +37,7 @@ mod room;
 mod task;
 mod transport;
 
-pub(crate) use address_book::{Surroundings, is_loopback, why_undialable};
+pub(crate) use address_book::{Reach, Surroundings, is_loopback, split_peer, why_undialable};
 pub use api::*;
 pub use behaviour::{Behaviour, Notice};
 pub(crate) use config::Extras;

@@ -3,7 +3,8 @@
 //! The types in it are `pub` because they appear in the handler type of the public behaviour. They
 //! cannot be named outside this crate.
 
-use super::config::{NetworkConfig, NetworkError};
+use super::circuits;
+use super::config::{Extras, NetworkConfig, NetworkError};
 use super::gossip::{Channel, Gossipsub, gossipsub};
 use super::identify::Identify;
 use super::names::kademlia_protocol;
@@ -12,6 +13,7 @@ use super::requests::{RequestResponse, request_response};
 use crate::bounds::{ADDRESSES_PER_PEER_MAX, PING_INTERVAL_MS, PING_TIMEOUT_MS};
 use libp2p::kad::store::MemoryStore;
 use libp2p::swarm::NetworkBehaviour;
+use libp2p::swarm::behaviour::toggle::Toggle;
 use libp2p::{Multiaddr, PeerId, kad, ping};
 use libp2p_allow_block_list as block_list;
 use std::time::Duration;
@@ -28,11 +30,14 @@ pub struct Protocols {
     pub(super) kademlia: kad::Behaviour<MemoryStore>,
     pub(super) identify: Identify,
     pub(super) ping: ping::Behaviour,
+    pub(super) relay_server: libp2p_relay::Behaviour,
+    /// Enabled once its half of the transport exists.
+    pub(super) relay_client: Toggle<libp2p_relay::client::Behaviour>,
 }
 
 impl Protocols {
     /// Sets up the protocols from `config`, with a closed gate.
-    pub(super) fn new(config: &NetworkConfig) -> Result<Self, NetworkError> {
+    pub(super) fn new(config: &NetworkConfig, extras: &Extras) -> Result<Self, NetworkError> {
         Ok(Self {
             gate: Gate::new(false),
             blocked: block_list::Behaviour::default(),
@@ -46,6 +51,8 @@ impl Protocols {
                     .with_interval(Duration::from_millis(PING_INTERVAL_MS))
                     .with_timeout(Duration::from_millis(PING_TIMEOUT_MS)),
             ),
+            relay_server: circuits::server(config, !extras.is_reserved_only),
+            relay_client: None.into(),
         })
     }
 
@@ -86,7 +93,7 @@ mod tests {
     #[tokio::test]
     async fn new_addresses_of_a_peer_replace_the_old_ones_n_18() {
         let config = NetworkConfig::new(GenesisHash([7; 32]), Keypair::generate_ed25519());
-        let (mut behaviour, peer) = (Protocols::new(&config).unwrap(), PeerId::random());
+        let (mut behaviour, peer) = (Protocols::new(&config, &Extras::default()).unwrap(), PeerId::random());
         let claimed: Vec<Multiaddr> =
             (1..=100).map(|port| format!("/ip4/127.0.0.1/tcp/{port}").parse().unwrap()).collect();
         claimed.chunks(10).for_each(|some| behaviour.set_addresses(&peer, some.iter()));

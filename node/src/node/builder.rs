@@ -2,7 +2,10 @@
 
 use super::wiring::Wiring;
 use super::{Node, NodeOptions, StartError, start};
-use crate::config::{ConfigError, Effective, GenesisFile, RpcConfig, WatchedValidator, WebConfig, implied_ipv6, parse};
+use crate::config::{
+    ConfigError, Effective, GenesisFile, PeerPolicy, RpcConfig, WatchedValidator, WebConfig, implied_ipv6, parse,
+    peer_policy,
+};
 use crate::rpc::{Pages, RpcOptions};
 use crate::wallet::{PrivateFileError, create_key, read_key};
 use crate::web::WebOptions;
@@ -49,6 +52,7 @@ pub struct NodeBuilder {
     pub(super) is_rpc_open: bool,
     pub(super) keeps_other_peers: bool,
     pub(super) optional_listen: Vec<Multiaddr>,
+    pub(super) peers: PeerPolicy,
 }
 
 impl Node {
@@ -60,6 +64,7 @@ impl Node {
             is_rpc_open: false,
             keeps_other_peers: false,
             optional_listen: Vec::new(),
+            peers: PeerPolicy::default(),
         }
     }
 }
@@ -98,7 +103,7 @@ impl NodeBuilder {
             web: config.web.map(|WebConfig { listen, allowed_hosts }| WebOptions { listen, allowed_hosts }),
             tuning: config.tuning,
         };
-        Ok(Self { optional_listen, ..Node::builder(options) }.watch(config.watch))
+        Ok(Self { optional_listen, peers: peer_policy(effective), ..Node::builder(options) }.watch(config.watch))
     }
 
     /// Sets the validators that the metrics report on by name (`metrics.watch`).

@@ -46,8 +46,8 @@ pub struct NodeHandle {
 impl NodeBuilder {
     /// Starts a node for a swarm of the caller, and returns its behaviour and its handle.
     ///
-    /// The swarm needs the node's [`keypair`](Self::keypair), and should have its
-    /// [`transport`](crate::network::transport) and [`swarm_config`](crate::network::swarm_config).
+    /// The swarm needs the node's [`keypair`](Self::keypair), and should have the behaviour's
+    /// [`transport`](Behaviour::transport) and [`swarm_config`](crate::network::swarm_config).
     /// The behaviour makes it listen on `network.listen`. After fetching a snapshot, the node
     /// restarts by itself, and closes all connections of the swarm once.
     ///

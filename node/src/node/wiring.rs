@@ -1,7 +1,8 @@
 //! The state that a node shares with its behaviour. In another program's swarm, it outlives a restart.
 
 use super::NodeBuilder;
-use crate::network::{Extras, NetworkConfig};
+use crate::config::PeerPolicy;
+use crate::network::{Extras, NetworkConfig, split_peer};
 use crate::view::View;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -17,9 +18,13 @@ pub(super) struct Wiring {
 impl Wiring {
     pub(super) fn new(builder: &NodeBuilder) -> Self {
         let (options, active) = (&builder.options, watch::Sender::new(true));
+        let PeerPolicy { ref reserved, is_reserved_only, peers_max } = builder.peers;
+        let others = options.bootstrap.iter().filter(|_| !is_reserved_only);
         let config = NetworkConfig {
             listen: options.listen.clone(),
-            bootstrap: options.bootstrap.clone(),
+            bootstrap: reserved.iter().chain(others).cloned().collect(),
+            discovery: !is_reserved_only,
+            peers_max,
             external: options.external.clone(),
             active: active.subscribe(),
             ..NetworkConfig::new(options.genesis.hash(), options.node_key.clone())
@@ -30,8 +35,13 @@ impl Wiring {
                 tracing::warn!(%address, reason, "an address in network.external is ignored; write the address and port at which others reach this node, or remove it");
             }
         }
-        let optional_listen = builder.optional_listen.clone();
-        let extras = Extras { keeps_other_peers: builder.keeps_other_peers, optional_listen, ..Extras::default() };
+        let extras = Extras {
+            keeps_other_peers: builder.keeps_other_peers,
+            optional_listen: builder.optional_listen.clone(),
+            reserved: reserved.iter().filter_map(|address| split_peer(address.clone()).1).collect(),
+            is_reserved_only,
+            ..Extras::default()
+        };
         Self { config, extras, active }
     }
 

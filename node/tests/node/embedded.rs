@@ -45,9 +45,9 @@ fn builder(cluster: &Cluster, directory: &TempDir) -> NodeBuilder {
 
 /// Runs a host that first dials `guest`, and returns the handle of its node.
 async fn host(builder: &NodeBuilder, guest: Option<Multiaddr>) -> NodeHandle {
-    let (timecoin, handle) = builder.embed().await.unwrap();
+    let (mut timecoin, handle) = builder.embed().await.unwrap();
     let id = builder.keypair().public().to_peer_id();
-    let transport = transport(builder.keypair()).unwrap();
+    let transport = timecoin.transport().unwrap();
     let mut swarm = Box::new(Swarm::new(transport, Host { timecoin, dht: dht(id) }, id, swarm_config()));
     guest.into_iter().for_each(|address| swarm.dial(address).unwrap());
     tokio::spawn(swarm.for_each(async |_| {}));

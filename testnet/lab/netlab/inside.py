@@ -45,6 +45,9 @@ def _play(job: Job) -> Result:
         if job.logs_dir:
             for log in WORK.glob("*.log"):
                 shutil.copy(log, job.logs_dir)
+    panicked = sorted(log.stem for log in WORK.glob("*.log") if " panicked at " in log.read_text(errors="replace"))
+    if panicked:
+        return Result(Status.FAILED, f"{', '.join(panicked)} panicked; {verdict.figure}")
     return Result(Status.PASSED if verdict.good else Status.FAILED, verdict.figure)
 
 

@@ -32,6 +32,7 @@ class Internet:
             set udp_pairs {{ type ipv4_addr . ipv4_addr; flags dynamic; }}
             chain edge {{ type filter hook prerouting priority 0;
                 ip daddr {PRIVATE_RANGES} add @strays {{ ip saddr . ip daddr counter }} drop; }}
+            chain watched {{ type filter hook prerouting priority -1; }}
             chain faults {{ type filter hook prerouting priority 1; }}
         }}""")
 
@@ -43,6 +44,14 @@ class Internet:
     def drop(self, match: str) -> None:
         """Drops the packets that fit an nftables expression."""
         nft(f'add rule inet lab faults iifname "site*" {match} drop')
+
+    def count(self, match: str) -> None:
+        """Counts the packets that fit an nftables expression."""
+        nft(f'add rule inet lab watched iifname "site*" {match} counter')
+
+    def counted(self) -> int:
+        """Returns the sum of all counts."""
+        return sum(map(int, re.findall(r"counter packets (\d+)", run("nft", "list chain inet lab watched"))))
 
     def cut(self, site: Site, match: str = "") -> None:
         """Drops the IPv4 packets from and to a site: all, or those that fit an nftables expression."""

@@ -63,6 +63,12 @@ class Lab:
         """Makes nodes, each behind a 1:1 NAT with open ports."""
         return [self.node(self.internet.site().nat(one_to_one=True), inner=True) for _ in range(count)]
 
+    def in_docker(self) -> Node:
+        """Makes a node in a container on a public host, in Docker's default network and with published ports."""
+        site = self.internet.site()
+        site.lan = "172.17.0"
+        return self.node(site.nat(one_to_one=True), inner=True)
+
     @cached_property
     def dev_endpoints(self) -> JsonObject:
         """The endpoints file of `timed dev`, which has the keys of the test accounts."""

@@ -114,8 +114,9 @@ class Node:
         return next((entry for entry in entries if entry["peer_id"] == validator.id), {"addresses": []})
 
     def announced_hosts(self, validator: "Node") -> list[str]:
-        """Returns the distinct hosts at which this node knows a validator."""
-        return sorted({address.split("/")[2] for address in self.entry(validator)["addresses"]})
+        """Returns the distinct hosts at which this node knows a validator, without its relays."""
+        direct = [address for address in self.entry(validator)["addresses"] if "/p2p-circuit" not in address]
+        return sorted({address.split("/")[2] for address in direct})
 
     def participation(self, validator: "Node") -> tuple[int, int]:
         """Returns how many blocks this node saw a validator sign, and out of how many: at most the last 128."""
@@ -127,8 +128,15 @@ class Node:
 
     def complaints(self) -> list[str]:
         """Returns the health checks that do not pass."""
-        lines = _http(self._health_port, "/healthz?verbose").splitlines()
-        return [line for line in lines if not line.startswith("[+]")]
+        return [line for line in self.health() if not line.startswith("[+]")]
+
+    def health(self) -> list[str]:
+        """Returns the line of each health check."""
+        return _http(self._health_port, "/healthz?verbose").splitlines()
+
+    def is_relayed(self, other: "Node") -> bool:
+        """Returns whether this node is connected to another through a relay."""
+        return any(peer["peer_id"] == other.id and "/p2p-circuit" in peer["address"] for peer in self.peers())
 
     def healthcheck(self) -> str:
         """Returns the output of `timed healthcheck`."""

@@ -34,7 +34,8 @@ class Site:
         self.ip = f"198.18.{number}.2"
         self.ip6 = f"2001:db8:{number}::2"
         self.router_ip6 = f"2001:db8:{number}::1"
-        self.lan_ip = f"10.0.{number}.1"
+        self.lan = f"10.0.{number}"
+        """The first three bytes of the private network."""
         self._inner_hosts = 0
         ip(
             f"link add {self.ns} up type veth peer name eth0 netns {self.ns}",
@@ -46,6 +47,11 @@ class Site:
             self.move(2)
         if v6:
             ip(f"addr add {self.ip6}/64 dev eth0", f"route add ::/0 via {self.router_ip6}", ns=self.ns)
+
+    @property
+    def lan_ip(self) -> str:
+        """This machine's address in its private network."""
+        return f"{self.lan}.1"
 
     def move(self, host: int) -> None:
         """Replaces the public IPv4 address by 198.18.N.`host`."""
@@ -68,7 +74,7 @@ class Site:
             self.bridge("lan", f"{self.lan_ip}/24")
         self._inner_hosts += 1
         place = self._inner_hosts
-        host = InnerHost(_namespace(f"{self.ns}-{place}"), f"10.0.{self.number}.{place + 1}")
+        host = InnerHost(_namespace(f"{self.ns}-{place}"), f"{self.lan}.{place + 1}")
         ip(f"link add lan{place} up master lan type veth peer name eth0 netns {host.ns}", ns=self.ns)
         ip(
             "link set eth0 gso_max_segs 1 up",
@@ -80,7 +86,7 @@ class Site:
 
     def nat(self, *, one_to_one: bool = False) -> Self:
         """Makes this machine a home router, or a cloud's gateway that forwards everything to its first host."""
-        inward = f'iifname "eth0" dnat to 10.0.{self.number}.2;' if one_to_one else ""
+        inward = f'iifname "eth0" dnat to {self.lan}.2;' if one_to_one else ""
         rules = f"""table ip nat {{
             chain outward {{ type nat hook postrouting priority 100; oifname "eth0" masquerade; }}
             chain inward {{ type nat hook prerouting priority -100; {inward} }}

@@ -16,7 +16,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 /// Library messages that peers and clients can cause at will, or that the node replaces with its
 /// own. Targets match by prefix. A filter that names one of them shows it again.
 const MUTED: &str = "libp2p_swarm=warn,libp2p_kad=error,libp2p_gossipsub=off,libp2p_identify=off,\
-                     libp2p_request_response=off,libp2p_yamux=off,yamux=off,quinn=off,soketto=off";
+                     libp2p_relay=off,libp2p_request_response=off,libp2p_yamux=off,yamux=off,quinn=off,soketto=off";
 
 /// The first panic that ended a thread.
 static DEAD_THREAD: LazyLock<crate::failure::Failure> = LazyLock::new(Default::default);

@@ -23,6 +23,8 @@ const RESTART_GRACE: Duration = Duration::from_secs(30);
 
 /// The last line of the banner.
 const READY: &str = "timed is ready";
+/// Maximum number of announced addresses in the banner: TCP and QUIC, for IPv4 and IPv6.
+const BANNER_ADDRESSES_MAX: usize = 4;
 
 /// Arguments of `run`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
@@ -108,6 +110,17 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
     }
 }
 
+/// Returns the node's addresses with its peer id, first the one to give to others.
+fn best_first(node: &Node) -> Vec<String> {
+    let announced = node.view.surroundings.load().direct();
+    let mut all: Vec<String> = announced.iter().map(|address| format!("{address}/p2p/{}", node.view.peer_id)).collect();
+    all.truncate(BANNER_ADDRESSES_MAX);
+    if all.is_empty() {
+        all.extend(node.addresses.iter().map(ToString::to_string));
+    }
+    all
+}
+
 fn announce(node: &Node, data_dir: &Path, output: Output) {
     let peers: Vec<String> = node.addresses.iter().map(ToString::to_string).collect();
     let rpc = node.rpc.map(|address| format!("http://{address}"));
@@ -143,7 +156,7 @@ fn announce(node: &Node, data_dir: &Path, output: Output) {
     console::event(output, &value, || {
         let mut lines = vec![format!("network {} ({})", node.view.genesis.name, node.view.genesis_hash)];
         lines.push(format!("data    {}", data_dir.display()));
-        lines.extend(peers.iter().map(|address| format!("peers   {address}")));
+        lines.extend(best_first(node).iter().map(|address| format!("peers   {address}")));
         lines.extend(rpc.iter().map(|url| format!("rpc     {url}")));
         lines.extend(metrics.iter().map(|url| format!("metrics {url}")));
         lines.extend(web.iter().map(|url| format!("pages   {url}")));

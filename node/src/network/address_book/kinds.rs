@@ -40,6 +40,29 @@ pub(super) fn is_dialable(address: &Multiaddr) -> bool {
     why_undialable(address).is_none() && !matches!(address.iter().last(), Some(Protocol::P2p(_)))
 }
 
+/// Returns whether an address leads through a relay.
+pub(in crate::network) fn is_circuit(address: &Multiaddr) -> bool {
+    address.iter().any(|part| part == Protocol::P2pCircuit)
+}
+
+/// Splits `ADDRESS/p2p/RELAY/p2p-circuit` into the address and the relay.
+pub(super) fn split_circuit(address: &Multiaddr) -> Option<(Multiaddr, PeerId)> {
+    let mut rest = address.clone();
+    rest.pop().filter(|last| *last == Protocol::P2pCircuit)?;
+    let (place, relay) = split_peer(rest);
+    Some((place, relay?))
+}
+
+/// Returns whether an address is one of QUIC.
+pub(in crate::network) fn is_quic(address: &Multiaddr) -> bool {
+    address.iter().any(|part| matches!(part, Protocol::Udp(_)))
+}
+
+/// Returns whether an address is in a private range.
+pub(in crate::network) fn is_private(address: &Multiaddr) -> bool {
+    ip(address).and_then(private_range).is_some()
+}
+
 /// Returns the wrong part of an address that does not lead to one node, if it has one.
 pub(crate) fn why_undialable(address: &Multiaddr) -> Option<&'static str> {
     use Protocol::{Dns, Dns4, Dns6, Dnsaddr, Ip4, Ip6, QuicV1, Tcp, Udp};
@@ -62,7 +85,7 @@ pub(crate) fn why_undialable(address: &Multiaddr) -> Option<&'static str> {
 }
 
 /// Splits the trailing `/p2p/<peer id>` off an address.
-pub(in crate::network) fn split_peer(mut address: Multiaddr) -> (Multiaddr, Option<PeerId>) {
+pub(crate) fn split_peer(mut address: Multiaddr) -> (Multiaddr, Option<PeerId>) {
     let peer = match address.iter().last() {
         Some(Protocol::P2p(peer)) => Some(peer),
         _ => None,

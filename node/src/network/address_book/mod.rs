@@ -7,9 +7,9 @@
 mod kinds;
 mod own;
 
-pub(super) use kinds::{is_link_local, split_peer, subnet};
-pub(crate) use kinds::{is_loopback, why_undialable};
-pub(crate) use own::Surroundings;
+pub(super) use kinds::{is_circuit, is_link_local, is_private, is_quic, subnet};
+pub(crate) use kinds::{is_loopback, split_peer, why_undialable};
+pub(crate) use own::{Reach, Surroundings};
 
 use super::BootstrapInfo;
 use crate::bounds::{KNOWN_PEERS_MAX, PEERS_WANTED, REDIAL_FIRST_MS, REDIAL_MAX_MS, REDIALS_MAX};
@@ -47,6 +47,8 @@ struct Known {
     failures: u32,
     /// Number of connections in a row on which the peer sent no subscriptions.
     mute_connections: u32,
+    /// Address of a connection that stalled early. Its transport is avoided until a dial fails.
+    stalled: Option<Multiaddr>,
     /// Time of the next dial, or `None` while connected or dialling.
     next_dial: Option<Instant>,
 }
@@ -59,7 +61,15 @@ impl Known {
     fn addresses(&self) -> Vec<Multiaddr> {
         let given = self.given.iter().map(|given| &given.address);
         let learned = self.learned.iter().filter(|address| given.clone().all(|given| given != *address));
-        given.clone().chain(learned).cloned().collect()
+        let mut all: Vec<Multiaddr> = given.clone().chain(learned).cloned().collect();
+        if !all.iter().all(|address| self.avoids(address)) {
+            all.retain(|address| !self.avoids(address));
+        }
+        all
+    }
+
+    fn avoids(&self, address: &Multiaddr) -> bool {
+        self.stalled.as_ref().is_some_and(|stalled| is_quic(stalled) == is_quic(address) && !is_circuit(address))
     }
 
     /// Adds a configured address.
@@ -174,6 +184,28 @@ impl AddressBook {
         known
     }
 
+    /// Returns the addresses at which a peer would be dialled.
+    pub(super) fn addresses(&self, peer: PeerId) -> Vec<Multiaddr> {
+        self.known.get(&Target::Peer(peer)).map(Known::addresses).unwrap_or_default()
+    }
+
+    /// Returns the addresses to dial of those that other nodes name for a peer.
+    pub(super) fn hearsay(&self, peer: PeerId, claimed: Vec<Multiaddr>) -> Vec<Multiaddr> {
+        let mut believed = self.own.believed(peer, claimed, None);
+        if let Some(known) = self.known.get(&Target::Peer(peer)) {
+            believed.retain(|address| !known.avoids(address));
+        }
+        believed
+    }
+
+    /// Notes that a new connection at `address` stopped carrying data, as on a line that drops large
+    /// packets. The next dial uses the other transport.
+    pub(super) fn stalled(&mut self, peer: PeerId, address: Multiaddr) {
+        if let Some(known) = self.known.get_mut(&Target::Peer(peer)) {
+            known.stalled = Some(address);
+        }
+    }
+
     /// Schedules a prompt redial of a disconnected peer.
     pub(super) fn lost(&mut self, peer: PeerId, now: Instant, chance: f64) {
         if let Some(known) = self.known.get_mut(&Target::Peer(peer)) {
@@ -188,6 +220,7 @@ impl AddressBook {
         let Some(known) = self.known.get_mut(target) else { return };
         known.failures = known.failures.saturating_add(1);
         known.mute_connections = 0;
+        known.stalled = None;
         if !is_alone && !known.is_bootstrap() && known.failures >= REDIALS_MAX {
             self.known.remove(target);
             return;

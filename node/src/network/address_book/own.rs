@@ -1,10 +1,13 @@
 //! This node's addresses, and the conclusions from them: what it announces (`SPEC.md` N-34), and which
 //! addresses of others it believes (N-18).
 
-use super::kinds::{PrivateRange, ip, is_dialable, is_loopback, is_public, private_range, split_peer, subnet, with_ip};
+use super::kinds::{
+    PrivateRange, ip, is_circuit, is_dialable, is_loopback, is_private, is_public, private_range, split_circuit,
+    split_peer, subnet, with_ip,
+};
 use crate::bounds::{ADDRESS_BYTES_MAX, ADDRESSES_PER_PEER_MAX};
 use libp2p::{Multiaddr, PeerId};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 use timecoin_protocol::bounds::{ANNOUNCED_ADDRESS_BYTES_MAX, ANNOUNCED_ADDRESSES_MAX};
 
@@ -17,6 +20,16 @@ struct Report {
     /// The peer's subnet; `None` for all peers that were dialled by name.
     witness: Option<IpAddr>,
     observed: IpAddr,
+}
+
+/// The result of the probes of a validator's addresses (N-40).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Reach {
+    /// No peer has been asked, or the answer is still open.
+    #[default]
+    Unknown,
+    Reachable,
+    Unreachable,
 }
 
 /// This node's place in the network.
@@ -34,6 +47,11 @@ pub(crate) struct Surroundings {
     is_on_internet: bool,
     /// The private ranges of configured addresses and of peers.
     ranges: BTreeSet<PrivateRange>,
+    /// The only peers of a hidden node (N-41); `None` for other nodes.
+    sentries: Option<HashSet<PeerId>>,
+    /// Addresses at the relays with which this node has a reservation (N-39).
+    pub(crate) circuits: Vec<Multiaddr>,
+    pub(crate) reach: Reach,
 }
 
 impl Surroundings {
@@ -44,6 +62,31 @@ impl Surroundings {
         let ranges = external.iter().chain(bootstrap).filter_map(|address| private_range(ip(address)?)).collect();
         let is_on_internet = external.iter().chain(bootstrap).filter_map(ip).any(is_public);
         Self { external, is_on_internet, ranges, ..Self::default() }
+    }
+
+    /// Makes the node announce no address of its own, and dial only through `sentries` (N-41).
+    pub(in crate::network) fn hide_behind(&mut self, sentries: HashSet<PeerId>) {
+        self.sentries = Some(sentries);
+    }
+
+    /// Returns whether the node connects only to its reserved peers.
+    pub(crate) const fn is_hidden(&self) -> bool {
+        self.sentries.is_some()
+    }
+
+    /// Returns the warning for a validator that no probe reaches (N-40).
+    pub(crate) fn warning(&self) -> Option<String> {
+        let direct = self.direct();
+        let address = direct.first().filter(|_| self.reach == Reach::Unreachable)?;
+        Some(format!(
+            "other nodes cannot dial this validator at {address}, so validators that it cannot dial need a relay; \
+             open or forward that port for TCP and UDP, or correct network.external (NETWORK.md)"
+        ))
+    }
+
+    /// Returns whether an address is of use to all nodes of the network, as far as this node can tell.
+    pub(in crate::network) fn is_for_all(&self, address: &Multiaddr) -> bool {
+        !(is_circuit(address) || is_loopback(address) || (self.is_on_internet && is_private(address)))
     }
 
     /// Returns the listening addresses, oldest first.
@@ -66,7 +109,8 @@ impl Surroundings {
 
     /// Notes that a peer at `remote` sees this node at `observed`.
     pub(in crate::network) fn observe(&mut self, peer: PeerId, remote: &Multiaddr, observed: &Multiaddr) {
-        let Some(observed) = ip(observed) else { return };
+        // Through a circuit, the peer sees the relay.
+        let Some(observed) = ip(observed).filter(|_| !is_circuit(observed)) else { return };
         if is_public(observed) {
             self.is_on_internet = true;
             self.reports.insert(peer, Report { witness: subnet(remote), observed });
@@ -102,6 +146,16 @@ impl Surroundings {
 
     /// Returns the addresses to announce, the most useful first (N-34).
     pub(crate) fn announced(&self) -> Vec<Multiaddr> {
+        let needs_relay = self.is_hidden() || self.reach == Reach::Unreachable;
+        let circuits = self.circuits.iter().filter(|_| needs_relay).cloned();
+        circuits.chain(self.direct()).take(ANNOUNCED_ADDRESSES_MAX).collect()
+    }
+
+    /// Returns the addresses at which other nodes can try to dial this one, the most useful first.
+    pub(crate) fn direct(&self) -> Vec<Multiaddr> {
+        if self.is_hidden() {
+            return Vec::new();
+        }
         let mut all = self.external.clone();
         if all.is_empty() {
             all.extend(self.translated());
@@ -116,10 +170,15 @@ impl Surroundings {
         all
     }
 
-    /// Returns the addresses for identify: those announced, and loopback for peers on this machine.
+    /// Returns the first announced address if only the reports of peers have shown it.
+    pub(in crate::network) fn learned(&self) -> Option<Multiaddr> {
+        self.direct().into_iter().next().filter(|first| self.translated().contains(first))
+    }
+
+    /// Returns the addresses for identify: the direct ones, and loopback for peers on this machine.
     pub(in crate::network) fn identified(&self) -> Vec<Multiaddr> {
-        let mut all = self.announced();
-        if self.external.is_empty() && !all.iter().any(is_loopback) {
+        let mut all = self.direct();
+        if !self.is_hidden() && self.external.is_empty() && !all.iter().any(is_loopback) {
             all.extend(
                 self.listening.iter().filter(|address| is_loopback(address)).take(ADDRESSES_PER_PEER_MAX).cloned(),
             );
@@ -186,7 +245,11 @@ impl Surroundings {
         for (address, named) in
             addresses.into_iter().filter(|address| address.len() <= ADDRESS_BYTES_MAX).map(split_peer)
         {
-            let is_right = named.is_none_or(|named| named == peer) && is_dialable(&address) && !is_own(&address);
+            let (place, relay) = split_circuit(&address).unzip();
+            let place = place.as_ref().unwrap_or(&address);
+            let is_allowed = self.sentries.as_ref().is_none_or(|sentries| sentries.contains(&relay.unwrap_or(peer)));
+            let is_right =
+                named.is_none_or(|named| named == peer) && is_dialable(place) && !is_own(place) && is_allowed;
             if is_right && is_wanted(&address) && kept.len() < ADDRESSES_PER_PEER_MAX && !kept.contains(&address) {
                 kept.push(address);
             }

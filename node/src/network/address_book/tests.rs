@@ -153,3 +153,20 @@ fn only_a_peer_that_stays_mute_after_its_old_connection_has_ended_counts_n_38() 
     book.note_gossip(&peer, true);
     assert_eq!(book.always_mute(), 0);
 }
+
+/// Regression test: on a line that drops large TCP packets, every new connection was TCP again.
+#[test]
+fn the_transport_of_a_stalled_connection_is_avoided_until_a_dial_fails_n_18() {
+    let (peer, now) = (PeerId::random(), Instant::now());
+    let [tcp, quic]: [Multiaddr; 2] =
+        ["/ip4/192.0.2.1/tcp/1", "/ip4/192.0.2.1/udp/1/quic-v1"].map(|text| text.parse().unwrap());
+    let both = vec![tcp.clone(), quic.clone()];
+    let mut book = AddressBook::new(&[], PeerId::random(), now);
+    book.connected(peer, vec![tcp.clone()]);
+    book.stalled(peer, tcp.clone());
+    assert_eq!(book.addresses(peer), [tcp], "there is no other");
+    book.connected(peer, both.clone());
+    assert_eq!((book.addresses(peer), book.hearsay(peer, both.clone())), (vec![quic.clone()], vec![quic]));
+    book.failed(&Target::Peer(peer), false, now, 0.5);
+    assert_eq!(book.addresses(peer), both);
+}

@@ -5,11 +5,10 @@ use super::quota::Bucket;
 use crate::bounds::{
     CONNECTIONS_PER_PEER_MAX, HANDSHAKES_MAX, HANDSHAKES_PER_SUBNET_MAX, SUBNET_CONNECTIONS_PER_SECOND_MAX,
 };
-use crate::network::address_book::subnet;
+use crate::network::address_book::{is_quic, subnet};
 use crate::platform::has_free_descriptors;
 use libp2p::core::Endpoint;
 use libp2p::core::transport::PortUse;
-use libp2p::multiaddr::Protocol;
 use libp2p::swarm::{
     ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
     dummy,
@@ -40,6 +39,12 @@ struct Caller {
     subnet: Option<IpAddr>,
     /// UDP source addresses can be spoofed, so QUIC and TCP have separate limits.
     is_quic: bool,
+}
+
+impl Caller {
+    fn at(address: &Multiaddr) -> Self {
+        Self { subnet: subnet(address).filter(|subnet| !may_be_gateway(*subnet)), is_quic: is_quic(address) }
+    }
 }
 
 /// One of the limits is reached.
@@ -87,9 +92,9 @@ impl Gate {
     }
 }
 
-/// Returns whether a subnet is private. Only the usual loopback addresses count as private, so that
-/// `testnet abuse` can use the others to simulate many public subnets.
-const fn is_private(subnet: IpAddr) -> bool {
+/// Returns whether a subnet may be that of a gateway in front of all callers. Of loopback, only the
+/// usual addresses count, so that `testnet abuse` can use the others to simulate public subnets.
+const fn may_be_gateway(subnet: IpAddr) -> bool {
     match subnet {
         IpAddr::V4(ip) => ip.is_private() || ip.is_link_local() || matches!(ip.octets(), [127, 0, 0, _]),
         IpAddr::V6(ip) => ip.is_unique_local() || ip.is_unicast_link_local() || matches!(ip.segments(), [0, 0, 0, ..]),
@@ -106,9 +111,8 @@ impl NetworkBehaviour for Gate {
         _: &Multiaddr,
         remote: &Multiaddr,
     ) -> Result<(), ConnectionDenied> {
-        let is_quic = remote.iter().any(|part| matches!(part, Protocol::Udp(_)));
-        let caller = Caller { subnet: subnet(remote).filter(|subnet| !is_private(*subnet)), is_quic };
-        let has_file = is_quic || has_free_descriptors();
+        let caller = Caller::at(remote);
+        let has_file = caller.is_quic || has_free_descriptors();
         if !self.is_open || !has_file || !self.admits(caller, Instant::now()) {
             return Err(ConnectionDenied::new(Crowded));
         }
@@ -181,9 +185,7 @@ mod tests {
     use std::time::Duration;
 
     fn caller(address: &str) -> Caller {
-        let address: Multiaddr = address.parse().unwrap();
-        let is_quic = address.iter().any(|part| matches!(part, Protocol::Udp(_)));
-        Caller { subnet: subnet(&address).filter(|subnet| !is_private(*subnet)), is_quic }
+        Caller::at(&address.parse().unwrap())
     }
 
     /// Counts the callers admitted when they arrive one second apart.

@@ -18,6 +18,12 @@ struct Link {
     answered: Option<Instant>,
 }
 
+impl Link {
+    fn is_silent(&self, now: Instant) -> bool {
+        now.saturating_duration_since(self.answered.unwrap_or(self.since)) >= PROBE_TIME
+    }
+}
+
 /// The remedy for several connections with one peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Surplus {
@@ -40,6 +46,11 @@ impl Links {
         self.0.iter_mut().filter(|link| link.id == id).for_each(|link| link.answered = Some(now));
     }
 
+    /// Returns whether no connection has answered a ping for longer than a working one takes.
+    pub(super) fn are_silent(&self, now: Instant) -> bool {
+        self.0.iter().all(|link| link.is_silent(now))
+    }
+
     /// Removes a closed connection. Returns whether it has been dead since a newer one was made.
     pub(super) fn remove(&mut self, id: ConnectionId) -> bool {
         let was_stale = self.0.iter().any(|link| link.id == id && self.is_unanswered(link));
@@ -51,7 +62,7 @@ impl Links {
     pub(super) fn surplus(&self, is_lower: bool, now: Instant) -> Option<Surplus> {
         let [.., older, newest] = self.0.as_slice() else { return None };
         let is_long_ago = |time: Instant| now.saturating_duration_since(time) >= PROBE_TIME;
-        let is_dead = |link: &Link| self.is_unanswered(link) && is_long_ago(link.answered.unwrap_or(link.since));
+        let is_dead = |link: &Link| self.is_unanswered(link) && link.is_silent(now);
         newest.answered?;
         if self.0.iter().any(is_dead) {
             return Some(Surplus::Stale);

@@ -13,7 +13,7 @@ pub(crate) use quota::Bucket;
 pub(crate) use rules::Listing;
 pub use rules::PeerRules;
 
-use super::address_book::{AddressBook, Dial, Surroundings, Target, split_peer};
+use super::address_book::{AddressBook, Dial, Surroundings, Target, is_circuit, split_peer};
 use super::config::{Extras, NetworkConfig};
 use super::names::{network_name, votes_protocol_prefix};
 use super::{BootstrapInfo, Counters, Event, PeerInfo};
@@ -29,7 +29,7 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
-use table::Peers;
+use table::{Peer, Peers};
 use timecoin_protocol::engine::Offence;
 
 /// A step that the behaviour takes for the [`PeerManager`].
@@ -69,7 +69,7 @@ pub(super) struct PeerManager {
     searches: bool,
     /// Whether this node takes part in the network.
     is_active: bool,
-    /// Maximum number of connected non-validator peers (N-19).
+    /// Maximum number of connected peers besides validators and reserved peers (N-19).
     peers_max: usize,
     rules: Arc<PeerRules>,
     /// The connected peers, for readers.
@@ -86,6 +86,9 @@ impl PeerManager {
         let own = config.keypair.public().to_peer_id();
         let mut book = AddressBook::new(&config.bootstrap, own, now);
         book.own = Surroundings::new(&config.external, &config.bootstrap);
+        if extras.is_reserved_only {
+            book.own.hide_behind(extras.reserved.clone());
+        }
         Self {
             peers: Peers::default(),
             book,
@@ -114,6 +117,25 @@ impl PeerManager {
     /// Returns whether a peer is known to be a validator.
     pub(super) fn is_validator(&self, peer: &PeerId) -> bool {
         self.validators.load().contains(peer)
+    }
+
+    /// Returns whether this node is a validator's.
+    pub(super) fn is_validating(&self) -> bool {
+        self.is_validator(&self.own)
+    }
+
+    /// Returns whether the operator has reserved a place for a peer (N-41).
+    pub(super) fn is_reserved(&self, peer: &PeerId) -> bool {
+        self.extras.reserved.contains(peer)
+    }
+
+    /// Returns whether a new connection, direct or through a relay, is wanted (N-39, N-41).
+    pub(super) fn admits(&self, peer: &PeerId, is_relayed: bool) -> bool {
+        if is_relayed {
+            self.is_validator(peer) && self.peers.peer(peer).is_none_or(Peer::is_relayed)
+        } else {
+            !self.book.own.is_hidden() || self.is_reserved(peer)
+        }
     }
 
     /// Returns whether a peer is this node or is banned.
@@ -179,7 +201,9 @@ impl PeerManager {
         // If another dial to this peer is in progress, its outcome counts instead.
         let waits = matches!(error, DialError::DialPeerConditionFalse(_));
         // Failures do not count while networking is disabled.
-        if let Some(target) = target.filter(|_| !waits && self.is_active) {
+        // A peer behind a relay is expected to refuse direct dials.
+        let is_relayed = peer.and_then(|peer| self.peers.peer(&peer)).is_some_and(Peer::is_relayed);
+        if let Some(target) = target.filter(|_| !waits && !is_relayed && self.is_active) {
             tracing::debug!(?target, %error, "cannot connect");
             for (address, reason) in dial_errors::reasons(error, self.book.own.listening()) {
                 self.explain(&target, &address, &reason);
@@ -198,6 +222,10 @@ impl PeerManager {
     pub(super) fn on_connected(&mut self, peer: PeerId, id: ConnectionId, endpoint: &ConnectedPoint, now: Instant) {
         if let Some(Target::Address(address)) = self.dials.remove(&id) {
             self.book.resolved(&address, peer);
+        }
+        if !endpoint.is_relayed() && self.peers.peer(&peer).is_some_and(Peer::is_relayed) {
+            // Both sides dial again, and the direct dial has a head start (N-39).
+            self.actions.push_back(Action::Disconnect(peer));
         }
         self.rules.connected(peer);
         self.peers.connected(peer, id, endpoint, now);
@@ -227,6 +255,9 @@ impl PeerManager {
             // dials by coming and going (N-18).
             self.book.lost(peer, now, rand::random());
         }
+        if gone.has_stalled_early(now) {
+            self.book.stalled(peer, gone.address);
+        }
     }
 
     /// Accepts a peer that identifies as a node of this network (N-10), and returns whether it did.
@@ -252,8 +283,9 @@ impl PeerManager {
         self.peers.identified(&peer, &info.agent_version, has_gossip);
         self.book.own.observe(peer, &remote, &info.observed_addr);
         let addresses = self.book.own.believed(peer, info.listen_addrs.clone(), Some(&remote));
-        if self.searches {
-            let dialled = is_dialled.then_some(remote);
+        if self.searches && !self.is_reserved(&peer) {
+            // A peer that lists no address is hidden (N-41).
+            let dialled = (is_dialled && !is_circuit(&remote) && !info.listen_addrs.is_empty()).then_some(remote);
             self.actions.push_back(Action::Route(peer, dialled.into_iter().chain(addresses.clone()).collect()));
         }
         self.book.connected(peer, addresses);
@@ -309,7 +341,11 @@ impl PeerManager {
 
     /// Shows this node's addresses to readers.
     pub(super) fn publish_surroundings(&self) {
-        self.extras.surroundings.store(Arc::new(self.book.own.clone()));
+        let before = self.extras.surroundings.swap(Arc::new(self.book.own.clone()));
+        if let Some(learned) = self.book.own.learned().filter(|learned| before.learned().as_ref() != Some(learned)) {
+            let address = format!("{learned}/p2p/{}", self.own);
+            tracing::info!(address, "this node is behind NAT; others can join through it if its port is forwarded");
+        }
     }
 
     /// Leaves one working connection with each peer (N-38).
@@ -340,7 +376,8 @@ impl PeerManager {
 
     /// Disconnects a peer when too many non-validators are connected (N-19).
     fn prune(&mut self, now: Instant) {
-        if self.peers.ids().filter(|peer| !self.is_validator(peer)).count() <= self.peers_max {
+        if self.peers.ids().filter(|peer| !self.is_validator(peer) && !self.is_reserved(peer)).count() <= self.peers_max
+        {
             return;
         }
         let peer = self.peers.dispensable(|peer| self.is_important(peer), |peer| self.penalties.of(peer, now), now);

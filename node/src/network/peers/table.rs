@@ -3,13 +3,14 @@
 use super::links::{Links, Surplus};
 use super::quota::Quotas;
 use crate::bounds::{
-    AGENT_CHARS_MAX, IDENTIFY_TIMEOUT_MS, MUTE_TIMEOUT_MS, STRANGER_ANSWERS_BYTES_MAX, SUBSCRIBE_TIMEOUT_MS,
-    TRANSACTIONS_PEER_BYTES_MAX, TRANSACTIONS_ROOM_BYTES_MIN, VALIDATOR_ANSWERS_BYTES_MAX, VOTES_PEER_BYTES_MAX,
-    VOTES_ROOM_BYTES_MIN,
+    AGENT_CHARS_MAX, EARLY_STALL_MS, IDENTIFY_TIMEOUT_MS, MUTE_TIMEOUT_MS, STRANGER_ANSWERS_BYTES_MAX,
+    SUBSCRIBE_TIMEOUT_MS, TRANSACTIONS_PEER_BYTES_MAX, TRANSACTIONS_ROOM_BYTES_MIN, VALIDATOR_ANSWERS_BYTES_MAX,
+    VOTES_PEER_BYTES_MAX, VOTES_ROOM_BYTES_MIN,
 };
-use crate::network::address_book::subnet;
+use crate::network::address_book::{is_circuit, is_quic, subnet};
 use crate::network::{Load, PeerInfo, RequestKind, Room};
 use libp2p::core::ConnectedPoint;
+use libp2p::core::transport::PortUse;
 use libp2p::swarm::ConnectionId;
 use libp2p::{Multiaddr, PeerId};
 use std::collections::HashMap;
@@ -24,6 +25,8 @@ pub(in crate::network) struct Peer {
     pub(in crate::network) address: Multiaddr,
     /// Whether the peer opened the connection.
     pub(in crate::network) inbound: bool,
+    /// Whether a dial has shown that others can reach the peer at `address`.
+    pub(in crate::network) is_reachable: bool,
     /// Whether it can be used: identified as a node of this network, and taking part in gossip.
     pub(in crate::network) ready: bool,
     identified: bool,
@@ -32,7 +35,8 @@ pub(in crate::network) struct Peer {
     links: Links,
     subscriptions: usize,
     agent: String,
-    ping: Option<Duration>,
+    /// The last round-trip time.
+    pub(in crate::network) ping: Option<Duration>,
     connected: Instant,
     connected_at: u64,
     quotas: Quotas,
@@ -82,8 +86,16 @@ impl Peers {
         endpoint: &ConnectedPoint,
         now: Instant,
     ) {
+        let address = match endpoint {
+            // The remote address of an incoming circuit is only the peer id.
+            ConnectedPoint::Listener { local_addr, .. } if endpoint.is_relayed() => local_addr,
+            _ => endpoint.get_remote_address(),
+        };
+        // QUIC dials from the listening port can cross, and so open the routers of both sides.
+        let is_reachable = matches!(endpoint, ConnectedPoint::Dialer { port_use, .. } if *port_use == PortUse::New || !is_quic(address));
         let peer = self.0.entry(peer).or_insert_with(|| Peer {
-            address: endpoint.get_remote_address().clone(),
+            is_reachable,
+            address: address.clone(),
             inbound: endpoint.is_listener(),
             ready: false,
             identified: false,
@@ -289,6 +301,17 @@ impl Peers {
 }
 
 impl Peer {
+    /// Returns whether the peer is connected through a relay.
+    pub(in crate::network) fn is_relayed(&self) -> bool {
+        is_circuit(&self.address)
+    }
+
+    /// Returns whether a direct connection has fallen silent soon after it was made (N-18).
+    pub(super) fn has_stalled_early(&self, now: Instant) -> bool {
+        let is_new = now.saturating_duration_since(self.connected) < Duration::from_millis(EARLY_STALL_MS);
+        is_new && !self.is_relayed() && self.links.are_silent(now)
+    }
+
     const fn takes_part_in_gossip(&self) -> bool {
         self.identified && self.subscriptions >= Topic::ALL.len()
     }

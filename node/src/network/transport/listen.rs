@@ -10,9 +10,12 @@ use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 use std::time::Duration;
+use tokio::time::timeout;
 
 /// Timeout for the listeners to start.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time without a new address after which all interfaces are taken to be known.
+const QUIET: Duration = Duration::from_millis(5);
 
 /// Listens on all addresses; returns the bound ones once each listener has at least one.
 ///
@@ -33,7 +36,7 @@ pub(in crate::network) async fn listen(
     let required: Vec<ListenerId> = missing.keys().copied().collect();
     let mut bound = Vec::new();
     while !missing.is_empty() {
-        let Ok(event) = tokio::time::timeout(LISTEN_TIMEOUT, swarm.select_next_some()).await else {
+        let Ok(event) = timeout(LISTEN_TIMEOUT, swarm.select_next_some()).await else {
             return Err(no_interface(missing));
         };
         match event {
@@ -50,6 +53,9 @@ pub(in crate::network) async fn listen(
             _ => {}
         }
     }
+    // The other interfaces follow at once, and the banner shows the best of them.
+    let further = async { while timeout(QUIET, swarm.select_next_some()).await.is_ok() {} };
+    let _ = timeout(10 * QUIET, further).await;
     Ok(bound)
 }
 

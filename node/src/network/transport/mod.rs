@@ -10,8 +10,9 @@ mod unread;
 pub(super) use listen::{available, check_free, listen};
 
 use super::config::NetworkError;
-use crate::bounds::CONNECT_TIMEOUT_MS;
+use crate::bounds::{CONNECT_TIMEOUT_MS, DIRECT_HEAD_START_MS};
 use futures::future::Either;
+use libp2p::core::ConnectedPoint;
 use libp2p::core::muxing::StreamMuxerBox;
 use libp2p::core::transport::Boxed;
 use libp2p::core::transport::timeout::TransportTimeout;
@@ -23,22 +24,23 @@ use muxer::Yamux;
 use names::Names;
 use prometheus_client::registry::Registry;
 use quic::Quic;
+use std::convert::Infallible;
 use std::time::Duration;
 
 /// Time after which a connection that no protocol uses is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Returns the transport of a node: TCP with Noise and yamux, and QUIC, both with DNS names. It
-/// limits the time of a handshake and the unread bytes of a connection.
+/// Returns the direct transports of a node: TCP with Noise and yamux, and QUIC, both with DNS names.
+/// They limit the time of a handshake and the unread bytes of a connection. A node's own swarm needs
+/// [`Behaviour::transport`](super::Behaviour::transport), which adds circuits.
 ///
 /// It follows changes of the system's DNS configuration. IP addresses work without one.
 ///
 /// # Errors
 /// The key cannot sign a Noise handshake.
 pub fn transport(keypair: &Keypair) -> Result<Boxed<(PeerId, StreamMuxerBox)>, NetworkError> {
-    let noise = noise::Config::new(keypair).map_err(|error| NetworkError::Setup(error.to_string()))?;
     let tcp = tcp::tokio::Transport::new(tcp::Config::default().nodelay(true));
-    let tcp = tcp.upgrade(Version::V1Lazy).authenticate(noise).multiplex(Yamux::default());
+    let tcp = tcp.upgrade(Version::V1Lazy).authenticate(noise(keypair)?).multiplex(Yamux::default());
     let by_ip = tcp.or_transport(Quic::new(keypair)).map(|connection, _| match connection {
         Either::Left((peer, muxer)) => (peer, StreamMuxerBox::new(muxer)),
         Either::Right((peer, muxer)) => (peer, StreamMuxerBox::new(muxer)),
@@ -47,17 +49,37 @@ pub fn transport(keypair: &Keypair) -> Result<Boxed<(PeerId, StreamMuxerBox)>, N
     Ok(TransportTimeout::new(by_name, Duration::from_millis(CONNECT_TIMEOUT_MS)).boxed())
 }
 
+/// Returns [`transport`] together with circuits through relays, whose dials start late (N-39).
+pub(super) fn with_circuits(
+    keypair: &Keypair,
+    circuits: libp2p_relay::client::Transport,
+) -> Result<Boxed<(PeerId, StreamMuxerBox)>, NetworkError> {
+    let head_start = Duration::from_millis(DIRECT_HEAD_START_MS);
+    let late = circuits.and_then(async move |circuit, endpoint: ConnectedPoint| {
+        if endpoint.is_dialer() {
+            tokio::time::sleep(head_start).await;
+        }
+        Ok::<_, Infallible>(circuit)
+    });
+    let secured = late.upgrade(Version::V1Lazy).authenticate(noise(keypair)?).multiplex(Yamux::default());
+    let timely = secured.timeout(head_start + Duration::from_millis(CONNECT_TIMEOUT_MS)).boxed();
+    Ok(timely.or_transport(transport(keypair)?).map(|connection, _| connection.into_inner()).boxed())
+}
+
+fn noise(keypair: &Keypair) -> Result<noise::Config, NetworkError> {
+    noise::Config::new(keypair).map_err(|error| NetworkError::Setup(error.to_string()))
+}
+
 /// Returns the settings of a node's swarm: tasks on tokio, and a minute for idle connections.
 #[must_use]
 pub fn swarm_config() -> swarm::Config {
     swarm::Config::with_tokio_executor().with_idle_connection_timeout(IDLE_TIMEOUT)
 }
 
-/// Returns [`transport`] with bandwidth metrics in `registry`.
+/// Adds bandwidth metrics in `registry` to a transport.
 pub(super) fn metered(
-    keypair: &Keypair,
+    transport: Boxed<(PeerId, StreamMuxerBox)>,
     registry: &mut Registry,
-) -> Result<Boxed<(PeerId, StreamMuxerBox)>, NetworkError> {
-    let metered = BandwidthTransport::new(transport(keypair)?, registry);
-    Ok(metered.map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer))).boxed())
+) -> Boxed<(PeerId, StreamMuxerBox)> {
+    BandwidthTransport::new(transport, registry).map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer))).boxed()
 }

@@ -5,6 +5,7 @@ mod archive;
 mod disks;
 mod halts;
 mod margin;
+mod sentries;
 
 use crate::operating::{NetworkDirectory, Node, until};
 use crate::support::{command, run};

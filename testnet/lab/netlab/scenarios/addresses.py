@@ -92,24 +92,6 @@ def netscan(lab: Lab) -> Verdict:
 
 
 @scenario
-def sentry(lab: Lab) -> Verdict:
-    """A validator whose firewall admits only its own public node."""
-    nodes = lab.public(3)
-    guard = lab.node()
-    hidden = lab.node(guard.site, inner=True)
-    sysctl("net.ipv4.ip_forward=0", ns=guard.ns)
-    lab.genesis([*nodes, hidden])
-    for node in (*nodes, guard):
-        node.start([nodes[0].address()])
-    hidden.start([guard.address(f"/ip4/{guard.site.lan_ip}")])
-    took = wait(lambda: hidden.rpc("masternodestatus")["signed_last_block"], 75)
-    lab.show(hidden)
-    lab.say("healthcheck:", hidden.healthcheck())
-    lab.say("others know it at", nodes[0].entry(hidden)["addresses"])
-    return Verdict(took is not None, f"the hidden validator signs: {after(took)}")
-
-
-@scenario
 def allow_list(lab: Lab) -> Verdict:
     """A closed network: a firewall lists its members, and keeps an outsider with the genesis file out."""
     nodes = lab.public(4)

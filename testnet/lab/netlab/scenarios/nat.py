@@ -1,7 +1,5 @@
 """Validators and followers behind NAT."""
 
-import time
-
 from netlab.lab import Lab
 from netlab.scenario import Verdict, scenario
 from netlab.scenarios.whole_job import whole_job
@@ -59,28 +57,6 @@ def cloud_external(lab: Lab) -> Verdict:
     for node in nodes:
         node.flags = [f"--external=/ip4/{node.site.ip}/tcp/24100"]
     return whole_job(lab, nodes, nodes[0])
-
-
-@scenario
-def told(lab: Lab) -> Verdict:
-    """Is an unreachable validator told? Behind NAT, with a closed port, and with network.external = 0.0.0.0."""
-    nodes = lab.public(6) + lab.at_home(1)
-    lab.internet.drop(f"ip daddr {nodes[4].site.ip} tcp flags == syn")
-    lab.internet.drop(f"ip daddr {nodes[4].site.ip} meta l4proto udp")
-    nodes[5].flags = ["--external=/ip4/0.0.0.0/tcp/24100"]
-    lab.genesis(nodes)
-    for node in nodes:
-        node.start([nodes[0].address()])
-    time.sleep(100)
-    warned = 0
-    for node in nodes[4:]:
-        if node.is_running():
-            lab.show(node)
-            inbound = node.rpc("getnetworkinfo")["connections_in"]
-            lab.say("   announced:", nodes[0].entry(node)["addresses"], "inbound:", inbound)
-        warned += bool(node.has_failed() or node.complaints())
-    good = warned == 3 and not nodes[0].complaints()
-    return Verdict(good, f"{warned} of 3 unreachable validators are told in 100 s")
 
 
 @scenario

@@ -33,7 +33,9 @@ def _outage(lab: Lab, fault: Callable[[Site], None]) -> Verdict:
     blocks = blocks_after - blocks_before
     lab.show(node)
     lab.say("healthcheck:", node.healthcheck())
-    good = pause < 25 and took is not None and took < 2 and votes >= 0.8 * blocks and not node.complaints()
+    # No port is forwarded to this validator, so it rightly warns that it cannot be dialled.
+    complaints = [line for line in node.complaints() if not line.startswith("[-] reachable:")]
+    good = pause < 25 and took is not None and took < 2 and votes >= 0.8 * blocks and not complaints
     later = f"later a payment is final {after(took)}, and it signs {votes} of {blocks} blocks"
     return Verdict(good, f"{pause} s without blocks; {later}")
 

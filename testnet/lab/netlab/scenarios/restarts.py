@@ -5,29 +5,12 @@ import time
 from netlab.errors import need
 from netlab.lab import Lab, addresses
 from netlab.measure import follows, links, signs
-from netlab.node import QUIC, Node
-from netlab.payments import send
+from netlab.node import QUIC
 from netlab.scenario import Verdict, scenario, scenario_with_old
+from netlab.scenarios.recovery import RECOVERY_SECONDS_MAX, need_working, recovers
 from netlab.timing import after, since, wait
 
-RECOVERY_SECONDS_MAX = 30
-"""Time from a fault until the validator must have voted and paid."""
 SIGNING_AFTER_KILL_SECONDS_MAX = 15
-
-
-def _need_working(lab: Lab, validator: Node, observer: Node) -> None:
-    need(signs(validator, observer, 30), "a vote before the fault")
-    need(send(lab, validator, 20), "a payment before the fault")
-
-
-def _recovers(lab: Lab, validator: Node, observer: Node) -> Verdict:
-    """Asks for a vote that `observer` sees, and then a final payment at the validator. The time runs from this call."""
-    start = time.monotonic()
-    voted = signs(validator, observer, RECOVERY_SECONDS_MAX)
-    # A late payment still gets a few seconds, so that the figure tells "late" from "never".
-    paid = since(start) if send(lab, validator, max(5, RECOVERY_SECONDS_MAX - since(start))) else None
-    good = voted is not None and paid is not None and paid <= RECOVERY_SECONDS_MAX
-    return Verdict(good, f"votes {after(voted)}, pays {after(paid)}")
 
 
 @scenario
@@ -40,7 +23,7 @@ def quic_kill(lab: Lab) -> Verdict:
     lab.internet.delay(25)
     lab.launch(nodes, [node.address(transport=QUIC) for node in nodes[:3]])
     need(wait(lambda: links(nodes) == 6, 30), "all links")
-    _need_working(lab, victim, nodes[0])
+    need_working(lab, victim, nodes[0])
     victim.kill().resume()
     start = time.monotonic()
     took = signs(victim, nodes[0], RECOVERY_SECONDS_MAX)
@@ -59,9 +42,9 @@ def old_peers_new_ip(lab: Lab) -> Verdict:
     lab.internet.delay(25)
     lab.launch([*peers, node], addresses(peers))
     need(wait(lambda: links([*peers, node]) == 6, 30), "all links")
-    _need_working(lab, node, peers[0])
+    need_working(lab, node, peers[0])
     node.site.move(10)
-    verdict = _recovers(lab, node, peers[0])
+    verdict = recovers(lab, node, peers[0])
     lab.show(node)
     return verdict
 
@@ -84,7 +67,7 @@ def lan_restart(lab: Lab) -> Verdict:
         lab.show(nodes[3])
         return Verdict(False, f"after 60 s, {links(nodes)} of 6 links, and the follower at height {follower.height()}")
     seed.stop().resume()
-    recovery = _recovers(lab, seed, nodes[1])
+    recovery = recovers(lab, seed, nodes[1])
     followed = follows(follower, nodes[1])
     relinked = wait(lambda: links(nodes) == 6, 10)
     lab.show(seed)
@@ -106,13 +89,13 @@ def cloud_restart(lab: Lab) -> Verdict:
     for node in validators:
         node.start([seed.address()])
     need(wait(lambda: links(validators) == 6 and mover.has_saved_peers(), 50), "all links, and saved peers")
-    _need_working(lab, mover, observer)
+    need_working(lab, mover, observer)
     seed.stop()
     mover.stop()
     old_ip = mover.site.ip
     mover.site.move(10)
     mover.resume()
-    recovery = _recovers(lab, mover, observer)
+    recovery = recovers(lab, mover, observer)
 
     def is_known_at_new_address() -> bool:
         hosts = observer.announced_hosts(mover)
@@ -132,12 +115,12 @@ def many_addresses(lab: Lab) -> Verdict:
     crowded = nodes[3]
     peers = [*nodes[:3], follower]
     lab.launch(nodes)
-    _need_working(lab, crowded, nodes[0])
+    need_working(lab, crowded, nodes[0])
     crowded.stop()
     crowded.site.add_addresses(range(10, 189))
     crowded.resume()
     follower.start([crowded.address()])
-    recovery = _recovers(lab, crowded, nodes[0])
+    recovery = recovers(lab, crowded, nodes[0])
 
     def identifying() -> int:
         return sum(any(seen["peer_id"] == crowded.id and seen["agent"] for seen in peer.peers()) for peer in peers)

@@ -182,3 +182,40 @@ proptest! {
         prop_assert!(believed.iter().filter_map(ip).all(is_public), "{believed:?}");
     }
 }
+
+fn through(ip: &str, relay: PeerId) -> Multiaddr {
+    at(ip).with(Protocol::P2p(relay)).with(Protocol::P2pCircuit)
+}
+
+#[test]
+fn circuits_are_announced_only_by_an_unreachable_node_and_never_in_identify_n_39() {
+    let mut own = listening_at(&["192.0.2.1"]);
+    own.circuits = vec![through("192.0.2.2", PeerId::random())];
+    assert_eq!((own.announced(), own.warning()), (all_at(&["192.0.2.1"]), None));
+    own.reach = Reach::Unreachable;
+    assert_eq!(own.announced(), [own.circuits[0].clone(), at("192.0.2.1")]);
+    assert_eq!(own.identified(), all_at(&["192.0.2.1"]));
+    assert!(own.warning().unwrap().contains("at /ip4/192.0.2.1/tcp/24100,"));
+}
+
+#[test]
+fn a_circuit_is_believed_like_the_address_of_its_relay_and_shows_no_public_address_n_39() {
+    let mut own = listening_at(&["192.0.2.1"]);
+    let claimed = ["10.0.0.1", "192.0.2.1", "0.0.0.0", "192.0.2.2"].map(|ip| through(ip, PeerId::random()));
+    assert_eq!(own.believed(PeerId::random(), claimed.to_vec(), None), claimed[3..]);
+    own = listening_at(&["10.0.0.2"]);
+    own.observe(PeerId::random(), &claimed[3], &claimed[3]);
+    assert_eq!(own.announced(), all_at(&["10.0.0.2"]));
+}
+
+#[test]
+fn a_hidden_node_shows_no_address_and_dials_only_its_sentries_or_through_them_n_41() {
+    let sentry = PeerId::random();
+    let mut own = listening_at(&["127.0.0.1", "192.0.2.1"]);
+    own.hide_behind([sentry].into());
+    own.circuits = vec![through("192.0.2.2", sentry)];
+    assert_eq!((own.announced(), own.identified()), (own.circuits.clone(), Vec::new()));
+    let claimed = vec![at("192.0.2.3"), through("192.0.2.4", PeerId::random()), through("192.0.2.2", sentry)];
+    assert_eq!(own.believed(PeerId::random(), claimed, None), own.circuits);
+    assert_eq!(own.believed(sentry, all_at(&["192.0.2.2"]), None), all_at(&["192.0.2.2"]));
+}

@@ -1,0 +1,46 @@
+//! The settings of libp2p's relay (`SPEC.md` N-39).
+
+use crate::bounds::{CIRCUITS_MAX, CIRCUITS_PER_PEER_MAX, VALIDATOR_PEERS_MAX};
+use crate::network::config::NetworkConfig;
+use libp2p::multiaddr::Protocol;
+use libp2p::swarm::behaviour::ExternalAddrConfirmed;
+use libp2p::swarm::{FromSwarm, NetworkBehaviour};
+use libp2p::{Multiaddr, PeerId};
+use libp2p_relay::{Behaviour, Config, RateLimiter, Status};
+use std::num::NonZeroU32;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// Lifetime of reservations and circuits. In practice they end with their connections.
+const LIFETIME: Duration = Duration::from_secs(365 * 24 * 3_600);
+/// Number of circuits that a validator may ask for at once.
+const REQUESTS_BURST: NonZeroU32 = NonZeroU32::new(128).unwrap();
+/// Time in which a validator earns one more request.
+const REQUEST_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Sets up a relay that serves only the nodes of validators.
+pub(in crate::network) fn server(config: &NetworkConfig, is_enabled: bool) -> Behaviour {
+    let only_validators = || -> Vec<Box<dyn RateLimiter>> {
+        let validators = Arc::clone(&config.validators);
+        vec![Box::new(move |peer: PeerId, _: &Multiaddr, _: Instant| validators.load().contains(&peer))]
+    };
+    let settings = Config {
+        max_reservations: VALIDATOR_PEERS_MAX,
+        max_reservations_per_peer: 1,
+        reservation_duration: LIFETIME,
+        reservation_rate_limiters: only_validators(),
+        max_circuits: CIRCUITS_MAX,
+        max_circuits_per_peer: CIRCUITS_PER_PEER_MAX,
+        max_circuit_duration: LIFETIME,
+        max_circuit_bytes: 0, // no limit
+        circuit_src_rate_limiters: only_validators(),
+    };
+    let own = config.keypair.public().to_peer_id();
+    let mut server = Behaviour::new(own, settings.circuit_src_per_peer(REQUESTS_BURST, REQUEST_INTERVAL));
+    // A later change would make libp2p panic in each connection that is itself a circuit.
+    server.set_status(Some(if is_enabled { Status::Enable } else { Status::Disable }));
+    // A reservation must name an address. Validators take the real one from identify.
+    let addr = &Multiaddr::from(Protocol::P2p(own));
+    server.on_swarm_event(FromSwarm::ExternalAddrConfirmed(ExternalAddrConfirmed { addr }));
+    server
+}

@@ -1,0 +1,139 @@
+"""Validators that cannot be dialled: their warnings, their relays and their sentries."""
+
+import statistics
+import time
+
+from netlab.errors import need
+from netlab.lab import Lab, addresses
+from netlab.measure import links
+from netlab.node import Node
+from netlab.scenario import Verdict, scenario
+from netlab.scenarios.recovery import need_working, recovers
+from netlab.shell import sysctl
+from netlab.timing import after, wait
+
+
+def _is_told(node: Node) -> bool:
+    warns = any(line.startswith("[-] reachable:") and f"/{node.site.ip}/" in line for line in node.health())
+    return warns and any("cannot dial this validator" in line for line in node.warnings())
+
+
+def _is_reachable(node: Node) -> bool:
+    return any(line.startswith("[+] reachable:") for line in node.health())
+
+
+@scenario
+def told(lab: Lab) -> Verdict:
+    """Is an unreachable validator told? Behind NAT, with a closed port, and with network.external = 0.0.0.0."""
+    nodes = lab.public(6) + lab.at_home(1)
+    closed, mistyped, at_home = nodes[4:]
+    lab.internet.drop(f"ip daddr {closed.site.ip} tcp flags == syn")
+    lab.internet.drop(f"ip daddr {closed.site.ip} meta l4proto udp")
+    mistyped.flags = ["--external=/ip4/0.0.0.0/tcp/24100"]
+    lab.launch(nodes, addresses(nodes[:1]))
+    warned = wait(lambda: _is_told(closed) and _is_told(at_home) and links(nodes) == 21, 45)
+    lab.show(closed)
+    # The node ignores the wrong address, so it can be dialled after all.
+    is_ignored = any("network.external is ignored" in line for line in mistyped.warnings())
+    is_ignored &= nodes[0].announced_hosts(mistyped) == [mistyped.site.ip] and _is_reachable(mistyped)
+    others = [node for node in nodes[:4] if node.complaints() or any("cannot dial" in line for line in node.warnings())]
+    has_banner = f"peers   {nodes[1].address()}\n" == next(
+        line for line in nodes[1].log().splitlines(keepends=True) if line.startswith("peers ")
+    )
+
+    lab.internet.heal()  # the remedy: the port is opened
+    mended = wait(lambda: _is_reachable(closed) and closed.linked(at_home) and not closed.is_relayed(at_home), 45)
+    good = warned is not None and is_ignored and not others and has_banner and mended is not None
+    figure = f"told {after(warned)}; {len(others)} false warnings; 0.0.0.0 ignored: {is_ignored}; banner: {has_banner}"
+    return Verdict(good, f"{figure}; with an open port, reachable and without a relay {after(mended)}")
+
+
+@scenario
+def relay_gone(lab: Lab) -> Verdict:
+    """Three validators at home meet through two public followers. The relay in use dies, and an address changes."""
+    relays = lab.public(2)
+    nodes = lab.at_home(3)
+    lab.internet.drop("meta l4proto udp")  # crossing QUIC dials can open both routers
+    lab.internet.delay(25)
+    lab.genesis(nodes)
+    for node in (*relays, *nodes):
+        node.start(addresses(relays))
+    need(wait(lambda: links(nodes) == 3 and all(node.height() >= 2 for node in nodes), 60), "links and blocks")
+    need_working(lab, nodes[0], nodes[1])
+    route = next(peer["address"] for peer in nodes[0].peers() if peer["peer_id"] == nodes[1].id)
+    next(relay for relay in relays if relay.id in route).kill()
+    relinked = wait(lambda: links(nodes) == 3 and route not in [peer["address"] for peer in nodes[0].peers()], 30)
+    nodes[0].site.move(10)
+    recovery = recovers(lab, nodes[0], nodes[1])
+    lab.show(nodes[0])
+    return Verdict(relinked is not None and recovery.good, f"all linked again {after(relinked)}; {recovery.figure}")
+
+
+@scenario
+def sentries(lab: Lab) -> Verdict:
+    """A validator with a public address and network.reserved_only has two sentries. One fails, and it restarts."""
+    nodes = lab.public(4)
+    guards = lab.public(2)
+    hidden = nodes[3]
+    hidden.host = guards[0].site.ip  # the genesis file is public
+    hidden.flags = ["--set=network.reserved=" + ",".join(addresses(guards)), "--set=network.reserved_only=true"]
+    for guard in guards:
+        guard.flags = [f"--set=network.reserved={hidden.id}@{hidden.site.ip}:24100"]
+    allowed = ", ".join(node.site.ip for node in (*guards, hidden))
+    for one, other in (("saddr", "daddr"), ("daddr", "saddr")):
+        lab.internet.count(f"ip {one} {hidden.site.ip} ip {other} != {{ {allowed} }}")
+    lab.internet.delay(25)
+    lab.genesis(nodes)
+    for node in (*nodes, *guards):
+        node.start(addresses(nodes[:1]))
+    need(wait(lambda: links(nodes) == 6 and hidden.height() >= 2, 60), "links and blocks")
+    need_working(lab, hidden, nodes[0])
+    guards[0].kill()
+    hidden.stop().resume()
+    recovery = recovers(lab, hidden, nodes[0])
+    lab.node().start(addresses(guards[1:]))  # a newcomer asks the sentry for its peers
+    time.sleep(15)
+    lab.show(hidden)
+    packets = lab.internet.counted()
+    good = recovery.good and packets == 0 and not hidden.complaints()
+    return Verdict(good, f"{recovery.figure}; {packets} packets between it and other nodes than its sentries")
+
+
+@scenario
+def sentry(lab: Lab) -> Verdict:
+    """A validator whose firewall admits only its own public node."""
+    nodes = lab.public(3)
+    guard = lab.node()
+    hidden = lab.node(guard.site, inner=True)
+    sysctl("net.ipv4.ip_forward=0", ns=guard.ns)
+    lab.genesis([*nodes, hidden])
+    for node in (*nodes, guard):
+        node.start([nodes[0].address()])
+    hidden.start([guard.address(f"/ip4/{guard.site.lan_ip}")])
+    took = wait(lambda: hidden.rpc("masternodestatus")["signed_last_block"], 75)
+    lab.show(hidden)
+    lab.say("healthcheck:", hidden.healthcheck())
+    lab.say("others know it at", nodes[0].entry(hidden)["addresses"])
+    return Verdict(took is not None, f"the hidden validator signs: {after(took)}")
+
+
+@scenario
+def peers_max(lab: Lab) -> Verdict:
+    """Twelve followers join through a validator with network.peers_max = 8, and then its reserved peer does."""
+    leader = lab.node()
+    crowd = lab.public(12)
+    friend = lab.node()
+    leader.flags = ["--set=network.peers_max=8", f"--set=network.reserved={friend.address()}"]
+    lab.launch([leader])
+    for node in crowd:
+        node.start()
+    need(wait(lambda: len(leader.peers()) >= 8, 30), "a full node")
+    friend.start()
+    took = wait(lambda: all(node.height() > 2 for node in (*crowd, friend)) and leader.linked(friend), 60)
+    counts = []
+    for _ in range(15):
+        time.sleep(1)
+        counts.append(len(leader.peers()) if leader.linked(friend) else 0)
+    # A peer above the limit is listed until its connection has closed.
+    good = took is not None and min(counts) > 0 and statistics.median(counts) == 9
+    return Verdict(good, f"all follow {after(took)}; {min(counts)} to {max(counts)} peers, with the reserved one")
