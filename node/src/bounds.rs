@@ -194,6 +194,12 @@ pub(crate) const PROBE_INTERVAL_MS: u64 = 30_000;
 pub(crate) const PROBE_PATIENCE_MS: u64 = CONNECT_TIMEOUT_MS + 3_000;
 /// Time for which a probe shows a node to be reachable, in milliseconds. One probe may be lost.
 pub(crate) const PROBE_VALID_MS: u64 = 2 * PROBE_INTERVAL_MS + PROBE_PATIENCE_MS;
+/// Maximum number of peers above the limit that stay briefly, to ask for other peers (N-19).
+pub(crate) const VISITORS_MAX: usize = 8;
+/// Duration of the visit of a peer above the limit, in milliseconds. Kademlia asks after 500 ms.
+pub(crate) const VISIT_MS: u64 = 3_000;
+/// Pause before a node with enough peers dials a full one again, in milliseconds.
+pub(crate) const TURNED_AWAY_PAUSE_MS: u64 = 60_000;
 /// Highest value of `network.peers_max`.
 pub(crate) const PEERS_SETTING_MAX: usize = 2_000;
 /// Number of failed dials after which a non-bootstrap peer is forgotten.

@@ -253,6 +253,19 @@ async fn a_node_that_takes_no_part_has_no_peer_and_finds_all_of_them_when_it_doe
     stranger.expect_ready(&node.network).await;
 }
 
+/// Regression test: a full bootstrap peer hung up at once, so a new node never found another.
+#[tokio::test]
+async fn a_full_node_names_its_peers_to_a_newcomer_before_it_hangs_up_n_19() {
+    let mut hub = Node::start(NetworkConfig { peers_max: 1, ..config(TCP) }).await;
+    let resident = join_only(TCP, &[&hub]).await;
+    hub.expect_ready(&resident.network).await;
+    let mut newcomer = Node::start(NetworkConfig { bootstrap: vec![hub.address()], ..config(TCP) }).await;
+    newcomer.expect_ready(&resident.network).await;
+    let id = newcomer.network.peer_id;
+    hub.expect("the end of the visit", |event| matches!(event, Event::PeerGone(who) if *who == id).then_some(())).await;
+    assert!(!hub.has_seen(|event| matches!(event, Event::PeerReady(who) if *who == id)));
+}
+
 /// Regression test: validators counted towards the limit of 256 peers (N-19). In larger sets, polls
 /// missed some validators, and with 400, signature recovery (D-18) never reached a quorum.
 #[tokio::test]

@@ -12,7 +12,7 @@ pub(crate) use kinds::{is_loopback, split_peer, why_undialable};
 pub(crate) use own::{Reach, Surroundings};
 
 use super::BootstrapInfo;
-use crate::bounds::{KNOWN_PEERS_MAX, PEERS_WANTED, REDIAL_FIRST_MS, REDIAL_MAX_MS, REDIALS_MAX};
+use crate::bounds::{KNOWN_PEERS_MAX, PEERS_WANTED, REDIAL_FIRST_MS, REDIAL_MAX_MS, REDIALS_MAX, TURNED_AWAY_PAUSE_MS};
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 use std::collections::HashMap;
@@ -212,6 +212,11 @@ impl AddressBook {
             known.next_dial = now.checked_add(pause(0, chance));
             self.next = earlier(self.next, known.next_dial);
         }
+    }
+
+    /// Schedules a late redial of a peer that has no room, so that newcomers can visit it (N-19).
+    pub(super) fn turned_away(&mut self, peer: PeerId, now: Instant, chance: f64) {
+        self.lost(peer, now + Duration::from_millis(TURNED_AWAY_PAUSE_MS), chance);
     }
 
     /// Records a failed dial. Forgets peers that never answer, unless this node `is_alone`: its own

@@ -17,7 +17,7 @@ use super::address_book::{AddressBook, Dial, Surroundings, Target, is_circuit, s
 use super::config::{Extras, NetworkConfig};
 use super::names::{network_name, votes_protocol_prefix};
 use super::{BootstrapInfo, Counters, Event, PeerInfo};
-use crate::bounds::{DIALS_MAX, PEERS_WANTED};
+use crate::bounds::{DIALS_MAX, PEERS_WANTED, VISIT_MS};
 use arc_swap::ArcSwap;
 use libp2p::core::ConnectedPoint;
 use libp2p::swarm::dial_opts::DialOpts;
@@ -229,7 +229,12 @@ impl PeerManager {
         }
         self.rules.connected(peer);
         self.peers.connected(peer, id, endpoint, now);
-        self.prune(now);
+        match self.surplus_peer(now) {
+            // It may know no other node yet.
+            Some(surplus) if surplus == peer && self.peers.admit_visitor(&peer) => {}
+            Some(surplus) => self.drop_peer(surplus),
+            None => {}
+        }
     }
 
     /// Handles the end of one of several connections with a peer.
@@ -247,7 +252,10 @@ impl PeerManager {
         // Report this even if the peer was never ready, since its requests may have left state
         // behind.
         self.actions.push_back(Action::Report(Event::PeerGone(peer)));
-        if !gone.ready {
+        let is_needed = self.peers.members() < PEERS_WANTED || self.is_validator(&peer) || self.is_reserved(&peer);
+        if !gone.inbound && !is_needed && gone.is_younger_than(2 * VISIT_MS, now) {
+            self.book.turned_away(peer, now, rand::random());
+        } else if !gone.ready {
             // It is on another network, or too busy.
             self.book.failed(&Target::Peer(peer), false, now, rand::random());
         } else if !gone.inbound || self.peers.members() < PEERS_WANTED || self.is_important(&peer) {
@@ -330,7 +338,9 @@ impl PeerManager {
         self.actions.extend(ready.into_iter().map(|peer| Action::Report(Event::PeerReady(peer))));
         self.mend_connections(now);
         // Former validators now count towards the peer limit.
-        self.prune(now);
+        for peer in self.peers.overdue_visitors(now).into_iter().chain(self.surplus_peer(now)) {
+            self.drop_peer(peer);
+        }
         let (peers, penalties) = (&self.peers, &self.penalties);
         self.book.reschedule(peers.members(), now, |peer| peers.contains(peer));
         self.actions.extend(peers.ids().map(|peer| Action::Score(peer, penalties.of(&peer, now))));
@@ -374,14 +384,13 @@ impl PeerManager {
         self.book.always_mute() > self.peers.gossiping().filter(is_dialled).count()
     }
 
-    /// Disconnects a peer when too many non-validators are connected (N-19).
-    fn prune(&mut self, now: Instant) {
-        if self.peers.ids().filter(|peer| !self.is_validator(peer) && !self.is_reserved(peer)).count() <= self.peers_max
-        {
-            return;
+    /// Returns the peer to disconnect if there are too many (N-19).
+    fn surplus_peer(&self, now: Instant) -> Option<PeerId> {
+        let counted = self.peers.residents().filter(|peer| !self.is_validator(peer) && !self.is_reserved(peer));
+        if counted.count() <= self.peers_max {
+            return None;
         }
-        let peer = self.peers.dispensable(|peer| self.is_important(peer), |peer| self.penalties.of(peer, now), now);
-        peer.into_iter().for_each(|peer| self.drop_peer(peer));
+        self.peers.dispensable(|peer| self.is_important(peer), |peer| self.penalties.of(peer, now), now)
     }
 
     /// Disconnects a peer, and forgets it unless it is a bootstrap peer.

@@ -5,7 +5,7 @@ use super::quota::Quotas;
 use crate::bounds::{
     AGENT_CHARS_MAX, EARLY_STALL_MS, IDENTIFY_TIMEOUT_MS, MUTE_TIMEOUT_MS, STRANGER_ANSWERS_BYTES_MAX,
     SUBSCRIBE_TIMEOUT_MS, TRANSACTIONS_PEER_BYTES_MAX, TRANSACTIONS_ROOM_BYTES_MIN, VALIDATOR_ANSWERS_BYTES_MAX,
-    VOTES_PEER_BYTES_MAX, VOTES_ROOM_BYTES_MIN,
+    VISIT_MS, VISITORS_MAX, VOTES_PEER_BYTES_MAX, VOTES_ROOM_BYTES_MIN,
 };
 use crate::network::address_book::{is_circuit, is_quic, subnet};
 use crate::network::{Load, PeerInfo, RequestKind, Room};
@@ -29,6 +29,8 @@ pub(in crate::network) struct Peer {
     pub(in crate::network) is_reachable: bool,
     /// Whether it can be used: identified as a node of this network, and taking part in gossip.
     pub(in crate::network) ready: bool,
+    /// Whether it is above the limit on peers, and may only ask for other peers (N-19).
+    is_visitor: bool,
     identified: bool,
     /// Whether it lists the gossipsub of votes in identify, and so will subscribe.
     has_gossip: bool,
@@ -98,6 +100,7 @@ impl Peers {
             address: address.clone(),
             inbound: endpoint.is_listener(),
             ready: false,
+            is_visitor: false,
             identified: false,
             has_gossip: false,
             links: Links::default(),
@@ -137,6 +140,24 @@ impl Peers {
         mute.map(|(id, peer)| (*id, !peer.inbound)).collect()
     }
 
+    /// Returns the peers that count towards the limit, if they are not exempt.
+    pub(super) fn residents(&self) -> impl Iterator<Item = PeerId> {
+        self.0.iter().filter(|(_, peer)| !peer.is_visitor).map(|(id, _)| *id)
+    }
+
+    /// Lets a peer that has just dialled in stay for a short visit. Returns `false` if it may not.
+    pub(super) fn admit_visitor(&mut self, peer: &PeerId) -> bool {
+        let has_room = self.0.values().filter(|peer| peer.is_visitor).count() < VISITORS_MAX;
+        let visitor = self.0.get_mut(peer).filter(|peer| has_room && peer.inbound && !peer.identified);
+        visitor.map(|peer| peer.is_visitor = true).is_some()
+    }
+
+    /// Returns the visitors whose time is over.
+    pub(super) fn overdue_visitors(&self, now: Instant) -> Vec<PeerId> {
+        let overdue = self.0.iter().filter(|(_, peer)| peer.is_visitor && !peer.is_younger_than(VISIT_MS, now));
+        overdue.map(|(id, _)| *id).collect()
+    }
+
     /// Removes a disconnected peer and returns its entry.
     pub(in crate::network) fn gone(&mut self, peer: &PeerId) -> Option<Peer> {
         self.0.remove(peer)
@@ -161,7 +182,7 @@ impl Peers {
     /// Returns whether a peer has just become ready: identified and subscribed to all topics.
     pub(in crate::network) fn becomes_ready(&mut self, peer: &PeerId) -> bool {
         let Some(peer) = self.0.get_mut(peer) else { return false };
-        let usable = peer.takes_part_in_gossip();
+        let usable = peer.takes_part_in_gossip() && !peer.is_visitor;
         usable && !std::mem::replace(&mut peer.ready, true)
     }
 
@@ -170,7 +191,7 @@ impl Peers {
         let limit = Duration::from_millis(SUBSCRIBE_TIMEOUT_MS);
         let waits =
             |peer: &Peer| peer.identified && !peer.ready && now.saturating_duration_since(peer.connected) > limit;
-        let waiting = self.0.iter_mut().filter(|(_, peer)| waits(peer));
+        let waiting = self.0.iter_mut().filter(|(_, peer)| waits(peer) && !peer.is_visitor);
         waiting
             .map(|(id, peer)| {
                 peer.ready = true;
@@ -278,7 +299,7 @@ impl Peers {
         penalty: impl Fn(&PeerId) -> u32,
         now: Instant,
     ) -> Option<PeerId> {
-        let candidates: Vec<_> = self.0.iter().filter(|(id, _)| !kept(id)).collect();
+        let candidates: Vec<_> = self.0.iter().filter(|(id, peer)| !kept(id) && !peer.is_visitor).collect();
         let mut crowds: HashMap<Option<IpAddr>, usize> = HashMap::new();
         for (_, peer) in &candidates {
             *crowds.entry(subnet(&peer.address)).or_default() += 1;
@@ -306,10 +327,14 @@ impl Peer {
         is_circuit(&self.address)
     }
 
+    /// Returns whether the peer has been connected for less than `ms` milliseconds.
+    pub(super) fn is_younger_than(&self, ms: u64, now: Instant) -> bool {
+        now.saturating_duration_since(self.connected) < Duration::from_millis(ms)
+    }
+
     /// Returns whether a direct connection has fallen silent soon after it was made (N-18).
     pub(super) fn has_stalled_early(&self, now: Instant) -> bool {
-        let is_new = now.saturating_duration_since(self.connected) < Duration::from_millis(EARLY_STALL_MS);
-        is_new && !self.is_relayed() && self.links.are_silent(now)
+        self.is_younger_than(EARLY_STALL_MS, now) && !self.is_relayed() && self.links.are_silent(now)
     }
 
     const fn takes_part_in_gossip(&self) -> bool {

@@ -130,10 +130,11 @@ def peers_max(lab: Lab) -> Verdict:
     need(wait(lambda: len(leader.peers()) >= 8, 30), "a full node")
     friend.start()
     took = wait(lambda: all(node.height() > 2 for node in (*crowd, friend)) and leader.linked(friend), 60)
+    time.sleep(10)
     counts = []
     for _ in range(15):
         time.sleep(1)
         counts.append(len(leader.peers()) if leader.linked(friend) else 0)
-    # A peer above the limit is listed until its connection has closed.
+    # Peers above the limit are listed during their visits.
     good = took is not None and min(counts) > 0 and statistics.median(counts) == 9
     return Verdict(good, f"all follow {after(took)}; {min(counts)} to {max(counts)} peers, with the reserved one")
