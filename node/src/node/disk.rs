@@ -3,7 +3,7 @@
 use crate::bounds::{DISK_CHECK_INTERVAL_MS, DISK_HANG_MS_MIN};
 use crate::failure::Failure;
 use crate::platform::{DiskSpace, free_bytes};
-use crate::store::StoreError;
+use crate::store::{HISTORY_FREE_BYTES_MIN, HISTORY_FREE_BYTES_WARNED, StoreError};
 use crate::view::View;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -12,19 +12,35 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+/// A path that the node writes to.
+#[derive(Debug)]
+pub(super) enum Place {
+    /// The data directory.
+    Data(PathBuf),
+    /// The vote history. It is compacted in place, so its disk needs a smaller reserve.
+    History(PathBuf),
+}
+
+impl Place {
+    fn path(&self) -> &Path {
+        let (Self::Data(path) | Self::History(path)) = self;
+        path
+    }
+}
+
 /// Returns an error if any of these paths is on a disk that is too full to run a node.
-pub(super) fn check(places: &[PathBuf]) -> Result<(), StoreError> {
-    places.iter().try_for_each(|place| look(place, free_bytes(place)).map(drop))
+pub(super) fn check(places: &[Place]) -> Result<(), StoreError> {
+    places.iter().try_for_each(|place| look(place, free_bytes(place.path())).map(drop))
 }
 
 /// Checks the disk of `place` periodically. Tells `view` while it hangs, and reports a failure when
 /// it is nearly full, so that the node stops cleanly.
-pub(super) async fn watch(place: PathBuf, view: Arc<View>, failure: Failure, stop: CancellationToken) {
-    let shown = std::path::absolute(&place).unwrap_or_else(|_| place.clone());
+pub(super) async fn watch(place: Place, view: Arc<View>, failure: Failure, stop: CancellationToken) {
+    let shown = std::path::absolute(place.path()).unwrap_or_else(|_| place.path().to_owned());
     let probe = move || {
         // Only the duration matters. The node's own writes report errors.
-        let _ = write_beside(&place);
-        look(&place, free_bytes(&place))
+        let _ = write_beside(place.path());
+        look(&place, free_bytes(place.path()))
     };
     let set_hung = |is_hung| {
         view.disks.set_hung(&shown, is_hung);
@@ -82,10 +98,16 @@ fn write_beside(place: &Path) -> io::Result<()> {
 }
 
 /// Classifies the free space on the disk of `place`. An unknown amount counts as enough.
-fn look(place: &Path, free_bytes: Option<u64>) -> Result<DiskSpace, StoreError> {
+fn look(place: &Place, free_bytes: Option<u64>) -> Result<DiskSpace, StoreError> {
     let free_bytes = free_bytes.unwrap_or(u64::MAX);
-    match DiskSpace::of(free_bytes) {
-        DiskSpace::Exhausted => Err(StoreError::DiskFull { path: place.to_owned(), free_bytes }),
+    let space = match (place, free_bytes) {
+        (Place::Data(_), _) => DiskSpace::of(free_bytes),
+        (Place::History(_), ..HISTORY_FREE_BYTES_MIN) => DiskSpace::Exhausted,
+        (Place::History(_), HISTORY_FREE_BYTES_MIN..HISTORY_FREE_BYTES_WARNED) => DiskSpace::Low,
+        (Place::History(_), HISTORY_FREE_BYTES_WARNED..) => DiskSpace::Enough,
+    };
+    match space {
+        DiskSpace::Exhausted => Err(StoreError::DiskFull { path: place.path().to_owned(), free_bytes }),
         space => Ok(space),
     }
 }
@@ -99,7 +121,7 @@ mod tests {
 
     #[test]
     fn a_node_is_warned_before_it_stops() {
-        let look = |free| look("data".as_ref(), free);
+        let look = |free| look(&Place::Data("data".into()), free);
         assert_eq!(look(None).unwrap(), DiskSpace::Enough);
         assert_eq!(look(Some(DISK_FREE_BYTES_WARNED)).unwrap(), DiskSpace::Enough);
         assert_eq!(look(Some(DISK_FREE_BYTES_WARNED - 1)).unwrap(), DiskSpace::Low);
@@ -109,13 +131,22 @@ mod tests {
         assert!(error.to_string().contains("make room"), "{error}");
     }
 
+    #[test]
+    fn the_disk_of_a_vote_history_has_limits_of_its_own() {
+        let look = |free| look(&Place::History("history".into()), Some(free));
+        assert_eq!(look(HISTORY_FREE_BYTES_WARNED).unwrap(), DiskSpace::Enough);
+        assert_eq!(look(HISTORY_FREE_BYTES_WARNED - 1).unwrap(), DiskSpace::Low);
+        assert_eq!(look(HISTORY_FREE_BYTES_MIN).unwrap(), DiskSpace::Low);
+        assert_eq!(look(HISTORY_FREE_BYTES_MIN - 1).unwrap_err().exit(), Exit::Database);
+    }
+
     /// Regression test: a full disk stopped a node in the middle of a write (D-23).
     #[tokio::test]
     async fn a_node_stops_when_a_disk_fills_up_while_it_runs_d_23() {
         let (failure, free_bytes) = (Failure::default(), AtomicU64::new(DISK_FREE_BYTES_WARNED + 1));
         let probe = move || {
             let free = free_bytes.fetch_sub(DISK_FREE_BYTES_WARNED / 3, Ordering::Relaxed);
-            look("data".as_ref(), Some(free))
+            look(&Place::Data("data".into()), Some(free))
         };
         watch_by(probe, |_| {}, Duration::from_millis(1), failure.clone()).await;
         let reason = failure.reason().unwrap();

@@ -27,7 +27,6 @@ use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 use prometheus_client::registry::Registry;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -173,9 +172,9 @@ async fn open(options: &NodeOptions, now: Time) -> Result<(Consensus, Arc<ChainR
 }
 
 /// Returns the paths that a node writes to.
-fn places(options: &NodeOptions) -> Vec<PathBuf> {
-    let history = options.validator_key.as_ref().map(|_| options.history_file.clone());
-    std::iter::once(options.data_dir.clone()).chain(history).collect()
+fn places(options: &NodeOptions) -> Vec<disk::Place> {
+    let history = options.validator_key.as_ref().map(|_| disk::Place::History(options.history_file.clone()));
+    std::iter::once(disk::Place::Data(options.data_dir.clone())).chain(history).collect()
 }
 
 /// Returns the databases of a node: a validator's journal is its vote history, beside its key.

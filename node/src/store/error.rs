@@ -1,5 +1,6 @@
 //! Storage errors, with advice for the operator.
 
+use super::HISTORY_FREE_BYTES_MIN;
 use crate::bounds::DISK_FREE_BYTES_MIN;
 use crate::exit::Exit;
 use std::cell::Cell;
@@ -181,8 +182,10 @@ pub enum StoreError {
     },
     /// The disk is nearly full, so the node stopped or did not start.
     #[error(
-        "only {} MB are left on the disk with {}; a node needs {} MB. Nothing is lost: make room and start it again",
-        free_bytes / 1_000_000, path.display(), DISK_FREE_BYTES_MIN.div_ceil(1_000_000)
+        "only {} MB are left on the disk with {}; a node needs {} MB for its data, and {} MB for a vote history on \
+         another disk. Nothing is lost: make room and start it again",
+        free_bytes / 1_000_000, path.display(), DISK_FREE_BYTES_MIN.div_ceil(1_000_000),
+        HISTORY_FREE_BYTES_MIN.div_ceil(1_000_000)
     )]
     DiskFull {
         /// A file or directory on the disk.

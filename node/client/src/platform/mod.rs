@@ -17,6 +17,8 @@ use std::path::Path;
 pub(crate) struct Permissions {
     pub(crate) mode: u32,
     pub(crate) is_read_only_mount: bool,
+    /// Whether this process runs in a Kubernetes pod, and is a member of the file's group.
+    pub(crate) has_pod_group: bool,
 }
 
 /// Makes the creation, renaming or removal of files in a directory survive a power failure.

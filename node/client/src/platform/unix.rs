@@ -2,10 +2,11 @@
 
 use super::{Permissions, try_lock};
 use rustix::fs::{StatVfsMountFlags, fstatvfs};
+use rustix::process::{getegid, getgroups};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use std::fs::{DirBuilder, File};
 use std::io::{self, stdin};
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::Path;
 
 pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
@@ -31,9 +32,17 @@ pub(crate) fn claim(path: &Path) -> io::Result<Option<File>> {
 
 /// Returns the permissions of an open file.
 pub(crate) fn permissions(file: &File) -> io::Result<Option<Permissions>> {
-    let mode = file.metadata()?.permissions().mode() & 0o777;
+    let metadata = file.metadata()?;
+    let mode = metadata.permissions().mode() & 0o777;
     let is_read_only_mount = fstatvfs(file).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::RDONLY));
-    Ok(Some(Permissions { mode, is_read_only_mount }))
+    // The kubelet sets this variable in every container.
+    let is_in_pod = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
+    let has_pod_group = is_in_pod && is_member_of(metadata.gid())?;
+    Ok(Some(Permissions { mode, is_read_only_mount, has_pod_group }))
+}
+
+fn is_member_of(group: u32) -> io::Result<bool> {
+    Ok(getgroups()?.into_iter().chain([getegid()]).any(|own| own.as_raw() == group))
 }
 
 /// Hides typed text while `read` runs.

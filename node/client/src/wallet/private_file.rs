@@ -7,6 +7,10 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
 
+/// Mode that Kubernetes gives a private file whenever it mounts its volume under `fsGroup`. It is
+/// accepted only in a pod, where the group stands for the pod's containers and `chmod` would not last.
+const FS_GROUP_MODE: u32 = 0o660;
+
 /// An error from reading or writing a private file.
 #[derive(Debug, thiserror::Error)]
 pub enum PrivateFileError {
@@ -138,7 +142,10 @@ fn open(path: &Path) -> Result<File, PrivateFileError> {
         io::ErrorKind::NotFound => PrivateFileError::Missing(path.to_owned()),
         _ => failed("read", path)(source),
     })?;
-    if let Some(Permissions { mode, is_read_only_mount }) = permissions(&file).map_err(failed("read", path))? {
+    if let Some(Permissions { mode, is_read_only_mount, has_pod_group }) =
+        permissions(&file).map_err(failed("read", path))?
+        && !(has_pod_group && mode == FS_GROUP_MODE)
+    {
         judge_mode(path, mode, is_read_only_mount)?;
     }
     Ok(file)

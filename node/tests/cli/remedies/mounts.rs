@@ -64,3 +64,43 @@ fn init_works_in_the_directory_that_it_names_inside_a_mount_point() {
     site.run(&init(directory));
     site.start(directory);
 }
+
+/// Regression test: Kubernetes adds `g+rw` to a volume's files at each mount under `fsGroup`, and the
+/// second start failed with "mode 660; run chmod".
+#[test]
+fn the_modes_of_fs_group_are_accepted_in_a_pod_and_nowhere_else() {
+    let Some(mut site) = site() else { return };
+    let in_pod = format!("env KUBERNETES_SERVICE_HOST=127.0.0.1 {START}");
+    site.works("my-node");
+    site.run("chmod -R g+rwX my-node; find my-node -type d -exec chmod g+s {} +");
+    site.refused(&format!("env -u KUBERNETES_SERVICE_HOST {START}"), 2, &["mode 660", "chmod 600"]);
+    for mode in ["664", "666", "640"] {
+        site.run(&format!("chmod {mode} my-node/validator.key"));
+        site.refused(&in_pod, 2, &["validator.key is readable by others", mode]);
+    }
+    site.run("chmod 660 my-node/validator.key; chgrp 54321 my-node/validator.key");
+    site.refused(&in_pod, 2, &["validator.key is readable by others (mode 660)"]);
+
+    site.run("chgrp $(id -g) my-node/validator.key");
+    let _node = Process::start(&mut site.shell(&format!("exec {in_pod}")));
+    site.await_votes("my-node");
+}
+
+/// Regression test: a volume of 200 MB was refused for a vote history of 1.6 MB.
+#[test]
+fn a_small_volume_holds_the_vote_history_but_not_the_data() {
+    let Some(mut site) = site() else { return };
+    let start_on = |size: &str| {
+        let mount = format!("mount -t tmpfs -o size={size} volume volume; cp my-node/validator.key.history volume/");
+        format!("unshare --mount sh -ec '{mount}; exec {START} '")
+    };
+    site.run("mkdir volume");
+    site.set("my-node", "node.data_dir", "../volume");
+    site.refused(&start_on("200m"), 4, &["MB are left on the disk", "269 MB for its data"]);
+    site.set("my-node", "node.data_dir", "data");
+    site.set("my-node", "validator.history_file", "../volume/validator.key.history");
+    site.refused(&start_on("30m"), 4, &["volume/validator.key.history", "34 MB for a vote history"]);
+
+    let _node = Process::start(&mut site.shell(&format!("exec {}", start_on("200m"))));
+    site.await_votes("my-node");
+}
