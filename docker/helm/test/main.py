@@ -1,0 +1,205 @@
+"""Tests the chart: `main.py PROGRAMS`, as root, where PROGRAMS has timed and time-cli."""
+
+import os
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from contextlib import ExitStack
+from pathlib import Path
+
+import control_plane
+from commands import attempt, get, run, until
+from kubelet import Kubelet, container_of, fetch
+
+HERE = Path(__file__).resolve().parent
+DOCKER = HERE.parent.parent
+CHART = "docker/helm/timecoin"
+IMAGE = f"timecoin-helm-{os.getpid()}"
+VALIDATORS = ["node-1", "node-2", "node-3", "node-4"]
+FOLLOWER = "timecoin-follower"
+VALUES = [f"--set=image={IMAGE}", "--set-file=genesis=devnet/genesis.toml"]
+PAYEE = "dtime1qr8fs9lhha2wensjh2fs6shayhssfm70kc9c8vla"
+PAID = '"committed":1250000000'
+
+
+class Page:
+    """The commands of README.md. One shell runs them all, as for a reader."""
+
+    def __init__(self, stack: ExitStack) -> None:
+        sections = (HERE.parent / "README.md").read_text().split("\n## ")
+        blocks = {text.split("\n")[0]: re.findall(r"```sh\n(.*?)```", text, re.DOTALL) for text in sections}
+        self.unread = {heading: "".join(scripts) for heading, scripts in blocks.items() if scripts}
+        pipe = subprocess.PIPE
+        shell = subprocess.Popen(["bash", "-e"], stdin=pipe, text=True, env=os.environ | {"IMAGE": IMAGE})
+        self.shell = stack.enter_context(shell)
+        stack.callback(shell.kill)
+
+    def follow(self, heading: str) -> None:
+        done = Path(f"{heading}.done")
+        script = f"{{\n{self.unread.pop(heading)}}} < /dev/null\ntouch '{done}'"
+        print(script, file=self.shell.stdin, flush=True)
+        until(heading, lambda: done.exists() or self.shell.poll() is not None)
+        assert done.exists(), f"a command of '{heading}' failed"
+
+
+def inside(node: str, *command: str) -> str:
+    """Returns the output of a command in a node's pod, which is empty while the node is down."""
+    return attempt("kubectl", "exec", f"{node}-0", "--", *command).stdout
+
+
+def await_status(node: str, text: str) -> None:
+    until(f"{node}: {text}", lambda: text in inside(node, "timed", "validator", "status"))
+
+
+def await_payment(node: str) -> None:
+    """Waits until a node is ready and knows the payment of the README."""
+    until(f"{node} is ready", lambda: "ready: ok" in inside(node, "timed", "healthcheck"))
+    run("kubectl", "wait", "--for=condition=Ready", f"pod/{node}-0")
+    until(f"{node} knows the payment", lambda: PAID in inside(node, "time-cli", "--json", "getbalance", PAYEE))
+
+
+def refused(text: str, *command: str) -> None:
+    ran = attempt(*command)
+    assert ran.returncode != 0 and text in ran.stderr, f"{command}: {ran.stderr}"
+
+
+def wrong_values_are_refused() -> None:
+    run("helm", "lint", "--strict", CHART, *VALUES, "--set=validators={a}")
+    for value, text in [
+        ("image=", "set image"),
+        ("validators={a,a}", "validators"),
+        ("validators={A_1}", "validators"),
+        ("replicas=2", "replicas"),
+        ("settings.TIMED_VALIDATOR__HISTORY_FILE=/data/h", "remove this setting"),
+    ]:
+        refused(text, "helm", "template", CHART, *VALUES, f"--set={value}")
+    refused("--set-file genesis", "helm", "template", CHART, VALUES[0])
+    refused("cannot be imported", "helm", "install", "twin", CHART, *VALUES, "--set=validators={node-1}")
+    Path("numbers.yaml").write_text("settings: {TIMED_MEMPOOL__BYTES_MAX: 300000000}")
+    rendered = run("helm", "template", CHART, *VALUES, "--values=numbers.yaml", "--set=storage.className=ssd")
+    assert '"300000000"' in rendered and 'storageClassName: "ssd"' in rendered, rendered
+
+
+def each_pod_has_its_own_keys_and_serves_metrics() -> None:
+    for node in [*VALIDATORS, FOLLOWER]:
+        await_payment(node)
+        pod = get("pod", f"{node}-0")
+        secrets = [volume["secret"]["secretName"] for volume in pod["spec"]["volumes"] if "secret" in volume]
+        assert secrets == ([node] if node in VALIDATORS else []), secrets
+        port = int(pod["metadata"]["annotations"]["prometheus.io/port"])
+        assert "timecoin_ready 1" in (fetch(pod, {"port": port, "path": "/metrics"}) or "")
+    budget = "poddisruptionbudget/timecoin-validators"
+    run("kubectl", "wait", "--for=jsonpath={.status.disruptionsAllowed}=1", budget)
+    assert get(budget)["status"]["expectedPods"] == len(VALIDATORS)
+
+
+def all_start_again_on_their_volumes(kubelet: Kubelet) -> None:
+    follower = ["kubectl", "get", "pod", f"{FOLLOWER}-0", "--output=json"]
+    until("the follower is replaced", lambda: "TIMED_LOG__FORMAT" in attempt(*follower).stdout)
+    for node in [*VALIDATORS, FOLLOWER]:
+        await_payment(node)
+        assert '"level":' in attempt("docker", "logs", container_of(get("pod", f"{node}-0"))).stderr
+    volume = kubelet.claim(f"data-{FOLLOWER}-0")
+    assert volume and (volume / "node.key").stat().st_mode & 0o777 == 0o660
+
+
+def a_second_replica_does_not_start(kubelet: Kubelet) -> None:
+    run("kubectl", "scale", "statefulset/node-1", "--replicas=2")
+    run("kubectl", "wait", "--for=create", "pod/node-1-1")
+    run("kubectl", "wait", "--for=jsonpath={.status.phase}=Running", "pod/node-1-1")
+    container = container_of(get("pod", "node-1-1"))
+    assert run("docker", "wait", container) == "2"
+    assert "/keys/node-1-1/validator.key does not exist" in attempt("docker", "logs", container).stderr
+    run("kubectl", "scale", "statefulset/node-1", "--replicas=1")
+    until("the replica is gone", lambda: container not in kubelet.containers)
+
+
+def a_new_install_keeps_histories_and_vouches_for_no_lost_one(kubelet: Kubelet) -> None:
+    until("all pods are gone", lambda: not kubelet.containers)
+    run("kubectl", "delete", "pvc", "history-node-4")
+    names = ",".join(VALIDATORS)
+    run("helm", "install", "timecoin", CHART, *VALUES, f"--set=validators={{{names}}},podSpec.nodeSelector.disk=ssd")
+    await_status("node-4", "signing is disabled")
+    for node in VALIDATORS[:3]:
+        await_status(node, "This node votes")
+        await_payment(node)
+    await_status("node-4", "This node votes")
+    assert get("pod", "node-4-0")["spec"]["nodeSelector"] == {"disk": "ssd"}
+
+
+def a_history_with_votes_can_be_shown_but_not_replaced() -> None:
+    def restart(voting: str) -> None:
+        run("helm", "upgrade", "timecoin", CHART, "--reuse-values", f"--set=voting={voting}")
+        generation = get("statefulset/node-1")["metadata"]["generation"]
+        run("kubectl", "wait", f"--for=jsonpath={{.status.observedGeneration}}={generation}", "statefulset/node-1")
+        run("kubectl", "delete", "pod", "node-1-0")
+
+    restart("false")
+    await_status("node-1", "it has no validator key")
+    await_payment("node-1")
+    history, key = (
+        ["kubectl", "exec", "node-1-0", "--", "timed", "history"],
+        "--validator-key=/keys/node-1-0/validator.key",
+    )
+    assert "enabled" in run(*history, "show", key)
+    refused("validator.key.history", *history, "create", "--never-signed", key)
+    restart("true")
+    await_status("node-1", "signing is disabled")
+    await_status("node-1", "This node votes")
+
+
+def check(work: Path, stack: ExitStack) -> None:
+    begin = time.monotonic()
+
+    def passed(what: str) -> None:
+        print(f"== {time.monotonic() - begin:.0f} s: {what}", flush=True)
+
+    control_plane.start(work, stack)
+    kubelet, page = Kubelet(work, stack), Page(stack)
+    passed("the control plane runs")
+    page.follow("A new network")
+    each_pod_has_its_own_keys_and_serves_metrics()
+    passed("four validators and a follower are ready, and know a payment")
+    wrong_values_are_refused()
+    page.follow("Upgrade or change settings")
+    all_start_again_on_their_volumes(kubelet)
+    passed("each has started again")
+    page.follow("Join an existing network")
+    await_payment("berlin")
+    a_second_replica_does_not_start(kubelet)
+    passed("a second release has joined, and a second replica has not")
+    page.follow("Remove")
+    a_new_install_keeps_histories_and_vouches_for_no_lost_one(kubelet)
+    passed("a new install votes again")
+    a_history_with_votes_can_be_shown_but_not_replaced()
+    passed("a validator has followed for a while, and votes again")
+    assert not page.unread, f"never run: {page.unread}"
+    failed = [(name, code) for name, code in kubelet.exits if code != 0]
+    assert failed == [("node-1-1", 2)], failed
+
+
+def main() -> None:
+    programs = Path(sys.argv[1]).resolve()
+    os.environ["PATH"] = f"{HERE}:{programs}:{os.environ['PATH']}"
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    with tempfile.TemporaryDirectory(prefix="timecoin-helm-") as directory:
+        work = Path(directory)
+        os.chdir(work)
+        (work / "docker").symlink_to(DOCKER)
+        run(DOCKER / "rootfs", programs, "image")
+        try:
+            with ExitStack() as stack:
+                run("docker", "build", "--tag", IMAGE, "image")
+                stack.callback(run, "docker", "image", "rm", IMAGE)
+                check(work, stack)
+        except BaseException:
+            for log in sorted(work.glob("*.log")):
+                print(f"-- {log.name}", *log.read_text().splitlines()[-15:], sep="\n", file=sys.stderr)
+            raise
+
+
+if __name__ == "__main__":
+    main()
