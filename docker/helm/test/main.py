@@ -32,10 +32,17 @@ class Page:
         sections = (HERE.parent / "README.md").read_text().split("\n## ")
         blocks = {text.split("\n")[0]: re.findall(r"```sh\n(.*?)```", text, re.DOTALL) for text in sections}
         self.unread = {heading: "".join(scripts) for heading, scripts in blocks.items() if scripts}
-        pipe = subprocess.PIPE
-        shell = subprocess.Popen(["bash", "-e"], stdin=pipe, text=True, env=os.environ | {"IMAGE": IMAGE})
+        variables = os.environ | {"IMAGE": IMAGE}
+        shell = subprocess.Popen(
+            ["bash", "-e"], stdin=subprocess.PIPE, text=True, env=variables, start_new_session=True
+        )
         self.shell = stack.enter_context(shell)
-        stack.callback(shell.kill)
+        stack.callback(self.end)
+
+    def end(self) -> None:
+        """Ends the shell and the command that it is running."""
+        if self.shell.poll() is None:
+            os.killpg(self.shell.pid, signal.SIGKILL)
 
     def follow(self, heading: str) -> None:
         done = Path(f"{heading}.done")
