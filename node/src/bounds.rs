@@ -344,6 +344,10 @@ pub const COMPACT_BYTES: u64 = 64 * 1024 * 1024;
 pub const DISK_FREE_BYTES_MIN: u64 = 256 * 1024 * 1024;
 /// Free disk space below which the operator is warned, in bytes.
 pub const DISK_FREE_BYTES_WARNED: u64 = 2_000_000_000;
+/// Free space on the vote history's disk below which the node stops, in bytes.
+pub(crate) const HISTORY_FREE_BYTES_MIN: u64 = 32 * 1024 * 1024;
+/// Free space on the vote history's disk below which the operator is warned, in bytes.
+pub(crate) const HISTORY_FREE_BYTES_WARNED: u64 = 2 * HISTORY_FREE_BYTES_MIN;
 /// Interval between checks of each disk, in milliseconds. At 1,000 payments per second, a
 /// node writes 8 MB in this time.
 pub const DISK_CHECK_INTERVAL_MS: u64 = 5_000;

@@ -1,9 +1,9 @@
 //! Watches the disks: reports one that hangs, and stops the node before one is full.
 
-use crate::bounds::{DISK_CHECK_INTERVAL_MS, DISK_HANG_MS_MIN};
+use crate::bounds::{DISK_CHECK_INTERVAL_MS, DISK_HANG_MS_MIN, HISTORY_FREE_BYTES_MIN, HISTORY_FREE_BYTES_WARNED};
 use crate::failure::Failure;
 use crate::platform::{DiskSpace, free_bytes};
-use crate::store::{HISTORY_FREE_BYTES_MIN, HISTORY_FREE_BYTES_WARNED, StoreError};
+use crate::store::StoreError;
 use crate::view::View;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};

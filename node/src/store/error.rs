@@ -1,7 +1,6 @@
 //! Storage errors, with advice for the operator.
 
-use super::HISTORY_FREE_BYTES_MIN;
-use crate::bounds::DISK_FREE_BYTES_MIN;
+use crate::bounds::{DISK_FREE_BYTES_MIN, HISTORY_FREE_BYTES_MIN};
 use crate::exit::Exit;
 use std::cell::Cell;
 use std::fmt;

@@ -9,11 +9,6 @@ use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::validator::{Epoch, Height};
 
-/// Free space on the vote history's disk below which the node stops, in bytes.
-pub(crate) const HISTORY_FREE_BYTES_MIN: u64 = 32 * 1024 * 1024;
-/// Free space on the vote history's disk below which the operator is warned, in bytes.
-pub(crate) const HISTORY_FREE_BYTES_WARNED: u64 = 2 * HISTORY_FREE_BYTES_MIN;
-
 /// A key's latest votes, according to its history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Voted {

@@ -45,7 +45,6 @@ mod upkeep;
 
 pub use directory::{DirectoryLock, LOCK_FILE};
 pub use error::{StoreError, StoreFile, is_panic_caught};
-pub(crate) use history::{HISTORY_FREE_BYTES_MIN, HISTORY_FREE_BYTES_WARNED};
 pub use history::{HistoryAt, HistoryHead, Voted};
 pub use history_files::{
     HistorySummary, create_history, create_history_on, export_history, import_history, show_history, vouch,

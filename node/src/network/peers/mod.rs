@@ -253,7 +253,8 @@ impl PeerManager {
         // behind.
         self.actions.push_back(Action::Report(Event::PeerGone(peer)));
         let is_needed = self.peers.members() < PEERS_WANTED || self.is_validator(&peer) || self.is_reserved(&peer);
-        if !gone.inbound && !is_needed && gone.is_younger_than(2 * VISIT_MS, now) {
+        let is_sought = !gone.inbound || self.book.is_bootstrap(&peer);
+        if is_sought && !is_needed && gone.is_younger_than(2 * VISIT_MS, now) {
             self.book.turned_away(peer, now, rand::random());
         } else if !gone.ready {
             // It is on another network, or too busy.
@@ -275,6 +276,8 @@ impl PeerManager {
     pub(super) fn on_identified(&mut self, peer: PeerId, info: &identify::Info) -> bool {
         let Some(known) = self.peers.peer(&peer) else { return false };
         let (remote, is_dialled) = (split_peer(known.address.clone()).0, !known.inbound);
+        // A new entry starts a search, which would dial all other visitors.
+        let is_routed = self.searches && !self.is_reserved(&peer) && !known.is_visitor;
         if info.protocol_version != self.version {
             tracing::debug!(%peer, version = info.protocol_version, "a node of another network is connected");
             if is_dialled {
@@ -291,7 +294,7 @@ impl PeerManager {
         self.peers.identified(&peer, &info.agent_version, has_gossip);
         self.book.own.observe(peer, &remote, &info.observed_addr);
         let addresses = self.book.own.believed(peer, info.listen_addrs.clone(), Some(&remote));
-        if self.searches && !self.is_reserved(&peer) {
+        if is_routed {
             // A peer that lists no address is hidden (N-41).
             let dialled = (is_dialled && !is_circuit(&remote) && !info.listen_addrs.is_empty()).then_some(remote);
             self.actions.push_back(Action::Route(peer, dialled.into_iter().chain(addresses.clone()).collect()));

@@ -30,7 +30,7 @@ pub(in crate::network) struct Peer {
     /// Whether it can be used: identified as a node of this network, and taking part in gossip.
     pub(in crate::network) ready: bool,
     /// Whether it is above the limit on peers, and may only ask for other peers (N-19).
-    is_visitor: bool,
+    pub(super) is_visitor: bool,
     identified: bool,
     /// Whether it lists the gossipsub of votes in identify, and so will subscribe.
     has_gossip: bool,
