@@ -181,6 +181,10 @@ pub const IDENTIFY_TIMEOUT_MS: u64 = 15_000;
 /// Time an identified peer has to subscribe to gossip, in milliseconds. After that it is used only
 /// for requests.
 pub const SUBSCRIBE_TIMEOUT_MS: u64 = 2_000;
+/// Faults per second that are excused in a peer that may follow later rules. Others count (N-25).
+pub(crate) const EXCUSES_PER_SECOND_MAX: u32 = 100;
+/// Burst of [`EXCUSES_PER_SECOND_MAX`].
+pub(crate) const EXCUSES_BURST: u32 = 1_000;
 /// Penalty points at which a peer is disconnected and banned.
 pub const PENALTY_BAN: u32 = 100;
 /// Time in which one penalty point is forgiven, in milliseconds.
@@ -294,6 +298,9 @@ pub(crate) const SHORT_ID_CANDIDATES_MAX: usize = 64;
 pub(crate) const RESEND_INTERVAL_MS: u64 = 1_000;
 /// Number of requests for full bundles that a peer may make at once.
 pub(crate) const RESEND_BURST: u32 = 3;
+/// Requests for full bundles that this node sends per peer and second, with a burst of
+/// [`SHORT_BUNDLES_KEPT`]. An honest peer causes one per [`RESEND_INTERVAL_MS`] (N-37).
+pub(crate) const RESEND_REQUESTS_PER_SECOND_MAX: u32 = 2;
 /// Number of vote relays used by a node that is not connected to all validators.
 pub const RELAYS: usize = 2;
 /// Time after which a silent relay is replaced, in milliseconds.
@@ -301,7 +308,8 @@ pub const RELAY_SILENCE_MS: u64 = 10_000;
 /// Bytes of votes relayed per validator and second. The burst is twice that, enough for the largest
 /// seal. Votes for 5,000 payments per second take 330 kB.
 pub const RELAYED_BYTES_PER_SECOND_MAX: u32 = 512 * 1024;
-/// Maximum number of peers that this node relays votes to. Others must choose another relay.
+/// Maximum number of peers that this node relays votes to, besides validators and bootstrap peers.
+/// Others must choose another relay.
 pub const RELAY_TAKERS_MAX: usize = 32;
 /// Maximum number of vote messages queued for one peer. Beyond this, the peer loses votes and must
 /// request them.

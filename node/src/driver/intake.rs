@@ -194,7 +194,7 @@ impl Intake {
     /// Penalizes a peer for a message that does not decode, unless it may follow later
     /// rules (N-25).
     fn unreadable(&self, peer: PeerId) {
-        if !self.view.peer_rules.may_be_newer(&peer) {
+        if !self.view.peer_rules.excuses(&peer, Instant::now()) {
             self.command(Command::Penalize(peer, Offence::InvalidAnswer));
         }
     }

@@ -313,7 +313,8 @@ impl Judge<'_> {
     /// Refuses a message that does not decode, or ignores it if the peer may follow later
     /// rules (N-25).
     fn unreadable(&self, from: SourcePeer, origin: Origin) {
-        if self.outputs.view.peer_rules.may_be_newer(&from.peer) { self.ignore(&origin) } else { self.refuse(origin) }
+        let is_excused = self.outputs.view.peer_rules.excuses(&from.peer, Instant::now());
+        if is_excused { self.ignore(&origin) } else { self.refuse(origin) }
     }
 
     /// Refuses a message that is malformed or has a bad signature.

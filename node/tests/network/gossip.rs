@@ -2,7 +2,9 @@
 
 use crate::cluster::{Node, TCP, config, join, join_only, pair, until};
 use std::collections::HashSet;
+use std::sync::Arc;
 use std::time::Duration;
+use timecoin_node::bounds::RELAY_TAKERS_MAX;
 use timecoin_node::network::{Command, Event};
 use timecoin_protocol::bounds::GOSSIP_BYTES_MAX;
 use timecoin_protocol::codec::encode;
@@ -127,6 +129,40 @@ async fn votes_go_one_hop_and_further_only_to_a_peer_that_wants_them_n_36() {
 
     right.relay_needs.set_own(false);
     until("no longer wanted", || !needs.has_takers()).await;
+}
+
+/// Regression test: strangers could take all places of a relay.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_relay_that_is_full_of_strangers_still_serves_a_validator_n_36() {
+    let relay = Node::start(config(TCP)).await;
+    let relaying = async {
+        let mut tick = tokio::time::interval(Duration::from_millis(200));
+        loop {
+            tick.tick().await;
+            relay.tell(Command::Relay(vec![b"vote".to_vec()])).await;
+        }
+    };
+    let bundle = |event: &Event| matches!(event, Event::Votes { .. }).then_some(());
+    let subscribing = async {
+        let mut strangers = Vec::new();
+        for _ in 0..RELAY_TAKERS_MAX {
+            let mut stranger = join_only(TCP, &[&relay]).await;
+            stranger.relay_needs.set_own(true);
+            stranger.expect_ready(&relay.network).await;
+            strangers.push(stranger);
+        }
+        for stranger in &mut strangers {
+            stranger.expect("votes for a stranger", bundle).await;
+        }
+        let mut validator = join_only(TCP, &[&relay]).await;
+        relay.validators.store(Arc::new([validator.network.peer_id].into()));
+        validator.relay_needs.set_own(true);
+        validator.expect("votes for the validator", bundle).await;
+    };
+    tokio::select! {
+        () = relaying => {}
+        () = subscribing => {}
+    }
 }
 
 #[tokio::test]

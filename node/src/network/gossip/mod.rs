@@ -4,6 +4,7 @@ mod bundle;
 mod relay;
 mod setup;
 mod short_ids;
+mod takers;
 mod verdicts;
 mod votes;
 
@@ -20,13 +21,14 @@ use super::{Counters, Event, GossipId};
 use libp2p::PeerId;
 use libp2p::gossipsub::{self, Message, MessageAcceptance, MessageId, PublishError, TopicHash};
 use relay::Relay;
+use setup::publish_to;
 use std::sync::Arc;
 use std::time::Instant;
 use timecoin_protocol::bounds::GOSSIP_BYTES_MAX;
 use timecoin_protocol::engine::Verdict;
 use timecoin_protocol::wire::Topic;
 use verdicts::{Verdicts, Waiting};
-use votes::ShortVotes;
+use votes::{ShortVotes, Unpacked};
 
 /// The state beside the two gossipsub instances, which are arguments: `main`, and `votes`.
 #[derive(Debug)]
@@ -133,23 +135,50 @@ impl Gossip {
     fn on_votes(
         &mut self,
         votes: &mut Gossipsub,
-        manager: &PeerManager,
+        manager: &mut PeerManager,
         peer: PeerId,
         id: &MessageId,
         Message { topic, data, .. }: Message,
     ) -> Option<Event> {
         votes.report_message_validation_result(id, &peer, MessageAcceptance::Ignore);
+        if !manager.peers.contains(&peer) {
+            return None; // no state may outlive the peer
+        }
         let bytes = if is_relay_topic(&topic) {
             self.relay.note_votes(&peer);
             data
         } else {
-            self.short_votes.unpack(votes, &manager.validators.load(), peer, &topic, data)?
+            self.unpack(votes, manager, peer, &topic, data)?
         };
         let Some(room) = manager.peers.room_for_votes(&peer, bytes.len()) else {
             self.counters.gossip_dropped.inc();
             return None;
         };
         Some(Event::Votes { peer, bytes, room })
+    }
+
+    /// Returns the full bundle in a message. Requests it if need be, and answers such requests (N-37).
+    fn unpack(
+        &mut self,
+        votes: &mut Gossipsub,
+        manager: &mut PeerManager,
+        peer: PeerId,
+        topic: &TopicHash,
+        message: Vec<u8>,
+    ) -> Option<Vec<u8>> {
+        let now = Instant::now();
+        let unpacked = self.short_votes.unpack(&manager.validators.load(), peer, message, now);
+        match unpacked {
+            Unpacked::Bundle(bundle) => return Some(bundle),
+            // If the reply is lost, so are the votes, which the engine then requests (F-6).
+            Unpacked::Reply(reply) => _ = publish_to(votes, topic, reply, |other| *other == peer),
+            Unpacked::OverQuota => {
+                self.counters.gossip_dropped.inc();
+                manager.penalize_over_quota(peer, now);
+            }
+            Unpacked::Nothing => {}
+        }
+        None
     }
 
     /// Forgets a peer whose last connection has closed.

@@ -3,13 +3,14 @@
 
 use super::bundle::Bundle;
 use super::setup::{Gossipsub, publish_to};
-use crate::bounds::{RELAY_INTERVAL_MS, RELAY_SILENCE_MS, RELAY_TAKERS_MAX, RELAYS};
+use super::takers::{Claim, Takers};
+use crate::bounds::{RELAY_INTERVAL_MS, RELAY_SILENCE_MS, RELAYS};
+use crate::network::address_book::subnet;
 use crate::network::names::relay_topic;
 use crate::network::peers::PeerManager;
 use libp2p::PeerId;
 use libp2p::gossipsub::TopicHash;
 use rand::seq::IteratorRandom;
-use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -32,11 +33,6 @@ impl RelayNeeds {
     /// Sets the number of peers that use this node as a relay.
     pub fn set_takers(&self, takers: usize) {
         self.takers.store(takers, Ordering::Relaxed);
-    }
-
-    /// Returns whether this node can relay votes to one more peer.
-    pub(super) fn takes_more(&self) -> bool {
-        self.takers.load(Ordering::Relaxed) < RELAY_TAKERS_MAX
     }
 
     /// Returns whether any peer wants votes relayed with [`Command::Relay`](crate::network::Command::Relay).
@@ -64,7 +60,7 @@ pub(in crate::network) struct Relay {
     /// Earliest time to send the next bundle.
     free_at: Option<Instant>,
     /// Peers that want votes from this node.
-    takers: HashSet<PeerId>,
+    takers: Takers,
     /// Peers that relay votes to this node.
     givers: Vec<Giver>,
 }
@@ -72,7 +68,7 @@ pub(in crate::network) struct Relay {
 impl Relay {
     pub(super) fn new(own: &PeerId, needs: Arc<RelayNeeds>) -> Self {
         let topic = relay_topic(own).hash();
-        Self { topic, needs, waiting: Bundle::default(), free_at: None, takers: HashSet::new(), givers: Vec::new() }
+        Self { topic, needs, waiting: Bundle::default(), free_at: None, takers: Takers::default(), givers: Vec::new() }
     }
 
     /// Returns the time at which the waiting votes are due, if there are any.
@@ -110,7 +106,7 @@ impl Relay {
     fn send(&mut self, gossipsub: &mut Gossipsub, bundle: Vec<u8>, now: Instant) {
         self.free_at = now.checked_add(Duration::from_millis(RELAY_INTERVAL_MS));
         // An error means that the last subscriber has just left.
-        let _ = publish_to(gossipsub, &self.topic, bundle, |_| true);
+        let _ = publish_to(gossipsub, &self.topic, bundle, |peer| self.takers.is_served(peer));
     }
 
     /// Records that a peer subscribed to or unsubscribed from a relay topic.
@@ -119,8 +115,8 @@ impl Relay {
             return; // another node's relay topic
         }
         if takes {
-            self.takers.insert(peer);
-            self.needs.set_takers(self.takers.len());
+            self.takers.add(peer);
+            self.needs.set_takers(self.takers.count());
         } else {
             self.forget_taker(&peer);
         }
@@ -129,12 +125,18 @@ impl Relay {
     /// Removes a relay subscriber.
     pub(super) fn forget_taker(&mut self, peer: &PeerId) {
         self.takers.remove(peer);
-        self.needs.set_takers(self.takers.len());
+        self.needs.set_takers(self.takers.count());
+    }
+
+    /// Chooses the subscribers that this node serves, and its own relays.
+    pub(in crate::network) fn renew(&mut self, gossipsub: &mut Gossipsub, manager: &PeerManager, now: Instant) {
+        self.takers.share(|peer| claim(manager, peer));
+        self.renew_givers(gossipsub, manager, now);
     }
 
     /// Chooses relays for this node if it needs any, preferring validators. A silent relay is
     /// replaced by any other peer, since it may have refused us or lack votes itself.
-    pub(in crate::network) fn renew(&mut self, gossipsub: &mut Gossipsub, manager: &PeerManager, now: Instant) {
+    fn renew_givers(&mut self, gossipsub: &mut Gossipsub, manager: &PeerManager, now: Instant) {
         let needed = if self.needs.own.load(Ordering::Relaxed) { RELAYS } else { 0 };
         let before = self.givers.clone();
         let silence = Duration::from_millis(RELAY_SILENCE_MS);
@@ -156,6 +158,13 @@ impl Relay {
             }
         }
     }
+}
+
+fn claim(manager: &PeerManager, peer: &PeerId) -> Claim {
+    if manager.is_important(peer) {
+        return Claim::Exempt;
+    }
+    Claim::Subnet(manager.peers.peer(peer).and_then(|peer| subnet(&peer.address)))
 }
 
 fn is_among(givers: &[Giver], peer: &PeerId) -> bool {

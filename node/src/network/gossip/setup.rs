@@ -1,10 +1,9 @@
 //! gossipsub setup: message ids, topics and peer scoring. A node runs two instances: one for votes,
 //! which travel one hop to all peers (N-36), and one for everything else.
 
-use super::relay::RelayNeeds;
 use crate::bounds::VOTES_UNREAD_MAX;
 use crate::network::config::{NetworkConfig, NetworkError};
-use crate::network::names::{is_relay_topic, network_name, relay_topic, topic_name, votes_protocol_prefix};
+use crate::network::names::{is_relay_topic, network_name, topic_name, votes_protocol_prefix};
 use libp2p::PeerId;
 use libp2p::gossipsub::{
     self, Behaviour, ConfigBuilder, MaxCountSubscriptionFilter, Message, MessageAuthenticity, MessageId,
@@ -12,7 +11,6 @@ use libp2p::gossipsub::{
     ValidationMode, score_parameter_decay,
 };
 use std::collections::HashSet;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use timecoin_protocol::bounds::GOSSIP_BYTES_MAX;
@@ -30,15 +28,11 @@ const PEER_TOPICS_MAX: usize = 16;
 #[derive(Clone, Debug)]
 pub struct KnownTopics {
     topics: HashSet<TopicHash>,
-    /// This node's relay topic, which admits a limited number of subscribers.
-    own_relay: TopicHash,
-    relay_needs: Arc<RelayNeeds>,
 }
 
 impl TopicSubscriptionFilter for KnownTopics {
     fn can_subscribe(&mut self, topic: &TopicHash) -> bool {
-        self.topics.contains(topic)
-            || (is_relay_topic(topic) && (*topic != self.own_relay || self.relay_needs.takes_more()))
+        self.topics.contains(topic) || is_relay_topic(topic)
     }
 }
 
@@ -209,11 +203,7 @@ pub(in crate::network) fn gossipsub(node: &NetworkConfig, channel: Channel) -> R
     let topics: Vec<_> = topics.map(|topic| topic_name(genesis, topic)).collect();
     let hashes: Vec<TopicHash> = topics.iter().map(libp2p::gossipsub::Topic::hash).collect();
     let filter = MaxCountSubscriptionFilter {
-        filter: KnownTopics {
-            topics: hashes.iter().cloned().collect(),
-            own_relay: relay_topic(&node.keypair.public().to_peer_id()).hash(),
-            relay_needs: Arc::clone(&node.relay_needs),
-        },
+        filter: KnownTopics { topics: hashes.iter().cloned().collect() },
         max_subscribed_topics: PEER_TOPICS_MAX,
         max_subscriptions_per_request: PEER_TOPICS_MAX,
     };
@@ -233,7 +223,6 @@ pub(in crate::network) fn gossipsub(node: &NetworkConfig, channel: Channel) -> R
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bounds::RELAY_TAKERS_MAX;
 
     fn message(topic: &str, data: &[u8]) -> Message {
         Message { source: None, data: data.to_vec(), sequence_number: None, topic: TopicHash::from_raw(topic) }
@@ -241,21 +230,6 @@ mod tests {
 
     fn node() -> NetworkConfig {
         NetworkConfig::new(GenesisHash([1; 32]), libp2p::identity::Keypair::generate_ed25519())
-    }
-
-    /// Each relay subscriber costs the bandwidth of all validators' votes.
-    #[test]
-    fn only_so_many_peers_are_passed_votes_on_to_n_36() {
-        let node = node();
-        let topics = HashSet::new();
-        let own_relay = relay_topic(&node.keypair.public().to_peer_id()).hash();
-        let mut known =
-            KnownTopics { topics, own_relay: own_relay.clone(), relay_needs: Arc::clone(&node.relay_needs) };
-        node.relay_needs.set_takers(RELAY_TAKERS_MAX - 1);
-        assert!(known.can_subscribe(&own_relay));
-        node.relay_needs.set_takers(RELAY_TAKERS_MAX);
-        assert!(!known.can_subscribe(&own_relay));
-        assert!(known.can_subscribe(&relay_topic(&libp2p::PeerId::random()).hash()), "this node still asks others");
     }
 
     #[test]

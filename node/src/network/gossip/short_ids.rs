@@ -36,6 +36,12 @@ pub(super) fn split(message: &[u8], kind: [u8; 2]) -> Option<(&Digest, &[u8])> {
     message.strip_prefix(&kind)?.split_first_chunk()
 }
 
+/// Returns the digest of a short bundle, or `None` if the message is not a well-formed one.
+pub(super) fn short_digest(message: &[u8]) -> Option<&Digest> {
+    let (digest, body) = split(message, SHORT)?;
+    decode::<(Epoch, Vec<u8>, Signature)>(body, BATCH_BYTES_MAX).ok().map(|_| digest)
+}
+
 fn digest(bundle: &[u8]) -> Digest {
     let mut digest = Digest::default();
     DomainHasher::new(Domain::MessageId).update(bundle).fill(&mut digest);

@@ -2,8 +2,9 @@
 //! otherwise (N-36). The rest of the node sees only full bundles.
 
 use super::setup::{Gossipsub, publish_to};
-use super::short_ids::{Digest, RESEND, SHORT, ShortIds, split};
-use crate::bounds::{RESEND_BURST, RESEND_INTERVAL_MS, SHORT_BUNDLES_KEPT};
+use super::short_ids::{Digest, RESEND, SHORT, ShortIds, short_digest, split};
+use crate::bounds::{RESEND_BURST, RESEND_INTERVAL_MS, RESEND_REQUESTS_PER_SECOND_MAX, SHORT_BUNDLES_KEPT};
+use crate::network::Bucket;
 use libp2p::PeerId;
 use libp2p::gossipsub::{MessageId, PublishError, TopicHash};
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -20,6 +21,19 @@ struct Sent {
     resent: HashSet<PeerId>,
 }
 
+/// The outcome of a message in the topic of votes.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Unpacked {
+    /// A bundle to verify.
+    Bundle(Vec<u8>),
+    /// A message to send back.
+    Reply(Vec<u8>),
+    /// A short bundle from a peer that has caused too many requests.
+    OverQuota,
+    /// A request that gets no answer.
+    Nothing,
+}
+
 /// The state behind short bundles.
 #[derive(Debug, Default)]
 pub(in crate::network) struct ShortVotes {
@@ -28,6 +42,8 @@ pub(in crate::network) struct ShortVotes {
     sent: VecDeque<Sent>,
     /// Peers that read the short form, each with the time until which its requests count.
     readers: HashMap<PeerId, Instant>,
+    /// Quota of this node's requests to each peer.
+    quotas: HashMap<PeerId, Bucket>,
 }
 
 impl ShortVotes {
@@ -37,6 +53,7 @@ impl ShortVotes {
 
     pub(super) fn forget(&mut self, peer: &PeerId) {
         self.readers.remove(peer);
+        self.quotas.remove(peer);
     }
 
     /// Returns whether a peer reads the short form and rarely fails to. Each failure costs it a
@@ -73,40 +90,71 @@ impl ShortVotes {
         publish_to(votes, topic, bundle, |peer| !gets_short(peer)).or(sent_short)
     }
 
-    /// Returns the full bundle in a message. Requests it if need be, and answers such requests.
+    /// Returns the full bundle in a message, or the reply to it.
     pub(super) fn unpack(
         &mut self,
-        votes: &mut Gossipsub,
         validators: &HashSet<PeerId>,
         peer: PeerId,
-        topic: &TopicHash,
         message: Vec<u8>,
-    ) -> Option<Vec<u8>> {
+        now: Instant,
+    ) -> Unpacked {
         // Strangers must not fill the table of ids.
         let is_validator = validators.contains(&peer);
-        let reply = if let Some((digest, _)) = split(&message, SHORT) {
-            if is_validator && let Some(bundle) = self.ids.expand(&message) {
-                return Some(bundle);
-            }
-            tracing::debug!(%peer, "requesting a vote bundle in full");
-            [RESEND.as_slice(), digest].concat()
-        } else if let Some((digest, [])) = split(&message, RESEND) {
-            is_validator.then(|| self.resend(peer, digest, Instant::now()))??
-        } else {
-            if is_validator && ShortIds::are_used(validators.len()) {
-                self.ids.learn(&message);
-            }
-            return Some(message);
-        };
-        // If the reply is lost, so are the votes, which the engine then requests (F-6).
-        let _ = publish_to(votes, topic, reply, |other| *other == peer);
-        None
+        if is_validator && let Some(bundle) = self.ids.expand(&message) {
+            return Unpacked::Bundle(bundle);
+        }
+        if let Some(digest) = short_digest(&message) {
+            return self.request(peer, digest, now);
+        }
+        if let Some((digest, [])) = split(&message, RESEND) {
+            let bundle = is_validator.then(|| self.resend(peer, digest, now)).flatten();
+            return bundle.map_or(Unpacked::Nothing, Unpacked::Reply);
+        }
+        if is_validator && ShortIds::are_used(validators.len()) {
+            self.ids.learn(&message);
+        }
+        Unpacked::Bundle(message) // the verifiers reject it if it is malformed
+    }
+
+    /// Returns the request for a bundle that cannot be restored, within the quota of its sender.
+    fn request(&mut self, peer: PeerId, digest: &Digest, now: Instant) -> Unpacked {
+        let burst = SHORT_BUNDLES_KEPT as f64;
+        let quota = self.quotas.entry(peer).or_insert(Bucket::full(burst, now));
+        if !quota.take(now, f64::from(RESEND_REQUESTS_PER_SECOND_MAX), burst) {
+            return Unpacked::OverQuota;
+        }
+        tracing::debug!(%peer, "requesting a vote bundle in full");
+        Unpacked::Reply([RESEND.as_slice(), digest].concat())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use timecoin_protocol::codec::encode;
+    use timecoin_protocol::keys::Signature;
+
+    /// Regression test: any ten bytes that began with two zeros were answered.
+    #[test]
+    fn a_malformed_short_bundle_goes_to_the_verifiers_unanswered_n_37() {
+        let (peer, malformed) = (PeerId::random(), vec![0; 10]);
+        for validators in [HashSet::new(), [peer].into()] {
+            let unpacked = ShortVotes::default().unpack(&validators, peer, malformed.clone(), Instant::now());
+            assert_eq!(unpacked, Unpacked::Bundle(malformed.clone()));
+        }
+    }
+
+    #[test]
+    fn requests_for_full_bundles_have_a_quota_for_each_peer_n_37() {
+        let (mut state, peer, start) = (ShortVotes::default(), PeerId::random(), Instant::now());
+        let unknown = [&SHORT[..], &[1; 8], &encode(&(0_u64, vec![7_u8; 12], Signature([0; 64])))].concat();
+        let request = Unpacked::Reply([&RESEND[..], &[1; 8]].concat());
+        let mut unpack = |peer, now| state.unpack(&[peer].into(), peer, unknown.clone(), now);
+        assert!((0..SHORT_BUNDLES_KEPT).all(|_| unpack(peer, start) == request));
+        assert_eq!(unpack(peer, start), Unpacked::OverQuota);
+        assert_eq!(unpack(PeerId::random(), start), request);
+        assert_eq!(unpack(peer, start + RESEND_INTERVAL), request, "the pace of an honest peer");
+    }
 
     #[test]
     fn a_peer_gets_each_bundle_once_and_full_ones_while_it_asks_too_often_n_37() {

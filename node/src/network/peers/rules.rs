@@ -1,7 +1,10 @@
 //! The rule sets that nodes list in identify (`SPEC.md` N-25, U-4).
 
+use super::Bucket;
+use crate::bounds::{EXCUSES_BURST, EXCUSES_PER_SECOND_MAX};
 use dashmap::DashMap;
 use libp2p::{PeerId, StreamProtocol};
+use std::time::Instant;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::rules::RuleSet;
 
@@ -28,13 +31,27 @@ impl Listing {
     }
 }
 
+#[derive(Debug, Default)]
+struct Peer {
+    /// Its sets, newest first; `None` until it has identified itself.
+    listed: Option<Vec<Listing>>,
+    /// Quota of excused faults; `None` before the first.
+    excuses: Option<Bucket>,
+}
+
+impl Peer {
+    fn may_be_newer(&self) -> bool {
+        let is_newer = |listing: &Listing| listing.number > RuleSet::NEWEST.number();
+        self.listed.as_ref().is_none_or(|listed| listed.iter().any(is_newer))
+    }
+}
+
 /// The rule sets of this node and of its connected peers.
 #[derive(Debug, Default)]
 pub struct PeerRules {
     /// The sets after the first that this node is ready for, newest first.
     own: std::sync::OnceLock<Vec<Listing>>,
-    /// The sets of each peer, newest first; `None` until it has identified itself.
-    peers: DashMap<PeerId, Option<Vec<Listing>>>,
+    peers: DashMap<PeerId, Peer>,
 }
 
 impl PeerRules {
@@ -66,14 +83,21 @@ impl PeerRules {
 
     /// Returns the sets that a connected peer lists, newest first.
     pub(crate) fn of(&self, peer: &PeerId) -> Vec<Listing> {
-        self.peers.get(peer).and_then(|listed| listed.clone()).unwrap_or_default()
+        self.peers.get(peer).and_then(|peer| peer.listed.clone()).unwrap_or_default()
     }
 
     /// Returns whether a peer may send messages of rules that this program does not know.
     #[must_use]
     pub fn may_be_newer(&self, peer: &PeerId) -> bool {
-        let is_newer = |listing: &Listing| listing.number > RuleSet::NEWEST.number();
-        self.peers.get(peer).is_some_and(|listed| listed.as_ref().is_none_or(|listed| listed.iter().any(is_newer)))
+        self.peers.get(peer).is_some_and(|peer| peer.may_be_newer())
+    }
+
+    /// Returns whether to excuse a message that later rules might allow, and counts it against the
+    /// peer's quota. Any peer can claim such rules (N-25).
+    pub(crate) fn excuses(&self, peer: &PeerId, now: Instant) -> bool {
+        let Some(mut peer) = self.peers.get_mut(peer).filter(|peer| peer.may_be_newer()) else { return false };
+        let burst = f64::from(EXCUSES_BURST);
+        peer.excuses.get_or_insert(Bucket::full(burst, now)).take(now, f64::from(EXCUSES_PER_SECOND_MAX), burst)
     }
 
     /// Notes a connection. The first messages of a peer can overtake identify.
@@ -88,10 +112,30 @@ impl PeerRules {
         listed.sort_unstable_by(|left, right| right.cmp(left));
         listed.dedup_by_key(|listing| listing.number);
         listed.truncate(LISTED_MAX);
-        self.peers.insert(peer, Some(listed));
+        self.peers.entry(peer).or_default().listed = Some(listed);
     }
 
     pub(in crate::network) fn forget(&self, peer: &PeerId) {
         self.peers.remove(peer);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    /// Regression test: a peer that listed an unknown rule set could send garbage without limit.
+    #[test]
+    fn a_peer_with_unknown_rules_is_excused_only_within_a_quota_n_25() {
+        let (rules, peer, start) = (PeerRules::default(), PeerId::random(), Instant::now());
+        let excused = |now| (0..2 * EXCUSES_BURST).map(|_| u32::from(rules.excuses(&peer, now))).sum::<u32>();
+        rules.connected(peer);
+        assert_eq!(excused(start), EXCUSES_BURST);
+        rules.identified(peer, "/net", &[StreamProtocol::new("/net/rules/999")]);
+        assert_eq!(excused(start), 0, "identify does not refill the quota");
+        assert_eq!(excused(start + Duration::from_secs(1)), EXCUSES_PER_SECOND_MAX);
+        rules.identified(peer, "/net", &[]);
+        assert_eq!(excused(start + Duration::from_secs(60)), 0, "its rules are known");
     }
 }
