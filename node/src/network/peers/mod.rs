@@ -122,7 +122,7 @@ impl PeerManager {
     }
 
     /// Returns whether a peer is exempt from the limits on peers and dials.
-    fn is_important(&self, peer: &PeerId) -> bool {
+    pub(super) fn is_important(&self, peer: &PeerId) -> bool {
         self.book.is_bootstrap(peer) || self.is_validator(peer)
     }
 
@@ -363,7 +363,7 @@ impl PeerManager {
 
     /// Counts an offence (N-17).
     pub(super) fn penalize(&mut self, peer: PeerId, offence: Offence, now: Instant) {
-        if offence == Offence::InvalidTransaction && self.rules.may_be_newer(&peer) {
+        if offence == Offence::InvalidTransaction && self.rules.excuses(&peer, now) {
             return; // the transaction may be valid under its rules (N-25)
         }
         let is_too_much = self.penalties.offend(peer, offence, now);
