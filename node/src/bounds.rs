@@ -146,8 +146,17 @@ pub const SNAPSHOT_SILENCE_MS_MAX: u64 = 60_000;
 pub const SNAPSHOT_OFFERS_MAX: usize = 3;
 /// Number of failed snapshot attempts after which a new node fetches all blocks instead.
 pub const SNAPSHOT_ATTEMPTS_MAX: u32 = 5;
-/// Request timeout, in milliseconds.
+/// Time within which a request must end or make progress, in milliseconds (N-14).
 pub const REQUEST_TIMEOUT_MS: u64 = 10_000;
+/// Bytes of an answer that count as progress. With [`REQUEST_TIMEOUT_MS`], the least rate is 26 kbit/s.
+pub(crate) const PROGRESS_BYTES: usize = 32 * 1024;
+/// Steps of progress that the writer of an answer judges together. The reader's window opens in
+/// steps of 128 KiB.
+pub(crate) const PROGRESS_STEPS_WRITTEN: u32 = 4;
+/// Bytes of all incomplete answers up to which progress counts. Beyond this, they gain no more time.
+pub(crate) const ARRIVING_ANSWERS_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Maximum duration of a request, in milliseconds: enough for 4 MiB of blocks at the least rate.
+pub(crate) const REQUEST_DURATION_MS_MAX: u64 = 1_800_000;
 /// Addresses kept for one peer; further ones are ignored.
 pub const ADDRESSES_PER_PEER_MAX: usize = 8;
 /// Longest address taken from a peer, in bytes; longer ones are ignored.

@@ -15,7 +15,7 @@ pub(crate) use tip::{Arrival, TipAge};
 use crate::bounds::{CHECKPOINT_LAYERS, NEWS_MAX};
 use crate::clock::Clock;
 use crate::config::WatchedValidator;
-use crate::network::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds, Surroundings};
+use crate::network::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds, Surroundings, Transfers};
 use crate::pool_index::PoolIndex;
 use crate::store::{ChainReader, KeptSnapshots};
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -286,6 +286,8 @@ pub struct View {
     pub listening: ArcSwap<Vec<Multiaddr>>,
     /// This node's addresses and private networks, refreshed each second.
     pub(crate) surroundings: Arc<ArcSwap<Surroundings>>,
+    /// The progress of long answers (N-14).
+    pub(crate) transfers: Arc<Transfers>,
     /// Payments that were restored from the journal at the start.
     pub(crate) restored: DashSet<Txid>,
     /// This node's start time.
@@ -358,6 +360,7 @@ impl View {
             accused: DashMap::new(),
             listening: ArcSwap::from_pointee(Vec::new()),
             surroundings: Arc::default(),
+            transfers: Arc::default(),
             restored: DashSet::new(),
             started_at,
             synced: AtomicBool::new(false),

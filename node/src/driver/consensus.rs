@@ -6,7 +6,7 @@ use crate::store::{JournalFile, LedgerStore, StoreError, SyncTimes};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use timecoin_protocol::block::CommittedBlock;
-use timecoin_protocol::engine::{Effect, Engine, Input, Record, Time, Turn};
+use timecoin_protocol::engine::{Effect, Engine, Input, Record, RequestId, Time, Turn};
 use timecoin_protocol::keys::{PublicKey, Verified};
 use timecoin_protocol::ledger::Unavailable;
 use timecoin_protocol::rules::RuleSet;
@@ -82,6 +82,11 @@ impl Consensus {
     /// Corrects the date; see [`Engine::set_date_offset`].
     pub fn set_date_offset(&mut self, now: Time, offset_ms: i64) {
         self.engine.set_date_offset(now, offset_ms);
+    }
+
+    /// Notes that an answer is arriving; see [`Engine::note_progress`].
+    pub(super) fn note_progress(&mut self, now: Time, id: RequestId) {
+        self.engine.note_progress(now, id);
     }
 
     /// Runs the first turn.

@@ -53,7 +53,7 @@ use std::time::Instant;
 use surplus::{Surplus, is_surplus};
 use timecoin_protocol::block::BlockVote;
 use timecoin_protocol::engine::{Effect, Event, Fork, Input, RequestId, Source, Time};
-use timecoin_protocol::wire::{Response, Vote};
+use timecoin_protocol::wire::{RequestKind, Response, Vote};
 
 /// Creates the driver's bounded queue.
 #[must_use]
@@ -193,6 +193,7 @@ impl Driver {
     fn turn(&mut self, items: Vec<DriverInput>) -> Result<(), DriverError> {
         let now = self.clock.now();
         self.follow_date(now);
+        self.follow_transfers(now);
         let mut inputs: Vec<Input> = self.failed.drain(..).map(Input::Failed).collect();
         let mut questions = Vec::new();
         for item in self.checked(now, items) {
@@ -219,6 +220,16 @@ impl Driver {
             );
             self.consensus.set_date_offset(now, self.clock.date_offset_ms());
             self.handler.readers.date_offset_ms = self.clock.date_offset_ms();
+        }
+    }
+
+    /// Tells the engine which answers are still arriving (N-14).
+    fn follow_transfers(&mut self, now: Time) {
+        for (id, kind) in self.handler.view.transfers.take_advanced().into_iter().map(tags::request) {
+            // Requests for snapshots have ids of their own.
+            if kind != Some(RequestKind::Snapshot) {
+                self.consensus.note_progress(now, id);
+            }
         }
     }
 

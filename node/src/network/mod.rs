@@ -47,6 +47,7 @@ pub use names::network_name;
 pub use peers::PeerRules;
 pub(crate) use peers::{Bucket, Listing};
 pub(crate) use port::{Control, Port};
+pub(crate) use requests::Transfers;
 pub use room::{Load, Room};
 pub(crate) use task::listen_with;
 pub use task::{Network, listen};

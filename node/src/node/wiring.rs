@@ -43,6 +43,7 @@ impl Wiring {
         view.peer_rules = Arc::clone(&self.config.peer_rules);
         view.peer_id_in_use = Arc::clone(&self.extras.is_id_in_use);
         view.surroundings = Arc::clone(&self.extras.surroundings);
+        view.transfers = Arc::clone(&self.extras.transfers);
         view.network_active = self.active.clone();
         view
     }

@@ -1,14 +1,17 @@
 //! Snapshot requests, which bypass the engine.
 
+use crate::bounds::SNAPSHOT_SILENCE_MS_MAX;
 use crate::network::{Command, RequestKind, outbound};
 use libp2p::PeerId;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::RequestId;
 use timecoin_protocol::wire::SnapshotRequest;
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
 
 /// Requests for snapshots that wait for an answer.
 #[derive(Debug)]
@@ -34,7 +37,8 @@ impl SnapshotRequests {
         if self.commands.try_send(command).is_err() {
             self.failed(id);
         }
-        answer.await.ok()
+        // The network would wait much longer for a peer that keeps its least rate (N-14).
+        timeout(Duration::from_millis(SNAPSHOT_SILENCE_MS_MAX), answer).await.ok()?.ok()
     }
 
     /// Completes a request with its response.

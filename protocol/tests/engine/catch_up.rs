@@ -76,6 +76,8 @@ struct World {
     on_the_way: BTreeSet<RequestId>,
     most_on_the_way: usize,
     penalties: Vec<(PeerTag, Offence)>,
+    /// Whether requests for blocks make progress until they are answered (N-14).
+    has_progress: bool,
 }
 
 impl World {
@@ -95,6 +97,7 @@ impl World {
             on_the_way: BTreeSet::new(),
             most_on_the_way: 0,
             penalties: Vec::new(),
+            has_progress: false,
         }
     }
 
@@ -116,6 +119,9 @@ impl World {
         let later = self.answers.split_off(&(self.node.now, RequestId(u64::MAX)));
         let due = std::mem::replace(&mut self.answers, later);
         due.keys().for_each(|(_, id)| _ = self.on_the_way.remove(id));
+        for id in self.on_the_way.iter().filter(|_| self.has_progress) {
+            self.node.engine.note_progress(self.node.now, *id);
+        }
         for effect in self.node.turn(due.into_values().collect()) {
             match effect {
                 Effect::Request(id, to, request) => self.ask(id, to, &request),
@@ -219,6 +225,34 @@ fn slow_and_lying_peers_cost_little_time_n_22() {
         let blamed = |(peer, offence): &(PeerTag, Offence)| (*peer, *offence) == (PeerTag(0), Offence::InvalidBlock);
         assert!(world.penalties.iter().all(blamed), "{:?}", world.penalties);
     }
+}
+
+/// Regression test: a block that took the line more than 10 s never arrived.
+#[test]
+fn an_answer_that_makes_progress_is_awaited_and_not_requested_again_n_22() {
+    let mut world = World::new(8, vec![Peer { takes_ms: 70_000, ..HONEST }]);
+    world.has_progress = true;
+    assert!(world.catch_up() < 71_000);
+    assert_eq!((world.asked.len(), world.penalties.len()), (1, 0));
+}
+
+#[test]
+fn with_several_peers_a_slow_line_carries_only_one_more_copy_of_the_next_block_n_22() {
+    let mut world = World::new(8, vec![Peer { takes_ms: 15_000, ..HONEST }; 7]);
+    world.has_progress = true;
+    assert!(world.catch_up() < 16_000);
+    let counts: Vec<u32> = world.asked.iter().map(|(_, request)| request.count).collect();
+    assert_eq!(counts, [8, 1]);
+}
+
+#[test]
+fn a_peer_that_trickles_the_next_blocks_for_ever_is_overtaken_n_22() {
+    let calm = World::new(1_500, vec![HONEST; 3]).catch_up();
+    let mut world = World::new(1_500, vec![Peer { gives: |_| None, ..HONEST }, HONEST, HONEST, HONEST]);
+    world.has_progress = true;
+    world.turns = 2; // the first request to any peer goes to an honest one
+    let took = world.catch_up();
+    assert!(took < calm + 3_500, "{took} ms with it, {calm} ms without");
 }
 
 /// Only the last commit of a response is verified, but nodes that fetch from this one may verify

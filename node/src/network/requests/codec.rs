@@ -1,90 +1,109 @@
 //! Framing of requests and responses (N-14): a kind byte (requests only), a 4-byte little-endian
 //! length, and the body. Runs in the connection's task, not the swarm's.
 
-use super::pending::Answer;
-use crate::bounds::ARRIVING_REQUESTS_BYTES_MAX;
-use crate::network::{Load, RequestKind};
+use super::pending::{Answer, Question};
+use super::transfers::{STEP_TIME, Transfer};
+use crate::bounds::{ARRIVING_REQUESTS_BYTES_MAX, PROGRESS_BYTES, PROGRESS_STEPS_WRITTEN};
+use crate::network::{Load, OutboundId, RequestKind};
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::{StreamProtocol, request_response};
 use std::io;
 use std::sync::Arc;
 use timecoin_protocol::bounds::{REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX};
+use tokio::time::{Instant, timeout_at};
 
-/// Maximum allocation for a body before its data arrives, so that a false length costs little.
-const RESERVED_BYTES: usize = 64 * 1024;
-
-/// A codec for raw bodies, which are decoded elsewhere.
+/// A codec for raw bodies, which are decoded elsewhere. It ends streams that make no progress.
 #[derive(Debug, Default)]
 pub struct BytesCodec {
     /// Bytes of incomplete requests on this connection; `None` in the behaviour's own codec.
     arriving: Option<Arc<Load>>,
+    /// The request that this stream has sent.
+    sent: Option<(OutboundId, Transfer)>,
 }
 
 /// libp2p clones the behaviour's codec for each connection, and that clone for each stream. So the
 /// streams of one connection share a count.
 impl Clone for BytesCodec {
     fn clone(&self) -> Self {
-        Self { arriving: Some(self.arriving.clone().unwrap_or_default()) }
+        Self { arriving: Some(self.arriving.clone().unwrap_or_default()), sent: None }
     }
 }
 
 impl request_response::Codec for BytesCodec {
     type Protocol = StreamProtocol;
-    type Request = (RequestKind, Vec<u8>);
+    type Request = Question;
     type Response = Answer;
 
-    async fn read_request<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<(RequestKind, Vec<u8>)>
+    async fn read_request<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Question>
     where
         T: AsyncRead + Unpin + Send,
     {
+        let deadline = Instant::now() + STEP_TIME;
         let mut kind = [0];
-        io.read_exact(&mut kind).await?;
+        by(deadline, io.read_exact(&mut kind)).await?;
         let [number] = kind;
         let unknown = || io::Error::new(io::ErrorKind::InvalidData, format!("there is no request of kind {number}"));
         let kind = RequestKind::ALL.get(usize::from(number)).copied().ok_or_else(unknown)?;
-        let len = read_len(io, REQUEST_BYTES_MAX).await?;
+        let len = by(deadline, read_len(io, REQUEST_BYTES_MAX)).await?;
         let room = self.arriving.get_or_insert_default().room(len, ARRIVING_REQUESTS_BYTES_MAX);
         let _room = room.ok_or(io::ErrorKind::QuotaExceeded)?;
-        Ok((kind, read_body(io, len).await?))
+        let body = read_body(io, len, deadline, || false).await?;
+        Ok(Question { kind, body, own: None })
     }
 
     async fn read_response<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Answer>
     where
         T: AsyncRead + Unpin + Send,
     {
-        Ok(Answer { body: read(io, RESPONSE_BYTES_MAX).await?, rooms: Vec::new() })
+        let deadline = Instant::now() + STEP_TIME;
+        let len = by(deadline, read_len(io, RESPONSE_BYTES_MAX)).await?;
+        let mut rooms = Vec::new();
+        let gains_time = || {
+            let room = self.sent.as_ref().and_then(|(id, transfer)| transfer.received(*id, Instant::now().into_std()));
+            // After a refusal, the reservations no longer cover the body.
+            self.sent.take_if(|_| room.is_none());
+            rooms.extend(room);
+            self.sent.is_some()
+        };
+        let body = read_body(io, len, deadline, gains_time).await?;
+        Ok(Answer { body, rooms: Vec::new(), transfer: None })
     }
 
-    async fn write_request<T>(
-        &mut self,
-        _: &StreamProtocol,
-        io: &mut T,
-        (kind, body): (RequestKind, Vec<u8>),
-    ) -> io::Result<()>
+    async fn write_request<T>(&mut self, _: &StreamProtocol, io: &mut T, question: Question) -> io::Result<()>
     where
         T: AsyncWrite + Unpin + Send,
     {
-        write(io, &[kind as u8], body, REQUEST_BYTES_MAX).await
+        self.sent = question.own;
+        let bytes = framed(&[question.kind as u8], question.body, REQUEST_BYTES_MAX)?;
+        by(Instant::now() + STEP_TIME, io.write_all(&bytes)).await
     }
 
     async fn write_response<T>(&mut self, _: &StreamProtocol, io: &mut T, answer: Answer) -> io::Result<()>
     where
         T: AsyncWrite + Unpin + Send,
     {
-        let Answer { body, rooms } = answer;
-        let written = write(io, &[], body, RESPONSE_BYTES_MAX).await;
-        drop(rooms);
-        written
+        let Answer { body, rooms: _rooms, transfer } = answer;
+        let bytes = framed(&[], body, RESPONSE_BYTES_MAX)?;
+        let long = transfer.filter(|_| bytes.len() > PROGRESS_BYTES);
+        let steps = if long.is_some() { PROGRESS_STEPS_WRITTEN } else { 1 };
+        for piece in bytes.chunks(PROGRESS_BYTES * steps as usize) {
+            by(Instant::now() + STEP_TIME * steps, io.write_all(piece)).await?;
+            if let Some(transfer) = &long {
+                // The piece may still wait in the socket.
+                transfer.set_busy(Instant::now().into_std() + STEP_TIME * steps);
+            }
+        }
+        Ok(())
     }
+}
+
+/// Fails with [`io::ErrorKind::TimedOut`] unless `work` ends by `deadline`.
+async fn by<T>(deadline: Instant, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    timeout_at(deadline, work).await?
 }
 
 fn too_long(len: usize, max: usize) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("body of {len} bytes is above the limit of {max} bytes"))
-}
-
-async fn read<T: AsyncRead + Unpin + Send>(io: &mut T, max: usize) -> io::Result<Vec<u8>> {
-    let len = read_len(io, max).await?;
-    read_body(io, len).await
 }
 
 async fn read_len<T: AsyncRead + Unpin + Send>(io: &mut T, max: usize) -> io::Result<usize> {
@@ -98,96 +117,36 @@ async fn read_len<T: AsyncRead + Unpin + Send>(io: &mut T, max: usize) -> io::Re
     Ok(len)
 }
 
-async fn read_body<T: AsyncRead + Unpin + Send>(io: &mut T, len: usize) -> io::Result<Vec<u8>> {
-    let mut body = Vec::with_capacity(len.min(RESERVED_BYTES));
-    io.take(len as u64).read_to_end(&mut body).await?;
-    if body.len() < len {
-        return Err(io::ErrorKind::UnexpectedEof.into());
+/// Reads a body in steps, so that a false length costs little. After each step but the last,
+/// `gains_time` decides whether the deadline moves.
+async fn read_body<T: AsyncRead + Unpin + Send>(
+    io: &mut T,
+    len: usize,
+    mut deadline: Instant,
+    mut gains_time: impl FnMut() -> bool + Send,
+) -> io::Result<Vec<u8>> {
+    let mut body = Vec::new();
+    while body.len() < len {
+        let start = body.len();
+        if start > 0 && gains_time() {
+            deadline = Instant::now() + STEP_TIME;
+        }
+        body.resize(len.min(start + PROGRESS_BYTES), 0);
+        by(deadline, io.read_exact(body.split_at_mut(start).1)).await?;
     }
     Ok(body)
 }
 
-async fn write<T: AsyncWrite + Unpin + Send>(io: &mut T, kind: &[u8], mut body: Vec<u8>, max: usize) -> io::Result<()> {
+/// Returns `body` behind `kind` and its length.
+fn framed(kind: &[u8], mut body: Vec<u8>, max: usize) -> io::Result<Vec<u8>> {
     let prefix = u32::try_from(body.len()).ok().filter(|_| body.len() <= max);
     let Some(prefix) = prefix else {
         return Err(too_long(body.len(), max));
     };
     // Shifting the body is cheaper than sending the length in its own frame.
     body.splice(0..0, kind.iter().copied().chain(prefix.to_le_bytes()));
-    io.write_all(&body).await
+    Ok(body)
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use futures::executor::block_on;
-    use futures::io::Cursor;
-    use request_response::Codec;
-
-    fn written(body: &[u8]) -> Vec<u8> {
-        let mut out = Cursor::new(Vec::new());
-        block_on(write(&mut out, b"", body.to_vec(), 100)).unwrap();
-        out.into_inner()
-    }
-
-    #[test]
-    fn a_body_follows_its_length_in_four_little_endian_bytes() {
-        // A body has a 4-byte length prefix (N-14).
-        assert_eq!(written(b"abc"), b"\x03\0\0\0abc");
-        assert_eq!(written(b""), b"\0\0\0\0");
-    }
-
-    #[test]
-    fn a_request_begins_with_its_kind_and_an_unknown_one_is_refused() {
-        // A request starts with its kind (N-14).
-        let name = StreamProtocol::new("/test");
-        for kind in RequestKind::ALL {
-            let mut out = Cursor::new(Vec::new());
-            let request = (kind, b"abc".to_vec());
-            block_on(BytesCodec::default().write_request(&name, &mut out, request.clone())).unwrap();
-            let mut bytes = out.into_inner();
-            assert_eq!(bytes, [&[kind as u8], b"\x03\0\0\0abc".as_slice()].concat());
-            assert_eq!(
-                block_on(BytesCodec::default().read_request(&name, &mut Cursor::new(bytes.clone()))).unwrap(),
-                request
-            );
-            bytes[0] = u8::try_from(RequestKind::ALL.len()).unwrap();
-            assert!(block_on(BytesCodec::default().read_request(&name, &mut Cursor::new(bytes))).is_err());
-        }
-    }
-
-    #[test]
-    fn incomplete_requests_are_bounded_for_each_connection_n_14() {
-        let behaviour = BytesCodec::default();
-        let (full, other) = (behaviour.clone(), behaviour.clone());
-        let _arriving = full.arriving.as_ref().unwrap().room(ARRIVING_REQUESTS_BYTES_MAX, usize::MAX);
-        let name = StreamProtocol::new("/test");
-        let ask = |connection: &BytesCodec| {
-            block_on(connection.clone().read_request(&name, &mut Cursor::new(b"\0\x01\0\0\0a")))
-        };
-        assert_eq!(ask(&full).unwrap_err().kind(), io::ErrorKind::QuotaExceeded);
-        assert!(ask(&other).is_ok());
-    }
-
-    #[test]
-    fn what_is_written_is_read_back() {
-        let bytes = written(b"some bytes");
-        assert_eq!(block_on(read(&mut Cursor::new(bytes), 100)).unwrap(), b"some bytes");
-    }
-
-    #[test]
-    fn a_body_above_the_limit_is_neither_written_nor_read() {
-        // Bodies have a size limit (N-14).
-        let mut out = Cursor::new(Vec::new());
-        assert_eq!(block_on(write(&mut out, b"", vec![0; 101], 100)).unwrap_err().kind(), io::ErrorKind::InvalidData);
-        assert!(out.into_inner().is_empty());
-        let declared = 101_u32.to_le_bytes().to_vec();
-        assert_eq!(block_on(read(&mut Cursor::new(declared), 100)).unwrap_err().kind(), io::ErrorKind::InvalidData);
-    }
-
-    #[test]
-    fn a_body_shorter_than_its_length_is_an_error() {
-        let bytes = b"\x05\0\0\0abc".to_vec();
-        assert_eq!(block_on(read(&mut Cursor::new(bytes), 100)).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
-    }
-}
+mod tests;

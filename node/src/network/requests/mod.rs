@@ -2,23 +2,28 @@
 
 mod codec;
 mod pending;
+mod transfers;
+
+pub(crate) use transfers::Transfers;
 
 use super::config::NetworkConfig;
 use super::names::{SHORT_VOTES, network_name, request_protocol};
 use super::peers::PeerManager;
 use super::{Counters, Event, InboundId, OutboundId, RequestFailure, RequestKind};
-use crate::bounds::{REQUEST_STREAMS_MAX, REQUEST_TIMEOUT_MS};
+use crate::bounds::{REQUEST_DURATION_MS_MAX, REQUEST_STREAMS_MAX};
 use codec::BytesCodec;
 use libp2p::PeerId;
 use libp2p::request_response::{self, Message, ProtocolSupport, ResponseChannel};
-use pending::{Answer, Asked, Inbound, Outbound, failure};
+use pending::{Answer, Asked, Inbound, Outbound, Question, failure};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use timecoin_protocol::bounds::{REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX};
+use transfers::Transfer;
 
 /// libp2p's behaviour for requests of all kinds.
 pub(super) type RequestResponse = request_response::Behaviour<BytesCodec>;
 /// An event of [`RequestResponse`].
-type Exchange = request_response::Event<(RequestKind, Vec<u8>), Answer>;
+type Exchange = request_response::Event<Question, Answer>;
 
 /// Sets up one protocol for all requests, since libp2p polls every protocol on any activity of a
 /// connection.
@@ -28,7 +33,7 @@ pub(super) fn request_response(config: &NetworkConfig) -> RequestResponse {
     let names = config.peer_rules.protocols(&network_name(genesis)).into_iter().chain([SHORT_VOTES]);
     let aliases = names.map(|name| (name, ProtocolSupport::Inbound));
     let config = request_response::Config::default()
-        .with_request_timeout(Duration::from_millis(REQUEST_TIMEOUT_MS))
+        .with_request_timeout(Duration::from_millis(REQUEST_DURATION_MS_MAX)) // the codec ends stalled ones
         .with_max_concurrent_streams(REQUEST_STREAMS_MAX);
     RequestResponse::new([(request_protocol(genesis), ProtocolSupport::Full)].into_iter().chain(aliases), config)
 }
@@ -38,12 +43,23 @@ pub(super) fn request_response(config: &NetworkConfig) -> RequestResponse {
 pub(super) struct Requests {
     outbound: Outbound,
     inbound: Inbound,
+    transfers: Arc<Transfers>,
     counters: Counters,
 }
 
 impl Requests {
-    pub(super) fn new(counters: Counters) -> Self {
-        Self { outbound: Outbound::default(), inbound: Inbound::default(), counters }
+    pub(super) fn new(transfers: Arc<Transfers>, counters: Counters) -> Self {
+        Self { outbound: Outbound::default(), inbound: Inbound::default(), transfers, counters }
+    }
+
+    /// Returns whether a long answer is on its way from or to a peer. Pings wait behind it, and its
+    /// own timeouts watch the line meanwhile (N-18).
+    pub(super) fn is_busy(&self, peer: &PeerId) -> bool {
+        self.transfers.is_busy(peer, Instant::now())
+    }
+
+    fn transfer(&self, peer: PeerId) -> Transfer {
+        Transfer { all: Arc::clone(&self.transfers), peer }
     }
 
     /// Sends a request, unless it cannot succeed.
@@ -53,15 +69,16 @@ impl Requests {
         manager: &PeerManager,
         id: OutboundId,
         peer: PeerId,
-        request: (RequestKind, Vec<u8>),
+        (kind, body): (RequestKind, Vec<u8>),
     ) -> Result<(), RequestFailure> {
-        if manager.is_refused(&peer) || request.1.len() > REQUEST_BYTES_MAX {
+        if manager.is_refused(&peer) || body.len() > REQUEST_BYTES_MAX {
             return Err(RequestFailure::Refused);
         }
         if !self.outbound.has_room(&peer) {
             return Err(RequestFailure::Busy);
         }
-        self.outbound.sent(protocol.send_request(&peer, request), id, peer);
+        let question = Question { kind, body, own: Some((id, self.transfer(peer))) };
+        self.outbound.sent(protocol.send_request(&peer, question), id, peer);
         Ok(())
     }
 
@@ -73,7 +90,7 @@ impl Requests {
         id: InboundId,
         body: Vec<u8>,
     ) {
-        let Some(Asked { peer, channel, kind, only }) = self.inbound.take(id) else { return };
+        let Some(Asked { peer, channel, kind, only, .. }) = self.inbound.take(id) else { return };
         if body.len() > RESPONSE_BYTES_MAX {
             tracing::error!(bytes = body.len(), "a response is too large to be sent");
             return;
@@ -89,7 +106,7 @@ impl Requests {
         };
         rooms.push(shared);
         // An error means that the requester is gone or has waited too long.
-        let _ = protocol.send_response(channel, Answer { body, rooms });
+        let _ = protocol.send_response(channel, Answer { body, rooms, transfer: Some(self.transfer(peer)) });
     }
 
     /// Closes the stream of a peer's request without an answer.
@@ -100,7 +117,8 @@ impl Requests {
     /// Handles an event, and returns the one to report.
     pub(super) fn on_event(&mut self, manager: &mut PeerManager, event: Exchange) -> Option<Event> {
         match event {
-            Exchange::Message { peer, message: Message::Request { request: (kind, body), channel, .. }, .. } => {
+            Exchange::Message { peer, message: Message::Request { request, channel, .. }, .. } => {
+                let Question { kind, body, .. } = request;
                 let id = self.admit(manager, peer, kind, body.len(), channel)?;
                 Some(Event::Request { id, peer, kind, body })
             }
@@ -137,7 +155,9 @@ impl Requests {
         }
         let id = match manager.peers.single_requests(&peer, kind, is_validator).map(|load| load.room(1, 1)) {
             Some(None) => None, // the previous response is unread
-            only => self.inbound.wait_for(Asked { peer, kind, channel, only: only.flatten() }, is_validator),
+            only => {
+                self.inbound.wait_for(Asked { peer, kind, channel, only: only.flatten(), since: now }, is_validator)
+            }
         };
         if id.is_none() {
             self.counters.requests_dropped.inc();
@@ -147,7 +167,9 @@ impl Requests {
 
     /// Forgets the requests of peers that have timed out or whose connection is gone.
     pub(super) fn forget_closed(&mut self) {
-        self.inbound.forget_closed();
+        let now = Instant::now();
+        self.inbound.forget_closed(now);
+        self.transfers.forget_old(now);
     }
 
     /// Forgets the requests of a node that has stopped. The next one reuses their ids.

@@ -1,10 +1,13 @@
 //! Outgoing and incoming requests in flight.
 
+use super::transfers::{STEP_TIME, Transfer};
 use crate::bounds::{ANSWERS_BYTES_MAX, INBOUND_REQUESTS_MAX, REQUESTS_PER_PEER_MAX, STRANGERS_REQUESTS_MAX};
 use crate::network::{InboundId, Load, OutboundId, RequestFailure, RequestKind, Room};
 use libp2p::PeerId;
 use libp2p::request_response::{OutboundFailure, OutboundRequestId, ResponseChannel};
 use std::collections::HashMap;
+use std::io;
+use std::time::Instant;
 
 /// Outgoing requests awaiting a response.
 #[derive(Debug, Default)]
@@ -45,10 +48,20 @@ pub(super) fn failure(error: &OutboundFailure) -> RequestFailure {
     match error {
         OutboundFailure::DialFailure => RequestFailure::Unreachable,
         OutboundFailure::Timeout => RequestFailure::Timeout,
+        OutboundFailure::Io(error) if error.kind() == io::ErrorKind::TimedOut => RequestFailure::Timeout,
         OutboundFailure::ConnectionClosed | OutboundFailure::UnsupportedProtocols | OutboundFailure::Io(_) => {
             RequestFailure::Refused
         }
     }
+}
+
+/// A request on its way.
+#[derive(Debug)]
+pub struct Question {
+    pub(super) kind: RequestKind,
+    pub(super) body: Vec<u8>,
+    /// The id and the progress of a request of this node.
+    pub(super) own: Option<(OutboundId, Transfer)>,
 }
 
 /// The answer to a request.
@@ -58,6 +71,8 @@ pub struct Answer {
     pub(super) body: Vec<u8>,
     /// Reservations held until the response is sent or dropped.
     pub(super) rooms: Vec<Room>,
+    /// The progress of an answer of this node.
+    pub(super) transfer: Option<Transfer>,
 }
 
 /// A peer's request that waits for an answer.
@@ -71,6 +86,8 @@ pub(super) struct Asked {
     pub(super) channel: ResponseChannel<Answer>,
     /// Reservation for a kind of request limited to one at a time (N-16).
     pub(super) only: Option<Room>,
+    /// Time of arrival.
+    pub(super) since: Instant,
 }
 
 /// Pending incoming requests and unread responses.
@@ -89,7 +106,7 @@ impl Inbound {
     /// Registers a request and returns its id, or `None` if too many are pending.
     pub(super) fn wait_for(&mut self, asked: Asked, is_validator: bool) -> Option<InboundId> {
         if !self.has_room(&asked.peer, is_validator) {
-            self.forget_closed();
+            self.forget_closed(asked.since);
         }
         if !self.has_room(&asked.peer, is_validator) {
             return None;
@@ -121,8 +138,9 @@ impl Inbound {
     }
 
     /// Forgets requests that timed out or whose connection is gone.
-    pub(super) fn forget_closed(&mut self) {
-        self.strangers.retain(|_, asked| asked.channel.is_open());
-        self.validators.retain(|_, asked| asked.channel.is_open());
+    pub(super) fn forget_closed(&mut self, now: Instant) {
+        let waits = |asked: &Asked| asked.channel.is_open() && now < asked.since + STEP_TIME;
+        self.strangers.retain(|_, asked| waits(asked));
+        self.validators.retain(|_, asked| waits(asked));
     }
 }

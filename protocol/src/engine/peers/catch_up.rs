@@ -22,7 +22,7 @@ const PACE_MS: u64 = 1_000;
 /// Time to wait for our own decision before fetching a block that others have decided, in
 /// milliseconds.
 const HINT_GRACE_MS: u64 = 250;
-/// Timeout of a block request, in milliseconds.
+/// Timeout of a block request that makes no progress, in milliseconds.
 const CATCH_UP_TIMEOUT_MS: u64 = 10_000;
 /// Timeout of a request for the next blocks if another peer could serve them, in milliseconds.
 const NEXT_BLOCKS_TIMEOUT_MS: u64 = 2_000;
@@ -47,6 +47,8 @@ struct Asked {
     id: RequestId,
     request: BlocksRequest,
     at: Time,
+    /// Time of the request, or of the last progress of its answer.
+    heard_at: Time,
 }
 
 /// A peer as a source of blocks.
@@ -101,6 +103,8 @@ struct Awaited {
     at: Time,
     /// Delay before the request after that.
     pause_ms: u64,
+    /// Time until which an answer that begins with this block counts as arriving.
+    arrives_until: Time,
 }
 
 /// Catch-up state: block sources, requests in flight and received blocks.
@@ -141,6 +145,24 @@ impl CatchUp {
         self.sources.entry(peer).or_insert(Source::NEW)
     }
 
+    /// Notes progress of the answer with the blocks from `from` on (N-22).
+    pub fn note_progress(&mut self, id: RequestId, from: Height, next: Height, now: Time) {
+        let mut has_other_source = false;
+        for source in self.sources.values_mut() {
+            match source.asked.as_mut().filter(|asked| asked.id == id) {
+                Some(asked) => asked.heard_at = now,
+                None => has_other_source |= source.claimed >= next,
+            }
+        }
+        if let Some(awaited) = self.awaited.as_mut().filter(|awaited| awaited.height == from) {
+            awaited.arrives_until = now.plus_ms(CATCH_UP_TIMEOUT_MS);
+            // Only a second request shows whether the peer is slow or our own line.
+            if !has_other_source {
+                awaited.at = awaited.at.max(awaited.arrives_until);
+            }
+        }
+    }
+
     /// Ends a request, unless it has already timed out.
     fn end_request(&mut self, id: RequestId) -> Option<(&mut Source, Asked)> {
         self.sources.values_mut().find_map(|source| {
@@ -152,19 +174,25 @@ impl CatchUp {
     /// Drops expired requests and blocks, and peers that have nothing to offer.
     fn tidy(&mut self, next: Height, now: Time) {
         let is_anybody_free = self.sources.values().any(|source| source.is_free(next, now));
+        let is_arriving = self.awaited.is_some_and(|awaited| awaited.height == next && now < awaited.arrives_until);
         for source in self.sources.values_mut() {
-            let Some(Asked { request, at, .. }) = source.asked else { continue };
-            let gives_way = is_anybody_free && request.from <= next;
-            let timeout_ms = if gives_way { NEXT_BLOCKS_TIMEOUT_MS } else { CATCH_UP_TIMEOUT_MS };
-            if at.plus_ms(timeout_ms) <= now {
+            let Some(Asked { request, at, heard_at, .. }) = source.asked else { continue };
+            let gives_way = is_anybody_free && request.from <= next && !is_arriving;
+            let is_overtaken = gives_way && at.plus_ms(NEXT_BLOCKS_TIMEOUT_MS) <= now;
+            if is_overtaken || heard_at.plus_ms(CATCH_UP_TIMEOUT_MS) <= now {
                 source.rest(at, now);
             }
         }
         self.sources.retain(|_, source| source.claimed >= next || source.asked.is_some() || source.rests_until > now);
-        self.early.retain(|given| given.asked_at.plus_ms(EARLY_MS_MAX) > now);
+        self.early.retain(|given| given.heard_at.plus_ms(EARLY_MS_MAX) > now);
         let claimants = self.sources.values().filter(|source| source.claimed >= next);
         let is_claimed = claimants.clone().next().is_some();
-        let new = || Awaited { height: next, at: now.plus_ms(AWAITED_MS), pause_ms: AWAITED_AGAIN_MS };
+        let new = || Awaited {
+            height: next,
+            at: now.plus_ms(AWAITED_MS),
+            pause_ms: AWAITED_AGAIN_MS,
+            arrives_until: Time(0),
+        };
         self.awaited = self.awaited.filter(|awaited| awaited.height == next).or_else(|| is_claimed.then(new));
         // A peer with a request in flight cannot be the last resort.
         let all_rest = claimants.clone().any(|source| source.asked.is_none())
@@ -278,7 +306,7 @@ impl StepContext<'_> {
 
     fn request_blocks(&mut self, peer: PeerTag, request: BlocksRequest) {
         let id = self.request(Purpose::Blocks(request), Destination::Peer(peer), Request::Blocks(request));
-        self.peers.catch_up.source(peer).asked = Some(Asked { id, request, at: self.now });
+        self.peers.catch_up.source(peer).asked = Some(Asked { id, request, at: self.now, heard_at: self.now });
         self.peers.catch_up.all_rest_since = None;
     }
 
@@ -298,12 +326,12 @@ impl StepContext<'_> {
             return self.on_no_blocks(id);
         };
         let catch_up = &mut self.peers.catch_up;
-        let mut asked_at = self.now;
+        let (mut asked_at, mut heard_at) = (self.now, self.now);
         if let Some((source, asked)) = catch_up.end_request(id) {
             source.note_answer(&asked, count, self.now);
-            asked_at = asked.at;
+            (asked_at, heard_at) = (asked.at, asked.heard_at);
         }
-        catch_up.early.insert(request.from, GivenBlocks { peer, asked_at, blocks });
+        catch_up.early.insert(request.from, GivenBlocks { peer, asked_at, heard_at, blocks });
     }
 
     /// Records that a block request returned nothing.

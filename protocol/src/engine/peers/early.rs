@@ -15,6 +15,8 @@ use alloc::vec::Vec;
 pub struct GivenBlocks {
     pub peer: PeerTag,
     pub asked_at: Time,
+    /// Time of the request, or of the last progress of its answer.
+    pub heard_at: Time,
     pub blocks: Vec<Arc<CommittedBlock>>,
 }
 
@@ -100,7 +102,12 @@ mod tests {
                 Commit { height: Height(height), round: Round(0), block: BlockHash([0; 32]), signatures: vec![] };
             Arc::new(CommittedBlock { block, commit })
         };
-        GivenBlocks { peer: PeerTag(1), asked_at: Time(0), blocks: (from..from + count).map(block).collect() }
+        GivenBlocks {
+            peer: PeerTag(1),
+            asked_at: Time(0),
+            heard_at: Time(0),
+            blocks: (from..from + count).map(block).collect(),
+        }
     }
 
     #[test]

@@ -20,8 +20,8 @@ use alloc::vec::Vec;
 use bodies::Bodies;
 use catch_up::CatchUp;
 
-/// Time after which a request is assumed to have failed, in milliseconds. Longer than any request
-/// timeout (N-14).
+/// Time without progress after which a request is assumed to have failed, in milliseconds. Longer
+/// than the network's timeout (N-14).
 const REQUEST_MS_MAX: u64 = 12_000;
 /// Delay before votes are requested again from another peer, in milliseconds.
 const VOTES_RETRY_MS: u64 = 1_000;
@@ -47,7 +47,7 @@ pub(super) enum Purpose {
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Peers {
     next: u64,
-    /// Unanswered requests and their start times.
+    /// Unanswered requests, each with the time of its start or last progress.
     pending: BTreeMap<RequestId, (Purpose, Time)>,
     bodies: Bodies,
     catch_up: CatchUp,
@@ -63,6 +63,15 @@ impl Peers {
             self.votes_asked_at = None;
         }
         Some(purpose)
+    }
+
+    /// Notes that an answer is arriving. `next` is the height after our tip.
+    pub fn note_progress(&mut self, id: RequestId, next: Height, now: Time) {
+        let Some((purpose, heard_at)) = self.pending.get_mut(&id) else { return };
+        *heard_at = now;
+        if let Purpose::Blocks(request) = purpose {
+            self.catch_up.note_progress(id, request.from, next, now);
+        }
     }
 
     /// Forgets a request whose response is no longer needed.

@@ -85,16 +85,19 @@ def slow_uplink(lab: Lab) -> Verdict:
     return Verdict(good, "; ".join(f"{rate}: {paid.text}" for rate, paid in results.items()))
 
 
-def _slow_fetch(lab: Lab, block_ms: int) -> Verdict:
-    leader, node = lab.public(2)
-    lab.launch([leader], block_ms=block_ms)
+def _slow_fetch(lab: Lab, block_ms: int, validators: int = 1) -> Verdict:
+    node, leader, *others = lab.public(1 + validators)
+    lab.launch([leader, *others], block_ms=block_ms)
     pay(lab, [leader], rate=400, seconds=10)
     sizes = [leader.rpc("getblock", height)["size"] for height in range(1, leader.height() + 1)]
     node.site.limit("256kbit", "256kbit")
     took = follows(node.start(), leader, 115)
     lab.show(node)
     chain = f"{sum(sizes) // 1000} kB (largest block {max(sizes) // 1000} kB, {sum(sizes) // 32000} s of the line)"
-    return Verdict(took is not None, f"{chain}: fetched {after(took)}, {node.site.traffic() // 1000} kB moved")
+    figure = f"{chain}: fetched {after(took)}, {node.site.traffic() // 1000} kB moved"
+    if any("the clock is" in line for line in node.warnings()):
+        return Verdict(False, f"{figure}, but it blames its clock")
+    return Verdict(took is not None, figure)
 
 
 @scenario
@@ -107,6 +110,12 @@ def slow_sync(lab: Lab) -> Verdict:
 def slow_block(lab: Lab) -> Verdict:
     """Like slow-sync, in larger blocks, one of which takes the line more than 10 s."""
     return _slow_fetch(lab, 5000)
+
+
+@scenario
+def slow_block_of_four(lab: Lab) -> Verdict:
+    """Like slow-block, from four validators, whose answers share the line."""
+    return _slow_fetch(lab, 5000, validators=4)
 
 
 @scenario
