@@ -155,7 +155,9 @@ impl ValidatorDiscovery {
         // Only an announcement that is not older than the known one shows its signer's clock.
         let Announcement { validator, time_ms, .. } = *announcement;
         let is_new = verdict == Verdict::Accept || time_ms > date().millis();
-        if is_new && self.view.state.load().is_validator(&validator) {
+        // One that waited behind a long answer would make this clock seem ahead.
+        let may_be_late = time_ms < date().millis() && self.view.transfers.is_receiving(std::time::Instant::now());
+        if is_new && !may_be_late && self.view.state.load().is_validator(&validator) {
             self.dates.note(validator, time_ms, self.clock.now());
         }
         self.command(Command::Verdict(id, verdict));

@@ -78,11 +78,12 @@ impl Behaviour {
             let is_enabled = *active.borrow_and_update();
             Some((is_enabled, active))
         });
+        let requests = Requests::new(extras.transfers.clone(), counters.clone());
         let behaviour = Self {
             protocols: Protocols::new(config)?,
             manager: PeerManager::new(config, extras, counters.clone(), now),
             gossip: Gossip::new(config, counters.clone()),
-            requests: Requests::new(counters.clone()),
+            requests,
             commands: Some(commands),
             controls,
             switches: switches.fuse().boxed(),
@@ -202,6 +203,7 @@ impl Behaviour {
                 }
                 None
             }
+            ProtocolsEvent::Ping(event) if event.result.is_err() && requests.is_busy(&event.peer) => None,
             ProtocolsEvent::Ping(event) => {
                 manager.on_ping(&event, Instant::now());
                 None

@@ -1,6 +1,6 @@
 //! Network configuration and startup errors.
 
-use super::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds, Surroundings};
+use super::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds, Surroundings, Transfers};
 use crate::bounds::{BAN_MS, PEERS_MAX};
 use arc_swap::ArcSwap;
 use libp2p::identity::Keypair;
@@ -88,6 +88,8 @@ pub(crate) struct Extras {
     pub(crate) is_id_in_use: Arc<AtomicBool>,
     /// This node's addresses, refreshed every second.
     pub(crate) surroundings: Arc<ArcSwap<Surroundings>>,
+    /// The progress of long answers (N-14).
+    pub(crate) transfers: Arc<Transfers>,
 }
 
 /// An error from starting the network.
