@@ -310,6 +310,13 @@ pub(crate) const RESEND_BURST: u32 = 3;
 /// Requests for full bundles that this node sends per peer and second, with a burst of
 /// [`SHORT_BUNDLES_KEPT`]. An honest peer causes one per [`RESEND_INTERVAL_MS`] (N-37).
 pub(crate) const RESEND_REQUESTS_PER_SECOND_MAX: u32 = 2;
+/// Maximum size of a proposal that goes to all peers at once, in bytes: about 50 validators (N-39).
+pub(crate) const DIRECT_PROPOSAL_BYTES_MAX: usize = 4 * 1024;
+/// Time for which an idle node sends no status request after a peer was level with it, in
+/// milliseconds (N-22).
+pub(crate) const IDLE_STATUS_PAUSE_MS: u64 = 2_000;
+/// Time beyond the block interval after which a node no longer counts as idle, in milliseconds.
+pub(crate) const IDLE_BLOCK_DELAY_MS_MAX: u64 = 250;
 /// Number of vote relays used by a node that is not connected to all validators.
 pub const RELAYS: usize = 2;
 /// Time after which a silent relay is replaced, in milliseconds.

@@ -19,6 +19,7 @@ pub mod intake;
 pub mod tags;
 
 pub mod blocks;
+mod idle;
 mod local_payments;
 mod outbox;
 mod pace;
@@ -46,6 +47,7 @@ use crate::verify::{DriverInput, Job, VerifierOutputs};
 use crate::view::Question;
 use consensus::{Consensus, TurnError};
 use effects::EffectHandler;
+use idle::{Activity, periodic_request};
 use pace::Pace;
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -308,7 +310,7 @@ impl Driver {
         self.handler.view.last_votes.note(&vote.voter, vote.height.min(next));
     }
 
-    fn handle(&mut self, now: Time, effects: Vec<Effect>) -> Result<(), DriverError> {
+    fn handle(&mut self, now: Time, mut effects: Vec<Effect>) -> Result<(), DriverError> {
         if let Some(fork) = effects.iter().find_map(fork_in) {
             return Err(DriverError::Fork(fork));
         }
@@ -321,12 +323,27 @@ impl Driver {
                 self.note_vote(vote);
             }
         }
+        let is_spared = |effect: &mut Effect| periodic_request(effect).is_some() && self.activity().is_idle();
+        let spared: Vec<Effect> = effects.extract_if(.., is_spared).collect();
         self.failed = self.handler.perform(now, effects);
+        self.failed.extend(spared.iter().filter_map(periodic_request));
         if let Some(held) = self.consensus.engine().hold().filter(|_| !self.is_holding) {
             self.is_holding = true;
             hold::begin(&self.handler.view, held).map_err(TurnError::from)?;
         }
         Ok(())
+    }
+
+    fn activity(&self) -> Activity {
+        let engine = self.consensus.engine();
+        let (state, params) = (engine.chain_state(), &self.handler.view.genesis.params);
+        let due_ms = state.time_ms.saturating_add(params.block_interval_ms);
+        Activity {
+            gauges: engine.gauges(),
+            is_sealing: state.is_sealing(params),
+            block_delay_ms: date().millis().saturating_sub(due_ms),
+            level_since: self.level.none_ahead_at().map(|at| at.elapsed()),
+        }
     }
 
     /// Answers questions. Their callers may have given up by now.

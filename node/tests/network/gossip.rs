@@ -5,10 +5,14 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 use timecoin_node::bounds::RELAY_TAKERS_MAX;
-use timecoin_node::network::{Command, Event};
+use timecoin_node::network::{Command, Event, GossipId};
+use timecoin_protocol::block::{Closing, CompactBlock, Header, Proposal};
 use timecoin_protocol::bounds::GOSSIP_BYTES_MAX;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::Verdict;
+use timecoin_protocol::hash::{BlockHash, GenesisHash, Hash, MerkleRoot, Txid};
+use timecoin_protocol::transaction::TransactionBody;
+use timecoin_protocol::validator::{Epoch, Height, Round};
 use timecoin_protocol::wire::Topic;
 
 /// Publishes messages at `from` until one reaches `to`.
@@ -129,6 +133,64 @@ async fn votes_go_one_hop_and_further_only_to_a_peer_that_wants_them_n_36() {
 
     right.relay_needs.set_own(false);
     until("no longer wanted", || !needs.has_takers()).await;
+}
+
+/// Returns an encoded proposal. The network layer does not judge its content.
+fn proposal(height: u64, round: u32, txids: Vec<Txid>) -> Vec<u8> {
+    let (key, zero) = (timecoin_testkit::key(1, 0), Hash([0; 32]));
+    let header = Header {
+        parent: BlockHash([0; 32]),
+        height: Height(height),
+        epoch: Epoch(0),
+        time_ms: 0,
+        proposer: key.public(),
+        transactions_root: MerkleRoot([0; 32]),
+        utxo_set: zero,
+        next_validators: zero,
+        state: zero,
+        parent_commit: zero,
+        closing: zero,
+    };
+    let coinbase = TransactionBody { inputs: vec![], outputs: vec![], memo: vec![], signers: vec![] };
+    let block = CompactBlock { header, parent_commit: None, coinbase, txids, closing: Closing::default() };
+    encode(&Proposal::sign(Round(round), None, block, &key, &GenesisHash([7; 32])))
+}
+
+fn gossip(wanted: &[u8]) -> impl Fn(&Event) -> Option<GossipId> {
+    move |event| match event {
+        Event::Gossip { id, bytes, .. } if bytes == wanted => Some(*id),
+        _ => None,
+    }
+}
+
+#[tokio::test]
+async fn an_empty_proposal_of_round_0_is_forwarded_only_if_a_peer_misses_a_validator_n_39() {
+    let mut middle = join_only(TCP, &[]).await;
+    let mut proposer = join_only(TCP, &[&middle]).await;
+    let mut right = join_only(TCP, &[&middle]).await;
+    proposer.expect_ready(&middle.network).await;
+    middle.expect_ready(&proposer.network).await;
+    middle.expect_ready(&right.network).await;
+    middle.validators.store(Arc::new([proposer.network.peer_id].into()));
+    let needs = middle.relay_needs.clone();
+    let mut accept = async |message: &[u8]| {
+        proposer.tell(Command::Publish(Topic::Blocks, message.to_vec())).await;
+        let id = middle.expect("proposal", gossip(message)).await;
+        middle.judge(id, Verdict::Accept).await;
+    };
+    let empty = proposal(1, 0, vec![]);
+    accept(&empty).await;
+    for other in [proposal(1, 1, vec![]), proposal(2, 0, vec![Txid([1; 32])])] {
+        accept(&other).await;
+        right.expect("a forwarded proposal", gossip(&other)).await;
+    }
+    assert!(!right.has_seen(|event| gossip(&empty)(event).is_some()));
+
+    right.relay_needs.set_own(true);
+    until("wanted by a peer", || needs.has_takers()).await;
+    let needed = proposal(3, 0, vec![]);
+    accept(&needed).await;
+    right.expect("the empty proposal", gossip(&needed)).await;
 }
 
 /// Regression test: strangers could take all places of a relay.

@@ -1,6 +1,7 @@
 //! Gossip: transactions, proposals and announcements through a mesh, and votes in one hop.
 
 mod bundle;
+mod direct;
 mod relay;
 mod setup;
 mod short_ids;
@@ -15,11 +16,12 @@ pub use short_ids::ShortIds;
 pub(crate) use short_ids::lone_batch;
 
 use super::config::NetworkConfig;
-use super::names::{is_relay_topic, topic_name};
+use super::names::{DIRECT_PROPOSALS, SHORT_VOTES, is_relay_topic, topic_name};
 use super::peers::PeerManager;
 use super::{Counters, Event, GossipId};
-use libp2p::PeerId;
+use direct::{DirectPeers, is_direct};
 use libp2p::gossipsub::{self, Message, MessageAcceptance, MessageId, PublishError, TopicHash};
+use libp2p::{PeerId, StreamProtocol};
 use relay::Relay;
 use setup::publish_to;
 use std::sync::Arc;
@@ -34,7 +36,10 @@ use votes::{ShortVotes, Unpacked};
 #[derive(Debug)]
 pub(super) struct Gossip {
     pub(super) relay: Relay,
-    pub(super) short_votes: ShortVotes,
+    short_votes: ShortVotes,
+    direct: DirectPeers,
+    /// The latest proposal that all peers of the mesh get from its proposer (N-39).
+    delivered: Option<GossipId>,
     topics: [(TopicHash, Topic); Topic::ALL.len()],
     verdicts: Verdicts,
     counters: Counters,
@@ -45,9 +50,21 @@ impl Gossip {
         Self {
             relay: Relay::new(&config.keypair.public().to_peer_id(), Arc::clone(&config.relay_needs)),
             short_votes: ShortVotes::default(),
+            direct: DirectPeers::default(),
+            delivered: None,
             topics: Topic::ALL.map(|topic| (topic_name(&config.genesis_hash, topic).hash(), topic)),
             verdicts: Verdicts::default(),
             counters,
+        }
+    }
+
+    /// Notes the capabilities that a node of this network lists in identify.
+    pub(super) fn on_identified(&mut self, peer: PeerId, protocols: &[StreamProtocol]) {
+        if protocols.contains(&SHORT_VOTES) {
+            self.short_votes.add_reader(peer);
+        }
+        if protocols.contains(&DIRECT_PROPOSALS) {
+            self.direct.add(peer);
         }
     }
 
@@ -61,6 +78,9 @@ impl Gossip {
         };
         let published = match topic {
             Topic::Votes => self.short_votes.publish(gossipsub, &manager.validators.load(), &name, bytes),
+            Topic::Blocks if is_direct(&bytes) => {
+                publish_to(gossipsub, &name, bytes, |peer| self.direct.contains(peer))
+            }
             _ => gossipsub.publish(name, bytes),
         };
         match published {
@@ -76,7 +96,8 @@ impl Gossip {
     /// Passes the verdict on a message to gossipsub.
     pub(super) fn on_verdict(&mut self, main: &mut Gossipsub, id: GossipId, verdict: Verdict) {
         if let Some(message) = self.verdicts.take(id) {
-            judge(main, &message, verdict);
+            let is_needless = verdict == Verdict::Accept && self.delivered == Some(id);
+            judge(main, &message, if is_needless { Verdict::Ignore } else { verdict });
         }
     }
 
@@ -108,7 +129,21 @@ impl Gossip {
             self.counters.verdicts_overdue.inc();
             judge(main, &overdue, Verdict::Ignore);
         }
+        if topic == Topic::Blocks && self.is_delivered(main, manager, &peer, &message) {
+            self.delivered = Some(id);
+        }
         Some(Event::Gossip { id, peer, topic, bytes: message.data })
+    }
+
+    /// Returns whether all peers of the mesh get a proposal from its proposer (N-39).
+    fn is_delivered(&self, main: &Gossipsub, manager: &PeerManager, from: &PeerId, message: &Message) -> bool {
+        let validators = manager.validators.load();
+        let connected = validators.iter().filter(|peer| manager.peers.contains(peer));
+        // A node that misses a validator does not know whether that one sends directly.
+        !self.relay.is_needed()
+            && validators.contains(from)
+            && self.direct.are_all_reached(connected, main.mesh_peers(&message.topic))
+            && is_direct(&message.data)
     }
 
     /// Handles an event of the gossipsub of votes, and returns the bundle to report.
@@ -123,12 +158,21 @@ impl Gossip {
                 return self.on_votes(votes, manager, propagation_source, &message_id, message);
             }
             gossipsub::Event::Subscribed { peer_id, topic } if is_relay_topic(&topic) => {
-                self.relay.set_taker(peer_id, &topic, manager.peers.contains(&peer_id));
+                self.on_relay_topic(manager, peer_id, &topic, true);
             }
-            gossipsub::Event::Unsubscribed { peer_id, topic } => self.relay.set_taker(peer_id, &topic, false),
+            gossipsub::Event::Unsubscribed { peer_id, topic } if is_relay_topic(&topic) => {
+                self.on_relay_topic(manager, peer_id, &topic, false);
+            }
             event => on_peer_event(manager, &event),
         }
         None
+    }
+
+    fn on_relay_topic(&mut self, manager: &PeerManager, peer: PeerId, topic: &TopicHash, is_subscribed: bool) {
+        if manager.peers.contains(&peer) {
+            self.relay.set_taker(peer, topic, is_subscribed);
+            self.direct.note_relay(peer, is_subscribed);
+        }
     }
 
     /// Returns a full bundle. It needs no verdict, since gossipsub never forwards votes (N-36).
@@ -185,6 +229,7 @@ impl Gossip {
     pub(super) fn forget(&mut self, peer: &PeerId) {
         self.relay.forget_taker(peer);
         self.short_votes.forget(peer);
+        self.direct.forget(peer);
     }
 }
 

@@ -76,6 +76,11 @@ impl Relay {
         self.free_at.filter(|_| !self.waiting.is_empty())
     }
 
+    /// Returns whether this node lacks a connection to an active validator.
+    pub(super) fn is_needed(&self) -> bool {
+        self.needs.own.load(Ordering::Relaxed)
+    }
+
     /// Records that a relay has delivered votes.
     pub(super) fn note_votes(&mut self, peer: &PeerId) {
         if let Some(giver) = self.givers.iter_mut().find(|giver| giver.peer == *peer) {
@@ -137,7 +142,7 @@ impl Relay {
     /// Chooses relays for this node if it needs any, preferring validators. A silent relay is
     /// replaced by any other peer, since it may have refused us or lack votes itself.
     fn renew_givers(&mut self, gossipsub: &mut Gossipsub, manager: &PeerManager, now: Instant) {
-        let needed = if self.needs.own.load(Ordering::Relaxed) { RELAYS } else { 0 };
+        let needed = if self.is_needed() { RELAYS } else { 0 };
         let before = self.givers.clone();
         let silence = Duration::from_millis(RELAY_SILENCE_MS);
         let is_silent = |giver: &Giver| now.saturating_duration_since(giver.last) >= silence;

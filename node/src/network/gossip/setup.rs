@@ -181,8 +181,8 @@ fn thresholds() -> PeerScoreThresholds {
     }
 }
 
-/// Sends a message of [`Channel::Votes`] to the subscribers that pass `is_recipient`. Without a
-/// mesh, gossipsub publishes to its explicit peers alone.
+/// Sends a message to the mesh and to the subscribers that pass `is_recipient`, as explicit peers.
+/// [`Channel::Votes`] has no mesh.
 pub(super) fn publish_to(
     gossip: &mut Gossipsub,
     topic: &TopicHash,

@@ -36,7 +36,7 @@ pub(super) enum Unpacked {
 
 /// The state behind short bundles.
 #[derive(Debug, Default)]
-pub(in crate::network) struct ShortVotes {
+pub(super) struct ShortVotes {
     ids: ShortIds,
     /// The latest bundles, newest first.
     sent: VecDeque<Sent>,
@@ -47,7 +47,7 @@ pub(in crate::network) struct ShortVotes {
 }
 
 impl ShortVotes {
-    pub(in crate::network) fn add_reader(&mut self, peer: PeerId) {
+    pub(super) fn add_reader(&mut self, peer: PeerId) {
         self.readers.entry(peer).or_insert_with(Instant::now);
     }
 

@@ -14,6 +14,8 @@ from netlab.scenarios.whole_job import whole_job
 from netlab.timing import after, wait
 
 MINUTES_PER_DAY = 1440
+IDLE_GB_PER_DAY_MAX = 1.4
+"""Half of the 2.8 GB that release 0.2.0 uses."""
 
 
 def _blocked(lab: Lab, protocol: str) -> Verdict:
@@ -160,5 +162,5 @@ def idle(lab: Lab) -> Verdict:
     before = [node.site.traffic() for node in nodes]
     time.sleep(60)
     daily_gb = [(node.site.traffic() - old) * MINUTES_PER_DAY / 1e9 for node, old in zip(nodes, before, strict=True)]
-    traffic = f"{sum(daily_gb[:7]) / 7:.1f} GB a day for a validator, {daily_gb[7]:.1f} for a follower"
-    return Verdict(max(daily_gb) < 5, f"{traffic}; {_connections_per_peer(lab, nodes)}")
+    traffic = f"{sum(daily_gb[:7]) / 7:.2f} GB a day for a validator, {daily_gb[7]:.2f} for a follower"
+    return Verdict(max(daily_gb) <= IDLE_GB_PER_DAY_MAX, f"{traffic}; {_connections_per_peer(lab, nodes)}")

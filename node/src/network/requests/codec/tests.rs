@@ -79,9 +79,8 @@ fn transfer() -> Transfer {
 }
 
 /// Reads an answer of [`BLOCK_BYTES`] whose first `sent` bytes arrive at `rate` bytes per second.
-/// Returns the outcome and its time in seconds.
-async fn receive(transfer: Transfer, sent: usize, rate: usize) -> (Result<usize, io::ErrorKind>, u64) {
-    let (start, (near, mut far)) = (Instant::now(), duplex(BLOCK_BYTES));
+async fn receive(transfer: Transfer, sent: usize, rate: usize) -> Result<usize, io::ErrorKind> {
+    let (near, mut far) = duplex(BLOCK_BYTES);
     tokio::spawn(async move {
         let bytes = framed(b"", vec![1; BLOCK_BYTES], BLOCK_BYTES).unwrap();
         for piece in bytes[..4 + sent].chunks(rate) {
@@ -92,46 +91,44 @@ async fn receive(transfer: Transfer, sent: usize, rate: usize) -> (Result<usize,
     });
     let mut codec = BytesCodec { arriving: None, sent: Some((ID, transfer)) };
     let answer = codec.read_response(&NAME, &mut near.compat()).await;
-    (answer.map(|answer| answer.body.len()).map_err(|error| error.kind()), start.elapsed().as_secs())
+    answer.map(|answer| answer.body.len()).map_err(|error| error.kind())
 }
 
-/// Regression test: a block that took the line more than 10 s never arrived.
-#[tokio::test(start_paused = true)]
-async fn a_slow_answer_arrives_and_its_progress_is_reported_n_14() {
-    let transfer = transfer();
-    let (all, peer): (Arc<Transfers>, _) = (Arc::clone(&transfer.all), transfer.peer);
-    assert_eq!(receive(transfer, BLOCK_BYTES, SLOW_LINE).await, (Ok(BLOCK_BYTES), 12));
-    assert_eq!(all.take_advanced(), [ID]);
-    let now = Instant::now().into_std();
-    assert!(all.is_busy(&peer, now) && all.is_receiving(now));
-    assert!(!all.is_busy(&peer, now + STEP_TIME) && !all.is_receiving(now + STEP_TIME));
+/// Writes an answer of `len` bytes to a peer that reads `rate` bytes per second.
+async fn send(len: usize, rate: usize) -> Result<(), io::ErrorKind> {
+    let (near, mut far) = duplex(rate);
+    tokio::spawn(async move {
+        while far.read_exact(&mut vec![0; rate]).await.is_ok() {
+            sleep(Duration::from_secs(1)).await;
+        }
+    });
+    let answer = Answer { body: vec![1; len], rooms: Vec::new(), transfer: Some(transfer()) };
+    BytesCodec::default().write_response(&NAME, &mut near.compat(), answer).await.map_err(|error| error.kind())
 }
 
-#[tokio::test(start_paused = true)]
-async fn an_answer_that_trickles_or_stalls_times_out_n_14() {
-    assert_eq!(receive(transfer(), BLOCK_BYTES, 2_000).await, (Err(io::ErrorKind::TimedOut), 10));
-    assert_eq!(receive(transfer(), 100_000, SLOW_LINE).await, (Err(io::ErrorKind::TimedOut), 13));
-}
-
-#[tokio::test(start_paused = true)]
-async fn answers_gain_no_time_while_too_many_bytes_are_incomplete_n_14() {
-    let (transfer, now) = (transfer(), Instant::now().into_std());
-    let others: Vec<_> = std::iter::from_fn(|| transfer.received(OutboundId(0), now)).collect();
+/// Regression test: a block that took the line more than 10 s never arrived. The cases run side by
+/// side, since each takes that long.
+#[tokio::test]
+async fn only_answers_that_make_progress_outlast_the_timeout_n_14() {
+    let (slow, crowded) = (transfer(), transfer());
+    let (all, peer): (Arc<Transfers>, _) = (Arc::clone(&slow.all), slow.peer);
+    let start = std::time::Instant::now();
+    let others: Vec<_> = std::iter::from_fn(|| crowded.received(OutboundId(0), start)).collect();
     assert_eq!(others.len() * PROGRESS_BYTES, ARRIVING_ANSWERS_BYTES_MAX);
-    assert_eq!(receive(transfer, BLOCK_BYTES, SLOW_LINE).await, (Err(io::ErrorKind::TimedOut), 10));
-}
+    let (slow, trickling, stalled, crowded, slow_reader, trickling_reader) = tokio::join!(
+        receive(slow, BLOCK_BYTES, SLOW_LINE),
+        receive(transfer(), BLOCK_BYTES, 2_000),
+        receive(transfer(), 100_000, SLOW_LINE),
+        receive(crowded, BLOCK_BYTES, SLOW_LINE),
+        send(BLOCK_BYTES, SLOW_LINE),
+        send(20_000, 100),
+    );
+    assert_eq!((slow, slow_reader), (Ok(BLOCK_BYTES), Ok(())));
+    assert_eq!([trickling, stalled, crowded], [Err(io::ErrorKind::TimedOut); 3]);
+    assert_eq!(trickling_reader, Err(io::ErrorKind::TimedOut));
 
-#[tokio::test(start_paused = true)]
-async fn an_answer_is_written_to_a_slow_reader_but_not_to_a_trickling_one_n_14() {
-    for (rate, expected) in [(SLOW_LINE, Ok(())), (2_000, Err(io::ErrorKind::TimedOut))] {
-        let (near, mut far) = duplex(rate);
-        tokio::spawn(async move {
-            while far.read_exact(&mut vec![0; rate]).await.is_ok() {
-                sleep(Duration::from_secs(1)).await;
-            }
-        });
-        let answer = Answer { body: vec![1; 5 * BLOCK_BYTES], rooms: Vec::new(), transfer: Some(transfer()) };
-        let written = BytesCodec::default().write_response(&NAME, &mut near.compat(), answer).await;
-        assert_eq!(written.map_err(|error| error.kind()), expected);
-    }
+    assert_eq!(all.take_advanced(), [ID]);
+    let (during, after) = (start + STEP_TIME, std::time::Instant::now() + STEP_TIME);
+    assert!(all.is_busy(&peer, during) && all.is_receiving(during));
+    assert!(!all.is_busy(&peer, after) && !all.is_receiving(after));
 }

@@ -1,0 +1,81 @@
+//! Sends empty proposals in one hop, like votes (`SPEC.md` N-39).
+//!
+//! In a small network all nodes receive a proposal at the same moment, and each would forward it to
+//! all others. Those copies were almost half the traffic of an idle node.
+
+use crate::bounds::DIRECT_PROPOSAL_BYTES_MAX;
+use libp2p::PeerId;
+use std::collections::{HashMap, HashSet};
+use timecoin_protocol::block::Proposal;
+use timecoin_protocol::codec::decode;
+
+/// Returns whether a message is a proposal that goes one hop. Payments never wait for one, and the
+/// next round uses the mesh.
+pub(super) fn is_direct(message: &[u8]) -> bool {
+    let proposal = decode::<Proposal>(message, DIRECT_PROPOSAL_BYTES_MAX);
+    proposal.is_ok_and(|proposal| proposal.round.0 == 0 && proposal.block.txids.is_empty())
+}
+
+/// The peers that get such proposals from their proposers.
+#[derive(Debug, Default)]
+pub(super) struct DirectPeers {
+    /// Peers that list the name of N-39.
+    listing: HashSet<PeerId>,
+    /// Number of relays of each peer. A peer has relays while it misses a validator (N-36).
+    relays: HashMap<PeerId, usize>,
+}
+
+impl DirectPeers {
+    pub(super) fn add(&mut self, peer: PeerId) {
+        self.listing.insert(peer);
+    }
+
+    pub(super) fn contains(&self, peer: &PeerId) -> bool {
+        self.listing.contains(peer)
+    }
+
+    /// Notes that a peer has subscribed to a relay of any node, or has unsubscribed.
+    pub(super) fn note_relay(&mut self, peer: PeerId, is_subscribed: bool) {
+        let relays = self.relays.entry(peer).or_default();
+        *relays = if is_subscribed { relays.saturating_add(1) } else { relays.saturating_sub(1) };
+    }
+
+    pub(super) fn forget(&mut self, peer: &PeerId) {
+        self.listing.remove(peer);
+        self.relays.remove(peer);
+    }
+
+    /// Returns whether each of `validators` sends its proposals to all of `mesh` itself.
+    pub(super) fn are_all_reached<'a>(
+        &self,
+        mut validators: impl Iterator<Item = &'a PeerId>,
+        mut mesh: impl Iterator<Item = &'a PeerId>,
+    ) -> bool {
+        let has_relays = |peer: &PeerId| self.relays.get(peer).is_some_and(|relays| *relays > 0);
+        validators.all(|peer| self.contains(peer)) && mesh.all(|peer| self.contains(peer) && !has_relays(peer))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_older_validator_or_mesh_peer_needs_forwarding_n_39() {
+        let (mut peers, new, old) = (DirectPeers::default(), PeerId::random(), PeerId::random());
+        peers.add(new);
+        assert!(peers.are_all_reached([new].iter(), [new].iter()));
+        assert!(!peers.are_all_reached([new, old].iter(), [new].iter()));
+        assert!(!peers.are_all_reached([new].iter(), [new, old].iter()));
+    }
+
+    #[test]
+    fn a_mesh_peer_needs_forwarding_until_it_has_left_all_relays_n_39() {
+        let (mut peers, peer) = (DirectPeers::default(), PeerId::random());
+        peers.add(peer);
+        for (is_subscribed, is_reached) in [(true, false), (true, false), (false, false), (false, true)] {
+            peers.note_relay(peer, is_subscribed);
+            assert_eq!(peers.are_all_reached([].iter(), [peer].iter()), is_reached);
+        }
+    }
+}
