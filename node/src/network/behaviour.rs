@@ -3,7 +3,6 @@
 use super::address_book::is_link_local;
 use super::config::{Extras, NetworkConfig, NetworkError};
 use super::gossip::Gossip;
-use super::names::SHORT_VOTES;
 use super::peers::{Action, PeerManager};
 use super::port::{Control, Port, Sink};
 use super::protocols::{Protocols, ProtocolsEvent};
@@ -198,8 +197,8 @@ impl Behaviour {
             ProtocolsEvent::Votes(event) => gossip.on_votes_event(&mut protocols.votes, manager, event),
             ProtocolsEvent::Requests(event) => requests.on_event(manager, event),
             ProtocolsEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
-                if manager.on_identified(peer_id, &info) && info.protocols.contains(&SHORT_VOTES) {
-                    gossip.short_votes.add_reader(peer_id);
+                if manager.on_identified(peer_id, &info) {
+                    gossip.on_identified(peer_id, &info.protocols);
                 }
                 None
             }
