@@ -198,7 +198,7 @@ impl<L: Ledger> Engine<L> {
     /// Notes that more of the answer to a request has arrived, which restarts its timeout (N-22).
     /// The caller ensures a least rate (N-14).
     pub fn note_progress(&mut self, now: Time, id: RequestId) {
-        self.peers.note_progress(id, self.chain.next_height(), now);
+        self.peers.note_progress(id, now);
     }
 
     /// Returns the time by which the engine needs [`Input::Wake`] or any other input.

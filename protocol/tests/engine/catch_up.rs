@@ -119,8 +119,9 @@ impl World {
         let later = self.answers.split_off(&(self.node.now, RequestId(u64::MAX)));
         let due = std::mem::replace(&mut self.answers, later);
         due.keys().for_each(|(_, id)| _ = self.on_the_way.remove(id));
+        let now = self.node.now;
         for id in self.on_the_way.iter().filter(|_| self.has_progress) {
-            self.node.engine.note_progress(self.node.now, *id);
+            self.node.engine.note_progress(now, *id);
         }
         for effect in self.node.turn(due.into_values().collect()) {
             match effect {

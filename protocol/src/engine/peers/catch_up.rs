@@ -41,6 +41,11 @@ const CATCH_UP_REST: u64 = 8;
 /// After a partition, all peers may be backed off.
 const LAST_RESORT_MS: u64 = 2_000;
 
+/// Returns the height after the last block of a request.
+fn end(request: &BlocksRequest) -> u64 {
+    request.from.0 + u64::from(request.count)
+}
+
 /// A block request in flight.
 #[derive(Clone, Copy, Debug, Hash)]
 struct Asked {
@@ -103,8 +108,6 @@ struct Awaited {
     at: Time,
     /// Delay before the request after that.
     pause_ms: u64,
-    /// Time until which an answer that begins with this block counts as arriving.
-    arrives_until: Time,
 }
 
 /// Catch-up state: block sources, requests in flight and received blocks.
@@ -112,6 +115,8 @@ struct Awaited {
 pub(super) struct CatchUp {
     sources: BTreeMap<PeerTag, Source>,
     early: EarlyBlocks,
+    /// Answers with the time of their last progress, including those that have been given up.
+    arriving: BTreeMap<RequestId, (BlocksRequest, Time)>,
     /// Time since which no peer that claims blocks has been available.
     all_rest_since: Option<Time>,
     /// The next block, once a peer has claimed it.
@@ -145,26 +150,30 @@ impl CatchUp {
         self.sources.entry(peer).or_insert(Source::NEW)
     }
 
-    /// Notes progress of the answer with the blocks from `from` on (N-22).
-    pub fn note_progress(&mut self, id: RequestId, from: Height, next: Height, now: Time) {
-        let mut has_other_source = false;
-        for source in self.sources.values_mut() {
-            match source.asked.as_mut().filter(|asked| asked.id == id) {
-                Some(asked) => asked.heard_at = now,
-                None => has_other_source |= source.claimed >= next,
-            }
-        }
-        if let Some(awaited) = self.awaited.as_mut().filter(|awaited| awaited.height == from) {
-            awaited.arrives_until = now.plus_ms(CATCH_UP_TIMEOUT_MS);
-            // Only a second request shows whether the peer is slow or our own line.
-            if !has_other_source {
-                awaited.at = awaited.at.max(awaited.arrives_until);
-            }
-        }
+    /// Notes progress of an answer (N-22).
+    pub fn note_progress(&mut self, id: RequestId, request: BlocksRequest, now: Time) {
+        self.arriving.insert(id, (request, now));
+        let asked = self.sources.values_mut().filter_map(|source| source.asked.as_mut());
+        asked.filter(|asked| asked.id == id).for_each(|asked| asked.heard_at = now);
+    }
+
+    /// Returns the arriving answers that hold the block at `height`, each with its first height.
+    fn copies(&self, height: Height) -> impl Iterator<Item = (RequestId, Height)> {
+        let holds = move |request: &BlocksRequest| (request.from.0..end(request)).contains(&height.0);
+        self.arriving
+            .iter()
+            .filter(move |(_, (request, _))| holds(request))
+            .map(|(id, (request, _))| (*id, request.from))
+    }
+
+    /// Returns whether the next block is arriving from the only peer that claims it.
+    fn has_no_alternative(&self, next: Height) -> bool {
+        self.copies(next).next().is_some() && self.sources.values().filter(|source| source.claimed >= next).count() <= 1
     }
 
     /// Ends a request, unless it has already timed out.
     fn end_request(&mut self, id: RequestId) -> Option<(&mut Source, Asked)> {
+        self.arriving.remove(&id);
         self.sources.values_mut().find_map(|source| {
             let asked = source.asked.take_if(|asked| asked.id == id)?;
             Some((source, asked))
@@ -174,12 +183,16 @@ impl CatchUp {
     /// Drops expired requests and blocks, and peers that have nothing to offer.
     fn tidy(&mut self, next: Height, now: Time) {
         let is_anybody_free = self.sources.values().any(|source| source.is_free(next, now));
-        let is_arriving = self.awaited.is_some_and(|awaited| awaited.height == next && now < awaited.arrives_until);
+        self.arriving.retain(|_, (_, heard_at)| heard_at.plus_ms(CATCH_UP_TIMEOUT_MS) > now);
+        let copies: Vec<(RequestId, Height)> = self.copies(next).collect();
         for source in self.sources.values_mut() {
-            let Some(Asked { request, at, heard_at, .. }) = source.asked else { continue };
+            let Some(Asked { id, request, at, heard_at }) = source.asked else { continue };
+            // Our own line may be the slow one, and more copies would only share it. So an arriving
+            // answer gives way only once another peer was faster, and to one other request.
+            let is_arriving = copies.iter().any(|(other, from)| *other != id || *from == next);
             let gives_way = is_anybody_free && request.from <= next && !is_arriving;
-            let is_overtaken = gives_way && at.plus_ms(NEXT_BLOCKS_TIMEOUT_MS) <= now;
-            if is_overtaken || heard_at.plus_ms(CATCH_UP_TIMEOUT_MS) <= now {
+            let is_late = gives_way && at.plus_ms(NEXT_BLOCKS_TIMEOUT_MS) <= now;
+            if is_late || heard_at.plus_ms(CATCH_UP_TIMEOUT_MS) <= now {
                 source.rest(at, now);
             }
         }
@@ -187,25 +200,20 @@ impl CatchUp {
         self.early.retain(|given| given.heard_at.plus_ms(EARLY_MS_MAX) > now);
         let claimants = self.sources.values().filter(|source| source.claimed >= next);
         let is_claimed = claimants.clone().next().is_some();
-        let new = || Awaited {
-            height: next,
-            at: now.plus_ms(AWAITED_MS),
-            pause_ms: AWAITED_AGAIN_MS,
-            arrives_until: Time(0),
-        };
+        let new = || Awaited { height: next, at: now.plus_ms(AWAITED_MS), pause_ms: AWAITED_AGAIN_MS };
         self.awaited = self.awaited.filter(|awaited| awaited.height == next).or_else(|| is_claimed.then(new));
         // A peer with a request in flight cannot be the last resort.
         let all_rest = claimants.clone().any(|source| source.asked.is_none())
             && claimants.clone().all(|source| !source.is_free(next, now));
         // A request for a fork proof (T-4) fetches no missing blocks.
-        let is_asked = self.requests().any(|asked| asked.request.from.0 + u64::from(asked.request.count) > next.0);
+        let is_asked = self.requests().any(|asked| end(&asked.request) > next.0);
         self.all_rest_since = (all_rest && !is_asked).then(|| self.all_rest_since.unwrap_or(now));
     }
 
     /// Returns the start and length of the first range from `next` on that is neither received nor
     /// requested.
     fn first_gap(&self, next: Height) -> (Height, u64) {
-        let span = |Asked { request, .. }: &Asked| (request.from.0, request.from.0 + u64::from(request.count));
+        let span = |Asked { request, .. }: &Asked| (request.from.0, end(request));
         let mut taken: Vec<(u64, u64)> = self.requests().map(span).chain(self.early.spans()).collect();
         taken.sort_unstable();
         let mut from = next.0;
@@ -274,9 +282,14 @@ impl StepContext<'_> {
         while let Some((peer, request)) = self.peers.catch_up.next_request(next, self.now) {
             self.request_blocks(peer, request);
         }
+        let has_no_alternative = self.peers.catch_up.has_no_alternative(next);
         if let Some(awaited) = &mut self.peers.catch_up.awaited
             && awaited.at <= self.now
         {
+            if has_no_alternative {
+                awaited.at = self.now.plus_ms(AWAITED_MS);
+                return;
+            }
             awaited.at = self.now.plus_ms(awaited.pause_ms);
             awaited.pause_ms = awaited.pause_ms.saturating_mul(2);
             self.request_next_block();

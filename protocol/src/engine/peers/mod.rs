@@ -65,12 +65,12 @@ impl Peers {
         Some(purpose)
     }
 
-    /// Notes that an answer is arriving. `next` is the height after our tip.
-    pub fn note_progress(&mut self, id: RequestId, next: Height, now: Time) {
+    /// Notes that an answer is arriving.
+    pub fn note_progress(&mut self, id: RequestId, now: Time) {
         let Some((purpose, heard_at)) = self.pending.get_mut(&id) else { return };
         *heard_at = now;
         if let Purpose::Blocks(request) = purpose {
-            self.catch_up.note_progress(id, request.from, next, now);
+            self.catch_up.note_progress(id, *request, now);
         }
     }
 
