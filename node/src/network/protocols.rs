@@ -68,7 +68,7 @@ fn kademlia(config: &NetworkConfig) -> kad::Behaviour<MemoryStore> {
         .set_record_filtering(kad::StoreInserts::FilterBoth)
         .set_caching(kad::Caching::Disabled)
         .set_query_timeout(Duration::from_secs(10))
-        .set_periodic_bootstrap_interval(config.discovery.then_some(Duration::from_secs(60)));
+        .set_periodic_bootstrap_interval(config.discovery.then_some(Duration::from_secs(300)));
     let mut behaviour = kad::Behaviour::with_config(peer_id, MemoryStore::new(peer_id), settings);
     // Automatic mode waits for a confirmed external address, which few nodes ever have.
     behaviour.set_mode(Some(kad::Mode::Server));
