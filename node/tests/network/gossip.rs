@@ -163,6 +163,7 @@ fn gossip(wanted: &[u8]) -> impl Fn(&Event) -> Option<GossipId> {
     }
 }
 
+/// Regression test (N-39): copies of empty proposals were almost half the traffic of an idle node.
 #[tokio::test]
 async fn an_empty_proposal_of_round_0_is_forwarded_only_if_a_peer_misses_a_validator_n_39() {
     let mut middle = join_only(TCP, &[]).await;
@@ -171,6 +172,8 @@ async fn an_empty_proposal_of_round_0_is_forwarded_only_if_a_peer_misses_a_valid
     proposer.expect_ready(&middle.network).await;
     middle.expect_ready(&proposer.network).await;
     middle.expect_ready(&right.network).await;
+    until_gossip_flows(&proposer, &mut middle, Topic::Blocks).await;
+    until_gossip_flows(&middle, &mut right, Topic::Blocks).await;
     middle.validators.store(Arc::new([proposer.network.peer_id].into()));
     let needs = middle.relay_needs.clone();
     let mut accept = async |message: &[u8]| {

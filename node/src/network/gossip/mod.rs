@@ -1,4 +1,5 @@
-//! Gossip: transactions, proposals and announcements through a mesh, and votes in one hop.
+//! Gossip: transactions, proposals and announcements through a mesh; votes and empty proposals in
+//! one hop.
 
 mod bundle;
 mod direct;
