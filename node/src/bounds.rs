@@ -310,7 +310,7 @@ pub(crate) const RESEND_BURST: u32 = 3;
 /// Requests for full bundles that this node sends per peer and second, with a burst of
 /// [`SHORT_BUNDLES_KEPT`]. An honest peer causes one per [`RESEND_INTERVAL_MS`] (N-37).
 pub(crate) const RESEND_REQUESTS_PER_SECOND_MAX: u32 = 2;
-/// Maximum size of a proposal that goes to all peers at once, in bytes: about 50 validators (N-39).
+/// Maximum size of a proposal that goes to all peers at once, in bytes: about 50 validators (N-42).
 pub(crate) const DIRECT_PROPOSAL_BYTES_MAX: usize = 4 * 1024;
 /// Time for which an idle node sends no status request after a peer was level with it, in
 /// milliseconds (N-22).

@@ -8,7 +8,7 @@ use timecoin_protocol::wire::{PROTOCOL_VERSION, Topic};
 
 /// Name that a node lists in identify if it reads short vote bundles (N-37).
 pub(super) const SHORT_VOTES: StreamProtocol = StreamProtocol::new("/timecoin/short-votes/1");
-/// Name that a node lists in identify if it sends its empty proposals to all that list it (N-39).
+/// Name that a node lists in identify if it sends its empty proposals to all that list it (N-42).
 pub(super) const DIRECT_PROPOSALS: StreamProtocol = StreamProtocol::new("/timecoin/direct-proposals/1");
 
 /// Prefix of relay topics, followed by the relay's peer id.

@@ -163,9 +163,9 @@ fn gossip(wanted: &[u8]) -> impl Fn(&Event) -> Option<GossipId> {
     }
 }
 
-/// Regression test (N-39): copies of empty proposals were almost half the traffic of an idle node.
+/// Regression test (N-42): copies of empty proposals were almost half the traffic of an idle node.
 #[tokio::test]
-async fn an_empty_proposal_of_round_0_is_forwarded_only_if_a_peer_misses_a_validator_n_39() {
+async fn an_empty_proposal_of_round_0_is_forwarded_only_if_a_peer_misses_a_validator_n_42() {
     let mut middle = join_only(TCP, &[]).await;
     let mut proposer = join_only(TCP, &[&middle]).await;
     let mut right = join_only(TCP, &[&middle]).await;

@@ -1,4 +1,4 @@
-//! Sends empty proposals in one hop, like votes (`SPEC.md` N-39).
+//! Sends empty proposals in one hop, like votes (`SPEC.md` N-42).
 //!
 //! In a small network all nodes receive a proposal at the same moment, and each would forward it to
 //! all others. Those copies were almost half the traffic of an idle node.
@@ -19,7 +19,7 @@ pub(super) fn is_direct(message: &[u8]) -> bool {
 /// The peers that get such proposals from their proposers.
 #[derive(Debug, Default)]
 pub(super) struct DirectPeers {
-    /// Peers that list the name of N-39.
+    /// Peers that list the name of N-42.
     listing: HashSet<PeerId>,
     /// Number of relays of each peer. A peer has relays while it misses a validator (N-36).
     relays: HashMap<PeerId, usize>,
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_older_validator_or_mesh_peer_needs_forwarding_n_39() {
+    fn an_older_validator_or_mesh_peer_needs_forwarding_n_42() {
         let (mut peers, new, old) = (DirectPeers::default(), PeerId::random(), PeerId::random());
         peers.add(new);
         assert!(peers.are_all_reached([new].iter(), [new].iter()));
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mesh_peer_needs_forwarding_until_it_has_left_all_relays_n_39() {
+    fn a_mesh_peer_needs_forwarding_until_it_has_left_all_relays_n_42() {
         let (mut peers, peer) = (DirectPeers::default(), PeerId::random());
         peers.add(peer);
         for (is_subscribed, is_reached) in [(true, false), (true, false), (false, false), (false, true)] {

@@ -39,7 +39,7 @@ pub(super) struct Gossip {
     pub(super) relay: Relay,
     short_votes: ShortVotes,
     direct: DirectPeers,
-    /// The latest proposal that all peers of the mesh get from its proposer (N-39).
+    /// The latest proposal that all peers of the mesh get from its proposer (N-42).
     delivered: Option<GossipId>,
     topics: [(TopicHash, Topic); Topic::ALL.len()],
     verdicts: Verdicts,
@@ -136,7 +136,7 @@ impl Gossip {
         Some(Event::Gossip { id, peer, topic, bytes: message.data })
     }
 
-    /// Returns whether all peers of the mesh get a proposal from its proposer (N-39).
+    /// Returns whether all peers of the mesh get a proposal from its proposer (N-42).
     fn is_delivered(&self, main: &Gossipsub, manager: &PeerManager, from: &PeerId, message: &Message) -> bool {
         let validators = manager.validators.load();
         let connected = validators.iter().filter(|peer| manager.peers.contains(peer));

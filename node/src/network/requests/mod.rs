@@ -29,7 +29,7 @@ type Exchange = request_response::Event<Question, Answer>;
 /// connection.
 pub(super) fn request_response(config: &NetworkConfig) -> RequestResponse {
     let genesis = &config.genesis_hash;
-    // identify lists every inbound protocol, so capabilities are aliases here (U-4, N-37, N-39).
+    // identify lists every inbound protocol, so capabilities are aliases here (U-4, N-37, N-42).
     let names = config.peer_rules.protocols(&network_name(genesis)).into_iter().chain([SHORT_VOTES, DIRECT_PROPOSALS]);
     let aliases = names.map(|name| (name, ProtocolSupport::Inbound));
     let config = request_response::Config::default()
