@@ -146,8 +146,17 @@ pub const SNAPSHOT_SILENCE_MS_MAX: u64 = 60_000;
 pub const SNAPSHOT_OFFERS_MAX: usize = 3;
 /// Number of failed snapshot attempts after which a new node fetches all blocks instead.
 pub const SNAPSHOT_ATTEMPTS_MAX: u32 = 5;
-/// Request timeout, in milliseconds.
+/// Time within which a request must end or make progress, in milliseconds (N-14).
 pub const REQUEST_TIMEOUT_MS: u64 = 10_000;
+/// Bytes of an answer that count as progress. With [`REQUEST_TIMEOUT_MS`], the least rate is 26 kbit/s.
+pub(crate) const PROGRESS_BYTES: usize = 32 * 1024;
+/// Steps of progress that the writer of an answer judges together. The reader's window opens in
+/// steps of 128 KiB.
+pub(crate) const PROGRESS_STEPS_WRITTEN: u32 = 4;
+/// Bytes of all incomplete answers up to which progress counts. Beyond this, they gain no more time.
+pub(crate) const ARRIVING_ANSWERS_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Maximum duration of a request, in milliseconds: enough for 4 MiB of blocks at the least rate.
+pub(crate) const REQUEST_DURATION_MS_MAX: u64 = 1_800_000;
 /// Addresses kept for one peer; further ones are ignored.
 pub const ADDRESSES_PER_PEER_MAX: usize = 8;
 /// Longest address taken from a peer, in bytes; longer ones are ignored.
@@ -209,6 +218,10 @@ pub const IDENTIFY_TIMEOUT_MS: u64 = 15_000;
 /// Time an identified peer has to subscribe to gossip, in milliseconds. After that it is used only
 /// for requests.
 pub const SUBSCRIBE_TIMEOUT_MS: u64 = 2_000;
+/// Faults per second that are excused in a peer that may follow later rules. Others count (N-25).
+pub(crate) const EXCUSES_PER_SECOND_MAX: u32 = 100;
+/// Burst of [`EXCUSES_PER_SECOND_MAX`].
+pub(crate) const EXCUSES_BURST: u32 = 1_000;
 /// Penalty points at which a peer is disconnected and banned.
 pub const PENALTY_BAN: u32 = 100;
 /// Time in which one penalty point is forgiven, in milliseconds.
@@ -323,6 +336,16 @@ pub(crate) const SHORT_ID_CANDIDATES_MAX: usize = 64;
 pub(crate) const RESEND_INTERVAL_MS: u64 = 1_000;
 /// Number of requests for full bundles that a peer may make at once.
 pub(crate) const RESEND_BURST: u32 = 3;
+/// Requests for full bundles that this node sends per peer and second, with a burst of
+/// [`SHORT_BUNDLES_KEPT`]. An honest peer causes one per [`RESEND_INTERVAL_MS`] (N-37).
+pub(crate) const RESEND_REQUESTS_PER_SECOND_MAX: u32 = 2;
+/// Maximum size of a proposal that goes to all peers at once, in bytes: about 50 validators (N-42).
+pub(crate) const DIRECT_PROPOSAL_BYTES_MAX: usize = 4 * 1024;
+/// Time for which an idle node sends no status request after a peer was level with it, in
+/// milliseconds (N-22).
+pub(crate) const IDLE_STATUS_PAUSE_MS: u64 = 2_000;
+/// Time beyond the block interval after which a node no longer counts as idle, in milliseconds.
+pub(crate) const IDLE_BLOCK_DELAY_MS_MAX: u64 = 250;
 /// Number of vote relays used by a node that is not connected to all validators.
 pub const RELAYS: usize = 2;
 /// Time after which a silent relay is replaced, in milliseconds.
@@ -330,7 +353,8 @@ pub const RELAY_SILENCE_MS: u64 = 10_000;
 /// Bytes of votes relayed per validator and second. The burst is twice that, enough for the largest
 /// seal. Votes for 5,000 payments per second take 330 kB.
 pub const RELAYED_BYTES_PER_SECOND_MAX: u32 = 512 * 1024;
-/// Maximum number of peers that this node relays votes to. Others must choose another relay.
+/// Maximum number of peers that this node relays votes to, besides validators and bootstrap peers.
+/// Others must choose another relay.
 pub const RELAY_TAKERS_MAX: usize = 32;
 /// Maximum number of vote messages queued for one peer. Beyond this, the peer loses votes and must
 /// request them.

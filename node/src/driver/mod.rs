@@ -19,6 +19,7 @@ pub mod intake;
 pub mod tags;
 
 pub mod blocks;
+mod idle;
 mod local_payments;
 mod outbox;
 mod pace;
@@ -46,6 +47,7 @@ use crate::verify::{DriverInput, Job, VerifierOutputs};
 use crate::view::Question;
 use consensus::{Consensus, TurnError};
 use effects::EffectHandler;
+use idle::{Activity, periodic_request};
 use pace::Pace;
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -53,7 +55,7 @@ use std::time::Instant;
 use surplus::{Surplus, is_surplus};
 use timecoin_protocol::block::BlockVote;
 use timecoin_protocol::engine::{Effect, Event, Fork, Input, RequestId, Source, Time};
-use timecoin_protocol::wire::{Response, Vote};
+use timecoin_protocol::wire::{RequestKind, Response, Vote};
 
 /// Creates the driver's bounded queue.
 #[must_use]
@@ -193,6 +195,7 @@ impl Driver {
     fn turn(&mut self, items: Vec<DriverInput>) -> Result<(), DriverError> {
         let now = self.clock.now();
         self.follow_date(now);
+        self.follow_transfers(now);
         let mut inputs: Vec<Input> = self.failed.drain(..).map(Input::Failed).collect();
         let mut questions = Vec::new();
         for item in self.checked(now, items) {
@@ -219,6 +222,16 @@ impl Driver {
             );
             self.consensus.set_date_offset(now, self.clock.date_offset_ms());
             self.handler.readers.date_offset_ms = self.clock.date_offset_ms();
+        }
+    }
+
+    /// Tells the engine which answers are still arriving (N-14).
+    fn follow_transfers(&mut self, now: Time) {
+        for (id, kind) in self.handler.view.transfers.take_advanced().into_iter().map(tags::request) {
+            // Requests for snapshots have ids of their own.
+            if kind != Some(RequestKind::Snapshot) {
+                self.consensus.note_progress(now, id);
+            }
         }
     }
 
@@ -297,7 +310,7 @@ impl Driver {
         self.handler.view.last_votes.note(&vote.voter, vote.height.min(next));
     }
 
-    fn handle(&mut self, now: Time, effects: Vec<Effect>) -> Result<(), DriverError> {
+    fn handle(&mut self, now: Time, mut effects: Vec<Effect>) -> Result<(), DriverError> {
         if let Some(fork) = effects.iter().find_map(fork_in) {
             return Err(DriverError::Fork(fork));
         }
@@ -310,12 +323,27 @@ impl Driver {
                 self.note_vote(vote);
             }
         }
+        let is_spared = |effect: &mut Effect| periodic_request(effect).is_some() && self.activity().is_idle();
+        let spared: Vec<Effect> = effects.extract_if(.., is_spared).collect();
         self.failed = self.handler.perform(now, effects);
+        self.failed.extend(spared.iter().filter_map(periodic_request));
         if let Some(held) = self.consensus.engine().hold().filter(|_| !self.is_holding) {
             self.is_holding = true;
             hold::begin(&self.handler.view, held).map_err(TurnError::from)?;
         }
         Ok(())
+    }
+
+    fn activity(&self) -> Activity {
+        let engine = self.consensus.engine();
+        let (state, params) = (engine.chain_state(), &self.handler.view.genesis.params);
+        let due_ms = state.time_ms.saturating_add(params.block_interval_ms);
+        Activity {
+            gauges: engine.gauges(),
+            is_sealing: state.is_sealing(params),
+            block_delay_ms: date().millis().saturating_sub(due_ms),
+            level_since: self.level.none_ahead_at().map(|at| at.elapsed()),
+        }
     }
 
     /// Answers questions. Their callers may have given up by now.

@@ -4,7 +4,6 @@ use super::address_book::{is_circuit, is_link_local};
 use super::circuits::Circuits;
 use super::config::{Extras, NetworkConfig, NetworkError};
 use super::gossip::Gossip;
-use super::names::SHORT_VOTES;
 use super::peers::{Action, PeerManager};
 use super::port::{Control, Port, Sink};
 use super::protocols::{Protocols, ProtocolsEvent};
@@ -88,13 +87,14 @@ impl Behaviour {
             let is_enabled = *active.borrow_and_update();
             Some((is_enabled, active))
         });
+        let requests = Requests::new(extras.transfers.clone(), counters.clone());
         let behaviour = Self {
             keypair: config.keypair.clone(),
             protocols: Protocols::new(config, &extras)?,
             circuits: Circuits::new()?,
             manager: PeerManager::new(config, extras, counters.clone(), now),
             gossip: Gossip::new(config, counters.clone()),
-            requests: Requests::new(counters.clone()),
+            requests,
             commands: Some(commands),
             controls,
             switches: switches.fuse().boxed(),
@@ -225,9 +225,7 @@ impl Behaviour {
             ProtocolsEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
                 if manager.on_identified(peer_id, &info) {
                     circuits.on_identified(manager, peer_id, &info);
-                    if info.protocols.contains(&SHORT_VOTES) {
-                        gossip.short_votes.add_reader(peer_id);
-                    }
+                    gossip.on_identified(peer_id, &info.protocols);
                 }
                 None
             }
@@ -239,6 +237,7 @@ impl Behaviour {
                 circuits.on_server_event(&event, Instant::now());
                 None
             }
+            ProtocolsEvent::Ping(event) if event.result.is_err() && requests.is_busy(&event.peer) => None,
             ProtocolsEvent::Ping(event) => {
                 manager.on_ping(&event, Instant::now());
                 None

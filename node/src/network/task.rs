@@ -37,7 +37,7 @@ pub struct Network {
 /// # Errors
 /// An address cannot be listened on, or a setting is refused by libp2p.
 pub async fn listen(config: NetworkConfig, registry: &mut Registry) -> Result<Network, NetworkError> {
-    listen_with(config, Extras::default(), registry).await
+    Box::pin(listen_with(config, Extras::default(), registry)).await
 }
 
 /// Like [`listen`], with the settings that [`NetworkConfig`] lacks.

@@ -1,9 +1,12 @@
-//! Gossip: transactions, proposals and announcements through a mesh, and votes in one hop.
+//! Gossip: transactions, proposals and announcements through a mesh; votes and empty proposals in
+//! one hop.
 
 mod bundle;
+mod direct;
 mod relay;
 mod setup;
 mod short_ids;
+mod takers;
 mod verdicts;
 mod votes;
 
@@ -14,25 +17,30 @@ pub use short_ids::ShortIds;
 pub(crate) use short_ids::lone_batch;
 
 use super::config::NetworkConfig;
-use super::names::{is_relay_topic, topic_name};
+use super::names::{DIRECT_PROPOSALS, SHORT_VOTES, is_relay_topic, topic_name};
 use super::peers::PeerManager;
 use super::{Counters, Event, GossipId};
-use libp2p::PeerId;
+use direct::{DirectPeers, is_direct};
 use libp2p::gossipsub::{self, Message, MessageAcceptance, MessageId, PublishError, TopicHash};
+use libp2p::{PeerId, StreamProtocol};
 use relay::Relay;
+use setup::publish_to;
 use std::sync::Arc;
 use std::time::Instant;
 use timecoin_protocol::bounds::GOSSIP_BYTES_MAX;
 use timecoin_protocol::engine::Verdict;
 use timecoin_protocol::wire::Topic;
 use verdicts::{Verdicts, Waiting};
-use votes::ShortVotes;
+use votes::{ShortVotes, Unpacked};
 
 /// The state beside the two gossipsub instances, which are arguments: `main`, and `votes`.
 #[derive(Debug)]
 pub(super) struct Gossip {
     pub(super) relay: Relay,
-    pub(super) short_votes: ShortVotes,
+    short_votes: ShortVotes,
+    direct: DirectPeers,
+    /// The latest proposal that all peers of the mesh get from its proposer (N-42).
+    delivered: Option<GossipId>,
     topics: [(TopicHash, Topic); Topic::ALL.len()],
     verdicts: Verdicts,
     counters: Counters,
@@ -43,9 +51,21 @@ impl Gossip {
         Self {
             relay: Relay::new(&config.keypair.public().to_peer_id(), Arc::clone(&config.relay_needs)),
             short_votes: ShortVotes::default(),
+            direct: DirectPeers::default(),
+            delivered: None,
             topics: Topic::ALL.map(|topic| (topic_name(&config.genesis_hash, topic).hash(), topic)),
             verdicts: Verdicts::default(),
             counters,
+        }
+    }
+
+    /// Notes the capabilities that a node of this network lists in identify.
+    pub(super) fn on_identified(&mut self, peer: PeerId, protocols: &[StreamProtocol]) {
+        if protocols.contains(&SHORT_VOTES) {
+            self.short_votes.add_reader(peer);
+        }
+        if protocols.contains(&DIRECT_PROPOSALS) {
+            self.direct.add(peer);
         }
     }
 
@@ -59,6 +79,9 @@ impl Gossip {
         };
         let published = match topic {
             Topic::Votes => self.short_votes.publish(gossipsub, &manager.validators.load(), &name, bytes),
+            Topic::Blocks if is_direct(&bytes) => {
+                publish_to(gossipsub, &name, bytes, |peer| self.direct.contains(peer))
+            }
             _ => gossipsub.publish(name, bytes),
         };
         match published {
@@ -74,7 +97,8 @@ impl Gossip {
     /// Passes the verdict on a message to gossipsub.
     pub(super) fn on_verdict(&mut self, main: &mut Gossipsub, id: GossipId, verdict: Verdict) {
         if let Some(message) = self.verdicts.take(id) {
-            judge(main, &message, verdict);
+            let is_needless = verdict == Verdict::Accept && self.delivered == Some(id);
+            judge(main, &message, if is_needless { Verdict::Ignore } else { verdict });
         }
     }
 
@@ -106,7 +130,21 @@ impl Gossip {
             self.counters.verdicts_overdue.inc();
             judge(main, &overdue, Verdict::Ignore);
         }
+        if topic == Topic::Blocks && self.is_delivered(main, manager, &peer, &message) {
+            self.delivered = Some(id);
+        }
         Some(Event::Gossip { id, peer, topic, bytes: message.data })
+    }
+
+    /// Returns whether all peers of the mesh get a proposal from its proposer (N-42).
+    fn is_delivered(&self, main: &Gossipsub, manager: &PeerManager, from: &PeerId, message: &Message) -> bool {
+        let validators = manager.validators.load();
+        let connected = validators.iter().filter(|peer| manager.peers.contains(peer));
+        // A node that misses a validator does not know whether that one sends directly.
+        !self.relay.is_needed()
+            && validators.contains(from)
+            && self.direct.are_all_reached(connected, main.mesh_peers(&message.topic))
+            && is_direct(&message.data)
     }
 
     /// Handles an event of the gossipsub of votes, and returns the bundle to report.
@@ -121,29 +159,41 @@ impl Gossip {
                 return self.on_votes(votes, manager, propagation_source, &message_id, message);
             }
             gossipsub::Event::Subscribed { peer_id, topic } if is_relay_topic(&topic) => {
-                self.relay.set_taker(peer_id, &topic, manager.peers.contains(&peer_id));
+                self.on_relay_topic(manager, peer_id, &topic, true);
             }
-            gossipsub::Event::Unsubscribed { peer_id, topic } => self.relay.set_taker(peer_id, &topic, false),
+            gossipsub::Event::Unsubscribed { peer_id, topic } if is_relay_topic(&topic) => {
+                self.on_relay_topic(manager, peer_id, &topic, false);
+            }
             event => on_peer_event(manager, &event),
         }
         None
+    }
+
+    fn on_relay_topic(&mut self, manager: &PeerManager, peer: PeerId, topic: &TopicHash, is_subscribed: bool) {
+        if manager.peers.contains(&peer) {
+            self.relay.set_taker(peer, topic, is_subscribed);
+            self.direct.note_relay(peer, is_subscribed);
+        }
     }
 
     /// Returns a full bundle. It needs no verdict, since gossipsub never forwards votes (N-36).
     fn on_votes(
         &mut self,
         votes: &mut Gossipsub,
-        manager: &PeerManager,
+        manager: &mut PeerManager,
         peer: PeerId,
         id: &MessageId,
         Message { topic, data, .. }: Message,
     ) -> Option<Event> {
         votes.report_message_validation_result(id, &peer, MessageAcceptance::Ignore);
+        if !manager.peers.contains(&peer) {
+            return None; // no state may outlive the peer
+        }
         let bytes = if is_relay_topic(&topic) {
             self.relay.note_votes(&peer);
             data
         } else {
-            self.short_votes.unpack(votes, &manager.validators.load(), peer, &topic, data)?
+            self.unpack(votes, manager, peer, &topic, data)?
         };
         let Some(room) = manager.peers.room_for_votes(&peer, bytes.len()) else {
             self.counters.gossip_dropped.inc();
@@ -152,10 +202,35 @@ impl Gossip {
         Some(Event::Votes { peer, bytes, room })
     }
 
+    /// Returns the full bundle in a message. Requests it if need be, and answers such requests (N-37).
+    fn unpack(
+        &mut self,
+        votes: &mut Gossipsub,
+        manager: &mut PeerManager,
+        peer: PeerId,
+        topic: &TopicHash,
+        message: Vec<u8>,
+    ) -> Option<Vec<u8>> {
+        let now = Instant::now();
+        let unpacked = self.short_votes.unpack(&manager.validators.load(), peer, message, now);
+        match unpacked {
+            Unpacked::Bundle(bundle) => return Some(bundle),
+            // If the reply is lost, so are the votes, which the engine then requests (F-6).
+            Unpacked::Reply(reply) => _ = publish_to(votes, topic, reply, |other| *other == peer),
+            Unpacked::OverQuota => {
+                self.counters.gossip_dropped.inc();
+                manager.penalize_over_quota(peer, now);
+            }
+            Unpacked::Nothing => {}
+        }
+        None
+    }
+
     /// Forgets a peer whose last connection has closed.
     pub(super) fn forget(&mut self, peer: &PeerId) {
         self.relay.forget_taker(peer);
         self.short_votes.forget(peer);
+        self.direct.forget(peer);
     }
 }
 
