@@ -7,7 +7,7 @@ from netlab.errors import need
 from netlab.lab import Lab, addresses
 from netlab.measure import links
 from netlab.node import Node
-from netlab.scenario import Verdict, scenario
+from netlab.scenario import Verdict, scenario, scenario_with_old
 from netlab.scenarios.recovery import need_working, recovers
 from netlab.shell import sysctl
 from netlab.timing import after, wait
@@ -67,6 +67,25 @@ def relay_gone(lab: Lab) -> Verdict:
     recovery = recovers(lab, nodes[0], nodes[1])
     lab.show(nodes[0])
     return Verdict(relinked is not None and recovery.good, f"all linked again {after(relinked)}; {recovery.figure}")
+
+
+@scenario_with_old
+def old_peers_relay(lab: Lab) -> Verdict:
+    """Two validators at home know only two of the older release, which pass their relay on. One restarts."""
+    old = lab.public(2, old=True)
+    relay = lab.node()
+    homes = lab.at_home(2)
+    lab.internet.drop("meta l4proto udp")  # crossing QUIC dials can open both routers
+    lab.internet.delay(25)
+    lab.launch([*old, relay, *homes], addresses(old))
+    need(wait(lambda: homes[0].is_relayed(homes[1]), 40), "a circuit")
+    need_working(lab, homes[0], old[0])
+    homes[0].kill().resume()
+    recovery = recovers(lab, homes[0], old[0])
+    relinked = wait(lambda: homes[0].is_relayed(homes[1]), 30)
+    penalty = max(peer["penalty"] for node in old for peer in node.peers())
+    good = recovery.good and relinked is not None and penalty == 0
+    return Verdict(good, f"{recovery.figure}; the circuit is back {after(relinked)}; {penalty} penalty points")
 
 
 @scenario
