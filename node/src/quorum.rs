@@ -64,12 +64,25 @@ impl Heard {
 /// connects to only a few validators and gets the other votes through relays.
 pub(crate) fn online(view: &View) -> impl Fn(&PublicKey) -> bool {
     let patience = SILENCE + Duration::from_millis(view.genesis.params.block_interval_ms);
-    let connected: HashSet<String> = view.peers.load().iter().map(|peer| peer.peer_id.clone()).collect();
+    let is_connected = connected(view);
+    move |key| view.heard.get(key).is_some_and(|at| at.elapsed() <= patience) || is_connected(key)
+}
+
+/// Returns a test of whether a key is this node's, or that of a connected node.
+fn connected(view: &View) -> impl Fn(&PublicKey) -> bool {
+    let peers: HashSet<String> = view.peers.load().iter().map(|peer| peer.peer_id.clone()).collect();
     move |key| {
-        let has_voted = || view.heard.get(key).is_some_and(|at| at.elapsed() <= patience);
-        let is_connected = || view.masternodes.get(key).is_some_and(|node| connected.contains(&node.peer.to_string()));
-        view.validator == Some(*key) || has_voted() || is_connected()
+        view.validator == Some(*key)
+            || view.masternodes.get(key).is_some_and(|node| peers.contains(&node.peer.to_string()))
     }
+}
+
+/// Returns the validators with more than a seat whose nodes are not connected. Their votes may still
+/// arrive through other peers.
+pub(crate) fn unconnected(view: &View) -> Vec<PublicKey> {
+    let (state, is_connected) = (view.state.load(), connected(view));
+    let weighted = state.validators.members().iter().filter(|member| !member.weight.is_seat());
+    weighted.map(|member| member.key).filter(|key| !is_connected(key)).collect()
 }
 
 /// Returns whether `own` is the only key with weight, whose node therefore needs no peers.

@@ -41,8 +41,8 @@ pub const fn remedy(signing: &Signing) -> &'static str {
     match signing {
         Signing::NoKey | Signing::Enabled => "Nothing needs to be done.",
         Signing::Recovering { .. } => {
-            "This takes seconds once enough validators can be reached; if too few are connected, `timed healthcheck` \
-             names the missing ones."
+            "This takes seconds once enough validators can be reached; if too few are connected, \
+             `timed healthcheck --verbose` names the missing ones."
         }
         Signing::Disabled(Suspension { cause: Cause::OwnSignature, .. }) => {
             "Stop every other node that has this key. Then waiting helps only while blocks are decided; otherwise \

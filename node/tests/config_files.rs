@@ -163,7 +163,7 @@ fn values_that_do_not_fit_together_are_told_at_once() {
 fn reserved_peers_need_an_id_and_the_mode_with_only_them_needs_one_of_them() {
     let said = problems("[network]\nreserved_only = true\n");
     assert!(
-        said.ends_with("config.toml:2: network.reserved, which network.reserved_only needs: must not be empty"),
+        said.ends_with("config.toml:2: network.reserved (needed for network.reserved_only): must not be empty"),
         "{said}"
     );
     let said = problems("[network]\nreserved_only = true\nreserved = [\"10.0.0.1:24100\"]\n");

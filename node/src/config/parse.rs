@@ -166,7 +166,7 @@ impl Judge<'_> {
             if policy.is_reserved_only && texts.iter().all(|text| split_list(text).is_empty()) {
                 // The origin is that of the switch, which is the key that the operator has set.
                 let origin = self.effective.origin("network.reserved_only");
-                let key = "network.reserved, which network.reserved_only needs";
+                let key = "network.reserved (needed for network.reserved_only)";
                 self.problems.push(Problem::Unusable { origin, key, why: Fault::Empty });
             }
         }

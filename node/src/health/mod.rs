@@ -5,9 +5,10 @@ mod storage;
 
 pub(crate) use margin::{Margin, margin_warning};
 
+use crate::bounds::RELAYS_WANTED;
 use crate::clock;
 use crate::network::Reach;
-use crate::quorum::{Heard, is_alone, names};
+use crate::quorum::{Heard, is_alone, names, unconnected};
 use crate::sync::SyncState;
 use crate::view::{TipAge, View};
 use axum::http::StatusCode;
@@ -142,7 +143,13 @@ fn signing(view: &View) -> Option<Check> {
     let weight = view.state.load().validators.weight_of(&key);
     let (word, reason) = view.signing();
     let (outcome, text) = match reason {
-        Some(reason) => (CheckStatus::Degraded, format!("{word}: {reason}")),
+        Some(reason) => match unconnected(view).as_slice() {
+            missing @ [_, ..] if word == "recovering" => {
+                let missing = names(&view.watched.load(), missing);
+                (CheckStatus::Degraded, format!("{word}: {reason}; not connected: validators {missing}"))
+            }
+            _ => (CheckStatus::Degraded, format!("{word}: {reason}")),
+        },
         None if weight.is_seat() => (
             CheckStatus::Passed,
             format!("{word}, but this key has only a seat; `timed validator status` says when it votes"),
@@ -165,16 +172,20 @@ fn weight(view: &View) -> Option<Check> {
 fn reachable(view: &View) -> Option<Check> {
     let own = view.surroundings.load();
     let is_member = view.validator.is_some_and(|key| view.state.load().is_validator(&key));
-    let (outcome, text) = match (own.is_hidden(), own.circuits.len()) {
+    let (relays, sentries) = (own.circuits.len(), own.sentries());
+    let through = format!("through {relays} of its {sentries} reserved peers");
+    let (outcome, text) = match (own.is_hidden(), own.reach) {
         _ if !is_member => return None,
-        (true, 0) => (
+        (true, _) if relays >= sentries.clamp(1, RELAYS_WANTED) => (CheckStatus::Passed, through),
+        (true, _) => (
             CheckStatus::Degraded,
-            "no reserved peer relays for this validator; each must be connected, in sync and up to date (NETWORK.md)"
-                .to_owned(),
+            format!(
+                "{through}; a sentry must be connected, in sync and up to date, and must not itself set \
+                 network.reserved_only (NETWORK.md)"
+            ),
         ),
-        (true, relays) => (CheckStatus::Passed, format!("through {relays} of its reserved peers")),
-        _ if own.reach == Reach::Reachable => (CheckStatus::Passed, "other nodes can dial this validator".to_owned()),
-        _ => (CheckStatus::Degraded, own.warning()?),
+        (false, Reach::Reachable) => (CheckStatus::Passed, "other nodes can dial this validator".to_owned()),
+        (false, _) => (CheckStatus::Degraded, own.warning()?),
     };
     Some(Check { name: "reachable", outcome, text })
 }

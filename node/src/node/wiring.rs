@@ -4,6 +4,8 @@ use super::NodeBuilder;
 use crate::config::PeerPolicy;
 use crate::network::{Extras, NetworkConfig, split_peer};
 use crate::view::View;
+use libp2p::PeerId;
+use std::collections::HashSet;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -35,10 +37,17 @@ impl Wiring {
                 tracing::warn!(%address, reason, "an address in network.external is ignored; write the address and port at which others reach this node, or remove it");
             }
         }
+        let mut reserved: HashSet<PeerId> =
+            reserved.iter().filter_map(|address| split_peer(address.clone()).1).collect();
+        if reserved.remove(&options.node_key.public().to_peer_id()) {
+            tracing::warn!(
+                "network.reserved has this node's own peer id, which is ignored; write the ids of the other nodes"
+            );
+        }
         let extras = Extras {
             keeps_other_peers: builder.keeps_other_peers,
             optional_listen: builder.optional_listen.clone(),
-            reserved: reserved.iter().filter_map(|address| split_peer(address.clone()).1).collect(),
+            reserved,
             is_reserved_only,
             ..Extras::default()
         };

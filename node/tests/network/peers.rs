@@ -163,6 +163,17 @@ async fn each_bootstrap_address_that_leads_nowhere_has_its_reason() {
     }
 }
 
+/// Regression test: the connection with the wrong node ended the whole dial, each time.
+#[tokio::test]
+async fn an_address_of_another_node_does_not_hide_a_slower_right_one_n_18() {
+    // A QUIC dial starts later than a TCP dial.
+    let (other, friend) = (Node::start(config(TCP)).await, Node::start(config(QUIC)).await);
+    let wrong = other.network.listening[0].clone().with(libp2p::multiaddr::Protocol::P2p(friend.network.peer_id));
+    let bootstrap = vec![wrong, friend.address()];
+    let mut node = Node::start(NetworkConfig { bootstrap, discovery: false, ..config(TCP) }).await;
+    node.expect_ready(&friend.network).await;
+}
+
 #[tokio::test]
 async fn a_bootstrap_address_without_a_peer_id_leads_to_whoever_answers() {
     let friend = Node::start(config(TCP)).await;

@@ -24,6 +24,9 @@ pub struct HealthcheckArgs {
     /// Configuration file of the node.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+    /// Show every check, also warnings that leave the node ready.
+    #[arg(long, conflicts_with = "url")]
+    verbose: bool,
     /// Timeout, in seconds.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=600))]
     timeout: u64,
@@ -41,7 +44,8 @@ impl HealthcheckArgs {
         output.result(&json!({"url": url, "ready": ready, "status": status, "answer": body}), || {
             let reason =
                 if body.trim().is_empty() { format!("HTTP status {status}") } else { body.trim_end().to_owned() };
-            format!("{}: {reason}", if ready { "ready" } else { "not ready" })
+            let gap = if self.verbose { '\n' } else { ' ' };
+            format!("{}:{gap}{reason}", if ready { "ready" } else { "not ready" })
         });
         Ok(if ready { Exit::Ok } else { Exit::Runtime })
     }
@@ -51,7 +55,8 @@ impl HealthcheckArgs {
             return Ok(url.clone());
         }
         let listen = FileFlags::of_file(self.config.clone()).read()?.metrics.ok_or(Misuse::MetricsOff)?;
-        Ok(format!("http://{}/readyz", super::own_address(listen)))
+        let path = if self.verbose { "healthz?verbose" } else { "readyz" };
+        Ok(format!("http://{}/{path}", super::own_address(listen)))
     }
 }
 

@@ -23,7 +23,7 @@ const RESTART_GRACE: Duration = Duration::from_secs(30);
 
 /// The last line of the banner.
 const READY: &str = "timed is ready";
-/// Maximum number of announced addresses in the banner: TCP and QUIC, for IPv4 and IPv6.
+/// Maximum number of addresses in the banner: TCP and QUIC, for IPv4 and IPv6.
 const BANNER_ADDRESSES_MAX: usize = 4;
 
 /// Arguments of `run`.
@@ -112,8 +112,8 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
 
 /// Returns the node's addresses with its peer id, first the one to give to others.
 fn best_first(node: &Node) -> Vec<String> {
-    let announced = node.view.surroundings.load().direct();
-    let mut all: Vec<String> = announced.iter().map(|address| format!("{address}/p2p/{}", node.view.peer_id)).collect();
+    let shared = node.view.surroundings.load().to_share();
+    let mut all: Vec<String> = shared.iter().map(|address| format!("{address}/p2p/{}", node.view.peer_id)).collect();
     all.truncate(BANNER_ADDRESSES_MAX);
     if all.is_empty() {
         all.extend(node.addresses.iter().map(ToString::to_string));

@@ -74,6 +74,19 @@ impl Surroundings {
         self.sentries.is_some()
     }
 
+    /// Returns the number of peers that a hidden node is configured with; 0 for other nodes.
+    pub(crate) fn sentries(&self) -> usize {
+        self.sentries.as_ref().map_or(0, HashSet::len)
+    }
+
+    /// Returns the addresses to give to other operators, the best first. Those of a hidden node are
+    /// for its sentries.
+    pub(crate) fn to_share(&self) -> Vec<Multiaddr> {
+        let mut all = if self.is_hidden() { self.listening.clone() } else { self.direct() };
+        all.sort_by_key(|address| (is_loopback(address), is_private(address) != self.is_hidden()));
+        all
+    }
+
     /// Returns the warning for a validator that no probe reaches (N-40).
     pub(crate) fn warning(&self) -> Option<String> {
         let direct = self.direct();
@@ -152,7 +165,7 @@ impl Surroundings {
     }
 
     /// Returns the addresses at which other nodes can try to dial this one, the most useful first.
-    pub(crate) fn direct(&self) -> Vec<Multiaddr> {
+    fn direct(&self) -> Vec<Multiaddr> {
         if self.is_hidden() {
             return Vec::new();
         }

@@ -122,7 +122,8 @@ impl Circuits {
     /// Probes each guest periodically, and when its addresses change (N-40).
     fn probe_guests(&mut self, manager: &PeerManager, now: Instant) {
         for (peer, guest) in self.guests.iter_mut().filter(|(peer, _)| manager.is_validator(peer)) {
-            let mut addresses = manager.book.addresses(*peer);
+            // An address from the genesis file may work while the announced ones do not.
+            let mut addresses = manager.peers.peer(peer).map(|known| known.listed.clone()).unwrap_or_default();
             addresses.retain(|address| manager.book.own.is_for_all(address));
             let is_due = now >= guest.next_probe || addresses != guest.probed;
             if is_due && self.probes.start(*peer, &addresses) {

@@ -214,7 +214,12 @@ impl PeerManager {
 
     /// Logs the error of a bootstrap address, once per distinct reason.
     fn explain(&mut self, target: &Target, address: &Multiaddr, reason: &str) {
-        if self.book.explain(target, address, reason) {
+        if !self.book.explain(target, address, reason) {
+            return;
+        }
+        if matches!(target, Target::Peer(peer) if self.is_reserved(peer)) {
+            tracing::warn!(%address, reason, "cannot connect to a peer in network.reserved; trying again");
+        } else {
             tracing::warn!(%address, reason, "cannot join through a bootstrap address; trying again");
         }
     }
@@ -252,6 +257,10 @@ impl PeerManager {
         // Report this even if the peer was never ready, since its requests may have left state
         // behind.
         self.actions.push_back(Action::Report(Event::PeerGone(peer)));
+        if self.is_active && !gone.inbound && !gone.identified && !gone.is_foreign {
+            let reason = "the node there hangs up; it may be full, or accept only its reserved peers";
+            self.explain(&Target::Peer(peer), &split_peer(gone.address.clone()).0, reason);
+        }
         let is_needed = self.peers.members() < PEERS_WANTED || self.is_validator(&peer) || self.is_reserved(&peer);
         let is_sought = !gone.inbound || self.book.is_bootstrap(&peer);
         if is_sought && !is_needed && gone.is_younger_than(2 * VISIT_MS, now) {
@@ -274,11 +283,13 @@ impl PeerManager {
     /// On a mismatch, the dialling side disconnects, so that both sides learn the reason. Failing
     /// that, the identify timeout closes the connection.
     pub(super) fn on_identified(&mut self, peer: PeerId, info: &identify::Info) -> bool {
-        let Some(known) = self.peers.peer(&peer) else { return false };
+        let is_reserved = self.is_reserved(&peer);
+        let Some(known) = self.peers.peer_mut(&peer) else { return false };
         let (remote, is_dialled) = (split_peer(known.address.clone()).0, !known.inbound);
         // A new entry starts a search, which would dial all other visitors.
-        let is_routed = self.searches && !self.is_reserved(&peer) && !known.is_visitor;
-        if info.protocol_version != self.version {
+        let is_routed = self.searches && !is_reserved && !known.is_visitor;
+        known.is_foreign = info.protocol_version != self.version;
+        if known.is_foreign {
             tracing::debug!(%peer, version = info.protocol_version, "a node of another network is connected");
             if is_dialled {
                 let (theirs, own) = (&info.protocol_version, &self.version);
@@ -288,12 +299,13 @@ impl PeerManager {
             }
             return false;
         }
+        self.book.own.observe(peer, &remote, &info.observed_addr);
+        let addresses = self.book.own.believed(peer, info.listen_addrs.clone(), Some(&remote));
+        known.listed.clone_from(&addresses);
         self.rules.identified(peer, &self.version, &info.protocols);
         let votes = votes_protocol_prefix(&self.version);
         let has_gossip = info.protocols.iter().any(|name| name.as_ref().starts_with(&votes));
         self.peers.identified(&peer, &info.agent_version, has_gossip);
-        self.book.own.observe(peer, &remote, &info.observed_addr);
-        let addresses = self.book.own.believed(peer, info.listen_addrs.clone(), Some(&remote));
         if is_routed {
             // A peer that lists no address is hidden (N-41).
             let dialled = (is_dialled && !is_circuit(&remote) && !info.listen_addrs.is_empty()).then_some(remote);

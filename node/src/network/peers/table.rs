@@ -31,7 +31,11 @@ pub(in crate::network) struct Peer {
     pub(in crate::network) ready: bool,
     /// Whether it is above the limit on peers, and may only ask for other peers (N-19).
     pub(super) is_visitor: bool,
-    identified: bool,
+    /// Its addresses from identify, as far as they are believed.
+    pub(in crate::network) listed: Vec<Multiaddr>,
+    /// Whether it has identified itself as a node of another network.
+    pub(super) is_foreign: bool,
+    pub(super) identified: bool,
     /// Whether it lists the gossipsub of votes in identify, and so will subscribe.
     has_gossip: bool,
     links: Links,
@@ -80,6 +84,10 @@ impl Peers {
         self.0.get(peer)
     }
 
+    pub(super) fn peer_mut(&mut self, peer: &PeerId) -> Option<&mut Peer> {
+        self.0.get_mut(peer)
+    }
+
     /// Notes a connection; the first one of a peer gives it its address and direction.
     pub(in crate::network) fn connected(
         &mut self,
@@ -101,6 +109,8 @@ impl Peers {
             inbound: endpoint.is_listener(),
             ready: false,
             is_visitor: false,
+            listed: Vec::new(),
+            is_foreign: false,
             identified: false,
             has_gossip: false,
             links: Links::default(),

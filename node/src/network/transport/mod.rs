@@ -9,9 +9,10 @@ mod unread;
 
 pub(super) use listen::{available, check_free, listen};
 
+use super::address_book::split_peer;
 use super::config::NetworkError;
 use crate::bounds::{CONNECT_TIMEOUT_MS, DIRECT_HEAD_START_MS};
-use futures::future::Either;
+use futures::future::{Either, ready};
 use libp2p::core::ConnectedPoint;
 use libp2p::core::muxing::StreamMuxerBox;
 use libp2p::core::transport::Boxed;
@@ -25,6 +26,7 @@ use names::Names;
 use prometheus_client::registry::Registry;
 use quic::Quic;
 use std::convert::Infallible;
+use std::io;
 use std::time::Duration;
 
 /// Time after which a connection that no protocol uses is closed.
@@ -45,8 +47,21 @@ pub fn transport(keypair: &Keypair) -> Result<Boxed<(PeerId, StreamMuxerBox)>, N
         Either::Left((peer, muxer)) => (peer, StreamMuxerBox::new(muxer)),
         Either::Right((peer, muxer)) => (peer, StreamMuxerBox::new(muxer)),
     });
-    let by_name = Names::new(by_ip.boxed());
+    let own = keypair.public().to_peer_id();
+    let checked = by_ip.and_then(move |connection, endpoint| ready(check_peer(own, connection, &endpoint)));
+    let by_name = Names::new(checked.boxed());
     Ok(TransportTimeout::new(by_name, Duration::from_millis(CONNECT_TIMEOUT_MS)).boxed())
+}
+
+/// Fails the dial of an address at which another node answers. The swarm checks only the first
+/// connection of a dial, so such an address would keep all others from being used (N-18).
+fn check_peer<M>(own: PeerId, (found, muxer): (PeerId, M), endpoint: &ConnectedPoint) -> io::Result<(PeerId, M)> {
+    let wanted = split_peer(endpoint.get_remote_address().clone()).1.filter(|_| endpoint.is_dialer());
+    match wanted {
+        Some(_) if found == own => Err(io::Error::other("this node itself answers there")),
+        Some(wanted) if found != wanted => Err(io::Error::other(format!("the node there has the peer id {found}"))),
+        _ => Ok((found, muxer)),
+    }
 }
 
 /// Returns [`transport`] together with circuits through relays, whose dials start late (N-39).

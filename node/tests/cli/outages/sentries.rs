@@ -21,12 +21,17 @@ fn address(node: &Node) -> &str {
 fn a_hidden_validator_votes_through_either_sentry_and_its_address_stays_unknown_n_41() {
     let network = NetworkDirectory::with_epochs(2, 10_000);
     let public = Node::start(&mut network.timed("node-1"));
+    let mut healthcheck = command(env!("CARGO_BIN_EXE_timed"));
+    let metrics = public.ready["metrics"].as_str().unwrap().split('/').nth(2).unwrap();
+    healthcheck.args(["healthcheck", "--verbose"]).env("TIMED_METRICS__LISTEN", metrics);
+    let missing = format!("; not connected: validators {}\n", &network.key("node-2")[..12]);
+    until("the missing validator", || run(healthcheck.current_dir(network.path("node-1"))).out.contains(&missing));
     let mut sentries = Vec::from(["sentry-1", "sentry-2"].map(|name| public.join(network.timed(name))));
     let mut timed = network.timed("node-2");
     timed.env("TIMED_NETWORK__RESERVED", format!("{} {}", address(&sentries[0]), address(&sentries[1])));
     timed.env("TIMED_NETWORK__RESERVED_ONLY", "true");
     let hidden = public.join(timed); // it must ignore this bootstrap peer
-    hidden.await_health("[+] reachable: through 2 of its reserved peers");
+    hidden.await_health("[+] reachable: through 2 of its 2 reserved peers");
     public.await_blocks(3);
 
     let route = || {
@@ -48,16 +53,26 @@ fn a_hidden_validator_votes_through_either_sentry_and_its_address_stays_unknown_
 
     // A stranger that knows the address is refused.
     let stranger = hidden.join(network.timed("stranger"));
-    public.await_blocks(10);
+    stranger.await_health("hangs up; it may be full, or accept only its reserved peers");
     assert_eq!(stranger.metric("timecoin_block_height"), 0);
 
     let used = sentries.iter().position(|sentry| first_route.contains(sentry.ready["peer_id"].as_str().unwrap()));
     sentries.remove(used.unwrap()).stop("-TERM");
-    hidden.await_health("[+] reachable: through 1 of its reserved peers");
+    hidden.await_health("[-] reachable: through 1 of its 2 reserved peers");
     let other = sentries[0].ready["peer_id"].as_str().unwrap().to_owned();
     until("the other sentry", || route().is_some_and(|route| route.contains(&other)));
     public.await_blocks(3);
 
     sentries.remove(0).stop("-TERM");
-    hidden.await_health("[-] reachable: no reserved peer relays");
+    hidden.await_health("[-] reachable: through 0 of its 2 reserved peers");
+}
+
+#[test]
+fn a_node_that_reserves_itself_is_told() {
+    let network = NetworkDirectory::new(1);
+    let node = Node::start(&mut network.timed("node-1"));
+    let own = address(&node).to_owned();
+    node.stop("-TERM");
+    let _node = Node::start(network.timed("node-1").env("TIMED_NETWORK__RESERVED", own));
+    network.await_log("node-1", "network.reserved has this node's own peer id");
 }

@@ -49,6 +49,25 @@ def told(lab: Lab) -> Verdict:
 
 
 @scenario
+def wrong_external(lab: Lab) -> Verdict:
+    """A founder in a cloud announces a closed port, while the one in the genesis file is open."""
+    nodes = lab.public(3) + lab.in_cloud(1)
+    node = nodes[3]
+    node.flags = [f"--external=/ip4/{node.site.ip}/tcp/24200"]
+    lab.genesis(nodes)
+    for one in nodes[:3]:
+        one.start()
+    time.sleep(10)  # so that the founder dials its peers, and not they it
+    node.start()
+    warned = wait(lambda: _is_told(node), 40)
+    lab.show(node)
+    node.stop().flags = []
+    node.resume()
+    mended = wait(lambda: _is_reachable(node), 45)
+    return Verdict(warned is not None and mended is not None, f"told {after(warned)}; mended {after(mended)}")
+
+
+@scenario
 def relay_gone(lab: Lab) -> Verdict:
     """Three validators at home meet through two public followers. The relay in use dies, and an address changes."""
     relays = lab.public(2)
@@ -104,7 +123,7 @@ def sentries(lab: Lab) -> Verdict:
     lab.internet.delay(25)
     lab.genesis(nodes)
     for node in (*nodes, *guards):
-        node.start(addresses(nodes[:1]))
+        node.start()
     need(wait(lambda: links(nodes) == 6 and hidden.height() >= 2, 60), "links and blocks")
     need_working(lab, hidden, nodes[0])
     guards[0].kill()

@@ -209,6 +209,15 @@ fn a_circuit_is_believed_like_the_address_of_its_relay_and_shows_no_public_addre
 }
 
 #[test]
+fn the_address_to_share_is_the_public_one_unless_the_node_is_hidden() {
+    let mut own = Surroundings::new(&[], &all_at(&["10.0.0.2"]));
+    ["127.0.0.1", "10.0.0.3", "192.0.2.1"].into_iter().for_each(|ip| own.listen(at(ip)));
+    assert_eq!(own.to_share(), all_at(&["192.0.2.1", "10.0.0.3"]));
+    own.hide_behind([PeerId::random()].into());
+    assert_eq!(own.to_share(), all_at(&["10.0.0.3", "192.0.2.1", "127.0.0.1"]));
+}
+
+#[test]
 fn a_hidden_node_shows_no_address_and_dials_only_its_sentries_or_through_them_n_41() {
     let sentry = PeerId::random();
     let mut own = listening_at(&["127.0.0.1", "192.0.2.1"]);
