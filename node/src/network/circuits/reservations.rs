@@ -152,6 +152,7 @@ mod tests {
         }
     }
 
+    /// Without a relay, no peer probes the node (N-40).
     #[test]
     fn a_node_is_unreachable_only_if_a_relay_had_the_time_for_a_probe_n_40() {
         let ((mut reservations, peers), now) = (offered(1), Instant::now());

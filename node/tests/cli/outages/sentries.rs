@@ -1,4 +1,4 @@
-//! A validator behind its sentries.
+//! A validator that is hidden behind its sentries (`SPEC.md` N-41), and reached through circuits (N-39).
 
 use crate::operating::{NetworkDirectory, Node, until};
 use crate::support::{command, run};
