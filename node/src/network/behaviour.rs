@@ -6,7 +6,7 @@ use super::config::{Extras, NetworkConfig, NetworkError};
 use super::gossip::Gossip;
 use super::peers::{Action, PeerManager};
 use super::port::{Control, Port, Sink};
-use super::protocols::{Protocols, ProtocolsEvent};
+use super::protocols::{Protocols, ProtocolsEvent, UpkeepEvent};
 use super::requests::Requests;
 use super::{Command, Counters, Event, transport};
 use crate::bounds::{NETWORK_BURST_MAX, NETWORK_COMMANDS_MAX};
@@ -117,7 +117,7 @@ impl Behaviour {
     pub fn transport(&mut self) -> Result<Boxed<(PeerId, StreamMuxerBox)>, NetworkError> {
         let (circuits, client) = libp2p_relay::client::new(self.keypair.public().to_peer_id());
         let transport = transport::with_circuits(&self.keypair, circuits)?;
-        self.protocols.relay_client = Some(client).into();
+        self.protocols.upkeep.change().relay_client = Some(client).into();
         Ok(transport)
     }
 
@@ -217,35 +217,34 @@ impl Behaviour {
     }
 
     fn on_protocol_event(&mut self, event: ProtocolsEvent) {
-        let Self { protocols, manager, gossip, requests, circuits, .. } = self;
+        let Self { protocols, manager, gossip, requests, .. } = self;
         let news = match event {
             ProtocolsEvent::Gossip(event) => gossip.on_main_event(&mut protocols.gossip, manager, event),
             ProtocolsEvent::Votes(event) => gossip.on_votes_event(&mut protocols.votes, manager, event),
             ProtocolsEvent::Requests(event) => requests.on_event(manager, event),
-            ProtocolsEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
+            ProtocolsEvent::Upkeep(event) => return self.on_upkeep_event(event),
+            ProtocolsEvent::Gate(never) | ProtocolsEvent::Blocked(never) => match never {},
+        };
+        news.into_iter().for_each(|event| self.report(event));
+        self.act();
+    }
+
+    fn on_upkeep_event(&mut self, event: UpkeepEvent) {
+        let Self { manager, gossip, requests, circuits, .. } = self;
+        let now = Instant::now();
+        match event {
+            UpkeepEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
                 if manager.on_identified(peer_id, &info) {
                     circuits.on_identified(manager, peer_id, &info);
                     gossip.on_identified(peer_id, &info.protocols);
                 }
-                None
             }
-            ProtocolsEvent::RelayClient(event) => {
-                circuits.on_client_event(manager, &event, Instant::now());
-                None
-            }
-            ProtocolsEvent::RelayServer(event) => {
-                circuits.on_server_event(&event, Instant::now());
-                None
-            }
-            ProtocolsEvent::Ping(event) if event.result.is_err() && requests.is_busy(&event.peer) => None,
-            ProtocolsEvent::Ping(event) => {
-                manager.on_ping(&event, Instant::now());
-                None
-            }
-            ProtocolsEvent::Identify(_) | ProtocolsEvent::Kademlia(_) => None,
-            ProtocolsEvent::Gate(never) | ProtocolsEvent::Blocked(never) => match never {},
-        };
-        news.into_iter().for_each(|event| self.report(event));
+            UpkeepEvent::RelayClient(event) => circuits.on_client_event(manager, &event, now),
+            UpkeepEvent::RelayServer(event) => circuits.on_server_event(&event, now),
+            UpkeepEvent::Ping(event) if event.result.is_err() && requests.is_busy(&event.peer) => {}
+            UpkeepEvent::Ping(event) => manager.on_ping(&event, now),
+            UpkeepEvent::Identify(_) | UpkeepEvent::Kademlia(_) => {}
+        }
         self.act();
     }
 
@@ -276,7 +275,7 @@ impl Behaviour {
 
     fn maintain_circuits(&mut self, now: Instant) {
         self.circuits.on_tick(&mut self.manager, now);
-        if self.protocols.relay_client.is_enabled() {
+        if self.protocols.upkeep.get().relay_client.is_enabled() {
             self.to_swarm.extend(self.circuits.reserve(&self.manager, now).map(|opts| ToSwarm::ListenOn { opts }));
         }
     }
@@ -319,7 +318,7 @@ impl Behaviour {
     /// Passes this node's addresses on to identify and to readers.
     fn own_addresses_changed(&mut self) {
         let addresses = self.manager.book.own.identified();
-        self.protocols.identify.set_addresses(addresses);
+        self.protocols.upkeep.change().identify.set_addresses(addresses);
         self.manager.publish_surroundings();
     }
 }

@@ -13,7 +13,7 @@
 //! | `circuits` | relays for validators that cannot be dialled, and the probes that show it |
 //! | `gossip` | Gossipsub: transactions, proposals, announcements and votes |
 //! | `requests` | request-response: sampling queries, blocks and snapshots |
-//! | `identify`, `protocols` | libp2p's behaviours, including Kademlia and ping |
+//! | `identify`, `protocols`, `on_demand` | libp2p's behaviours, including Kademlia and ping |
 //! | `behaviour` | routes between all of these |
 //!
 //! A peer is ready once identify shows the same protocol version and genesis
@@ -29,6 +29,7 @@ mod counters;
 mod gossip;
 mod identify;
 mod names;
+mod on_demand;
 mod peers;
 mod port;
 mod protocols;

@@ -8,6 +8,7 @@ use super::config::{Extras, NetworkConfig, NetworkError};
 use super::gossip::{Channel, Gossipsub, gossipsub};
 use super::identify::Identify;
 use super::names::kademlia_protocol;
+use super::on_demand::OnDemand;
 use super::peers::Gate;
 use super::requests::{RequestResponse, request_response};
 use crate::bounds::{ADDRESSES_PER_PEER_MAX, PING_INTERVAL_MS, PING_TIMEOUT_MS};
@@ -27,6 +28,12 @@ pub struct Protocols {
     pub(super) gossip: Gossipsub,
     pub(super) votes: Gossipsub,
     pub(super) requests: RequestResponse,
+    pub(super) upkeep: OnDemand<Upkeep>,
+}
+
+/// The protocols that are idle most of the time. Each ping also polls the others.
+#[derive(NetworkBehaviour)]
+pub struct Upkeep {
     pub(super) kademlia: kad::Behaviour<MemoryStore>,
     pub(super) identify: Identify,
     pub(super) ping: ping::Behaviour,
@@ -38,12 +45,7 @@ pub struct Protocols {
 impl Protocols {
     /// Sets up the protocols from `config`, with a closed gate.
     pub(super) fn new(config: &NetworkConfig, extras: &Extras) -> Result<Self, NetworkError> {
-        Ok(Self {
-            gate: Gate::new(false),
-            blocked: block_list::Behaviour::default(),
-            gossip: gossipsub(config, Channel::Main)?,
-            votes: gossipsub(config, Channel::Votes)?,
-            requests: request_response(config),
+        let upkeep = Upkeep {
             kademlia: kademlia(config),
             identify: Identify::new(config),
             ping: ping::Behaviour::new(
@@ -53,14 +55,23 @@ impl Protocols {
             ),
             relay_server: circuits::server(config, !extras.is_reserved_only),
             relay_client: None.into(),
+        };
+        Ok(Self {
+            gate: Gate::new(false),
+            blocked: block_list::Behaviour::default(),
+            gossip: gossipsub(config, Channel::Main)?,
+            votes: gossipsub(config, Channel::Votes)?,
+            requests: request_response(config),
+            upkeep: OnDemand::new(upkeep),
         })
     }
 
     /// Replaces the addresses of a peer in the routing table, which has no limit of its own (N-18).
     pub(super) fn set_addresses<'a>(&mut self, peer: &PeerId, addresses: impl Iterator<Item = &'a Multiaddr>) {
-        self.kademlia.remove_peer(peer);
+        let kademlia = &mut self.upkeep.change().kademlia;
+        kademlia.remove_peer(peer);
         for address in addresses.take(ADDRESSES_PER_PEER_MAX) {
-            self.kademlia.add_address(peer, address.clone());
+            kademlia.add_address(peer, address.clone());
         }
     }
 }
@@ -97,7 +108,7 @@ mod tests {
         let claimed: Vec<Multiaddr> =
             (1..=100).map(|port| format!("/ip4/127.0.0.1/tcp/{port}").parse().unwrap()).collect();
         claimed.chunks(10).for_each(|some| behaviour.set_addresses(&peer, some.iter()));
-        let kept = behaviour.kademlia.remove_peer(&peer).unwrap().node.value;
+        let kept = behaviour.upkeep.change().kademlia.remove_peer(&peer).unwrap().node.value;
         assert_eq!(kept.len(), ADDRESSES_PER_PEER_MAX);
         assert_eq!(*kept.first(), claimed[90].clone().with_p2p(peer).unwrap());
     }
