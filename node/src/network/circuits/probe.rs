@@ -4,13 +4,17 @@
 //! them, and they disturb no connection with it.
 
 use crate::bounds::CONNECT_TIMEOUT_MS;
+use crate::network::address_book::is_quic;
 use crate::network::config::NetworkError;
 use crate::network::transport::transport;
-use futures::future::poll_fn;
+use futures::future::{poll_fn, ready};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use libp2p::core::Endpoint;
 use libp2p::core::muxing::{StreamMuxerBox, StreamMuxerExt};
 use libp2p::core::transport::{Boxed, DialOpts, PortUse};
 use libp2p::identity::Keypair;
+use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId, Transport};
 use std::collections::HashMap;
 use std::time::Duration;
@@ -18,6 +22,8 @@ use tokio::task::JoinHandle;
 
 /// The Ed25519 seed of all probes. It is no secret.
 const SEED: [u8; 32] = *b"timecoin reachability probe v1  ";
+/// Delay of dials over QUIC, whose handshake takes several times the bytes of one over TCP.
+const QUIC_DELAY: Duration = Duration::from_secs(2);
 
 pub(in crate::network) struct Probes {
     /// The peer id that all probes have.
@@ -32,19 +38,25 @@ impl Probes {
         Ok(Self { id: key.public().to_peer_id(), transport: transport(&key)?, running: HashMap::new() })
     }
 
-    /// Dials all `addresses` of a peer. Returns `false` if its last probe began too recently.
+    /// Dials the `addresses` of a peer until one answers. Returns `false` if its last probe began too recently.
     pub(super) fn start(&mut self, peer: PeerId, addresses: &[Multiaddr]) -> bool {
         self.running.retain(|_, probe| !probe.is_finished());
         if self.running.contains_key(&peer) {
             return false;
         }
         let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
-        let dials = addresses.iter().filter_map(|address| self.transport.dial(address.clone(), options).ok());
-        let probes = futures::future::join_all(dials.map(async |dial| {
-            let Ok((_, mut connection)) = dial.await else { return };
+        let dials = FuturesUnordered::new();
+        for address in addresses {
+            let Ok(dial) = self.transport.dial(address.clone().with(Protocol::P2p(peer)), options) else { continue };
+            let delay = if is_quic(address) { QUIC_DELAY } else { Duration::ZERO };
+            dials.push(tokio::time::sleep(delay).then(|()| dial));
+        }
+        let probes = async move {
+            let first = dials.filter_map(|dial| ready(dial.ok())).next().await;
+            let Some((_, mut connection)) = first else { return };
             // The other side needs the end of the handshake, and then hangs up.
             while poll_fn(|cx| connection.poll_inbound_unpin(cx)).await.is_ok() {}
-        }));
+        };
         let probe = async move {
             let end = tokio::time::Instant::now() + Duration::from_millis(CONNECT_TIMEOUT_MS);
             let _ = tokio::time::timeout_at(end, probes).await;

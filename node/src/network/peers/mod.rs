@@ -261,7 +261,8 @@ impl PeerManager {
             let reason = "the node there hangs up; it may be full, or accept only its reserved peers";
             self.explain(&Target::Peer(peer), &split_peer(gone.address.clone()).0, reason);
         }
-        let is_needed = self.peers.members() < PEERS_WANTED || self.is_validator(&peer) || self.is_reserved(&peer);
+        let is_colleague = self.is_validating() && self.is_validator(&peer);
+        let is_needed = self.peers.members() < PEERS_WANTED || is_colleague || self.is_reserved(&peer);
         let is_sought = !gone.inbound || self.book.is_bootstrap(&peer);
         if is_sought && !is_needed && gone.is_younger_than(2 * VISIT_MS, now) {
             self.book.turned_away(peer, now, rand::random());

@@ -21,7 +21,7 @@ use timecoin_protocol::wire::Topic;
 /// One connected peer.
 #[derive(Debug)]
 pub(in crate::network) struct Peer {
-    /// Address of its first connection.
+    /// Address of its first connection, or of its oldest open circuit.
     pub(in crate::network) address: Multiaddr,
     /// Whether the peer opened the connection.
     pub(in crate::network) inbound: bool,
@@ -39,6 +39,8 @@ pub(in crate::network) struct Peer {
     /// Whether it lists the gossipsub of votes in identify, and so will subscribe.
     has_gossip: bool,
     links: Links,
+    /// Its open circuits, oldest first.
+    circuits: Vec<(ConnectionId, Multiaddr)>,
     subscriptions: usize,
     agent: String,
     /// The last round-trip time.
@@ -114,6 +116,7 @@ impl Peers {
             identified: false,
             has_gossip: false,
             links: Links::default(),
+            circuits: Vec::new(),
             subscriptions: 0,
             agent: String::new(),
             ping: None,
@@ -128,11 +131,17 @@ impl Peers {
             certificates: Load::default(),
         });
         peer.links.add(id, endpoint.is_listener(), now);
+        peer.circuits.extend(endpoint.is_relayed().then(|| (id, address.clone())));
     }
 
     /// Removes one of a peer's connections. Returns whether the peer had replaced it (N-38).
     pub(in crate::network) fn closed(&mut self, peer: &PeerId, id: ConnectionId) -> bool {
-        self.0.get_mut(peer).is_some_and(|peer| peer.links.remove(id) && peer.identified)
+        let Some(peer) = self.0.get_mut(peer) else { return false };
+        peer.circuits.retain(|(other, _)| *other != id);
+        if let Some((_, address)) = peer.circuits.first().filter(|_| peer.is_relayed()) {
+            peer.address = address.clone();
+        }
+        peer.links.remove(id) && peer.identified
     }
 
     /// Returns the nodes of this network with too many connections, each with the remedy (N-38).

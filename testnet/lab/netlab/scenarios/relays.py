@@ -133,7 +133,8 @@ def sentries(lab: Lab) -> Verdict:
     time.sleep(15)
     lab.show(hidden)
     packets = lab.internet.counted()
-    good = recovery.good and packets == 0 and not hidden.complaints()
+    told = [line.split(";")[0] for line in hidden.complaints()]
+    good = recovery.good and packets == 0 and told == ["[-] reachable: through 1 of its 2 reserved peers"]
     return Verdict(good, f"{recovery.figure}; {packets} packets between it and other nodes than its sentries")
 
 

@@ -112,3 +112,17 @@ fn only_a_peer_that_offers_gossip_is_expected_to_subscribe_n_38() {
     Topic::ALL.iter().for_each(|_| peers.subscribed(&node));
     assert_eq!(peers.mute(later), []);
 }
+
+/// Regression test: `getpeerinfo` named a relay that was no longer in use.
+#[test]
+fn a_relayed_peer_has_the_address_of_a_circuit_that_is_open_n_39() {
+    let (mut peers, peer, now) = (Peers::default(), PeerId::random(), Instant::now());
+    let circuit = |relay: usize| format!("/ip4/192.0.2.{relay}/tcp/1/p2p-circuit").parse::<Multiaddr>().unwrap();
+    for relay in [1, 2] {
+        let endpoint = ConnectedPoint::Listener { local_addr: circuit(relay), send_back_addr: Multiaddr::empty() };
+        peers.connected(peer, ConnectionId::new_unchecked(relay), &endpoint, now);
+    }
+    assert_eq!(peers.peer(&peer).unwrap().address, circuit(1));
+    peers.closed(&peer, ConnectionId::new_unchecked(1));
+    assert_eq!(peers.peer(&peer).unwrap().address, circuit(2));
+}
