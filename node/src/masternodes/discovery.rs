@@ -5,7 +5,7 @@ use super::directory::Directory;
 use super::known_peers::{KnownPeer, KnownPeers};
 use crate::bounds::{
     ANNOUNCE_FIRST_MS, ANNOUNCE_MAX_MS, DIAL_FIRST_MS, DIAL_MAX_MS, DIAL_WITHOUT_QUORUM_MAX_MS, FOLLOWER_PATIENCE_MS,
-    REDIAL_MAX_MS,
+    REDIAL_MAX_MS, VISIT_MS,
 };
 use crate::clock::{self, Clock, ValidatorDates, date};
 use crate::network::{Command, GossipId, Surroundings};
@@ -162,11 +162,22 @@ impl ValidatorDiscovery {
             self.dates.note(validator, time_ms, self.clock.now());
         }
         // The node is running, and may be at a new relay (N-35).
-        let peer = PeerId::from_bytes(&announcement.peer_id).ok().filter(|_| verdict == Verdict::Accept);
+        let peer =
+            PeerId::from_bytes(&announcement.peer_id).ok().filter(|_| verdict == Verdict::Accept && self.is_member());
         if let Some(pauses) = peer.and_then(|peer| self.dialling.get_mut(&peer)) {
             pauses.pause_ms = pauses.pause_ms.min(REDIAL_MAX_MS);
         }
         self.command(Command::Verdict(id, verdict));
+    }
+
+    /// Returns whether this node's key is a validator of this epoch or the next one.
+    fn is_member(&self) -> bool {
+        self.view.validator.is_some_and(|key| self.view.state.load().is_validator(&key))
+    }
+
+    /// Returns whether new blocks are overdue.
+    fn lacks_blocks(&self) -> bool {
+        !self.view.has_new_block(date().millis().saturating_sub(FOLLOWER_PATIENCE_MS))
     }
 
     async fn tick(&mut self) {
@@ -252,11 +263,15 @@ impl ValidatorDiscovery {
             return self.dial_one(now);
         }
         let missing = self.directory.missing();
-        self.dialling.retain(|peer, _| missing.iter().any(|(other, _)| other == peer));
+        // A full node hangs up on a key that is no validator yet, so a short connection resets nothing (N-19).
+        let is_member = self.is_member();
+        let may_be_visit = |pauses: &Pauses| !is_member && now < pauses.since.plus_ms(2 * VISIT_MS);
+        self.dialling.retain(|peer, pauses| may_be_visit(pauses) || missing.iter().any(|(other, _)| other == peer));
         if missing.is_empty() {
             return;
         }
-        let pause_ms_max = if self.directory.has_quorum() { DIAL_MAX_MS } else { DIAL_WITHOUT_QUORUM_MAX_MS };
+        let is_urgent = !self.directory.has_quorum() && (is_member || self.lacks_blocks());
+        let pause_ms_max = if is_urgent { DIAL_WITHOUT_QUORUM_MAX_MS } else { DIAL_MAX_MS };
         for (peer, addresses) in missing {
             let pauses = self.dialling.entry(peer).or_insert(DIALLING);
             if pauses.is_due(now, pause_ms_max) {
@@ -269,8 +284,7 @@ impl ValidatorDiscovery {
     /// prove nothing, since old ones can be replayed.
     fn dial_one(&mut self, now: Time) {
         let has_just_started = now < self.view.started_at.plus_ms(FOLLOWER_PATIENCE_MS);
-        let is_late = !self.view.has_new_block(date().millis().saturating_sub(FOLLOWER_PATIENCE_MS));
-        if has_just_started || !is_late || self.directory.has_quorum() {
+        if has_just_started || !self.lacks_blocks() || self.directory.has_quorum() {
             self.seeking = DIALLING;
         } else if self.seeking.is_due(now, DIAL_MAX_MS)
             && let Some((peer, addresses)) = self.directory.missing().choose(&mut rand::rng())

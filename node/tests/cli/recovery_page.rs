@@ -29,7 +29,19 @@ fn running(epoch_blocks: u64) -> (TempDir, Reader) {
     let (directory, mut reader) = network(epoch_blocks);
     NODES.iter().for_each(|node| reader.start(node));
     NODES.iter().for_each(|node| says(&mut reader, node, "This node votes, … It has earned …"));
+    // That status also holds before the first vote.
+    let deadline = Instant::now() + Duration::from_secs(120);
+    for node in NODES {
+        while !has_signed(&mut reader, node) {
+            assert!(Instant::now() < deadline, "{node} signs no block");
+        }
+    }
     (directory, reader)
+}
+
+fn has_signed(reader: &mut Reader, node: &str) -> bool {
+    reader.run(&format!("time-cli --json --cookie {node}/data/rpc.cookie masternodestatus"));
+    serde_json::from_str::<serde_json::Value>(&reader.ran.out).unwrap()["signed_last_block"] == true
 }
 
 fn says(reader: &mut Reader, node: &str, pattern: &str) {

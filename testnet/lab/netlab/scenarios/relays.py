@@ -169,9 +169,9 @@ def peers_max(lab: Lab) -> Verdict:
     need(wait(lambda: len(leader.peers()) >= 8, 30), "a full node")
     friend.start()
     took = wait(lambda: all(node.height() > 2 for node in (*crowd, friend)) and leader.linked(friend), 60)
-    time.sleep(10)
+    time.sleep(60)  # the pauses of those that found no room grow
     counts = []
-    for _ in range(15):
+    for _ in range(30):
         time.sleep(1)
         counts.append(len(leader.peers()) if leader.linked(friend) else 0)
     # Peers above the limit are listed during their visits.
