@@ -162,8 +162,17 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: The disk of {{ $labels.instance }} hangs or cannot be read
-          description: "`timed healthcheck` names the directory. Check the disk or the network volume behind it."
+          summary: The disk of {{ $labels.instance }} hangs, cannot be read, or has damaged the ledger
+          description: "`timed healthcheck` names the directory or the file. Check the disk or the network volume behind it."
+
+      - alert: DamagedBlocks
+        expr: >-
+          (timecoin_damaged_blocks + increase(timecoin_mended_blocks_total[1h]))
+          * on (instance) group_left (network, genesis_hash) timecoin:node > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of {{ $labels.instance }} has damaged stored blocks
+          description: Check the disk. The node fetches the blocks from its peers; `timed healthcheck --verbose` names those that are still missing.
 
       - alert: DiskFull
         expr: timecoin_disk_free_bytes * on (instance) group_left (network, genesis_hash) timecoin:node < 2e9

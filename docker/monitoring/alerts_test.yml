@@ -227,6 +227,22 @@ tests:
       - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: [{ labels: '{alertname="Restarting", instance="bad"}', value: 1 }] }
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 14m, exp_samples: [] }
 
+  - name: DamagedBlocks
+    interval: 1m
+    input_series:
+      - *bad
+      - *good
+      - *target
+      - { series: 'timecoin_damaged_blocks{instance="bad"}', values: '0x5 2x4 0x100' }
+      - { series: 'timecoin_mended_blocks_total{instance="bad"}', values: '0x10 2x100' }
+      - { series: 'timecoin_damaged_blocks{instance="good"}', values: '0x110' }
+      - { series: 'timecoin_mended_blocks_total{instance="good"}', values: '5x110' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [] }
+      - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: &damaged [{ labels: '{alertname="DamagedBlocks", instance="bad"}', value: 1 }] }
+      - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: *damaged }
+      - { expr: 'count(ALERTS{alertname="DamagedBlocks"})', eval_time: 80m, exp_samples: [] }
+
   - name: DiskFault
     interval: 30s
     input_series:

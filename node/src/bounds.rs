@@ -129,6 +129,12 @@ pub const SNAPSHOTS_KEPT: usize = 2;
 /// Minimum number of epochs of blocks to keep. A node that joins from the older snapshot needs all
 /// blocks after it.
 pub const EPOCHS_KEPT_MIN: u64 = 12;
+/// Number of heights in a segment of `blocks/`. It is part of the file format (D-26).
+pub(crate) const SEGMENT_BLOCKS: u64 = 1_024;
+/// Step by which the last segment grows, in bytes.
+pub(crate) const SEGMENT_GROWTH_BYTES: u64 = 256 * 1024;
+/// Size of the blocks that a repair copies in one batch, in bytes.
+pub(crate) const SALVAGED_BYTES: usize = 8 * 1024 * 1024;
 /// Maximum number of blocks pruned in one batch. New blocks cannot be written meanwhile.
 pub const PRUNED_BLOCKS: usize = 256;
 /// Number of transactions at which a pruning batch ends.

@@ -243,6 +243,8 @@ pub struct View {
     pub(crate) hold: ArcSwapOption<String>,
     /// Whether this node fetches all blocks, and never a snapshot.
     pub(crate) is_archive: AtomicBool,
+    /// Damaged blocks that can be read again (D-27).
+    pub(crate) mended_blocks: Counter,
     /// Whether all peers that are ahead lack the next block.
     pub(crate) lacks_source: AtomicBool,
     /// The arrival of the last block.
@@ -333,6 +335,7 @@ impl View {
             prefers_snapshot: AtomicBool::new(false),
             hold: ArcSwapOption::empty(),
             is_archive: AtomicBool::new(false),
+            mended_blocks: Counter::default(),
             lacks_source: AtomicBool::new(false),
             arrival: ArcSwap::from_pointee(Arrival { at: Instant::now(), made_after: None }),
             last_votes: last_votes::LastVotes::of(&state),

@@ -139,6 +139,8 @@ pub(crate) async fn listed(chain: &Chain, owners: &[Owner], extent: Extent) -> R
         pool: Vec<Entry>,
         transactions: Vec<Entry>,
         next: Option<Place>,
+        /// Continues below blocks that the node lacks.
+        earlier: Option<Place>,
     }
     #[derive(Clone, Copy, PartialEq, PartialOrd, Serialize, Deserialize)]
     struct Place {
@@ -153,16 +155,17 @@ pub(crate) async fn listed(chain: &Chain, owners: &[Owner], extent: Extent) -> R
         loop {
             let page: Page =
                 chain.client().ask("getaddresshistory", json!([chain.address(owner), limit, before])).await?;
-            let goes_on = page.next.is_some() && page.transactions.last().is_some_and(is_recent);
+            let next = page.next.or(page.earlier);
+            let goes_on = next.is_some() && page.transactions.last().map_or(page.next.is_none(), is_recent);
             let found = page.pool.into_iter().chain(page.transactions);
             entries.extend(found.filter(|entry| is_recent(entry) && (extent.rewards || !entry.coinbase)));
             if !goes_on || entries.len() - start >= extent.count {
                 break;
             }
-            if before.is_some() && page.next >= before {
+            if before.is_some() && next >= before {
                 return Err(chain.unproven("its history runs in a circle"));
             }
-            before = page.next;
+            before = next;
         }
     }
     Ok(newest(merge(entries), extent.count))
@@ -207,7 +210,10 @@ impl Chain {
     /// # Errors
     /// The node does not answer, or calls a transaction final without proof.
     pub async fn history(&self, owners: &[Owner], extent: Extent) -> Result<Vec<Entry>, Error> {
-        let is_pruned = extent == Extent::ALL && self.first_block().await? > 1;
+        let first_block = if extent == Extent::ALL { self.first_block().await? } else { 0 };
+        let is_pruned = first_block > 1;
+        // Older entries lie before a gap, so their balances are unknown.
+        let is_counted = |entry: &Entry| entry.is_final() && entry.height.is_none_or(|height| height >= first_block);
         let before = if is_pruned { Some(balance(self, owners).await?.total()) } else { None };
         let mut entries = listed(self, owners, extent).await?;
         let after = if is_pruned { Some(balance(self, owners).await?.total()) } else { None };
@@ -220,20 +226,20 @@ impl Chain {
             // Without the old blocks, the opening balance follows from the present one.
             Some(now) => entries
                 .iter()
-                .filter(|entry| entry.is_final())
+                .filter(|entry| is_counted(entry))
                 .try_fold(i128::from(now), |sum, entry| Some(sum - entry.net()?)),
             None => {
                 Some(sum(self.genesis().outputs.iter().filter(|output| owners.contains(output.lock.owner()))).into())
             }
         };
-        for entry in entries.iter_mut().rev().filter(|entry| entry.is_final()) {
+        for entry in entries.iter_mut().rev().filter(|entry| is_counted(entry)) {
             running = running.zip(entry.net()).map(|(sum, net)| sum + net);
             entry.booking.balance = running.and_then(|sum| sum.try_into().ok());
         }
         Ok(entries)
     }
 
-    /// Returns the height of the oldest block that the node has. Histories begin there.
+    /// Returns the height from which on the node has all blocks. Histories are complete from there.
     ///
     /// # Errors
     /// The node does not answer.

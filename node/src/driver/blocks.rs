@@ -2,7 +2,6 @@
 
 use crate::bounds::BLOCK_READS_MAX;
 use crate::network::{Command, InboundId};
-use crate::store::StoreError;
 use crate::view::View;
 use std::sync::Arc;
 use timecoin_protocol::block::CommittedBlock;
@@ -31,7 +30,7 @@ impl BlockServer {
 
     /// Answers a request for blocks.
     pub fn serve(&self, id: InboundId, request: BlocksRequest) {
-        self.answer(id, move |view| response(request, |height| view.chain.block(height)).ok());
+        self.answer(id, move |view| Some(response(request, |height| view.chain.block(height).ok().flatten())));
     }
 
     /// Answers a request for a piece of a snapshot (D-21).
@@ -59,19 +58,16 @@ impl BlockServer {
     }
 }
 
-/// Returns a response with as many consecutive blocks as exist and fit. The first block always
+/// Returns a response with as many consecutive blocks as are intact and fit. The first block always
 /// fits (N-5).
-fn response(
-    request: BlocksRequest,
-    block: impl Fn(Height) -> Result<Option<Arc<CommittedBlock>>, StoreError>,
-) -> Result<Vec<u8>, StoreError> {
+fn response(request: BlocksRequest, block: impl Fn(Height) -> Option<Arc<CommittedBlock>>) -> Vec<u8> {
     let count = usize::try_from(request.count).unwrap_or(usize::MAX).min(REQUEST_BLOCKS_MAX);
     let mut blocks: Vec<Arc<CommittedBlock>> = Vec::new();
     let (mut height, mut bytes) = (request.from, 0_usize);
     // Height 0 is the genesis description, which is not a block.
     while blocks.len() < count
         && height.0 > 0
-        && let Some(block) = block(height)?
+        && let Some(block) = block(height)
     {
         bytes = bytes.saturating_add(encoded_len(&*block));
         if bytes > ANSWER_BLOCKS_BYTES && !blocks.is_empty() {
@@ -80,5 +76,5 @@ fn response(
         height = height.next();
         blocks.push(block);
     }
-    Ok(encode(&Response::Blocks(blocks)))
+    encode(&Response::Blocks(blocks))
 }

@@ -72,7 +72,7 @@ impl Intake {
             Event::Request { id, peer, kind, body } => self.asked(id, peer, kind, &body),
             Event::Response { id, peer, body } => self.answered(id, peer, body),
             Event::RequestFailed { id, .. } => match request(id) {
-                (id, Some(RequestKind::Snapshot)) => self.snapshots.failed(id),
+                (id, kind) if SnapshotRequests::is_own(id, kind) => self.snapshots.failed(id),
                 (id, _) => self.failed(id),
             },
             Event::PeerReady(peer) => {
@@ -143,7 +143,7 @@ impl Intake {
         match request(id) {
             // Opinions are unsigned and urgent, so they go straight to the driver.
             (id, Some(RequestKind::Query)) => self.opinions(id, from, &body),
-            (id, Some(RequestKind::Snapshot)) => self.snapshots.answered(id, body),
+            (id, kind) if SnapshotRequests::is_own(id, kind) => self.snapshots.answered(id, body),
             (request, Some(kind)) => {
                 if self.verify(Job::Answer { request, from, kind, bytes: body }).is_err() {
                     self.view.overload.answers.count();

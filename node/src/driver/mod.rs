@@ -41,6 +41,7 @@ use crate::bounds::{
 };
 use crate::clock::{Clock, date};
 use crate::exit::Exit;
+use crate::store::StoreFile;
 use crate::sync::hold;
 use crate::verify::lanes::{Lanes, Limits, Portion, Taken};
 use crate::verify::{DriverInput, Job, VerifierOutputs};
@@ -92,6 +93,15 @@ impl DriverError {
             Self::Turn(TurnError::Store(error)) => error.exit(),
             Self::Turn(TurnError::Ledger(_)) => Exit::Database,
             Self::Fork(_) => Exit::Usage,
+        }
+    }
+
+    /// Returns whether the driver met a damaged ledger (D-11).
+    pub(crate) fn is_ledger_damage(&self) -> bool {
+        match self {
+            Self::Turn(TurnError::Store(error)) => error.damaged() == Some(StoreFile::Ledger),
+            Self::Turn(TurnError::Ledger(_)) => true,
+            Self::Fork(_) => false,
         }
     }
 }

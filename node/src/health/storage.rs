@@ -1,4 +1,4 @@
-//! The checks `database` and `disk`. They answer even while a disk hangs.
+//! The checks `database`, `blocks` and `disk`. They answer even while a disk hangs.
 
 use super::{Check, CheckStatus};
 use crate::bounds::DISK_FREE_BYTES_MIN;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::validator::Height;
 
-/// Returns `database`, and `disk` if the free space is known.
+/// Returns `database`, `blocks` if some are damaged, and `disk` if the free space is known.
 pub(super) fn checks(view: &View) -> Vec<Check> {
     let (chain, genesis) = (Arc::clone(&view.chain), Arc::clone(&view.genesis));
     let height = view.state.load().height;
@@ -19,12 +19,23 @@ pub(super) fn checks(view: &View) -> Vec<Check> {
         free_bytes: chain.dir().and_then(free_bytes),
     });
     let space = read.as_ref().and_then(|read| read.free_bytes).map(disk);
-    let database = match (hang(view), read) {
+    let damage = view.chain.ledger_damage().map(|error| format!("{error}; stop the node first"));
+    let database = match (hang(view).or(damage), read) {
         (Some(text), _) | (None, Some(DataRead { error: Some(text), .. })) => Check::new("database", false, text),
         (None, Some(_)) => Check::new("database", true, "readable"),
         (None, None) => Check::new("database", true, "the first read is slow"),
     };
-    std::iter::once(database).chain(space).collect()
+    std::iter::once(database).chain(blocks(&view.chain)).chain(space).collect()
+}
+
+/// Reports damaged blocks (D-27). The node still serves everything else.
+fn blocks(chain: &ChainReader) -> Option<Check> {
+    let damaged = Some(chain.damaged_blocks()).filter(|damaged| !damaged.is_empty())?;
+    let text = format!(
+        "damaged on the disk: {damaged}; the node asks its peers for a copy. Check the disk; if this stays, name an \
+         archive peer in network.bootstrap"
+    );
+    Some(Check { name: "blocks", outcome: CheckStatus::Degraded, text })
 }
 
 /// Reads the last block, or a genesis output at height 0. Returns the reason if that fails.
@@ -38,6 +49,7 @@ fn read_error(chain: &ChainReader, genesis: &Genesis, height: Height) -> Option<
     match read {
         Ok(true) => None,
         Ok(false) => Some(format!("block {height} is missing")),
+        Err(_) if chain.damaged_blocks().range_with(height).is_some() => None, // the check `blocks` has it
         Err(error) => Some(error.to_string()),
     }
 }

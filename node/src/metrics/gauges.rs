@@ -230,6 +230,10 @@ impl Collector for Gauges {
         let about =
             "How far the clock of this machine is ahead of those of the validators, according to the latest blocks";
         families.gauge(&Family::with_unit("clock_offset", about, Unit::Seconds), Some(ahead))?;
+        let about = "Stored blocks that are damaged, and that the node tries to fetch from its peers";
+        families.gauge(&Family::new("damaged_blocks", about), Some(self.view.chain.damaged_blocks().len()))?;
+        let about = "Stored blocks that were damaged, and can be read again";
+        families.counter(&Family::new("mended_blocks", about), self.view.mended_blocks.total())?;
         self.encode_health(&mut families)?;
         self.encode_own(&mut families)?;
         self.encode_peers(&mut families)?;

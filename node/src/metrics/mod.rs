@@ -58,7 +58,7 @@ pub fn register(root: &mut Registry, view: &Arc<View>, network: Counters, databa
         registry.register("own_validator", "The key of this validator", info);
     }
     registry.register_collector(Box::new(Gauges::new(Arc::clone(view), network)));
-    registry.register_collector(Box::new(DatabaseFigures::new(databases)));
+    registry.register_collector(Box::new(DatabaseFigures::new(databases, Arc::clone(&view.chain))));
     let state = view.state.load();
     let own = view.validator.map(|key| OwnValidator::register(registry, key, &state));
     let feed = Feed::new(Events::register(registry, state.time_ms, view.genesis.params.block_interval_ms, own), view);

@@ -2,7 +2,7 @@
 
 use super::families::{Families, Family};
 use crate::platform::free_bytes;
-use crate::store::SyncTimes;
+use crate::store::{ChainReader, SyncTimes};
 use crate::view::DiskRead;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
@@ -76,20 +76,26 @@ struct Sizes {
 #[derive(Debug)]
 pub(super) struct DatabaseFigures {
     databases: Arc<Databases>,
+    chain: Arc<ChainReader>,
     sizes: DiskRead<Sizes>,
 }
 
 impl DatabaseFigures {
-    pub(super) fn new(databases: Databases) -> Self {
-        Self { databases: Arc::new(databases), sizes: DiskRead::default() }
+    pub(super) fn new(databases: Databases, chain: Arc<ChainReader>) -> Self {
+        Self { databases: Arc::new(databases), chain, sizes: DiskRead::default() }
     }
 }
 
 impl Collector for DatabaseFigures {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> Result<(), Error> {
-        let databases = Arc::clone(&self.databases);
-        let sizes = self.sizes.get(move || databases.sizes()).unwrap_or_default();
-        self.databases.encode_with(sizes, encoder)
+        let (databases, chain) = (Arc::clone(&self.databases), Arc::clone(&self.chain));
+        let sizes = self.sizes.get(move || {
+            let mut sizes = databases.sizes();
+            let blocks = sizes.files.iter_mut().filter(|(name, _)| name == "blocks");
+            blocks.for_each(|(_, bytes)| *bytes += chain.segment_bytes());
+            sizes
+        });
+        self.databases.encode_with(sizes.unwrap_or_default(), encoder)
     }
 }
 

@@ -15,10 +15,11 @@ use crate::masternodes::{Directory, DiscoveryEvents, ValidatorDiscovery};
 use crate::metrics::{self, Databases};
 use crate::network::{self, Control, Counters, Network, Port};
 use crate::rpc::Calls;
-use crate::store::{ChainReader, HistoryAt, Opened, Store, StoreFile, SyncTimes, remove_unfinished};
+use crate::store::{ChainReader, HistoryAt, Opened, Store, StoreFile, SyncTimes, remove_unfinished, suspect_ledger};
 use crate::sync::SnapshotRequests;
 use crate::sync::fetch::{BLOCKLESS_MAX, Fetcher};
 use crate::sync::keep::keep;
+use crate::sync::mend::Mender;
 use crate::verify::cache::CheckedSignatures;
 use crate::verify::seen::SeenVotes;
 use crate::verify::{self, VerifierOutputs, Verifiers};
@@ -280,10 +281,12 @@ impl Core {
         }
     }
 
-    /// Starts the tasks that write and fetch snapshots.
+    /// Starts the tasks that write and fetch snapshots, and fetch damaged blocks.
     fn start_snapshots(&self, requests: Arc<SnapshotRequests>, commands: mpsc::Sender<network::Command>) {
         let stop = self.running.stop.clone();
         self.spawn("the snapshot writer", keep(Arc::clone(&self.view), self.options.keep_epochs, stop.clone()));
+        let mender = Mender { directory: Arc::clone(&self.directory), requests: Arc::clone(&requests) };
+        self.spawn("the block mender", mender.run(stop.clone()));
         if self.options.archive {
             let first = self.view.chain.first_block();
             if first.0 > 1 {
@@ -324,9 +327,13 @@ impl Core {
         };
         let driver = Driver::new(consensus, Arc::clone(&self.running.inputs), verifier, handler, self.clock);
         let (failure, inputs) = (self.failure.clone(), Arc::clone(&self.running.inputs));
+        let dir = self.options.data_dir.clone();
         let work = move || {
             failure.watch_thread("the driver", || {
                 if let Err(error) = driver.run() {
+                    if error.is_ledger_damage() {
+                        suspect_ledger(&dir);
+                    }
                     failure.report_as(error.exit(), error.to_string());
                 }
             });

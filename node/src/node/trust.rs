@@ -19,6 +19,8 @@ pub(super) fn check(
     for checkpoint in checkpoints.iter().filter(|checkpoint| checkpoint.height <= state.height) {
         let found = match checkpoint.height {
             Height(0) => Some(genesis.hash().as_block()),
+            // The index also knows a block that is damaged.
+            height if chain.height_of(&checkpoint.hash)? == Some(height) => continue,
             height => chain.block(height)?.map(|block| block.block.header.hash()),
         };
         if let Some(found) = found.filter(|found| *found != checkpoint.hash) {

@@ -2,11 +2,12 @@
 
 use super::{Ownership, ServiceState, User};
 use rustix::process::{Resource, geteuid, getrlimit};
-use sd_notify::NotifyState;
+use std::ffi::OsStr;
 use std::fs::{File, Metadata, Permissions};
 use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::Path;
 use std::sync::Arc;
 use tokio::net::TcpSocket;
@@ -66,13 +67,25 @@ pub(crate) fn disable_huge_pages() {
 
 /// Tells systemd the state of this service, if it waits for it (`Type=notify`).
 pub(crate) fn notify_service(state: ServiceState) {
-    let state = match state {
-        ServiceState::Ready => NotifyState::Ready,
-        ServiceState::Stopping => NotifyState::Stopping,
+    let Some(socket) = std::env::var_os("NOTIFY_SOCKET").filter(|socket| !socket.is_empty()) else { return };
+    let message = match state {
+        ServiceState::Ready => "READY=1\n",
+        ServiceState::Stopping => "STOPPING=1\n",
     };
-    if let Err(error) = sd_notify::notify(&[state]) {
+    let send = || UnixDatagram::unbound()?.send_to_addr(message.as_bytes(), &socket_address(&socket)?);
+    if let Err(error) = send() {
         tracing::warn!(%error, "cannot notify systemd");
     }
+}
+
+/// Returns the address of a path, or of a name after `@` in Linux's abstract namespace.
+fn socket_address(socket: &OsStr) -> io::Result<SocketAddr> {
+    #[cfg(target_os = "linux")]
+    if let Some(name) = socket.as_encoded_bytes().strip_prefix(b"@") {
+        use std::os::linux::net::SocketAddrExt;
+        return SocketAddr::from_abstract_name(name);
+    }
+    SocketAddr::from_pathname(socket)
 }
 
 /// Notifies `requests` of SIGINT, SIGTERM and SIGHUP. Under `nohup`, SIGHUP stays ignored.

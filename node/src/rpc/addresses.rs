@@ -9,7 +9,7 @@ use super::outputs::{Unspent, is_spendable};
 use super::pool_view::PoolView;
 use super::table::{Access, Answer, Handler, Method, optional, required};
 use crate::store::Rank;
-use crate::store::totals::Total;
+use crate::store::Total;
 use serde_json::json;
 use timecoin_protocol::address::{AddressError, Owner, address_text, parse_any_address};
 use timecoin_protocol::amount::Amount;
@@ -56,7 +56,9 @@ pub const METHODS: &[Method] = &[
         ],
         result: "object: pool (those not yet in a block, only without `before`), transactions, \
                  next (null at the end). Each entry: txid, status, received, spent, net, and \
-                 height, position, time_ms if in a block",
+                 height, position, time_ms if in a block. A node that lacks blocks between older ones \
+                 adds gaps (as in getblockchaininfo) and earlier: the list ends at a gap, and \
+                 `earlier` is the `before` that continues below it",
         errors: &[code::NOT_FOUND, code::INVALID_PARAMETER],
         example: r#"["dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3", 50]"#,
         access: Access::Read,

@@ -24,8 +24,9 @@ pub const METHODS: &[Method] = &[
         about: "Returns the state of the chain: height, tip, epoch, supply, and whether this node \
                 is in sync.",
         params: &[],
-        result: "object: chain, name, genesis_hash, blocks, first_block (height of the first \
-                 block that this node has), bestblockhash, time, time_ms, checkpoint (the last \
+        result: "object: chain, name, genesis_hash, blocks, first_block (this node has all \
+                 blocks from this height on), gaps (first and last height of each range that is \
+                 missing between older blocks, which this node has too; normally empty), bestblockhash, time, time_ms, checkpoint (the last \
                  block, in the format of `network.checkpoints`), epoch, validators, utxo_set, \
                  txouts, supply, initialblockdownload, sync (following, fetching_blocks, \
                  fetching_snapshot or holding), rules (set, limits and prices of the next block), \
@@ -134,6 +135,7 @@ fn chain_info(context: &Context, _: &Args) -> Answer {
         "genesis_hash": view.genesis_hash,
         "blocks": state.height,
         "first_block": view.chain.first_block(),
+        "gaps": view.chain.gaps(),
         "bestblockhash": state.hash,
         "time": state.time_ms / 1_000,
         "time_ms": state.time_ms,

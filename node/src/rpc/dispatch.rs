@@ -88,7 +88,8 @@ impl Caller {
             return Ok(json!(self.subscriptions(name)?.close(method, request.params())));
         };
         let started = Instant::now();
-        let mut answer = self.call(method, request.params(), opened).await;
+        let answer = self.call(method, request.params(), opened).await;
+        let mut answer = answer.map_err(|error| error.naming_gaps(|| self.context.view.chain.gaps()));
         if self.amount_texts
             && let Ok(result) = &mut answer
         {

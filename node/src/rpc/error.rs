@@ -1,6 +1,6 @@
 //! RPC errors. They use Bitcoin's codes, with a machine-readable reason and a hint in `data`.
 
-use crate::store::StoreError;
+use crate::store::{Heights, StoreError};
 use crate::view::SubmitError;
 use jsonrpsee::types::ErrorObjectOwned;
 use serde_json::{Map, Value, json};
@@ -69,6 +69,15 @@ impl RpcError {
     pub fn with(mut self, name: &str, value: impl Into<Value>) -> Self {
         self.data.insert(name.to_owned(), value.into());
         self
+    }
+
+    /// Adds the node's gaps to the error about an unknown item that may be in one (D-28).
+    pub(super) fn naming_gaps(mut self, gaps: impl FnOnce() -> Heights) -> Self {
+        let reason = self.data.get("reason").and_then(Value::as_str);
+        let is_of_blocks = matches!(reason, Some("unknown-block" | "unknown-transaction" | "unknown-receipt"));
+        let Some(gaps) = is_of_blocks.then(gaps).filter(|gaps| !gaps.is_empty()) else { return self };
+        self.message = format!("{}, which lacks {gaps}", self.message);
+        self.with("gaps", json!(gaps))
     }
 
     pub(super) fn to_json(&self) -> Value {

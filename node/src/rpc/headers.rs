@@ -52,8 +52,8 @@ pub const METHODS: &[Method] = &[
 pub fn not_here() -> RpcError {
     RpcError::not_found(
         "block",
-        "this node does not store blocks that old (see `first_block` in getblockchaininfo); ask \
-         another node",
+        "this node does not store that block (see `first_block` and `gaps` in getblockchaininfo); \
+         ask another node",
     )
 }
 

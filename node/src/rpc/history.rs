@@ -67,6 +67,8 @@ pub struct History {
     pub blocks: Vec<Entry>,
     /// Cursor of the next page, or `None` at the end.
     pub next: Option<(Height, u32)>,
+    /// Cursor that continues below the gap at which the list ends, if it does (D-28).
+    pub earlier: Option<(Height, u32)>,
 }
 
 impl Entry {
@@ -160,12 +162,17 @@ pub fn history_of(
             let entry = Entry::new(context, owner, found.admitted.txid, &found.transaction, &mut outputs)?;
             pool.push(Entry { status: found.status, time_ms: found.admitted_at.millis(), ..entry });
         }
-        let page = context.view.chain.history_of(owner, before, extent.blocks)?;
+        let mut page = context.view.chain.history_of(owner, before, extent.blocks)?;
+        // Programs add up the entries of a list, so it never crosses a gap.
+        let gaps = context.view.chain.gaps();
+        let gap = gaps.ranges().filter(|gap| before.is_none_or(|(height, _)| *gap.start() < height)).last();
+        page.retain(|(height, ..)| gap.as_ref().is_none_or(|gap| height > gap.end()));
         let next =
             page.last().filter(|_| page.len() == extent.blocks).map(|(height, position, _)| (*height, *position));
         let blocks: Result<_, RpcError> =
             page.iter().map(|(_, _, txid)| Entry::committed(context, owner, txid, &mut outputs)).collect();
-        Ok(History { pool, blocks: blocks?, next })
+        let earlier = gap.filter(|_| next.is_none()).map(|gap| (*gap.start(), 0));
+        Ok(History { pool, blocks: blocks?, next, earlier })
     })
 }
 
@@ -188,8 +195,13 @@ pub fn address_history(context: &Context, args: &Args) -> Answer {
     let before = args.optional::<Before>("before")?.map(|Before(height, position)| (height, position));
     let blocks = usize::try_from(limit).unwrap_or(usize::MAX);
     let extent = Extent { blocks, pool: usize::MAX, outputs: usize::MAX };
-    let History { pool, blocks, next } = history_of(context, &owner, before, extent)?;
+    let History { pool, blocks, next, earlier } = history_of(context, &owner, before, extent)?;
     let shapes = |entries: &[Entry]| entries.iter().map(Entry::shape).collect::<Vec<Value>>();
-    let next = next.map(|(height, position)| json!({"height": height, "position": position}));
-    Ok(json!({"pool": shapes(&pool), "transactions": shapes(&blocks), "next": next}))
+    let cursor = |(height, position)| json!({"height": height, "position": position});
+    let mut answer = json!({"pool": shapes(&pool), "transactions": shapes(&blocks), "next": next.map(cursor)});
+    let gaps = context.view.chain.gaps();
+    if !gaps.is_empty() {
+        shape::extend(&mut answer, json!({"gaps": gaps, "earlier": earlier.map(cursor)}));
+    }
+    Ok(answer)
 }

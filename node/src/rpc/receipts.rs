@@ -143,9 +143,9 @@ fn build(
     }
     let first = TrustedSet::of_genesis(&view.genesis);
     let path = view.chain.path_to(last, &first, checkpoint);
-    // The blocks may have just been pruned.
-    let is_removed = |height: Height| height > Height(0) && height < view.chain.first_block();
-    if is_removed(last) || checkpoint.is_some_and(is_removed) {
+    // The blocks may have just been pruned, or a gap may lie between them.
+    let from = checkpoint.unwrap_or(last);
+    if from > Height(0) && view.chain.kept().range_with(from).is_none_or(|run| *run.end() < last) {
         return Err(not_here());
     }
     let network = if with_description {

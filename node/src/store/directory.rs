@@ -44,14 +44,30 @@ impl DirectoryLock {
             .truncate(false)
             .open(&path)
             .map_err(failed("open the lock file", &path))?;
-        match file.try_lock() {
-            Ok(()) => {}
-            Err(TryLockError::WouldBlock) => return Err(StoreError::InUse { dir: dir.to_owned() }),
-            Err(TryLockError::Error(error)) => return Err(failed("lock", &path)(error)),
-        }
+        lock(&file, dir)?;
         file.write_all(LOCK_TEXT).map_err(failed("write the lock file", &path))?;
         check_access(dir)?;
         Ok(Self { dir: dir.to_owned(), _file: file })
+    }
+
+    /// Takes the lock of a directory with data. Writes nothing, so it works on a read-only mount.
+    pub(super) fn of_data(dir: &Path) -> Result<Self, StoreError> {
+        let path = dir.join(LOCK_FILE);
+        if is_missing(&path) {
+            return Err(StoreError::NoData { dir: dir.to_owned() });
+        }
+        // NFS locks only files that are open for writing.
+        let file = File::options().read(true).write(true).open(&path).or_else(|_| File::open(&path));
+        let file = file.map_err(failed("open the lock file", &path))?;
+        lock(&file, dir)?;
+        check_access(dir)?;
+        Ok(Self { dir: dir.to_owned(), _file: file })
+    }
+
+    /// Returns an error unless this process may change the files.
+    pub(super) fn check_writable(&self) -> Result<(), StoreError> {
+        let path = self.dir.join(LOCK_FILE);
+        File::options().write(true).open(&path).map(drop).map_err(failed("open the lock file", &path))
     }
 
     /// Returns the directory.
@@ -59,6 +75,25 @@ impl DirectoryLock {
     pub fn dir(&self) -> &Path {
         &self.dir
     }
+}
+
+fn lock(file: &File, dir: &Path) -> Result<(), StoreError> {
+    file.try_lock().map_err(|error| match error {
+        TryLockError::WouldBlock => StoreError::InUse { dir: dir.to_owned() },
+        TryLockError::Error(error) => failed("lock", &dir.join(LOCK_FILE))(error),
+    })
+}
+
+/// Returns whether a file is known not to exist. One in a forbidden directory may exist.
+pub(super) fn is_missing(path: &Path) -> bool {
+    path.metadata().is_err_and(|error| error.kind() != ErrorKind::PermissionDenied)
+}
+
+/// Removes a file, or a directory with its content, if it exists.
+pub(super) fn remove(path: &Path) -> Result<(), StoreError> {
+    let removed = if path.is_dir() { std::fs::remove_dir_all(path) } else { std::fs::remove_file(path) };
+    removed
+        .or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(failed("delete", path)(error)) })
 }
 
 /// Reports a database of another user with its path, which the errors of redb lack.
@@ -86,7 +121,8 @@ fn foreign_file(dir: &Path) -> std::io::Result<Option<String>> {
     Ok(foreign.into_iter().min())
 }
 
-fn failed(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> StoreError {
+/// Returns a function that adds the operation and the path to an I/O error.
+pub(super) fn failed(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> StoreError + use<> {
     let path = path.to_owned();
     move |source| StoreError::Io { what, path, source }
 }

@@ -1,8 +1,10 @@
 //! Compares `node/STORE.md` with the tables and their rows.
 
-use super::schema::{fill_blocks, fill_ledger};
-use super::tables::{Rank, history_key, outpoint_key, owner_key};
-use super::{StoreFile, database::DatabaseFile};
+use super::StoreFile;
+use super::blocks::table;
+use super::database::DatabaseFile;
+use super::ledger::checkpoint::write_genesis;
+use super::ledger::tables::{Rank, outpoint_key, owner_key, owner_transaction_key};
 use redb::backends::InMemoryBackend;
 use redb::{ReadableDatabase, TableHandle, Value};
 use timecoin_protocol::address::Owner;
@@ -35,8 +37,8 @@ fn the_document_has_every_table() {
     for file in [StoreFile::Blocks, StoreFile::Ledger] {
         let database = DatabaseFile::on(file, InMemoryBackend::new()).unwrap();
         match file {
-            StoreFile::Blocks => fill_blocks(&database, genesis.hash()).unwrap(),
-            _ => fill_ledger(&database, &genesis, &state).unwrap(),
+            StoreFile::Blocks => table::fill(&database, genesis.hash()).unwrap(),
+            _ => write_genesis(&database, &genesis, &state).unwrap(),
         }
         let read = database.begin_read().unwrap();
         let names: Vec<String> = read.list_tables().unwrap().map(|table| table.name().to_owned()).collect();
@@ -56,7 +58,7 @@ fn the_rows_in_the_document_are_those_of_the_tables() {
         hex::encode(encode(&utxo)),
         hex::encode(owner_key(&owner, &Rank::of(outpoint, &utxo))),
         hex::encode(<(u64, u32)>::as_bytes(&(7, 3))),
-        hex::encode(history_key(&owner, Height(7), 3)),
+        hex::encode(owner_transaction_key(&owner, Height(7), 3)),
     ];
     for row in rows {
         assert!(DOCUMENT.lines().any(|line| line.split_whitespace().last() == Some(&row)), "{row}");

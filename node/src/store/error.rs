@@ -1,11 +1,12 @@
 //! Storage errors, with advice for the operator.
 
+use super::Heights;
 use crate::bounds::{DISK_FREE_BYTES_MIN, HISTORY_FREE_BYTES_MIN};
 use crate::exit::Exit;
 use std::cell::Cell;
 use std::fmt;
-use std::io::ErrorKind;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::io::{self, ErrorKind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
 use timecoin_protocol::hash::GenesisHash;
@@ -15,6 +16,29 @@ use timecoin_protocol::validator::Height;
 
 thread_local! {
     static PANICS_CAUGHT: Cell<bool> = const { Cell::new(false) };
+    static IS_READING: Cell<bool> = const { Cell::new(false) };
+}
+
+/// The operation in the error about a damaged block.
+const READ_BLOCK: &str = "read a block from";
+
+/// Returns the error of a disk that cannot read at `offset` as damage, which a repair can mend.
+pub(super) fn unreadable(offset: u64, error: io::Error) -> io::Error {
+    match error.raw_os_error() {
+        Some(_) => io::Error::new(ErrorKind::InvalidData, format!("byte {offset} is unreadable: {error}")),
+        None => error,
+    }
+}
+
+/// Returns whether this thread is in [`StoreFile::read`].
+pub(super) fn is_reading() -> bool {
+    IS_READING.get()
+}
+
+/// Fails a read of a database. redb refuses all further work once it has seen an error, so within
+/// [`StoreFile::read`] the error unwinds past it, and fails only that call.
+pub(super) fn fail_read(error: io::Error) -> io::Error {
+    if is_reading() { resume_unwind(Box::new(error)) } else { error }
 }
 
 /// Returns whether a panic on this thread will be caught and turned into a [`StoreError`], so that
@@ -182,7 +206,7 @@ pub enum StoreError {
     /// The disk is nearly full, so the node stopped or did not start.
     #[error(
         "only {} MB are left on the disk with {}; a node needs {} MB for its data, and {} MB for a vote history on \
-         another disk. Nothing is lost: make room and start it again",
+         another disk. Nothing is lost: make room and start it again. To remove old blocks, run `timed db prune`",
         free_bytes / 1_000_000, path.display(), DISK_FREE_BYTES_MIN.div_ceil(1_000_000),
         HISTORY_FREE_BYTES_MIN.div_ceil(1_000_000)
     )]
@@ -254,14 +278,34 @@ impl StoreError {
     }
 
     /// Returns whether the files may be those of another node, so that no repair may touch them.
-    pub(super) const fn forbids_repair(&self) -> bool {
+    pub(crate) const fn forbids_repair(&self) -> bool {
         matches!(self, Self::OtherGenesis { .. } | Self::HistoryInUse { .. })
     }
 
+    /// Returns the error about one block of the file with this `name` in the data directory.
+    pub(super) fn damaged_block(name: impl Into<PathBuf>, height: Height, cause: impl fmt::Display) -> Self {
+        let text = format!("block {height} is damaged ({cause})");
+        Self::Io { what: READ_BLOCK, path: name.into(), source: io::Error::new(ErrorKind::InvalidData, text) }
+    }
+
+    /// Returns the fault of one damaged block as that of `all`, with the remedy.
+    pub(super) fn among(self, all: &Heights) -> Self {
+        let Self::Io { what, path, source } = self else { return self };
+        let others = if all.len() > 1 { format!("; in all, {all} are damaged") } else { String::new() };
+        let text = format!("{source}{others}; {}", StoreFile::Blocks.advice());
+        Self::Io { what, path, source: io::Error::new(source.kind(), text) }
+    }
+
+    /// Returns whether this is damage that a repair of the blocks mends (D-27).
+    pub(crate) fn is_of_blocks(&self) -> bool {
+        self.damaged() == Some(StoreFile::Blocks) && !matches!(self, Self::OtherVersion { .. })
+    }
+
     /// Returns the damaged file, if this error is about one.
-    pub(super) fn damaged(&self) -> Option<StoreFile> {
+    pub(crate) fn damaged(&self) -> Option<StoreFile> {
         match self {
             Self::Corrupt { file, .. } => Some(*file),
+            Self::Io { what: READ_BLOCK, .. } => Some(StoreFile::Blocks),
             // A later version is no damage, and must not be "repaired".
             Self::OtherVersion { file, found, supported } if found < supported => Some(*file),
             Self::Ledger(error) => error.damaged(),
@@ -302,7 +346,7 @@ impl StoreFile {
                 "check the disk, then run `timed db repair`: a node without a validator key begins a new one"
             }
             Self::Blocks => {
-                "check the disk, then run `timed db repair --delete-blocks`: the node begins anew from its peers"
+                "check the disk, then run `timed db repair`: it keeps the intact blocks, and the node fetches the others"
             }
             Self::History => {
                 "check the disk and validator.history_file, then remove the file that this names: signing is disabled until an \
@@ -334,10 +378,21 @@ impl StoreFile {
         let before = PANICS_CAUGHT.replace(true);
         let outcome = catch_unwind(AssertUnwindSafe(work));
         PANICS_CAUGHT.set(before);
-        match outcome {
+        match outcome.map_err(|panic| panic.downcast::<io::Error>()) {
             Ok(result) => result.map_err(|error| self.failed(error)),
-            Err(_) => Err(self.corrupt("a page makes no sense")),
+            Err(Ok(error)) => Err(self.failed(*error)),
+            Err(Err(_)) => Err(self.corrupt("a page makes no sense")),
         }
+    }
+
+    /// Runs `work` like [`tried`](Self::tried). The database stays usable if it meets damage.
+    ///
+    /// `work` must not write: unwinding would poison the locks of a write transaction.
+    pub(super) fn read<T, E: Into<redb::Error>>(self, work: impl FnOnce() -> Result<T, E>) -> Result<T, StoreError> {
+        let before = IS_READING.replace(true);
+        let outcome = self.tried(work);
+        IS_READING.set(before);
+        outcome
     }
 
     /// Converts a database error to an error about this file.

@@ -1,9 +1,16 @@
 //! Prunes old blocks and their index rows (`SPEC.md` D-24).
 
-use super::block_file::BlockFile;
-use super::published::Published;
-use super::tables::{BLOCK_HASHES, HISTORY, META, META_PATH, TRANSACTIONS, history_key};
-use super::{StoreError, headers};
+use super::blocks::segment::number_of;
+use super::blocks::{BlockFiles, BlockStore};
+use super::database::schema::META;
+use super::ledger::headers;
+use super::ledger::published::Published;
+use super::ledger::tables::{
+    BLOCK_HASHES, META_EARLIER, META_PATH, META_PRUNED, META_SPARSE, OWNER_TRANSACTIONS, TRANSACTIONS,
+    owner_transaction_key,
+};
+use super::{StoreError, StoreFile};
+use crate::bounds::{PRUNED_BLOCKS, PRUNED_TRANSACTIONS};
 use redb::WriteTransaction;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,48 +26,99 @@ use timecoin_protocol::validator::Height;
 /// to interrupt: leftover blocks stay hidden and are removed next time.
 pub fn prune(
     published: &Published,
-    blocks: &BlockFile,
+    blocks: &BlockStore,
     first: Height,
     genesis: &Genesis,
     stopped: &AtomicBool,
 ) -> Result<(), StoreError> {
-    if let Some((first, path)) = begin(published, blocks, first, genesis)? {
+    // Keep the blocks above the checkpoint, which a restart replays.
+    let first = first.min(published.overlay().base().height());
+    let has_earlier = blocks.kept().ranges().count() > 1;
+    if has_earlier && first < blocks.first() {
+        return Ok(());
+    }
+    if has_earlier || first > blocks.first() {
+        let path = path_to(first, published, blocks, genesis)?;
         published.change(|transaction| {
-            transaction.open_table(META)?.insert(META_PATH, encode(&path).as_slice())?;
+            let mut meta = transaction.open_table(META)?;
+            meta.insert(META_PATH, encode(&path).as_slice())?;
+            meta.remove(META_EARLIER)?;
             Ok(())
         })?;
         blocks.begin_at(first);
     }
-    while !stopped.load(Ordering::Relaxed) {
-        let hidden = blocks.hidden()?;
-        let Some(last) = hidden.last() else { break };
-        published.change(|transaction| remove_rows(transaction, &hidden))?;
-        blocks.remove_hidden(last.block.header.height)?;
+    let table_blocks = blocks.files().table_blocks()?;
+    let removed = remove_hidden(published, blocks, stopped)?;
+    if stopped.load(Ordering::Relaxed) {
+        return Ok(());
+    }
+    // Freed pages are used again, so compaction pays only if most of a file was freed.
+    if removed > blocks.kept().len() {
+        published.change(|transaction| Ok(transaction.open_table(META)?.insert(META_SPARSE, &[][..]).map(drop)?))?;
+    }
+    if table_blocks > 2 * blocks.files().table_blocks()? {
+        blocks.files().shrink_table()?;
     }
     Ok(())
 }
 
-/// Returns the first block to keep and the header path to it, if there is anything to prune.
-/// Releases the ledger snapshot on return, since open readers prevent the reuse of freed pages.
-fn begin(
-    published: &Published,
-    blocks: &BlockFile,
+/// Returns the header path to the first block that stays. Releases the overlay on return, since
+/// open readers prevent the reuse of freed pages.
+fn path_to(
     first: Height,
+    published: &Published,
+    blocks: &BlockStore,
     genesis: &Genesis,
-) -> Result<Option<(Height, Vec<SignedHeader>)>, StoreError> {
-    let ledger = published.overlay();
-    // Keep the blocks above the checkpoint, which a restart replays.
-    let first = first.min(ledger.base().height());
-    if first <= blocks.first() {
-        return Ok(None);
-    }
+) -> Result<Vec<SignedHeader>, StoreError> {
     let validators = TrustedSet::of_genesis(genesis);
-    let path = headers::path_to(first, &validators, None, &ledger, |height| blocks.block(height))?;
-    Ok(Some((first, path)))
+    headers::path_to(first, &validators, None, &published.overlay(), |height| blocks.block(height))
 }
 
-/// Removes the index rows of blocks. Each owner's last history entry stays as a marker, so that a
-/// pruned history is never reported as complete.
+/// Removes the hidden blocks, each after its index rows. Returns their number.
+fn remove_hidden(published: &Published, blocks: &BlockStore, stopped: &AtomicBool) -> Result<u64, StoreError> {
+    let files = blocks.files();
+    let mut segments = files.segments().map_or(Ok(Vec::new()), |segments| segments.numbers())?.into_iter().peekable();
+    let mut pruned = StoreFile::Ledger.read(|| published.overlay().base().pruned())?.max(Height(1));
+    let mut removed = 0;
+    loop {
+        let old = std::iter::from_fn(|| segments.next_if(|number| *number < number_of(pruned)));
+        files.segments().map_or(Ok(()), |segments| segments.remove(old))?;
+        // A damaged table waits for its repair, and must not hold up the segments.
+        let from_table = files.remove_from_table(pruned);
+        if pruned >= blocks.first() || stopped.load(Ordering::Relaxed) {
+            return from_table.map(|()| removed);
+        }
+        let (batch, next) = next_batch(files, pruned, blocks.first())?;
+        published.change(|transaction| {
+            transaction.open_table(META)?.insert(META_PRUNED, next.0.to_le_bytes().as_slice())?;
+            remove_rows(transaction, &batch)
+        })?;
+        pruned = next;
+        removed += batch.len() as u64;
+    }
+}
+
+/// Returns the next stored blocks from `from` to below `end`, and the height after them. A damaged
+/// block is skipped: its index rows stay, and name a block that is not kept.
+fn next_batch(files: &BlockFiles, from: Height, end: Height) -> Result<(Vec<CommittedBlock>, Height), StoreError> {
+    let (mut batch, mut transactions, mut height) = (Vec::new(), 0, from);
+    while height < end && batch.len() < PRUNED_BLOCKS && transactions < PRUNED_TRANSACTIONS {
+        height = match files.read(height) {
+            Ok(Some(block)) => {
+                transactions += block.block.transactions.len();
+                batch.push(block);
+                height.next()
+            }
+            Ok(None) => files.first_from(height.next())?.unwrap_or(end).min(end),
+            Err(error) if error.damaged().is_some() => height.next(),
+            Err(error) => return Err(error),
+        };
+    }
+    Ok((batch, height))
+}
+
+/// Removes the index rows of blocks. Each owner's last transaction stays as a marker, so that a
+/// pruned list is never reported as complete.
 fn remove_rows(transaction: &WriteTransaction, blocks: &[CommittedBlock]) -> Result<(), redb::Error> {
     let mut hashes = transaction.open_table(BLOCK_HASHES)?;
     let mut transactions = transaction.open_table(TRANSACTIONS)?;
@@ -74,14 +132,14 @@ fn remove_rows(transaction: &WriteTransaction, blocks: &[CommittedBlock]) -> Res
             let payers = transaction.body.signers.iter().map(Owner::from);
             let payees = transaction.body.outputs.iter().map(|output| *output.lock.owner());
             for owner in payers.chain(payees) {
-                last_entries.insert(owner, history_key(&owner, block.header.height, position));
+                last_entries.insert(owner, owner_transaction_key(&owner, block.header.height, position));
             }
         }
     }
-    let mut history = transaction.open_table(HISTORY)?;
+    let mut of_owners = transaction.open_table(OWNER_TRANSACTIONS)?;
     for (owner, last) in last_entries {
-        let first = history_key(&owner, Height(0), 0);
-        history.retain_in::<&[u8; 32], _>(&first..&last, |_, _| false)?;
+        let first = owner_transaction_key(&owner, Height(0), 0);
+        of_owners.retain_in::<&[u8; 32], _>(&first..&last, |_, _| false)?;
     }
     Ok(())
 }

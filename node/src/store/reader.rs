@@ -1,11 +1,12 @@
 //! Committed state for RPC and peers.
 
-use super::block_file::BlockFile;
+use super::blocks::{BlockStore, Heights, damage};
 use super::directory::DirectoryLock;
-use super::overlay::Overlay;
-use super::published::Published;
-use super::totals::Total;
-use super::{Rank, SnapshotError, SnapshotSummary, StoreError, StoreFile, StoredEpoch, headers, prune, take_over};
+use super::ledger::headers;
+use super::ledger::overlay::Overlay;
+use super::ledger::published::Published;
+use super::snapshots::adoption;
+use super::{Rank, SnapshotError, SnapshotSummary, StoreError, StoreFile, StoredEpoch, Total, mend, prune};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -48,12 +49,12 @@ impl StoredTransaction {
 #[derive(Debug)]
 pub struct ChainReader {
     published: Arc<Published>,
-    blocks: Arc<BlockFile>,
+    blocks: Arc<BlockStore>,
     lock: Option<Arc<DirectoryLock>>,
 }
 
 impl ChainReader {
-    pub(super) fn new(published: Arc<Published>, blocks: Arc<BlockFile>, lock: Option<Arc<DirectoryLock>>) -> Self {
+    pub(super) fn new(published: Arc<Published>, blocks: Arc<BlockStore>, lock: Option<Arc<DirectoryLock>>) -> Self {
         Self { published, blocks, lock }
     }
 
@@ -68,26 +69,76 @@ impl ChainReader {
         self.published.overlay().state().epoch
     }
 
-    /// Returns the block at a height above 0.
+    /// Returns the block at a height above 0, if this node keeps it.
     ///
     /// # Errors
-    /// Storage failed.
+    /// The block is damaged, or storage failed.
     pub fn block(&self, height: Height) -> Result<Option<Arc<CommittedBlock>>, StoreError> {
         if height > self.tip() { Ok(None) } else { self.blocks.block(height) }
     }
 
-    /// Returns the height of the first stored block, which is above 1 after pruning or a snapshot.
+    /// Returns the height from which on all blocks are kept. It is above 1 after pruning or a snapshot.
     #[must_use]
     pub fn first_block(&self) -> Height {
         self.blocks.first()
     }
 
-    /// Returns the height of the snapshot that this node started from, or 0.
+    /// Returns the heights of all blocks that this node keeps.
+    #[must_use]
+    pub fn kept(&self) -> Heights {
+        self.blocks.kept()
+    }
+
+    /// Returns the blocks that are missing between kept ones, since snapshots took their place (D-28).
+    #[must_use]
+    pub fn gaps(&self) -> Heights {
+        let kept = self.kept();
+        let span: Heights = kept.iter().next().map(|lowest| lowest..=self.first_block()).into_iter().collect();
+        span.without(&kept)
+    }
+
+    /// Returns the kept blocks that are known to be damaged (D-27).
+    #[must_use]
+    pub fn damaged_blocks(&self) -> Heights {
+        self.blocks.damaged()
+    }
+
+    /// Saves the list of damaged blocks for the next start.
+    pub(crate) fn save_damaged_blocks(&self, heights: &Heights) -> Result<(), StoreError> {
+        self.dir().map_or(Ok(()), |dir| damage::save(dir, heights))
+    }
+
+    /// Stores those `copies` that replace damaged blocks, if they are proven to be the same blocks
+    /// (D-27). Returns their number.
+    ///
+    /// # Errors
+    /// Storage failed.
+    pub fn mend(&self, genesis: &Genesis, copies: &[Arc<CommittedBlock>]) -> Result<u64, StoreError> {
+        mend::with_copies(&self.published, &self.blocks, genesis, copies)
+    }
+
+    /// Reads a damaged block again, and takes it off the list if it is intact after all.
+    pub(crate) fn recheck(&self, genesis: &Genesis, height: Height) -> bool {
+        mend::recheck(&self.published, &self.blocks, genesis, height)
+    }
+
+    /// Returns the first damage that a read of the ledger has found (D-25).
+    #[must_use]
+    pub fn ledger_damage(&self) -> Option<StoreError> {
+        self.published.damage()
+    }
+
+    /// Returns the size of `blocks/`, in bytes.
+    pub(crate) fn segment_bytes(&self) -> u64 {
+        self.blocks.files().segments().map_or(0, |segments| segments.bytes())
+    }
+
+    /// Returns the height of the last snapshot that this node took, or 0.
     ///
     /// # Errors
     /// Storage failed.
     pub fn began_with(&self) -> Result<Height, StoreError> {
-        StoreFile::Ledger.tried(|| self.published.overlay().base().begin())
+        StoreFile::Ledger.read(|| self.published.overlay().base().begin())
     }
 
     /// Returns the ledger after the block at `height`, unless it is too far back.
@@ -100,7 +151,7 @@ impl ChainReader {
     /// # Errors
     /// Storage failed.
     pub fn epoch(&self, epoch: Epoch) -> Result<Option<StoredEpoch>, StoreError> {
-        StoreFile::Ledger.tried(|| self.published.overlay().epoch(epoch))
+        StoreFile::Ledger.read(|| self.published.overlay().epoch(epoch))
     }
 
     /// Returns the header path to `height` (T-5), starting from the genesis validators in `first`
@@ -149,13 +200,13 @@ impl ChainReader {
         handover: &Handover,
         parts: &mut dyn Iterator<Item = Result<CheckedPart, SnapshotError>>,
     ) -> Result<SnapshotSummary, SnapshotError> {
-        take_over::prepare(self.dir().unwrap_or(Path::new("")), genesis, handover, parts)
+        adoption::prepare(self.dir().unwrap_or(Path::new("")), genesis, handover, parts)
     }
 
     /// Checks all unspent outputs against the hash in the last header (H-4). Reads the whole set.
     pub(crate) fn check_outputs(&self) -> Result<(), StoreError> {
         let (file, ledger) = (StoreFile::Ledger, self.published.overlay().clone());
-        if file.tried(|| set_of(ledger.outputs()?))?.is_of(ledger.state()) {
+        if file.read(|| set_of(ledger.outputs()?))?.is_of(ledger.state()) {
             return Ok(());
         }
         Err(file.corrupt("its unspent outputs do not match the last block"))
@@ -172,7 +223,7 @@ impl ChainReader {
     /// # Errors
     /// Storage failed.
     pub fn height_of(&self, hash: &BlockHash) -> Result<Option<Height>, StoreError> {
-        StoreFile::Ledger.tried(|| self.published.overlay().height_of(hash))
+        StoreFile::Ledger.read(|| self.published.overlay().height_of(hash))
     }
 
     /// Returns a transaction in a block.
@@ -180,12 +231,10 @@ impl ChainReader {
     /// # Errors
     /// Storage failed.
     pub fn transaction(&self, txid: &Txid) -> Result<Option<StoredTransaction>, StoreError> {
-        let place = StoreFile::Ledger.tried(|| self.published.overlay().place_of(txid))?;
+        let place = StoreFile::Ledger.read(|| self.published.overlay().place_of(txid))?;
         let Some((height, position)) = place else { return Ok(None) };
         let missing = || StoreFile::Blocks.corrupt(format!("block {height} lacks transaction {position}"));
-        let Some(block) = self.blocks.block(height)? else {
-            return if height < self.first_block() { Ok(None) } else { Err(missing()) };
-        };
+        let Some(block) = self.blocks.block(height)? else { return Ok(None) };
         let transaction = transaction_at(&block, position).ok_or_else(missing)?;
         Ok(Some(StoredTransaction { height, position, transaction, block }))
     }
@@ -195,7 +244,7 @@ impl ChainReader {
     /// # Errors
     /// Storage failed.
     pub fn utxo(&self, outpoint: &OutPoint) -> Result<Option<Utxo>, StoreError> {
-        StoreFile::Ledger.tried(|| self.published.overlay().utxo(outpoint))
+        StoreFile::Ledger.read(|| self.published.overlay().utxo(outpoint))
     }
 
     /// Returns up to `limit` unspent outputs of an owner (bonds and unbonding ones too), the
@@ -209,13 +258,13 @@ impl ChainReader {
         after: Option<Rank>,
         limit: usize,
     ) -> Result<Vec<(OutPoint, Utxo)>, StoreError> {
-        StoreFile::Ledger.tried(|| self.published.overlay().utxos_of(owner, after, limit))
+        StoreFile::Ledger.read(|| self.published.overlay().utxos_of(owner, after, limit))
     }
 
     /// Returns the number and sum of an owner's outputs.
     pub(crate) fn total_of(&self, owner: &Owner) -> Result<Total, StoreError> {
         let ledger = self.published.overlay();
-        Ok(StoreFile::Ledger.tried(|| ledger.base().total_of(owner))?.after(ledger.layers(), owner))
+        Ok(StoreFile::Ledger.read(|| ledger.base().total_of(owner))?.after(ledger.layers(), owner))
     }
 
     /// Returns the first height at or above `from` with a transaction that involves `owner`.
@@ -223,7 +272,7 @@ impl ChainReader {
     /// # Errors
     /// Storage failed.
     pub fn next_block_of(&self, owner: &Owner, from: Height) -> Result<Option<Height>, StoreError> {
-        StoreFile::Ledger.tried(|| self.published.overlay().next_block_of(owner, from))
+        StoreFile::Ledger.read(|| self.published.overlay().next_block_of(owner, from))
     }
 
     /// Returns up to `limit` transactions that paid or spent outputs of an owner, newest first,
@@ -237,9 +286,9 @@ impl ChainReader {
         before: Option<(Height, u32)>,
         limit: usize,
     ) -> Result<Vec<(Height, u32, Txid)>, StoreError> {
-        let first = self.first_block();
-        let mut found = StoreFile::Ledger.tried(|| self.published.overlay().history_of(owner, before, limit))?;
-        found.retain(|(height, ..)| *height >= first);
+        let mut found = StoreFile::Ledger.read(|| self.published.overlay().transactions_of(owner, before, limit))?;
+        // Pruning leaves a marker for each owner.
+        found.retain(|(height, ..)| self.blocks.has(*height));
         Ok(found)
     }
 }

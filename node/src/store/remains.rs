@@ -1,12 +1,14 @@
 //! Reads the chain of a stopped node for a relaunch, without touching its journal.
 
+use super::blocks::{BlockFiles, Written};
 use super::database::DatabaseFile;
+use super::database::schema::{Layout, layout_of};
 use super::directory::DirectoryLock;
-use super::open::{block_gone, mismatch};
-use super::overlay::Overlay;
-use super::schema::{Layout, layout_of, rules_after};
-use super::snapshot::Snapshot;
-use super::{StoreError, StoreFile, block_file, headers};
+use super::ledger::base::Base;
+use super::ledger::headers;
+use super::ledger::overlay::Overlay;
+use super::open::mismatch;
+use super::{StoreError, StoreFile};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -33,7 +35,7 @@ pub(crate) struct Remains {
     /// The unspent outputs, and the transactions above the checkpoint.
     ledger: MemoryLedger,
     checkpoint: Overlay,
-    pub(super) written: block_file::Written,
+    pub(super) written: Written,
     _database: DatabaseFile,
     _lock: DirectoryLock,
 }
@@ -46,16 +48,19 @@ impl Remains {
         }
         let lock = DirectoryLock::acquire(dir)?;
         let database = open(dir, StoreFile::Ledger, genesis)?;
-        let blocks = open(dir, StoreFile::Blocks, genesis)?;
-        let block = |height| Ok(StoreFile::Blocks.tried(|| block_file::read(&blocks, height))?.map(Arc::new));
-        let written = StoreFile::Blocks.tried(|| block_file::written(&blocks))?;
-        let checkpoint = Overlay::new(StoreFile::Ledger.tried(|| Snapshot::open(&database))?);
-        let mut state = checkpoint.state().clone();
-        if state.height.0 > 0 {
-            state.rules = rules_after(&*block(state.height)?.ok_or_else(|| block_gone(&state))?)?;
+        let files = BlockFiles::in_directory(open(dir, StoreFile::Blocks, genesis)?, dir, genesis.hash())?;
+        let base = Base::of(&database)?;
+        let written = files.written(base.height())?;
+        // A relaunch from before a damaged block would lose the payments of the later ones.
+        if files.last()? > Some(written.last) && files.read(written.last.next()).is_err() {
+            return Err(files.fault(written.last.next(), "later blocks depend on it"));
         }
+        let blocks = base.blocks(files, written.last)?;
+        let block = |height| blocks.block(height);
+        let (state, _) = base.resume(&blocks)?;
+        let checkpoint = Overlay::new(base);
         let headers = headers_to(&checkpoint, genesis, block)?;
-        let outputs: Vec<_> = StoreFile::Ledger.tried(|| checkpoint.outputs()?.collect::<Result<_, _>>())?;
+        let outputs: Vec<_> = StoreFile::Ledger.read(|| checkpoint.outputs()?.collect::<Result<_, _>>())?;
         let ledger = MemoryLedger::new(outputs);
         let mut remains = Self { state, headers, ledger, checkpoint, written, _database: database, _lock: lock };
         while remains.state.height < written.last {
@@ -89,7 +94,7 @@ impl Remains {
     /// Returns whether a transaction is in a stored block.
     pub(crate) fn has_transaction(&self, txid: &Txid) -> Result<bool, StoreError> {
         let is_recent = self.ledger.committed_at(txid).is_ok_and(|height| height.is_some());
-        Ok(is_recent || StoreFile::Ledger.tried(|| self.checkpoint.place_of(txid))?.is_some())
+        Ok(is_recent || StoreFile::Ledger.read(|| self.checkpoint.place_of(txid))?.is_some())
     }
 
     /// Returns whether a journal that ends at `tip` has missed turns of this chain (D-16).
@@ -103,8 +108,8 @@ pub(crate) fn last_block(lock: &DirectoryLock, genesis: &Genesis) -> Result<Opti
     if !lock.dir().join(StoreFile::Blocks.name()).exists() {
         return Ok(None);
     }
-    let blocks = open(lock.dir(), StoreFile::Blocks, genesis)?;
-    let last = StoreFile::Blocks.tried(|| block_file::read(&blocks, block_file::written(&blocks)?.last))?;
+    let files = BlockFiles::in_directory(open(lock.dir(), StoreFile::Blocks, genesis)?, lock.dir(), genesis.hash())?;
+    let last = files.last()?.map_or(Ok(None), |last| files.read(last))?;
     Ok(last.map(|last| Checkpoint::of_header(&last.block.header)))
 }
 
@@ -127,7 +132,7 @@ fn headers_to(
     let mut found = headers::path_to(ledger.tip(), &TrustedSet::of_genesis(genesis), None, ledger, &block)?;
     let present = ledger.state().epoch.0;
     for epoch in present.saturating_sub(LINKED_EPOCHS)..=present {
-        let Some(stored) = StoreFile::Ledger.tried(|| ledger.epoch(Epoch(epoch)))? else { continue };
+        let Some(stored) = StoreFile::Ledger.read(|| ledger.epoch(Epoch(epoch)))? else { continue };
         if let Some(closing) = block(Height(stored.first.0.saturating_sub(1)))? {
             found.push(headers::signed_header(ledger, &closing)?);
         }

@@ -131,7 +131,7 @@ impl Fetcher {
             }
             let stuck_at = (!is_new).then_some(height);
             if stuck_at.is_some() {
-                tracing::warn!(%height, "no peer has the next block; a snapshot will replace the local blocks");
+                tracing::warn!(%height, "no peer has the next block; fetching a snapshot, which leaves a gap after the local blocks");
             }
             match Arc::clone(self).fetch(stuck_at, peers_max).await {
                 Ok(Some(SnapshotSummary { block, outputs })) => {

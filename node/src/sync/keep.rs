@@ -10,47 +10,60 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-/// Writes each snapshot when it is due, then prunes blocks older than `keep_epochs` epochs. Runs
-/// until stopped.
+/// Writes each snapshot when it is due, and prunes blocks older than `keep_epochs` epochs then and at
+/// the start. Runs until stopped.
 pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationToken) {
     let mut news = view.subscribe_blocks();
-    let finder = Arc::clone(&view);
-    let _ = tokio::task::spawn_blocking(move || finder.snapshots.find()).await;
+    let prune = move |view: &View| {
+        if let Some(Err(error)) = keep_epochs.map(|epochs| view.snapshots.prune(epochs)) {
+            tracing::warn!(%error, "old blocks were not removed");
+        }
+    };
+    in_background(&view, move |view| {
+        view.snapshots.find();
+        prune(view);
+    })
+    .await;
     while let Some(item) = stop.run_until_cancelled(news.recv()).await {
-        match item {
-            // Skip this while catching up: no peer fetches from us, and our existing snapshots need
-            // the blocks after them.
-            Ok(News::Block(block, delta))
-                if KeptSnapshots::is_due(&block.block.header, delta.state.epoch_start)
-                    && view.synced.load(Ordering::Relaxed) =>
-            {
-                work(&view, delta.state.height, keep_epochs).await;
+        let snapshot = match item {
+            // No peer fetches a snapshot from a node that is catching up.
+            Ok(News::Block(block, delta)) if KeptSnapshots::is_due(&block.block.header, delta.state.epoch_start) => {
+                view.synced.load(Ordering::Relaxed).then_some(delta.state.height)
             }
-            Ok(_) | Err(RecvError::Lagged(_)) => {}
+            Ok(_) => continue,
+            Err(RecvError::Lagged(_)) => None, // a due block may be among the missed ones
             Err(RecvError::Closed) => return,
+        };
+        if snapshot.is_some() || keep_epochs.is_some() {
+            in_background(&view, move |view| {
+                snapshot.into_iter().for_each(|height| write_snapshot(view, height));
+                prune(view);
+            })
+            .await;
         }
     }
 }
 
-/// Writes a snapshot and prunes old blocks on a low-priority thread.
-async fn work(view: &Arc<View>, height: Height, keep_epochs: Option<u64>) {
+fn write_snapshot(view: &View, height: Height) {
+    match view.snapshots.keep(height) {
+        Ok(()) => tracing::debug!(%height, "wrote a snapshot"),
+        Err(SnapshotError::Stopped) => {}
+        Err(error) => tracing::warn!(%height, %error, "no snapshot was written"),
+    }
+}
+
+/// Runs `work` on a low-priority thread.
+async fn in_background(view: &Arc<View>, work: impl FnOnce(&View) + Send + 'static) {
     let (done, ended) = oneshot::channel();
     let view = Arc::clone(view);
     let work = move || {
         stand_back(BEHIND_CONSENSUS);
-        match view.snapshots.keep(height) {
-            Ok(()) => tracing::debug!(%height, "wrote a snapshot"),
-            Err(SnapshotError::Stopped) => {}
-            Err(error) => tracing::warn!(%height, %error, "no snapshot was written"),
-        }
-        if let Some(Err(error)) = keep_epochs.map(|epochs| view.snapshots.prune(epochs)) {
-            tracing::warn!(%error, "old blocks were not removed");
-        }
+        work(&view);
         drop(view); // shutdown waits until all files are released
         let _ = done.send(());
     };
     match std::thread::Builder::new().name("snapshot".to_owned()).spawn(work) {
         Ok(_) => _ = ended.await,
-        Err(error) => tracing::warn!(%error, "no snapshot was written"),
+        Err(error) => tracing::warn!(%error, "cannot start the thread for snapshots and pruning"),
     }
 }

@@ -2,13 +2,14 @@
 //!
 //! [`SyncState`] is the one answer to "where does this node stand?" for health checks, RPC and
 //! progress lines. [`Level`] tracks the heights of peers, [`fetch`] downloads a snapshot, [`keep`]
-//! writes snapshots for other nodes, and `hold` stops at a block with unknown rules. Blocks are
-//! fetched by the engine (`protocol/src/engine/peers/catch_up.rs`), where simulations can run it.
+//! writes snapshots for other nodes, `mend` replaces damaged blocks, and `hold` stops at a block with
+//! unknown rules. New blocks are fetched by the engine (`protocol/src/engine/peers/catch_up.rs`), where simulations can run it.
 
 pub mod fetch;
 pub(crate) mod hold;
 pub mod keep;
 mod level;
+pub(crate) mod mend;
 mod parts;
 mod requests;
 

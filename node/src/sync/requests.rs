@@ -1,4 +1,4 @@
-//! Snapshot requests, which bypass the engine.
+//! Requests that bypass the engine: for snapshots, and for copies of damaged blocks.
 
 use crate::bounds::SNAPSHOT_SILENCE_MS_MAX;
 use crate::network::{Command, RequestKind, outbound};
@@ -9,11 +9,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::RequestId;
-use timecoin_protocol::wire::SnapshotRequest;
+use timecoin_protocol::wire::{BlocksRequest, SnapshotRequest};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-/// Requests for snapshots that wait for an answer.
+/// First id of these requests. The engine counts its own from 0.
+const FIRST_ID: u64 = 1 << 60;
+
+/// Requests for snapshots and for copies of damaged blocks that wait for an answer.
 #[derive(Debug)]
 pub struct SnapshotRequests {
     commands: mpsc::Sender<Command>,
@@ -25,15 +28,29 @@ impl SnapshotRequests {
     /// Creates an empty request table that sends to the swarm through `commands`.
     #[must_use]
     pub fn new(commands: mpsc::Sender<Command>) -> Self {
-        Self { commands, waiting: Mutex::default(), next: AtomicU64::new(0) }
+        Self { commands, waiting: Mutex::default(), next: AtomicU64::new(FIRST_ID) }
     }
 
     /// Sends a request and returns the response body, or `None` on refusal or timeout.
     pub async fn ask(&self, peer: PeerId, request: SnapshotRequest) -> Option<Vec<u8>> {
-        let (kind, id) = (RequestKind::Snapshot, RequestId(self.next.fetch_add(1, Ordering::Relaxed)));
+        self.send(peer, RequestKind::Snapshot, encode(&request)).await
+    }
+
+    /// Asks for blocks, like [`ask`](Self::ask).
+    pub(super) async fn ask_blocks(&self, peer: PeerId, request: BlocksRequest) -> Option<Vec<u8>> {
+        self.send(peer, RequestKind::Blocks, encode(&request)).await
+    }
+
+    /// Returns whether a request is one of these, and not the engine's.
+    pub(crate) fn is_own(id: RequestId, kind: Option<RequestKind>) -> bool {
+        id.0 >= FIRST_ID || kind == Some(RequestKind::Snapshot)
+    }
+
+    async fn send(&self, peer: PeerId, kind: RequestKind, body: Vec<u8>) -> Option<Vec<u8>> {
+        let id = RequestId(self.next.fetch_add(1, Ordering::Relaxed));
         let (reply, answer) = oneshot::channel();
         self.waiting().insert(id, reply);
-        let command = Command::Request { id: outbound(id, kind), peer, kind, body: encode(&request) };
+        let command = Command::Request { id: outbound(id, kind), peer, kind, body };
         if self.commands.try_send(command).is_err() {
             self.failed(id);
         }

@@ -110,12 +110,9 @@ fn a_damaged_database_is_repaired_and_the_vote_history_stays_d_22() {
 
     node.damage("blocks.redb");
     let history = std::fs::read(node.file("validator.key.history")).unwrap();
-    node.assert_refused("blocks.redb", "`timed db repair --delete-blocks --config ");
-    let refused = node.db(&["repair"]);
-    assert!(refused.code == 2 && refused.err.contains("nothing was changed"), "{}", refused.err);
-    assert!(node.file("data/blocks.redb").exists());
+    node.assert_refused("blocks.redb", "`timed db repair --config ");
     assert_eq!(node.db(&["repair", "--delete-blocks"]).code, 0);
-    assert!(!node.file("data/blocks.redb").exists());
+    assert!(["blocks.redb", "blocks", "ledger.redb"].iter().all(|name| !node.file("data").join(name).exists()));
     assert!(std::fs::read(node.file("validator.key.history")).unwrap() == history, "not even a repair touches it");
     // The only validator must not replace the lost blocks with different ones (D-16).
     let config = node.file("config.toml");

@@ -138,8 +138,10 @@ fn join_over_quic(validators: u8, epochs: u64, starts: usize) {
             late.get("/readyz").contains(" 200 ") && late.metric("timecoin_epoch") > 6
         });
         println!("start {start}: ready after {:?}", begin.elapsed());
-        let block = http(&late.ready["web"], "GET /block/1 HTTP/1.0");
-        assert!(block.contains("only later blocks"), "no snapshot was used: {}", network.log(&name));
+        // It keeps the blocks that it may have fetched while it waited for an offer.
+        let lacks =
+            |height| http(&late.ready["web"], &format!("GET /block/{height} HTTP/1.0")).contains("Others may have");
+        assert!((1..=late.metric("timecoin_block_height ")).any(lacks), "no snapshot was used: {}", network.log(&name));
         late.stop("-TERM");
     }
 }

@@ -46,7 +46,12 @@ async fn a_new_node_goes_on_from_a_snapshot_of_its_peers_d_21() {
     cluster.stop(follower).await;
     cluster.restart(follower).await;
     assert!(cluster.node(follower).view.state.load().height.0 >= KeptSnapshots::distance(&cluster.genesis));
-    assert!(cluster.node(follower).view.chain.block(Height(1)).unwrap().is_none(), "it has no older blocks");
+    let chain = &cluster.node(follower).view.chain;
+    assert!(
+        chain.block(Height(chain.first_block().0 - 1)).unwrap().is_none(),
+        "it lacks the block before the snapshot"
+    );
+    assert!(chain.first_block().0 >= KeptSnapshots::distance(&cluster.genesis));
 
     let payment = cluster.payment(30, "after the snapshot");
     let txid = payment.txid();

@@ -136,7 +136,7 @@ fn a_journal_of_an_earlier_version_is_named_as_such() {
 fn a_damaged_file_is_named_with_advice() {
     let files = [
         ("journal.log", "`timed db repair`"),
-        ("blocks.redb", "`timed db repair --delete-blocks`"),
+        ("blocks.redb", "`timed db repair`"),
         ("ledger.redb", "`timed db repair`"),
     ];
     for (file, advice) in files {

@@ -72,7 +72,8 @@ fn old_blocks_and_their_payments_are_removed_and_the_node_goes_on_d_24() {
     assert!(report.faults.is_empty(), "{:?}", report.faults);
 
     // No rows of pruned blocks remain.
-    let tables = Database::open(node.ledger()).unwrap().begin_read().unwrap();
+    let database = Database::open(node.ledger()).unwrap();
+    let tables = database.begin_read().unwrap();
     let transactions = tables.open_table(TRANSACTIONS).unwrap();
     assert!(transactions.iter().unwrap().all(|row| row.unwrap().1.value().0 >= first.0));
     let hashes = tables.open_table(BLOCK_HASHES).unwrap();

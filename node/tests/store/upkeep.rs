@@ -69,20 +69,20 @@ fn rows_that_belong_to_no_chain_are_found_although_their_checksums_are_right() {
         faults(&node)
     };
     let found = blocks(|transaction| drop(transaction.open_table(BLOCKS).unwrap().remove(4).unwrap()));
-    assert!(found.contains("block 4 is missing"), "{found}");
+    assert!(found.contains("block 4 is damaged (it is missing)"), "{found}");
     let found = blocks(|transaction| {
         let mut blocks = transaction.open_table(BLOCKS).unwrap();
         let other = blocks.get(5).unwrap().unwrap().value().to_vec();
         blocks.insert(4, other.as_slice()).unwrap();
     });
-    assert!(found.contains("block 4 has another height in its header"), "{found}");
+    assert!(found.contains("block 4 is damaged (it has another height in its header)"), "{found}");
     let found = blocks(|transaction| {
         let mut blocks = transaction.open_table(BLOCKS).unwrap();
         let mut block = blocks.get(4).unwrap().unwrap().value().to_vec();
         *block.last_mut().unwrap() ^= 1; // the signature of its commit
         blocks.insert(4, block.as_slice()).unwrap();
     });
-    assert!(found.contains("block 4: ") && found.contains("signature"), "{found}");
+    assert!(found.contains("block 4 is damaged (") && found.contains("signature"), "{found}");
 
     let ledger = |change_ledger: fn(&WriteTransaction)| {
         let node = Stopped::new();

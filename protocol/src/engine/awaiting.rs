@@ -57,14 +57,22 @@ impl<L: Ledger> Engine<L> {
             Input::Asked(peer, tag, request) => self.on_asked(peer, tag, request, now, turn),
             Input::Answered(id, peer, response) => self.on_answered(id, peer, response, now, turn),
             Input::Failed(id) => self.on_failed(id, now, turn),
-            Input::Transactions(Source::Gossip(_, tag), _) => turn.effect(Effect::Verdict(tag, Verdict::Ignore)),
-            Input::Transactions(Source::Local(tag), transactions) => {
-                let inputs = transactions.iter().map(|transaction| &transaction.body);
-                inputs.for_each(|body| turn.effect(Effect::Admission(tag, Err(refusal(body)))));
-            }
-            Input::Test(tag, transaction) => turn.effect(Effect::Admission(tag, Err(refusal(&transaction.body)))),
-            Input::Votes(..) | Input::Proposal(..) | Input::Wake => {}
+            input => refuse_transactions(input, turn),
         }
+    }
+}
+
+/// Answers the senders of transactions while the chain stands behind the network's (D-16, N-24).
+/// Other inputs are dropped.
+pub(super) fn refuse_transactions(input: Input, turn: &mut Turn) {
+    match input {
+        Input::Transactions(Source::Gossip(_, tag), _) => turn.effect(Effect::Verdict(tag, Verdict::Ignore)),
+        Input::Transactions(Source::Local(tag), transactions) => {
+            let inputs = transactions.iter().map(|transaction| &transaction.body);
+            inputs.for_each(|body| turn.effect(Effect::Admission(tag, Err(refusal(body)))));
+        }
+        Input::Test(tag, transaction) => turn.effect(Effect::Admission(tag, Err(refusal(&transaction.body)))),
+        _ => {}
     }
 }
 

@@ -115,10 +115,7 @@ impl<L: Ledger> Engine<L> {
         match input {
             // A node that holds only answers requests (N-24).
             Input::Asked(peer, tag, ask) => self.on_asked(peer, tag, ask, now, turn),
-            Input::Transactions(Source::Gossip(_, tag), _) if cx.chain.is_holding() => {
-                cx.effect(Effect::Verdict(tag, Verdict::Ignore));
-            }
-            _ if cx.chain.is_holding() => {}
+            input if cx.chain.is_holding() => awaiting::refuse_transactions(input, turn),
             Input::Transactions(source, transactions) => {
                 transactions.iter().for_each(|transaction| blocks.on_body(transaction, now));
                 payments.on_transactions(source, transactions, &mut cx);

@@ -5,14 +5,14 @@ use super::transfer::bond_validator;
 use super::weights::Weighing;
 use super::{ChainState, Offender, validators_from_bonds};
 use crate::bitmap::Bitmap;
-use crate::block::{Closing, CommitError, Evidence, EvidenceError, SealSignature};
+use crate::block::{Block, Closing, CommitError, Evidence, EvidenceError, SealSignature};
 use crate::bounds::{CLOSING_EVIDENCE_BYTES_MAX, CLOSING_EVIDENCE_MAX, CLOSING_LISTED_BYTES_MAX};
 use crate::finality::Seal;
 use crate::genesis::Params;
 use crate::hash::{Hash, Txid};
 use crate::keys::PublicKey;
 use crate::mutation::{Mutation, is_broken};
-use crate::transaction::Utxo;
+use crate::transaction::{Transaction, Utxo};
 use crate::validator::{Height, ValidatorIndex, ValidatorSet, Weight};
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -94,7 +94,21 @@ pub(super) fn check_closing(
         return Err(ClosingError::ListBytes(bytes));
     }
     closing.check_members(&state.validators)?;
-    let all: Vec<Txid> = listable(txids, &state.sealed_txids).copied().collect();
+    check_lists(closing, listed, txids, &state.sealed_txids)
+}
+
+/// Returns whether a block's `listed` names the transactions of its seals (E-5). `sealed` has the
+/// transfers of the epoch's earlier blocks since sealing began.
+#[must_use]
+pub fn lists_its_seals(block: &Block, sealed: &[Txid]) -> bool {
+    let txids: Vec<Txid> = block.transactions.iter().map(Transaction::txid).collect();
+    block.listed.len() == block.closing.seals.len()
+        && block.listed.iter().map(Bitmap::byte_len).sum::<usize>() <= CLOSING_LISTED_BYTES_MAX
+        && check_lists(&block.closing, &block.listed, &txids, sealed).is_ok()
+}
+
+fn check_lists(closing: &Closing, listed: &[Bitmap], txids: &[Txid], sealed: &[Txid]) -> Result<(), ClosingError> {
+    let all: Vec<Txid> = listable(txids, sealed).copied().collect();
     // Cache the hashes, since most seals have the same list.
     let mut hashes: BTreeMap<&Bitmap, Option<Hash>> = BTreeMap::new();
     for (seal, bitmap) in closing.seals.iter().zip(listed) {

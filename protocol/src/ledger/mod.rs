@@ -20,7 +20,7 @@ mod weights;
 pub use crate::genesis::GenesisError;
 pub use block::{BlockParts, apply_block, build_block, build_block_with_rules};
 pub use bonds::validators_from_bonds;
-pub use closing::{ClosingError, lists_of};
+pub use closing::{ClosingError, lists_its_seals, lists_of};
 pub use coinbase::{BlockReward, COINBASE_INPUT, Rewards, coinbase};
 pub use error::{BlockError, TransactionError};
 pub(crate) use fee::policy;

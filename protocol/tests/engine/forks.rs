@@ -4,7 +4,7 @@ use crate::support::{Node, coin, commit, node_that, payment, requests, turn};
 use std::sync::Arc;
 use timecoin_protocol::bitmap::Bitmap;
 use timecoin_protocol::block::{Block, CommittedBlock};
-use timecoin_protocol::engine::{Effect, Event, Fork, Input, Offence, PeerTag, Record, RequestId};
+use timecoin_protocol::engine::{Effect, Event, Fork, Input, Offence, PeerTag, Record, ReplyTag, RequestId, Source};
 use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::keys::Verified;
 use timecoin_protocol::ledger::Unavailable;
@@ -244,6 +244,17 @@ fn a_decided_block_that_breaks_the_rules_makes_a_node_hold_n_24() {
         assert_eq!(node.status(0).tip, Height(0), "it answers");
         node.restart();
         node.engine.restore_hold(Arc::clone(&hold.block)).unwrap();
+    }
+}
+
+/// Regression test: a payment that met the beginning of a hold got no answer.
+#[test]
+fn a_holding_node_refuses_the_payments_of_its_users_n_24() {
+    let (mut node, _) = show_changed(under_later_rules);
+    let body = || Verified::by_own_hand(payment(0, ""));
+    for input in [Input::Test(ReplyTag(7), body()), Input::Transactions(Source::Local(ReplyTag(7)), vec![body()])] {
+        let effects = node.turn(vec![input]);
+        assert!(matches!(effects[..], [Effect::Admission(ReplyTag(7), Err(_))]), "{effects:?}");
     }
 }
 

@@ -4,17 +4,21 @@
 //! durable only after a sync. After a power failure, any prefix of each unsynced write may survive.
 
 use redb::StorageBackend;
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use timecoin_node::store::Disks;
+use timecoin_node::store::{Disks, SegmentFolder};
 
-/// One of a node's three files.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// One of a node's three files. The segments belong to `Blocks`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FileName {
     Journal,
     Blocks,
     Ledger,
 }
+
+/// A file, or the number of one of its segments.
+type Name = (FileName, Option<u64>);
 
 /// The fate of unsynced writes in a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +47,7 @@ struct Image {
 
 #[derive(Debug, Default)]
 struct State {
-    images: [Image; 3],
+    images: BTreeMap<Name, Image>,
     /// Restart counter, which invalidates older handles.
     incarnation: u64,
     /// Writes and syncs until the power fails.
@@ -61,11 +65,7 @@ pub(super) struct Disk(Arc<Mutex<State>>);
 
 /// The durable bytes of all files at one moment.
 #[derive(Clone, Debug)]
-pub(super) struct Backup {
-    journal: Vec<u8>,
-    blocks: Vec<u8>,
-    ledger: Vec<u8>,
-}
+pub(super) struct Backup(BTreeMap<Name, Vec<u8>>);
 
 impl Disk {
     fn state(&self) -> MutexGuard<'_, State> {
@@ -76,7 +76,7 @@ impl Disk {
     pub fn files(&self) -> Disks<File> {
         let mut state = self.state();
         state.incarnation += 1;
-        let file = |name| File { disk: self.clone(), name, incarnation: state.incarnation };
+        let file = |name| File { disk: self.clone(), name: (name, None), incarnation: state.incarnation };
         Disks { journal: file(FileName::Journal), blocks: file(FileName::Blocks), ledger: file(FileName::Ledger) }
     }
 
@@ -105,7 +105,7 @@ impl Disk {
         let mut state = self.state();
         state.incarnation += 1;
         (state.left, state.without_power) = (None, false);
-        for image in &mut state.images {
+        for image in state.images.values_mut() {
             image.recover(loss, &mut below);
         }
     }
@@ -134,39 +134,26 @@ impl Disk {
     /// Returns whether everything written to a file is durable. Its length may not be: redb cuts
     /// off free space after the sync of a commit.
     pub fn is_synced(&self, name: FileName) -> bool {
-        !self.state().images[name as usize].unsynced.iter().any(|change| matches!(change, Unsynced::Write(..)))
+        let state = self.state();
+        let images = state.images.iter().filter(|((file, _), _)| *file == name);
+        !images.flat_map(|(_, image)| &image.unsynced).any(|change| matches!(change, Unsynced::Write(..)))
     }
 
     /// Copies all files.
     pub fn backup(&self) -> Backup {
-        let state = self.state();
-        let durable = |name: FileName| state.images[name as usize].durable.clone();
-        Backup {
-            journal: durable(FileName::Journal),
-            blocks: durable(FileName::Blocks),
-            ledger: durable(FileName::Ledger),
-        }
+        Backup(self.state().images.iter().map(|(name, image)| (*name, image.durable.clone())).collect())
     }
 
     /// Restores some files from a backup.
     pub fn restore(&self, backup: &Backup, files: &[FileName]) {
-        let mut state = self.state();
-        for name in files {
-            let bytes = match name {
-                FileName::Journal => &backup.journal,
-                FileName::Blocks => &backup.blocks,
-                FileName::Ledger => &backup.ledger,
-            };
-            state.images[*name as usize] = Image::of(bytes.clone());
-        }
+        self.lose(files);
+        let restored = backup.0.iter().filter(|((file, _), _)| files.contains(file));
+        self.state().images.extend(restored.map(|(name, bytes)| (*name, Image::of(bytes.clone()))));
     }
 
     /// Deletes some files.
     pub fn lose(&self, files: &[FileName]) {
-        let mut state = self.state();
-        for name in files {
-            state.images[*name as usize] = Image::default();
-        }
+        self.state().images.retain(|(file, _), _| !files.contains(file));
     }
 }
 
@@ -215,6 +202,10 @@ fn write(file: &mut Vec<u8>, at: usize, bytes: &[u8]) {
 }
 
 impl State {
+    fn image(&mut self, name: Name) -> &mut Image {
+        self.images.entry(name).or_default()
+    }
+
     /// Counts one write or sync towards the power failure. The failing operation stays unsynced.
     fn spend(&mut self) -> io::Result<()> {
         match &mut self.left {
@@ -241,17 +232,36 @@ impl State {
 #[derive(Clone, Debug)]
 pub(super) struct File {
     disk: Disk,
-    name: FileName,
+    name: Name,
     incarnation: u64,
 }
 
 impl File {
-    fn with<T>(&self, act: impl FnOnce(&mut State, usize) -> io::Result<T>) -> io::Result<T> {
+    fn with<T>(&self, act: impl FnOnce(&mut State, Name) -> io::Result<T>) -> io::Result<T> {
         let mut state = self.disk.state();
         if state.without_power || state.incarnation != self.incarnation {
             return Err(io::Error::other("the process is gone"));
         }
-        act(&mut state, self.name as usize)
+        act(&mut state, self.name)
+    }
+}
+
+impl SegmentFolder for File {
+    fn open(&self, number: u64) -> io::Result<Option<Box<dyn StorageBackend>>> {
+        let exists = self.with(|state, (file, _)| Ok(state.images.contains_key(&(file, Some(number)))))?;
+        exists.then(|| self.create(number)).transpose()
+    }
+
+    fn create(&self, number: u64) -> io::Result<Box<dyn StorageBackend>> {
+        Ok(Box::new(Self { name: (self.name.0, Some(number)), ..self.clone() }))
+    }
+
+    fn remove(&self, number: u64) -> io::Result<()> {
+        self.with(|state, (file, _)| state.spend().map(|()| drop(state.images.remove(&(file, Some(number))))))
+    }
+
+    fn numbers(&self) -> io::Result<Vec<u64>> {
+        self.with(|state, _| Ok(state.images.keys().filter_map(|(_, number)| *number).collect()))
     }
 }
 
@@ -261,13 +271,13 @@ fn place(offset: u64) -> io::Result<usize> {
 
 impl StorageBackend for File {
     fn len(&self) -> io::Result<u64> {
-        self.with(|state, file| Ok(state.images[file].current.len() as u64))
+        self.with(|state, file| Ok(state.image(file).current.len() as u64))
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         self.with(|state, file| {
             let start = place(offset)?;
-            let bytes = state.images[file].current.get(start..start + out.len()).ok_or(io::ErrorKind::UnexpectedEof)?;
+            let bytes = state.image(file).current.get(start..start + out.len()).ok_or(io::ErrorKind::UnexpectedEof)?;
             out.copy_from_slice(bytes);
             Ok(())
         })
@@ -276,13 +286,13 @@ impl StorageBackend for File {
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.with(|state, file| {
             let len = place(len)?;
-            if state.is_full && len > state.images[file].current.len() {
+            if state.is_full && len > state.image(file).current.len() {
                 return Err(io::ErrorKind::StorageFull.into());
             }
             let spent = state.spend();
-            state.images[file].unsynced.push(Unsynced::Len(len));
+            state.image(file).unsynced.push(Unsynced::Len(len));
             spent?;
-            state.images[file].current.resize(len, 0);
+            state.image(file).current.resize(len, 0);
             Ok(())
         })
     }
@@ -292,7 +302,7 @@ impl StorageBackend for File {
             state.spend()?;
             state.syncs += 1;
             if !state.forgets_syncs {
-                state.images[file].sync();
+                state.image(file).sync();
             }
             Ok(())
         })
@@ -306,7 +316,7 @@ impl StorageBackend for File {
                 return Err(io::ErrorKind::StorageFull.into());
             }
             let spent = state.spend();
-            let image = &mut state.images[file];
+            let image = state.image(file);
             image.unsynced.push(Unsynced::Write(start, data.to_vec()));
             spent?;
             write(&mut image.current, start, data);

@@ -249,8 +249,9 @@ impl Node {
             *byte ^= mixed;
         }
         let owner = config.key.as_ref().map(SecretKey::public);
+        let files = self.disk.files();
         let Opened { journal, ledger, reader, state, last_commit, records, past } =
-            Store::open_on_with(self.disk.files(), &config.genesis, owner)?;
+            Store::open_on_folder(files.clone(), files.blocks, &config.genesis, owner)?;
         config.past = if self.believes_all { Past::default() } else { past };
         let left = self.left.take();
         let lacks_what_was_left = left.is_some_and(|left| left != records);

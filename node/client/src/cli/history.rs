@@ -42,7 +42,7 @@ impl HistoryArgs {
         if extent == Extent::ALL
             && let first @ 2.. = chain.first_block().await?
         {
-            output.warn(&format!("this node has no blocks below {first}; ask an archive node for older payments"));
+            output.warn(&format!("this node lacks blocks below {first}; ask an archive node for older payments"));
         }
         let mut entries = chain.history(&owners, extent).await?;
         entries.retain(|entry| rewards || !entry.coinbase);

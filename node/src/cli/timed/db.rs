@@ -1,12 +1,14 @@
 //! `timed db`: maintenance of a stopped node's files (`SPEC.md` D-22).
 
+use crate::bounds::EPOCHS_KEPT_MIN;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{BAD, GOOD, Output, styled, table};
 use crate::cli::remedy::completed;
 use crate::cli::timed::flags::FileFlags;
 use crate::config::{NodeConfig, read_genesis};
 use crate::exit::Exit;
-use crate::store::{FileUse, Remedy, Statistics, StoreError, StoreFile, Upkeep, UpkeepReport};
+use crate::platform::free_bytes;
+use crate::store::{FileUse, Heights, Remedy, Statistics, StoreError, StoreFile, Upkeep, UpkeepReport};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use std::path::Path;
@@ -17,17 +19,32 @@ use timecoin_protocol::hash::GenesisHash;
 #[command(after_help = "Examples:\n  \
     timed db stats --config my-node/config.toml\n  \
     timed db verify --config my-node/config.toml\n  \
-    timed db repair --config my-node/config.toml\n\n\
+    timed db repair --config my-node/config.toml\n  \
+    timed db prune --keep-epochs 12 --config my-node/config.toml\n\n\
     None of these commands changes the vote history of a validator.")]
 pub enum DbCommand {
     /// Show what is stored, and the size of each table.
     Stats(FileFlags),
     /// Check all files without changing them: exit code 0 if they are intact, 4 if one is damaged.
     Verify(Verify),
-    /// Check all files, and rebuild damaged ones.
+    /// Check all files, rebuild damaged ones, and list damaged blocks for the node to fetch.
     Repair(Repair),
     /// Return unused disk space to the system.
     Compact(FileFlags),
+    /// Remove old blocks, also on a full disk. They are gone for good.
+    Prune(Prune),
+    /// Store new blocks in blocks/ before rule set 3 does so. Older programs then refuse the directory.
+    Migrate(FileFlags),
+}
+
+/// Arguments of `prune`.
+#[derive(Clone, Debug, Args)]
+pub struct Prune {
+    #[command(flatten)]
+    files: FileFlags,
+    /// Number of epochs whose blocks stay, at least 12 [default: node.keep_epochs]
+    #[arg(long, value_name = "EPOCHS", value_parser = clap::value_parser!(u64).range(EPOCHS_KEPT_MIN..))]
+    keep_epochs: Option<u64>,
 }
 
 /// Arguments of `verify`.
@@ -46,8 +63,8 @@ pub struct Verify {
 pub struct Repair {
     #[command(flatten)]
     files: FileFlags,
-    /// If the blocks are damaged, delete them: the node fetches them again, so other nodes must
-    /// have them.
+    /// If blocks are damaged, or a damaged ledger cannot be rebuilt, delete all blocks and the ledger.
+    /// The node syncs again, so other nodes must have the chain.
     #[arg(long)]
     delete_blocks: bool,
 }
@@ -67,6 +84,8 @@ impl DbCommand {
             Self::Verify(arguments) => verify(arguments, output),
             Self::Repair(arguments) => repair(arguments, output),
             Self::Compact(flags) => compact(flags, output),
+            Self::Prune(arguments) => prune(arguments, output),
+            Self::Migrate(flags) => migrate(flags, output),
         }
     }
 }
@@ -129,13 +148,15 @@ fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
     let UpkeepReport { sound, faults } = upkeep.verify(&genesis, arguments.signatures, &|text| output.detail(text));
     let exit = faults.first().map_or(Exit::Ok, StoreError::exit);
     let texts = texts(&faults);
-    let (remedies, _) = upkeep.remedies(faults);
+    let (of_blocks, others) = faults.into_iter().partition::<Vec<_>, _>(StoreError::is_of_blocks);
+    let can_repair_blocks = !of_blocks.is_empty() && !others.iter().any(StoreError::forbids_repair);
+    let (remedies, _) = upkeep.remedies(others);
     let value = json!({"event": if texts.is_empty() { "sound" } else { "damaged" }, "sound": sound, "faults": texts});
     output.result(&value, || {
         let sound = sound.iter().map(|text| format!("{} {text}", styled(GOOD, "ok:")));
         let end = match remedies.as_slice() {
             [] if texts.is_empty() => styled(GOOD, "all files are in order"),
-            [] => "nothing was changed".to_owned(),
+            [] if !can_repair_blocks => "nothing was changed".to_owned(),
             all if all.contains(&Remedy::DeleteBlocks) => {
                 completed(&"nothing was changed; run `timed db repair --delete-blocks`")
             }
@@ -149,19 +170,31 @@ fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
 fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
     let (config, upkeep) = open(&arguments.files)?;
     let genesis = read_genesis(&config.genesis)?;
-    let report = upkeep.verify(&genesis, false, &|text| output.detail(text));
-    let (remedies, left) = upkeep.remedies(report.faults);
+    let progress = |text: &str| output.detail(text);
+    let (mut done, mut to_fetch) = (Vec::new(), Heights::default());
+    let faults = if arguments.delete_blocks {
+        upkeep.verify(&genesis, false, &progress).faults
+    } else {
+        let repair = upkeep.repair_blocks(&genesis, &progress)?;
+        done.extend(repair.is_salvaged.then(|| "blocks.redb was rebuilt from its intact blocks".to_owned()));
+        to_fetch = repair.to_fetch;
+        repair.faults
+    };
+    let (remedies, left) = upkeep.remedies(faults);
     if remedies.contains(&Remedy::DeleteBlocks) && !arguments.delete_blocks {
+        done.iter().for_each(|text| output.note(text));
         return Err(Misuse::BlocksDamaged.into());
     }
-    let mut done = Vec::new();
+    if !to_fetch.is_empty() {
+        done.push(format!("lost on this disk: {to_fetch}; after its start, the node asks its peers for a copy"));
+    }
     for remedy in remedies {
         let (doing, text) = described(remedy);
         output.detail(&doing);
         upkeep.apply(remedy, &genesis)?;
         done.push(text);
     }
-    output.result(&json!({"event": "repaired", "done": done, "faults": texts(&left)}), || {
+    output.result(&json!({"event": "repaired", "done": done, "to_fetch": to_fetch, "faults": texts(&left)}), || {
         let end = match (done.is_empty(), left.is_empty()) {
             (true, true) => styled(GOOD, "all files are in order; nothing was changed"),
             (false, true) => styled(GOOD, "the node can start"),
@@ -181,8 +214,8 @@ fn described(remedy: Remedy) -> (String, String) {
         Remedy::DeleteJournal => ["deleting journal.log", "journal.log was deleted; the next start begins a new one"],
         Remedy::RebuildLedger => ["rebuilding ledger.redb", "ledger.redb was rebuilt from the blocks"],
         Remedy::DeleteBlocks => [
-            "deleting ledger.redb and blocks.redb",
-            "ledger.redb and blocks.redb were deleted; at the next start the node syncs again from its peers",
+            "deleting the ledger and all blocks",
+            "the ledger and all blocks were deleted; at the next start the node syncs again from its peers",
         ],
     };
     (doing.to_owned(), done.to_owned())
@@ -200,6 +233,36 @@ fn compact(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
     output.result(&json!({"event": "compacted", "files": value.collect::<Vec<_>>()}), || {
         let rows = sizes.iter().map(|(file, before, after)| vec![file.to_string(), size(*before), size(*after)]);
         table(&["FILE", "BEFORE", "AFTER"], rows)
+    });
+    Ok(Exit::Ok)
+}
+
+fn prune(arguments: &Prune, output: Output) -> Result<Exit, Failure> {
+    let (config, upkeep) = open(&arguments.files)?;
+    let epochs = arguments.keep_epochs.or(config.keep_epochs).ok_or(Misuse::Other(
+        "this node keeps all blocks, and nothing was changed. To remove old blocks for good, run `timed db prune \
+         --keep-epochs 12`, or give a larger number; node.keep_epochs lets the running node do it",
+    ))?;
+    let genesis = read_genesis(&config.genesis)?;
+    output.detail(&format!("removing the blocks from before the last {epochs} epochs"));
+    let removed = upkeep.prune(&genesis, epochs)?;
+    let free = free_bytes(&config.data_dir);
+    output.result(&json!({"event": "pruned", "removed": removed, "free_bytes": free}), || {
+        let free = free.map(|free| format!("; {} are free on the disk", size(free))).unwrap_or_default();
+        match removed.is_empty() {
+            true => format!("no stored block is older than {epochs} epochs{free}"),
+            false => format!("removed {removed}{free}"),
+        }
+    });
+    Ok(Exit::Ok)
+}
+
+fn migrate(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
+    let (config, upkeep) = open(flags)?;
+    let is_changed = upkeep.migrate(&read_genesis(&config.genesis)?)?;
+    output.result(&json!({"event": "migrated", "changed": is_changed}), || match is_changed {
+        true => "new blocks go to blocks/, and the stored ones stay in blocks.redb; older programs now refuse this directory".to_owned(),
+        false => "new blocks go to blocks/ already; nothing was changed".to_owned(),
     });
     Ok(Exit::Ok)
 }

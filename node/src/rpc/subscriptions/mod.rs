@@ -119,8 +119,13 @@ type ReadBlock = (Arc<CommittedBlock>, Vec<Txid>);
 fn next_block(context: &Context, owner: Option<&Owner>, from: Height) -> Result<Option<ReadBlock>, RpcError> {
     let chain = &context.view.chain;
     let height = match owner {
-        // This node cannot know whether an earlier block involved the owner.
-        Some(_) if from <= chain.began_with()? => return Err(not_here()),
+        // This node cannot know whether a block in a gap, or before a snapshot, involved the owner.
+        Some(owner) if from <= chain.began_with()? => {
+            let (run, next) = (chain.kept().range_with(from), chain.next_block_of(owner, from)?);
+            let is_indexed = from == Height(1) || run.as_ref().is_some_and(|run| *run.start() < from);
+            let next = next.filter(|next| is_indexed && run.is_some_and(|run| run.contains(next)));
+            Some(next.ok_or_else(not_here)?)
+        }
         Some(owner) => chain.next_block_of(owner, from)?,
         None => (from <= chain.tip()).then_some(from),
     };

@@ -1,6 +1,6 @@
 //! Fits a journal to blocks that are not of the same moment (`SPEC.md` D-16).
 
-use crate::store::block_file::Written;
+use crate::store::blocks::Written;
 use crate::store::journal::{JournalHead, Origin, Owner, StoredJournal};
 use crate::store::{ChainReader, StoreError, StoreFile};
 use timecoin_protocol::engine::{Cause, has_unrecorded_precommit};

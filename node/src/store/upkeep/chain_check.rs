@@ -1,7 +1,7 @@
 //! Checks the links and signatures of stored blocks.
 
-use crate::store::block_file::BlockFile;
-use crate::store::{StoreError, StoreFile};
+use crate::store::StoreError;
+use crate::store::blocks::BlockStore;
 use std::collections::HashMap;
 use std::sync::Arc;
 use timecoin_protocol::block::{CommittedBlock, Header};
@@ -43,8 +43,9 @@ impl ChainCheck {
     }
 
     /// Reads the block at `height` and checks that it extends the previous one.
-    pub fn next(&mut self, blocks: &BlockFile, height: Height) -> Result<Arc<CommittedBlock>, StoreError> {
-        let fault = |what: &str| StoreFile::Blocks.corrupt(format!("block {height} {what}"));
+    pub fn next(&mut self, blocks: &BlockStore, height: Height) -> Result<Arc<CommittedBlock>, StoreError> {
+        self.before.take_if(|before| before.height.next() != height);
+        let fault = |what: &str| blocks.files().fault(height, &format!("it {what}"));
         let block = blocks.block(height)?.ok_or_else(|| fault("is missing"))?;
         let header = &block.block.header;
         if header.height != height {
@@ -65,28 +66,29 @@ impl ChainCheck {
             return Err(fault("has the commit of another block"));
         }
         if height >= self.signed_from {
-            self.check_signatures(&block)?;
+            self.check_signatures(&block).map_err(|cause| blocks.files().fault(height, &cause))?;
         }
         self.before = Some(header.clone());
         Ok(block)
     }
 
-    fn check_signatures(&mut self, block: &CommittedBlock) -> Result<(), StoreError> {
+    /// Returns the cause if a signature is invalid.
+    fn check_signatures(&mut self, block: &CommittedBlock) -> Result<(), String> {
         let header = &block.block.header;
-        let fault = |what: String| StoreFile::Blocks.corrupt(format!("block {}: {what}", header.height));
         let mut checks = Vec::new();
         block.signature_checks(&self.genesis, &mut checks);
         if !verify_batch(&checks, &mut rand::rng()) {
-            return Err(fault("a signature in it is invalid".to_owned()));
+            return Err("a signature in it is invalid".to_owned());
         }
         // Only a closing block changes the validators.
         let signers = match &self.before {
             Some(before) if block.block.closing.closes() => before.next_validators,
+            None if block.block.closing.closes() => return Ok(()),
             _ => header.next_validators,
         };
         if let Some(signers) = self.sets.0.get(&signers) {
             let verified = block.commit.verify(header.epoch, signers, &self.genesis);
-            verified.map_err(|error| fault(error.to_string()))?;
+            verified.map_err(|error| error.to_string())?;
             self.commits += 1;
         }
         Ok(())

@@ -1,11 +1,10 @@
 //! Checks a ledger against its checkpoint's header, and its indexes against the blocks.
 
-use crate::store::block_file::BlockFile;
-use crate::store::open::block_gone;
-use crate::store::overlay::Overlay;
+use crate::store::blocks::BlockStore;
+use crate::store::ledger::base::Base;
+use crate::store::ledger::overlay::Overlay;
+use crate::store::ledger::tables::{self, OWNER_UTXOS, Rank, owner_key};
 use crate::store::reader::set_of;
-use crate::store::snapshot::Snapshot;
-use crate::store::tables::{self, OWNER_UTXOS, Rank, owner_key};
 use crate::store::{StoreError, StoreFile};
 use redb::{Database, ReadableDatabase, ReadableTable};
 use timecoin_protocol::block::CommittedBlock;
@@ -16,20 +15,16 @@ use timecoin_protocol::transaction::Utxo;
 
 /// Checks the state and both tables of outputs against the header of the checkpoint's block, or
 /// against genesis.
-pub fn check_ledger(ledger: &Database, blocks: &BlockFile, genesis: &Genesis) -> Result<ChainState, StoreError> {
-    let file = StoreFile::Ledger;
-    let snapshot = file.tried(|| Snapshot::open(ledger))?;
-    let state = snapshot.state();
+pub fn check_ledger(ledger: &Database, blocks: &BlockStore, genesis: &Genesis) -> Result<ChainState, StoreError> {
+    let (file, base) = (StoreFile::Ledger, Base::of(ledger)?);
+    let (state, _) = base.resume(blocks)?;
     let fault = |what: &str| file.corrupt(format!("{what} after block {} is not what its header names", state.height));
-    let mut rules = state.rules;
     if state.height.0 == 0 {
-        if *state != genesis_state(genesis)? {
+        if state != genesis_state(genesis)? {
             return Err(file.corrupt("it does not begin with genesis"));
         }
-    } else {
-        let block = blocks.block(state.height)?.filter(|block| block.block.header.hash() == state.hash);
-        let block = block.ok_or_else(|| block_gone(state))?;
-        rules = crate::store::schema::rules_after(&block)?;
+    } else if let Ok(Some(block)) = blocks.block(state.height) {
+        // A damaged block is no fault of the ledger, whose pages have their own checksums.
         let header = &block.block.header;
         let is_named = state.carried().hash() == header.state
             && state.validators.hash() == header.next_validators
@@ -41,13 +36,13 @@ pub fn check_ledger(ledger: &Database, blocks: &BlockFile, genesis: &Genesis) ->
             return Err(fault("the hash of the unspent outputs"));
         }
     }
-    if !file.tried(|| set_of(snapshot.outputs()?))?.is_of(state) {
+    if !file.read(|| set_of(base.outputs()?))?.is_of(&state) {
         return Err(fault("the set of unspent outputs"));
     }
-    if !file.tried(|| owned(ledger))?.is_of(state) {
+    if !file.read(|| owned(ledger))?.is_of(&state) {
         return Err(file.corrupt("the index of outputs by owner does not have the unspent outputs"));
     }
-    Ok(ChainState { rules, ..state.clone() })
+    Ok(state)
 }
 
 /// Reads the owner index, skipping rows with a wrong key.
@@ -70,17 +65,17 @@ pub fn check_indexes(ledger: &Overlay, block: &CommittedBlock) -> Result<(), Sto
     let (file, header) = (StoreFile::Ledger, &block.block.header);
     let height = header.height;
     let lacks = |what: String| file.corrupt(format!("its indexes lack {what} of block {height}"));
-    if file.tried(|| ledger.height_of(&header.hash()))? != Some(height) {
+    if file.read(|| ledger.height_of(&header.hash()))? != Some(height) {
         return Err(lacks("the hash".to_owned()));
     }
     let transfers = block.block.transactions.iter().map(|transaction| &transaction.body);
     for (position, body) in (0..).zip(std::iter::once(&block.block.coinbase).chain(transfers)) {
         let txid = body.txid();
-        if file.tried(|| ledger.place_of(&txid))? != Some((height, position)) {
+        if file.read(|| ledger.place_of(&txid))? != Some((height, position)) {
             return Err(lacks(format!("transaction {txid}")));
         }
         for output in &body.outputs {
-            let found = file.tried(|| ledger.history_of(output.lock.owner(), Some((height, position + 1)), 1))?;
+            let found = file.read(|| ledger.transactions_of(output.lock.owner(), Some((height, position + 1)), 1))?;
             if found != [(height, position, txid)] {
                 return Err(lacks(format!("a payment by transaction {txid}")));
             }

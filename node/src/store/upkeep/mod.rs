@@ -1,25 +1,25 @@
 //! Maintenance of a stopped node's files, for `timed db` (`SPEC.md` D-22).
 
 mod chain_check;
-mod compact;
 mod ledger_check;
 mod repair;
-mod scratch;
+mod salvage;
+mod space;
 mod statistics;
 mod verify;
 
-pub use repair::Remedy;
+pub(super) use ledger_check::check_ledger;
+pub use repair::{Remedy, Repair};
 pub use statistics::{FileUse, Statistics, TableUse};
 pub use verify::UpkeepReport;
 
-use super::database::DatabaseFile;
-use super::directory::{DirectoryLock, LOCK_FILE};
+use super::blocks::BlockFiles;
+use super::database::{DatabaseFile, Scratch};
+use super::directory::DirectoryLock;
 use super::journal::StoredJournal;
 use super::{StoreError, StoreFile};
-use scratch::Scratch;
-use std::fs::{File, TryLockError};
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use timecoin_protocol::genesis::Genesis;
 
 /// The files of a stopped node, locked until this is dropped.
 #[derive(Debug)]
@@ -35,10 +35,32 @@ impl Upkeep {
     /// # Errors
     /// [`StoreError::NoData`], or [`StoreError::InUse`].
     pub fn of(dir: &Path, history: Option<PathBuf>) -> Result<Self, StoreError> {
-        if is_missing(&dir.join(LOCK_FILE)) {
-            return Err(StoreError::NoData { dir: dir.to_owned() });
+        Ok(Self { lock: DirectoryLock::of_data(dir)?, history })
+    }
+
+    /// Sends all further blocks to `blocks/`, after which older programs refuse the directory (D-26).
+    /// Returns `false` if they go there already.
+    ///
+    /// # Errors
+    /// The files are of another network or damaged, or the disk failed.
+    pub fn migrate(&self, genesis: &Genesis) -> Result<bool, StoreError> {
+        let files = self.open_blocks(genesis)?;
+        let was_migrated = files.is_migrated();
+        files.migrate().map(|()| !was_migrated)
+    }
+
+    /// Opens the existing blocks for changes.
+    fn open_blocks(&self, genesis: &Genesis) -> Result<BlockFiles, StoreError> {
+        BlockFiles::in_directory(self.open(StoreFile::Blocks)?, self.lock.dir(), genesis.hash())
+    }
+
+    /// Opens an existing database for changes.
+    fn open(&self, file: StoreFile) -> Result<DatabaseFile, StoreError> {
+        self.lock.check_writable()?;
+        if !self.path(file).exists() {
+            return Err(StoreError::NoData { dir: self.lock.dir().to_owned() });
         }
-        Ok(Self { lock: DirectoryLock::acquire(dir)?, history })
+        DatabaseFile::open(file, &self.path(file))
     }
 
     /// Returns all storage files with their paths.
@@ -57,33 +79,13 @@ impl Upkeep {
 
     /// Opens a database without modifying it. Returns `None` if there is no file.
     fn look_at(&self, file: StoreFile) -> Result<Option<DatabaseFile>, StoreError> {
-        let Some(disk) = opened(&self.path(file))? else { return Ok(None) };
-        DatabaseFile::on(file, disk).map(Some)
+        DatabaseFile::look_at(file, self.lock.dir())
     }
 
     /// Reads the journal without modifying it. Returns `None` if there is no file.
     fn read_journal(&self) -> Result<Option<StoredJournal>, StoreError> {
         let [(name, path), ..] = self.files();
-        let Some(disk) = opened(&path)? else { return Ok(None) };
+        let Some(disk) = Scratch::open(&path)? else { return Ok(None) };
         StoredJournal::read(name, disk).map(Some)
-    }
-}
-
-/// Returns whether a file is known not to exist. One in a forbidden directory may exist.
-fn is_missing(path: &Path) -> bool {
-    path.metadata().is_err_and(|error| error.kind() != ErrorKind::PermissionDenied)
-}
-
-/// Opens a file for inspection, if it exists.
-fn opened(path: &Path) -> Result<Option<Scratch>, StoreError> {
-    if is_missing(path) {
-        return Ok(None);
-    }
-    let failed = |source| StoreError::Io { what: "read", path: path.to_owned(), source };
-    let file = File::open(path).map_err(failed)?;
-    match file.try_lock_shared() {
-        Ok(()) => Scratch::of(file).map(Some).map_err(failed),
-        Err(TryLockError::WouldBlock) => Err(StoreError::HistoryInUse { path: path.to_owned() }),
-        Err(TryLockError::Error(source)) => Err(failed(source)),
     }
 }

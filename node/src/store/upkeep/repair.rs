@@ -1,15 +1,19 @@
 //! Repairs files that can be rebuilt. A vote history cannot be, and is never touched.
 
 use super::Upkeep;
-use crate::store::block_file::{self, BlockFile};
+use super::verify::Progress;
+use crate::store::blocks::folder::FOLDER;
+use crate::store::blocks::segment::number_of;
+use crate::store::blocks::{BlockFiles, damage};
 use crate::store::database::DatabaseFile;
-use crate::store::ledger_store::LedgerStore;
+use crate::store::database::schema::network_of;
+use crate::store::directory::remove;
+use crate::store::ledger::base::Base;
+use crate::store::ledger::checkpoint;
+use crate::store::ledger::rebuild::bring_up;
 use crate::store::open::last_durable;
-use crate::store::published::{Checkpoints, Published};
-use crate::store::rebuild::rebuild;
-use crate::store::snapshot::Snapshot;
-use crate::store::{StoreError, StoreFile, schema};
-use std::sync::Arc;
+use crate::store::{DAMAGE_FILE, Heights, StoreError, StoreFile};
+use std::collections::BTreeSet;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::ledger::genesis_state;
 use timecoin_protocol::validator::Height;
@@ -27,9 +31,52 @@ pub enum Remedy {
     DeleteBlocks,
 }
 
+/// The state of the files after [`Upkeep::repair_blocks`].
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Repair {
+    /// Whether `blocks.redb` was replaced with a file that has its intact blocks.
+    pub is_salvaged: bool,
+    /// Blocks that the node fetches from its peers after its next start.
+    pub to_fetch: Heights,
+    /// The other faults, for [`Upkeep::remedies`].
+    pub faults: Vec<StoreError>,
+}
+
 impl Upkeep {
+    /// Verifies all files, and repairs the blocks: the ledger and the intact blocks stay, and the
+    /// others are listed for the node to fetch (D-27).
+    ///
+    /// # Errors
+    /// The disk failed, or has no room for a copy of `blocks.redb`.
+    pub fn repair_blocks(&self, genesis: &Genesis, progress: Progress<'_>) -> Result<Repair, StoreError> {
+        let mut found = self.examine(genesis, false, progress);
+        if found.report.faults.iter().any(StoreError::forbids_repair) {
+            return Ok(Repair { faults: found.report.faults, ..Repair::default() });
+        }
+        self.lock.check_writable()?;
+        let is_salvaged = found.is_table_damaged;
+        if is_salvaged {
+            progress("blocks.redb: copying the intact blocks");
+            self.salvage_blocks(genesis.hash())?;
+            found = self.examine(genesis, false, progress);
+        }
+        if !found.damaged.is_empty() {
+            let files = self.open_blocks(genesis)?;
+            let damaged: BTreeSet<u64> = found.damaged.iter().map(number_of).collect();
+            if let Some(segments) = files.segments() {
+                let mut numbers = segments.numbers()?.into_iter().filter(|number| damaged.contains(number));
+                numbers.try_for_each(|number| segments.repair(number, &[]))?;
+            }
+        }
+        damage::save(self.lock.dir(), &found.damaged)?;
+        Ok(Repair { is_salvaged, to_fetch: found.damaged, faults: found.report.faults })
+    }
+
     /// Returns the remedies for these faults, and the faults that need manual repair. There
     /// are no remedies while the genesis is wrong or the vote history is in use.
+    ///
+    /// The remedy for damaged blocks deletes all of them; [`repair_blocks`](Self::repair_blocks) does not.
     #[must_use]
     pub fn remedies(&self, faults: Vec<StoreError>) -> (Vec<Remedy>, Vec<StoreError>) {
         if faults.iter().any(StoreError::forbids_repair) {
@@ -59,12 +106,12 @@ impl Upkeep {
 
     /// Returns whether block 1 is stored, so that the ledger can be rebuilt.
     pub(super) fn has_first_block(&self) -> bool {
-        let blocks = self.look_at(StoreFile::Blocks);
-        let first = blocks.and_then(|blocks| match blocks {
-            Some(blocks) => StoreFile::Blocks.tried(|| block_file::range(&blocks)),
-            None => Ok(None),
-        });
-        first.is_ok_and(|range| range.is_some_and(|(first, _)| first == Height(1)))
+        let first = || {
+            let Some(database) = self.look_at(StoreFile::Blocks)? else { return Ok(None) };
+            let Some((_, network)) = network_of(StoreFile::Blocks, &database)? else { return Ok(None) };
+            BlockFiles::in_directory(database, self.lock.dir(), network)?.first_from(Height(1))
+        };
+        first().is_ok_and(|first| first == Some(Height(1)))
     }
 
     /// Applies one of the [`remedies`](Self::remedies). If interrupted, the next start resumes it
@@ -73,45 +120,36 @@ impl Upkeep {
     /// # Errors
     /// The disk failed, or a block does not fit the ledger.
     pub fn apply(&self, remedy: Remedy, genesis: &Genesis) -> Result<(), StoreError> {
+        self.lock.check_writable()?;
+        let delete = |name: &str| remove(&self.lock.dir().join(name));
         match remedy {
             Remedy::FindFreePages(file) => {
-                let mut database = DatabaseFile::open(file, &self.path(file))?;
+                let mut database = self.open(file)?;
                 file.tried(|| database.check_integrity()).map(drop)
             }
-            Remedy::DeleteJournal => self.delete(StoreFile::Journal),
+            Remedy::DeleteJournal => delete(StoreFile::Journal.name()),
             Remedy::RebuildLedger => {
-                self.delete(StoreFile::Ledger)?;
+                delete(StoreFile::Ledger.name())?;
                 self.rebuild_ledger(genesis)
             }
             // Delete the ledger first: leftover blocks without a ledger are harmless.
-            Remedy::DeleteBlocks => {
-                self.delete(StoreFile::Ledger)?;
-                self.delete(StoreFile::Blocks)
-            }
+            Remedy::DeleteBlocks => [StoreFile::Ledger.name(), DAMAGE_FILE, FOLDER, StoreFile::Blocks.name()]
+                .into_iter()
+                .try_for_each(delete),
         }
-    }
-
-    fn delete(&self, file: StoreFile) -> Result<(), StoreError> {
-        let path = self.path(file);
-        if !path.exists() {
-            return Ok(());
-        }
-        std::fs::remove_file(&path).map_err(|source| StoreError::Io { what: "delete", path, source })
     }
 
     fn rebuild_ledger(&self, genesis: &Genesis) -> Result<(), StoreError> {
-        let open = |file: StoreFile| DatabaseFile::create(file, &self.path(file));
-        let (blocks, ledger) = (open(StoreFile::Blocks)?, open(StoreFile::Ledger)?);
+        let files = BlockFiles::open(self.lock.dir(), genesis.hash())?;
+        let ledger = DatabaseFile::create(StoreFile::Ledger, &self.path(StoreFile::Ledger))?;
         let state = genesis_state(genesis)?;
-        StoreFile::Ledger.tried(|| schema::fill_ledger(&ledger, genesis, &state))?;
-        let written = StoreFile::Blocks.tried(|| block_file::written(&blocks))?;
+        StoreFile::Ledger.tried(|| checkpoint::write_genesis(&ledger, genesis, &state))?;
+        let written = files.written(Height(0))?;
         // Stop at the journal's tip, or the journal would look like an old copy (D-16).
         let head = self.read_journal()?.and_then(|journal| journal.head);
         let tip = head.map_or(written.last, |head| last_durable(head.tip, written, Height(0)));
-        let blocks = Arc::new(BlockFile::new(blocks, Height(1), tip));
-        let base = StoreFile::Ledger.tried(|| Snapshot::open(&ledger))?;
-        let published = Arc::new(Published::new(ledger, base));
-        let mut store = LedgerStore::new(published, Arc::clone(&blocks), Checkpoints::Inline, None);
-        rebuild(&mut store, &blocks, &genesis.params, state).map(drop)
+        let base = Base::of(&ledger)?;
+        let blocks = base.blocks(files, tip)?;
+        bring_up(ledger, base, &blocks, &genesis.params).map(drop)
     }
 }

@@ -1,8 +1,11 @@
 //! Sizes and heights of a stopped node's files.
 
 use super::Upkeep;
-use crate::store::snapshot::Snapshot;
-use crate::store::{StoreError, StoreFile, block_file, schema};
+use crate::store::blocks::BlockFiles;
+use crate::store::blocks::folder::FOLDER;
+use crate::store::database::schema;
+use crate::store::ledger::base::Base;
+use crate::store::{StoreError, StoreFile};
 use redb::{Database, ReadableDatabase, ReadableTableMetadata, TableHandle};
 use std::path::PathBuf;
 use timecoin_protocol::hash::GenesisHash;
@@ -54,14 +57,16 @@ impl Upkeep {
     /// A file is damaged or cannot be read.
     pub fn statistics(&self) -> Result<Statistics, StoreError> {
         let mut statistics = Statistics::default();
+        let mut folder = None;
         for (file, path) in self.files() {
             let Ok(metadata) = path.metadata() else { continue };
             let (version, tables) = match file {
                 StoreFile::Journal | StoreFile::History => self.log()?,
-                StoreFile::Blocks | StoreFile::Ledger => self.tables(file, &mut statistics)?,
+                StoreFile::Blocks | StoreFile::Ledger => self.tables(file, &mut statistics, &mut folder)?,
             };
             statistics.files.push(FileUse { file, path, bytes: metadata.len(), version, tables });
         }
+        statistics.files.extend(folder);
         Ok(statistics)
     }
 
@@ -71,17 +76,32 @@ impl Upkeep {
         Ok((journal.head.is_some().then_some(StoreFile::Journal.version()), vec![log]))
     }
 
-    fn tables(&self, file: StoreFile, statistics: &mut Statistics) -> Result<(Option<u32>, Vec<TableUse>), StoreError> {
+    /// Returns the version and the tables of a database. Notes its heights, and the use of `blocks/`.
+    fn tables(
+        &self,
+        file: StoreFile,
+        statistics: &mut Statistics,
+        folder: &mut Option<FileUse>,
+    ) -> Result<(Option<u32>, Vec<TableUse>), StoreError> {
         let Some(database) = self.look_at(file)? else { return Ok((None, Vec::new())) };
         let Some((version, genesis)) = schema::network_of(file, &database)? else { return Ok((None, Vec::new())) };
         statistics.genesis = Some(genesis);
-        if (file.first_version()..=file.version()).contains(&version) {
-            match file {
-                StoreFile::Ledger => statistics.checkpoint = Some(file.tried(|| Snapshot::open(&database))?.height()),
-                _ => statistics.blocks = file.tried(|| block_file::range(&database))?,
-            }
+        let tables = file.read(|| tables_of(&database))?;
+        let is_current = (file.first_version()..=file.version()).contains(&version);
+        if is_current && file == StoreFile::Ledger {
+            let base = Base::of(&database)?;
+            statistics.checkpoint = Some(base.height());
+            // Lower blocks are pruned ones in a segment that is still needed, or lie before a gap.
+            let kept = file.read(|| base.first_block())?;
+            statistics.blocks = statistics.blocks.map(|(first, last)| (first.max(kept), last));
+        } else if is_current {
+            let files = BlockFiles::in_directory(database, self.lock.dir(), genesis)?;
+            statistics.blocks = files.first_from(Height(1))?.zip(files.last()?);
+            let bytes = files.segments().map(|segments| segments.bytes()).filter(|bytes| *bytes > 0);
+            let path = self.lock.dir().join(FOLDER);
+            *folder = bytes.map(|bytes| FileUse { file, path, bytes, version: Some(version), tables: Vec::new() });
         }
-        Ok((Some(version), file.tried(|| tables_of(&database))?))
+        Ok((Some(version), tables))
     }
 }
 

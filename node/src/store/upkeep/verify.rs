@@ -3,16 +3,15 @@
 use super::Upkeep;
 use super::chain_check::{ChainCheck, KnownSets};
 use super::ledger_check::{check_indexes, check_ledger};
-use crate::store::block_file::{self, BlockFile};
+use crate::store::blocks::{BlockFiles, BlockStore};
 use crate::store::database::DatabaseFile;
+use crate::store::database::schema::{Layout, can_update, layout_of};
 use crate::store::journal::{JournalHead, Owner};
-use crate::store::ledger_store::LedgerStore;
+use crate::store::ledger::base::Base;
+use crate::store::ledger::published::Published;
+use crate::store::ledger::rebuild::bring_up;
 use crate::store::open::{is_far_behind, last_durable};
-use crate::store::published::{Checkpoints, Published};
-use crate::store::rebuild::rebuild;
-use crate::store::schema::{Layout, can_update, layout_of};
-use crate::store::snapshot::Snapshot;
-use crate::store::{StoreError, StoreFile};
+use crate::store::{Heights, StoreError, StoreFile};
 use std::sync::Arc;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::validator::Height;
@@ -42,6 +41,18 @@ impl UpkeepReport {
     }
 }
 
+/// The result of a check, with the damage of the blocks kept apart for their repair.
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    /// Everything but the `damaged` blocks.
+    pub report: UpkeepReport,
+    /// Whether `blocks.redb` is lost or has damaged pages.
+    pub is_table_damaged: bool,
+    pub damaged: Heights,
+    /// The fault of the first damaged block.
+    first_damage: Option<StoreError>,
+}
+
 impl Upkeep {
     /// Verifies all files without changing them: checksums, block links, the last commit, the
     /// ledger against its header, and the indexes.
@@ -49,22 +60,35 @@ impl Upkeep {
     /// With `signatures`, also verifies all payments, and all commits whose validators are known.
     #[must_use]
     pub fn verify(&self, genesis: &Genesis, signatures: bool, progress: Progress<'_>) -> UpkeepReport {
-        let mut check = Check { upkeep: self, genesis, signatures, progress, report: UpkeepReport::default() };
+        let Findings { mut report, damaged, first_damage, .. } = self.examine(genesis, signatures, progress);
+        report.faults.extend(first_damage.map(|fault| fault.among(&damaged)));
+        report
+    }
+
+    pub(super) fn examine(&self, genesis: &Genesis, signatures: bool, progress: Progress<'_>) -> Findings {
+        let mut check = Check { upkeep: self, genesis, signatures, progress, found: Findings::default() };
         let head = check.journal();
+        let faults_before = check.found.report.faults.len();
         let blocks = check.database(StoreFile::Blocks);
+        let fault = check.found.report.faults.get(faults_before);
+        let is_absent = fault.is_none();
+        check.found.is_table_damaged = matches!(fault, Some(StoreError::Corrupt { .. }));
         let ledger = check.database(StoreFile::Ledger);
-        match blocks {
-            Some(blocks) => {
+        let ledger = ledger.and_then(|ledger| Some((check.found.report.take(Base::of(&ledger))?, ledger)));
+        match (blocks, ledger) {
+            (Some(blocks), ledger) => {
                 let checked = check.chain(blocks, ledger, head);
-                check.report.take(checked);
+                check.found.report.take(checked);
             }
-            None if ledger.is_some() && check.report.faults.is_empty() => {
+            (None, Some((base, _))) if is_absent && base.height().0 > 0 => {
+                check.found.report.sound.retain(|text| !text.starts_with(StoreFile::Blocks.name()));
                 let reason = "it is missing, though ledger.redb was built from it";
-                check.report.faults.push(StoreFile::Blocks.corrupt(reason));
+                check.found.report.faults.push(StoreFile::Blocks.corrupt(reason));
+                check.found.is_table_damaged = true;
             }
-            None => {}
+            (None, _) => {}
         }
-        check.report
+        check.found
     }
 }
 
@@ -74,19 +98,19 @@ struct Check<'a> {
     genesis: &'a Genesis,
     signatures: bool,
     progress: Progress<'a>,
-    report: UpkeepReport,
+    found: Findings,
 }
 
 impl Check<'_> {
     /// Returns the state of the journal, if it can be read.
     fn journal(&mut self) -> Option<JournalHead> {
         let [(file, _), ..] = self.upkeep.files();
-        let Some(journal) = self.report.take(self.upkeep.read_journal())? else {
-            self.report.note(file, "missing; the next start makes it");
+        let Some(journal) = self.found.report.take(self.upkeep.read_journal())? else {
+            self.found.report.note(file, "missing; the next start makes it");
             return None;
         };
         let Some(head) = journal.head else {
-            self.report.note(file, "empty; the next start fills it");
+            self.found.report.note(file, "empty; the next start fills it");
             return None;
         };
         let network = match &head.owner {
@@ -95,10 +119,10 @@ impl Check<'_> {
         };
         let expected = self.genesis.hash();
         if let Some(found) = network.filter(|found| *found != expected) {
-            self.report.faults.push(StoreError::OtherGenesis { file, found, expected });
+            self.found.report.faults.push(StoreError::OtherGenesis { file, found, expected });
             return None;
         }
-        self.report.note(file, format!("{} records, blocks up to {}", journal.items.len(), head.tip));
+        self.found.report.note(file, format!("{} records, blocks up to {}", journal.items.len(), head.tip));
         Some(head)
     }
 
@@ -106,23 +130,20 @@ impl Check<'_> {
     /// or outdated.
     fn database(&mut self, file: StoreFile) -> Option<DatabaseFile> {
         (self.progress)(&format!("{file}: reading all pages"));
-        let Some(mut database) = self.report.take(self.upkeep.look_at(file))? else {
-            self.report.note(file, "missing; the next start makes it");
+        let Some(mut database) = self.found.report.take(self.upkeep.look_at(file))? else {
+            self.found.report.note(file, "missing; the next start makes it");
             return None;
         };
-        if !self.report.take(file.tried(|| database.check_integrity()))? {
-            self.report.faults.push(StoreError::FreePages { file });
-            return None;
-        }
-        match self.report.take(layout_of(file, &database, self.genesis.hash()))? {
+        self.found.report.take(database.check())?;
+        match self.found.report.take(layout_of(file, &database, self.genesis.hash()))? {
             Layout::Current => return Some(database),
-            Layout::None => self.report.note(file, "empty; the next start fills it"),
+            Layout::None => self.found.report.note(file, "empty; the next start fills it"),
             Layout::Earlier(version)
                 if can_update(file, version) || (file == StoreFile::Ledger && self.upkeep.has_first_block()) =>
             {
-                self.report.note(file, format!("layout version {version}; the next start brings it up to date"));
+                self.found.report.note(file, format!("layout version {version}; the next start brings it up to date"));
             }
-            Layout::Earlier(version) => self.report.faults.push(file.other_version(version)),
+            Layout::Earlier(version) => self.found.report.faults.push(file.other_version(version)),
         }
         None
     }
@@ -131,52 +152,76 @@ impl Check<'_> {
     fn chain(
         &mut self,
         blocks: DatabaseFile,
-        ledger: Option<DatabaseFile>,
+        ledger: Option<(Base, DatabaseFile)>,
         head: Option<JournalHead>,
     ) -> Result<(), StoreError> {
-        let written = StoreFile::Blocks.tried(|| block_file::written(&blocks))?;
-        let mut first = StoreFile::Blocks.tried(|| block_file::range(&blocks))?.map_or(Height(1), |(first, _)| first);
-        let ledger = ledger.and_then(|ledger| {
-            let begin = StoreFile::Ledger.tried(|| {
-                let snapshot = Snapshot::open(&ledger)?;
-                Ok::<_, redb::Error>((snapshot.first_block()?, snapshot.height()))
-            });
-            Some((ledger, self.report.take(begin)?))
-        });
-        let mut checkpoint = Height(0);
-        if let Some((_, (begin, height))) = &ledger {
-            // Pruning may have been interrupted (D-24).
-            first = first.max(*begin);
-            checkpoint = *height;
-        }
-        let tip = head.map_or(written.last, |head| last_durable(head.tip, written, checkpoint));
-        let blocks = Arc::new(BlockFile::new(blocks, first, tip));
+        let files = BlockFiles::in_directory(blocks, self.upkeep.lock.dir(), self.genesis.hash())?;
         let mut sets = KnownSets::default();
-        let mut ledger = ledger.and_then(|(ledger, _)| self.ledger(ledger, &blocks, &mut sets));
-        let signed_from = if self.signatures { first } else { tip };
-        let mut check = ChainCheck::new(self.genesis, sets, signed_from)?;
-        for height in first.0..=tip.0 {
-            if height % REPORT_BLOCKS == 0 {
-                (self.progress)(&format!("blocks.redb: {height} of {tip} blocks"));
+        let Some((base, database)) = ledger else {
+            // Without a ledger, all blocks between the first and the last stored one are expected.
+            let first = files.first_from(Height(1))?.unwrap_or(Height(1));
+            let tip = files.last()?.unwrap_or_default();
+            return self.blocks(&BlockStore::new(files, Heights::default(), first, tip), None, sets);
+        };
+        let tip = self.tip(&files, base.height(), head)?;
+        let blocks = base.blocks(files, tip)?;
+        let ledger = self.ledger(database, base, &blocks, &mut sets);
+        self.blocks(&blocks, ledger, sets)
+    }
+
+    /// Returns the last usable height, as a start finds it. Notes a durable block that cuts it short.
+    fn tip(&mut self, files: &BlockFiles, checkpoint: Height, head: Option<JournalHead>) -> Result<Height, StoreError> {
+        let written = files.written(checkpoint)?;
+        let Some(head) = head else { return Ok(written.last) };
+        if written.last < head.tip
+            && let Err(fault) = files.read(written.last.next())
+        {
+            self.note_damage(written.last.next(), fault);
+        }
+        Ok(last_durable(head.tip, written, checkpoint))
+    }
+
+    fn note_damage(&mut self, height: Height, fault: StoreError) {
+        self.found.damaged.insert(height..=height);
+        self.found.first_damage.get_or_insert(fault);
+    }
+
+    /// Checks every kept block, and its rows in the indexes of `ledger`.
+    fn blocks(
+        &mut self,
+        blocks: &BlockStore,
+        mut ledger: Option<Arc<Published>>,
+        sets: KnownSets,
+    ) -> Result<(), StoreError> {
+        let (kept, tip) = (blocks.kept(), blocks.tip());
+        let mut check = ChainCheck::new(self.genesis, sets, if self.signatures { Height(1) } else { tip })?;
+        for height in kept.iter() {
+            if height.0.is_multiple_of(REPORT_BLOCKS) {
+                (self.progress)(&format!("blocks: {height} of {tip}"));
             }
-            let block = check.next(&blocks, Height(height))?;
-            // The transactions of the initial snapshot's block are not indexed (D-20).
-            let is_indexed = height == 1 || height > first.0;
+            let block = match check.next(blocks, height) {
+                Ok(block) => block,
+                Err(fault) if fault.damaged().is_some() => {
+                    self.note_damage(height, fault);
+                    continue;
+                }
+                Err(error) => return Err(error),
+            };
+            // The transactions of a snapshot's block are not indexed (D-20).
+            let is_indexed = height == Height(1) || blocks.has(Height(height.0 - 1));
             if let Some(published) = ledger.as_ref().filter(|_| is_indexed)
-                && Height(height) <= published.overlay().tip()
-                && self.report.take(check_indexes(&published.overlay(), &block)).is_none()
+                && height <= published.overlay().tip()
+                && self.found.report.take(check_indexes(&published.overlay(), &block)).is_none()
             {
                 ledger = None;
             }
         }
-        let text = match tip {
-            Height(0) => "no blocks yet".to_owned(),
-            _ => {
-                let signed = check.commits;
-                format!("blocks {first} to {tip}, each on the one before; signatures of {signed} checked")
-            }
-        };
-        self.report.note(StoreFile::Blocks, text);
+        if kept.is_empty() && self.found.damaged.is_empty() {
+            self.found.report.note(StoreFile::Blocks, "no blocks yet");
+        } else if self.found.damaged.is_empty() {
+            let text = format!("{kept}, each on the one before; signatures of {} checked", check.commits);
+            self.found.report.note(StoreFile::Blocks, text);
+        }
         Ok(())
     }
 
@@ -184,23 +229,25 @@ impl Check<'_> {
     /// result and adds its validator sets to `sets`.
     fn ledger(
         &mut self,
-        ledger: DatabaseFile,
-        blocks: &Arc<BlockFile>,
+        database: DatabaseFile,
+        base: Base,
+        blocks: &Arc<BlockStore>,
         sets: &mut KnownSets,
     ) -> Option<Arc<Published>> {
         (self.progress)("ledger.redb: adding up the unspent outputs");
-        let mut state = self.report.take(check_ledger(&ledger, blocks, self.genesis))?;
+        let state = self.found.report.take(check_ledger(&database, blocks, self.genesis))?;
         sets.add(&state);
-        let text = format!("{} unspent outputs after block {}", state.utxo_count, state.height);
-        let base = self.report.take(StoreFile::Ledger.tried(|| Snapshot::open(&ledger)))?;
-        let published = Arc::new(Published::new(ledger, base));
         // Skip the replay after an interrupted rebuild, which the next start resumes.
-        if !is_far_behind(&state, blocks.tip()) {
-            let mut store = LedgerStore::new(Arc::clone(&published), Arc::clone(blocks), Checkpoints::Inline, None);
-            state = self.report.take(rebuild(&mut store, blocks, &self.genesis.params, state))?;
-            sets.add(&state);
-        }
-        self.report.note(StoreFile::Ledger, text);
+        let published = if is_far_behind(&state, blocks.tip()) {
+            Arc::new(Published::new(database, base))
+        } else {
+            let (published, last) = self.found.report.take(bring_up(database, base, blocks, &self.genesis.params))?;
+            sets.add(&last);
+            published
+        };
+        self.found
+            .report
+            .note(StoreFile::Ledger, format!("{} unspent outputs after block {}", state.utxo_count, state.height));
         Some(published)
     }
 }

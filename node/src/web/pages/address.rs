@@ -2,6 +2,7 @@
 
 use super::{Frame, parameter};
 use crate::rpc::{Context, Entry, Extent, History, RpcError, balance_of, history_of, status_name};
+use crate::store::Heights;
 use crate::web::bounds::{BALANCE_OUTPUTS_MAX, HISTORY_OUTPUTS_MAX, PAGE_TRANSACTIONS_MAX};
 use crate::web::live::Subject;
 use crate::web::text::{Id, Moment, Money};
@@ -30,6 +31,8 @@ struct Address {
     next: Option<String>,
     /// Height of the first stored block, if this node lacks earlier ones.
     first_block: Option<Height>,
+    /// Blocks that are missing between kept ones.
+    gaps: Heights,
 }
 
 #[derive(Debug)]
@@ -84,7 +87,7 @@ fn read(
 ) -> std::result::Result<Address, RpcError> {
     let (balance, is_whole) = balance_of(context, owner, BALANCE_OUTPUTS_MAX)?;
     let extent = Extent { blocks: PAGE_TRANSACTIONS_MAX, pool: PAGE_TRANSACTIONS_MAX, outputs: HISTORY_OUTPUTS_MAX };
-    let History { pool, blocks, next } = history_of(context, owner, before, extent)?;
+    let History { pool, blocks, next, earlier } = history_of(context, owner, before, extent)?;
     let parts = [
         ("On its way, not final yet", balance.pending),
         ("Bonded for a validator", balance.bonded),
@@ -100,8 +103,9 @@ fn read(
         others: others.map(|(name, units)| Part { name, amount: Money(Amount(units)) }).collect(),
         entries: pool.iter().chain(&blocks).map(payment).collect(),
         is_first: before.is_none(),
-        next: next.map(|(height, position)| format!("{height}-{position}")),
-        first_block: Some(context.view.chain.first_block()).filter(|first| first.0 > 1),
+        next: next.or(earlier).map(|(height, position)| format!("{height}-{position}")),
+        first_block: context.view.chain.kept().iter().next().filter(|first| first.0 > 1),
+        gaps: context.view.chain.gaps(),
     })
 }
 

@@ -83,8 +83,12 @@ pub async fn show(
     }
     let from = parameter(query.as_deref(), "from").and_then(|from| from.parse().ok()).unwrap_or_default();
     let Some(found) = site.context.blocking(move |context| Ok(context.view.chain.block(height)?)).await? else {
-        let said = "This node has only later blocks. Others may have this one.";
-        return Ok(site.missing("This node does not have this block", said, &text));
+        let gaps = site.context.view.chain.gaps();
+        let said = match gaps.range_with(height) {
+            Some(_) => format!("This node lacks {gaps}, since it took a snapshot instead. Others may have this one."),
+            None => "This node has only later blocks. Others may have this one.".to_owned(),
+        };
+        return Ok(site.missing("This node does not have this block", &said, &text));
     };
     let state = site.context.view.state.load_full();
     let is_member = state.is_validator(&found.block.header.proposer);

@@ -6,6 +6,7 @@ mod disks;
 mod halts;
 mod margin;
 mod sentries;
+mod storage;
 
 use crate::operating::{NetworkDirectory, Node, until};
 use crate::support::{command, run};

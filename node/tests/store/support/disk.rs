@@ -1,8 +1,10 @@
 //! A disk in memory that can lose its power.
 
 use redb::StorageBackend;
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
+use timecoin_node::store::SegmentFolder;
 
 /// One write, or change of length, that no sync has made durable yet.
 #[derive(Clone, Debug)]
@@ -22,6 +24,7 @@ struct State {
     syncs_left: Option<u64>,
     /// Writes and syncs until a single one fails.
     left_once: Option<u64>,
+    written_bytes: u64,
 }
 
 /// A handle on the disk; clones share it.
@@ -37,6 +40,11 @@ impl Disk {
     /// Returns the bytes as a process reads them.
     pub fn bytes(&self) -> Vec<u8> {
         self.0.lock().unwrap().current.clone()
+    }
+
+    /// Returns the sum of all writes, in bytes.
+    pub fn written_bytes(&self) -> u64 {
+        self.0.lock().unwrap().written_bytes
     }
 
     /// Lets `operations` more writes and syncs succeed, and no more.
@@ -145,7 +153,45 @@ impl StorageBackend for Disk {
         let mut state = self.0.lock().unwrap();
         state.spend()?;
         write(&mut state.current, offset, data);
+        state.written_bytes += data.len() as u64;
         state.unsynced.push(Unsynced::Write(offset, data.to_vec()));
         Ok(())
+    }
+}
+
+/// Disks in place of `blocks/`; clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct Folder(pub Arc<Mutex<BTreeMap<u64, Disk>>>);
+
+impl Folder {
+    /// Returns the disk of a segment, which is created if needed.
+    pub fn disk(&self, number: u64) -> Disk {
+        self.0.lock().unwrap().entry(number).or_default().clone()
+    }
+
+    /// Returns the folder after a power failure.
+    pub fn after_power_loss(&self, mut survives: impl FnMut() -> bool) -> Self {
+        let disks = self.0.lock().unwrap();
+        let disks = disks.iter().map(|(number, disk)| (*number, disk.after_power_loss(&mut survives)));
+        Self(Arc::new(Mutex::new(disks.collect())))
+    }
+}
+
+impl SegmentFolder for Folder {
+    fn open(&self, number: u64) -> io::Result<Option<Box<dyn StorageBackend>>> {
+        Ok(self.0.lock().unwrap().get(&number).map(|disk| Box::new(disk.clone()) as _))
+    }
+
+    fn create(&self, number: u64) -> io::Result<Box<dyn StorageBackend>> {
+        Ok(Box::new(self.disk(number)))
+    }
+
+    fn remove(&self, number: u64) -> io::Result<()> {
+        self.0.lock().unwrap().remove(&number);
+        Ok(())
+    }
+
+    fn numbers(&self) -> io::Result<Vec<u64>> {
+        Ok(self.0.lock().unwrap().keys().copied().collect())
     }
 }

@@ -11,7 +11,9 @@ use crate::cli::timed::flags::FileFlags;
 use crate::config::{GenesisFile, NodeConfig};
 use crate::exit::Exit;
 use crate::relaunch::{Carried, RelaunchError};
-use crate::store::{DirectoryLock, HistoryAt, OldHistory, StoreError, last_block, show_history};
+use crate::store::{
+    DAMAGE_FILE, DirectoryLock, HistoryAt, OldHistory, SEGMENT_FOLDER, StoreError, last_block, show_history,
+};
 use crate::wallet::sync_directory;
 use clap::Args;
 use serde_json::json;
@@ -24,7 +26,7 @@ use timecoin_protocol::validator::Height;
 /// Name of [`ARCHIVE`] until it is complete.
 const UNFINISHED: &str = "old-chain.part";
 /// Files of the old network in a data directory. Without the last two, the node can start again.
-const CHAIN_FILES: [&str; 10] = [
+const CHAIN_FILES: [&str; 12] = [
     ARCHIVE,
     "held.block",
     "journal.log",
@@ -33,6 +35,8 @@ const CHAIN_FILES: [&str; 10] = [
     "next.part",
     "peers.json",
     "snapshots",
+    DAMAGE_FILE,
+    SEGMENT_FOLDER,
     "ledger.redb",
     "blocks.redb",
 ];

@@ -1,0 +1,230 @@
+//! The stored blocks, whether they are in the table or in segments (`STORE.md` D-3, D-26).
+
+use super::folder::{InDirectory, SegmentFolder, name_of};
+use super::segment::{Stored, number_of};
+use super::segments::Segments;
+use super::table;
+use crate::store::database::schema::{self, BLOCKS_VERSION, Layout};
+use crate::store::database::{DatabaseFile, durable_write};
+use crate::store::ledger::tables::decode;
+use crate::store::{StoreError, StoreFile};
+use redb::Database;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{PoisonError, RwLock};
+use timecoin_protocol::block::CommittedBlock;
+use timecoin_protocol::codec::encode;
+use timecoin_protocol::hash::GenesisHash;
+use timecoin_protocol::rules::RuleSet;
+use timecoin_protocol::validator::Height;
+
+/// The rule set with whose first block a directory migrates to segments.
+const MIGRATES_WITH: RuleSet = RuleSet::PRESENCE;
+
+/// The unbroken run of intact blocks above some height, independent of the journal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Written {
+    /// Height of its last block.
+    pub last: Height,
+    /// Height of the first block of the last turn that wrote any.
+    pub batch: Option<Height>,
+}
+
+/// `blocks.redb` and `blocks/`.
+#[derive(Debug)]
+pub struct BlockFiles {
+    /// Locked for writing only to compact it.
+    database: RwLock<DatabaseFile>,
+    /// `None` on disks that have no folder.
+    segments: Option<Segments>,
+    /// Whether new blocks go to segments.
+    is_migrated: AtomicBool,
+}
+
+impl BlockFiles {
+    /// Opens the blocks of `network`. A new database is initialized.
+    pub fn new(
+        database: DatabaseFile,
+        folder: Option<Box<dyn SegmentFolder>>,
+        network: GenesisHash,
+    ) -> Result<Self, StoreError> {
+        let file = StoreFile::Blocks;
+        match schema::update(file, &database, network)? {
+            Layout::Current => {}
+            Layout::None => file.tried(|| table::fill(&database, network))?,
+            Layout::Earlier(found) => return Err(file.other_version(found)),
+        }
+        let is_migrated = schema::network_of(file, &database)?.is_some_and(|(version, _)| version >= BLOCKS_VERSION);
+        let segments = folder.map(|folder| Segments::new(folder, network));
+        Ok(Self { database: RwLock::new(database), segments, is_migrated: AtomicBool::new(is_migrated) })
+    }
+
+    /// Opens the blocks of a data directory, given its `blocks.redb`.
+    pub fn in_directory(database: DatabaseFile, dir: &Path, network: GenesisHash) -> Result<Self, StoreError> {
+        Self::new(database, Some(Box::new(InDirectory(dir.to_owned()))), network)
+    }
+
+    /// Opens or creates the blocks of a data directory.
+    pub fn open(dir: &Path, network: GenesisHash) -> Result<Self, StoreError> {
+        let database = DatabaseFile::create(StoreFile::Blocks, &dir.join(StoreFile::Blocks.name()))?;
+        Self::in_directory(database, dir, network)
+    }
+
+    /// Opens the blocks of a data directory without modifying them, if it has any.
+    pub fn look_at(dir: &Path, network: GenesisHash) -> Result<Option<Self>, StoreError> {
+        let database = DatabaseFile::look_at(StoreFile::Blocks, dir)?;
+        database.map(|database| Self::in_directory(database, dir, network)).transpose()
+    }
+
+    fn read_table<T>(&self, work: impl FnOnce(&Database) -> Result<T, redb::Error>) -> Result<T, StoreError> {
+        let database = self.database.read().unwrap_or_else(PoisonError::into_inner);
+        StoreFile::Blocks.read(|| work(&database)).map_err(|error| database.cause(error))
+    }
+
+    fn write_table(&self, work: impl FnOnce(&Database) -> Result<(), redb::Error>) -> Result<(), StoreError> {
+        let database = self.database.read().unwrap_or_else(PoisonError::into_inner);
+        StoreFile::Blocks.tried(|| work(&database)).map_err(|error| database.cause(error))
+    }
+
+    /// Returns the segments, unless the disk has no folder.
+    pub const fn segments(&self) -> Option<&Segments> {
+        self.segments.as_ref()
+    }
+
+    /// Reads a block. Segments come first, since they replace damaged rows of the table.
+    fn stored(&self, height: Height) -> Result<Option<Stored>, StoreError> {
+        let in_segment = self.segments().map_or(Ok(None), |segments| segments.read(height));
+        if matches!(in_segment, Ok(Some(_))) {
+            return in_segment;
+        }
+        match self.read_table(|database| table::read(database, height)) {
+            Ok(Some(bytes)) => Ok(Some(Stored { height, batch: None, bytes })),
+            Ok(None) => in_segment,
+            Err(StoreError::Corrupt { file, reason }) => {
+                in_segment.and(Err(StoreError::damaged_block(file.name(), height, reason)))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the block at `height`, whether or not the journal confirms it.
+    pub fn read(&self, height: Height) -> Result<Option<CommittedBlock>, StoreError> {
+        let block = self.stored(height)?.map(|stored| decode(&stored.bytes));
+        block.transpose().map_err(|_| self.fault(height, "it does not decode"))
+    }
+
+    /// Returns the error about a block that is missing or wrong.
+    pub fn fault(&self, height: Height, cause: &str) -> StoreError {
+        let is_in_table = match self.segments().map(|segments| segments.read(height)) {
+            Some(Ok(None)) if self.is_migrated() => self.read_table(table::last).is_ok_and(|last| last >= Some(height)),
+            Some(Ok(None)) | None => true,
+            Some(_) => false,
+        };
+        let name = if is_in_table { StoreFile::Blocks.name().into() } else { name_of(number_of(height)) };
+        StoreError::damaged_block(name, height, cause)
+    }
+
+    /// Returns the run of intact blocks above `checkpoint`. Later blocks are of no use until the
+    /// one that ends the run has been fetched again.
+    pub fn written(&self, checkpoint: Height) -> Result<Written, StoreError> {
+        let mut written = Written { last: checkpoint, batch: self.read_table(table::batch)? };
+        loop {
+            match self.stored(written.last.next()) {
+                Ok(Some(stored)) => written = Written { last: stored.height, batch: written.batch.max(stored.batch) },
+                Err(error) if error.damaged().is_none() => return Err(error),
+                _ => return Ok(written),
+            }
+        }
+    }
+
+    /// Returns the lowest stored height at or above `from`.
+    pub fn first_from(&self, from: Height) -> Result<Option<Height>, StoreError> {
+        let in_table = self.read_table(|database| table::first_from(database, from));
+        if in_table.as_ref().is_ok_and(|first| *first == Some(from)) {
+            return in_table;
+        }
+        let in_segments = self.segments().map_or(Ok(None), |segments| segments.first_from(from))?;
+        if in_segments == Some(from) {
+            return Ok(in_segments);
+        }
+        Ok(in_table?.into_iter().chain(in_segments).min())
+    }
+
+    /// Returns the highest stored height.
+    pub fn last(&self) -> Result<Option<Height>, StoreError> {
+        Ok(self.read_table(table::last)?.max(self.segments().map_or(Ok(None), Segments::last)?))
+    }
+
+    /// Writes the consecutive blocks of one turn. They are durable when this returns.
+    pub fn write(&self, blocks: &[&CommittedBlock]) -> Result<(), StoreError> {
+        let Some(batch) = blocks.first().map(|first| first.block.header.height) else { return Ok(()) };
+        if blocks.iter().any(|block| RuleSet::after(&block.block.coinbase) >= Some(MIGRATES_WITH)) {
+            self.migrate()?;
+        }
+        match self.segments().filter(|_| self.is_migrated()) {
+            Some(segments) => segments.append(&encoded(blocks, Some(batch))),
+            None => self.write_table(|database| table::write(database, blocks, batch)),
+        }
+    }
+
+    /// Stores blocks, in ascending order, in place of damaged or missing ones.
+    pub fn replace(&self, blocks: &[&CommittedBlock]) -> Result<(), StoreError> {
+        let segments = self.segments().ok_or_else(|| StoreFile::Blocks.corrupt("its disk has no folder"))?;
+        segments.replace(&encoded(blocks, None))
+    }
+
+    /// Stores salvaged blocks, in ascending order, in the layout that the directory has.
+    pub fn restore(&self, blocks: &[&CommittedBlock]) -> Result<(), StoreError> {
+        match blocks.last() {
+            // The turns are unknown. The highest guess takes no old vote history for a current one (D-16).
+            Some(last) if !self.is_migrated() => {
+                self.write_table(|database| table::write(database, blocks, last.block.header.height))
+            }
+            _ => self.replace(blocks),
+        }
+    }
+
+    /// Returns whether new blocks go to segments.
+    pub fn is_migrated(&self) -> bool {
+        self.is_migrated.load(Ordering::Acquire)
+    }
+
+    /// Sends all further blocks to segments. Stored ones stay, so this is one small transaction.
+    pub fn migrate(&self) -> Result<(), StoreError> {
+        if self.is_migrated() || self.segments.is_none() {
+            return Ok(());
+        }
+        self.write_table(|database| {
+            let transaction = durable_write(database)?;
+            schema::raise_version(&transaction, BLOCKS_VERSION)?;
+            Ok(transaction.commit()?)
+        })?;
+        self.is_migrated.store(true, Ordering::Release);
+        tracing::info!(version = BLOCKS_VERSION, "new blocks are stored in blocks/, which older programs cannot read");
+        Ok(())
+    }
+
+    /// Returns the number of blocks in the table.
+    pub fn table_blocks(&self) -> Result<u64, StoreError> {
+        self.read_table(table::len)
+    }
+
+    /// Removes the table's blocks below `end`.
+    pub fn remove_from_table(&self, end: Height) -> Result<(), StoreError> {
+        if self.read_table(|database| table::first_from(database, Height(0)))?.is_none_or(|first| first >= end) {
+            return Ok(());
+        }
+        // A write that meets a damaged page would disable the file.
+        let damage = self.database.read().unwrap_or_else(PoisonError::into_inner).damage();
+        damage.map_or_else(|| self.write_table(|database| table::remove_below(database, end)), Err)
+    }
+
+    /// Returns the table's unused space to the file system. Its readers and writers wait meanwhile.
+    pub fn shrink_table(&self) -> Result<(), StoreError> {
+        self.database.write().unwrap_or_else(PoisonError::into_inner).shrink()
+    }
+}
+
+fn encoded(blocks: &[&CommittedBlock], batch: Option<Height>) -> Vec<Stored> {
+    blocks.iter().map(|block| Stored { height: block.block.header.height, batch, bytes: encode(*block) }).collect()
+}

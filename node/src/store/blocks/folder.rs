@@ -1,0 +1,89 @@
+//! The place of the segment files: `blocks/`, or a simulated disk.
+
+use crate::bounds::SEGMENT_BLOCKS;
+use crate::wallet::{create_private_directory, directory_of, sync_directory};
+use redb::StorageBackend;
+use redb::backends::FileBackend;
+use std::fmt::Debug;
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+/// Subdirectory of the data directory with the segments.
+pub const FOLDER: &str = "blocks";
+/// File extension of segments.
+const SUFFIX: &str = ".blocks";
+
+/// Numbered files that hold the segments of blocks.
+pub trait SegmentFolder: Debug + Send + Sync + 'static {
+    /// Opens a file for reading, if it exists.
+    ///
+    /// # Errors
+    /// The disk failed.
+    fn open(&self, number: u64) -> io::Result<Option<Box<dyn StorageBackend>>>;
+
+    /// Opens or creates a file for writing. Its name is durable when this returns.
+    ///
+    /// # Errors
+    /// The disk failed.
+    fn create(&self, number: u64) -> io::Result<Box<dyn StorageBackend>>;
+
+    /// Removes a file.
+    ///
+    /// # Errors
+    /// The disk failed.
+    fn remove(&self, number: u64) -> io::Result<()>;
+
+    /// Returns the numbers of all files, in any order.
+    ///
+    /// # Errors
+    /// The disk failed.
+    fn numbers(&self) -> io::Result<Vec<u64>>;
+}
+
+/// Returns the path of a segment within the data directory. It is named after its first height.
+pub fn name_of(number: u64) -> PathBuf {
+    Path::new(FOLDER).join(format!("{:010}{SUFFIX}", number.saturating_mul(SEGMENT_BLOCKS)))
+}
+
+/// The segments of a data directory.
+#[derive(Debug)]
+pub struct InDirectory(pub PathBuf);
+
+fn backend(file: File) -> io::Result<Box<dyn StorageBackend>> {
+    Ok(Box::new(FileBackend::new(file).map_err(io::Error::other)?))
+}
+
+fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    result.map(Some).or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(None) } else { Err(error) })
+}
+
+impl SegmentFolder for InDirectory {
+    fn open(&self, number: u64) -> io::Result<Option<Box<dyn StorageBackend>>> {
+        if_exists(File::open(self.0.join(name_of(number))))?.map(backend).transpose()
+    }
+
+    fn create(&self, number: u64) -> io::Result<Box<dyn StorageBackend>> {
+        let path = self.0.join(name_of(number));
+        create_private_directory(directory_of(&path))?;
+        let file = File::options().read(true).write(true).create(true).truncate(false).open(&path)?;
+        sync_directory(directory_of(&path))?;
+        sync_directory(&self.0)?;
+        backend(file)
+    }
+
+    fn remove(&self, number: u64) -> io::Result<()> {
+        if_exists(std::fs::remove_file(self.0.join(name_of(number)))).map(drop)
+    }
+
+    fn numbers(&self) -> io::Result<Vec<u64>> {
+        let mut numbers = Vec::new();
+        for entry in if_exists(std::fs::read_dir(self.0.join(FOLDER)))?.into_iter().flatten() {
+            let name = entry?.file_name();
+            let first = name.to_str().and_then(|name| name.strip_suffix(SUFFIX)?.parse::<u64>().ok());
+            let number = first.map(|first| first / SEGMENT_BLOCKS);
+            numbers.extend(number.filter(|number| name_of(*number).file_name() == Some(&name)));
+        }
+        Ok(numbers)
+    }
+}

@@ -1,0 +1,167 @@
+//! The committed blocks (`STORE.md` D-3, D-26).
+//!
+//! [`BlockFiles`] stores blocks: in the `table` of `blocks.redb` at first, and in `segments` once
+//! the directory has migrated. [`BlockStore`] decides which of them readers see, caches the latest
+//! ones, and lists the damaged ones.
+
+pub(super) mod damage;
+mod files;
+pub(super) mod folder;
+mod heights;
+pub(super) mod segment;
+mod segments;
+pub(super) mod table;
+
+pub use files::{BlockFiles, Written};
+pub use heights::Heights;
+
+use super::StoreError;
+use crate::bounds::{BLOCKS_CACHED_MAX, CACHED_BLOCK_BYTES_MAX, CACHED_TRANSACTIONS_MAX};
+use arc_swap::ArcSwap;
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use timecoin_protocol::block::CommittedBlock;
+use timecoin_protocol::validator::Height;
+
+/// The visible blocks, with a cache of decoded ones.
+#[derive(Debug)]
+pub struct BlockStore {
+    files: BlockFiles,
+    /// Height from which on all blocks are kept. Lower ones are hidden, unless they are `earlier`.
+    first: AtomicU64,
+    /// Blocks from before a snapshot, each run followed by a gap (D-28).
+    earlier: ArcSwap<Heights>,
+    /// The last height confirmed by the journal. Later blocks are hidden leftovers of an incomplete
+    /// turn.
+    tip: AtomicU64,
+    /// Decoded blocks with the encoded size of their transactions.
+    recent: Mutex<VecDeque<(Arc<CommittedBlock>, usize)>>,
+    /// Visible blocks that could not be read.
+    damaged: Mutex<Heights>,
+}
+
+impl BlockStore {
+    /// Shows the `earlier` blocks and those from `first` (both from the ledger) to `tip` (from the
+    /// journal).
+    pub fn new(files: BlockFiles, earlier: Heights, first: Height, tip: Height) -> Self {
+        Self {
+            files,
+            first: AtomicU64::new(first.0),
+            earlier: ArcSwap::from_pointee(earlier),
+            tip: AtomicU64::new(tip.0),
+            recent: Mutex::default(),
+            damaged: Mutex::default(),
+        }
+    }
+
+    /// Returns the files, which also hold hidden blocks.
+    pub const fn files(&self) -> &BlockFiles {
+        &self.files
+    }
+
+    /// Returns the height from which on all blocks are kept.
+    pub fn first(&self) -> Height {
+        Height(self.first.load(Ordering::Acquire))
+    }
+
+    /// Returns the height of the last durable block; 0 if there is none.
+    pub fn tip(&self) -> Height {
+        Height(self.tip.load(Ordering::Acquire))
+    }
+
+    /// Returns the heights of all visible blocks.
+    pub fn kept(&self) -> Heights {
+        self.earlier.load().ranges().chain([self.first()..=self.tip()]).collect()
+    }
+
+    /// Returns whether the block at `height` is visible.
+    pub fn has(&self, height: Height) -> bool {
+        (self.first()..=self.tip()).contains(&height) || self.earlier.load().range_with(height).is_some()
+    }
+
+    /// Returns the number of decoded blocks in memory.
+    pub fn cached(&self) -> usize {
+        self.recent.lock().unwrap_or_else(PoisonError::into_inner).len()
+    }
+
+    /// Returns the block at `height`, if it is visible. A damaged one is listed, and is an error.
+    pub fn block(&self, height: Height) -> Result<Option<Arc<CommittedBlock>>, StoreError> {
+        if !self.has(height) {
+            return Ok(None);
+        }
+        let recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = recent.iter().map(|(known, _)| known).find(|known| known.block.header.height == height).cloned();
+        drop(recent);
+        if known.is_some() {
+            return Ok(known);
+        }
+        match self.files.read(height).and_then(|block| block.ok_or_else(|| self.files.fault(height, "it is missing"))) {
+            Ok(block) => {
+                let block = Arc::new(block);
+                self.remember(&block);
+                Ok(Some(block))
+            }
+            Err(_) if !self.has(height) => Ok(None), // pruned meanwhile
+            Err(error) => Err(self.note_damage(height, error)),
+        }
+    }
+
+    /// Lists a block if `error` means that it is damaged, and logs the cause once.
+    fn note_damage(&self, height: Height, error: StoreError) -> StoreError {
+        let mut damaged = self.damage_list();
+        if error.damaged().is_some() && damaged.range_with(height).is_none() {
+            damaged.insert(height..=height);
+            tracing::error!(%error, "a stored block is damaged; check the disk, the node asks its peers for the block");
+        }
+        error
+    }
+
+    fn damage_list(&self) -> MutexGuard<'_, Heights> {
+        self.damaged.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the visible blocks that are known to be damaged.
+    pub fn damaged(&self) -> Heights {
+        self.damage_list().within(&self.kept())
+    }
+
+    /// Lists blocks that were found damaged earlier.
+    pub fn list_damaged(&self, heights: &Heights) {
+        heights.within(&self.kept()).ranges().for_each(|range| self.damage_list().insert(range));
+    }
+
+    /// Takes a block off the list of damaged ones. The next read goes to the disk.
+    pub fn unlist(&self, height: Height) {
+        self.damage_list().remove(height);
+        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        recent.retain(|(block, _)| block.block.header.height != height);
+    }
+
+    /// Makes the next block visible, once the journal has confirmed it.
+    pub fn accept(&self, block: &Arc<CommittedBlock>) {
+        self.remember(block);
+        self.tip.store(block.block.header.height.0, Ordering::Release);
+    }
+
+    /// Hides all blocks below `first`.
+    pub fn begin_at(&self, first: Height) {
+        self.earlier.store(Arc::default());
+        self.first.store(first.0, Ordering::Release);
+    }
+
+    /// Caches a durable block, evicting the oldest entries.
+    fn remember(&self, block: &Arc<CommittedBlock>) {
+        let bytes = block.block.transactions.iter().map(|transfer| transfer.encoded_len()).sum();
+        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        recent.push_back((Arc::clone(block), bytes));
+        while recent.len() > 1
+            && (recent.len() > BLOCKS_CACHED_MAX
+                || recent.iter().map(|(block, _)| block.block.transactions.len()).sum::<usize>()
+                    > CACHED_TRANSACTIONS_MAX
+                || recent.iter().map(|(_, bytes)| bytes).sum::<usize>() > CACHED_BLOCK_BYTES_MAX)
+        {
+            recent.pop_front();
+        }
+    }
+}

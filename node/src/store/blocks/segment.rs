@@ -1,0 +1,201 @@
+//! The format of a segment: an index, then the blocks of one range of heights (`STORE.md` D-26).
+
+use crate::bounds::{SEGMENT_BLOCKS, SEGMENT_GROWTH_BYTES};
+use crate::store::error::unreadable;
+use crate::store::ledger::tables::ROW_BYTES_MAX;
+use redb::StorageBackend;
+use std::io::{self, ErrorKind};
+use timecoin_protocol::hash::GenesisHash;
+use timecoin_protocol::validator::Height;
+
+/// Unit of all writes, in bytes. Writing a whole page never needs to read it.
+const PAGE_BYTES: usize = 4_096;
+const SLOT_BYTES: usize = 32;
+const INDEX_BYTES: usize = SLOT_BYTES * SEGMENT_BLOCKS as usize;
+const _: () = assert!(INDEX_BYTES.is_multiple_of(PAGE_BYTES) && SEGMENT_GROWTH_BYTES.is_multiple_of(PAGE_BYTES as u64));
+
+/// A block as it is stored.
+#[derive(Debug)]
+pub struct Stored {
+    pub height: Height,
+    /// First height of the turn that wrote it (D-3), if known.
+    pub batch: Option<Height>,
+    /// The canonical `CommittedBlock`.
+    pub bytes: Vec<u8>,
+}
+
+impl Stored {
+    /// Returns the slot of this block at `offset`.
+    fn slot(&self, offset: u64, network: GenesisHash) -> Slot {
+        let place = self.batch.map_or(0, |batch| self.height.next().0.saturating_sub(batch.0));
+        let place = u32::try_from(place).unwrap_or(u32::MAX);
+        let mut hasher = blake3::Hasher::new_keyed(&network.0);
+        hasher.update(&self.height.0.to_le_bytes()).update(&place.to_le_bytes()).update(&self.bytes);
+        let mut checksum = [0; 16];
+        hasher.finalize_xof().fill(&mut checksum);
+        Slot { offset, length: u32::try_from(self.bytes.len()).unwrap_or(u32::MAX), place, checksum }
+    }
+}
+
+/// An entry of the index. All zeros mean that there is no block.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Slot {
+    offset: u64,
+    length: u32,
+    /// Place of the block in its turn, from 1; 0 for a block that was fetched again.
+    place: u32,
+    checksum: [u8; 16],
+}
+
+impl Slot {
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let (offset, rest) = bytes.split_first_chunk()?;
+        let (length, rest) = rest.split_first_chunk()?;
+        let (place, rest) = rest.split_first_chunk()?;
+        Some(Self {
+            offset: u64::from_le_bytes(*offset),
+            length: u32::from_le_bytes(*length),
+            place: u32::from_le_bytes(*place),
+            checksum: *rest.first_chunk()?,
+        })
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        [&self.offset.to_le_bytes()[..], &self.length.to_le_bytes(), &self.place.to_le_bytes(), &self.checksum].concat()
+    }
+
+    /// Returns the end of the block, unless it cannot be in a file of this length.
+    fn end(&self, file_bytes: u64) -> Option<u64> {
+        let end = self.offset.checked_add(u64::from(self.length))?;
+        (self.offset >= INDEX_BYTES as u64 && self.length as usize <= ROW_BYTES_MAX && end <= file_bytes).then_some(end)
+    }
+}
+
+/// Returns the number of the segment with a height.
+pub const fn number_of(height: Height) -> u64 {
+    height.0 / SEGMENT_BLOCKS
+}
+
+const fn slot_of(height: Height) -> usize {
+    (height.0 % SEGMENT_BLOCKS) as usize
+}
+
+fn read_at(file: &dyn StorageBackend, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; length];
+    file.read(offset, &mut bytes).map_err(|error| unreadable(offset, error))?;
+    Ok(bytes)
+}
+
+/// Reads a block and checks it. Returns `None` if the segment does not have it.
+pub fn read(file: &dyn StorageBackend, height: Height, network: GenesisHash) -> io::Result<Option<Stored>> {
+    let (at, file_bytes) = ((slot_of(height) * SLOT_BYTES) as u64, file.len()?);
+    if at + SLOT_BYTES as u64 > file_bytes {
+        return Ok(None);
+    }
+    let slot = Slot::decode(&read_at(file, at, SLOT_BYTES)?);
+    let Some(slot) = slot.filter(|slot| *slot != Slot::default()) else { return Ok(None) };
+    let damaged = |cause| io::Error::new(ErrorKind::InvalidData, cause);
+    slot.end(file_bytes).ok_or_else(|| damaged("its place is outside the file"))?;
+    let batch = slot.place.checked_sub(1).map(|before| Height(height.0.saturating_sub(u64::from(before))));
+    let stored = Stored { height, batch, bytes: read_at(file, slot.offset, slot.length as usize)? };
+    if stored.slot(slot.offset, network) == slot { Ok(Some(stored)) } else { Err(damaged("wrong checksum")) }
+}
+
+/// A segment that is open for writing.
+#[derive(Debug)]
+pub struct Writer {
+    file: Box<dyn StorageBackend>,
+    slots: Vec<Slot>,
+    /// Start of the page in which the next block begins.
+    page: u64,
+    /// The used bytes of that page.
+    tail: Vec<u8>,
+    file_bytes: u64,
+    /// Whether the index on the disk may differ from `slots` in any page.
+    is_index_stale: bool,
+}
+
+impl Writer {
+    /// Opens a segment to continue the chain at `next`. Blocks from there on are leftovers, and are
+    /// dropped (D-3).
+    pub fn at(file: Box<dyn StorageBackend>, next: Height) -> io::Result<Self> {
+        let mut slots = index_pages(&*file)?.into_iter().collect::<io::Result<Vec<_>>>()?.concat();
+        slots.iter_mut().skip(slot_of(next)).for_each(|slot| *slot = Slot::default());
+        Self::with(file, slots)
+    }
+
+    /// Opens a segment to replace damaged blocks. Unreadable parts of its index are given up.
+    pub fn for_repair(file: Box<dyn StorageBackend>) -> io::Result<Self> {
+        let pages = index_pages(&*file)?.into_iter();
+        let slots = pages.flat_map(|page| page.unwrap_or_else(|_| slots_of(&[0; PAGE_BYTES]))).collect();
+        Self::with(file, slots)
+    }
+
+    fn with(file: Box<dyn StorageBackend>, mut slots: Vec<Slot>) -> io::Result<Self> {
+        slots.resize(SEGMENT_BLOCKS as usize, Slot::default());
+        let file_bytes = file.len()?;
+        let end = slots.iter().filter_map(|slot| slot.end(file_bytes)).max().unwrap_or(INDEX_BYTES as u64);
+        let page = end.next_multiple_of(PAGE_BYTES as u64);
+        Ok(Self { file, slots, page, tail: Vec::new(), file_bytes, is_index_stale: true })
+    }
+
+    /// Appends blocks of this segment, and makes them durable with one sync.
+    pub fn append(&mut self, blocks: &[Stored], network: GenesisHash) -> io::Result<()> {
+        let mut data = std::mem::take(&mut self.tail);
+        for block in blocks {
+            if let Some(slot) = self.slots.get_mut(slot_of(block.height)) {
+                *slot = block.slot(self.page + data.len() as u64, network);
+            }
+            data.extend_from_slice(&block.bytes);
+        }
+        let (start, whole_bytes) = (self.page, data.len() / PAGE_BYTES * PAGE_BYTES);
+        self.page += whole_bytes as u64;
+        self.tail = data.get(whole_bytes..).unwrap_or_default().to_vec();
+
+        let mut end = start + data.len().next_multiple_of(PAGE_BYTES) as u64;
+        if end > self.file_bytes {
+            // Syncing an overwrite is faster than syncing growth.
+            end = end.next_multiple_of(SEGMENT_GROWTH_BYTES);
+            self.file.set_len(end)?;
+            self.file_bytes = end;
+        }
+        data.resize((end - start) as usize, 0);
+        self.file.write(start, &data)?;
+        self.write_index(blocks)?;
+        self.file.sync_data()
+    }
+
+    /// Writes the pages of the index that have changed.
+    fn write_index(&mut self, blocks: &[Stored]) -> io::Result<()> {
+        let page_slots = PAGE_BYTES / SLOT_BYTES;
+        for (page, slots) in self.slots.chunks(page_slots).enumerate() {
+            if self.is_index_stale || blocks.iter().any(|block| slot_of(block.height) / page_slots == page) {
+                let bytes: Vec<u8> = slots.iter().flat_map(Slot::encode).collect();
+                self.file.write((page * PAGE_BYTES) as u64, &bytes)?;
+            }
+        }
+        self.is_index_stale = false;
+        Ok(())
+    }
+
+    /// Returns the size of the file, in bytes.
+    pub const fn bytes(&self) -> u64 {
+        self.file_bytes
+    }
+
+    /// Cuts off the unused end of the file.
+    pub fn close(self) -> io::Result<()> {
+        self.file.set_len(self.page + self.tail.len() as u64)
+    }
+}
+
+/// Reads the slots of each page of the index that the file has.
+fn index_pages(file: &dyn StorageBackend) -> io::Result<Vec<io::Result<Vec<Slot>>>> {
+    let bytes = file.len()?.min(INDEX_BYTES as u64) as usize;
+    let page = |at: usize| read_at(file, at as u64, PAGE_BYTES.min(bytes - at)).map(|page| slots_of(&page));
+    Ok((0..bytes).step_by(PAGE_BYTES).map(page).collect())
+}
+
+fn slots_of(bytes: &[u8]) -> Vec<Slot> {
+    bytes.chunks(SLOT_BYTES).filter_map(Slot::decode).collect()
+}

@@ -1,0 +1,74 @@
+//! The table in `blocks.redb`, which takes all blocks until the directory has migrated (D-26).
+
+use crate::store::StoreFile;
+use crate::store::database::durable_write;
+use crate::store::database::schema::{BLOCKS_VERSION_RULES_1, META, raise_version, write_network};
+use redb::{Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, TableDefinition};
+use timecoin_protocol::block::CommittedBlock;
+use timecoin_protocol::codec::encode;
+use timecoin_protocol::hash::GenesisHash;
+use timecoin_protocol::rules::RuleSet;
+use timecoin_protocol::validator::Height;
+
+/// Height → canonical `CommittedBlock`.
+pub const BLOCKS: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("blocks");
+/// Key in [`META`]: height of the first block of the last write, 8 bytes little-endian.
+const META_BATCH: &str = "batch";
+
+/// Creates the empty table.
+pub fn fill(database: &Database, network: GenesisHash) -> Result<(), redb::Error> {
+    let transaction = durable_write(database)?;
+    write_network(&transaction, StoreFile::Blocks, network)?;
+    transaction.open_table(BLOCKS)?;
+    Ok(transaction.commit()?)
+}
+
+/// Stores blocks, and raises the file's version if older programs cannot judge them (U-7). `batch`
+/// is the first height of their turn.
+pub fn write(database: &Database, blocks: &[&CommittedBlock], batch: Height) -> Result<(), redb::Error> {
+    let transaction = durable_write(database)?;
+    transaction.open_table(META)?.insert(META_BATCH, batch.0.to_le_bytes().as_slice())?;
+    let mut table = transaction.open_table(BLOCKS)?;
+    for block in blocks {
+        table.insert(block.block.header.height.0, encode(*block).as_slice())?;
+    }
+    drop(table);
+    if let Some(rules) = blocks.iter().filter_map(|block| RuleSet::after(&block.block.coinbase)).max() {
+        raise_version(&transaction, BLOCKS_VERSION_RULES_1 + rules.number() - RuleSet::FIRST.number())?;
+    }
+    Ok(transaction.commit()?)
+}
+
+/// Returns the canonical bytes of a block.
+pub fn read(database: &Database, height: Height) -> Result<Option<Vec<u8>>, redb::Error> {
+    Ok(database.begin_read()?.open_table(BLOCKS)?.get(height.0)?.map(|bytes| bytes.value().to_vec()))
+}
+
+/// Returns the first height of the last turn that wrote blocks.
+pub fn batch(database: &Database) -> Result<Option<Height>, redb::Error> {
+    let batch = database.begin_read()?.open_table(META)?.get(META_BATCH)?;
+    Ok(batch.and_then(|bytes| bytes.value().try_into().ok()).map(u64::from_le_bytes).map(Height))
+}
+
+/// Returns the lowest stored height at or above `from`.
+pub fn first_from(database: &Database, from: Height) -> Result<Option<Height>, redb::Error> {
+    let row = database.begin_read()?.open_table(BLOCKS)?.range(from.0..)?.next().transpose()?;
+    Ok(row.map(|(height, _)| Height(height.value())))
+}
+
+/// Returns the highest stored height.
+pub fn last(database: &Database) -> Result<Option<Height>, redb::Error> {
+    Ok(database.begin_read()?.open_table(BLOCKS)?.last()?.map(|(height, _)| Height(height.value())))
+}
+
+/// Returns the number of blocks.
+pub fn len(database: &Database) -> Result<u64, redb::Error> {
+    Ok(database.begin_read()?.open_table(BLOCKS)?.len()?)
+}
+
+/// Removes the blocks below `end`.
+pub fn remove_below(database: &Database, end: Height) -> Result<(), redb::Error> {
+    let transaction = durable_write(database)?;
+    transaction.open_table(BLOCKS)?.retain_in(..end.0, |_, _| false)?;
+    Ok(transaction.commit()?)
+}

@@ -1,0 +1,165 @@
+//! redb files whose damage becomes an error, never a wrong row or a panic.
+
+mod checked;
+mod page;
+pub(super) mod salvage;
+pub(super) mod schema;
+mod scratch;
+
+pub(super) use page::checksum;
+pub(super) use scratch::Scratch;
+
+use super::rename::rename_durably;
+use super::{StoreError, StoreFile};
+use crate::bounds::{BLOCKS_CACHE_BYTES, LEDGER_CACHE_BYTES};
+use checked::Checked;
+use redb::backends::FileBackend;
+use redb::{Builder, Database, DatabaseError, Durability, StorageBackend, WriteTransaction};
+use std::fs::{File, TryLockError};
+use std::ops::{Deref, DerefMut};
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+/// Begins a write transaction whose commit is on the disk when it returns.
+///
+/// Quick-repair commits in two phases and saves the allocator's state, 128 KiB for each GiB of the
+/// file. Reopening after a kill then takes milliseconds instead of a walk over all pages.
+pub fn durable_write(database: &Database) -> Result<WriteTransaction, redb::Error> {
+    let mut transaction = database.begin_write()?;
+    transaction.set_durability(Durability::Immediate)?;
+    transaction.set_quick_repair(true);
+    Ok(transaction)
+}
+
+/// A database with checked reads, which can be dropped safely even if it is damaged.
+#[derive(Debug)]
+pub struct DatabaseFile {
+    file: StoreFile,
+    /// Always `Some` until dropped.
+    database: Option<Database>,
+    damage: Arc<OnceLock<String>>,
+}
+
+impl DatabaseFile {
+    /// Opens a database that exists.
+    ///
+    /// # Errors
+    /// The file is missing or damaged, or the disk failed.
+    pub fn open(file: StoreFile, path: &Path) -> Result<Self, StoreError> {
+        if path.metadata().map_err(|error| file.failed(error))?.len() == 0 {
+            return Err(file.corrupt("it is empty"));
+        }
+        Self::at(file, path)
+    }
+
+    /// Opens a database without modifying it. Returns `None` if there is no file.
+    ///
+    /// # Errors
+    /// The file is damaged, or the disk failed.
+    pub fn look_at(file: StoreFile, dir: &Path) -> Result<Option<Self>, StoreError> {
+        Scratch::open(&dir.join(file.name()))?.map(|disk| Self::on(file, disk)).transpose()
+    }
+
+    /// Opens or creates a database. A new file is renamed into place when complete, so a full disk
+    /// cannot leave a partial file that looks damaged.
+    ///
+    /// # Errors
+    /// The file is damaged, or the disk failed.
+    pub fn create(file: StoreFile, path: &Path) -> Result<Self, StoreError> {
+        if !path.exists() {
+            let part = path.with_extension("part");
+            let failed = |source| StoreError::Io { what: "create", path: path.to_owned(), source };
+            if part.exists() {
+                std::fs::remove_file(&part).map_err(failed)?;
+            }
+            drop(Self::at(file, &part)?);
+            rename_durably(&part, path).map_err(failed)?;
+        }
+        Self::at(file, path)
+    }
+
+    fn at(file: StoreFile, path: &Path) -> Result<Self, StoreError> {
+        let disk = file.tried(|| {
+            let opened = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
+            match opened.try_lock() {
+                Err(TryLockError::WouldBlock) => Err(DatabaseError::DatabaseAlreadyOpen),
+                _ => FileBackend::new(opened),
+            }
+        })?;
+        Self::on(file, disk)
+    }
+
+    /// Opens or creates a database on any storage backend.
+    ///
+    /// # Errors
+    /// The database is damaged, or the disk failed.
+    pub fn on(file: StoreFile, disk: impl StorageBackend) -> Result<Self, StoreError> {
+        let mut builder = Builder::new();
+        builder.set_cache_size(if file == StoreFile::Ledger { LEDGER_CACHE_BYTES } else { BLOCKS_CACHE_BYTES });
+        let damage = Arc::default();
+        let database = file.tried(|| builder.create_with_backend(Checked::new(file, disk, Arc::clone(&damage))))?;
+        Ok(Self { file, database: Some(database), damage })
+    }
+
+    /// Returns the first damage that a read has found.
+    pub fn damage(&self) -> Option<StoreError> {
+        self.damage.get().map(|reason| self.file.corrupt(reason))
+    }
+
+    /// Returns the damage in place of redb's complaint about an earlier error.
+    pub fn cause(&self, error: StoreError) -> StoreError {
+        let is_sequel =
+            matches!(&error, StoreError::Database { source, .. } if matches!(**source, redb::Error::PreviousIo));
+        self.damage().filter(|_| is_sequel).unwrap_or(error)
+    }
+
+    /// Checks the checksums of all pages, and the list of free ones.
+    pub fn check(&mut self) -> Result<(), StoreError> {
+        let file = self.file;
+        match file.tried(|| self.check_integrity()) {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(StoreError::FreePages { file }),
+            Err(error) => Err(self.cause(error)),
+        }
+    }
+
+    /// Returns unused space to the file system.
+    pub fn shrink(&mut self) -> Result<(), StoreError> {
+        self.file.tried(|| {
+            self.compact()?;
+            // Compaction leaves no state of the allocator, so a restart would read all pages.
+            Ok::<_, redb::Error>(durable_write(self)?.commit()?)
+        })
+    }
+}
+
+impl Deref for DatabaseFile {
+    type Target = Database;
+
+    fn deref(&self) -> &Database {
+        match &self.database {
+            Some(database) => database,
+            None => unreachable!("only a drop takes it"),
+        }
+    }
+}
+
+impl DerefMut for DatabaseFile {
+    fn deref_mut(&mut self) -> &mut Database {
+        match &mut self.database {
+            Some(database) => database,
+            None => unreachable!("only a drop takes it"),
+        }
+    }
+}
+
+impl Drop for DatabaseFile {
+    fn drop(&mut self) {
+        let database = self.database.take();
+        // Ignore errors: committed data is on disk, and the next start detects the damage.
+        let _ = self.file.tried(|| {
+            drop(database);
+            Ok::<_, redb::Error>(())
+        });
+    }
+}

@@ -1,0 +1,158 @@
+//! Parses the pages of a redb file, as its `docs/design.md` describes version 3 of the format.
+//!
+//! Every page is named by a pointer with its checksum: in the file's header, in the list of tables,
+//! or in the branch page above it.
+
+use std::ops::Range;
+use twox_hash::XxHash3_128;
+
+/// Size of the smallest page, and of the file's header, in bytes.
+pub const PAGE_BYTES: u64 = 4_096;
+/// Size of a region, the unit in which pages are numbered, in bytes.
+const REGION_BYTES: u64 = PAGE_BYTES << 20;
+/// Size of the used part of the file's header, in bytes.
+pub const HEADER_BYTES: usize = 320;
+
+const LEAF: u8 = 1;
+const BRANCH: u8 = 2;
+
+/// The row format of a tree.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Shape {
+    /// Width of a key in bytes, if it is fixed.
+    key: Option<usize>,
+    /// Width of a value in bytes, if it is fixed.
+    value: Option<usize>,
+    /// Whether the rows describe tables.
+    lists_tables: bool,
+}
+
+/// The place and the expected content of a page.
+#[derive(Clone, Copy, Debug)]
+pub struct Pointer {
+    pub offset: u64,
+    pub bytes: u64,
+    pub checksum: u128,
+    pub shape: Shape,
+}
+
+impl Pointer {
+    fn new(number: u64, checksum: u128, shape: Shape) -> Self {
+        let order = number >> 59;
+        let region = (number >> 20) & 0xf_ffff;
+        let bytes = PAGE_BYTES << order;
+        let offset = PAGE_BYTES + region * REGION_BYTES + (number & (0xf_ffff >> order)) * bytes;
+        Self { offset, bytes, checksum, shape }
+    }
+
+    /// Returns the root of a tree, given as a page number and a checksum at `at`.
+    fn root(bytes: &[u8], at: usize, shape: Shape) -> Option<Self> {
+        Some(Self::new(u64::from_le_bytes(field(bytes, at)?), u128::from_le_bytes(field(bytes, at + 8)?), shape))
+    }
+
+    /// Returns the list of the application's tables and that of redb's own, as of the last commit.
+    pub fn of_header(header: &[u8]) -> [Option<Self>; 2] {
+        let shape = Shape { key: None, value: None, lists_tables: true };
+        let slot = if header.get(9).is_some_and(|flags| flags & 1 == 1) { 192 } else { 64 };
+        [(slot + 1, slot + 8), (slot + 2, slot + 40)]
+            .map(|(flag, root)| Self::root(header, root, shape).filter(|_| is_set(header, flag)))
+    }
+
+    /// Returns the root of the table that a row of a list of tables describes, unless it is empty.
+    pub fn of_table(row: &[u8]) -> Option<Self> {
+        let width = |at| number(row, at + 1).filter(|_| is_set(row, at));
+        Self::root(row, 10, Shape { key: width(42), value: width(47), lists_tables: false }).filter(|_| is_set(row, 9))
+    }
+}
+
+/// The bytes of a page, which may be damaged.
+#[derive(Clone, Copy, Debug)]
+pub struct Page<'a> {
+    pub bytes: &'a [u8],
+    pub shape: Shape,
+}
+
+impl<'a> Page<'a> {
+    /// Returns the checksum of the used bytes, or `None` if they do not form a page.
+    pub fn checksum(self) -> Option<u128> {
+        let last = self.count().checked_sub(1)?;
+        let end = match *self.bytes.first()? {
+            LEAF => self.value(last)?.end,
+            BRANCH => {
+                let keys = 8 + (last + 2) * 24;
+                self.shape
+                    .key
+                    .map_or_else(|| number(self.bytes, keys + 4 * last), |key| Some(keys + key * (last + 1)))?
+            }
+            _ => return None,
+        };
+        Some(checksum(self.bytes.get(..end)?))
+    }
+
+    /// Returns the pages below a branch.
+    pub fn children(self) -> impl Iterator<Item = Pointer> {
+        let count = if self.bytes.first() == Some(&BRANCH) { self.count() + 1 } else { 0 };
+        (0..count).filter_map(move |at| {
+            let checksum = u128::from_le_bytes(field(self.bytes, 8 + 16 * at)?);
+            Some(Pointer::new(u64::from_le_bytes(field(self.bytes, 8 + 16 * count + 8 * at)?), checksum, self.shape))
+        })
+    }
+
+    /// Returns all pages that this one names: those below a branch, or the roots of tables.
+    pub fn pointers(self) -> impl Iterator<Item = Pointer> {
+        let tables = self.rows().take_while(move |_| self.shape.lists_tables);
+        self.children().chain(tables.filter_map(|(_, row)| Pointer::of_table(row)))
+    }
+
+    /// Returns the keys and values of a leaf.
+    pub fn rows(self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
+        let count = if self.bytes.first() == Some(&LEAF) { self.count() } else { 0 };
+        (0..count).filter_map(move |row| Some((self.bytes.get(self.key(row)?)?, self.bytes.get(self.value(row)?)?)))
+    }
+
+    /// Returns the number of keys.
+    fn count(self) -> usize {
+        field(self.bytes, 2).map_or(0, |count| usize::from(u16::from_le_bytes(count)))
+    }
+
+    /// Returns the size of the list of ends that a column of variable width has.
+    fn ends_bytes(self, width: Option<usize>) -> usize {
+        if width.is_some() { 0 } else { 4 * self.count() }
+    }
+
+    fn key(self, row: usize) -> Option<Range<usize>> {
+        let start = 4 + self.ends_bytes(self.shape.key) + self.ends_bytes(self.shape.value);
+        self.cell(row, self.shape.key, 4, start)
+    }
+
+    fn value(self, row: usize) -> Option<Range<usize>> {
+        let start = self.key(self.count().checked_sub(1)?)?.end;
+        self.cell(row, self.shape.value, 4 + self.ends_bytes(self.shape.key), start)
+    }
+
+    /// Locates a cell of the column that begins at `start` and has its list of ends at `ends`.
+    fn cell(self, row: usize, width: Option<usize>, ends: usize, start: usize) -> Option<Range<usize>> {
+        let end = |row: usize| match width {
+            Some(width) => Some(start + width * (row + 1)),
+            None => number(self.bytes, ends + 4 * row),
+        };
+        Some(row.checked_sub(1).map_or(Some(start), end)?..end(row)?)
+    }
+}
+
+/// Returns redb's checksum of some bytes.
+pub fn checksum(bytes: &[u8]) -> u128 {
+    XxHash3_128::oneshot(bytes)
+}
+
+fn field<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
+    bytes.get(at..)?.first_chunk().copied()
+}
+
+fn number(bytes: &[u8], at: usize) -> Option<usize> {
+    usize::try_from(u32::from_le_bytes(field(bytes, at)?)).ok()
+}
+
+fn is_set(bytes: &[u8], at: usize) -> bool {
+    bytes.get(at).is_some_and(|flag| *flag != 0)
+}

@@ -1,0 +1,228 @@
+//! Database layout versions and migrations (`SPEC.md` D-6, D-8).
+//!
+//! To change a layout, raise its version. The block database needs a migration step. A ledger
+//! without a step is rebuilt from the blocks, but that is impossible on nodes that lack early
+//! blocks, so they need a step too.
+
+use super::durable_write;
+use crate::store::{StoreError, StoreFile};
+use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, TableError, WriteTransaction};
+use std::cmp::Ordering;
+use timecoin_protocol::block::CommittedBlock;
+use timecoin_protocol::hash::GenesisHash;
+use timecoin_protocol::rules::RuleSet;
+
+/// Highest version of `blocks.redb`: new blocks go to the segments in `blocks/` (D-26).
+pub const BLOCKS_VERSION: u32 = 12;
+/// Version of `blocks.redb` under rule set 1. It rises with each later set, so that older programs
+/// open the file for as long as they can judge it (U-7).
+pub const BLOCKS_VERSION_RULES_1: u32 = 9;
+const _: () = assert!(BLOCKS_VERSION == BLOCKS_VERSION_RULES_1 + RuleSet::NEWEST.number());
+/// Layout version of `ledger.redb`.
+pub const LEDGER_VERSION: u32 = 10;
+/// Layout version of journals and vote histories. All other versions are refused.
+pub const JOURNAL_VERSION: u32 = 9;
+
+/// The table of single values in both databases.
+pub const META: TableDefinition<'static, &str, &[u8]> = TableDefinition::new("meta");
+/// Key in [`META`]: version of the layout, 4 bytes little-endian.
+pub const META_SCHEMA: &str = "schema";
+/// Key in [`META`]: the genesis hash.
+pub const META_GENESIS: &str = "genesis";
+
+/// Migrates a database from one layout to the next.
+type Step = fn(&WriteTransaction) -> Result<(), redb::Error>;
+
+/// Migration steps, each with its file and source version.
+type Steps = [(StoreFile, u32, Step)];
+
+/// All migration steps to the current layouts.
+const STEPS: &Steps = &[];
+
+/// The layout of a database after all possible migrations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Layout {
+    /// The database is new.
+    None,
+    /// The layout that this program writes.
+    Current,
+    /// An earlier version without a migration.
+    Earlier(u32),
+}
+
+impl StoreFile {
+    /// Returns the version of the layout that this program writes.
+    pub(in crate::store) const fn version(self) -> u32 {
+        match self {
+            Self::Blocks => BLOCKS_VERSION,
+            Self::Ledger => LEDGER_VERSION,
+            Self::Journal | Self::History => JOURNAL_VERSION,
+        }
+    }
+
+    /// Returns the version of a new file.
+    pub(in crate::store) const fn first_version(self) -> u32 {
+        if matches!(self, Self::Blocks) { BLOCKS_VERSION_RULES_1 } else { self.version() }
+    }
+
+    /// Returns the error about a file of another version.
+    pub(in crate::store) const fn other_version(self, found: u32) -> StoreError {
+        StoreError::OtherVersion { file: self, found, supported: self.version() }
+    }
+}
+
+/// Migrates a database, which must belong to this network and not have a later version.
+pub fn update(file: StoreFile, database: &Database, network: GenesisHash) -> Result<Layout, StoreError> {
+    update_by(STEPS, file, database, network)
+}
+
+fn update_by(steps: &Steps, file: StoreFile, database: &Database, network: GenesisHash) -> Result<Layout, StoreError> {
+    let mut layout = layout_of(file, database, network)?;
+    while let Layout::Earlier(version) = layout {
+        let Some((_, _, step)) = steps.iter().find(|(of, from, _)| (*of, *from) == (file, version)) else { break };
+        file.tried(|| {
+            let transaction = durable_write(database)?;
+            step(&transaction)?;
+            write_version(&transaction, version + 1)?;
+            Ok::<_, redb::Error>(transaction.commit()?)
+        })?;
+        tracing::info!(%file, version = version + 1, "the layout was brought up to date");
+        layout = layout_of(file, database, network)?;
+    }
+    Ok(layout)
+}
+
+/// Returns whether an earlier version can be migrated to the current one.
+pub fn can_update(file: StoreFile, version: u32) -> bool {
+    (version..file.first_version()).all(|version| STEPS.iter().any(|(of, from, _)| (*of, *from) == (file, version)))
+}
+
+/// Returns the layout of a database, which must belong to this network and not have a later
+/// version.
+pub fn layout_of(file: StoreFile, database: &Database, network: GenesisHash) -> Result<Layout, StoreError> {
+    let Some((version, found)) = network_of(file, database)? else { return Ok(Layout::None) };
+    let is_current = (file.first_version()..=file.version()).contains(&version);
+    match if is_current { Ordering::Equal } else { version.cmp(&file.version()) } {
+        Ordering::Equal if found == network => Ok(Layout::Current),
+        Ordering::Equal => Err(StoreError::OtherGenesis { file, found, expected: network }),
+        // The hash of a genesis description can differ between versions as well.
+        Ordering::Less if found == network => Ok(Layout::Earlier(version)),
+        Ordering::Less | Ordering::Greater => Err(file.other_version(version)),
+    }
+}
+
+/// Returns the version of a database and its network; `None` if it is new.
+pub fn network_of(file: StoreFile, database: &Database) -> Result<Option<(u32, GenesisHash)>, StoreError> {
+    let Some([schema, genesis]) = file.read(|| read_network(database))? else { return Ok(None) };
+    let schema = <[u8; 4]>::try_from(schema.as_slice());
+    let genesis = <[u8; 32]>::try_from(genesis.as_slice());
+    Ok(Some((
+        schema.map(u32::from_le_bytes).map_err(|_| file.corrupt("its layout version is unreadable"))?,
+        genesis.map(GenesisHash).map_err(|_| file.corrupt("its genesis hash is unreadable"))?,
+    )))
+}
+
+fn read_network(database: &Database) -> Result<Option<[Vec<u8>; 2]>, redb::Error> {
+    let meta = match database.begin_read()?.open_table(META) {
+        Ok(meta) => meta,
+        Err(TableError::TableDoesNotExist(_)) => return Ok(None),
+        Err(error) => return Err(error.into()),
+    };
+    let value = |key| Ok::<_, redb::Error>(meta.get(key)?.map(|value| value.value().to_vec()).unwrap_or_default());
+    Ok(Some([value(META_SCHEMA)?, value(META_GENESIS)?]))
+}
+
+/// Writes a database's network and layout version.
+pub fn write_network(transaction: &WriteTransaction, file: StoreFile, network: GenesisHash) -> Result<(), redb::Error> {
+    write_version(transaction, file.first_version())?;
+    transaction.open_table(META)?.insert(META_GENESIS, network.0.as_slice())?;
+    Ok(())
+}
+
+/// Returns the rules after a stored block.
+pub fn rules_after(block: &CommittedBlock) -> Result<RuleSet, StoreError> {
+    RuleSet::after(&block.block.coinbase).ok_or(StoreFile::Blocks.other_version(BLOCKS_VERSION + 1))
+}
+
+/// Raises a database's version to at least `version`.
+pub fn raise_version(transaction: &WriteTransaction, version: u32) -> Result<(), redb::Error> {
+    let stored = transaction.open_table(META)?.get(META_SCHEMA)?.and_then(|stored| stored.value().try_into().ok());
+    if stored.map(u32::from_le_bytes) < Some(version) { write_version(transaction, version) } else { Ok(()) }
+}
+
+fn write_version(transaction: &WriteTransaction, version: u32) -> Result<(), redb::Error> {
+    transaction.open_table(META)?.insert(META_SCHEMA, version.to_le_bytes().as_slice())?;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::blocks::table::{self, BLOCKS};
+    use redb::backends::InMemoryBackend;
+
+    const NETWORK: GenesisHash = GenesisHash([7; 32]);
+
+    /// Returns a block database of this version with one row.
+    fn blocks(version: u32) -> Database {
+        let database = Database::builder().create_with_backend(InMemoryBackend::new()).unwrap();
+        table::fill(&database, NETWORK).unwrap();
+        let transaction = database.begin_write().unwrap();
+        transaction.open_table(BLOCKS).unwrap().insert(1, b"old".as_slice()).unwrap();
+        write_version(&transaction, version).unwrap();
+        transaction.commit().unwrap();
+        database
+    }
+
+    fn row(database: &Database) -> Vec<u8> {
+        let blocks = database.begin_read().unwrap().open_table(BLOCKS).unwrap();
+        blocks.get(1).unwrap().unwrap().value().to_vec()
+    }
+
+    fn append(transaction: &WriteTransaction, byte: u8) -> Result<(), redb::Error> {
+        let mut blocks = transaction.open_table(BLOCKS)?;
+        let row = blocks.get(1)?.map(|row| [row.value(), &[byte]].concat()).unwrap_or_default();
+        blocks.insert(1, row.as_slice())?;
+        Ok(())
+    }
+
+    #[test]
+    fn blocks_of_earlier_versions_go_through_all_steps_in_order() {
+        let steps: &Steps = &[
+            (StoreFile::Blocks, BLOCKS_VERSION_RULES_1 - 1, |transaction| append(transaction, b'2')),
+            (StoreFile::Ledger, BLOCKS_VERSION_RULES_1 - 2, |transaction| append(transaction, b'?')),
+            (StoreFile::Blocks, BLOCKS_VERSION_RULES_1 - 2, |transaction| append(transaction, b'1')),
+        ];
+        let database = blocks(BLOCKS_VERSION_RULES_1 - 2);
+        for _ in 0..2 {
+            assert_eq!(update_by(steps, StoreFile::Blocks, &database, NETWORK).unwrap(), Layout::Current);
+            assert_eq!(row(&database), b"old12");
+        }
+        let older = blocks(BLOCKS_VERSION_RULES_1 - 3);
+        let found = update_by(steps, StoreFile::Blocks, &older, NETWORK).unwrap();
+        assert_eq!((found, row(&older)), (Layout::Earlier(BLOCKS_VERSION_RULES_1 - 3), b"old".to_vec()));
+    }
+
+    #[test]
+    fn a_step_that_fails_leaves_the_earlier_version() {
+        let steps: &Steps = &[(StoreFile::Blocks, BLOCKS_VERSION_RULES_1 - 1, |transaction| {
+            append(transaction, b'1')?;
+            Err(redb::Error::Corrupted("half way".to_owned()))
+        })];
+        let database = blocks(BLOCKS_VERSION_RULES_1 - 1);
+        let error = update_by(steps, StoreFile::Blocks, &database, NETWORK).unwrap_err();
+        assert!(error.to_string().contains("half way"), "{error}");
+        assert_eq!(row(&database), b"old");
+        assert_eq!(network_of(StoreFile::Blocks, &database).unwrap(), Some((BLOCKS_VERSION_RULES_1 - 1, NETWORK)));
+    }
+
+    #[test]
+    fn files_of_later_versions_and_other_networks_are_refused() {
+        let refused = |version, network| update(StoreFile::Blocks, &blocks(version), network).unwrap_err();
+        let error = refused(BLOCKS_VERSION + 1, NETWORK);
+        assert!(matches!(error, StoreError::OtherVersion { found, .. } if found == BLOCKS_VERSION + 1), "{error}");
+        let other = GenesisHash([8; 32]);
+        assert!(matches!(refused(BLOCKS_VERSION_RULES_1, other), StoreError::OtherGenesis { found: NETWORK, .. }));
+        assert!(matches!(refused(BLOCKS_VERSION_RULES_1 - 1, other), StoreError::OtherVersion { .. }));
+    }
+}

@@ -1,0 +1,414 @@
+//! The journal: records that must be durable before messages are sent (`SPEC.md` D-1…D-4).
+
+pub(super) mod history;
+pub(super) mod history_files;
+mod log_file;
+pub(super) mod replay;
+pub(super) mod retirement;
+pub(super) mod sync_times;
+
+use crate::store::blocks::BlockStore;
+use crate::store::directory::DirectoryLock;
+use crate::store::{StoreError, StoreFile, SyncTimes};
+use history::HistoryHead;
+use log_file::{Content, Entry, LogFile};
+use redb::StorageBackend;
+use redb::backends::FileBackend;
+use std::fs::File;
+use std::sync::Arc;
+use std::time::Instant;
+use timecoin_protocol::block::CommittedBlock;
+use timecoin_protocol::codec::{Decode, Encode};
+use timecoin_protocol::engine::{Cause, Journal, Record, Suspension};
+use timecoin_protocol::hash::{BlockHash, GenesisHash};
+use timecoin_protocol::validator::{Height, Round};
+
+/// A record of the log as it is read back (D-2).
+#[derive(Debug, Encode, Decode)]
+pub(super) enum LogItem {
+    /// The record itself.
+    Record(Box<Record>),
+    /// A block's position among the records. The block itself is in the block file.
+    Block(Height),
+}
+
+/// A record of the log as it is written; the same bytes as [`LogItem`].
+#[derive(Clone, Copy, Debug, Encode)]
+enum NewItem<'a> {
+    Record(&'a Record),
+    Block(Height),
+}
+
+impl<'a> NewItem<'a> {
+    fn of(record: &'a Record) -> Self {
+        match record {
+            Record::Block(block) => Self::Block(block.block.header.height),
+            record => Self::Record(record),
+        }
+    }
+}
+
+/// The owner of a journal.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(super) enum Owner {
+    /// A node without a validator key, in this network.
+    Node(GenesisHash),
+    /// A validator: the journal is its vote history.
+    Validator(HistoryHead),
+}
+
+/// The command that last wrote a vote history, until a node has opened it (D-19). Such a history
+/// may be behind the blocks that it meets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// `timed history import`.
+    Imported,
+    /// `timed history create`.
+    Vouched,
+}
+
+impl Origin {
+    /// Returns its record, with a text in place of a hash. Height 0 has no prevotes, so no release
+    /// acts on it.
+    const fn record(self) -> Record {
+        let text = match self {
+            Self::Imported => b"timecoin history: was imported  ",
+            Self::Vouched => b"timecoin history: was vouched   ",
+        };
+        Record::Prevotes(Height(0), Round(0), BlockHash(*text), Vec::new())
+    }
+
+    fn of(item: &LogItem) -> Option<Self> {
+        let LogItem::Record(record) = item else { return None };
+        [Self::Imported, Self::Vouched].into_iter().find(|origin| origin.record() == **record)
+    }
+}
+
+/// The journal's state, stored at the start of each entry.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(super) struct JournalHead {
+    /// The owner.
+    pub owner: Owner,
+    /// Height of the last durable block.
+    pub tip: Height,
+}
+
+impl JournalHead {
+    /// Returns the vote history's head, if this journal is a vote history.
+    pub(super) const fn history(&self) -> Option<&HistoryHead> {
+        match &self.owner {
+            Owner::Validator(head) => Some(head),
+            Owner::Node(_) => None,
+        }
+    }
+
+    fn after(&self, records: &[Record], tip: Height) -> Self {
+        let owner = match &self.owner {
+            Owner::Node(network) => Owner::Node(*network),
+            Owner::Validator(head) => Owner::Validator(head.after(records)),
+        };
+        Self { owner, tip }
+    }
+
+    /// Returns the head of a log that starts again at `tip`, having lost its records for `cause`.
+    fn reset(&self, tip: Height, cause: Cause) -> Self {
+        let mut owner = self.owner.clone();
+        if let Owner::Validator(history) = &mut owner {
+            history.doubt = Some(history.doubt.filter(|before| *before != Cause::NewerThanBlocks).unwrap_or(cause));
+        }
+        Self { owner, tip }
+    }
+}
+
+/// A journal file and the content read from it.
+#[derive(Debug)]
+pub(super) struct StoredJournal {
+    name: StoreFile,
+    file: LogFile,
+    /// The state after the last entry; `None` for a new file.
+    pub(super) head: Option<JournalHead>,
+    /// All records of the log, in order.
+    pub(super) items: Vec<LogItem>,
+}
+
+impl StoredJournal {
+    /// Opens and reads a journal. `name` identifies it in errors.
+    pub(super) fn read(name: StoreFile, disk: impl StorageBackend) -> Result<Self, StoreError> {
+        let (file, contents) = LogFile::open(name, Box::new(disk))?;
+        let mut stored = Self { name, file, head: None, items: Vec::new() };
+        contents.iter().try_for_each(|content| stored.take(content)).map_err(|error| name.failed(error))?;
+        Ok(stored)
+    }
+
+    /// Opens and reads a journal from a regular file.
+    pub(super) fn read_file(name: StoreFile, file: File) -> Result<Self, StoreError> {
+        Self::read(name, FileBackend::new(file).map_err(|error| name.failed(error))?)
+    }
+
+    fn take(&mut self, content: &Content) -> Result<(), redb::Error> {
+        let (head, items) = decoded(content)?;
+        self.head = head;
+        self.items.extend(items);
+        Ok(())
+    }
+
+    /// Returns the journal's state, or an error if it was never initialized.
+    pub(super) fn filled_head(&self) -> Result<&JournalHead, StoreError> {
+        self.head.as_ref().ok_or_else(|| self.name.corrupt("it was never filled"))
+    }
+
+    /// Returns the number of the last entry, which is higher in the newer copy of a history (D-19).
+    pub(super) const fn last_number(&self) -> u64 {
+        self.file.last_number()
+    }
+
+    /// Returns the size of the log, in bytes.
+    pub(super) fn bytes(&self) -> u64 {
+        self.file.bytes()
+    }
+
+    /// Returns the signing suspension in effect at the end of the log.
+    pub(super) fn suspension(&self) -> Option<Suspension> {
+        self.items.iter().rev().find_map(|item| match item {
+            LogItem::Record(record) => match record.as_ref() {
+                Record::Suspension(suspension) => Some(*suspension),
+                _ => None,
+            },
+            LogItem::Block(_) => None,
+        })?
+    }
+
+    /// Returns the records of the log, without blocks.
+    pub(super) fn records(&self) -> impl Iterator<Item = &Record> + Clone {
+        self.items.iter().filter_map(|item| match item {
+            LogItem::Record(record) => Some(record.as_ref()),
+            LogItem::Block(_) => None,
+        })
+    }
+
+    /// Returns the command that last wrote this history, if no node has opened it since.
+    pub(super) fn origin(&self) -> Option<Origin> {
+        self.items.iter().find_map(Origin::of)
+    }
+
+    /// Records the command that has written this history. An earlier one stays in effect.
+    pub(super) fn note_origin(&mut self, origin: Origin) -> Result<(), StoreError> {
+        let item = LogItem::Record(Box::new(origin.record()));
+        self.file.append(entry(self.filled_head()?, [&item]))?;
+        self.items.push(item);
+        Ok(())
+    }
+
+    /// Removes the origin, so that a backup of a history in use does not pass for a moved one.
+    pub(super) fn forget_origin(&mut self) -> Result<(), StoreError> {
+        if self.origin().is_none() {
+            return Ok(());
+        }
+        self.items.retain(|item| Origin::of(item).is_none());
+        self.rewrite(self.filled_head()?.clone())
+    }
+
+    /// Moves the tip up to blocks that this journal did not write. All records stay (D-5).
+    pub(super) fn continue_at(&mut self, tip: Height) -> Result<(), StoreError> {
+        self.items.retain(|item| matches!(item, LogItem::Record(_)) && Origin::of(item).is_none());
+        self.rewrite(JournalHead { tip, ..self.filled_head()?.clone() })
+    }
+
+    /// Updates the head of a vote history, keeping its records.
+    pub(super) fn update(&mut self, history: HistoryHead) -> Result<(), StoreError> {
+        let tip = self.head.as_ref().map_or(Height(0), |head| head.tip);
+        let head = JournalHead { owner: Owner::Validator(history), tip };
+        self.file.append(entry(&head, NOTHING))?;
+        self.head = Some(head);
+        Ok(())
+    }
+
+    /// Initializes an empty journal at genesis.
+    pub(super) fn begin(&mut self, owner: Owner) -> Result<(), StoreError> {
+        self.items.clear();
+        self.rewrite(JournalHead { owner, tip: Height(0) })
+    }
+
+    /// Resets the journal to `tip`, keeping only a signing suspension. A vote history is in doubt
+    /// afterwards, for `cause` unless it has a weightier one.
+    pub(super) fn reset(&mut self, tip: Height, cause: Cause) -> Result<(), StoreError> {
+        self.keep_only_suspension();
+        self.rewrite(self.filled_head()?.reset(tip, cause))
+    }
+
+    fn keep_only_suspension(&mut self) {
+        let record = self.suspension().map(|suspension| Record::Suspension(Some(suspension)));
+        self.items = record.into_iter().map(|record| LogItem::Record(Box::new(record))).collect();
+    }
+
+    /// Atomically replaces the log with `head` and the items.
+    fn rewrite(&mut self, head: JournalHead) -> Result<(), StoreError> {
+        self.file.replace(entry(&head, &self.items))?;
+        self.head = Some(head);
+        Ok(())
+    }
+
+    /// Returns the content of an export file. It takes the number of the entry that will retire
+    /// this journal, so that neither counts as newer (D-19).
+    pub(super) fn export(&self) -> Result<Vec<u8>, StoreError> {
+        Ok(entry(self.filled_head()?, &self.items).export(self.last_number().saturating_add(1)))
+    }
+
+    /// Replaces the content with an exported journal.
+    pub(super) fn import(&mut self, Exported { head, mut items, number }: Exported) -> Result<(), StoreError> {
+        items.push(LogItem::Record(Box::new(Origin::Imported.record())));
+        self.file.replace_numbered(entry(&head, &items), number)?;
+        (self.head, self.items) = (Some(head), items);
+        Ok(())
+    }
+
+    /// Returns the open journal of a node, and the records that apply to its blocks.
+    pub(super) fn opened(
+        mut self,
+        blocks: Arc<BlockStore>,
+        lock: Option<Arc<DirectoryLock>>,
+    ) -> Result<(JournalFile, Vec<LogItem>), StoreError> {
+        let head = self.filled_head()?.clone();
+        let is_ahead = head.tip > blocks.tip();
+        let ahead = is_ahead.then(|| (self.records().cloned().collect(), self.suspension()));
+        if is_ahead {
+            self.keep_only_suspension();
+        }
+        Ok((JournalFile { file: self.file, head, ahead, blocks, syncs: Arc::default(), _lock: lock }, self.items))
+    }
+}
+
+/// A journal read from the output of [`StoredJournal::export`].
+#[derive(Debug)]
+pub(super) struct Exported {
+    /// Its state.
+    pub head: JournalHead,
+    items: Vec<LogItem>,
+    /// Number of its last entry.
+    pub number: u64,
+}
+
+impl Exported {
+    /// Parses an export file. Returns `None` if even one bit was changed.
+    pub(super) fn read(bytes: Vec<u8>) -> Option<Self> {
+        let (number, content) = Content::import(bytes)?;
+        let (head, items) = decoded(&content).ok()?;
+        Some(Self { head: head?, items, number })
+    }
+}
+
+/// The open journal, owned by the driver.
+#[derive(Debug)]
+pub struct JournalFile {
+    file: LogFile,
+    head: JournalHead,
+    /// The records and the suspension of a vote history that is ahead of the blocks, until taken.
+    ahead: Option<(Vec<Record>, Option<Suspension>)>,
+    blocks: Arc<BlockStore>,
+    syncs: Arc<SyncTimes>,
+    _lock: Option<Arc<DirectoryLock>>,
+}
+
+impl JournalFile {
+    /// Takes the tip and the records of a vote history that is ahead of the blocks (D-16). The log
+    /// then stays as it is while the missing blocks are appended; do not compact it meanwhile.
+    pub(crate) fn take_ahead(&mut self) -> Option<(Height, Vec<Record>)> {
+        self.ahead.take().map(|(records, _)| (self.head.tip, records))
+    }
+
+    /// Atomically replaces the log with `live` (D-4). Blocks are unaffected.
+    ///
+    /// # Errors
+    /// Storage failed, and the node must stop. On reopening, the file has either the old log or the
+    /// new one.
+    pub fn compact(&mut self, live: &[Record]) -> Result<(), StoreError> {
+        self.write(live, LogFile::replace)
+    }
+
+    /// Returns the size of the log, in bytes.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.file.bytes()
+    }
+
+    /// Returns the sync time statistics.
+    #[must_use]
+    pub fn syncs(&self) -> Arc<SyncTimes> {
+        Arc::clone(&self.syncs)
+    }
+
+    fn write(
+        &mut self,
+        records: &[Record],
+        write: fn(&mut LogFile, Entry) -> Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
+        let started = Instant::now();
+        if let Some((_, suspension)) = self.ahead.take() {
+            // The caller knows nothing of the records, and has disabled signing instead.
+            self.head = self.head.reset(self.blocks.tip(), Cause::NewerThanBlocks);
+            let record = suspension.map(|suspension| Record::Suspension(Some(suspension)));
+            self.file.replace(entry(&self.head, record.iter().map(NewItem::of)))?;
+        }
+        let tip = self.tip_after(records)?;
+        if tip > self.blocks.tip() {
+            // Write blocks first, so that the log never names a missing one (D-3).
+            self.blocks.files().write(&blocks_of(records).map(Arc::as_ref).collect::<Vec<_>>())?;
+        }
+        // The log has already passed the blocks that were lost and have come back (D-16).
+        let is_new = |item: &NewItem<'_>| !matches!(item, NewItem::Block(height) if *height <= self.head.tip);
+        let items: Vec<NewItem<'_>> = records.iter().map(NewItem::of).filter(is_new).collect();
+        if !items.is_empty() || records.is_empty() {
+            let head = self.head.after(records, tip.max(self.head.tip));
+            // Succeed only after the sync (D-1).
+            write(&mut self.file, entry(&head, items))?;
+            self.head = head;
+        }
+        blocks_of(records).for_each(|block| self.blocks.accept(block));
+        self.syncs.note(started.elapsed());
+        Ok(())
+    }
+
+    /// Returns the tip after these records. Fails if a block would be replaced or skipped (D-3).
+    fn tip_after(&self, records: &[Record]) -> Result<Height, StoreError> {
+        blocks_of(records).try_fold(self.blocks.tip(), |tip, block| {
+            let (expected, found) = (tip.next(), block.block.header.height);
+            if expected == found { Ok(found) } else { Err(StoreError::BlockOrder { expected, found }) }
+        })
+    }
+}
+
+impl Journal for JournalFile {
+    type Error = StoreError;
+
+    fn append(&mut self, records: &[Record]) -> Result<(), StoreError> {
+        self.write(records, LogFile::append)
+    }
+}
+
+/// An empty list of records.
+const NOTHING: [LogItem; 0] = [];
+
+/// Decodes a log entry into its state and records.
+fn decoded(content: &Content) -> Result<(Option<JournalHead>, Vec<LogItem>), redb::Error> {
+    let (mut values, mut items) = (content.values(), Vec::new());
+    let head = values.decode()?;
+    while let Some(item) = values.decode()? {
+        items.push(item);
+    }
+    Ok((head, items))
+}
+
+/// Encodes a log entry: the resulting state, then the records.
+fn entry(head: &JournalHead, items: impl IntoIterator<Item = impl Encode>) -> Entry {
+    let mut entry = Entry::new();
+    entry.add(head);
+    items.into_iter().for_each(|item| entry.add(&item));
+    entry
+}
+
+fn blocks_of(records: &[Record]) -> impl Iterator<Item = &Arc<CommittedBlock>> {
+    records.iter().filter_map(|record| match record {
+        Record::Block(block) => Some(block),
+        _ => None,
+    })
+}

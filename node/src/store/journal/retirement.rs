@@ -1,0 +1,107 @@
+//! Ends a vote history for a relaunch, and replaces it with one for the new network.
+
+use super::history::{HistoryAt, HistoryHead, Voted};
+use super::history_files::{create_file, open_file};
+use super::{JournalHead, StoredJournal};
+use crate::store::remains::Remains;
+use crate::store::rename::rename_durably;
+use crate::store::{StoreError, StoreFile};
+use timecoin_protocol::engine::{Cause, Record};
+use timecoin_protocol::hash::GenesisHash;
+use timecoin_protocol::validator::{Epoch, Height};
+
+/// Last votes of a history that a relaunch has retired. They tell it from one that moved to another
+/// machine, and no import is ever newer (D-19).
+const RELAUNCHED: Voted = Voted { epoch: Epoch(u64::MAX), height: Height(u64::MAX) };
+
+impl HistoryHead {
+    /// Returns whether a relaunch has retired the history.
+    pub(crate) fn is_relaunched(&self) -> bool {
+        self.is_retired && self.voted == Some(RELAUNCHED)
+    }
+}
+
+/// The vote history of a stopped validator, locked until this is dropped.
+#[derive(Debug)]
+pub(crate) struct OldHistory {
+    at: HistoryAt,
+    journal: StoredJournal,
+    head: HistoryHead,
+    tip: Height,
+}
+
+impl OldHistory {
+    /// Opens a history of `network`. A missing one is created as incomplete (D-16). One that moved
+    /// to another machine is refused, since the key may have signed more there.
+    pub(crate) fn open(at: &HistoryAt, network: GenesisHash) -> Result<Self, StoreError> {
+        if !at.path.exists() {
+            create_file(&at.path, at.key, Some(Cause::Missing))?;
+        }
+        let journal = open_file(&at.path)?;
+        let found = journal.head.as_ref().and_then(JournalHead::history).cloned();
+        let mut head = found.unwrap_or_else(|| HistoryHead::new(at.key, Some(Cause::Missing)));
+        if head.key != at.key {
+            return Err(StoreError::OtherKey { path: at.path.clone(), found: head.key, expected: at.key });
+        }
+        if head.is_retired && !head.is_relaunched() {
+            return Err(StoreError::Retired { path: at.path.clone() });
+        }
+        if let Some(found) = head.genesis.replace(network).filter(|found| *found != network) {
+            return Err(StoreError::OtherGenesis { file: StoreFile::History, found, expected: network });
+        }
+        let tip = journal.head.as_ref().map_or(Height(0), |head| head.tip);
+        Ok(Self { at: at.clone(), journal, head, tip })
+    }
+
+    /// Returns the height of the last block that the validator is known to have had.
+    pub(crate) fn tip(&self) -> Height {
+        let voted = self.head.voted.filter(|_| !self.head.is_retired).unwrap_or_default();
+        self.tip.max(Height(voted.height.0.saturating_sub(1)))
+    }
+
+    /// Returns the records, in the order in which they were written.
+    pub(crate) fn records(&self) -> impl Iterator<Item = &Record> + Clone {
+        self.journal.records()
+    }
+
+    /// Notes whether the chain shows that the history is an old copy (D-16). A retired history
+    /// misses nothing, however far its chain has followed others since.
+    pub(crate) fn compare_with(&mut self, chain: &Remains) {
+        if !self.head.is_retired && chain.is_newer_than(self.tip) {
+            self.head.doubt.get_or_insert(Cause::OlderThanBlocks);
+        }
+    }
+
+    /// Returns the reason why the history may lack votes of its key, if there is one.
+    pub(crate) fn doubt(&self) -> Option<Cause> {
+        self.head.doubt.or(self.journal.suspension().map(|suspension| suspension.cause))
+    }
+
+    /// Ends the history for good, so that the key never signs on its network again. The records stay.
+    pub(crate) fn retire(&mut self) -> Result<(), StoreError> {
+        if self.head.is_retired {
+            return Ok(());
+        }
+        self.head = HistoryHead { is_retired: true, voted: Some(RELAUNCHED), ..self.head.clone() };
+        self.journal.update(self.head.clone())
+    }
+
+    /// Atomically replaces the history with a complete one for the `new` network. The key has
+    /// signed nothing there, since this history has kept it on the old one.
+    pub(crate) fn renew(self, new: GenesisHash) -> Result<(), StoreError> {
+        let Self { at, journal, .. } = self;
+        let failed = |source| StoreError::Io { what: "replace the vote history", path: at.path.clone(), source };
+        let path = std::fs::canonicalize(&at.path).map_err(failed)?;
+        let mut part = path.clone().into_os_string();
+        part.push(".part");
+        let part = std::path::PathBuf::from(part);
+        if part.exists() {
+            std::fs::remove_file(&part).map_err(failed)?;
+        }
+        create_file(&part, at.key, None)?;
+        // Bind it before it gets its name, so that it can never sign on the old network.
+        open_file(&part)?.update(HistoryHead { genesis: Some(new), ..HistoryHead::new(at.key, None) })?;
+        drop(journal); // Windows cannot replace an open file
+        rename_durably(&part, &path).map_err(failed)
+    }
+}

@@ -1,0 +1,284 @@
+//! The ledger as of one checkpoint, read through one transaction of the database.
+
+use super::tables::{
+    self, BLOCK_HASHES, EPOCHS, META_BEGIN, META_COMMIT, META_EARLIER, META_PATH, META_PRUNED, META_SPARSE, META_STATE,
+    OWNER_TRANSACTIONS, OWNER_UTXOS, Rank, TRANSACTIONS, UTXOS, VALIDATOR_SETS, outpoint_key, outpoint_of, owner_key,
+    owner_transaction_key, place_of_key,
+};
+use super::totals::{Total, Totals};
+use crate::store::blocks::{BlockFiles, BlockStore};
+use crate::store::database::schema::{META, rules_after};
+use crate::store::{StoreError, StoreFile};
+use redb::{Database, ReadOnlyTable, ReadableDatabase};
+use std::fmt;
+use std::ops::Bound;
+use std::sync::Arc;
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::block::Commit;
+use timecoin_protocol::codec::{Decode, Encode};
+use timecoin_protocol::hash::{BlockHash, Txid};
+use timecoin_protocol::ledger::ChainState;
+use timecoin_protocol::rules::RuleSet;
+use timecoin_protocol::transaction::{OutPoint, Utxo};
+use timecoin_protocol::trust::SignedHeader;
+use timecoin_protocol::validator::{Epoch, Height, ValidatorSet};
+
+/// The first height of an epoch, and its validators.
+#[derive(Clone, Debug)]
+pub struct StoredEpoch {
+    /// Height of its first block, which may not exist yet.
+    pub first: Height,
+    /// The validators that vote in it.
+    pub validators: Arc<ValidatorSet>,
+}
+
+impl From<&ChainState> for StoredEpoch {
+    fn from(state: &ChainState) -> Self {
+        Self { first: state.epoch_start, validators: Arc::clone(&state.validators) }
+    }
+}
+
+/// Consecutive blocks that were kept when a snapshot replaced the outputs (D-28).
+#[derive(Clone, Debug, Encode, Decode)]
+pub struct EarlierRun {
+    /// The header path from the genesis validators to its first block; empty for block 1.
+    pub path: Vec<SignedHeader>,
+    /// Height of its last block.
+    pub last: Height,
+}
+
+/// Returns the height of the block to which a stored path leads.
+fn first_of(path: &[SignedHeader]) -> Height {
+    path.last().map_or(Height(1), |last| last.header.height)
+}
+
+/// An immutable view of the tables, unaffected by later writes.
+pub struct Base {
+    state: ChainState,
+    pub(in crate::store) totals: Totals,
+    meta: ReadOnlyTable<&'static str, &'static [u8]>,
+    utxos: ReadOnlyTable<&'static [u8; 36], &'static [u8]>,
+    owner_utxos: ReadOnlyTable<&'static [u8; 64], &'static [u8]>,
+    transactions: ReadOnlyTable<&'static [u8; 32], (u64, u32)>,
+    owner_transactions: ReadOnlyTable<&'static [u8; 32], &'static [u8; 32]>,
+    block_hashes: ReadOnlyTable<&'static [u8; 32], u64>,
+    epochs: ReadOnlyTable<u64, (u64, &'static [u8; 32])>,
+    validator_sets: ReadOnlyTable<&'static [u8; 32], &'static [u8]>,
+}
+
+impl Base {
+    /// Opens the last checkpoint.
+    pub fn open(database: &Database) -> Result<Self, redb::Error> {
+        let transaction = database.begin_read()?;
+        let meta = transaction.open_table(META)?;
+        let state = meta.get(META_STATE)?.ok_or_else(|| redb::Error::Corrupted("it has no checkpoint".to_owned()))?;
+        let state = tables::decode(state.value())?;
+        Ok(Self {
+            state,
+            totals: Totals::default(),
+            meta,
+            utxos: transaction.open_table(UTXOS)?,
+            owner_utxos: transaction.open_table(OWNER_UTXOS)?,
+            transactions: transaction.open_table(TRANSACTIONS)?,
+            owner_transactions: transaction.open_table(OWNER_TRANSACTIONS)?,
+            block_hashes: transaction.open_table(BLOCK_HASHES)?,
+            epochs: transaction.open_table(EPOCHS)?,
+            validator_sets: transaction.open_table(VALIDATOR_SETS)?,
+        })
+    }
+
+    /// Returns the chain state at the checkpoint.
+    pub fn state(&self) -> &ChainState {
+        &self.state
+    }
+
+    /// Opens the last checkpoint for reading.
+    pub fn of(database: &Database) -> Result<Self, StoreError> {
+        StoreFile::Ledger.read(|| Self::open(database))
+    }
+
+    fn value<T: Encode + Decode<()>>(&self, key: &str) -> Result<Option<T>, redb::Error> {
+        self.meta.get(key)?.map(|value| tables::decode(value.value())).transpose()
+    }
+
+    fn height_in(&self, key: &str) -> Result<Height, redb::Error> {
+        let height = self.meta.get(key)?;
+        let bytes = height.as_ref().and_then(|height| height.value().first_chunk());
+        Ok(Height(bytes.map_or(0, |bytes| u64::from_le_bytes(*bytes))))
+    }
+
+    /// Returns the header path from the genesis validators to the block from which on all are kept.
+    /// Empty if that is block 1.
+    pub fn path(&self) -> Result<Vec<SignedHeader>, redb::Error> {
+        Ok(self.value(META_PATH)?.unwrap_or_default())
+    }
+
+    /// Returns the header path to the first block of the run that contains `height`.
+    pub fn path_below(&self, height: Height) -> Result<Vec<SignedHeader>, redb::Error> {
+        match self.earlier()?.into_iter().find(|run| height <= run.last) {
+            Some(run) => Ok(run.path),
+            None => self.path(),
+        }
+    }
+
+    /// Returns the runs of blocks from before snapshots, in ascending order.
+    pub fn earlier(&self) -> Result<Vec<EarlierRun>, redb::Error> {
+        Ok(self.value(META_EARLIER)?.unwrap_or_default())
+    }
+
+    /// Returns the height from which on all blocks are kept.
+    pub fn first_block(&self) -> Result<Height, redb::Error> {
+        Ok(first_of(&self.path()?))
+    }
+
+    /// Returns the height of the last snapshot that this ledger took, or 0. The indexes cover later
+    /// blocks, unless pruned.
+    pub fn begin(&self) -> Result<Height, redb::Error> {
+        self.height_in(META_BEGIN)
+    }
+
+    /// Returns the height below which pruning has removed the index rows.
+    pub fn pruned(&self) -> Result<Height, redb::Error> {
+        self.height_in(META_PRUNED)
+    }
+
+    /// Returns whether pruning has left most of the file unused.
+    pub fn is_sparse(&self) -> Result<bool, redb::Error> {
+        Ok(self.meta.get(META_SPARSE)?.is_some())
+    }
+
+    /// Returns the blocks that belong to this ledger, up to `tip`.
+    pub fn blocks(&self, files: BlockFiles, tip: Height) -> Result<Arc<BlockStore>, StoreError> {
+        let earlier = StoreFile::Ledger.read(|| self.earlier())?;
+        let earlier = earlier.iter().map(|run| first_of(&run.path)..=run.last).collect();
+        Ok(Arc::new(BlockStore::new(files, earlier, StoreFile::Ledger.read(|| self.first_block())?, tip)))
+    }
+
+    /// Returns the state at the checkpoint with its rules, and the commit of its block. Both come
+    /// from that block, or from the ledger's copy if the block is damaged. Another block at that
+    /// height means that the files do not belong together (D-8).
+    pub fn resume(&self, blocks: &BlockStore) -> Result<(ChainState, Option<Commit>), StoreError> {
+        let state = &self.state;
+        if state.height.0 == 0 {
+            return Ok((state.clone(), None));
+        }
+        let (commit, rules) = match blocks.block(state.height) {
+            Ok(Some(block)) if block.block.header.hash() == state.hash => (block.commit.clone(), rules_after(&block)?),
+            Ok(_) => return Err(self.block_gone()),
+            Err(error) if error.damaged().is_none() => return Err(error),
+            Err(error) => {
+                let saved = StoreFile::Ledger.read(|| self.value::<(Commit, u32)>(META_COMMIT))?;
+                let saved = saved.filter(|(commit, _)| commit.block == state.hash);
+                let saved = saved.and_then(|(commit, rules)| Some((commit, RuleSet::new(rules)?)));
+                saved.ok_or_else(|| StoreFile::Ledger.corrupt(format!("it needs its last block: {error}")))?
+            }
+        };
+        Ok((ChainState { rules, ..state.clone() }, Some(commit)))
+    }
+
+    /// Returns the error for blocks that do not belong to this ledger.
+    pub fn block_gone(&self) -> StoreError {
+        StoreFile::Blocks.corrupt(format!(
+            "it does not have block {} ({}), which ledger.redb was built from: the files are not of one moment",
+            self.state.height, self.state.hash
+        ))
+    }
+
+    /// Returns the height of the checkpoint.
+    pub fn height(&self) -> Height {
+        self.state.height
+    }
+
+    /// Returns all outputs, in order of outpoint.
+    pub fn outputs(&self) -> Result<impl Iterator<Item = Result<(OutPoint, Utxo), redb::Error>>, redb::Error> {
+        let rows = self.utxos.range::<&[u8; 36]>(..)?;
+        Ok(rows.map(|row| {
+            let (key, utxo) = row?;
+            Ok((tables::outpoint(key.value()), tables::decode(utxo.value())?))
+        }))
+    }
+
+    pub fn utxo(&self, outpoint: &OutPoint) -> Result<Option<Utxo>, redb::Error> {
+        self.utxos.get(&outpoint_key(outpoint))?.map(|bytes| tables::decode(bytes.value())).transpose()
+    }
+
+    pub fn place_of(&self, txid: &Txid) -> Result<Option<(Height, u32)>, redb::Error> {
+        let place = self.transactions.get(&txid.0)?.map(|place| place.value());
+        Ok(place.map(|(height, position)| (Height(height), position)))
+    }
+
+    pub fn height_of(&self, hash: &BlockHash) -> Result<Option<Height>, redb::Error> {
+        Ok(self.block_hashes.get(&hash.0)?.map(|height| Height(height.value())))
+    }
+
+    pub fn epoch(&self, epoch: Epoch) -> Result<Option<StoredEpoch>, redb::Error> {
+        let Some(row) = self.epochs.get(epoch.0)? else { return Ok(None) };
+        let (first, hash) = row.value();
+        let set = self.validator_sets.get(hash)?;
+        let set = set.ok_or_else(|| redb::Error::Corrupted(format!("it lacks the validators of epoch {epoch}")))?;
+        Ok(Some(StoredEpoch { first: Height(first), validators: Arc::new(tables::decode(set.value())?) }))
+    }
+
+    /// Returns the outputs of an owner after `after`, in order of rank.
+    pub fn utxos_of(
+        &self,
+        owner: &Owner,
+        after: Option<Rank>,
+    ) -> Result<impl Iterator<Item = Result<(OutPoint, Utxo), redb::Error>>, redb::Error> {
+        let first = owner_key(owner, &Rank::new(Amount(u64::MAX), OutPoint { txid: Txid([0; 32]), index: 0 }));
+        let last = owner_key(owner, &Rank::new(Amount(0), OutPoint { txid: Txid([u8::MAX; 32]), index: u32::MAX }));
+        let after = after.map(|rank| owner_key(owner, &rank));
+        let start = after.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
+        let rows = self.owner_utxos.range::<&[u8; 64]>((start, Bound::Included(&last)))?;
+        Ok(rows.map(|row| {
+            let (key, utxo) = row?;
+            Ok((outpoint_of(key.value()), tables::decode(utxo.value())?))
+        }))
+    }
+
+    /// Returns the number and sum of an owner's outputs.
+    pub(in crate::store) fn total_of(&self, owner: &Owner) -> Result<Total, redb::Error> {
+        if let Some(total) = self.totals.get(owner) {
+            return Ok(total);
+        }
+        let mut total = Total::default();
+        for row in self.utxos_of(owner, None)? {
+            total = total.plus(Total::of(&row?.1));
+        }
+        self.totals.remember(*owner, total);
+        Ok(total)
+    }
+
+    /// Returns the first height at or above `from` with a transaction that involves `owner`.
+    pub fn next_block_of(&self, owner: &Owner, from: Height) -> Result<Option<Height>, redb::Error> {
+        let (first, last) =
+            (owner_transaction_key(owner, from, 0), owner_transaction_key(owner, Height(u64::MAX), u32::MAX));
+        let row = self.owner_transactions.range::<&[u8; 32]>(&first..=&last)?.next().transpose()?;
+        Ok(row.map(|(key, _)| place_of_key(key.value()).0))
+    }
+
+    /// Returns the transactions of an owner below `before`, newest first.
+    pub fn transactions_of(
+        &self,
+        owner: &Owner,
+        before: Option<(Height, u32)>,
+    ) -> Result<impl Iterator<Item = Result<(Height, u32, Txid), redb::Error>>, redb::Error> {
+        let first = owner_transaction_key(owner, Height(0), 0);
+        let last = owner_transaction_key(owner, Height(u64::MAX), u32::MAX);
+        let before = before.map(|(height, position)| owner_transaction_key(owner, height, position));
+        let end = before.as_ref().map_or(Bound::Included(&last), Bound::Excluded);
+        let rows = self.owner_transactions.range::<&[u8; 32]>((Bound::Included(&first), end))?;
+        Ok(rows.rev().map(|row| {
+            let (key, txid) = row?;
+            let (height, position) = place_of_key(key.value());
+            Ok((height, position, Txid(*txid.value())))
+        }))
+    }
+}
+
+impl fmt::Debug for Base {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Base").field("height", &self.height()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,162 @@
+//! The ledger's tables and row formats (`SPEC.md` D-6, D-7).
+//!
+//! Ordered keys are fixed-width and big-endian, so byte order matches logical order. Values use the
+//! canonical encoding.
+
+use redb::TableDefinition;
+use std::cmp::Reverse;
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::bounds::{BLOCK_BYTES_MAX, CLOSING_LISTED_BYTES_MAX, VALIDATORS_MAX};
+use timecoin_protocol::codec::{self, Decode, Encode};
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::{OutPoint, Utxo};
+use timecoin_protocol::validator::Height;
+
+/// Outpoint → canonical `Utxo`.
+pub const UTXOS: TableDefinition<'static, &[u8; 36], &[u8]> = TableDefinition::new("utxos");
+/// Owner ‖ rank → canonical `Utxo`. An owner's outputs form one key range.
+pub const OWNER_UTXOS: TableDefinition<'static, &[u8; 64], &[u8]> = TableDefinition::new("owner_utxos");
+/// Txid → height and position in the block.
+pub const TRANSACTIONS: TableDefinition<'static, &[u8; 32], (u64, u32)> = TableDefinition::new("transactions");
+/// Owner ‖ height ‖ position → txid.
+pub const OWNER_TRANSACTIONS: TableDefinition<'static, &[u8; 32], &[u8; 32]> = TableDefinition::new("history");
+/// Block hash → height.
+pub const BLOCK_HASHES: TableDefinition<'static, &[u8; 32], u64> = TableDefinition::new("block_hashes");
+
+/// Epoch → height of its first block, and hash of its validator set (V-1).
+pub const EPOCHS: TableDefinition<'static, u64, (u64, &[u8; 32])> = TableDefinition::new("epochs");
+/// Hash of a validator set → canonical `ValidatorSet`, shared between epochs.
+pub const VALIDATOR_SETS: TableDefinition<'static, &[u8; 32], &[u8]> = TableDefinition::new("validator_sets");
+
+/// Key in `meta`: canonical `ChainState` of the checkpoint.
+pub const META_STATE: &str = "state";
+/// Key in `meta`, if it started from a snapshot: the snapshot's height, u64
+/// little-endian. The indexes cover later blocks.
+pub const META_BEGIN: &str = "begin";
+/// Key in `meta`, if early blocks are missing: the header path from the genesis
+/// validators to the first stored block.
+pub const META_PATH: &str = "path";
+/// Key in `meta`: the commit of the checkpoint's block and the number of the rules after it, so that
+/// a node starts even if that block is damaged. Earlier releases do not update it.
+pub const META_COMMIT: &str = "commit";
+/// Key in `meta`: the runs of blocks that were kept when a snapshot replaced the outputs.
+pub const META_EARLIER: &str = "earlier";
+/// Key in `meta`: the height below which pruning has removed the index rows.
+pub const META_PRUNED: &str = "pruned";
+/// Key in `meta`, present if pruning has freed so much that the next start compacts the file.
+pub const META_SPARSE: &str = "sparse";
+
+/// Largest row that is ever read back, in bytes.
+pub const ROW_BYTES_MAX: usize = 31 * 1024 * 1024;
+
+const _: () = assert!(
+    BLOCK_BYTES_MAX + CLOSING_LISTED_BYTES_MAX + 3 * VALIDATORS_MAX * 70 + 1024 * 1024 < ROW_BYTES_MAX,
+    "any block with its commits fits a row"
+);
+
+/// Decodes a row's value. A failure means that the row is corrupt.
+pub fn decode<T: Encode + Decode<()>>(bytes: &[u8]) -> Result<T, redb::Error> {
+    codec::decode(bytes, ROW_BYTES_MAX).map_err(|error| redb::Error::Corrupted(format!("a row is unreadable: {error}")))
+}
+
+/// Encodes a [`UTXOS`] key, which sorts like its outpoint.
+pub fn outpoint_key(outpoint: &OutPoint) -> [u8; 36] {
+    joined([&outpoint.txid.0, &outpoint.index.to_be_bytes(), &[]])
+}
+
+/// Returns the outpoint of a key of [`UTXOS`].
+pub fn outpoint(key: &[u8; 36]) -> OutPoint {
+    let (txid, index) = key.split_at(32);
+    OutPoint { txid: Txid(joined([txid, &[], &[]])), index: u32::from_be_bytes(joined([index, &[], &[]])) }
+}
+
+/// The sort key of an owner's outputs: largest first, then by outpoint. Wallets find their money
+/// quickly even if the address is flooded with dust.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Rank {
+    amount: Reverse<Amount>,
+    outpoint: OutPoint,
+}
+
+impl Rank {
+    /// Returns the rank of an output with this amount.
+    #[must_use]
+    pub const fn new(amount: Amount, outpoint: OutPoint) -> Self {
+        Self { amount: Reverse(amount), outpoint }
+    }
+
+    /// Returns the rank of an output.
+    #[must_use]
+    pub const fn of(outpoint: OutPoint, utxo: &Utxo) -> Self {
+        Self::new(utxo.output.amount, outpoint)
+    }
+}
+
+/// Encodes an [`OWNER_UTXOS`] key, which sorts by owner, then rank.
+pub fn owner_key(owner: &Owner, rank: &Rank) -> [u8; 64] {
+    // Invert the bits, so that larger amounts sort first.
+    joined([&owner.0, &(!rank.amount.0.0).to_be_bytes(), &outpoint_key(&rank.outpoint)])
+}
+
+/// Returns the outpoint of a key of [`OWNER_UTXOS`].
+pub fn outpoint_of(key: &[u8; 64]) -> OutPoint {
+    let (_, key) = key.split_at(28);
+    outpoint(&joined([key, &[], &[]]))
+}
+
+/// Encodes a [`OWNER_TRANSACTIONS`] key, which sorts by owner, then height and position.
+pub fn owner_transaction_key(owner: &Owner, height: Height, position: u32) -> [u8; 32] {
+    joined([&owner.0, &height.0.to_be_bytes(), &position.to_be_bytes()])
+}
+
+/// Returns the height and position of a key of [`OWNER_TRANSACTIONS`].
+pub fn place_of_key(key: &[u8; 32]) -> (Height, u32) {
+    let (_, place) = key.split_at(20);
+    let (height, position) = place.split_at(8);
+    (Height(u64::from_be_bytes(joined([height, &[], &[]]))), u32::from_be_bytes(joined([position, &[], &[]])))
+}
+
+fn joined<const N: usize>(parts: [&[u8]; 3]) -> [u8; N] {
+    let mut out = [0; N];
+    for (to, from) in out.iter_mut().zip(parts.into_iter().flatten()) {
+        *to = *from;
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        /// Key order matches logical order (D-7).
+        #[test]
+        fn keys_are_ordered_like_outpoints(a in any::<([u8; 32], u32)>(), b in any::<([u8; 32], u32)>()) {
+            let [a, b] = [a, b].map(|(txid, index)| OutPoint { txid: Txid(txid), index });
+            prop_assert_eq!(outpoint_key(&a).cmp(&outpoint_key(&b)), a.cmp(&b));
+            let same = OutPoint { index: b.index, ..a };
+            prop_assert_eq!(outpoint_key(&a).cmp(&outpoint_key(&same)), a.cmp(&same));
+        }
+
+        /// Key order matches logical order (D-7).
+        #[test]
+        fn keys_of_an_owner_are_ordered_like_ranks(a in any::<([u8; 32], u64)>(), b in any::<([u8; 32], u64)>()) {
+            let [a, b] = [a, b].map(|(txid, units)| Rank::new(Amount(units), OutPoint { txid: Txid(txid), index: 0 }));
+            let key = |rank| owner_key(&Owner([7; 20]), &rank);
+            prop_assert_eq!(key(a).cmp(&key(b)), a.cmp(&b));
+            let same = Rank { amount: b.amount, ..a };
+            prop_assert_eq!(key(same).cmp(&key(b)), same.cmp(&b));
+        }
+
+        /// Fixed-width keys round-trip (D-7).
+        #[test]
+        fn keys_lead_back_to_their_values(owner in any::<[u8; 20]>(), txid in any::<[u8; 32]>(), index: u32, height: u64) {
+            let outpoint = OutPoint { txid: Txid(txid), index };
+            prop_assert_eq!(outpoint_of(&owner_key(&Owner(owner), &Rank::new(Amount(height), outpoint))), outpoint);
+            let key = owner_transaction_key(&Owner(owner), Height(height), index);
+            prop_assert_eq!(place_of_key(&key), (Height(height), index));
+        }
+    }
+}

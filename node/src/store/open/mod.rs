@@ -1,0 +1,342 @@
+//! Opening a data directory (`SPEC.md` D-5, D-8).
+
+mod fit;
+
+pub(super) use fit::{last_durable, mismatch};
+
+use super::blocks::folder::{InDirectory, SegmentFolder};
+use super::blocks::{BlockFiles, BlockStore, damage};
+use super::database::schema::{self, Layout, META};
+use super::database::{DatabaseFile, durable_write};
+use super::directory::{DirectoryLock, remove};
+use super::journal::history::{HistoryAt, HistoryHead};
+use super::journal::{JournalFile, Origin, Owner, StoredJournal, history_files, replay};
+use super::ledger::base::Base;
+use super::ledger::published::{CheckpointThread, Checkpoints, Published};
+use super::ledger::rebuild::rebuild;
+use super::ledger::tables::META_SPARSE;
+use super::ledger::{LedgerStore, checkpoint};
+use super::reader::ChainReader;
+use super::snapshots::adoption;
+use super::upkeep::check_ledger;
+use super::{StoreError, StoreFile};
+use crate::bounds::LAYERS_MAX;
+use fit::Fit;
+use redb::StorageBackend;
+use std::fs::OpenOptions;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use timecoin_protocol::block::Commit;
+use timecoin_protocol::engine::{Cause, Past, Record};
+use timecoin_protocol::genesis::Genesis;
+use timecoin_protocol::hash::GenesisHash;
+use timecoin_protocol::keys::PublicKey;
+use timecoin_protocol::ledger::{ChainState, genesis_state};
+use timecoin_protocol::validator::Height;
+
+/// File in the data directory that makes the next start check the whole ledger (D-25).
+const SUSPECT_FILE: &str = "ledger.suspect";
+
+/// Makes the next start in `dir` check the whole ledger, so that a node which stopped at damage is
+/// not reported ready again.
+pub(crate) fn suspect_ledger(dir: &Path) {
+    // Without the file, the next start runs until it meets the damage again.
+    let _ = std::fs::write(dir.join(SUSPECT_FILE), "");
+}
+
+/// The opened storage, and the state to resume from.
+#[derive(Debug)]
+pub struct Opened {
+    /// The journal, for committing turns.
+    pub journal: JournalFile,
+    /// The engine's ledger. It is at `state` until the blocks in `records` are pushed.
+    pub ledger: LedgerStore,
+    /// Read access for all other components.
+    pub reader: Arc<ChainReader>,
+    /// The chain state at the checkpoint.
+    pub state: ChainState,
+    /// The commit of the checkpoint's block; `None` at genesis.
+    pub last_commit: Option<Commit>,
+    /// The records to replay, in order, including the blocks above the checkpoint. May include
+    /// records of heights up to the checkpoint.
+    pub records: Vec<Record>,
+    /// State of the vote history (D-14…D-19). Empty for a node without a validator key.
+    ///
+    /// If the history is newer than the blocks, its records are not in `records`, and `doubt` says
+    /// so. `Consensus::restore` keeps them until the blocks are back. Any other user of the journal
+    /// drops them with its first write, and must disable signing.
+    pub past: Past,
+}
+
+/// Ways to open storage.
+#[derive(Debug)]
+pub struct Store;
+
+impl Store {
+    /// Opens the data directory `dir`; a new one is filled with the genesis UTXO set.
+    ///
+    /// # Errors
+    /// [`StoreError`]: the directory is in use, foreign or damaged, or the disk failed.
+    pub fn open(dir: &Path, genesis: &Genesis) -> Result<Opened, StoreError> {
+        Self::open_with(dir, genesis, None)
+    }
+
+    /// Opens the data directory `dir` of a validator, whose journal is its vote history.
+    ///
+    /// # Errors
+    /// [`StoreError`] as from [`open`](Self::open), and if the history is in use, of another key or
+    /// network, or retired.
+    pub fn open_with(dir: &Path, genesis: &Genesis, history: Option<&HistoryAt>) -> Result<Opened, StoreError> {
+        let lock = Arc::new(DirectoryLock::acquire(dir)?);
+        adoption::finish(dir, genesis)?;
+        let create = |file: StoreFile| DatabaseFile::create(file, &dir.join(file.name()));
+        let journal = match history {
+            Some(at) => {
+                if !at.path.exists() {
+                    // A missing history disables signing (D-16).
+                    history_files::create_file(&at.path, at.key, Some(Cause::Missing))?;
+                }
+                history_files::open_file(&at.path)?
+            }
+            None => open_journal(dir)?,
+        };
+        let files = Files {
+            journal,
+            owner: history.cloned(),
+            blocks: create(StoreFile::Blocks)?,
+            folder: Some(Box::new(InDirectory(dir.to_owned()))),
+            ledger: create(StoreFile::Ledger)?,
+            lock: Some(lock),
+        };
+        files.open(genesis, |published| {
+            let failed =
+                |source| StoreError::Io { what: "start a checkpoint thread for", path: dir.to_owned(), source };
+            CheckpointThread::start(published).map(Checkpoints::Background).map_err(failed)
+        })
+    }
+
+    /// Opens storage on custom backends, such as simulated disks. Checkpoints run inside `publish`,
+    /// to keep runs deterministic. All blocks stay in the one backend.
+    ///
+    /// # Errors
+    /// [`StoreError`] as from [`open`](Self::open), except for directory errors.
+    pub fn open_on<B: StorageBackend>(disks: Disks<B>, genesis: &Genesis) -> Result<Opened, StoreError> {
+        Self::open_on_with(disks, genesis, None)
+    }
+
+    /// Opens storage on custom backends, with the vote history of `owner` as the journal.
+    ///
+    /// # Errors
+    /// As from [`open_with`](Self::open_with), except for file errors.
+    pub fn open_on_with<B: StorageBackend>(
+        disks: Disks<B>,
+        genesis: &Genesis,
+        owner: Option<PublicKey>,
+    ) -> Result<Opened, StoreError> {
+        Self::open_on_parts(disks, None, genesis, owner)
+    }
+
+    /// Opens storage like [`open_on_with`](Self::open_on_with), with `folder` in place of `blocks/`.
+    ///
+    /// # Errors
+    /// As from [`open_on_with`](Self::open_on_with).
+    pub fn open_on_folder<B: StorageBackend>(
+        disks: Disks<B>,
+        folder: impl SegmentFolder,
+        genesis: &Genesis,
+        owner: Option<PublicKey>,
+    ) -> Result<Opened, StoreError> {
+        Self::open_on_parts(disks, Some(Box::new(folder)), genesis, owner)
+    }
+
+    fn open_on_parts<B: StorageBackend>(
+        disks: Disks<B>,
+        folder: Option<Box<dyn SegmentFolder>>,
+        genesis: &Genesis,
+        owner: Option<PublicKey>,
+    ) -> Result<Opened, StoreError> {
+        let files = Files {
+            folder,
+            journal: StoredJournal::read(StoreFile::Journal, disks.journal)?,
+            blocks: DatabaseFile::on(StoreFile::Blocks, disks.blocks)?,
+            ledger: DatabaseFile::on(StoreFile::Ledger, disks.ledger)?,
+            owner: owner.map(|key| HistoryAt { path: PathBuf::new(), key }),
+            lock: None,
+        };
+        files.open(genesis, |_| Ok(Checkpoints::Inline))
+    }
+
+    /// Treats the vote history on a custom backend as just imported (D-19).
+    ///
+    /// # Errors
+    /// Storage failed, or holds no history.
+    pub fn import_history_on(disk: impl StorageBackend) -> Result<(), StoreError> {
+        StoredJournal::read(StoreFile::History, disk)?.note_origin(Origin::Imported)
+    }
+}
+
+/// Storage backends that replace the files of a data directory.
+#[derive(Clone, Debug)]
+pub struct Disks<B> {
+    /// Replaces `journal.log`.
+    pub journal: B,
+    /// Replaces `blocks.redb`.
+    pub blocks: B,
+    /// Replaces `ledger.redb`.
+    pub ledger: B,
+}
+
+/// Opens the journal of a node without a validator key. The directory lock protects it.
+fn open_journal(dir: &Path) -> Result<StoredJournal, StoreError> {
+    let path = dir.join(StoreFile::Journal.name());
+    let opened = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path);
+    let file = opened.map_err(|source| StoreError::Io { what: "open", path, source })?;
+    StoredJournal::read_file(StoreFile::Journal, file)
+}
+
+/// The opened files, not yet checked for consistency.
+struct Files {
+    journal: StoredJournal,
+    /// The validator, if the journal is a vote history.
+    owner: Option<HistoryAt>,
+    blocks: DatabaseFile,
+    folder: Option<Box<dyn SegmentFolder>>,
+    ledger: DatabaseFile,
+    lock: Option<Arc<DirectoryLock>>,
+}
+
+impl Files {
+    fn open(
+        self,
+        genesis: &Genesis,
+        checkpoints: impl FnOnce(&Arc<Published>) -> Result<Checkpoints, StoreError>,
+    ) -> Result<Opened, StoreError> {
+        let Self { mut journal, owner, blocks, folder, ledger: mut database, lock } = self;
+        let (dir, network) = (lock.as_deref().map(DirectoryLock::dir), genesis.hash());
+        let layout = schema::update(StoreFile::Ledger, &database, network)?;
+        let is_new_ledger = layout != Layout::Current;
+        if !is_new_ledger && schema::layout_of(StoreFile::Blocks, &blocks, network)? == Layout::None {
+            let base = Base::of(&database)?;
+            if base.height().0 > 0 {
+                return Err(base.block_gone());
+            }
+        }
+        let files = BlockFiles::new(blocks, folder, network)?;
+        if is_new_ledger {
+            begin_ledger(&database, &files, genesis, layout)?;
+        }
+        begin_journal(&mut journal, owner.as_ref(), network)?;
+        let suspect = dir.map(|dir| dir.join(SUSPECT_FILE)).filter(|file| file.exists());
+        if suspect.is_some() {
+            tracing::info!("the last run stopped at a damaged ledger; checking all of it");
+            database.check()?;
+        }
+        shrink_if_sparse(&mut database)?;
+
+        let base = Base::of(&database)?;
+        let begin = StoreFile::Ledger.read(|| base.begin())?;
+        let (fit, tip) = fit::fit(&mut journal, files.written(base.height())?, base.state(), begin)?;
+        let blocks = base.blocks(files, tip)?;
+        if let Some(file) = suspect {
+            check_ledger(&database, &blocks, genesis)?;
+            remove(&file)?;
+        }
+        let (mut state, mut last_commit) = base.resume(&blocks)?;
+        list_damage(&blocks, dir);
+        let published = Arc::new(Published::new(database, base));
+        let checkpoints = checkpoints(&published)?;
+        let mut ledger = LedgerStore::new(Arc::clone(&published), Arc::clone(&blocks), checkpoints, lock.clone());
+        if state.height < tip && (is_new_ledger || is_far_behind(&state, tip) || matches!(fit, Fit::Moved(_))) {
+            state = rebuild(&mut ledger, &blocks, &genesis.params, state)?;
+            last_commit = blocks.block(tip)?.map(|block| block.commit.clone());
+        }
+        let reader = Arc::new(ChainReader::new(published, Arc::clone(&blocks), lock.clone()));
+        if let Fit::Moved(origin) = fit {
+            fit::adopt(&mut journal, &reader, origin)?;
+        }
+        let mut past = past_of(journal.filled_head()?.history());
+        if fit == Fit::Ahead {
+            past.doubt = Some(Cause::NewerThanBlocks);
+        }
+        let (journal, log) = journal.opened(Arc::clone(&blocks), lock)?;
+        let records = replay::records(&blocks, log, state.height)?;
+        Ok(Opened { journal, ledger, reader, state, last_commit, records, past })
+    }
+}
+
+/// Initializes a new journal, and refuses one of another network or owner (D-8).
+fn begin_journal(
+    journal: &mut StoredJournal,
+    owner: Option<&HistoryAt>,
+    network: GenesisHash,
+) -> Result<(), StoreError> {
+    match (owner, journal.head.as_ref().map(|head| &head.owner)) {
+        (Some(at), _) => history_files::prepare(journal, at, network),
+        (None, None) => journal.begin(Owner::Node(network)),
+        (None, Some(Owner::Node(found))) if *found == network => Ok(()),
+        (None, Some(Owner::Node(found))) => {
+            Err(StoreError::OtherGenesis { file: StoreFile::Journal, found: *found, expected: network })
+        }
+        (None, Some(Owner::Validator(head))) => Err(StoreError::IsHistory(head.key)),
+    }
+}
+
+/// Fills the ledger with the genesis UTXO set, so that all blocks are applied to it (D-8).
+fn begin_ledger(ledger: &DatabaseFile, files: &BlockFiles, genesis: &Genesis, found: Layout) -> Result<(), StoreError> {
+    let has_beginning = files.first_from(Height(1))?.is_none_or(|first| first == Height(1));
+    match found {
+        Layout::Earlier(version) if has_beginning => {
+            tracing::info!(version, "the ledger has the layout of an earlier version; rebuilding it");
+        }
+        // The ledger cannot be rebuilt from the stored blocks.
+        Layout::Earlier(version) => return Err(StoreFile::Ledger.other_version(version)),
+        _ if has_beginning => {}
+        _ => {
+            tracing::warn!("the ledger and the first blocks are missing; fetching the chain again");
+            files.remove_from_table(Height(u64::MAX))?;
+            files.segments().map_or(Ok(()), |segments| segments.remove(segments.numbers()?))?;
+        }
+    }
+    let state = genesis_state(genesis)?;
+    StoreFile::Ledger.tried(|| checkpoint::write_genesis(ledger, genesis, &state))
+}
+
+/// Compacts a ledger that pruning has left mostly unused. That needs a file without readers.
+pub(super) fn shrink_if_sparse(ledger: &mut DatabaseFile) -> Result<(), StoreError> {
+    if !StoreFile::Ledger.read(|| Base::open(ledger)?.is_sparse())? {
+        return Ok(());
+    }
+    tracing::info!("compacting the ledger, since many blocks were removed");
+    StoreFile::Ledger.tried(|| {
+        let transaction = durable_write(ledger)?;
+        transaction.open_table(META)?.remove(META_SPARSE)?;
+        Ok::<_, redb::Error>(transaction.commit()?)
+    })?;
+    ledger.shrink()
+}
+
+/// Lists the blocks that an earlier run or a repair found damaged (D-27).
+fn list_damage(blocks: &BlockStore, dir: Option<&Path>) {
+    // The checkpoint's block was damaged or missing, so those below it may be missing too.
+    if let Some(checkpoint) = blocks.damaged().iter().next() {
+        let last = blocks.files().last().ok().flatten().unwrap_or_default();
+        blocks.list_damaged(&std::iter::once(last.next()..=checkpoint).collect());
+    }
+    blocks.list_damaged(&dir.map(damage::load).unwrap_or_default());
+}
+
+fn past_of(head: Option<&HistoryHead>) -> Past {
+    let past = |head: &HistoryHead| Past {
+        doubt: head.doubt,
+        voted: head.voted.map(|voted| voted.epoch),
+        asks_quorum: true, // recover our signatures after every start (D-18)
+    };
+    head.map(past).unwrap_or_default()
+}
+
+/// Returns whether more blocks are above the checkpoint than a running node allows, as after an
+/// interrupted rebuild. Replaying them in the engine would load them all into memory.
+pub(super) fn is_far_behind(state: &ChainState, tip: Height) -> bool {
+    let layers_max = u64::try_from(LAYERS_MAX).unwrap_or(u64::MAX);
+    tip.0.saturating_sub(state.height.0) > layers_max
+}

@@ -1,0 +1,225 @@
+//! Snapshots kept for joining nodes (`SPEC.md` D-21), and snapshots exported by the operator.
+
+use super::file::{SnapshotError, SnapshotFile, Summary, write_snapshot};
+use super::trust::Trust;
+use crate::bounds::SNAPSHOTS_KEPT;
+use crate::store::blocks::BlockFiles;
+use crate::store::database::DatabaseFile;
+use crate::store::database::schema::layout_of;
+use crate::store::directory::DirectoryLock;
+use crate::store::ledger::base::Base;
+use crate::store::ledger::headers;
+use crate::store::ledger::overlay::Overlay;
+use crate::store::rename::rename_durably;
+use crate::store::{ChainReader, StoreError, StoreFile, StoredEpoch};
+use arc_swap::ArcSwap;
+use std::cmp::Reverse;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use timecoin_protocol::block::{CommittedBlock, Header};
+use timecoin_protocol::bounds::SNAPSHOT_EPOCHS;
+use timecoin_protocol::genesis::Genesis;
+use timecoin_protocol::snapshot::Handover;
+use timecoin_protocol::trust::TrustedSet;
+use timecoin_protocol::validator::{Epoch, Height};
+use timecoin_protocol::wire::SnapshotRequest;
+
+/// Subdirectory of the data directory for snapshots served to peers.
+pub(in crate::store) const FOLDER: &str = "snapshots";
+/// File extension of snapshots.
+const SUFFIX: &str = "snapshot";
+/// File extension of snapshots being written.
+pub(in crate::store) const SUFFIX_UNFINISHED: &str = "part";
+
+/// The latest snapshots. All nodes snapshot the same blocks, so a joining node can fetch each part
+/// from a different peer.
+#[derive(Debug)]
+pub struct KeptSnapshots {
+    chain: Arc<ChainReader>,
+    genesis: Arc<Genesis>,
+    /// Snapshot files, newest first.
+    files: ArcSwap<Vec<Arc<SnapshotFile>>>,
+    writing: Mutex<()>,
+    stopped: AtomicBool,
+}
+
+impl KeptSnapshots {
+    /// Creates an empty collection. Call [`find`](Self::find) to load existing snapshots.
+    #[must_use]
+    pub fn new(chain: Arc<ChainReader>, genesis: Arc<Genesis>) -> Self {
+        Self { chain, genesis, files: ArcSwap::default(), writing: Mutex::default(), stopped: AtomicBool::new(false) }
+    }
+
+    /// Checks the snapshots written before the node started, and loads the intact ones.
+    pub fn find(&self) {
+        let entries = self.chain.dir().and_then(|dir| std::fs::read_dir(dir.join(FOLDER)).ok());
+        let paths = entries.into_iter().flatten().flatten().map(|entry| entry.path());
+        let files = paths.filter_map(|path| match SnapshotFile::open(&path).and_then(|file| self.checked(file)) {
+            Ok(file) => Some(Arc::new(file)),
+            Err(SnapshotError::Stopped) => None,
+            Err(error) => {
+                // An incomplete file, or one whose blocks are gone, is no sign of a bad disk.
+                if path.extension().is_some_and(|suffix| suffix == SUFFIX) && !matches!(error, SnapshotError::NoBlock) {
+                    tracing::warn!(path = %path.display(), %error, "removing a damaged snapshot; check the disk");
+                }
+                let _ = std::fs::remove_file(path);
+                None
+            }
+        });
+        let mut files: Vec<_> = files.collect();
+        files.sort_unstable_by_key(|file| Reverse(file.height()));
+        self.files.store(Arc::new(files));
+    }
+
+    /// Checks a snapshot as a joining node does, since its format has no checksums.
+    fn checked(&self, file: SnapshotFile) -> Result<SnapshotFile, SnapshotError> {
+        if !(self.chain.first_block()..=self.chain.tip()).contains(&file.height()) {
+            return Err(SnapshotError::NoBlock);
+        }
+        let handover = file.handover()?;
+        let block = Some(handover.block.block.header.hash());
+        Trust { block, checkpoints: &[], known: None, now_ms: 0 }.check(&handover, &self.genesis)?;
+        for part in 0..=u8::MAX {
+            if self.stopped.load(Ordering::Relaxed) {
+                return Err(SnapshotError::Stopped);
+            }
+            handover.check_part(part, file.part(part)?)?;
+        }
+        Ok(file)
+    }
+
+    /// Deletes the snapshots that `is_useless` selects.
+    fn remove(&self, is_useless: impl Fn(&SnapshotFile) -> bool) {
+        let before = self.files.rcu(|files| files.iter().filter(|file| !is_useless(file)).cloned().collect::<Vec<_>>());
+        for file in before.iter().filter(|file| is_useless(file)) {
+            let _ = std::fs::remove_file(file.path());
+        }
+    }
+
+    /// Returns whether a block gets a snapshot: it must be the first of an epoch whose number is a
+    /// nonzero multiple of `SNAPSHOT_EPOCHS`.
+    #[must_use]
+    pub const fn is_due(header: &Header, epoch_start: Height) -> bool {
+        header.height.0 == epoch_start.0 && header.epoch.0 > 0 && header.epoch.0.is_multiple_of(SNAPSHOT_EPOCHS)
+    }
+
+    /// Returns the number of blocks from one snapshot to the next.
+    #[must_use]
+    pub const fn distance(genesis: &Genesis) -> u64 {
+        genesis.params.epoch_blocks.saturating_mul(SNAPSHOT_EPOCHS)
+    }
+
+    /// Returns the answer to a peer's request, if it is in one of the snapshots.
+    #[must_use]
+    pub fn answer(&self, request: SnapshotRequest) -> Option<Vec<u8>> {
+        self.files.load().iter().find_map(|file| {
+            file.answer(request).unwrap_or_else(|error| {
+                tracing::warn!(path = %file.path().display(), %error, "removing a damaged snapshot; check the disk");
+                self.remove(|kept| kept.height() == file.height());
+                None
+            })
+        })
+    }
+
+    /// Writes a snapshot of a recent block and deletes the oldest snapshot, while the node keeps
+    /// running.
+    ///
+    /// # Errors
+    /// [`SnapshotError`]
+    pub fn keep(&self, height: Height) -> Result<(), SnapshotError> {
+        let before = self.files.load_full();
+        let (file, _) = self.write(height, &self.folder())?;
+        let mut files = vec![Arc::new(SnapshotFile::open(&file)?)];
+        files.extend(before.iter().cloned());
+        for old in files.split_off(files.len().min(SNAPSHOTS_KEPT)) {
+            let _ = std::fs::remove_file(old.path());
+        }
+        self.files.store(Arc::new(files));
+        Ok(())
+    }
+
+    /// Prunes blocks older than `epochs` epochs, while the node keeps running.
+    ///
+    /// # Errors
+    /// Storage failed.
+    pub fn prune(&self, epochs: u64) -> Result<(), StoreError> {
+        // Do not prune while a snapshot is being written, since that reads blocks.
+        let _alone = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let epoch = Epoch(self.chain.last_epoch().0.saturating_sub(epochs));
+        // Without that epoch, the chain starts after it.
+        let Some(StoredEpoch { first, .. }) = self.chain.epoch(epoch)? else { return Ok(()) };
+        let pruned = self.chain.prune(first, &self.genesis, &self.stopped);
+        // A joining node needs the blocks after its snapshot.
+        self.remove(|file| file.height() < self.chain.first_block());
+        pruned
+    }
+
+    /// Writes a snapshot of the tip into the data directory, while the node keeps running. Returns
+    /// its path.
+    ///
+    /// # Errors
+    /// [`SnapshotError`]
+    pub fn export(&self) -> Result<(PathBuf, Summary), SnapshotError> {
+        self.write(self.chain.tip(), self.chain.dir().unwrap_or(Path::new("")))
+    }
+
+    /// Cancels any write in progress, at shutdown.
+    pub fn stop(&self) {
+        self.stopped.store(true, Ordering::Relaxed);
+    }
+
+    fn folder(&self) -> PathBuf {
+        self.chain.dir().unwrap_or(Path::new("")).join(FOLDER)
+    }
+
+    fn write(&self, height: Height, dir: &Path) -> Result<(PathBuf, Summary), SnapshotError> {
+        // Concurrent snapshots of one height would write the same file.
+        let _one = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let ledger = self.chain.ledger_at(height).ok_or(SnapshotError::NoBlock)?;
+        std::fs::create_dir_all(dir).map_err(SnapshotError::of_file("create", dir))?;
+        let file = dir.join(format!("chain-{height}.{SUFFIX}"));
+        let part = file.with_extension(SUFFIX_UNFINISHED);
+        let _ = std::fs::remove_file(&part); // left over from a killed process
+        let written = write(&ledger, |height| self.chain.block(height), &self.genesis, &part, &self.stopped);
+        if written.is_err() {
+            let _ = std::fs::remove_file(&part);
+        }
+        let summary = written?;
+        rename_durably(&part, &file).map_err(SnapshotError::of_file("give its name to", &part))?;
+        Ok((file, summary))
+    }
+}
+
+/// Exports the ledger of the stopped node in `dir` to a file.
+///
+/// # Errors
+/// [`SnapshotError`]
+pub fn export_snapshot(dir: &Path, genesis: &Genesis, file: &Path) -> Result<Summary, SnapshotError> {
+    let _lock = DirectoryLock::of_data(dir)?;
+    let no_data = || StoreError::NoData { dir: dir.to_owned() };
+    let database = DatabaseFile::look_at(StoreFile::Ledger, dir)?.ok_or_else(no_data)?;
+    layout_of(StoreFile::Ledger, &database, genesis.hash())?; // refuses another network
+    let base = Base::of(&database)?;
+    let blocks = base.blocks(BlockFiles::look_at(dir, genesis.hash())?.ok_or_else(no_data)?, base.height())?;
+    let written = write(&Overlay::new(base), |height| blocks.block(height), genesis, file, &AtomicBool::new(false));
+    if matches!(written, Err(SnapshotError::Store(_))) {
+        let _ = std::fs::remove_file(file);
+    }
+    written
+}
+
+/// Writes a ledger into a file; `block` returns the blocks of the chain.
+fn write(
+    ledger: &Overlay,
+    block: impl Fn(Height) -> Result<Option<Arc<CommittedBlock>>, StoreError>,
+    genesis: &Genesis,
+    file: &Path,
+    stopped: &AtomicBool,
+) -> Result<Summary, SnapshotError> {
+    let last = block(ledger.tip())?.ok_or(SnapshotError::NoBlock)?;
+    let first = TrustedSet::of_genesis(genesis);
+    let mut path = headers::path_to(ledger.tip(), &first, None, ledger, block)?;
+    path.pop(); // the block's own header
+    write_snapshot(ledger, Handover::new(last, ledger.state(), path)?, file, stopped)
+}

@@ -1,0 +1,113 @@
+//! Fetches damaged blocks again, while the node keeps running (`SPEC.md` D-27).
+
+use super::SnapshotRequests;
+use crate::masternodes::Directory;
+use crate::store::Heights;
+use crate::view::View;
+use libp2p::PeerId;
+use rand::seq::SliceRandom;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
+use timecoin_protocol::bounds::REQUEST_BLOCKS_MAX;
+use timecoin_protocol::validator::Height;
+use timecoin_protocol::wire::{BlocksRequest, RequestKind, Response};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+/// Interval between looks at the list of damaged blocks.
+const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+/// Longest delay before blocks that no peer had are requested again.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
+/// Maximum number of peers that are asked for a block in one attempt.
+const PEERS_MAX: usize = 8;
+
+/// Replaces damaged blocks with copies from peers.
+#[derive(Debug)]
+pub(crate) struct Mender {
+    /// Connected peers and the view.
+    pub directory: Arc<Directory>,
+    pub requests: Arc<SnapshotRequests>,
+}
+
+impl Mender {
+    /// Runs until stopped.
+    pub(crate) async fn run(self, stop: CancellationToken) {
+        stop.run_until_cancelled(self.watch()).await;
+    }
+
+    async fn watch(&self) {
+        let (mut saved, mut peers) = (None, 0);
+        let (mut delay, mut due) = (LOOK_INTERVAL, Instant::now());
+        loop {
+            let damaged = self.directory.view().chain.damaged_blocks();
+            let has_new_peer = std::mem::replace(&mut peers, self.directory.peers().len()) < peers;
+            let has_changed = saved.as_ref() != Some(&damaged);
+            if has_changed {
+                let list = damaged.clone();
+                if let Some(Err(error)) = self.blocking(move |view| view.chain.save_damaged_blocks(&list)).await {
+                    tracing::warn!(%error, "the list of damaged blocks was not saved");
+                }
+                delay = LOOK_INTERVAL;
+            }
+            if has_changed || has_new_peer || Instant::now() >= due {
+                for range in damaged.ranges() {
+                    self.mend(range).await;
+                }
+                let mended = damaged.without(&self.directory.view().chain.damaged_blocks());
+                self.report(&mended);
+                delay = RETRY_DELAY_MAX.min(delay * 2);
+                due = Instant::now() + delay;
+            }
+            saved = Some(damaged);
+            sleep(LOOK_INTERVAL).await;
+        }
+    }
+
+    fn report(&self, mended: &Heights) {
+        // Pruning, too, takes blocks off the list.
+        let mended = mended.within(&self.directory.view().chain.kept());
+        if !mended.is_empty() {
+            self.directory.view().mended_blocks.add(mended.len());
+            tracing::info!("{mended} can be read again");
+        }
+    }
+
+    /// Mends a range from its start, up to the first block that no peer has.
+    async fn mend(&self, range: RangeInclusive<Height>) {
+        let (mut next, last) = range.into_inner();
+        while next <= last && self.blocking(move |view| view.chain.recheck(&view.genesis, next)).await == Some(true) {
+            next = next.next();
+        }
+        let mut peers = self.directory.peers();
+        peers.shuffle(&mut rand::rng());
+        for peer in peers.into_iter().take(PEERS_MAX) {
+            while next <= last && self.fetch(peer, next..=last).await {
+                let damaged = self.directory.view().chain.damaged_blocks();
+                next = damaged.iter().find(|height| *height >= next).unwrap_or(last.next());
+            }
+        }
+    }
+
+    /// Asks a peer for the first blocks of a range. Returns whether one was mended.
+    async fn fetch(&self, peer: PeerId, range: RangeInclusive<Height>) -> bool {
+        let (from, last) = range.into_inner();
+        let count = (last.0 - from.0 + 1).min(REQUEST_BLOCKS_MAX as u64);
+        let request = BlocksRequest { from, count: count.try_into().unwrap_or(1) };
+        let Some(body) = self.requests.ask_blocks(peer, request).await else { return false };
+        let mended = self.blocking(move |view| match Response::decode(RequestKind::Blocks, &body) {
+            Ok(Response::Blocks(copies)) => view.chain.mend(&view.genesis, &copies).unwrap_or_else(|error| {
+                tracing::warn!(%error, "a copy of a damaged block was not stored");
+                0
+            }),
+            _ => 0,
+        });
+        mended.await > Some(0)
+    }
+
+    async fn blocking<T: Send + 'static>(&self, work: impl FnOnce(&View) -> T + Send + 'static) -> Option<T> {
+        let view = Arc::clone(self.directory.view());
+        spawn_blocking(move || work(&view)).await.ok()
+    }
+}

@@ -1,0 +1,90 @@
+//! A node that keeps all blocks, and was off for longer than its peers keep theirs (D-28).
+
+use super::{Chain, Layout};
+use crate::operating::{EPOCH_BLOCKS, Node, http, until};
+use serde_json::{Value, json};
+
+const NAME: &str = "shop";
+
+/// Regression test: a snapshot silently replaced all its blocks, and its payments were unknown.
+#[test]
+fn the_own_blocks_stay_readable_after_a_snapshot_and_answers_name_the_gap_d_28() {
+    let mut chain = Chain::new(Layout::Segments);
+    let pruning = |chain: &Chain| Node::start(chain.validator().arg("--set=node.keep_epochs=12"));
+    let validator = pruning(&chain);
+    let shop = validator.join(chain.archive(NAME));
+    chain.pay("node-1", &validator, 2);
+    shop.await_height(validator.height().max(8 * EPOCH_BLOCKS));
+    shop.stop("-TERM");
+    validator.await_blocks(EPOCH_BLOCKS);
+    chain.pay("node-1", &validator, 1);
+    let missed = chain.height_of("node-1", &validator, 2);
+    let info = |name, node: &Node| {
+        chain.ask_all(name, node, &[("getblockchaininfo", json!([]))]).map(|all| all[0]["result"].clone())
+    };
+    until("pruning", || info("node-1", &validator).unwrap()["first_block"].as_u64() > Some(missed));
+
+    // The node restarts within its process, with new ports.
+    let mut shop = validator.join(chain.network.timed(NAME));
+    shop.ready = serde_json::from_str(
+        &std::iter::from_fn(|| shop.process.line()).find(|line| line.contains("\"ready\"")).unwrap(),
+    )
+    .unwrap();
+    chain.pay("node-1", &validator, 1);
+    shop.await_height(validator.height());
+    let ask = |method, params| chain.ask(NAME, &shop, method, params);
+    let info = ask("getblockchaininfo", json!([]))["result"].clone();
+    let gaps = &info["gaps"];
+    let [first, last] = ["first", "last"].map(|end| gaps[0][end].as_u64().unwrap());
+    assert!((first..=last).contains(&missed) && info["first_block"] == last + 1, "{info}");
+
+    let txid = |payment: usize| chain.paid[payment].txid();
+    for payment in [0, 1, 3] {
+        assert!(ask("getrawtransaction", json!([txid(payment)]))["result"].is_string());
+        assert!(ask("getreceipt", json!([txid(payment)]))["result"]["receipt"].is_string());
+    }
+    assert!([1, first - 1, last + 1].iter().all(|height| ask("getblock", json!([height]))["result"].is_object()));
+    for answer in [
+        ask("getblock", json!([missed])),
+        ask("getrawtransaction", json!([txid(2)])),
+        ask("getreceipt", json!([txid(2)])),
+    ] {
+        assert_eq!(&answer["error"]["data"]["gaps"], gaps, "{answer}");
+        assert!(answer["error"]["message"].as_str().unwrap().ends_with(&format!("lacks blocks {first} to {last}")));
+    }
+    let txids = |page: &Value| {
+        Value::from_iter(page["transactions"].as_array().unwrap().iter().map(|entry| entry["txid"].clone()))
+    };
+    let newer = ask("getaddresshistory", json!([chain.address()]))["result"].clone();
+    assert_eq!((txids(&newer), &newer["next"], &newer["gaps"]), (json!([txid(3)]), &Value::Null, gaps));
+    let older = ask("getaddresshistory", json!([chain.address(), 50, newer["earlier"]]))["result"].clone();
+    assert_eq!((txids(&older), &older["earlier"]), (json!([txid(1), txid(0)]), &Value::Null));
+    for page in [format!("/block/{missed}"), format!("/address/{}", chain.address())] {
+        let page = http(&shop.ready["web"], &format!("GET {page} HTTP/1.0"));
+        assert!(page.contains(&format!("lacks blocks {first} to {last}")), "{page}");
+    }
+
+    // The wallet lists both sides, and knows the balance only above the gap.
+    let rpc = shop.ready["rpc"].as_str().unwrap();
+    let history = format!(
+        "HOME=$PWD time-cli --rpc {rpc} --cookie data/rpc.cookie --json history {} 2> warning",
+        chain.address()
+    );
+    let listed = chain.script(NAME, &history, 0);
+    assert!([0, 1, 3].iter().all(|payment| listed.contains(&txid(*payment).to_string())), "{listed}");
+    assert_eq!(listed.matches("\"balance\":null").count() + listed.matches("\"balance\": null").count(), 2, "{listed}");
+    shop.stop("-TERM");
+    let verified = chain.script(NAME, "timed db verify --signatures", 0);
+    assert!(verified.contains(&format!("blocks 1 to {}, {} to ", first - 1, last + 1)), "{verified}");
+
+    // Pruning removes the blocks before the gap, too.
+    let shop = validator.join({
+        let mut timed = chain.network.timed(NAME);
+        timed.arg("--set=node.keep_epochs=12");
+        timed
+    });
+    until("no gap", || chain.ask(NAME, &shop, "getblockchaininfo", json!([]))["result"]["gaps"] == json!([]));
+    assert!(chain.ask(NAME, &shop, "getrawtransaction", json!([txid(0)]))["error"].is_object());
+    shop.stop("-TERM");
+    chain.script(NAME, "timed db verify", 0);
+}

@@ -1,0 +1,175 @@
+//! Disks that age and decay under real nodes (`STORE.md`).
+#![cfg(target_os = "linux")]
+
+mod decay;
+mod gaps;
+mod seeds;
+mod space;
+
+use crate::operating::{NetworkDirectory, Node, until};
+use crate::support::{Ran, command, run};
+use base64::Engine;
+use serde_json::{Value, json};
+use std::io::Write;
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use timecoin_node::config::GenesisFile;
+use timecoin_protocol::address::{NetworkKind, Owner, address_text};
+use timecoin_protocol::codec::encode;
+use timecoin_protocol::keys::SecretKey;
+use timecoin_protocol::transaction::Transaction;
+use timecoin_testkit::{coin, genesis_output, key, spend};
+
+const TIMED: &str = env!("CARGO_BIN_EXE_timed");
+const COINS: usize = 200;
+const COIN: u64 = 1_000_000;
+
+/// The place of new blocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Layout {
+    /// `blocks.redb`, since the network stays with rule set 2.
+    Table,
+    /// `blocks/`, from the change to rule set 3 on.
+    Segments,
+}
+
+/// A network of one validator with fast blocks, and a user with coins.
+struct Chain {
+    network: NetworkDirectory,
+    layout: Layout,
+    user: SecretKey,
+    first_coin: usize,
+    paid: Vec<Transaction>,
+}
+
+impl Chain {
+    fn new(layout: Layout) -> Self {
+        let (network, user) = (NetworkDirectory::new(1), key(9, 0));
+        let mut file = GenesisFile::read(&network.path("genesis.toml")).unwrap();
+        let first_coin = file.genesis.outputs.len();
+        file.genesis.outputs.extend(std::iter::repeat_n(coin(&user.public(), COIN), COINS));
+        file.genesis.params.block_interval_ms = 20;
+        std::fs::write(network.path("genesis.toml"), file.to_toml().unwrap()).unwrap();
+        Self { network, layout, user, first_coin, paid: Vec::new() }
+    }
+
+    fn validator(&self) -> Command {
+        let mut timed = self.network.timed("node-1");
+        timed.args((self.layout == Layout::Table).then_some("--set=consensus.rules_max=2"));
+        timed
+    }
+
+    /// Returns the command for a follower that takes no snapshot.
+    fn archive(&self, name: &str) -> Command {
+        let mut timed = self.network.timed(name);
+        timed.arg("--set=node.archive=true");
+        timed
+    }
+
+    /// Makes `count` payments through the node `name`, each in a block of its own.
+    fn pay(&mut self, name: &str, node: &Node, count: usize) {
+        let network = GenesisFile::read(&self.network.path("genesis.toml")).unwrap().genesis.hash();
+        for _ in 0..count {
+            let (number, own) = (self.paid.len(), self.user.public());
+            let input = (genesis_output(&network, self.first_coin + number), COIN);
+            let payment =
+                spend([input], [coin(&own, COIN / 2)], &format!("invoice {number:04}"), &[&self.user], &network);
+            let (hex, txid) = (hex::encode(encode(&payment)), payment.txid());
+            until("admission", || self.ask(name, node, "sendrawtransaction", json!([hex]))["result"].is_string());
+            until("a block", || {
+                self.ask(name, node, "gettransactionfinality", json!([txid]))["result"]["height"].is_u64()
+            });
+            self.paid.push(payment);
+        }
+    }
+
+    fn address(&self) -> String {
+        address_text(&Owner::from(&self.user.public()), NetworkKind::Devnet)
+    }
+
+    /// Sends a batch to the node `name`. Returns `None` if it does not answer.
+    fn ask_all(&self, name: &str, node: &Node, calls: &[(&str, Value)]) -> Option<Vec<Value>> {
+        let call =
+            |(method, params): &(&str, Value)| json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
+        let body = Value::from_iter(calls.iter().map(call)).to_string();
+        let cookie = std::fs::read_to_string(self.data(name).join("rpc.cookie")).ok()?;
+        let login = base64::engine::general_purpose::STANDARD.encode(cookie.trim());
+        let host = node.ready["rpc"].as_str()?.split('/').nth(2)?;
+        let mut stream = TcpStream::connect(host).ok()?;
+        let head = format!("Host: {host}\r\nAuthorization: Basic {login}\r\nContent-Length: {}", body.len());
+        write!(stream, "POST / HTTP/1.0\r\nContent-Type: application/json\r\n{head}\r\n\r\n{body}").ok()?;
+        serde_json::from_str(std::io::read_to_string(stream).ok()?.split_once("\r\n\r\n")?.1).ok()
+    }
+
+    fn ask(&self, name: &str, node: &Node, method: &str, params: Value) -> Value {
+        self.ask_all(name, node, &[(method, params)]).expect("an answer").remove(0)
+    }
+
+    /// Returns the height of a payment's block.
+    fn height_of(&self, name: &str, node: &Node, payment: usize) -> u64 {
+        let txid = self.paid[payment].txid();
+        self.ask(name, node, "gettransactionfinality", json!([txid]))["result"]["height"].as_u64().unwrap()
+    }
+
+    fn data(&self, name: &str) -> PathBuf {
+        self.network.path(name).join("data")
+    }
+
+    /// Returns a shell in the directory of the node `name`, which finds `timed` and the genesis file.
+    fn shell(&self, name: &str, script: &str) -> Command {
+        let path = format!("{}:{}", Path::new(TIMED).parent().unwrap().display(), std::env::var("PATH").unwrap());
+        let mut shell = command("bash");
+        shell.args(["-euc", script]).current_dir(self.network.path(name)).env("PATH", path);
+        shell.env("TIMED_NODE__GENESIS", self.network.path("genesis.toml"));
+        shell
+    }
+
+    /// Runs a script in the directory of a node, and expects an exit code. Returns all that it printed.
+    fn script(&self, name: &str, script: &str, code: i32) -> String {
+        said(run(&mut self.shell(name, script)), code)
+    }
+
+    /// Returns the file of a node with a payment's block, and the offsets of the payment in it.
+    fn place_of(&self, name: &str, payment: usize) -> (PathBuf, Vec<usize>) {
+        let files = ["blocks/0000000000.blocks", "blocks.redb"].map(|file| self.data(name).join(file));
+        let bytes = encode(&self.paid[payment]);
+        let mut places = files.into_iter().map(|file| (file.clone(), offsets_of(&file, &bytes)));
+        places.find(|(_, offsets)| !offsets.is_empty()).expect("a file has the payment")
+    }
+}
+
+fn said(ran: Ran, code: i32) -> String {
+    let said = ran.out + &ran.err;
+    assert_eq!(ran.code, code, "{said}");
+    said
+}
+
+/// Returns the offsets of all copies of `bytes` in a file. Databases keep old copies in free pages.
+fn offsets_of(file: &Path, bytes: &[u8]) -> Vec<usize> {
+    let content = std::fs::read(file).unwrap_or_default();
+    content.windows(bytes.len()).enumerate().filter(|(_, window)| *window == bytes).map(|(at, _)| at).collect()
+}
+
+/// Flips one bit at each offset.
+fn flip(file: &Path, offsets: impl IntoIterator<Item = usize>) {
+    let mut bytes = std::fs::read(file).unwrap();
+    offsets.into_iter().for_each(|at| bytes[at] ^= 16);
+    std::fs::write(file, bytes).unwrap();
+}
+
+impl Node {
+    fn height(&self) -> u64 {
+        self.metric("timecoin_block_height ")
+    }
+
+    fn await_height(&self, height: u64) {
+        until("blocks", || self.height() >= height);
+    }
+
+    /// Waits until new blocks are stored in their final layout.
+    fn await_layout(&self, layout: Layout) {
+        let set = if layout == Layout::Table { 2 } else { 3 };
+        until("the rules", || self.metric("timecoin_rule_set ") >= set);
+    }
+}

@@ -1,0 +1,99 @@
+//! Pruning returns space: while catching up, and on a full disk (D-24).
+
+use super::{Chain, Layout};
+use crate::operating::{EPOCH_BLOCKS, Node, until};
+use crate::remedies::site::command_in;
+use crate::support::{run, skip};
+use serde_json::json;
+use std::sync::OnceLock;
+
+const NAME: &str = "follower";
+/// Length of the chains: more than two segments.
+const BLOCKS: u64 = 2_200;
+
+/// Returns a chain whose validator has stopped. Both tests use the same ones, which take a while.
+fn long_chain(layout: Layout) -> Chain {
+    static MADE: [OnceLock<Vec<u8>>; 2] = [const { OnceLock::new() }; 2];
+    let made = MADE[usize::from(layout == Layout::Table)].get_or_init(|| {
+        let chain = Chain::new(layout);
+        let validator = Node::start(&mut chain.validator());
+        validator.await_height(BLOCKS);
+        validator.stop("-TERM");
+        let mut archive = tar::Builder::new(Vec::new());
+        archive.append_dir_all(".", chain.network.path("")).unwrap();
+        archive.into_inner().unwrap()
+    });
+    let chain = Chain::new(layout);
+    tar::Archive::new(made.as_slice()).unpack(chain.network.path("")).unwrap();
+    chain.script("", "mkdir follower; chmod 600 node-1/*.key", 0);
+    chain
+}
+
+/// Returns the size of a node's blocks on the disk.
+fn block_bytes(chain: &Chain, name: &str) -> u64 {
+    let segments =
+        std::fs::read_dir(chain.data(name).join("blocks")).into_iter().flatten().flatten().map(|file| file.path());
+    segments
+        .chain([chain.data(name).join("blocks.redb")])
+        .map(|file| file.metadata().map_or(0, |file| file.len()))
+        .sum()
+}
+
+/// Regression test: the node held 8,596 blocks instead of 260, and the file never shrank.
+#[test]
+fn a_node_prunes_while_it_catches_up_and_its_files_shrink_by_themselves_d_24() {
+    for layout in [Layout::Table, Layout::Segments] {
+        let chain = long_chain(layout);
+        // The peer has the start of the chain, but no snapshot, and decides no more blocks.
+        chain.script("", "mkdir peer; cp -r node-1/data peer/; rm -r peer/data/snapshots", 0);
+        let peer = Node::start(&mut chain.archive("peer"));
+        let mut timed = chain.network.timed(NAME);
+        timed.arg("--set=node.keep_epochs=12");
+        let follower = peer.join(timed);
+        follower.await_height(BLOCKS);
+        let first = |name, node| {
+            chain.ask(name, node, "getblockchaininfo", json!([]))["result"]["first_block"].as_u64().unwrap()
+        };
+        // Pruning keeps 12 epochs, runs every 6, and stops at the checkpoint.
+        let kept_max = 18 * EPOCH_BLOCKS + 256;
+        until("pruning", || first(NAME, &follower) + kept_max > BLOCKS);
+        assert!(!chain.network.log(NAME).contains("the snapshot is complete"));
+
+        // A node that kept everything begins to prune.
+        let whole = block_bytes(&chain, "node-1");
+        let validator = Node::start(chain.validator().arg("--set=node.keep_epochs=12"));
+        until("smaller files", || block_bytes(&chain, "node-1") < whole * 2 / 3);
+        until("a smaller metric", || validator.metric("timecoin_database_bytes{database=\"blocks\"} ") < whole * 2 / 3);
+        validator.await_blocks(7 * EPOCH_BLOCKS);
+        validator.stop("-TERM");
+        let validator = Node::start(&mut chain.validator());
+        chain.network.await_log("node-1", "compacting the ledger");
+        validator.await_blocks(2);
+        validator.stop("-TERM");
+        chain.script("node-1", "timed db verify", 0);
+    }
+}
+
+#[test]
+fn the_command_in_the_message_prunes_a_node_whose_disk_is_full_d_24() {
+    for layout in [Layout::Table, Layout::Segments] {
+        let chain = long_chain(layout);
+        let on_full_disk = |script: &str| {
+            let fill = "mkdir -p data; mount -t tmpfs -o size=32m disk data; cp -r ../node-1/data/. data; \
+                        cat /dev/zero > data/.other 2> /dev/null || true";
+            format!("unshare --mount bash -ec \"{fill}; {script}\"")
+        };
+        if run(&mut chain.shell(NAME, &on_full_disk("true"))).code != 0 {
+            return skip("a directory cannot be mounted");
+        }
+        let ports =
+            "TIMED_NETWORK__LISTEN=/ip4/127.0.0.1/tcp/0 TIMED_RPC__LISTEN= TIMED_METRICS__LISTEN= TIMED_WEB__LISTEN=";
+        let said = chain.script(NAME, &on_full_disk(&format!("{ports} timed run")), 4);
+        let said = chain.script(NAME, &on_full_disk(&command_in(&said, "timed db prune")), 2);
+        let prune = command_in(&said, "timed db prune");
+        let said = chain.script(NAME, &on_full_disk(&format!("{prune} --json; timed db verify")), 0);
+        let result: serde_json::Value = serde_json::Deserializer::from_str(&said).into_iter().next().unwrap().unwrap();
+        assert!(result["removed"][0]["last"].as_u64() > Some(BLOCKS - 14 * EPOCH_BLOCKS), "{said}");
+        assert!(result["free_bytes"].as_u64() > Some(block_bytes(&chain, "node-1") / 2), "{said}");
+    }
+}
