@@ -56,10 +56,14 @@ fn change_of_rules(solo: &Solo) -> u64 {
 fn a_directory_migrates_with_the_first_block_of_rule_set_3_and_not_before_u_7() {
     let solo = Solo::new(5);
     let change = change_of_rules(&solo);
-    let before = stopped_at(&solo, change - 1);
-    assert!(before.version() < 11 && before.folder.0.lock().unwrap().is_empty());
-    let after = stopped_at(&solo, change);
-    assert!(after.version() == 12 && after.folder.0.lock().unwrap().len() == 1);
+    for height in change - 2..=change {
+        let machine = stopped_at(&solo, height);
+        // A closing block may follow its parent at once.
+        let has_changed = machine.start(&solo).unwrap().reader.tip().0 >= change;
+        assert!(height == change - 1 || has_changed == (height == change), "{height}");
+        assert_eq!(machine.folder.0.lock().unwrap().len(), usize::from(has_changed));
+        assert!(if has_changed { machine.version() == 12 } else { machine.version() < 11 });
+    }
 }
 
 /// Covers the migration, and the step from one segment to the next.

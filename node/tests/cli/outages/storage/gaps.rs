@@ -10,12 +10,13 @@ const NAME: &str = "shop";
 #[test]
 fn the_own_blocks_stay_readable_after_a_snapshot_and_answers_name_the_gap_d_28() {
     let mut chain = Chain::new(Layout::Segments);
-    let pruning = |chain: &Chain| Node::start(chain.validator().arg("--set=node.keep_epochs=12"));
-    let validator = pruning(&chain);
+    let validator = Node::start(&mut chain.validator());
     let shop = validator.join(chain.archive(NAME));
     chain.pay("node-1", &validator, 2);
     shop.await_height(validator.height().max(8 * EPOCH_BLOCKS));
     shop.stop("-TERM");
+    validator.stop("-TERM");
+    let validator = Node::start(chain.validator().arg("--set=node.keep_epochs=12"));
     validator.await_blocks(EPOCH_BLOCKS);
     chain.pay("node-1", &validator, 1);
     let missed = chain.height_of("node-1", &validator, 2);
@@ -24,12 +25,9 @@ fn the_own_blocks_stay_readable_after_a_snapshot_and_answers_name_the_gap_d_28()
     };
     until("pruning", || info("node-1", &validator).unwrap()["first_block"].as_u64() > Some(missed));
 
-    // The node restarts within its process, with new ports.
-    let mut shop = validator.join(chain.network.timed(NAME));
-    shop.ready = serde_json::from_str(
-        &std::iter::from_fn(|| shop.process.line()).find(|line| line.contains("\"ready\"")).unwrap(),
-    )
-    .unwrap();
+    // The node does not answer while it restarts within its process.
+    let shop = validator.join(chain.network.timed(NAME));
+    until("a gap", || info(NAME, &shop).is_some_and(|info| info["gaps"][0].is_object()));
     chain.pay("node-1", &validator, 1);
     shop.await_height(validator.height());
     let ask = |method, params| chain.ask(NAME, &shop, method, params);

@@ -86,9 +86,8 @@ fn the_command_in_the_message_prunes_a_node_whose_disk_is_full_d_24() {
         if run(&mut chain.shell(NAME, &on_full_disk("true"))).code != 0 {
             return skip("a directory cannot be mounted");
         }
-        let ports =
-            "TIMED_NETWORK__LISTEN=/ip4/127.0.0.1/tcp/0 TIMED_RPC__LISTEN= TIMED_METRICS__LISTEN= TIMED_WEB__LISTEN=";
-        let said = chain.script(NAME, &on_full_disk(&format!("{ports} timed run")), 4);
+        let start = "timed run --set=network.listen=/ip4/127.0.0.1/tcp/0 --set={rpc,metrics,web}.listen=127.0.0.1:0";
+        let said = chain.script(NAME, &on_full_disk(start), 4);
         let said = chain.script(NAME, &on_full_disk(&command_in(&said, "timed db prune")), 2);
         let prune = command_in(&said, "timed db prune");
         let said = chain.script(NAME, &on_full_disk(&format!("{prune} --json; timed db verify")), 0);
