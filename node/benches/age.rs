@@ -113,7 +113,7 @@ fn usage() -> (f64, f64) {
 }
 
 fn genesis() -> Genesis {
-    devnet("age", 3_600, [bond(key(1, 0).public(), BOND_UNITS_MIN)])
+    devnet("age", 600, [bond(key(1, 0).public(), BOND_UNITS_MIN)])
 }
 
 fn history(dir: &Path) -> HistoryAt {
