@@ -290,7 +290,7 @@ impl Core {
         if self.options.archive {
             let first = self.view.chain.first_block();
             if first.0 > 1 {
-                tracing::warn!(%first, "node.archive has no effect on a node without the first blocks; to fetch them, stop it and delete its data directory");
+                tracing::warn!(%first, "node.archive does not fetch the earlier blocks that this node lacks; to have them, sync a new data directory from an archive peer");
             }
             return;
         }

@@ -96,7 +96,7 @@ pub(super) fn remove(path: &Path) -> Result<(), StoreError> {
         .or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(failed("delete", path)(error)) })
 }
 
-/// Reports a database of another user with its path, which the errors of redb lack.
+/// Reports files that this process cannot use with their path, which the errors of redb lack.
 fn check_access(dir: &Path) -> Result<(), StoreError> {
     for path in [StoreFile::Blocks, StoreFile::Ledger].map(|file| dir.join(file.name())) {
         let error = OpenOptions::new().read(true).write(true).open(&path).err();
@@ -104,7 +104,12 @@ fn check_access(dir: &Path) -> Result<(), StoreError> {
             return Err(failed("open", &path)(error));
         }
     }
-    Ok(())
+    // A link to a disk that is not mounted does not mean that the blocks are lost.
+    let folder = dir.join(super::SEGMENT_FOLDER);
+    match folder.symlink_metadata() {
+        Ok(_) => std::fs::read_dir(&folder).map(drop).map_err(failed("read the directory", &folder)),
+        Err(_) => Ok(()),
+    }
 }
 
 /// Returns the first unexpected file name, in sorted order.

@@ -3,10 +3,8 @@
 use super::Heights;
 use crate::bounds::{DISK_FREE_BYTES_MIN, HISTORY_FREE_BYTES_MIN};
 use crate::exit::Exit;
-use std::cell::Cell;
 use std::fmt;
 use std::io::{self, ErrorKind};
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
 use timecoin_protocol::hash::GenesisHash;
@@ -14,39 +12,8 @@ use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::GenesisError;
 use timecoin_protocol::validator::Height;
 
-thread_local! {
-    static PANICS_CAUGHT: Cell<bool> = const { Cell::new(false) };
-    static IS_READING: Cell<bool> = const { Cell::new(false) };
-}
-
 /// The operation in the error about a damaged block.
 const READ_BLOCK: &str = "read a block from";
-
-/// Returns the error of a disk that cannot read at `offset` as damage, which a repair can mend.
-pub(super) fn unreadable(offset: u64, error: io::Error) -> io::Error {
-    match error.raw_os_error() {
-        Some(_) => io::Error::new(ErrorKind::InvalidData, format!("byte {offset} is unreadable: {error}")),
-        None => error,
-    }
-}
-
-/// Returns whether this thread is in [`StoreFile::read`].
-pub(super) fn is_reading() -> bool {
-    IS_READING.get()
-}
-
-/// Fails a read of a database. redb refuses all further work once it has seen an error, so within
-/// [`StoreFile::read`] the error unwinds past it, and fails only that call.
-pub(super) fn fail_read(error: io::Error) -> io::Error {
-    if is_reading() { resume_unwind(Box::new(error)) } else { error }
-}
-
-/// Returns whether a panic on this thread will be caught and turned into a [`StoreError`], so that
-/// it need not be printed.
-#[must_use]
-pub fn is_panic_caught() -> bool {
-    PANICS_CAUGHT.get()
-}
 
 /// A storage error.
 #[derive(Debug, thiserror::Error)]
@@ -288,11 +255,16 @@ impl StoreError {
         Self::Io { what: READ_BLOCK, path: name.into(), source: io::Error::new(ErrorKind::InvalidData, text) }
     }
 
-    /// Returns the fault of one damaged block as that of `all`, with the remedy.
-    pub(super) fn among(self, all: &Heights) -> Self {
+    /// Returns the fault of one damaged block as that of `all`, with the remedy. Blocks that are
+    /// listed for the node to fetch need no repair.
+    pub(super) fn among(self, all: &Heights, is_listed: bool) -> Self {
         let Self::Io { what, path, source } = self else { return self };
         let others = if all.len() > 1 { format!("; in all, {all} are damaged") } else { String::new() };
-        let text = format!("{source}{others}; {}", StoreFile::Blocks.advice());
+        let advice = match is_listed {
+            true => "start the node: it asks its peers for a copy, for which old blocks need an archive peer",
+            false => StoreFile::Blocks.advice(),
+        };
+        let text = format!("{source}{others}; {advice}");
         Self::Io { what, path, source: io::Error::new(source.kind(), text) }
     }
 
@@ -370,47 +342,6 @@ impl StoreFile {
             Self::Blocks | Self::Ledger => {
                 "use the program that wrote it, or run `timed db repair --delete-blocks` to sync again from peers"
             }
-        }
-    }
-
-    /// Runs `work`, converting errors and redb's panics on damaged pages to errors about this file.
-    pub(super) fn tried<T, E: Into<redb::Error>>(self, work: impl FnOnce() -> Result<T, E>) -> Result<T, StoreError> {
-        let before = PANICS_CAUGHT.replace(true);
-        let outcome = catch_unwind(AssertUnwindSafe(work));
-        PANICS_CAUGHT.set(before);
-        match outcome.map_err(|panic| panic.downcast::<io::Error>()) {
-            Ok(result) => result.map_err(|error| self.failed(error)),
-            Err(Ok(error)) => Err(self.failed(*error)),
-            Err(Err(_)) => Err(self.corrupt("a page makes no sense")),
-        }
-    }
-
-    /// Runs `work` like [`tried`](Self::tried). The database stays usable if it meets damage.
-    ///
-    /// `work` must not write: unwinding would poison the locks of a write transaction.
-    pub(super) fn read<T, E: Into<redb::Error>>(self, work: impl FnOnce() -> Result<T, E>) -> Result<T, StoreError> {
-        let before = IS_READING.replace(true);
-        let outcome = self.tried(work);
-        IS_READING.set(before);
-        outcome
-    }
-
-    /// Converts a database error to an error about this file.
-    pub(super) fn failed(self, error: impl Into<redb::Error>) -> StoreError {
-        match error.into() {
-            redb::Error::Corrupted(reason) => self.corrupt(reason),
-            redb::Error::Io(error) if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof) => {
-                self.corrupt(error.to_string())
-            }
-            // Tables are created with the file and keep their types within a version, so this is
-            // damage.
-            error @ (redb::Error::TableDoesNotExist(_)
-            | redb::Error::TableTypeMismatch { .. }
-            | redb::Error::TypeDefinitionChanged { .. }
-            | redb::Error::TableIsMultimap(_)
-            | redb::Error::UpgradeRequired(_)
-            | redb::Error::LockPoisoned(_)) => self.corrupt(error.to_string()),
-            error => StoreError::Database { file: self, source: Box::new(error) },
         }
     }
 

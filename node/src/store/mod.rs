@@ -32,8 +32,9 @@ mod upkeep;
 pub use blocks::Heights;
 pub use blocks::folder::SegmentFolder;
 pub(crate) use blocks::{damage::DAMAGE_FILE, folder::FOLDER as SEGMENT_FOLDER};
+pub use database::guard::is_panic_caught;
 pub use directory::{DirectoryLock, LOCK_FILE};
-pub use error::{StoreError, StoreFile, is_panic_caught};
+pub use error::{StoreError, StoreFile};
 pub use journal::JournalFile;
 pub use journal::history::{HistoryAt, HistoryHead, Voted};
 pub use journal::history_files::{

@@ -103,6 +103,16 @@ impl ChainReader {
         self.blocks.damaged()
     }
 
+    /// Returns the numbers of the segments that are missing or were cut short. Reads no block.
+    pub(crate) fn lost_segments(&self) -> Vec<u64> {
+        self.blocks.lost_segments()
+    }
+
+    /// Reads all blocks of a segment, and lists the damaged ones.
+    pub(crate) fn survey(&self, segment: u64) {
+        self.blocks.survey(segment);
+    }
+
     /// Saves the list of damaged blocks for the next start.
     pub(crate) fn save_damaged_blocks(&self, heights: &Heights) -> Result<(), StoreError> {
         self.dir().map_or(Ok(()), |dir| damage::save(dir, heights))

@@ -52,7 +52,7 @@ impl Remains {
         let base = Base::of(&database)?;
         let written = files.written(base.height())?;
         // A relaunch from before a damaged block would lose the payments of the later ones.
-        if files.last()? > Some(written.last) && files.read(written.last.next()).is_err() {
+        if files.last_beyond(written)?.is_some() {
             return Err(files.fault(written.last.next(), "later blocks depend on it"));
         }
         let blocks = base.blocks(files, written.last)?;

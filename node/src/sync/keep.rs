@@ -47,7 +47,8 @@ pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationT
 fn write_snapshot(view: &View, height: Height) {
     match view.snapshots.keep(height) {
         Ok(()) => tracing::debug!(%height, "wrote a snapshot"),
-        Err(SnapshotError::Stopped) => {}
+        // The checkpoint passes a block quickly while the node fetches the last ones.
+        Err(SnapshotError::Stopped | SnapshotError::NoBlock) => {}
         Err(error) => tracing::warn!(%height, %error, "no snapshot was written"),
     }
 }

@@ -6,6 +6,7 @@ use crate::store::Heights;
 use crate::view::View;
 use libp2p::PeerId;
 use rand::seq::SliceRandom;
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,7 +41,14 @@ impl Mender {
     async fn watch(&self) {
         let (mut saved, mut peers) = (None, 0);
         let (mut delay, mut due) = (LOOK_INTERVAL, Instant::now());
+        let mut suspects =
+            BTreeSet::from_iter(self.blocking(|view| view.chain.lost_segments()).await.unwrap_or_default());
         loop {
+            let listed = self.directory.view().chain.damaged_blocks();
+            suspects.extend(saved.as_ref().map(|saved| listed.without(saved)).unwrap_or(listed).segments());
+            while let Some(segment) = suspects.pop_first() {
+                self.blocking(move |view| view.chain.survey(segment)).await;
+            }
             let damaged = self.directory.view().chain.damaged_blocks();
             let has_new_peer = std::mem::replace(&mut peers, self.directory.peers().len()) < peers;
             let has_changed = saved.as_ref() != Some(&damaged);

@@ -98,3 +98,47 @@ fn a_damaged_block_above_the_checkpoint_is_awaited_like_a_lost_one_d_16() {
     let engine = running.consensus.engine();
     assert_eq!((engine.chain_state().height.0, engine.awaited_tip()), (BLOCKS + 2, Some(Height(BLOCKS + 5))));
 }
+
+/// Returns the faults that `timed db verify` finds.
+fn faults(node: &Stopped) -> String {
+    let report = Upkeep::of(&node.data, None).unwrap().verify(&node.solo.genesis, false, &|_| {});
+    report.faults.iter().map(|fault| format!("{fault}\n")).collect()
+}
+
+/// Regression test: such a backup was "in order", and the first start deleted all its segments.
+#[test]
+fn a_backup_without_its_first_blocks_is_a_fault_and_a_start_deletes_nothing_d_8() {
+    let node = Stopped::at(BLOCKS);
+    std::fs::remove_file(node.ledger()).unwrap();
+    assert_eq!(faults(&node), "");
+    let table = std::fs::read(node.data.join("blocks.redb")).unwrap();
+    std::fs::remove_file(node.data.join("blocks.redb")).unwrap();
+    assert!(faults(&node).contains("blocks.redb is damaged (it is missing"), "{}", faults(&node));
+    assert_eq!(node.open().unwrap().state.height, Height(0));
+    assert!(faults(&node).contains("block 1 is damaged (it is missing)"), "{}", faults(&node));
+    std::fs::write(node.data.join("blocks.redb"), table).unwrap();
+    let running = node.solo.start(node.open().unwrap()).unwrap();
+    assert_eq!(running.reader.tip(), node.state.height);
+}
+
+/// Regression test: the check ended at the cut, and called all files in order.
+#[test]
+fn a_backup_with_a_segment_that_was_cut_short_is_a_fault_d_22() {
+    let node = Stopped::at(BLOCKS);
+    std::fs::remove_file(node.ledger()).unwrap();
+    let segment = std::fs::File::options().write(true).open(node.data.join("blocks/0000000000.blocks"));
+    segment.unwrap().set_len(40_000).unwrap();
+    assert!(faults(&node).contains(&format!(" to {BLOCKS} are damaged")), "{}", faults(&node));
+}
+
+/// Regression test: the repair listed all blocks as lost.
+#[test]
+#[cfg(unix)]
+fn a_link_to_a_disk_that_is_not_mounted_is_no_loss_of_blocks_d_8() {
+    let node = Stopped::at(BLOCKS);
+    std::fs::remove_dir_all(node.data.join("blocks")).unwrap();
+    std::os::unix::fs::symlink("unmounted", node.data.join("blocks")).unwrap();
+    for error in [node.open().unwrap_err(), Upkeep::of(&node.data, None).unwrap_err()] {
+        assert!(error.to_string().contains("cannot read the directory"), "{error}");
+    }
+}

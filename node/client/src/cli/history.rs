@@ -39,12 +39,13 @@ impl HistoryArgs {
             None if self.csv || output.json => Extent::ALL,
             limit => Extent { count: limit.map_or(TABLE_ROWS, usize::from), rewards, ..Extent::ALL },
         };
-        if extent == Extent::ALL
-            && let first @ 2.. = chain.first_block().await?
-        {
-            output.warn(&format!("this node lacks blocks below {first}; ask an archive node for older payments"));
-        }
+        let first = chain.first_block().await?;
         let mut entries = chain.history(&owners, extent).await?;
+        let is_whole =
+            entries.len() >= extent.count && entries.iter().all(|entry| entry.height.is_none_or(|at| at >= first));
+        if first > 1 && !is_whole {
+            output.warn(&format!("this node lacks blocks below {first}; ask an archive node for all older payments"));
+        }
         entries.retain(|entry| rewards || !entry.coinbase);
         if self.csv {
             print(to_csv(&entries, self.decimal_comma).trim_end_matches('\n'));

@@ -93,6 +93,7 @@ impl DbCommand {
 fn stats(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
     let (config, upkeep) = open(flags)?;
     let Statistics { genesis, blocks, checkpoint, files } = upkeep.statistics()?;
+    let earlier = if checkpoint.is_some() { upkeep.earlier_blocks()? } else { Heights::default() };
     let warning = genesis.and_then(|found| network_warning(found, &config.genesis));
     warning.iter().for_each(|warning| output.note(warning));
     let described = |file: &FileUse| {
@@ -109,12 +110,14 @@ fn stats(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
         "warning": warning,
         "first_block": blocks.map(|(first, _)| first),
         "last_block": blocks.map(|(_, last)| last),
+        "earlier_blocks": earlier,
         "checkpoint": checkpoint,
         "files": files.iter().map(described).collect::<Vec<_>>(),
     });
     output.result(&value, || {
         let heights = match blocks {
-            Some((first, last)) => format!("blocks {first} to {last}"),
+            Some((first, last)) if earlier.is_empty() => format!("blocks {first} to {last}"),
+            Some((first, last)) => format!("{earlier}, and after a gap {first} to {last}"),
             None => "no blocks".to_owned(),
         };
         let checkpoint = checkpoint.map(|height| format!("; the ledger is at block {height}"));
@@ -149,7 +152,8 @@ fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
     let exit = faults.first().map_or(Exit::Ok, StoreError::exit);
     let texts = texts(&faults);
     let (of_blocks, others) = faults.into_iter().partition::<Vec<_>, _>(StoreError::is_of_blocks);
-    let can_repair_blocks = !of_blocks.is_empty() && !others.iter().any(StoreError::forbids_repair);
+    let needs_repair = |fault: &StoreError| fault.to_string().contains("`timed db repair`");
+    let can_repair_blocks = of_blocks.iter().any(needs_repair) && !others.iter().any(StoreError::forbids_repair);
     let (remedies, _) = upkeep.remedies(others);
     let value = json!({"event": if texts.is_empty() { "sound" } else { "damaged" }, "sound": sound, "faults": texts});
     output.result(&value, || {
@@ -250,7 +254,7 @@ fn prune(arguments: &Prune, output: Output) -> Result<Exit, Failure> {
     output.result(&json!({"event": "pruned", "removed": removed, "free_bytes": free}), || {
         let free = free.map(|free| format!("; {} are free on the disk", size(free))).unwrap_or_default();
         match removed.is_empty() {
-            true => format!("no stored block is older than {epochs} epochs{free}"),
+            true => format!("no block can be removed while the last {epochs} epochs stay{free}"),
             false => format!("removed {removed}{free}"),
         }
     });

@@ -241,8 +241,12 @@ impl Subscriber {
     async fn replay(&mut self) -> Result<(), RpcError> {
         let owner = self.filter.owner();
         while let Some(Progress { next, .. }) = self.progress {
-            let read = self.context.blocking(move |context| next_block(context, owner.as_ref(), next)).await?;
-            let Some((block, txids)) = read else { break };
+            let read = self.context.blocking(move |context| next_block(context, owner.as_ref(), next)).await;
+            if owner.is_some() && read.as_ref().is_err_and(|error| error.code == code::NOT_FOUND) {
+                // The client goes on from here, and is then told of the gap instead of reconnecting for ever.
+                self.notify(&json!({"next": next}).to_string()).await?;
+            }
+            let Some((block, txids)) = read? else { break };
             let Block { header, transactions, .. } = &block.block;
             let fees = transactions.iter().filter_map(|transfer| transfer.body.fee()).map(Amount::units).sum();
             let news = BlockNews { block: &block, txids: &txids, fees: Amount(fees) };

@@ -150,9 +150,32 @@ impl BlockFiles {
         Ok(in_table?.into_iter().chain(in_segments).min())
     }
 
-    /// Returns the highest stored height.
+    /// Returns the highest height with an intact block.
     pub fn last(&self) -> Result<Option<Height>, StoreError> {
-        Ok(self.read_table(table::last)?.max(self.segments().map_or(Ok(None), Segments::last)?))
+        self.last_that(|read| read.is_ok())
+    }
+
+    /// Returns the highest height with a block, even a damaged one.
+    pub fn last_named(&self) -> Result<Option<Height>, StoreError> {
+        self.last_that(|_| true)
+    }
+
+    /// Returns the last block that waits for the missing one after `written`. Leftovers of the turn
+    /// that was writing that one do not count.
+    pub fn last_beyond(&self, written: Written) -> Result<Option<Height>, StoreError> {
+        let missing = written.last.next();
+        let is_later = |stored: Stored| stored.height < missing || stored.batch.is_none_or(|batch| batch > missing);
+        Ok(self.last_that(|read| read.is_ok_and(is_later))?.filter(|last| *last > missing))
+    }
+
+    fn last_that(&self, counts: impl Fn(Result<Stored, StoreError>) -> bool) -> Result<Option<Height>, StoreError> {
+        Ok(self.read_table(table::last)?.max(self.segments().map_or(Ok(None), |segments| segments.last(counts))?))
+    }
+
+    /// Returns whether a block seems to be stored, without reading it.
+    pub fn has_place(&self, height: Height) -> bool {
+        self.segments().is_some_and(|segments| segments.has_place(height))
+            || self.read_table(table::last).is_ok_and(|last| last >= Some(height))
     }
 
     /// Writes the consecutive blocks of one turn. They are durable when this returns.

@@ -39,6 +39,11 @@ pub trait SegmentFolder: Debug + Send + Sync + 'static {
     /// # Errors
     /// The disk failed.
     fn numbers(&self) -> io::Result<Vec<u64>>;
+
+    /// Returns the data directory that errors name, if there is one.
+    fn dir(&self) -> &Path {
+        Path::new("")
+    }
 }
 
 /// Returns the path of a segment within the data directory. It is named after its first height.
@@ -59,6 +64,10 @@ fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 }
 
 impl SegmentFolder for InDirectory {
+    fn dir(&self) -> &Path {
+        &self.0
+    }
+
     fn open(&self, number: u64) -> io::Result<Option<Box<dyn StorageBackend>>> {
         if_exists(File::open(self.0.join(name_of(number))))?.map(backend).transpose()
     }

@@ -1,6 +1,7 @@
 //! A set of heights, kept as ranges.
 
-use std::collections::BTreeMap;
+use super::segment::number_of;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::RangeInclusive;
 use timecoin_protocol::validator::Height;
@@ -76,6 +77,11 @@ impl Heights {
         self.0.iter().map(|(first, last)| Height(*first)..=Height(*last))
     }
 
+    /// Returns the numbers of the segments with these heights.
+    pub(crate) fn segments(&self) -> BTreeSet<u64> {
+        self.ranges().flat_map(|range| number_of(*range.start())..=number_of(*range.end())).collect()
+    }
+
     /// Returns the heights in ascending order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = Height> + '_ {
         self.0.iter().flat_map(|(first, last)| *first..=*last).map(Height)
@@ -125,7 +131,6 @@ impl serde::Serialize for Heights {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use std::collections::BTreeSet;
 
     proptest! {
         #[test]

@@ -18,7 +18,10 @@ pub use heights::Heights;
 use super::StoreError;
 use crate::bounds::{BLOCKS_CACHED_MAX, CACHED_BLOCK_BYTES_MAX, CACHED_TRANSACTIONS_MAX};
 use arc_swap::ArcSwap;
+use segment::number_of;
+use segments::heights_of;
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use timecoin_protocol::block::CommittedBlock;
@@ -96,7 +99,7 @@ impl BlockStore {
         if known.is_some() {
             return Ok(known);
         }
-        match self.files.read(height).and_then(|block| block.ok_or_else(|| self.files.fault(height, "it is missing"))) {
+        match self.read(height) {
             Ok(block) => {
                 let block = Arc::new(block);
                 self.remember(&block);
@@ -107,12 +110,16 @@ impl BlockStore {
         }
     }
 
+    fn read(&self, height: Height) -> Result<CommittedBlock, StoreError> {
+        self.files.read(height)?.ok_or_else(|| self.files.fault(height, "it is missing"))
+    }
+
     /// Lists a block if `error` means that it is damaged, and logs the cause once.
     fn note_damage(&self, height: Height, error: StoreError) -> StoreError {
         let mut damaged = self.damage_list();
         if error.damaged().is_some() && damaged.range_with(height).is_none() {
             damaged.insert(height..=height);
-            tracing::error!(%error, "a stored block is damaged; check the disk, the node asks its peers for the block");
+            tracing::error!(%error, "damaged on the disk: block {height}; the node asks its peers for a copy");
         }
         error
     }
@@ -129,6 +136,32 @@ impl BlockStore {
     /// Lists blocks that were found damaged earlier.
     pub fn list_damaged(&self, heights: &Heights) {
         heights.within(&self.kept()).ranges().for_each(|range| self.damage_list().insert(range));
+    }
+
+    /// Returns the numbers of the segments that are missing or were cut short.
+    pub fn lost_segments(&self) -> Vec<u64> {
+        let ends = |run: RangeInclusive<Height>| {
+            let (first, last) = run.into_inner();
+            (number_of(first)..=number_of(last))
+                .filter_map(move |number| Some(heights_of(number).next_back()?.min(last)))
+        };
+        self.kept().ranges().flat_map(ends).filter(|end| !self.files.has_place(*end)).map(number_of).collect()
+    }
+
+    /// Lists all damaged blocks of the segment with this number, since damage seldom hits only one.
+    pub fn survey(&self, number: u64) {
+        let is_new = |height: &Height| self.has(*height) && self.damage_list().range_with(*height).is_none();
+        let (mut found, mut cause) = (Heights::default(), None);
+        for height in heights_of(number).filter(is_new) {
+            if let Some(error) = self.read(height).err().filter(|error| error.damaged().is_some() && self.has(height)) {
+                found.insert(height..=height);
+                cause.get_or_insert(error);
+            }
+        }
+        if let Some(error) = cause {
+            tracing::error!(%error, "damaged on the disk: {found}; the node asks its peers for a copy");
+            self.list_damaged(&found);
+        }
     }
 
     /// Takes a block off the list of damaged ones. The next read goes to the disk.

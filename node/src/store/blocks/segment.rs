@@ -1,7 +1,7 @@
 //! The format of a segment: an index, then the blocks of one range of heights (`STORE.md` D-26).
 
 use crate::bounds::{SEGMENT_BLOCKS, SEGMENT_GROWTH_BYTES};
-use crate::store::error::unreadable;
+use crate::store::database::guard::unreadable;
 use crate::store::ledger::tables::ROW_BYTES_MAX;
 use redb::StorageBackend;
 use std::io::{self, ErrorKind};
@@ -86,16 +86,30 @@ fn read_at(file: &dyn StorageBackend, offset: u64, length: usize) -> io::Result<
     Ok(bytes)
 }
 
-/// Reads a block and checks it. Returns `None` if the segment does not have it.
-pub fn read(file: &dyn StorageBackend, height: Height, network: GenesisHash) -> io::Result<Option<Stored>> {
+fn damaged(cause: &str) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, cause)
+}
+
+/// Reads the slot of a block, if the segment has one.
+fn read_slot(file: &dyn StorageBackend, height: Height) -> io::Result<Option<Slot>> {
     let (at, file_bytes) = ((slot_of(height) * SLOT_BYTES) as u64, file.len()?);
     if at + SLOT_BYTES as u64 > file_bytes {
         return Ok(None);
     }
     let slot = Slot::decode(&read_at(file, at, SLOT_BYTES)?);
     let Some(slot) = slot.filter(|slot| *slot != Slot::default()) else { return Ok(None) };
-    let damaged = |cause| io::Error::new(ErrorKind::InvalidData, cause);
     slot.end(file_bytes).ok_or_else(|| damaged("its place is outside the file"))?;
+    Ok(Some(slot))
+}
+
+/// Returns whether the index places a block within the file, without reading the block.
+pub fn has_place(file: &dyn StorageBackend, height: Height) -> bool {
+    matches!(read_slot(file, height), Ok(Some(_)))
+}
+
+/// Reads a block and checks it. Returns `None` if the segment does not have it.
+pub fn read(file: &dyn StorageBackend, height: Height, network: GenesisHash) -> io::Result<Option<Stored>> {
+    let Some(slot) = read_slot(file, height)? else { return Ok(None) };
     let batch = slot.place.checked_sub(1).map(|before| Height(height.0.saturating_sub(u64::from(before))));
     let stored = Stored { height, batch, bytes: read_at(file, slot.offset, slot.length as usize)? };
     if stored.slot(slot.offset, network) == slot { Ok(Some(stored)) } else { Err(damaged("wrong checksum")) }

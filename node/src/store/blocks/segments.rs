@@ -7,7 +7,7 @@ use crate::bounds::SEGMENT_BLOCKS;
 use crate::store::StoreError;
 use crate::store::directory::failed;
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::validator::Height;
@@ -46,10 +46,21 @@ impl Segments {
         self.writing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn path_of(&self, number: u64) -> PathBuf {
+        self.folder.dir().join(name_of(number))
+    }
+
+    /// Returns whether a block has a place in its segment, without reading it.
+    pub fn has_place(&self, height: Height) -> bool {
+        self.folder
+            .open(number_of(height))
+            .is_ok_and(|file| file.is_some_and(|file| segment::has_place(&*file, height)))
+    }
+
     /// Reads and checks a block.
     pub fn read(&self, height: Height) -> Result<Option<Stored>, StoreError> {
         let number = number_of(height);
-        let file = self.folder.open(number).map_err(failed("open", &name_of(number)))?;
+        let file = self.folder.open(number).map_err(failed("open", &self.path_of(number)))?;
         let stored = file.map_or(Ok(None), |file| segment::read(&*file, height, self.network));
         stored.map_err(|error| match error.kind() {
             ErrorKind::InvalidData | ErrorKind::UnexpectedEof => {
@@ -77,7 +88,7 @@ impl Segments {
                 writing.open = Some((number, writer));
                 Ok(())
             };
-            append().map_err(failed("write to", &name_of(number)))?;
+            append().map_err(failed("write to", &self.path_of(number)))?;
         }
         Ok(())
     }
@@ -98,12 +109,12 @@ impl Segments {
             writer.append(blocks, self.network)?;
             writer.close()
         };
-        repair().map_err(failed("write to", &name_of(number)))
+        repair().map_err(failed("write to", &self.path_of(number)))
     }
 
     /// Returns the numbers of all segments, in ascending order.
     pub fn numbers(&self) -> Result<Vec<u64>, StoreError> {
-        let mut numbers = self.folder.numbers().map_err(failed("list", Path::new(FOLDER)))?;
+        let mut numbers = self.folder.numbers().map_err(failed("list", &self.folder.dir().join(FOLDER)))?;
         numbers.sort_unstable();
         Ok(numbers)
     }
@@ -118,16 +129,16 @@ impl Segments {
         Ok(numbers.flat_map(heights_of).find(is_stored))
     }
 
-    /// Returns the highest height that has an intact block.
-    pub fn last(&self) -> Result<Option<Height>, StoreError> {
+    /// Returns the highest height at which a read gives a result that `counts`.
+    pub fn last(&self, counts: impl Fn(Result<Stored, StoreError>) -> bool) -> Result<Option<Height>, StoreError> {
         let heights = self.numbers()?.into_iter().flat_map(heights_of);
-        Ok(heights.rev().find(|height| matches!(self.read(*height), Ok(Some(_)))))
+        Ok(heights.rev().find(|height| self.read(*height).transpose().is_some_and(&counts)))
     }
 
     /// Deletes the segments with these numbers.
     pub fn remove(&self, numbers: impl IntoIterator<Item = u64>) -> Result<(), StoreError> {
         for number in numbers {
-            self.folder.remove(number).map_err(failed("delete", &name_of(number)))?;
+            self.folder.remove(number).map_err(failed("delete", &self.path_of(number)))?;
             self.writing().note_change();
         }
         Ok(())
@@ -158,7 +169,8 @@ fn by_segment(blocks: &[Stored]) -> impl Iterator<Item = (Height, &[Stored])> {
     parts.filter_map(|part| Some((part.first()?.height, part)))
 }
 
-fn heights_of(number: u64) -> impl DoubleEndedIterator<Item = Height> {
+/// Returns the heights of a segment.
+pub fn heights_of(number: u64) -> impl DoubleEndedIterator<Item = Height> {
     let first = number.saturating_mul(SEGMENT_BLOCKS);
     (first..first.saturating_add(SEGMENT_BLOCKS)).map(Height)
 }

@@ -4,9 +4,9 @@
 //! pointer that it has read before, or after writing the page itself. Both pass through this
 //! backend, which therefore knows the right checksum without a change to the file's format.
 
+use super::guard::{fail_read, is_reading, unreadable};
 use super::page::{self, PAGE_BYTES, Page, Pointer, Shape};
 use crate::store::StoreFile;
-use crate::store::error::{fail_read, is_reading, unreadable};
 use hashbrown::HashMap;
 use redb::StorageBackend;
 use std::io;

@@ -1,6 +1,7 @@
 //! redb files whose damage becomes an error, never a wrong row or a panic.
 
 mod checked;
+pub(super) mod guard;
 mod page;
 pub(super) mod salvage;
 pub(super) mod schema;

@@ -1,8 +1,8 @@
 //! Copy-on-write access to files, for inspecting them without changes.
 
+use super::guard::unreadable;
 use crate::store::StoreError;
 use crate::store::directory::is_missing;
-use crate::store::error::unreadable;
 use redb::StorageBackend;
 use redb::backends::FileBackend;
 use std::collections::BTreeMap;

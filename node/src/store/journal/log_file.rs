@@ -5,8 +5,8 @@
 //! its successor is written beside it, then a new head that points to it. Entry content is opaque
 //! to this module.
 
+use crate::store::database::guard::unreadable;
 use crate::store::database::schema::JOURNAL_VERSION;
-use crate::store::error::unreadable;
 use crate::store::{StoreError, StoreFile};
 use redb::StorageBackend;
 use std::io;

@@ -6,7 +6,7 @@ use super::tables::{
     owner_transaction_key, place_of_key,
 };
 use super::totals::{Total, Totals};
-use crate::store::blocks::{BlockFiles, BlockStore};
+use crate::store::blocks::{BlockFiles, BlockStore, Heights};
 use crate::store::database::schema::{META, rules_after};
 use crate::store::{StoreError, StoreFile};
 use redb::{Database, ReadOnlyTable, ReadableDatabase};
@@ -148,11 +148,15 @@ impl Base {
         Ok(self.meta.get(META_SPARSE)?.is_some())
     }
 
+    /// Returns the heights of the [earlier](Self::earlier) runs.
+    pub fn earlier_blocks(&self) -> Result<Heights, StoreError> {
+        Ok(StoreFile::Ledger.read(|| self.earlier())?.iter().map(|run| first_of(&run.path)..=run.last).collect())
+    }
+
     /// Returns the blocks that belong to this ledger, up to `tip`.
     pub fn blocks(&self, files: BlockFiles, tip: Height) -> Result<Arc<BlockStore>, StoreError> {
-        let earlier = StoreFile::Ledger.read(|| self.earlier())?;
-        let earlier = earlier.iter().map(|run| first_of(&run.path)..=run.last).collect();
-        Ok(Arc::new(BlockStore::new(files, earlier, StoreFile::Ledger.read(|| self.first_block())?, tip)))
+        let first = StoreFile::Ledger.read(|| self.first_block())?;
+        Ok(Arc::new(BlockStore::new(files, self.earlier_blocks()?, first, tip)))
     }
 
     /// Returns the state at the checkpoint with its rules, and the commit of its block. Both come

@@ -235,7 +235,17 @@ impl Files {
 
         let base = Base::of(&database)?;
         let begin = StoreFile::Ledger.read(|| base.begin())?;
-        let (fit, tip) = fit::fit(&mut journal, files.written(base.height())?, base.state(), begin)?;
+        let written = files.written(base.height())?;
+        // Looking for later blocks lists the folder, which a usual start need not do.
+        if (is_new_ledger || files.read(written.last.next()).is_err())
+            && let Some(last) = files.last_beyond(written)?
+        {
+            let missing = written.last.next();
+            tracing::warn!(
+                "block {missing} is damaged or missing; the stored blocks up to {last} wait until a peer sends it"
+            );
+        }
+        let (fit, tip) = fit::fit(&mut journal, written, base.state(), begin)?;
         let blocks = base.blocks(files, tip)?;
         if let Some(file) = suspect {
             check_ledger(&database, &blocks, genesis)?;
@@ -291,11 +301,7 @@ fn begin_ledger(ledger: &DatabaseFile, files: &BlockFiles, genesis: &Genesis, fo
         // The ledger cannot be rebuilt from the stored blocks.
         Layout::Earlier(version) => return Err(StoreFile::Ledger.other_version(version)),
         _ if has_beginning => {}
-        _ => {
-            tracing::warn!("the ledger and the first blocks are missing; fetching the chain again");
-            files.remove_from_table(Height(u64::MAX))?;
-            files.segments().map_or(Ok(()), |segments| segments.remove(segments.numbers()?))?;
-        }
+        _ => tracing::warn!("the ledger and the first blocks are missing; fetching the chain again"),
     }
     let state = genesis_state(genesis)?;
     StoreFile::Ledger.tried(|| checkpoint::write_genesis(ledger, genesis, &state))

@@ -147,12 +147,22 @@ impl KeptSnapshots {
         // Do not prune while a snapshot is being written, since that reads blocks.
         let _alone = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let epoch = Epoch(self.chain.last_epoch().0.saturating_sub(epochs));
-        // Without that epoch, the chain starts after it.
-        let Some(StoredEpoch { first, .. }) = self.chain.epoch(epoch)? else { return Ok(()) };
+        let first = match self.chain.epoch(epoch)? {
+            Some(StoredEpoch { first, .. }) => first,
+            // That epoch lies in the last gap, so all blocks before the gap are older (D-28).
+            None if self.epoch_before_gap()?.is_some_and(|before| before < epoch) => self.chain.first_block(),
+            None => return Ok(()), // the chain starts after that epoch
+        };
         let pruned = self.chain.prune(first, &self.genesis, &self.stopped);
         // A joining node needs the blocks after its snapshot.
         self.remove(|file| file.height() < self.chain.first_block());
         pruned
+    }
+
+    /// Returns the epoch of the block before the last gap, if there is a gap.
+    fn epoch_before_gap(&self) -> Result<Option<Epoch>, StoreError> {
+        let before = self.chain.gaps().ranges().last().map(|gap| Height(gap.start().0 - 1));
+        Ok(before.map_or(Ok(None), |before| self.chain.block(before))?.map(|block| block.block.header.epoch))
     }
 
     /// Writes a snapshot of the tip into the data directory, while the node keeps running. Returns

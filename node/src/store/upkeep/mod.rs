@@ -18,6 +18,7 @@ use super::database::{DatabaseFile, Scratch};
 use super::directory::DirectoryLock;
 use super::journal::StoredJournal;
 use super::{StoreError, StoreFile};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use timecoin_protocol::genesis::Genesis;
 
@@ -58,7 +59,9 @@ impl Upkeep {
     fn open(&self, file: StoreFile) -> Result<DatabaseFile, StoreError> {
         self.lock.check_writable()?;
         if !self.path(file).exists() {
-            return Err(StoreError::NoData { dir: self.lock.dir().to_owned() });
+            let source =
+                io::Error::new(ErrorKind::NotFound, "it does not exist; start the node once, which creates it");
+            return Err(StoreError::Io { what: "open", path: self.path(file), source });
         }
         DatabaseFile::open(file, &self.path(file))
     }

@@ -3,7 +3,6 @@
 use super::Upkeep;
 use super::verify::Progress;
 use crate::store::blocks::folder::FOLDER;
-use crate::store::blocks::segment::number_of;
 use crate::store::blocks::{BlockFiles, damage};
 use crate::store::database::DatabaseFile;
 use crate::store::database::schema::network_of;
@@ -13,7 +12,6 @@ use crate::store::ledger::checkpoint;
 use crate::store::ledger::rebuild::bring_up;
 use crate::store::open::last_durable;
 use crate::store::{DAMAGE_FILE, Heights, StoreError, StoreFile};
-use std::collections::BTreeSet;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::ledger::genesis_state;
 use timecoin_protocol::validator::Height;
@@ -63,7 +61,7 @@ impl Upkeep {
         }
         if !found.damaged.is_empty() {
             let files = self.open_blocks(genesis)?;
-            let damaged: BTreeSet<u64> = found.damaged.iter().map(number_of).collect();
+            let damaged = found.damaged.segments();
             if let Some(segments) = files.segments() {
                 let mut numbers = segments.numbers()?.into_iter().filter(|number| damaged.contains(number));
                 numbers.try_for_each(|number| segments.repair(number, &[]))?;
@@ -133,9 +131,14 @@ impl Upkeep {
                 self.rebuild_ledger(genesis)
             }
             // Delete the ledger first: leftover blocks without a ledger are harmless.
-            Remedy::DeleteBlocks => [StoreFile::Ledger.name(), DAMAGE_FILE, FOLDER, StoreFile::Blocks.name()]
-                .into_iter()
-                .try_for_each(delete),
+            Remedy::DeleteBlocks => {
+                delete(StoreFile::Ledger.name())?;
+                // The folder may be a mount point or a link, which stays.
+                let folder = self.lock.dir().join(FOLDER);
+                std::fs::read_dir(&folder).into_iter().flatten().flatten().try_for_each(|file| remove(&file.path()))?;
+                let _ = std::fs::remove_dir(folder);
+                [DAMAGE_FILE, StoreFile::Blocks.name()].into_iter().try_for_each(delete)
+            }
         }
     }
 

@@ -5,7 +5,7 @@ use crate::store::blocks::BlockFiles;
 use crate::store::blocks::folder::FOLDER;
 use crate::store::database::schema;
 use crate::store::ledger::base::Base;
-use crate::store::{StoreError, StoreFile};
+use crate::store::{Heights, StoreError, StoreFile};
 use redb::{Database, ReadableDatabase, ReadableTableMetadata, TableHandle};
 use std::path::PathBuf;
 use timecoin_protocol::hash::GenesisHash;
@@ -68,6 +68,11 @@ impl Upkeep {
         }
         statistics.files.extend(folder);
         Ok(statistics)
+    }
+
+    /// Returns the blocks that lie before a gap (D-28).
+    pub(crate) fn earlier_blocks(&self) -> Result<Heights, StoreError> {
+        self.look_at(StoreFile::Ledger)?.map_or(Ok(Heights::default()), |ledger| Base::of(&ledger)?.earlier_blocks())
     }
 
     fn log(&self) -> Result<(Option<u32>, Vec<TableUse>), StoreError> {

@@ -3,7 +3,8 @@
 use super::Upkeep;
 use super::chain_check::{ChainCheck, KnownSets};
 use super::ledger_check::{check_indexes, check_ledger};
-use crate::store::blocks::{BlockFiles, BlockStore};
+use crate::store::blocks::folder::{InDirectory, SegmentFolder};
+use crate::store::blocks::{BlockFiles, BlockStore, damage};
 use crate::store::database::DatabaseFile;
 use crate::store::database::schema::{Layout, can_update, layout_of};
 use crate::store::journal::{JournalHead, Owner};
@@ -36,6 +37,12 @@ impl UpkeepReport {
         self.sound.push(format!("{file}: {text}"));
     }
 
+    /// Turns the note about a missing file into a fault.
+    fn lost(&mut self, file: StoreFile, reason: &str) {
+        self.sound.retain(|text| !text.starts_with(file.name()));
+        self.faults.push(file.corrupt(reason));
+    }
+
     fn take<T>(&mut self, result: Result<T, StoreError>) -> Option<T> {
         result.map_err(|error| self.faults.push(error)).ok()
     }
@@ -61,7 +68,8 @@ impl Upkeep {
     #[must_use]
     pub fn verify(&self, genesis: &Genesis, signatures: bool, progress: Progress<'_>) -> UpkeepReport {
         let Findings { mut report, damaged, first_damage, .. } = self.examine(genesis, signatures, progress);
-        report.faults.extend(first_damage.map(|fault| fault.among(&damaged)));
+        let is_listed = damaged.without(&damage::load(self.lock.dir())).is_empty();
+        report.faults.extend(first_damage.map(|fault| fault.among(&damaged, is_listed)));
         report
     }
 
@@ -73,20 +81,22 @@ impl Upkeep {
         let fault = check.found.report.faults.get(faults_before);
         let is_absent = fault.is_none();
         check.found.is_table_damaged = matches!(fault, Some(StoreError::Corrupt { .. }));
+        let faults_before = check.found.report.faults.len();
         let ledger = check.database(StoreFile::Ledger);
+        let is_ledger_absent = check.found.report.faults.len() == faults_before && ledger.is_none();
         let ledger = ledger.and_then(|ledger| Some((check.found.report.take(Base::of(&ledger))?, ledger)));
-        match (blocks, ledger) {
-            (Some(blocks), ledger) => {
-                let checked = check.chain(blocks, ledger, head);
+        let has_segments =
+            || InDirectory(self.lock.dir().to_owned()).numbers().is_ok_and(|numbers| !numbers.is_empty());
+        match blocks {
+            Some(blocks) => {
+                let checked = check.chain(blocks, ledger, is_ledger_absent, head);
                 check.found.report.take(checked);
             }
-            (None, Some((base, _))) if is_absent && base.height().0 > 0 => {
-                check.found.report.sound.retain(|text| !text.starts_with(StoreFile::Blocks.name()));
-                let reason = "it is missing, though ledger.redb was built from it";
-                check.found.report.faults.push(StoreFile::Blocks.corrupt(reason));
+            None if is_absent && (ledger.is_some_and(|(base, _)| base.height().0 > 0) || has_segments()) => {
+                check.found.report.lost(StoreFile::Blocks, "it is missing, though the other files were built on it");
                 check.found.is_table_damaged = true;
             }
-            (None, _) => {}
+            None => {}
         }
         check.found
     }
@@ -153,6 +163,7 @@ impl Check<'_> {
         &mut self,
         blocks: DatabaseFile,
         ledger: Option<(Base, DatabaseFile)>,
+        is_ledger_absent: bool,
         head: Option<JournalHead>,
     ) -> Result<(), StoreError> {
         let files = BlockFiles::in_directory(blocks, self.upkeep.lock.dir(), self.genesis.hash())?;
@@ -160,7 +171,11 @@ impl Check<'_> {
         let Some((base, database)) = ledger else {
             // Without a ledger, all blocks between the first and the last stored one are expected.
             let first = files.first_from(Height(1))?.unwrap_or(Height(1));
-            let tip = files.last()?.unwrap_or_default();
+            let tip = files.last_named()?.unwrap_or_default();
+            if is_ledger_absent && first > Height(1) {
+                let reason = format!("it is missing, and cannot be rebuilt without the blocks below {first}");
+                self.found.report.lost(StoreFile::Ledger, &reason);
+            }
             return self.blocks(&BlockStore::new(files, Heights::default(), first, tip), None, sets);
         };
         let tip = self.tip(&files, base.height(), head)?;
@@ -172,13 +187,14 @@ impl Check<'_> {
     /// Returns the last usable height, as a start finds it. Notes a durable block that cuts it short.
     fn tip(&mut self, files: &BlockFiles, checkpoint: Height, head: Option<JournalHead>) -> Result<Height, StoreError> {
         let written = files.written(checkpoint)?;
-        let Some(head) = head else { return Ok(written.last) };
-        if written.last < head.tip
-            && let Err(fault) = files.read(written.last.next())
-        {
-            self.note_damage(written.last.next(), fault);
+        let (next, journal_tip) = (written.last.next(), head.as_ref().map(|head| head.tip));
+        let waiting = files.last_beyond(written)?;
+        match files.read(next) {
+            Err(fault) if waiting.is_some() || journal_tip >= Some(next) => self.note_damage(next, fault),
+            Ok(_) if waiting.is_some() => self.note_damage(next, files.fault(next, "it is missing")),
+            _ => {}
         }
-        Ok(last_durable(head.tip, written, checkpoint))
+        Ok(journal_tip.map_or(written.last, |tip| last_durable(tip, written, checkpoint)))
     }
 
     fn note_damage(&mut self, height: Height, fault: StoreError) {

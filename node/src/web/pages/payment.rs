@@ -96,7 +96,9 @@ pub async fn show(State(site): State<Arc<Site>>, Path(text): Path<String>, heade
     let Some(progress) = Progress::of(&site.context, txid).await? else {
         let text = "This node does not know it. It may never have been sent, was rejected and forgotten, or is in a block that \
                     this node does not have.";
-        return Ok(site.missing("There is no such payment", text, &txid.to_string()));
+        let gaps = site.context.view.chain.gaps();
+        let text = if gaps.is_empty() { text.to_owned() } else { format!("{text} It lacks {gaps}.") };
+        return Ok(site.missing("There is no such payment", &text, &txid.to_string()));
     };
     let found = site.context.blocking(move |context| find(context, &txid)).await?;
     let (title, body) = match found {

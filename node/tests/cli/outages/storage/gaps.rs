@@ -2,6 +2,7 @@
 
 use super::{Chain, Layout};
 use crate::operating::{EPOCH_BLOCKS, Node, http, until};
+use crate::support::Process;
 use serde_json::{Value, json};
 
 const NAME: &str = "shop";
@@ -57,7 +58,7 @@ fn the_own_blocks_stay_readable_after_a_snapshot_and_answers_name_the_gap_d_28()
     assert_eq!((txids(&newer), &newer["next"], &newer["gaps"]), (json!([txid(3)]), &Value::Null, gaps));
     let older = ask("getaddresshistory", json!([chain.address(), 50, newer["earlier"]]))["result"].clone();
     assert_eq!((txids(&older), &older["earlier"]), (json!([txid(1), txid(0)]), &Value::Null));
-    for page in [format!("/block/{missed}"), format!("/address/{}", chain.address())] {
+    for page in [format!("/block/{missed}"), format!("/payment/{}", txid(2)), format!("/address/{}", chain.address())] {
         let page = http(&shop.ready["web"], &format!("GET {page} HTTP/1.0"));
         assert!(page.contains(&format!("lacks blocks {first} to {last}")), "{page}");
     }
@@ -71,7 +72,16 @@ fn the_own_blocks_stay_readable_after_a_snapshot_and_answers_name_the_gap_d_28()
     let listed = chain.script(NAME, &history, 0);
     assert!([0, 1, 3].iter().all(|payment| listed.contains(&txid(*payment).to_string())), "{listed}");
     assert_eq!(listed.matches("\"balance\":null").count() + listed.matches("\"balance\": null").count(), 2, "{listed}");
+    let wallet = format!("env HOME=$PWD time-cli --rpc {rpc} --cookie data/rpc.cookie");
+    assert!(chain.script(NAME, &format!("{wallet} history {}", chain.address()), 0).contains("lacks blocks below"));
+    // Regression test: a watcher reconnected for ever at the gap, and blamed the connection.
+    let watch = format!("exec {wallet} watch {} --progress watched --from 1 2> watch.log", chain.address());
+    let watcher = Process::start(&mut chain.shell(NAME, &watch));
+    let log = || std::fs::read_to_string(chain.network.path("shop/watch.log")).unwrap_or_default();
+    until("the watcher's message", || log().contains(&format!("lacks blocks {first} to {last}")));
+    drop(watcher);
     shop.stop("-TERM");
+    assert!(chain.script(NAME, "timed db stats", 0).contains(&format!("blocks 1 to {}, and after a gap", first - 1)));
     let verified = chain.script(NAME, "timed db verify --signatures", 0);
     assert!(verified.contains(&format!("blocks 1 to {}, {} to ", first - 1, last + 1)), "{verified}");
 

@@ -1,4 +1,4 @@
-//! Pruning returns space: while catching up, and on a full disk (D-24).
+//! Chains of several segments: pruning returns their space (D-24), and a lost one returns (D-27).
 
 use super::{Chain, Layout};
 use crate::operating::{EPOCH_BLOCKS, Node, until};
@@ -11,7 +11,7 @@ const NAME: &str = "follower";
 /// Length of the chains: more than two segments.
 const BLOCKS: u64 = 2_200;
 
-/// Returns a chain whose validator has stopped. Both tests use the same ones, which take a while.
+/// Returns a chain whose validator has stopped. All tests use the same ones, which take a while.
 fn long_chain(layout: Layout) -> Chain {
     static MADE: [OnceLock<Vec<u8>>; 2] = [const { OnceLock::new() }; 2];
     let made = MADE[usize::from(layout == Layout::Table)].get_or_init(|| {
@@ -95,4 +95,17 @@ fn the_command_in_the_message_prunes_a_node_whose_disk_is_full_d_24() {
         assert!(result["removed"][0]["last"].as_u64() > Some(BLOCKS - 14 * EPOCH_BLOCKS), "{said}");
         assert!(result["free_bytes"].as_u64() > Some(block_bytes(&chain, "node-1") / 2), "{said}");
     }
+}
+
+/// Regression test: health stayed green, and each request mended only its own block.
+#[test]
+fn a_deleted_segment_is_noticed_at_the_start_and_fetched_whole_d_27() {
+    let chain = long_chain(Layout::Segments);
+    chain.script("", "cp -r node-1/data follower/; rm follower/data/blocks/0000001024.blocks", 0);
+    let follower = Node::start(&mut chain.archive(NAME));
+    follower.await_health("[-] blocks: damaged on the disk: blocks 1024 to 2047;");
+    let _validator = follower.join(chain.validator());
+    until("the blocks", || follower.metric("timecoin_mended_blocks_total ") == 1_024);
+    follower.stop("-TERM");
+    chain.script(NAME, "timed db verify", 0);
 }
