@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use timecoin_node::config::GenesisFile;
 use timecoin_node::driver::consensus::Consensus;
-use timecoin_node::store::{HistoryAt, Store, Trust, import_snapshot};
+use timecoin_node::store::{HistoryAt, Store, Trust, Upkeep, import_snapshot};
 use timecoin_node::wallet::read_key;
 use timecoin_protocol::engine::{Config, Engine, Tuning};
 use timecoin_protocol::genesis::Genesis;
@@ -21,6 +21,10 @@ const NETWORK_DD84637: &[u8] = include_bytes!("../data/network-dd84637.tar.zst")
 /// Two of four validators at height 45, under rule set 3 (blocks 11). Node 2 was killed. The weight of
 /// a third validator has faded by two steps.
 const NETWORK_RULES_3: &[u8] = include_bytes!("../data/network-rules-3.tar.zst");
+
+/// A killed validator that has pruned, at height 203, and a follower with a gap and two listed blocks
+/// (blocks 12).
+const NETWORK_BLOCKS_12: &[u8] = include_bytes!("../data/network-blocks-12.tar.zst");
 
 fn unpack(archive: &[u8], dir: &Path) {
     tar::Archive::new(ruzstd::decoding::StreamingDecoder::new(archive).unwrap()).unpack(dir).unwrap();
@@ -110,5 +114,42 @@ fn files_of_rule_set_3_open_with_their_weights_and_signers_v_6() {
     assert_eq!(members, [(666_666_666_666, false), present, present, present]);
     for node in ["net/node-1", "net/node-2"] {
         assert_eq!(restore(&dir.path().join(node), &genesis).engine().chain_state(), &imported, "{node}");
+    }
+}
+
+#[test]
+fn segments_gaps_and_the_list_of_damaged_blocks_open_whole_d_26() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack(NETWORK_BLOCKS_12, dir.path());
+    let genesis = Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
+    let validator = restore(&dir.path().join("net/node-1"), &genesis);
+    let state = validator.engine().chain_state();
+    assert_eq!(state.hash.to_string(), "8ca5710b6252254d0d9d6e8a7685e9b286ba6f6db5e38871c815769f6bd14403");
+
+    let follower = dir.path().join("net/follower");
+    let report = Upkeep::of(&follower, None).unwrap().verify(&genesis, true, &|_| {});
+    assert!(report.faults.is_empty(), "{:?}", report.faults);
+    let opened = Store::open(&follower, &genesis).unwrap();
+    assert_eq!(&opened.state, state);
+    assert_eq!(opened.reader.kept().to_string(), "blocks 1 to 23, 151 to 203");
+    assert_eq!(opened.reader.damaged_blocks().to_string(), "blocks 7 to 8");
+}
+
+/// A directory of a release goes on in segments, and keeps every block that it had.
+#[test]
+fn files_of_both_releases_migrate_on_request_and_stay_whole_d_26() {
+    for archive in [NETWORK_0_1_0, NETWORK_DD84637] {
+        let dir = tempfile::tempdir().unwrap();
+        unpack(archive, dir.path());
+        let genesis = Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
+        for home in (1..=4).map(|number| dir.path().join(format!("net/node-{number}"))) {
+            let upkeep = Upkeep::of(&home.join("data"), Some(home.join("validator.key.history"))).unwrap();
+            let before = upkeep.verify(&genesis, true, &|_| {});
+            assert!(upkeep.migrate(&genesis).unwrap());
+            let after = upkeep.verify(&genesis, true, &|_| {});
+            assert!(after.faults.is_empty() && after.sound == before.sound, "{after:?}");
+            drop(upkeep);
+            assert!(restore(&home, &genesis).engine().chain_state().height.0 >= 40);
+        }
     }
 }

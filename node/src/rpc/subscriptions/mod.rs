@@ -119,13 +119,8 @@ type ReadBlock = (Arc<CommittedBlock>, Vec<Txid>);
 fn next_block(context: &Context, owner: Option<&Owner>, from: Height) -> Result<Option<ReadBlock>, RpcError> {
     let chain = &context.view.chain;
     let height = match owner {
-        // This node cannot know whether a block in a gap, or before a snapshot, involved the owner.
-        Some(owner) if from <= chain.began_with()? => {
-            let (run, next) = (chain.kept().range_with(from), chain.next_block_of(owner, from)?);
-            let is_indexed = from == Height(1) || run.as_ref().is_some_and(|run| *run.start() < from);
-            let next = next.filter(|next| is_indexed && run.is_some_and(|run| run.contains(next)));
-            Some(next.ok_or_else(not_here)?)
-        }
+        // This node cannot know whether an earlier block involved the owner.
+        Some(_) if from <= chain.began_with()? => return Err(not_here()),
         Some(owner) => chain.next_block_of(owner, from)?,
         None => (from <= chain.tip()).then_some(from),
     };
@@ -241,12 +236,8 @@ impl Subscriber {
     async fn replay(&mut self) -> Result<(), RpcError> {
         let owner = self.filter.owner();
         while let Some(Progress { next, .. }) = self.progress {
-            let read = self.context.blocking(move |context| next_block(context, owner.as_ref(), next)).await;
-            if owner.is_some() && read.as_ref().is_err_and(|error| error.code == code::NOT_FOUND) {
-                // The client goes on from here, and is then told of the gap instead of reconnecting for ever.
-                self.notify(&json!({"next": next}).to_string()).await?;
-            }
-            let Some((block, txids)) = read? else { break };
+            let read = self.context.blocking(move |context| next_block(context, owner.as_ref(), next)).await?;
+            let Some((block, txids)) = read else { break };
             let Block { header, transactions, .. } = &block.block;
             let fees = transactions.iter().filter_map(|transfer| transfer.body.fee()).map(Amount::units).sum();
             let news = BlockNews { block: &block, txids: &txids, fees: Amount(fees) };

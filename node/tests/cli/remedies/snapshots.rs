@@ -36,9 +36,9 @@ fn a_node_from_a_snapshot_gets_all_blocks_as_the_messages_say() {
     let (mut site, _) = carried();
     site.set("new-node", "node.archive", true);
     site.start_with("new-node", "--log-level warn 2> log");
-    site.until("cat log", |log| log.contains("stop it and delete its data directory"));
+    site.until("cat log", |log| log.contains("sync a new data directory"));
     site.stop("new-node");
-    site.run("rm -r new-node/data");
+    site.run("mv new-node/data old-data");
     site.start("new-node");
     site.await_blocks("new-node");
     assert_eq!(site.ask("new-node", "getblockchaininfo")["first_block"], 1);
