@@ -11,6 +11,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use timecoin_node::bounds::CHECKPOINT_LAYERS;
 use timecoin_node::driver::consensus::Consensus;
 use timecoin_node::store::{HistoryAt, Opened, Store, Upkeep, create_history};
 use timecoin_protocol::block::{Commit, CommitSignature, CommittedBlock};
@@ -32,7 +33,7 @@ const NEW_BLOCKS: u64 = 100;
 /// Blocks in each measurement: whole segments and checkpoints.
 const MEASURED_BLOCKS: u64 = 2_048;
 /// Blocks above the checkpoint when the process is killed: half of the usual maximum.
-const REPLAYED_BLOCKS: u64 = 32;
+const REPLAYED_BLOCKS: u64 = CHECKPOINT_LAYERS as u64 / 2;
 const TURNS: usize = 9;
 const FIGURES: [&str; 5] = [
     "kB written per block",

@@ -42,8 +42,9 @@ pub const VERDICTS_PENDING_MAX: usize = 8_192;
 /// Maximum number of requests in flight per peer. Further ones fail at once.
 pub const REQUESTS_PER_PEER_MAX: usize = 64;
 
-/// Number of in-memory layers (blocks) that triggers a checkpoint. A lookup searches every layer.
-pub const CHECKPOINT_LAYERS: usize = 64;
+/// Number of in-memory layers (blocks) that triggers a checkpoint. A lookup searches every layer,
+/// and a checkpoint writes over a megabyte even for empty blocks.
+pub const CHECKPOINT_LAYERS: usize = 128;
 /// Number of rows in the layers (outputs created or spent, and transactions) that triggers a
 /// checkpoint. This is about 25,000 payments, replayed in well under a second after a crash.
 pub const CHECKPOINT_ROWS: usize = 125_000;
@@ -129,6 +130,8 @@ pub const SNAPSHOTS_KEPT: usize = 2;
 /// Minimum number of epochs of blocks to keep. A node that joins from the older snapshot needs all
 /// blocks after it.
 pub const EPOCHS_KEPT_MIN: u64 = 12;
+/// Maximum number of blocks that wait for a subscriber to blocks alone, such as the snapshot writer.
+pub(crate) const BLOCK_NEWS_MAX: usize = 64;
 /// Number of heights in a segment of `blocks/`. It is part of the file format (D-26).
 pub(crate) const SEGMENT_BLOCKS: u64 = 1_024;
 /// Step by which the last segment grows, in bytes.

@@ -12,7 +12,7 @@ pub use counters::{Counter, Overload};
 pub(crate) use disks::{DataRead, DiskRead};
 pub(crate) use tip::{Arrival, TipAge};
 
-use crate::bounds::{CHECKPOINT_LAYERS, NEWS_MAX};
+use crate::bounds::{BLOCK_NEWS_MAX, NEWS_MAX};
 use crate::clock::Clock;
 use crate::config::WatchedValidator;
 use crate::network::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds, Surroundings, Transfers};
@@ -375,7 +375,7 @@ impl View {
             peer_id_in_use: Arc::default(),
             watched: ArcSwap::default(),
             news: broadcast::channel(NEWS_MAX).0,
-            blocks: broadcast::channel(CHECKPOINT_LAYERS).0,
+            blocks: broadcast::channel(BLOCK_NEWS_MAX).0,
             calls,
         }
     }

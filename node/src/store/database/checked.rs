@@ -12,8 +12,8 @@ use redb::StorageBackend;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-/// Number of pages whose checksums are allocated together.
-const CHUNK_PAGES: usize = 512;
+/// Number of pages whose checksums are allocated together. Few, since a branch names scattered pages.
+const CHUNK_PAGES: usize = 32;
 /// Kind of a page about which nothing is known.
 const UNKNOWN: u8 = 0;
 /// Kind of a page that this process has written. Its checksum covers all bytes.

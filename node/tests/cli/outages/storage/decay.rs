@@ -9,6 +9,7 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::process::Command;
+use timecoin_node::bounds::CHECKPOINT_LAYERS;
 
 const NAME: &str = "follower";
 /// The payment whose block is damaged. Others lie before and after it.
@@ -105,7 +106,7 @@ fn an_unreadable_sector_fails_one_request_and_is_repaired_d_25() {
         let answer = chain.ask("node-1", &validator, "getblock", json!([height]));
         assert!(answer["error"]["message"].as_str().unwrap().contains("Input/output error"), "{answer}");
         chain.network.await_log("node-1", "Input/output error");
-        validator.await_blocks(70);
+        validator.await_blocks(CHECKPOINT_LAYERS as u64 + 10);
         assert!(chain.ask("node-1", &validator, "getblock", json!([1]))["result"].is_object());
         validator.stop("-TERM");
 
@@ -193,7 +194,7 @@ fn a_copy_with_pages_of_two_moments_is_damage_with_a_cause() {
     let before = read(&chain);
     let validator = Node::start(&mut chain.validator());
     chain.pay("node-1", &validator, 20);
-    validator.await_blocks(130);
+    validator.await_blocks(2 * CHECKPOINT_LAYERS as u64);
     validator.stop("-TERM");
     let mut refused = 0;
     for ((file, before), (_, after)) in before.iter().zip(read(&chain)) {

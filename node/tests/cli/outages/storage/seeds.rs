@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use timecoin_node::bounds::CHECKPOINT_LAYERS;
 use timecoin_testkit::draw;
 
 const NAME: &str = "follower";
@@ -31,7 +32,7 @@ impl Stage {
         validator.await_layout(layout);
         chain.pay("node-1", &validator, 30);
         // The killed one has a checkpoint, and blocks above it.
-        let height = validator.height().next_multiple_of(64) + 10;
+        let height = validator.height().next_multiple_of(CHECKPOINT_LAYERS as u64) + 10;
         [&stopped, &killed].into_iter().for_each(|node| node.await_height(height));
         killed.process.kill();
         stopped.stop("-TERM");
