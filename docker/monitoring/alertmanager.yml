@@ -20,6 +20,6 @@ inhibit_rules:
   - source_matchers: [alertname =~ "NoQuorum|NoBlocks"]
     target_matchers: [alertname =~ "SlowFinality|ThinMargin"]
     equal: [genesis_hash]
-  - source_matchers: [alertname =~ "NodeDown|Restarting|DiskFault"]
+  - source_matchers: [alertname =~ "NodeDown|Restarting|DiskFault", damaged = ""]
     target_matchers: [alertname =~ "MissedBlocks|NodeBehind|SlowDisk|Overloaded"]
     equal: [instance]

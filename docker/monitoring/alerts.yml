@@ -165,11 +165,11 @@ groups:
           summary: The disk of {{ $labels.instance }} hangs, cannot be read, or has damaged the ledger
           description: "`timed healthcheck` names the directory or the file. Check the disk or the network volume behind it."
 
-      - alert: DamagedBlocks
+      - alert: DiskFault
         expr: >-
           (timecoin_damaged_blocks + increase(timecoin_mended_blocks_total[1h]))
           * on (instance) group_left (network, genesis_hash) timecoin:node > 0
-        labels: { severity: warning }
+        labels: { severity: critical, damaged: blocks }
         annotations:
           summary: The disk of {{ $labels.instance }} has damaged stored blocks
           description: Check the disk. The node fetches the blocks from its peers; `timed healthcheck --verbose` names those that are still missing.

@@ -227,7 +227,7 @@ tests:
       - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: [{ labels: '{alertname="Restarting", instance="bad"}', value: 1 }] }
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 14m, exp_samples: [] }
 
-  - name: DamagedBlocks
+  - name: DiskFault for damaged blocks
     interval: 1m
     input_series:
       - *bad
@@ -239,9 +239,9 @@ tests:
       - { series: 'timecoin_mended_blocks_total{instance="good"}', values: '5x110' }
     promql_expr_test:
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [] }
-      - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: &damaged [{ labels: '{alertname="DamagedBlocks", instance="bad"}', value: 1 }] }
+      - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: &damaged [{ labels: '{alertname="DiskFault", instance="bad"}', value: 1 }] }
       - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: *damaged }
-      - { expr: 'count(ALERTS{alertname="DamagedBlocks"})', eval_time: 80m, exp_samples: [] }
+      - { expr: 'count(ALERTS{alertname="DiskFault"})', eval_time: 80m, exp_samples: [] }
 
   - name: DiskFault
     interval: 30s

@@ -75,7 +75,7 @@ fn the_own_blocks_stay_readable_after_a_snapshot_and_answers_name_the_gap_d_28()
     let wallet = format!("env HOME=$PWD time-cli --rpc {rpc} --cookie data/rpc.cookie");
     assert!(chain.script(NAME, &format!("{wallet} history {}", chain.address()), 0).contains("lacks blocks below"));
     // Regression test: a watcher reconnected for ever at the gap, and blamed the connection.
-    let watch = format!("exec {wallet} watch {} --progress watched --from 1 2> watch.log", chain.address());
+    let watch = format!("exec {wallet} watch {} --exec true --progress watched --from 1 2> watch.log", chain.address());
     let watcher = Process::start(&mut chain.shell(NAME, &watch));
     let log = || std::fs::read_to_string(chain.network.path("shop/watch.log")).unwrap_or_default();
     until("the watcher's message", || log().contains(&format!("lacks blocks {first} to {last}")));
