@@ -147,7 +147,7 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
     assert!(verify(&new.program).status.success(), "{:?}", verify(&new.program));
     if released.is_some() {
         let refused = format!("{:?}", verify(&old.program));
-        assert!(refused.contains("layout version 11"), "there is no way back after the change: {refused}");
+        assert!(refused.contains("layout version 12"), "there is no way back after the change: {refused}");
     }
 
     // Times are printed and not asserted: they depend on the machine.
