@@ -132,7 +132,7 @@ fn damage(dir: &Path, seed: u64) -> (PathBuf, String) {
         ["", "blocks", "snapshots"].iter().flat_map(|folder| list(dir.join(folder))).collect();
     files.retain(|file| file.is_file() && file.metadata().unwrap().len() > 0);
     files.sort();
-    // Most seeds hit the files with the history and the money.
+    // Blocks and ledger get at least four seeds in five.
     let is_main = |file: &PathBuf| file.extension().is_some_and(|suffix| suffix == "redb" || suffix == "blocks");
     if below(5) > 0 {
         files.retain(is_main);
