@@ -385,8 +385,12 @@ impl View {
     #[must_use]
     pub fn has_new_block(&self, now_ms: u64) -> bool {
         let state = self.state.load();
-        let age_ms_max = self.genesis.params.block_interval_ms.saturating_mul(NEW_BLOCK_INTERVALS);
-        state.height.0 > 0 && now_ms.saturating_sub(state.time_ms) <= age_ms_max
+        state.height.0 > 0 && now_ms.saturating_sub(state.time_ms) <= self.new_block_age_ms_max()
+    }
+
+    /// Returns the age up to which the last block shows that this node is in sync.
+    pub(crate) fn new_block_age_ms_max(&self) -> u64 {
+        self.genesis.params.block_interval_ms.saturating_mul(NEW_BLOCK_INTERVALS)
     }
 
     /// Returns whether this node is so far behind that a newer snapshot must exist.

@@ -32,13 +32,22 @@ impl Replay {
     }
 }
 
-/// Returns whether the peers lacked a block at their last report. A wrong date cannot affect this.
+/// Returns whether the peers lacked a block at their last report. This is for a node with a wrong
+/// date. With the right date, a node is in sync once it has a new block, which may be before any report.
 fn is_at_tip(view: &View, block: &ChainState) -> bool {
-    view.synced.load(Ordering::Relaxed) && block.height.0 > view.peers_height.load(Ordering::Relaxed)
+    let new_ms = view.new_block_age_ms_max().saturating_add(LIVE_BLOCK_AGE_MS_MAX);
+    let is_date_confirmed = age_ms(view, &view.state.load()) <= new_ms;
+    let is_ahead = block.height.0 > view.peers_height.load(Ordering::Relaxed);
+    !is_date_confirmed && is_ahead && view.synced.load(Ordering::Relaxed)
 }
 
 /// Returns whether a block was made just now, and after this node's start. Peers cannot affect this.
 fn is_recent(view: &View, block: &ChainState) -> bool {
+    age_ms(view, block) <= view.uptime_ms().min(LIVE_BLOCK_AGE_MS_MAX)
+}
+
+/// Returns the distance of a block's date from the validators' present date.
+fn age_ms(view: &View, block: &ChainState) -> u64 {
     let now_ms = date().millis().saturating_sub_signed(view.clock_ahead_ms.load(Ordering::Relaxed));
-    now_ms.abs_diff(block.time_ms) <= view.uptime_ms().min(LIVE_BLOCK_AGE_MS_MAX)
+    now_ms.abs_diff(block.time_ms)
 }

@@ -1,8 +1,8 @@
-//! Rates count new blocks, and not the history that a node replays. The blocks are dated 1970, so
-//! the node's date is far off.
+//! Rates count new blocks, and not the history that a node replays. The blocks are dated 1970 unless
+//! a test says otherwise, so the node's date is far off.
 
 use crate::support::http::get;
-use crate::support::{COIN_UNITS, FEE_UNITS, Node};
+use crate::support::{COIN_UNITS, FEE_UNITS, Node, genesis};
 use prometheus_client::registry::Registry;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -66,4 +66,19 @@ async fn peers_that_claim_to_be_ahead_do_not_hide_a_block_with_the_date_of_the_v
     let ahead_ms = timecoin_node::clock::date().millis() + 3_000 - node.view.state.load().time_ms;
     node.view.clock_ahead_ms.store(ahead_ms.cast_signed(), Ordering::Relaxed);
     assert_eq!(commit(&mut node, address, 0).await, [1, 1, 1, 1, 2]);
+}
+
+/// Regression test: a node fetched all blocks before any peer had named its height, and counted them.
+#[tokio::test]
+async fn history_that_arrives_before_the_height_of_the_peers_does_not_count() {
+    let mut genesis = genesis();
+    genesis.time_ms = timecoin_node::clock::date().millis() - 20_000;
+    let mut node = Node::of(genesis);
+    let address = serve(&node).await;
+    node.commit(&[node.payment(2, &[node.coin(0)], &[(3, COIN_UNITS - FEE_UNITS)])]);
+    while !node.view.has_new_block(timecoin_node::clock::date().millis() + 2_000) {
+        node.commit(&[]);
+    }
+    let shown = get(address, "/metrics").await.body;
+    assert!(shown.contains("timecoin_transactions_committed_total 0\n"), "{shown}");
 }
