@@ -34,6 +34,8 @@ pub mod ledger;
 pub mod mutation;
 pub mod receipt;
 pub mod rules;
+#[cfg(feature = "schemars")]
+mod schema;
 pub mod snapshot;
 pub mod snow;
 pub mod transaction;
