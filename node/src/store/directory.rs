@@ -1,5 +1,6 @@
 //! Identifies and locks the data directory (`SPEC.md` D-8).
 
+use super::file_lock::FileLock;
 use super::{StoreError, StoreFile};
 use crate::wallet::create_private_directory;
 use std::fs::{File, OpenOptions, TryLockError};
@@ -21,7 +22,7 @@ const EARLY_SUFFIXES: [&str; 7] = ["key", "history", "toml", "json", "cookie", "
 #[derive(Debug)]
 pub struct DirectoryLock {
     dir: PathBuf,
-    _file: File,
+    _file: FileLock,
 }
 
 impl DirectoryLock {
@@ -47,7 +48,7 @@ impl DirectoryLock {
         lock(&file, dir)?;
         file.write_all(LOCK_TEXT).map_err(failed("write the lock file", &path))?;
         check_access(dir)?;
-        Ok(Self { dir: dir.to_owned(), _file: file })
+        Ok(Self { dir: dir.to_owned(), _file: FileLock(file) })
     }
 
     /// Takes the lock of a directory with data. Writes nothing, so it works on a read-only mount.
@@ -61,7 +62,7 @@ impl DirectoryLock {
         let file = file.map_err(failed("open the lock file", &path))?;
         lock(&file, dir)?;
         check_access(dir)?;
-        Ok(Self { dir: dir.to_owned(), _file: file })
+        Ok(Self { dir: dir.to_owned(), _file: FileLock(file) })
     }
 
     /// Returns an error unless this process may change the files.

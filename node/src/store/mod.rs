@@ -18,6 +18,7 @@ mod directory;
 #[cfg(test)]
 mod document;
 mod error;
+mod file_lock;
 mod journal;
 mod ledger;
 mod mend;

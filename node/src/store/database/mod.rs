@@ -10,6 +10,7 @@ mod scratch;
 pub(super) use page::checksum;
 pub(super) use scratch::Scratch;
 
+use super::file_lock::FileLock;
 use super::rename::rename_durably;
 use super::{StoreError, StoreFile};
 use crate::bounds::{BLOCKS_CACHE_BYTES, LEDGER_CACHE_BYTES};
@@ -39,6 +40,7 @@ pub struct DatabaseFile {
     /// Always `Some` until dropped.
     database: Option<Database>,
     damage: Arc<OnceLock<String>>,
+    lock: Option<FileLock>,
 }
 
 impl DatabaseFile {
@@ -80,14 +82,16 @@ impl DatabaseFile {
     }
 
     fn at(file: StoreFile, path: &Path) -> Result<Self, StoreError> {
-        let disk = file.tried(|| {
+        let (lock, disk) = file.tried(|| {
             let opened = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
             match opened.try_lock() {
                 Err(TryLockError::WouldBlock) => Err(DatabaseError::DatabaseAlreadyOpen),
-                _ => FileBackend::new(opened),
+                _ => Ok((FileLock(opened.try_clone()?), FileBackend::new(opened)?)),
             }
         })?;
-        Self::on(file, disk)
+        let mut database = Self::on(file, disk)?;
+        database.lock = Some(lock);
+        Ok(database)
     }
 
     /// Opens or creates a database on any storage backend.
@@ -99,7 +103,7 @@ impl DatabaseFile {
         builder.set_cache_size(if file == StoreFile::Ledger { LEDGER_CACHE_BYTES } else { BLOCKS_CACHE_BYTES });
         let damage = Arc::default();
         let database = file.tried(|| builder.create_with_backend(Checked::new(file, disk, Arc::clone(&damage))))?;
-        Ok(Self { file, database: Some(database), damage })
+        Ok(Self { file, database: Some(database), damage, lock: None })
     }
 
     /// Returns the first damage that a read has found.
@@ -162,5 +166,22 @@ impl Drop for DatabaseFile {
             drop(database);
             Ok::<_, redb::Error>(())
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Regression test: a node did not start while its program started another process.
+    #[test]
+    fn a_copy_of_the_descriptor_does_not_keep_a_closed_database_locked() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("blocks.redb");
+        let database = DatabaseFile::create(StoreFile::Blocks, &path).unwrap();
+        assert!(DatabaseFile::open(StoreFile::Blocks, &path).is_err());
+        let _inherited = database.lock.as_ref().unwrap().0.try_clone().unwrap();
+        drop(database);
+        DatabaseFile::open(StoreFile::Blocks, &path).unwrap();
     }
 }

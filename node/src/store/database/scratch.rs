@@ -3,6 +3,7 @@
 use super::guard::unreadable;
 use crate::store::StoreError;
 use crate::store::directory::is_missing;
+use crate::store::file_lock::FileLock;
 use redb::StorageBackend;
 use redb::backends::FileBackend;
 use std::collections::BTreeMap;
@@ -19,6 +20,7 @@ const PAGE_BYTES: u64 = 4_096;
 pub struct Scratch {
     file: FileBackend,
     changes: Mutex<Changes>,
+    _lock: FileLock,
 }
 
 #[derive(Debug)]
@@ -51,8 +53,9 @@ impl Scratch {
 
     fn of(file: File) -> io::Result<Self> {
         let len = file.metadata()?.len();
+        let lock = FileLock(file.try_clone()?);
         let file = FileBackend::new(file).map_err(io::Error::other)?;
-        Ok(Self { file, changes: Mutex::new(Changes { len, of_file: len, pages: BTreeMap::new() }) })
+        Ok(Self { file, changes: Mutex::new(Changes { len, of_file: len, pages: BTreeMap::new() }), _lock: lock })
     }
 
     fn changes(&self) -> MutexGuard<'_, Changes> {
