@@ -311,6 +311,11 @@ pub const DRIVER_URGENT_BYTES_MAX: usize = 128 * 1024 * 1024;
 pub const DRIVER_BULK_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Maximum size of the new transactions in one turn, in bytes. One input always fits.
 pub const TURN_BULK_BYTES_MAX: usize = 256 * 1024;
+/// Maximum number of attempts to read the pool and the chain at the same height. The last attempt
+/// is used regardless.
+pub(crate) const READ_ATTEMPTS_MAX: usize = 3;
+/// Number of outputs per database read when summing a balance.
+pub(crate) const BALANCE_PAGE_OUTPUTS: usize = 1_000;
 /// Maximum number of RPC calls queued for the driver. Further calls get "busy".
 pub const CALLS_MAX: usize = 1_024;
 /// Maximum number of local callers awaiting admission. Beyond this, the oldest gets "busy".

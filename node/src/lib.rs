@@ -12,8 +12,8 @@
 //! Modules, each depending only on those above it: [`bounds`], [`exit`], [`failure`],
 //! `platform`, [`http_server`], [`version`], [`clock`],
 //! [`signing`], [`config`], [`wallet`], [`store`], `relaunch`, [`network`], `pool_index`, `standing`,
-//! [`view`], [`quorum`], `upgrade`, [`masternodes`], [`sync`], `health`, [`verify`], [`driver`], [`metrics`],
-//! [`rpc`], [`web`], [`node`], [`cli`], `compat`.
+//! [`view`], [`quorum`], `upgrade`, [`masternodes`], [`sync`], `health`, [`verify`], [`driver`], `query`,
+//! [`metrics`], [`rpc`], [`web`], [`node`], [`cli`], `compat`.
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
 
 pub mod bounds;
@@ -31,6 +31,7 @@ pub mod network;
 pub mod node;
 mod platform;
 mod pool_index;
+mod query;
 pub mod quorum;
 mod relaunch;
 pub mod rpc;

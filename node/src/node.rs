@@ -208,6 +208,8 @@ pub struct Node {
     pub addresses: Vec<Multiaddr>,
     /// Address of the RPC server.
     pub rpc: Option<SocketAddr>,
+    /// Address of the public endpoint.
+    pub public_rpc: Option<SocketAddr>,
     /// Address of the metrics server.
     pub metrics: Option<SocketAddr>,
     /// Address of the block explorer.
@@ -275,6 +277,7 @@ struct Running {
     driver: Option<JoinHandle<()>>,
     swarm: Workers,
     clients: Option<Workers>,
+    public: Option<Workers>,
 }
 
 impl Running {
@@ -299,7 +302,7 @@ impl Running {
         let threads = timeout_at(deadline, threads).await;
         let has_ended = tasks.is_ok() || timeout_at(deadline, self.tasks.wait()).await.is_ok();
         self.swarm.end(deadline).await;
-        if let Some(clients) = &mut self.clients {
+        for clients in [&mut self.clients, &mut self.public].into_iter().flatten() {
             clients.end(deadline).await;
         }
         has_ended && matches!(threads, Ok(Ok(true)))

@@ -1,1 +1,47 @@
-//! The results of the JSON-RPC methods.
+//! The results of TimeCoin's JSON-RPC methods, as types that node and client share.
+//!
+//! This crate does no I/O and compiles to WebAssembly. The doc comments of its fields are also the
+//! descriptions in `rpc.discover`, `help` and `node/RPC.md`.
+//!
+//! - Amounts and weights are in units, and times count from 1970 UTC.
+//! - An `Option` is `null` in JSON, or absent with `skip_serializing_if`. A nested `Option` can be either.
+//! - Answers of released nodes parse too: a field that they lack has a default, or is `None`.
+//! - Later versions add fields. Programs read these types and do not construct them, and their
+//!   patterns end in `..`.
+
+/// Defines result structs. `#[non_exhaustive]` would keep the node from constructing them, so a
+/// hidden field takes its place.
+macro_rules! results {
+    ($($(#[$attribute:meta])* pub struct $name:ident { $($fields:tt)* })*) => {$(
+        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+        $(#[$attribute])*
+        pub struct $name {
+            $($fields)*
+            #[doc(hidden)]
+            #[serde(skip)]
+            pub _more: (),
+        }
+    )*};
+}
+
+mod address;
+mod chain;
+mod discover;
+mod network;
+mod notification;
+mod pool;
+mod status;
+mod transaction;
+mod unique_names;
+mod validator;
+
+pub use address::*;
+pub use chain::*;
+pub use discover::*;
+pub use network::*;
+pub use notification::*;
+pub use pool::*;
+pub use status::*;
+pub use transaction::*;
+pub use unique_names::check_unique_names;
+pub use validator::*;

@@ -5,8 +5,9 @@ use crate::wallet::{Coin, Limits, fee_limit};
 use crate::{Chain, Error};
 use crate::{Client, RpcFailure};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::time::Duration;
+use timecoin_api::{self as api, ChainInfo, History, LockKind, PoolInfo};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::codec::encode;
@@ -52,6 +53,12 @@ impl Network {
 
 /// Asks a node for its network.
 pub async fn network(client: &Client) -> Result<Network, RpcFailure> {
+    let info = chain_info(client).await?;
+    let is_behind = info.initialblockdownload;
+    Ok(Network { kind: info.chain, genesis_hash: info.genesis_hash, blocks: info.blocks.0, is_behind })
+}
+
+pub(crate) async fn chain_info(client: &Client) -> Result<ChainInfo, RpcFailure> {
     client.ask("getblockchaininfo", json!([])).await
 }
 
@@ -86,6 +93,17 @@ pub struct Unspent {
 }
 
 impl Unspent {
+    /// Converts an entry of `listunspent`, unless its kind of lock is unknown.
+    fn of(api::Unspent { txid, vout, coin, spendable, burns, .. }: api::Unspent) -> Option<Self> {
+        let lock = match coin.output.lock.kind {
+            LockKind::Address => LockShape::Address {},
+            LockKind::Bond => LockShape::Bond { validator: coin.output.lock.validator? },
+            LockKind::Unbonding => LockShape::Unbonding {},
+            _ => return None,
+        };
+        Some(Self { txid, vout, amount: coin.output.amount, lock, spendable, burns })
+    }
+
     /// Returns the input that spends it, with the amount that the node says it holds.
     pub const fn input(&self) -> Input {
         Input { outpoint: OutPoint { txid: self.txid, index: self.vout }, amount: self.amount }
@@ -99,9 +117,11 @@ pub async fn unspent(client: &Client, owner: &Owner, network: NetworkKind) -> Re
     loop {
         let after = all.last().map(|last| json!({"txid": last.txid, "vout": last.vout, "amount": last.amount}));
         let options = json!({"limit": PAGE_OUTPUTS, "after": after});
-        let page: Vec<Unspent> = client.ask("listunspent", json!([address, options])).await?;
+        let page: Vec<api::Unspent> = client.ask("listunspent", json!([address, options])).await?;
         let last = page.len() < PAGE_OUTPUTS;
-        all.extend(page);
+        for entry in page {
+            all.push(Unspent::of(entry).ok_or(RpcFailure::Answer { method: "listunspent", what: "a lock" })?);
+        }
         if last || all.len() >= OUTPUTS_MAX {
             return Ok(all);
         }
@@ -125,12 +145,7 @@ pub async fn coins(client: &Client, keys: &[SecretKey], network: NetworkKind) ->
 
 /// Returns the current minimum fee rate, in units per byte (L-11).
 pub async fn fee_rate(client: &Client) -> Result<u64, RpcFailure> {
-    #[derive(Deserialize)]
-    struct Fees {
-        minfee_per_byte: u64,
-    }
-    let fees: Fees = client.ask("getmempoolinfo", json!([])).await?;
-    Ok(fees.minfee_per_byte)
+    Ok(client.ask::<PoolInfo>("getmempoolinfo", json!([])).await?.fees.minfee_per_byte.units())
 }
 
 /// Submits a transaction to a node.
@@ -173,6 +188,19 @@ pub struct Finality {
     never_final: Option<bool>,
 }
 
+impl Finality {
+    fn of(api::Finality { status, times, .. }: api::Finality) -> Self {
+        Self {
+            status: status.status.as_str().to_owned(),
+            height: status.height.map(|height| height.0),
+            finality_ms: times.finality_ms,
+            reason: status.reason,
+            reason_text: status.reason_text,
+            never_final: status.never_final,
+        }
+    }
+}
+
 /// Waits until a transaction is final.
 ///
 /// # Errors
@@ -180,8 +208,8 @@ pub struct Finality {
 /// only dropped it, and [`Error::Rpc`] if nothing was decided within `wait`.
 pub async fn wait_final(client: &Client, txid: &Txid, wait: Duration) -> Result<Finality, Error> {
     let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
-    let finality: Finality = client.ask("waittransactionfinality", json!([txid, wait_ms])).await?;
-    rejected(finality, txid)
+    let finality = client.ask("waittransactionfinality", json!([txid, wait_ms])).await?;
+    rejected(Finality::of(finality), txid)
 }
 
 fn rejected(finality: Finality, txid: &Txid) -> Result<Finality, Error> {
@@ -199,14 +227,14 @@ fn rejected(finality: Finality, txid: &Txid) -> Result<Finality, Error> {
 /// Returns the current status of a transaction.
 pub async fn finality(client: &Client, txid: &Txid) -> Result<Finality, Error> {
     let finality = client.ask("gettransactionfinality", json!([txid])).await?;
-    rejected(finality, txid)
+    rejected(Finality::of(finality), txid)
 }
 
-/// Balances in units, as returned by the node.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+/// The summed balances of several addresses, in units.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(crate) struct Balance {
     pub(crate) spendable: u64,
-    #[serde(rename = "final", skip_serializing)]
+    #[serde(skip)]
     settled: u64,
     pub(crate) pending: u64,
     pub(crate) bonded: u64,
@@ -225,15 +253,15 @@ impl Balance {
         self.settled.saturating_add(self.bonded).saturating_add(self.unbonding)
     }
 
-    fn plus(self, other: Self) -> Self {
+    fn plus(self, other: api::Balance) -> Self {
         Self {
-            spendable: self.spendable.saturating_add(other.spendable),
-            settled: self.settled.saturating_add(other.settled),
-            pending: self.pending.saturating_add(other.pending),
-            bonded: self.bonded.saturating_add(other.bonded),
-            unbonding: self.unbonding.saturating_add(other.unbonding),
+            spendable: self.spendable.saturating_add(other.spendable.units()),
+            settled: self.settled.saturating_add(other.settled.units()),
+            pending: self.pending.saturating_add(other.pending.units()),
+            bonded: self.bonded.saturating_add(other.bonded.units()),
+            unbonding: self.unbonding.saturating_add(other.unbonding.units()),
             unbonding_until: self.unbonding_until.max(other.unbonding_until),
-            rewards: self.rewards.saturating_add(other.rewards),
+            rewards: self.rewards.saturating_add(other.rewards.units()),
             rewards_from: self.rewards_from.max(other.rewards_from),
         }
     }
@@ -253,9 +281,9 @@ pub(crate) async fn used_count(chain: &Chain, owners: &[Owner]) -> Result<usize,
     for (at, owner) in owners.iter().enumerate().rev() {
         let (client, address) = (chain.client(), chain.address(owner));
         // Money from genesis or from pruned blocks is in no history.
-        let outputs: Vec<Value> = client.ask("listunspent", json!([address, {"limit": 1}])).await?;
-        let history = client.call("getaddresshistory", json!([address, 1])).await?;
-        if !outputs.is_empty() || history.pointer("/pool/0").or(history.pointer("/transactions/0")).is_some() {
+        let outputs: Vec<api::Unspent> = client.ask("listunspent", json!([address, {"limit": 1}])).await?;
+        let history: History = client.ask("getaddresshistory", json!([address, 1])).await?;
+        if !outputs.is_empty() || !history.pool.is_empty() || !history.transactions.is_empty() {
             return Ok(at + 1);
         }
     }
@@ -264,11 +292,11 @@ pub(crate) async fn used_count(chain: &Chain, owners: &[Owner]) -> Result<usize,
 
 /// Returns the limits of the network's present rules.
 pub(crate) async fn limits(client: &Client) -> Result<Limits, RpcFailure> {
-    #[derive(Deserialize)]
-    struct Info {
-        rules: Option<Limits>,
-    }
-    Ok(client.ask::<Info>("getblockchaininfo", json!([])).await?.rules.unwrap_or(Limits::FIRST))
+    Ok(chain_info(client).await?.rules.map_or(Limits::FIRST, |rules| Limits {
+        memo_bytes_max: rules.memo_bytes_max,
+        dust_units: rules.dust_units.units(),
+        bond_units_min: rules.bond_units_min.units(),
+    }))
 }
 
 #[cfg(test)]

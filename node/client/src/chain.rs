@@ -7,10 +7,11 @@ use crate::account::{Network, network};
 use crate::wallet::{PrivateFileError, read_private_text, replace_private};
 use crate::{Client, Error, RpcFailure, now_ms};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::fmt::Display;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
+use timecoin_api::{self as api, BlockTransactions};
 use timecoin_protocol::address::{AddressError, NetworkKind, Owner, address_text};
 use timecoin_protocol::block::Header;
 use timecoin_protocol::bounds::RECEIPT_BYTES_MAX;
@@ -75,10 +76,9 @@ pub(crate) fn from_hex<T: Encode + Decode<()>>(text: &str) -> Option<T> {
     decode_file(&hex::decode(text).ok()?, RECEIPT_BYTES_MAX).ok()
 }
 
-/// Decodes the canonical bytes at a JSON pointer in the answer to `method`.
-fn field<T: Encode + Decode<()>>(method: &'static str, answer: &Value, pointer: &str) -> Result<T, RpcFailure> {
-    let text = answer.pointer(pointer).and_then(Value::as_str);
-    text.and_then(from_hex).ok_or(RpcFailure::Answer { method, what: "an encoded record" })
+/// Decodes canonical bytes in the answer to `method`.
+fn decoded<T: Encode + Decode<()>>(method: &'static str, hex: &str) -> Result<T, RpcFailure> {
+    from_hex(hex).ok_or(RpcFailure::Answer { method, what: "an encoded record" })
 }
 
 impl Trust {
@@ -121,7 +121,7 @@ impl Chain {
         let remembered = trust.remembered()?;
         let expected = trust.genesis.or(remembered.as_ref().map(|remembered| remembered.genesis));
         let method = "getblockheader";
-        let genesis: Genesis = field(method, &client.call(method, json!([0, false])).await?, "")?;
+        let genesis: Genesis = decoded(method, &client.ask::<String>(method, json!([0, false])).await?)?;
         let found = genesis.hash();
         if let Some(expected) = expected.filter(|expected| *expected != found) {
             return Err(Error::OtherNetwork { url: client.distrust(), found, expected });
@@ -215,12 +215,12 @@ impl Chain {
     }
 
     async fn fetch(&self, txid: Txid, checkpoint: Option<u64>) -> Result<(Receipt, Proven), Error> {
-        self.check(txid, &self.client.call("getreceipt", json!([txid, false, checkpoint])).await?).await
+        let answer: api::Receipt = self.client.ask("getreceipt", json!([txid, false, checkpoint])).await?;
+        self.check(txid, &answer.receipt).await
     }
 
-    /// Checks the receipt in a node's answer. Usually only its last header has to be verified.
-    pub(crate) async fn check(&self, txid: Txid, answer: &Value) -> Result<(Receipt, Proven), Error> {
-        let text = answer.get("receipt").and_then(Value::as_str).unwrap_or_default();
+    /// Checks the text of a receipt. Usually only its last header has to be verified.
+    pub(crate) async fn check(&self, txid: Txid, text: &str) -> Result<(Receipt, Proven), Error> {
         let receipt = Receipt::parse(text).map_err(|error| self.unproven(error))?;
         if receipt.payment.txid() != txid {
             return Err(self.unproven(format!("the receipt is of another payment than {txid}")));
@@ -245,7 +245,7 @@ impl Chain {
     /// Returns the content of a transaction, which its txid authenticates. It need not be final.
     pub(crate) async fn body(&self, txid: Txid) -> Result<TransactionBody, Error> {
         let method = "getrawtransaction";
-        let found: Transaction = field(method, &self.client.call(method, json!([txid])).await?, "")?;
+        let found: Transaction = decoded(method, &self.client.ask::<String>(method, json!([txid])).await?)?;
         if found.txid() != txid {
             return Err(self.unproven(format!("it sent another transaction than {txid}")));
         }
@@ -267,8 +267,8 @@ impl Chain {
             return Ok(());
         }
         // Every block has a coinbase, and its receipt leads over blocks that the node has pruned.
-        let block = self.client.call("getblock", json!([height, 1])).await?;
-        let coinbase = block.pointer("/tx/0").and_then(Value::as_str).and_then(|txid| txid.parse().ok());
+        let block: api::Block = self.client.ask("getblock", json!([height, 1])).await?;
+        let coinbase = if let BlockTransactions::Txids(txids) = block.tx { txids.first().copied() } else { None };
         self.prove(coinbase.ok_or(RpcFailure::Answer { method: "getblock", what: "the coinbase" })?).await?;
         if height <= self.trusted().height.0 {
             Ok(())
@@ -362,9 +362,9 @@ impl Chain {
         let (mut height, mut hash) = (old.height.0, old.hash());
         while height < latest.height.0 {
             let count = HEADERS_PER_CALL.min(latest.height.0 - height);
-            let page = self.client.call(method, json!([height + 1, count])).await?;
-            for entry in page.as_array().filter(|page| !page.is_empty()).ok_or_else(broken)? {
-                let header: Header = field(method, entry, "/header")?;
+            let page: Vec<api::SignedHeader> = self.client.ask(method, json!([height + 1, count])).await?;
+            for entry in Some(page).filter(|page| !page.is_empty()).ok_or_else(broken)? {
+                let header: Header = decoded(method, &entry.header)?;
                 if header.parent != hash {
                     return Err(broken());
                 }
@@ -381,12 +381,12 @@ impl Chain {
 
     /// Fetches a header with its commit and validators. Signatures are not checked.
     async fn header(&self, height: Height) -> Result<SignedHeader, Error> {
-        let page = self.client.call("getheaders", json!([height, 1])).await?;
-        let set = self.client.call("getvalidators", json!([height.next()])).await?;
+        let [entry]: [api::SignedHeader; 1] = self.client.ask("getheaders", json!([height, 1])).await?;
+        let set: api::Validators = self.client.ask("getvalidators", json!([height.next()])).await?;
         let signed = SignedHeader {
-            header: field("getheaders", &page, "/0/header")?,
-            commit: field("getheaders", &page, "/0/commit")?,
-            next_validators: field("getvalidators", &set, "/hex")?,
+            header: decoded("getheaders", &entry.header)?,
+            commit: decoded("getheaders", &entry.commit)?,
+            next_validators: decoded("getvalidators", &set.hex)?,
         };
         if signed.header.height == height { Ok(signed) } else { Err(self.unproven("it sent another header")) }
     }

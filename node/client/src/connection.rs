@@ -17,7 +17,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 use ureq::Agent;
-use ureq::http::Uri;
+use ureq::http::header::RETRY_AFTER;
+use ureq::http::{Response, Uri};
 use ureq::tls::{Certificate, TlsConfig};
 
 /// Longest time to establish a connection.
@@ -32,6 +33,10 @@ const NOTIFICATIONS_MAX: usize = 65_536;
 const REASON_CHARS_MAX: usize = 300;
 /// Timeout of a call, on top of any wait that the call requests.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum number of times that a call is repeated because the node limits its rate.
+const RETRIES_MAX: usize = 3;
+/// Longest `Retry-After` that a call waits for.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(10);
 /// Maximum response size in bytes, enough for the history or outputs of a busy address.
 const ANSWER_BYTES_MAX: u32 = 64 * 1024 * 1024;
 
@@ -171,6 +176,12 @@ fn basic(credentials: &[u8]) -> Option<HeaderValue> {
     Some(value)
 }
 
+/// Returns the time after which a call that was over the node's rate is worth repeating.
+fn retry_delay<B>(response: &Response<B>) -> Option<Duration> {
+    let seconds = response.headers().get(RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
+    Some(Duration::from_secs(seconds)).filter(|delay| response.status() == 429 && *delay <= RETRY_DELAY_MAX)
+}
+
 impl Endpoint {
     fn new(given: &str, cookie: Option<&Path>, timeout: Duration) -> Result<Self, RpcFailure> {
         let malformed = |why: &str| RpcFailure::Url { url: printable(given), why: why.to_owned() };
@@ -223,12 +234,17 @@ impl Endpoint {
 
     /// Sends a request and blocks until it is answered.
     fn call(&self, request: &str) -> Result<Value, RpcFailure> {
-        let post = |authorization: Option<HeaderValue>| {
+        let send = |authorization: Option<&HeaderValue>| {
             let post = self.agent.post(&self.url).content_type("application/json");
-            let mut response = authorization
-                .into_iter()
-                .fold(post, |post, value| post.header("authorization", value))
-                .send(request)?;
+            authorization.into_iter().fold(post, |post, value| post.header("authorization", value)).send(request)
+        };
+        let post = |authorization: Option<HeaderValue>| {
+            let mut response = send(authorization.as_ref())?;
+            for _ in 0..RETRIES_MAX {
+                let Some(delay) = retry_delay(&response) else { break };
+                std::thread::sleep(delay);
+                response = send(authorization.as_ref())?;
+            }
             let body = response.body_mut().with_config().limit(ANSWER_BYTES_MAX.into()).read_to_vec()?;
             Ok((response.status().as_u16(), body))
         };

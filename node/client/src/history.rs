@@ -2,15 +2,16 @@
 //!
 //! The node supplies the list of txids. Amounts, payees and finality come from checked receipts.
 
-use crate::account::balance;
+use crate::account::{balance, chain_info};
 use crate::text::printable;
 use crate::wallet::format_time;
 use crate::{Chain, Error, now_ms};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
+use timecoin_api::{History, HistoryEntry};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
@@ -95,6 +96,21 @@ pub struct Payee {
 }
 
 impl Entry {
+    fn of(entry: HistoryEntry) -> Self {
+        Self {
+            txid: entry.txid,
+            status: entry.status.status.as_str().to_owned(),
+            height: entry.status.height.map(|height| height.0),
+            position: entry.position,
+            time_ms: entry.time_ms,
+            admitted_ms: entry.admitted_ms,
+            received: entry.received.units(),
+            spent: entry.spent.map(Amount::units),
+            coinbase: entry.coinbase.unwrap_or_default(),
+            booking: Booking::default(),
+        }
+    }
+
     /// Returns whether the transaction is final.
     #[must_use]
     pub fn is_final(&self) -> bool {
@@ -134,31 +150,18 @@ pub(crate) fn date(time_ms: u64) -> String {
 
 /// Returns the transactions that the node lists, unchecked, newest first.
 pub(crate) async fn listed(chain: &Chain, owners: &[Owner], extent: Extent) -> Result<Vec<Entry>, Error> {
-    #[derive(Deserialize)]
-    struct Page {
-        pool: Vec<Entry>,
-        transactions: Vec<Entry>,
-        next: Option<Place>,
-        /// Continues below blocks that the node lacks.
-        earlier: Option<Place>,
-    }
-    #[derive(Clone, Copy, PartialEq, PartialOrd, Serialize, Deserialize)]
-    struct Place {
-        height: u64,
-        position: u32,
-    }
-    let is_recent = |entry: &Entry| entry.time_ms.is_none_or(|time_ms| time_ms >= extent.since_ms);
+    let is_recent = |entry: &HistoryEntry| entry.time_ms.is_none_or(|time_ms| time_ms >= extent.since_ms);
     let limit = if extent.rewards { extent.count.clamp(1, PAGE) } else { PAGE };
     let mut entries = Vec::new();
     for owner in owners {
         let (mut before, start) = (None, entries.len());
         loop {
-            let page: Page =
+            let page: History =
                 chain.client().ask("getaddresshistory", json!([chain.address(owner), limit, before])).await?;
-            let next = page.next.or(page.earlier);
+            let next = page.next.or(page.earlier.flatten());
             let goes_on = next.is_some() && page.transactions.last().map_or(page.next.is_none(), is_recent);
             let found = page.pool.into_iter().chain(page.transactions);
-            entries.extend(found.filter(|entry| is_recent(entry) && (extent.rewards || !entry.coinbase)));
+            entries.extend(found.filter(is_recent).map(Entry::of).filter(|entry| extent.rewards || !entry.coinbase));
             if !goes_on || entries.len() - start >= extent.count {
                 break;
             }
@@ -244,8 +247,7 @@ impl Chain {
     /// # Errors
     /// The node does not answer.
     pub async fn first_block(&self) -> Result<u64, Error> {
-        let info = self.client().call("getblockchaininfo", json!([])).await?;
-        Ok(info.get("first_block").and_then(Value::as_u64).unwrap_or_default())
+        Ok(chain_info(self.client()).await?.first_block.0)
     }
 
     /// Replaces the node's claims in an entry by the facts of the transaction.

@@ -10,6 +10,7 @@ use crate::text::printable;
 use crate::{Chain, Error, RpcFailure};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
+use timecoin_api::FinalityWithReceipt;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::receipt::Proven;
@@ -75,17 +76,15 @@ impl Chain {
                 Ok(()) if wait.is_zero() => return Ok(paid(None, None)),
                 Ok(()) => {
                     let slice = wait.saturating_sub(started.elapsed()).min(RESEND_INTERVAL);
-                    self.client().call("waittransactionfinality", json!([txid, slice.as_millis(), true])).await
+                    self.client().ask("waittransactionfinality", json!([txid, slice.as_millis(), true])).await
                 }
                 Err(failure) => Err(failure),
             };
             let (reason, details) = match answer {
-                Ok(answer) => match answer.get("reason_text").and_then(Value::as_str) {
-                    Some(text) => (printable(text), answer),
-                    None => match self.check(txid, &answer).await {
-                        Ok((_, proven)) => {
-                            return Ok(paid(Some(proven), answer.get("finality_ms").and_then(Value::as_u64)));
-                        }
+                Ok(FinalityWithReceipt { finality, receipt, .. }) => match &finality.status.reason_text {
+                    Some(text) => (printable(text), json!(finality.status)),
+                    None => match self.check(txid, &receipt.flatten().unwrap_or_default()).await {
+                        Ok((_, proven)) => return Ok(paid(Some(proven), finality.times.finality_ms)),
                         Err(error) => (error.to_string(), Value::Null),
                     },
                 },

@@ -296,6 +296,7 @@ impl Failure {
 fn knob(purpose: &str) -> &'static str {
     match purpose {
         "RPC" => "rpc.listen (--rpc-listen; with `timed dev`: --rpc-port)",
+        "public RPC" => "rpc.public_listen",
         "metrics" => "metrics.listen (--metrics-listen; with `timed dev`: --metrics-port)",
         "the block explorer" => "web.listen (--web-listen; with `timed dev`: --web-port), or --no-web",
         _ => "network.listen (--listen)",

@@ -127,7 +127,9 @@ pub enum Fault {
     #[error("{0} is not a loopback address, so rpc.cookie_file must not be empty")]
     OpenRpc(std::net::SocketAddr),
     /// Not an origin of a web page.
-    #[error("\"{0}\" is not the origin of a web page, like https://wallet.example (lower case, no path)")]
+    #[error(
+        "\"{0}\" is not the origin of a web page, like https://wallet.example (lower case, no path); rpc.public_listen serves all origins"
+    )]
     WebOrigin(String),
     /// Not a bare host name.
     #[error("\"{0}\" is not a host name like node.example.org; list each name, without scheme, port, path or *")]

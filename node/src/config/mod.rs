@@ -26,7 +26,7 @@ pub use layers::{Override, Value};
 pub use load::{Effective, Sources, load, process_environment};
 pub use networks::{public_genesis, public_network};
 pub use parse::{LogConfig, NodeConfig, RpcConfig, WebConfig, history_beside, parse};
-pub(crate) use parse::{PeerPolicy, peer_policy};
+pub(crate) use parse::{PeerPolicy, PublicRpcConfig, RpcAccess, peer_policy, rpc_access};
 pub(crate) use ports::implied_ipv6;
 pub use settings::{
     ConsensusSection, LogSection, MempoolSection, MetricsSection, NetworkSection, NodeSection, RpcSection, Settings,

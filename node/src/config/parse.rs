@@ -8,9 +8,10 @@ use super::load::Effective;
 use super::settings::RpcSection;
 use super::values::{WatchedValidator, host_name, watched_validator, web_origin};
 use crate::bounds::{EPOCHS_KEPT_MIN, PEERS_MAX};
+use ipnet::IpNet;
 use libp2p::Multiaddr;
 use std::collections::HashSet;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use timecoin_protocol::engine::Tuning;
 use timecoin_protocol::rules::RuleSet;
@@ -126,7 +127,8 @@ pub fn parse(effective: &Effective) -> Result<NodeConfig, ConfigError> {
     let mut judge = Judge { effective, problems: Vec::new() };
     let config = judge.node_config();
     judge.peer_policy();
-    for (key, fault) in super::ports::overlaps(&config) {
+    let public = judge.rpc_access().public.map(|public| public.listen);
+    for (key, fault) in super::ports::overlaps(&config, public) {
         judge.fault(key, fault);
     }
     if judge.problems.is_empty() { Ok(config) } else { Err(ConfigError::Problems(judge.problems)) }
@@ -154,7 +156,67 @@ pub(crate) fn peer_policy(effective: &Effective) -> PeerPolicy {
     Judge { effective, problems: Vec::new() }.peer_policy()
 }
 
-impl Judge<'_> {
+/// The settings of RPC that [`RpcConfig`] cannot gain.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RpcAccess {
+    /// The file with fixed credentials.
+    pub(crate) credentials_file: Option<PathBuf>,
+    /// The public endpoint.
+    pub(crate) public: Option<PublicRpcConfig>,
+}
+
+/// The settings of the public endpoint.
+#[derive(Clone, Debug)]
+pub(crate) struct PublicRpcConfig {
+    pub(crate) listen: SocketAddr,
+    /// Proxies whose `X-Forwarded-For` is believed.
+    pub(crate) proxies: Vec<IpNet>,
+    pub(crate) points_per_second: u32,
+}
+
+/// Returns the further settings of RPC in a configuration that [`parse`] accepts.
+pub(crate) fn rpc_access(effective: &Effective) -> RpcAccess {
+    Judge { effective, problems: Vec::new() }.rpc_access()
+}
+
+impl<'a> Judge<'a> {
+    /// Returns the text of a key that [`Settings`](super::Settings) lacks, unless it is empty.
+    fn added_text(&self, key: &str) -> Option<&'a str> {
+        let Value::Text(text) = self.effective.added(key)? else { return None };
+        Some(text.as_str()).filter(|text| !text.is_empty())
+    }
+
+    fn rpc_access(&mut self) -> RpcAccess {
+        let credentials_file =
+            self.added_text("rpc.credentials_file").map(|text| self.path("rpc.credentials_file", text));
+        let listen = self.added_text("rpc.public_listen").and_then(|text| self.socket("rpc.public_listen", text));
+        let proxies = self.proxies("rpc.public_proxies");
+        let points_per_second = match self.effective.added("rpc.public_points_per_second") {
+            Some(Value::Number(points)) => u32::try_from(*points).unwrap_or(u32::MAX),
+            _ => u32::MAX,
+        };
+        let public = listen.map(|listen| PublicRpcConfig { listen, proxies, points_per_second });
+        if self.effective.settings.rpc.enabled { RpcAccess { credentials_file, public } } else { RpcAccess::default() }
+    }
+
+    fn proxies(&mut self, key: &'static str) -> Vec<IpNet> {
+        let Some(Value::List(texts)) = self.effective.added(key) else { return Vec::new() };
+        let mut ranges = Vec::new();
+        for text in texts.iter().flat_map(|text| split_list(text)) {
+            let single = text.trim_matches(['[', ']']).parse::<IpAddr>().map(|address| address.to_canonical().into());
+            match single.ok().or_else(|| text.parse().ok()) {
+                Some(range) => ranges.push(range),
+                None => self.problems.push(Problem::WrongKind {
+                    origin: self.effective.origin(key),
+                    key,
+                    expected: "a list of IP addresses or ranges, like 127.0.0.1 or 10.0.0.0/8",
+                    found: format!("{text:?}"),
+                }),
+            }
+        }
+        ranges
+    }
+
     fn peer_policy(&mut self) -> PeerPolicy {
         let mut policy = PeerPolicy::default();
         if let Some(Value::Number(peers)) = self.effective.added("network.peers_max") {
@@ -280,7 +342,8 @@ impl Judge<'_> {
         let listen = self.socket("rpc.listen", &section.listen)?;
         let cookie =
             (!section.cookie_file.is_empty()).then(|| self.path_in(data_dir, "rpc.cookie_file", &section.cookie_file));
-        if section.enabled && cookie.is_none() && !listen.ip().is_loopback() {
+        let has_password = cookie.is_some() || self.added_text("rpc.credentials_file").is_some();
+        if section.enabled && !has_password && !listen.ip().is_loopback() {
             self.fault("rpc.listen", Fault::OpenRpc(listen));
         }
         let RpcSection { unsafe_methods, origins_may_send, .. } = *section;

@@ -42,11 +42,12 @@ impl Listener {
 }
 
 /// Returns each key whose address overlaps with an earlier one.
-pub(super) fn overlaps(config: &NodeConfig) -> Vec<(&'static str, Fault)> {
+pub(super) fn overlaps(config: &NodeConfig, public_rpc: Option<SocketAddr>) -> Vec<(&'static str, Fault)> {
     let servers = [
         ("rpc.listen", config.rpc.as_ref().map(|rpc| rpc.listen)),
         ("metrics.listen", config.metrics),
         ("web.listen", config.web.as_ref().map(|web| web.listen)),
+        ("rpc.public_listen", public_rpc),
     ];
     let servers =
         servers.into_iter().filter_map(|(key, address)| Some(Listener { key, address: address?, is_udp: false }));

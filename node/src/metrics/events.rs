@@ -3,7 +3,7 @@
 use super::own::OwnValidator;
 use super::replay::Replay;
 use crate::bounds::NEWS_COUNT_INTERVAL_MS;
-use crate::rpc::{fallback_name, path_name, reject_kind};
+use crate::query::{fallback_name, path_name, reject_kind};
 use crate::view::{News, Outcome, View};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;

@@ -3,10 +3,10 @@
 use super::wiring::Wiring;
 use super::{Node, NodeOptions, StartError, start};
 use crate::config::{
-    ConfigError, Effective, GenesisFile, PeerPolicy, RpcConfig, WatchedValidator, WebConfig, implied_ipv6, parse,
-    peer_policy,
+    ConfigError, Effective, Fault, GenesisFile, PeerPolicy, Problem, PublicRpcConfig, RpcAccess, RpcConfig,
+    WatchedValidator, WebConfig, implied_ipv6, parse, peer_policy, rpc_access,
 };
-use crate::rpc::{Pages, RpcOptions};
+use crate::rpc::{Credentials, Pages, Passwords, PublicOptions, RpcOptions};
 use crate::wallet::{PrivateFileError, create_key, read_key};
 use crate::web::WebOptions;
 use libp2p::Multiaddr;
@@ -49,7 +49,8 @@ pub enum NodeError {
 pub struct NodeBuilder {
     pub(super) options: NodeOptions,
     pub(super) watched: Arc<Vec<WatchedValidator>>,
-    pub(super) is_rpc_open: bool,
+    pub(super) passwords: Passwords,
+    pub(super) public_rpc: Option<PublicOptions>,
     pub(super) keeps_other_peers: bool,
     pub(super) optional_listen: Vec<Multiaddr>,
     pub(super) peers: PeerPolicy,
@@ -61,7 +62,8 @@ impl Node {
         NodeBuilder {
             options,
             watched: Arc::default(),
-            is_rpc_open: false,
+            passwords: Passwords::default(),
+            public_rpc: None,
             keeps_other_peers: false,
             optional_listen: Vec::new(),
             peers: PeerPolicy::default(),
@@ -86,6 +88,8 @@ impl NodeBuilder {
     pub fn from_config_on(effective: &Effective, network: GenesisFile) -> Result<Self, NodeError> {
         let config = parse(effective)?;
         let optional_listen = implied_ipv6(&config);
+        let RpcAccess { credentials_file, public } = rpc_access(effective);
+        let fixed = credentials_file.map(|file| credentials(effective, &file)).transpose()?;
         let options = NodeOptions {
             genesis: Arc::new(network.genesis),
             data_dir: config.data_dir,
@@ -103,12 +107,24 @@ impl NodeBuilder {
             web: config.web.map(|WebConfig { listen, allowed_hosts }| WebOptions { listen, allowed_hosts }),
             tuning: config.tuning,
         };
-        Ok(Self { optional_listen, peers: peer_policy(effective), ..Node::builder(options) }.watch(config.watch))
+        let builder = Self {
+            optional_listen,
+            peers: peer_policy(effective),
+            passwords: Passwords { fixed, are_optional: false },
+            public_rpc: public.map(public_options),
+            ..Node::builder(options)
+        };
+        Ok(builder.watch(config.watch))
     }
 
     /// Sets the validators that the metrics report on by name (`metrics.watch`).
     pub fn watch(self, validators: Vec<WatchedValidator>) -> Self {
         Self { watched: Arc::new(validators), ..self }
+    }
+
+    /// Serves wallets on a public endpoint, without a password (`rpc.public_listen`).
+    pub fn public_rpc(self, options: PublicOptions) -> Self {
+        Self { public_rpc: Some(options), ..self }
     }
 
     /// Keeps peers of other networks connected, for the other behaviours of a program's swarm. They
@@ -126,12 +142,15 @@ impl NodeBuilder {
     /// Copies the ports of `node`, so that the next start listens on the same ones.
     pub fn listen_as(mut self, node: &Node) -> Self {
         self.options.listen_as(node);
+        if let (Some(public), Some(address)) = (&mut self.public_rpc, node.public_rpc) {
+            public.listen = address;
+        }
         self
     }
 
     /// Serves RPC without a password on any address. For `timed dev`, whose money is worthless.
     pub(crate) fn open_rpc(self) -> Self {
-        Self { is_rpc_open: true, ..self }
+        Self { passwords: Passwords { are_optional: true, ..self.passwords }, ..self }
     }
 
     /// Starts a node, and returns once it listens on all configured addresses.
@@ -153,6 +172,18 @@ fn rpc_options(config: RpcConfig) -> RpcOptions {
     let RpcConfig { listen, cookie, unsafe_methods, allowed_hosts, allowed_origins, origins_may_send } = config;
     let pages = Pages { origins: allowed_origins, may_send: origins_may_send };
     RpcOptions { listen, cookie, unsafe_methods, allowed_hosts, pages }
+}
+
+fn public_options(PublicRpcConfig { listen, proxies, points_per_second }: PublicRpcConfig) -> PublicOptions {
+    PublicOptions { listen, points_per_second, proxies }
+}
+
+fn credentials(effective: &Effective, file: &Path) -> Result<Credentials, ConfigError> {
+    Credentials::read(file).map_err(|error| {
+        let key = "rpc.credentials_file";
+        let why = Fault::Path { text: file.display().to_string(), why: error.to_string() };
+        ConfigError::Problems(vec![Problem::Unusable { origin: effective.origin(key), key, why }])
+    })
 }
 
 /// Reads the node key, creating it if needed. This is safe because it holds no money and no vote.

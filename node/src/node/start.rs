@@ -14,7 +14,7 @@ use crate::failure::Failure;
 use crate::masternodes::{Directory, DiscoveryEvents, ValidatorDiscovery};
 use crate::metrics::{self, Databases};
 use crate::network::{self, Control, Counters, Network, Port};
-use crate::rpc::Calls;
+use crate::rpc::{self, Calls, Passwords, PublicOptions};
 use crate::store::{ChainReader, HistoryAt, Opened, Store, StoreFile, SyncTimes, remove_unfinished, suspect_ledger};
 use crate::sync::SnapshotRequests;
 use crate::sync::fetch::{BLOCKLESS_MAX, Fetcher};
@@ -63,7 +63,7 @@ enum Host {
 /// Starts a node, with a swarm of its own unless `port` leads to a behaviour that has `wiring`. If a
 /// part does not start, dropping `Running` ends those that did.
 pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Port>) -> Result<Node, StartError> {
-    let NodeBuilder { options, watched, is_rpc_open, .. } = builder;
+    let NodeBuilder { options, watched, passwords, public_rpc, .. } = builder;
     let clock = Clock::start();
     let (consensus, chain) = open(&options, clock.now()).await?;
     let (calls_sender, calls) = mpsc::channel(CALLS_MAX);
@@ -92,6 +92,7 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
             driver: None,
             swarm: Workers::for_peers().map_err(StartError::Thread)?,
             clients: None,
+            public: None,
         },
         fetched: CancellationToken::new(),
         options,
@@ -111,19 +112,21 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
     let databases = databases(&core.options, consensus.syncs());
     let has_clients = core.options.rpc.is_some() || core.options.web.is_some();
     core.running.clients = has_clients.then(Workers::for_clients).transpose().map_err(StartError::Thread)?;
+    core.running.public = public_rpc.is_some().then(Workers::for_public).transpose().map_err(StartError::Thread)?;
     core.start_consensus(consensus, host, calls)?;
     let stop_requests = core.running.stop.child_token();
     let calls = Calls::registered(&mut registry);
     let servers = async {
         let metrics = core.serve_metrics(registry, counters, databases).await?;
-        let Some(clients) = &core.running.clients else { return Ok((metrics, None, None)) };
-        let rpc = core.serve_rpc(clients, is_rpc_open, calls, stop_requests.clone()).await?;
-        Ok((metrics, rpc, core.serve_web(clients).await?))
+        let public_rpc = core.serve_public(public_rpc, calls.clone()).await?;
+        let Some(clients) = &core.running.clients else { return Ok((metrics, public_rpc, None, None)) };
+        let rpc = core.serve_rpc(clients, passwords, calls, stop_requests.clone()).await?;
+        Ok((metrics, public_rpc, rpc, core.serve_web(clients).await?))
     };
     let servers = servers.await;
-    let (metrics, rpc, web) = servers.as_ref().copied().unwrap_or_default();
+    let (metrics, public_rpc, rpc, web) = servers.as_ref().copied().unwrap_or_default();
     let Core { view, failure, fetched, running, directory, .. } = core;
-    let node = Node { view, addresses, rpc, metrics, web, failure, stop_requests, fetched, running };
+    let node = Node { view, addresses, rpc, public_rpc, metrics, web, failure, stop_requests, fetched, running };
     if let Err(error) = servers {
         // Remove the cookie and release the files, so that the caller can try other ports.
         drop(directory);
@@ -366,23 +369,34 @@ impl Core {
     async fn serve_rpc(
         &self,
         clients: &Workers,
-        open: bool,
+        passwords: Passwords,
         calls: Calls,
         stop: CancellationToken,
     ) -> Result<Option<SocketAddr>, StartError> {
         let Some(options) = self.options.rpc.clone() else { return Ok(None) };
         let listen = options.listen;
         let view = Arc::clone(&self.view);
-        let server = match open {
-            true => clients.run(crate::rpc::serve_on_any_address(options, view, calls, stop)).await,
-            false => clients.run(crate::rpc::serve(options, view, calls, stop)).await,
-        };
+        let server = clients.run(rpc::serve_with(options, passwords, view, calls, stop)).await;
         let failed = |source| StartError::Listen { address: listen.to_string(), purpose: "RPC", source };
         let server = server.map_err(failed)?;
         let address = server.address;
         // Tracked, so that a clean stop waits until the cookie file is gone.
         self.running.tasks.spawn(server.ended());
         Ok(Some(address))
+    }
+
+    async fn serve_public(
+        &self,
+        options: Option<PublicOptions>,
+        calls: Calls,
+    ) -> Result<Option<SocketAddr>, StartError> {
+        let Some((options, workers)) = options.zip(self.running.public.as_ref()) else { return Ok(None) };
+        let listen = options.listen;
+        let stop = self.running.stop.child_token();
+        let server = workers.run(rpc::serve_public(options, Arc::clone(&self.view), calls, stop)).await;
+        let failed = |source| StartError::Listen { address: listen.to_string(), purpose: "public RPC", source };
+        // Not tracked: a stranger that does not read must not delay the stop.
+        Ok(Some(server.map_err(failed)?.address))
     }
 
     async fn serve_web(&self, clients: &Workers) -> Result<Option<SocketAddr>, StartError> {

@@ -34,6 +34,13 @@ impl Workers {
         Self::start(builder.on_thread_start(|| stand_back(BEHIND_CONSENSUS)))
     }
 
+    /// Starts threads for the public endpoint, which also give way to the operator's clients.
+    pub(super) fn for_public() -> io::Result<Self> {
+        let mut builder = Builder::new_multi_thread();
+        builder.worker_threads(threads(CLIENT_THREADS_MAX)).thread_name("public");
+        Self::start(builder.on_thread_start(|| stand_back(2 * BEHIND_CONSENSUS)))
+    }
+
     /// Starts threads for the swarm and its connections.
     pub(super) fn for_peers() -> io::Result<Self> {
         let mut builder = Builder::new_multi_thread();

@@ -38,6 +38,11 @@ fn user(uid: u32) -> User {
     User { uid, name: line.and_then(|line| line.split(':').next()).map(str::to_owned) }
 }
 
+/// Returns the limit on open files.
+pub(crate) fn open_files_max() -> usize {
+    getrlimit(Resource::Nofile).current.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX)
+}
+
 pub(super) fn has_free_descriptors() -> bool {
     let Some(limit) = getrlimit(Resource::Nofile).current else { return true };
     // The system assigns the lowest free descriptor.

@@ -28,6 +28,11 @@ pub(super) fn has_free_descriptors() -> bool {
     true
 }
 
+/// Returns the limit on open files, which sockets do not have here.
+pub(crate) fn open_files_max() -> usize {
+    usize::MAX
+}
+
 /// Does nothing. Ports are free right after a restart, and `SO_REUSEADDR` would let two processes
 /// share one.
 pub(crate) fn reuse_address(_socket: &TcpSocket) -> io::Result<()> {

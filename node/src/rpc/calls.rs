@@ -1,8 +1,7 @@
 //! Counts and times RPC calls. Labels are limited to known methods and four outcomes, so callers
 //! cannot create time series.
 
-use super::error::{RpcError, code};
-use super::table::{Answer, Method};
+use crate::query::{RpcError, code};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
@@ -44,10 +43,10 @@ impl Calls {
     }
 
     /// Counts one finished call.
-    pub(super) fn note(&self, method: &'static Method, answer: &Answer, time: Duration) {
-        let outcome = answer.as_ref().map_or_else(outcome, |_| "ok");
-        self.finished.get_or_create(&[("method", method.name), ("outcome", outcome)]).inc();
-        self.durations.get_or_create(&[("method", method.name)]).observe(time.as_secs_f64());
+    pub(super) fn note(&self, method: &'static str, error: Option<&RpcError>, time: Duration) {
+        let outcome = error.map_or("ok", outcome);
+        self.finished.get_or_create(&[("method", method), ("outcome", outcome)]).inc();
+        self.durations.get_or_create(&[("method", method)]).observe(time.as_secs_f64());
     }
 }
 
@@ -55,8 +54,8 @@ impl Calls {
 fn outcome(error: &RpcError) -> &'static str {
     match error.code {
         code::INTERNAL => "failed",
-        code::IN_WARMUP => "busy",
-        _ if error.data.get("reason").is_some_and(|reason| reason == "busy") => "busy",
+        code::IN_WARMUP | code::RATE_LIMITED => "busy",
+        _ if error.reason() == "busy" => "busy",
         _ => "refused",
     }
 }
@@ -66,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_outcome_says_who_is_at_fault() {
+    fn an_outcome_names_the_side_at_fault() {
         assert_eq!(outcome(&RpcError::internal("the disk failed")), "failed");
         assert_eq!(outcome(&RpcError::stopping()), "busy");
         assert_eq!(outcome(&RpcError::refused(&crate::view::SubmitError::Busy, true)), "busy");

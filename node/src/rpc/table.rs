@@ -1,121 +1,159 @@
-//! The table of RPC methods, used for registration, `help` and `rpc.discover`.
+//! The table of all RPC methods, with those that describe the table or concern the server itself.
 
-use super::args::Args;
+pub use super::method::{Access, Answer, Handler, Method, Param, optional, required};
+
 use super::context::Context;
-use super::error::RpcError;
-use super::{
-    addresses, chain, consensus, control, finality, headers, network, outputs, pool, receipts, schema, subscriptions,
-    transactions,
+use super::method::Args;
+use super::methods::define::{Details, cost, methods};
+use super::methods::{
+    addresses, chain, consensus, finality, headers, network, outputs, pool, receipts, subscriptions, transactions,
 };
-use futures::future::BoxFuture;
+use super::schema::Schemas;
+use crate::query::{RpcError, code};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
-use std::sync::Arc;
+use std::sync::LazyLock;
+use timecoin_api::OpenRpc;
 
-/// The result of a call.
-pub type Answer = Result<Value, RpcError>;
-
-/// One parameter.
-#[derive(Debug)]
-pub struct Param {
-    /// Its name.
-    pub name: &'static str,
-    /// JSON Schema type: "string", "integer", "boolean", "array", "object", or several with `|`.
-    pub kind: &'static str,
-    /// Whether it must be given.
-    pub required: bool,
-    /// Its description.
-    pub about: &'static str,
+/// Defines the table from the modules of the subjects.
+macro_rules! subjects {
+    ($(($subject:literal, $module:ident)),* $(,)?) => {
+        /// The methods by subject, in the order in which they are listed.
+        pub const SUBJECTS: &[(&str, &[Method])] = &[$(($subject, $module::METHODS)),*];
+        const ALL_DETAILS: &[&[Details]] = &[$($module::DETAILS),*];
+    };
 }
 
-/// Creates a required parameter.
-#[must_use]
-pub const fn required(name: &'static str, kind: &'static str, about: &'static str) -> Param {
-    Param { name, kind, required: true, about }
-}
+subjects![
+    ("Chain", chain),
+    ("Transactions", transactions),
+    ("Finality", finality),
+    ("Receipts", receipts),
+    ("Headers and validators", headers),
+    ("Outputs", outputs),
+    ("Addresses", addresses),
+    ("Pool", pool),
+    ("Network", network),
+    ("Consensus", consensus),
+    ("Subscriptions", subscriptions),
+    ("Control", self),
+];
 
-/// Creates an optional parameter.
-#[must_use]
-pub const fn optional(name: &'static str, kind: &'static str, about: &'static str) -> Param {
-    Param { name, kind, required: false, about }
-}
-
-/// The implementation of a method.
-pub enum Handler {
-    /// Answers immediately from memory.
-    Memory(fn(&Context, &Args) -> Answer),
-    /// May read the database, so it runs on a blocking thread.
-    Storage(fn(&Context, &Args) -> Answer),
-    /// Answers asynchronously.
-    Waiting(fn(Arc<Context>, Args) -> BoxFuture<'static, Answer>),
-    /// Opens a subscription (WebSocket only).
-    Subscription {
-        /// Method name of its notifications.
-        notification: &'static str,
-        /// Method that ends it.
-        unsubscribe: &'static str,
-        /// Its topic.
-        topic: subscriptions::Topic,
+methods![
+    Method {
+        name: "help",
+        about: "Returns the list of methods, or the full description of one.",
+        params: &[optional("method", "string", "method name")],
+        result: "the text",
+        errors: &[code::NOT_FOUND],
+        example: r#"["getblock"]"#,
+        access: Access::Read,
+        public: Some(cost::MEMORY),
+        handler: Memory(help),
     },
+    Method {
+        name: "rpc.discover",
+        about: "Returns an OpenRPC description of all methods, with JSON Schemas of results and \
+                notifications.",
+        params: &[],
+        result: "the OpenRPC document",
+        errors: &[],
+        example: "[]",
+        access: Access::Read,
+        public: Some(cost::READ),
+        handler: Memory(open_rpc),
+    },
+    Method {
+        name: "uptime",
+        about: "Returns the node's uptime in seconds.",
+        params: &[],
+        result: "the number of seconds",
+        errors: &[],
+        example: "[]",
+        access: Access::Read,
+        public: Some(cost::MEMORY),
+        handler: Memory(uptime),
+    },
+    Method {
+        name: "stop",
+        about: "Stops the node after it finishes the work in progress.",
+        params: &[],
+        result: "a confirmation",
+        errors: &[code::METHOD_NOT_FOUND],
+        example: "[]",
+        access: Access::Unsafe,
+        public: None,
+        handler: Memory(stop),
+    },
+];
+
+/// The schemas of all results and notifications.
+pub(super) static SCHEMAS: LazyLock<Schemas> =
+    LazyLock::new(|| Schemas::new(entries().map(|(method, details)| (method.name, details.schema))));
+
+/// Returns all methods.
+pub fn methods() -> impl Iterator<Item = &'static Method> {
+    SUBJECTS.iter().flat_map(|(_, methods)| methods.iter())
 }
 
-impl std::fmt::Debug for Handler {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::Memory(_) => "Memory",
-            Self::Storage(_) => "Storage",
-            Self::Waiting(_) => "Waiting",
-            Self::Subscription { .. } => "Subscription",
-        })
+/// Returns all methods with their details.
+pub(super) fn entries() -> impl Iterator<Item = (&'static Method, &'static Details)> {
+    methods().zip(ALL_DETAILS.iter().copied().flatten())
+}
+
+/// Returns a method's base cost on the public endpoint, if it is offered there.
+fn public_cost(name: &str) -> Option<u32> {
+    entries().find(|(method, _)| method.name == name)?.1.public
+}
+
+/// Returns the method of this name.
+#[must_use]
+pub fn method(name: &str) -> Option<&'static Method> {
+    methods().find(|method| method.name == name)
+}
+
+/// Returns the methods of each subject: all, or those of the public endpoint.
+fn offered(is_public: bool) -> impl Iterator<Item = (&'static str, Vec<&'static Method>)> {
+    let is_offered = move |method: &&Method| !is_public || public_cost(method.name).is_some();
+    SUBJECTS.iter().map(move |(subject, methods)| (*subject, methods.iter().filter(is_offered).collect()))
+}
+
+/// Returns one line for each method, by subject.
+#[must_use]
+pub fn overview() -> String {
+    overview_of(false)
+}
+
+fn overview_of(is_public: bool) -> String {
+    let mut text = String::new();
+    for (subject, methods) in offered(is_public).filter(|(_, methods)| !methods.is_empty()) {
+        let _ = writeln!(text, "== {subject} ==");
+        for method in methods {
+            let _ = writeln!(text, "{}", method.signature());
+        }
+        text.push('\n');
     }
+    text.trim_end().to_owned()
 }
 
-/// Callers that a method is open to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Access {
-    /// All admitted callers, including allowed web pages.
-    Read,
-    /// All admitted callers, but web pages only if they may send payments.
-    Send,
-    /// Only authenticated clients, since it changes the node's state.
-    Operator,
-    /// Only authenticated clients, and only if unsafe methods are enabled.
-    Unsafe,
+/// Returns the OpenRPC description of all methods.
+#[must_use]
+pub fn discover() -> Value {
+    description(false)
 }
 
-/// One method.
-#[derive(Debug)]
-pub struct Method {
-    /// Its name.
-    pub name: &'static str,
-    /// One-sentence description.
-    pub about: &'static str,
-    /// Its parameters, in order.
-    pub params: &'static [Param],
-    /// Description of the result.
-    pub result: &'static str,
-    /// Possible error codes besides -32602 and -32603.
-    pub errors: &'static [i32],
-    /// Example parameters, as JSON.
-    pub example: &'static str,
-    /// Callers that the method is open to.
-    pub access: Access,
-    /// Its implementation.
-    pub handler: Handler,
+fn description(is_public: bool) -> Value {
+    let of_subject =
+        |(subject, methods): (_, Vec<&'static Method>)| methods.into_iter().map(move |method| method.describe(subject));
+    json!({
+        "openrpc": "1.2.6",
+        "info": {"title": "TimeCoin JSON-RPC", "version": env!("CARGO_PKG_VERSION")},
+        "methods": offered(is_public).flat_map(of_subject).collect::<Vec<_>>(),
+        "components": {"schemas": SCHEMAS.components},
+    })
 }
 
 impl Method {
-    /// Returns the signature, such as `gettxout(txid, n, include_mempool?)`.
-    #[must_use]
-    pub fn signature(&self) -> String {
-        let names: Vec<String> = self
-            .params
-            .iter()
-            .map(|param| format!("{}{}", param.name, if param.required { "" } else { "?" }))
-            .collect();
-        format!("{}({})", self.name, names.join(", "))
-    }
-
     /// Returns the full help text.
     #[must_use]
     pub fn help(&self) -> String {
@@ -125,6 +163,13 @@ impl Method {
             let _ = write!(text, "\n  {} ({}{note}): {}", param.name, param.kind, param.about);
         }
         let _ = write!(text, "\n\nResult: {}", self.result);
+        let schema = match self.handler {
+            Handler::Subscription { notification, .. } => notification,
+            _ => self.name,
+        };
+        for (field, about) in SCHEMAS.fields(schema) {
+            let _ = write!(text, "\n  {field}: {about}");
+        }
         if !self.errors.is_empty() {
             let codes: Vec<String> = self.errors.iter().map(ToString::to_string).collect();
             let _ = write!(text, "\nErrors: {}", codes.join(", "));
@@ -140,7 +185,7 @@ impl Method {
         text
     }
 
-    fn describe(&self) -> Value {
+    fn describe(&self, subject: &str) -> Value {
         let params: Vec<Value> = self
             .params
             .iter()
@@ -151,96 +196,56 @@ impl Method {
             })
             .collect();
         let errors: Vec<Value> =
-            self.errors.iter().map(|code| json!({"code": code, "message": control::code_meaning(*code)})).collect();
+            self.errors.iter().map(|code| json!({"code": code, "message": code::meaning(*code)})).collect();
         let example: Value = serde_json::from_str(self.example).unwrap_or_default();
         let mut description = json!({
             "name": self.name,
             "summary": self.about,
             "paramStructure": "either",
             "params": params,
-            "result": {"name": "result", "description": self.result, "schema": schema::named(self.name)},
+            "result": {"name": "result", "description": self.result, "schema": SCHEMAS.named.get(self.name)},
             "errors": errors,
             "x-example-params": example,
             "x-unsafe": self.access == Access::Unsafe,
+            "x-public-cost": public_cost(self.name),
+            "tags": [{"name": subject}],
         });
         if let (Handler::Subscription { notification, unsubscribe, .. }, Some(fields)) =
             (&self.handler, description.as_object_mut())
         {
             fields.insert("x-notification".to_owned(), json!(notification));
-            fields.insert("x-notification-schema".to_owned(), json!(schema::named(notification)));
+            fields.insert("x-notification-schema".to_owned(), json!(SCHEMAS.named.get(notification)));
             fields.insert("x-unsubscribe".to_owned(), json!(unsubscribe));
         }
         description
     }
 }
 
-/// The methods by subject, in the order in which they are listed.
-pub const SUBJECTS: &[(&str, &[Method])] = &[
-    ("Chain", chain::METHODS),
-    ("Transactions", transactions::METHODS),
-    ("Finality", finality::METHODS),
-    ("Receipts", receipts::METHODS),
-    ("Headers and validators", headers::METHODS),
-    ("Outputs", outputs::METHODS),
-    ("Addresses", addresses::METHODS),
-    ("Pool", pool::METHODS),
-    ("Network", network::METHODS),
-    ("Consensus", consensus::METHODS),
-    ("Subscriptions", subscriptions::METHODS),
-    ("Control", control::METHODS),
-];
-
-/// Returns all methods.
-pub fn methods() -> impl Iterator<Item = &'static Method> {
-    SUBJECTS.iter().flat_map(|(_, methods)| methods.iter())
+fn help(context: &Context, args: &Args) -> Result<String, RpcError> {
+    let Some(name) = args.optional::<String>("method")? else { return Ok(overview_of(context.is_public())) };
+    let hint = "`help` without a parameter lists all methods";
+    method(&name).map(Method::help).ok_or_else(|| RpcError::not_found("method", hint))
 }
 
-/// Returns the method of this name.
-#[must_use]
-pub fn method(name: &str) -> Option<&'static Method> {
-    methods().find(|method| method.name == name)
+fn open_rpc(context: &Context, _: &Args) -> Result<OpenRpc, RpcError> {
+    serde_json::from_value(description(context.is_public())).map_err(|error| RpcError::internal(error.to_string()))
 }
 
-/// Returns one line for each method, by subject.
-#[must_use]
-pub fn overview() -> String {
-    let mut text = String::new();
-    for (subject, methods) in SUBJECTS {
-        let _ = writeln!(text, "== {subject} ==");
-        for method in *methods {
-            let _ = writeln!(text, "{}", method.signature());
-        }
-        text.push('\n');
-    }
-    text.trim_end().to_owned()
+fn uptime(context: &Context, _: &Args) -> Result<u64, RpcError> {
+    Ok(context.view.uptime_ms() / 1_000)
 }
 
-/// Returns the OpenRPC description of all methods.
-#[must_use]
-pub fn discover() -> Value {
-    let methods: Vec<Value> = SUBJECTS
-        .iter()
-        .flat_map(|(subject, methods)| methods.iter().map(move |method| (subject, method)))
-        .map(|(subject, method)| {
-            let mut description = method.describe();
-            if let Some(fields) = description.as_object_mut() {
-                fields.insert("tags".to_owned(), json!([{"name": subject}]));
-            }
-            description
-        })
-        .collect();
-    json!({
-        "openrpc": "1.2.6",
-        "info": {"title": "TimeCoin JSON-RPC", "version": env!("CARGO_PKG_VERSION")},
-        "methods": methods,
-        "components": {"schemas": schema::components()},
-    })
+fn stop(context: &Context, _: &Args) -> Result<&'static str, RpcError> {
+    tracing::info!("asked over RPC to stop");
+    context.stop.cancel();
+    Ok("timed stopping")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::collections::BTreeSet;
+    use timecoin_protocol::hash::Txid;
 
     #[test]
     fn no_two_methods_have_the_same_name() {
@@ -273,5 +278,57 @@ mod tests {
         for param in methods().flat_map(|method| method.params) {
             assert!(param.kind.split('|').all(|kind| known.contains(&kind)), "{}: {}", param.name, param.kind);
         }
+    }
+
+    #[test]
+    fn no_method_that_changes_the_node_is_public() {
+        for (method, details) in entries().filter(|(method, _)| !matches!(method.access, Access::Read | Access::Send)) {
+            assert_eq!(details.public, None, "{}", method.name);
+        }
+    }
+
+    fn args(name: &str, params: &str) -> Result<Args, RpcError> {
+        Args::parse(method(name).unwrap(), Some(params))
+    }
+
+    #[test]
+    fn positions_and_names_mean_the_same() {
+        let txid = "ab".repeat(32);
+        for params in [format!("[\"{txid}\", 3]"), format!("{{\"n\": 3, \"txid\": \"{txid}\"}}")] {
+            let args = args("gettxout", &params).unwrap();
+            assert_eq!(args.required::<Txid>("txid").unwrap(), Txid([0xab; 32]));
+            assert_eq!(args.required::<u32>("n").unwrap(), 3);
+            assert_eq!(args.optional::<bool>("include_mempool").unwrap(), None);
+        }
+    }
+
+    #[test]
+    fn an_unknown_name_is_refused_with_the_names_that_exist() {
+        let error = args("gettxout", r#"{"txid": "", "vout": 0}"#).unwrap_err();
+        assert_eq!(error.code, code::INVALID_PARAMS);
+        assert!(error.message.contains("`vout` is not a parameter"), "{error}");
+        assert!(error.message.contains("gettxout(txid, n, include_mempool?)"), "{error}");
+    }
+
+    #[test]
+    fn too_many_positions_are_refused() {
+        assert!(args("getblockcount", "[1]").unwrap_err().message.contains("1 parameters were given"));
+    }
+
+    #[test]
+    fn a_value_of_the_wrong_type_is_named_with_what_was_expected_and_what_was_found() {
+        let args = args("gettxout", r#"["xyz", -1]"#).unwrap();
+        let error = args.required::<Txid>("txid").unwrap_err();
+        assert_eq!(error.message, "parameter `txid`: expected a txid of 64 hexadecimal digits, found \"xyz\"");
+        let error = args.required::<u32>("n").unwrap_err();
+        assert!(error.message.ends_with("found -1"), "{error}");
+        assert_eq!(error.data["parameter"], "n");
+    }
+
+    #[test]
+    fn null_counts_as_absent() {
+        let args = args("gettxout", "[null, null, null]").unwrap();
+        assert!(args.required::<Txid>("txid").unwrap_err().message.ends_with("found nothing"));
+        assert_eq!(args.optional::<bool>("include_mempool").unwrap(), None);
     }
 }

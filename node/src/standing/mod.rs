@@ -15,8 +15,7 @@ use timecoin_protocol::transaction::Lock;
 use timecoin_protocol::validator::{Validator, ValidatorSet, Weight};
 
 /// A validator's membership in the voting set.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
     /// It votes.
     Active,
@@ -26,6 +25,18 @@ pub enum Place {
     Leaving,
     /// It equivocated and loses its vote permanently.
     Removed,
+}
+
+impl Place {
+    /// Returns its name in RPC answers.
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Active => "active",
+            Self::Joining => "joining",
+            Self::Leaving => "leaving",
+            Self::Removed => "removed",
+        }
+    }
 }
 
 /// The relation between the weight of a key and its bond.

@@ -1,7 +1,7 @@
 //! The block explorer: read-only web pages that need neither scripts nor a password.
 //!
 //! A request passes the `Host` check against DNS rebinding, is routed by [`pages`], and is answered
-//! from the [`View`] and storage with the helpers of [`rpc`](crate::rpc). The work a visitor can
+//! from the [`View`] and storage through [`query`](crate::query). The work a visitor can
 //! cause is limited ([`bounds`]): lists are paginated, few requests read the database at once, and
 //! everything runs on low-priority threads.
 
@@ -12,8 +12,8 @@ mod pages;
 mod plot;
 mod text;
 
-use crate::http_server;
-use crate::rpc::{Calls, Context, Gate, Pages, RpcError};
+use crate::http_server::{self, Hosts};
+use crate::query::{Reader, RpcError};
 use crate::view::View;
 use activity::Activity;
 use askama::Template;
@@ -57,7 +57,7 @@ const HEADERS: [(HeaderName, &str); 4] = [
 /// Parts of the node that pages read.
 #[derive(Debug)]
 struct Site {
-    context: Arc<Context>,
+    context: Reader,
     activity: Arc<Activity>,
     waiting: Semaphore,
     /// The latest overview, with its version.
@@ -77,20 +77,20 @@ pub async fn serve(
     let address = listener.local_addr()?;
     let activity = Arc::new(Activity::default());
     tokio::spawn(Arc::clone(&activity).follow(Arc::downgrade(&view), view.subscribe(), stop.clone()));
-    let context = Context::new(view, Calls::default(), stop.clone(), false).with_reads(STORAGE_READS_MAX);
+    let context = Reader::new(view, stop.clone(), STORAGE_READS_MAX);
     let waiting = Semaphore::new(WAITING_MAX);
-    let site = Site { context: Arc::new(context), activity, waiting, overview: Mutex::default() };
-    let gate = Arc::new(Gate::new(address, &options.allowed_hosts, Pages::default(), None));
-    let router = pages::router(Arc::new(site)).layer(from_fn_with_state(gate, guard));
+    let site = Site { context, activity, waiting, overview: Mutex::default() };
+    let hosts = Arc::new(Hosts::new(address, &options.allowed_hosts));
+    let router = pages::router(Arc::new(site)).layer(from_fn_with_state(hosts, guard));
     tokio::spawn(http_server::run(listener, router, stop));
     Ok(address)
 }
 
 /// Checks the `Host` header and adds the default response headers.
-async fn guard(State(gate): State<Arc<Gate>>, request: Request, next: Next) -> Response {
-    let mut response = match gate.admit(request.headers(), request.uri().host()) {
-        Ok(_) => next.run(request).await,
-        Err(refusal) => (refusal.status(), format!("{refusal} (web.allowed_hosts)\n")).into_response(),
+async fn guard(State(hosts): State<Arc<Hosts>>, request: Request, next: Next) -> Response {
+    let mut response = match hosts.check(request.headers(), request.uri().host(), &[]) {
+        Ok(()) => next.run(request).await,
+        Err(refusal) => (StatusCode::FORBIDDEN, format!("{refusal} (web.allowed_hosts)\n")).into_response(),
     };
     for (name, value) in HEADERS {
         response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));

@@ -1,7 +1,7 @@
 //! The plot of finality times on the overview: a bar for each span of five seconds.
 
 use super::activity::{SPAN_MICROS, SPANS, Span, quantile};
-use crate::rpc::duration;
+use crate::query::duration;
 use std::fmt::Write as _;
 use timecoin_protocol::engine::Time;
 

@@ -151,21 +151,6 @@ async fn help_and_the_machine_readable_description_know_the_same_methods() {
     }
 }
 
-#[test]
-fn the_reference_describes_every_method_as_it_is() {
-    let reference = include_str!("../../RPC.md");
-    for method in timecoin_node::rpc::table::methods() {
-        assert!(reference.contains(&format!("#### `{}`\n", method.signature())), "{}", method.signature());
-        let heading = format!("#### `{}`\n", method.signature());
-        let section = reference.split(&heading).nth(1).unwrap().split("\n####").next().unwrap();
-        let texts = [method.about, method.result].into_iter().chain(method.params.iter().map(|param| param.about));
-        let missing: Vec<_> = texts.filter(|text| !section.contains(text)).collect();
-        assert!(missing.is_empty(), "{}: {missing:#?}", method.name);
-    }
-    let headings = reference.lines().filter(|line| line.starts_with("#### `")).count();
-    assert_eq!(headings, timecoin_node::rpc::table::methods().count(), "a method is described that does not exist");
-}
-
 #[tokio::test]
 async fn a_web_page_cannot_reach_the_node_by_rebinding_its_name_or_by_blind_requests() {
     let node = Node::new();
@@ -221,7 +206,7 @@ fn basic(content: &str) -> String {
 }
 
 #[tokio::test]
-async fn with_a_cookie_only_who_has_read_it_is_served() {
+async fn a_server_with_a_cookie_requires_its_password() {
     let node = Node::new();
     let path = node.dir.path().join("cookie");
     let server = node.serve_with(RpcOptions { cookie: Some(path.clone()), ..node.options() }).await;

@@ -100,6 +100,8 @@ async fn every_method_is_routed_and_conforms_with_large_amounts_as_text() {
             ("gettxout", _) => json!([paid.txid(), 0]),
             ("getrawtransaction", _) => json!([paid.txid(), true]),
             ("getaddresshistory", _) => json!([address(2)]),
+            ("selectcoins", _) => json!([[address(3)], LARGE.to_string()]),
+            (_, Some("addresses")) => json!([[address(3)]]),
             (_, Some("txid")) => json!([paid.txid()]),
             (_, Some("block")) => json!([1, 2]),
             (_, Some("address")) => json!([address(3)]),

@@ -12,11 +12,11 @@ use crate::exit::Exit;
 use crate::wallet::{Fees, fee_limit, format_time, read_address, read_key, withdraw};
 use crate::{Chain, Error, Order, Wallet};
 use clap::Args;
-use serde::Deserialize;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
+use timecoin_api::{Masternode, NetworkInfo};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::INPUTS_MAX;
@@ -29,8 +29,7 @@ use weight::Terms;
 /// Bytes before the ed25519 key in a libp2p peer id.
 const PEER_ID_PREFIX: [u8; 6] = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20];
 
-/// An entry of `masternodelist`.
-#[derive(Deserialize)]
+/// The facts about a validator that decide what a bond does.
 struct Listed {
     key: PublicKey,
     /// The receiver of the rewards. It follows a change of the bonds within two epochs.
@@ -47,7 +46,17 @@ struct Listed {
 
 impl Listed {
     async fn all(chain: &Chain) -> Result<Vec<Self>, Error> {
-        Ok(chain.client().ask("masternodelist", json!([])).await?)
+        let list: Vec<Masternode> = chain.client().ask("masternodelist", json!([])).await?;
+        let listed = |entry: Masternode| Self {
+            key: entry.validator.key,
+            payout: entry.validator.payout,
+            status: entry.status,
+            next_weight: entry.next_weight,
+            bonded: Amount(entry.bonded.0),
+            bond: entry.bond.map(|bond| Amount(bond.0)),
+            vote: entry.vote,
+        };
+        Ok(list.into_iter().map(listed).collect())
     }
 
     /// Returns the sum of all bonds, which is the projected weight before rule set 3.
@@ -100,9 +109,9 @@ impl BondArgs {
 
     /// Refuses the node's network key, whose file is easily mistaken for the validator key.
     async fn check_key(&self, validator: &SecretKey, chain: &Chain) -> Result<(), Error> {
-        let info = chain.client().call("getnetworkinfo", json!([])).await?;
+        let info: NetworkInfo = chain.client().ask("getnetworkinfo", json!([])).await?;
         let peer_id = bs58::encode([&PEER_ID_PREFIX[..], &validator.public().0].concat()).into_string();
-        if info.get("peer_id").is_some_and(|own| *own == peer_id) {
+        if info.peer_id == peer_id {
             let (path, url) = (self.validator_key.display(), chain.client().url());
             return Err(Error::input(format!(
                 "{path} is the network key of the node at {url}, which never votes; the money would be locked for \

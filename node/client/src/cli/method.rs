@@ -4,9 +4,11 @@ use super::NodeArgs;
 use crate::Error;
 use crate::cli::output::Output;
 use crate::exit::Exit;
+use crate::text::printable;
 use clap::Args;
 use serde_json::Value;
 use std::time::Duration;
+use timecoin_api::check_unique_names;
 
 /// Maximum time that a method such as `waittransactionfinality` may block.
 const WAIT_MAX: Duration = Duration::from_secs(600);
@@ -34,7 +36,8 @@ impl RpcArgs {
 
     /// Runs the command. Prints strings without quotes, and everything else as JSON.
     pub async fn run(&self, node: &NodeArgs, output: Output) -> Result<Exit, Error> {
-        let answer = node.waiting_client(WAIT_MAX)?.call(&self.method, self.parameters()).await?;
+        let parameters = self.parameters()?;
+        let answer = node.waiting_client(WAIT_MAX)?.call(&self.method, parameters).await?;
         output.result(&answer, || match &answer {
             Value::String(text) => text.clone(),
             other => format!("{other:#}"),
@@ -42,19 +45,26 @@ impl RpcArgs {
         Ok(Exit::Ok)
     }
 
-    fn parameters(&self) -> Value {
-        let mut values: Vec<Value> = self.params.iter().map(|text| parameter(text)).collect();
-        match values.as_mut_slice() {
+    fn parameters(&self) -> Result<Value, Error> {
+        let mut values = self.params.iter().map(|text| parameter(text)).collect::<Result<Vec<_>, _>>()?;
+        Ok(match values.as_mut_slice() {
             [only @ Value::Object(_)] => only.take(),
             _ => Value::Array(values),
-        }
+        })
     }
 }
 
-fn parameter(text: &str) -> Value {
+fn parameter(text: &str) -> Result<Value, Error> {
     let is_hex = text.len() >= HEX_DIGITS_MIN && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let text_value = || Value::String(text.to_owned());
-    if is_hex { text_value() } else { serde_json::from_str(text).unwrap_or_else(|_| text_value()) }
+    let Some(value) = serde_json::from_str(text).ok().filter(|_| !is_hex) else { return Ok(text.into()) };
+    // The value has kept only one of two equal names, so the node could not refuse them.
+    check_unique_names(text).map_err(|error| {
+        Error::input(format!(
+            "{}; nothing was sent. To pay an address twice, use a list of objects",
+            printable(&error.to_string())
+        ))
+    })?;
+    Ok(value)
 }
 
 #[cfg(test)]
@@ -64,7 +74,7 @@ mod tests {
 
     fn parameters(words: &[&str]) -> Value {
         let words = std::iter::once("m").chain(words.iter().copied()).map(str::to_owned).collect();
-        RpcArgs::of_words(words).parameters()
+        RpcArgs::of_words(words).parameters().unwrap()
     }
 
     #[test]
@@ -80,6 +90,15 @@ mod tests {
     fn one_object_gives_parameters_by_name() {
         assert_eq!(parameters(&["{\"height\": 3}"]), json!({"height": 3}));
         assert_eq!(parameters(&["dtime1abc", "{\"limit\": 3}"]), json!(["dtime1abc", {"limit": 3}]));
+    }
+
+    /// Regression test: the first of two amounts for one address became fee.
+    #[test]
+    fn a_name_that_appears_twice_is_refused() {
+        for text in [r#"{"A": 100000000, "A": 200000000}"#, r#"[{"amount": 1, "\u0061mount": 2}]"#] {
+            let error = parameter(text).unwrap_err();
+            assert!(error.to_string().contains("appears twice") && error.exit() == Exit::Usage, "{error}");
+        }
     }
 
     #[test]

@@ -23,9 +23,11 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use timecoin_api::{AddressNews, ResumeHeight};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text, parse_address};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
+use timecoin_protocol::validator::Height;
 use tokio::time::{Instant, sleep, sleep_until};
 
 /// Initial retry delay. Doubles with each failure.
@@ -87,20 +89,6 @@ pub struct Watcher {
     owner: Owner,
     address: String,
     progress: PathBuf,
-}
-
-/// A notification of `subscribeaddress`. It only says which receipt to ask for.
-#[derive(Debug, Deserialize)]
-#[serde(untagged)]
-enum Notification {
-    Payment {
-        txid: Txid,
-        #[serde(rename = "final")]
-        is_final: bool,
-        height: Option<u64>,
-    },
-    /// All payments below this height have been sent.
-    Next { next: u64 },
 }
 
 /// The file of a refused payment.
@@ -228,7 +216,7 @@ impl Watcher {
         let (socket, method) = (self.client.subscriptions().await?, "subscribeaddress");
         let subscribed =
             socket.subscribe(method, rpc_params![&self.address, progress.from()], "unsubscribeaddress").await;
-        let mut news: Subscription<Notification> = subscribed.map_err(|error| self.client.failure(error))?;
+        let mut news: Subscription<AddressNews> = subscribed.map_err(|error| self.client.failure(error))?;
         let lost = |why: &str| RpcFailure::Unreachable { url: self.client.url().to_owned(), why: why.to_owned() };
         let silence = SILENCE_MAX.max(Duration::from_millis(chain.genesis().params.block_interval_ms) * 3);
         loop {
@@ -236,7 +224,9 @@ impl Watcher {
             let next =
                 next.map_err(|_| lost("it reports no new blocks"))?.ok_or_else(|| lost("the connection ended"))?;
             match next.map_err(|_| RpcFailure::Answer { method, what: "a payment" })? {
-                Notification::Payment { txid, is_final, height } if is_final || height.is_some() => {
+                // A notification only says which receipt to ask for.
+                AddressNews::Movement(movement) if movement.status.is_final || movement.status.height.is_some() => {
+                    let (txid, height) = (movement.txid, movement.status.height.map(|height| height.0));
                     let payment = if progress.is_reported(&txid) { None } else { self.incoming(&chain, txid).await? };
                     let payment =
                         payment.filter(|payment| payment.height.is_none_or(|height| height >= progress.from()));
@@ -248,7 +238,9 @@ impl Watcher {
                     }
                     progress.advance(txid, height, is_new)?;
                 }
-                Notification::Next { next } if progress.is_due(next, chain.genesis().params.epoch_blocks) => {
+                AddressNews::Resume(ResumeHeight { next: Height(next), .. })
+                    if progress.is_due(next, chain.genesis().params.epoch_blocks) =>
+                {
                     chain.reach(next).await?;
                     progress.reach(next)?;
                 }

@@ -2,7 +2,7 @@
 
 use super::console::{end_line, redraw};
 use crate::cli::output::Output;
-use crate::rpc::{duration, percent};
+use crate::query::{duration, percent};
 use crate::sync::SyncState;
 use crate::view::View;
 use std::collections::VecDeque;

@@ -124,6 +124,7 @@ fn best_first(node: &Node) -> Vec<String> {
 fn announce(node: &Node, data_dir: &Path, output: Output) {
     let peers: Vec<String> = node.addresses.iter().map(ToString::to_string).collect();
     let rpc = node.rpc.map(|address| format!("http://{address}"));
+    let public_rpc = node.public_rpc.map(|address| format!("http://{address}"));
     let metrics = node.metrics.map(|address| format!("http://{address}/metrics"));
     let web = node.web.map(|address| format!("http://{address}/"));
     if console::is_json_log() && !output.json {
@@ -136,6 +137,7 @@ fn announce(node: &Node, data_dir: &Path, output: Output) {
             ("data_dir", Some(data_dir.display().to_string())),
             ("addresses", Some(peers.join(","))),
             ("rpc", rpc),
+            ("public_rpc", public_rpc),
             ("metrics", metrics),
             ("web", web),
         ];
@@ -150,6 +152,7 @@ fn announce(node: &Node, data_dir: &Path, output: Output) {
         "data_dir": data_dir.to_string_lossy(),
         "peers": peers,
         "rpc": rpc,
+        "public_rpc": public_rpc,
         "metrics": metrics,
         "web": web,
     });
@@ -158,6 +161,7 @@ fn announce(node: &Node, data_dir: &Path, output: Output) {
         lines.push(format!("data    {}", data_dir.display()));
         lines.extend(best_first(node).iter().map(|address| format!("peers   {address}")));
         lines.extend(rpc.iter().map(|url| format!("rpc     {url}")));
+        lines.extend(public_rpc.iter().map(|url| format!("public  {url}")));
         lines.extend(metrics.iter().map(|url| format!("metrics {url}")));
         lines.extend(web.iter().map(|url| format!("pages   {url}")));
         lines.push(styled(GOOD, READY));

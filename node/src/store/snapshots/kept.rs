@@ -174,6 +174,15 @@ impl KeptSnapshots {
         self.write(self.chain.tip(), self.chain.dir().unwrap_or(Path::new("")))
     }
 
+    /// Returns whether earlier exports take less space than is free, so that exports cannot fill the disk.
+    pub(crate) fn has_room_for_export(&self) -> bool {
+        let Some(dir) = self.chain.dir() else { return true };
+        let files = std::fs::read_dir(dir).into_iter().flatten().flatten();
+        let exports = files.filter(|file| file.path().extension().is_some_and(|suffix| suffix == SUFFIX));
+        let bytes: u64 = exports.filter_map(|file| Some(file.metadata().ok()?.len())).sum();
+        crate::platform::free_bytes(dir).is_none_or(|free| bytes < free)
+    }
+
     /// Cancels any write in progress, at shutdown.
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Relaxed);

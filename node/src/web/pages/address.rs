@@ -1,7 +1,7 @@
 //! The page of an address: its money and its payments.
 
 use super::{Frame, parameter};
-use crate::rpc::{Context, Entry, Extent, History, RpcError, balance_of, history_of, status_name};
+use crate::query::{Entry, Extent, History, Reader, RpcError, balance_of, history_of, status_name};
 use crate::store::Heights;
 use crate::web::bounds::{BALANCE_OUTPUTS_MAX, HISTORY_OUTPUTS_MAX, PAGE_TRANSACTIONS_MAX};
 use crate::web::live::Subject;
@@ -80,27 +80,27 @@ fn place_of(text: &str) -> Option<(Height, u32)> {
 }
 
 fn read(
-    context: &Context,
+    context: &Reader,
     owner: &Owner,
     before: Option<(Height, u32)>,
     frame: Frame,
 ) -> std::result::Result<Address, RpcError> {
     let (balance, is_whole) = balance_of(context, owner, BALANCE_OUTPUTS_MAX)?;
     let extent = Extent { blocks: PAGE_TRANSACTIONS_MAX, pool: PAGE_TRANSACTIONS_MAX, outputs: HISTORY_OUTPUTS_MAX };
-    let History { pool, blocks, next, earlier } = history_of(context, owner, before, extent)?;
+    let History { pool, blocks, next, earlier } = history_of(context, &[*owner].into(), before, extent)?;
     let parts = [
         ("On its way, not final yet", balance.pending),
         ("Bonded for a validator", balance.bonded),
         ("Withdrawn bond, not free yet", balance.unbonding),
         ("Rewards, paid when the epoch ends", balance.rewards),
     ];
-    let others = parts.into_iter().filter(|(_, units)| *units > 0);
+    let others = parts.into_iter().filter(|(_, amount)| *amount > Amount::ZERO);
     Ok(Address {
         frame,
         address: Id::new(context.address(owner)),
-        spendable: Money(Amount(balance.spendable)),
+        spendable: Money(balance.spendable),
         is_partial: !is_whole,
-        others: others.map(|(name, units)| Part { name, amount: Money(Amount(units)) }).collect(),
+        others: others.map(|(name, amount)| Part { name, amount: Money(amount) }).collect(),
         entries: pool.iter().chain(&blocks).map(payment).collect(),
         is_first: before.is_none(),
         next: next.or(earlier).map(|(height, position)| format!("{height}-{position}")),
@@ -118,7 +118,7 @@ fn payment(entry: &Entry) -> Payment {
     let status = match (&entry.status, entry.position) {
         (_, Some(0)) => Some("rewards".to_owned()),
         (Status::Final(_) | Status::Committed(_), _) => None,
-        (status, _) => Some(format!("not final: {}", status_name(status))),
+        (status, _) => Some(format!("not final: {}", status_name(status).as_str())),
     };
     Payment { txid: Id::new(entry.txid), status, time: Moment(entry.time_ms), sign, amount: amount.map(Money) }
 }

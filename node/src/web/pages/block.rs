@@ -1,7 +1,7 @@
 //! The page of a block, by height or by hash.
 
 use super::{Frame, paid, parameter};
-use crate::rpc::{Context, RpcError};
+use crate::query::{Reader, RpcError};
 use crate::web::bounds::PAGE_TRANSACTIONS_MAX;
 use crate::web::text::{Id, Moment, Money, count};
 use crate::web::{Site, page};
@@ -96,7 +96,7 @@ pub async fn show(
 }
 
 /// Returns the height of the block with this hash, genesis included.
-pub fn height_of(context: &Context, hash: &BlockHash) -> std::result::Result<Option<Height>, RpcError> {
+pub fn height_of(context: &Reader, hash: &BlockHash) -> std::result::Result<Option<Height>, RpcError> {
     if hash.0 == context.view.genesis_hash.0 {
         return Ok(Some(Height(0)));
     }

@@ -3,7 +3,7 @@
 
 use super::Frame;
 use crate::network::PeerInfo;
-use crate::rpc::duration;
+use crate::query::duration;
 use crate::sync::SyncState;
 use crate::web::bounds::PAGE_MEMBERS_MAX;
 use crate::web::live::Subject;

@@ -1,8 +1,9 @@
 //! The overview page: finality times, recent payments and blocks, and the online voting weight.
 
 use super::{Frame, paid};
+use crate::clock::date as now;
+use crate::query::{Reader, RpcError, duration, percent};
 use crate::quorum::Heard;
-use crate::rpc::{Context, RpcError, duration, now, percent};
 use crate::web::activity::FinalPayment;
 use crate::web::live::Subject;
 use crate::web::plot::Plot;
@@ -83,7 +84,7 @@ async fn read(site: &Site, version: String) -> Result<Bytes> {
 
 /// Returns the failed health checks, except for the quorum, which has its own place on the page,
 /// and for peers, whose addresses are not published.
-fn problems(context: &Context) -> Vec<String> {
+fn problems(context: &Reader) -> Vec<String> {
     let warnings = crate::health::warnings(&context.view);
     let is_shown = |text: &&String| !text.starts_with("quorum:") && !text.starts_with("peers:");
     warnings.iter().filter(is_shown).map(|text| sentence(text)).collect()
@@ -97,7 +98,7 @@ fn payment(payment: &FinalPayment) -> Payment {
     }
 }
 
-fn latest_blocks(context: &Context) -> std::result::Result<Vec<Block>, RpcError> {
+fn latest_blocks(context: &Reader) -> std::result::Result<Vec<Block>, RpcError> {
     let tip = context.view.state.load().height.0;
     let mut blocks = Vec::with_capacity(LATEST);
     for height in (1..=tip).rev().take(LATEST) {

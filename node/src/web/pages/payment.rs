@@ -1,7 +1,7 @@
 //! The page of a payment: its progress, causes of delay, inputs and outputs.
 
 use super::{Frame, outputs, paid};
-use crate::rpc::{Cause, Context, Progress, RpcError, Step, memo_text};
+use crate::query::{Progress, Reader, RpcError, memo_text};
 use crate::web::bounds::PAGE_OUTPUTS_MAX;
 use crate::web::live::Subject;
 use crate::web::text::{Id, Moment, Money, count, sentence};
@@ -11,6 +11,7 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Redirect, Response, Result};
 use std::sync::Arc;
+use timecoin_api::{Cause, Step};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::hash::Txid;
@@ -131,14 +132,14 @@ pub async fn show(State(site): State<Arc<Site>>, Path(text): Path<String>, heade
 }
 
 fn stage(step: Step, height: Option<u64>) -> Stage {
-    let name = match step.step {
+    let name = match step.step.as_str() {
         "received" => "Received",
         "voted" => "Voted for",
         "certified" => "Certified",
         "final" => "Final",
         _ => "In a block",
     };
-    let when = match (step.step, step.time_ms, step.after_ms) {
+    let when = match (step.step.as_str(), step.time_ms, step.after_ms) {
         ("received", Some(at), _) => Moment(at).to_string(),
         (_, _, Some(after)) => format!("after {after} ms"),
         _ => String::new(),
@@ -166,7 +167,7 @@ struct Found {
     title: String,
 }
 
-fn find(context: &Context, txid: &Txid) -> std::result::Result<Option<Found>, RpcError> {
+fn find(context: &Reader, txid: &Txid) -> std::result::Result<Option<Found>, RpcError> {
     let pooled = context.view.pool.get(txid).map(|entry| Arc::clone(&entry.transaction));
     let (transaction, is_reward) = match pooled {
         Some(transaction) => (transaction, false),
@@ -198,7 +199,7 @@ fn find(context: &Context, txid: &Txid) -> std::result::Result<Option<Found>, Rp
     Ok(Some(Found { body: shown, title }))
 }
 
-fn inputs(context: &Context, transaction: &Transaction) -> std::result::Result<Vec<Spent>, RpcError> {
+fn inputs(context: &Reader, transaction: &Transaction) -> std::result::Result<Vec<Spent>, RpcError> {
     // Every input's owner signs (L-6), so a sole signer owns all inputs.
     let alone = match transaction.body.signers.as_slice() {
         [signer] => Some(Owner::from(signer)),
@@ -219,7 +220,7 @@ fn inputs(context: &Context, transaction: &Transaction) -> std::result::Result<V
     transaction.body.inputs.iter().take(PAGE_OUTPUTS_MAX).map(spent).collect()
 }
 
-fn made(context: &Context, (output, is_change): (&Output, bool)) -> Made {
+fn made(context: &Reader, (output, is_change): (&Output, bool)) -> Made {
     let note = match output.lock {
         Lock::Address(_) => is_change.then_some("change, back to the payer"),
         Lock::Bond { .. } => Some("bond of a validator"),

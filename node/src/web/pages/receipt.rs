@@ -1,7 +1,7 @@
 //! Receipt download, and verification in the browser.
 
 use super::{Frame, parameter};
-use crate::rpc::{Issued, receipt};
+use crate::query::{Issued, receipt};
 use crate::web::{POLICY, Site, page};
 use askama::Template;
 use axum::extract::{Path, RawQuery, State};

@@ -2,7 +2,7 @@
 
 use super::block::height_of;
 use super::parameter;
-use crate::rpc::{Context, RpcError};
+use crate::query::{Reader, RpcError};
 use crate::web::Site;
 use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse, Redirect, Response, Result};
@@ -49,7 +49,7 @@ pub async fn show(State(site): State<Arc<Site>>, RawQuery(query): RawQuery) -> R
 }
 
 /// Returns the URL of the payment, block or validator with this id.
-fn place_of(context: &Context, id: Txid) -> std::result::Result<Option<String>, RpcError> {
+fn place_of(context: &Reader, id: Txid) -> std::result::Result<Option<String>, RpcError> {
     if let Some(height) = height_of(context, &BlockHash(id.0))? {
         return Ok(Some(format!("/block/{height}")));
     }

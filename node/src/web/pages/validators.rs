@@ -1,8 +1,8 @@
 //! The page of validators: weight, bond, presence, blocks signed, evidence.
 
 use super::{Frame, parameter};
+use crate::query::percent;
 use crate::quorum::online;
-use crate::rpc::percent;
 use crate::standing::{Place, Standing, Standings, Vote, real_total, real_weight};
 use crate::view::View;
 use crate::web::bounds::PAGE_MEMBERS_MAX;

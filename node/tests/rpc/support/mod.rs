@@ -3,6 +3,7 @@
 
 pub mod http;
 pub mod schema;
+pub mod socket;
 
 use serde_json::Value;
 use std::net::SocketAddr;

@@ -14,13 +14,13 @@ pub fn described(name: &str) -> &'static Value {
 }
 
 pub fn assert_result(method: &str, result: &Value) {
-    assert_eq!(check(&described(method)["result"]["schema"], result), Ok(()), "{method} differs from results.txt");
+    assert_eq!(check(&described(method)["result"]["schema"], result), Ok(()), "{method} differs from its schema");
 }
 
 /// Asserts that `value` is a notification of one of the subscriptions.
 pub fn assert_notification(value: &Value) {
     let schemas = methods().filter_map(|method| method.get("x-notification-schema"));
-    assert_eq!(check_any(schemas, value), Ok(()), "a notification differs from results.txt");
+    assert_eq!(check_any(schemas, value), Ok(()), "a notification differs from its schema");
 }
 
 fn check_any<'a>(schemas: impl Iterator<Item = &'a Value>, value: &Value) -> Result<(), String> {

@@ -1,25 +1,17 @@
 //! Predicts what a bond or a withdrawal does to the voting weights (`SPEC.md` V-5 to V-8, E-6).
 
 use super::Listed;
+use crate::account::chain_info;
 use crate::{Chain, Error};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::BTreeMap;
+use timecoin_api::ConsensusInfo;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::{SEATS, VALIDATOR_SHARE_DIVISOR};
 use timecoin_protocol::genesis::Params;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::validator::Weight;
-
-/// The fields of `getconsensusinfo` that decide when a bond counts.
-#[derive(Deserialize)]
-struct Consensus {
-    epoch: u64,
-    block_interval_ms: u64,
-    unbonding_blocks: u64,
-    epoch_blocks: u64,
-}
 
 /// The rules under which a bond is made now.
 #[derive(Clone, Copy, Debug)]
@@ -33,12 +25,12 @@ pub(super) struct Terms {
 impl Terms {
     /// Asks the node.
     pub(super) async fn of(chain: &Chain) -> Result<Self, Error> {
-        let info = chain.client().call("getblockchaininfo", json!([])).await?;
-        let Consensus { epoch, block_interval_ms, unbonding_blocks, epoch_blocks } =
+        let rules = chain_info(chain.client()).await?.rules;
+        let ConsensusInfo { epoch, block_interval_ms, unbonding_blocks, epoch_blocks, .. } =
             chain.client().ask("getconsensusinfo", json!([])).await?;
         let params = Params { block_interval_ms, block_reward_units: 0, unbonding_blocks, epoch_blocks };
-        let steps = rule_set(&info).with(&params).weight_steps();
-        Ok(Self { epoch, epoch_ms: epoch_blocks.saturating_mul(block_interval_ms), steps })
+        let steps = rule_set(rules.map(|rules| rules.set)).with(&params).weight_steps();
+        Ok(Self { epoch: epoch.0, epoch_ms: epoch_blocks.saturating_mul(block_interval_ms), steps })
     }
 
     /// Returns the warnings before `amount` is bonded for `key`.
@@ -95,10 +87,9 @@ impl Terms {
     }
 }
 
-/// Returns the rule set in a result of `getblockchaininfo`. Nodes of version 0.1.0 name none.
-fn rule_set(info: &Value) -> RuleSet {
-    let known = |number| u32::try_from(number).ok().and_then(RuleSet::new).unwrap_or(RuleSet::NEWEST);
-    info.pointer("/rules/set").and_then(Value::as_u64).map_or(RuleSet::FIRST, known)
+/// Returns the rule set that a node names. Nodes of version 0.1.0 name none.
+fn rule_set(number: Option<u32>) -> RuleSet {
+    number.map_or(RuleSet::FIRST, |number| RuleSet::new(number).unwrap_or(RuleSet::NEWEST))
 }
 
 fn bond_after(list: &[Listed], key: PublicKey, amount: Amount) -> u128 {
@@ -137,9 +128,16 @@ mod tests {
 
     /// Returns four validators of 6,000 units, with the fields that all releases list.
     fn founders() -> Vec<Listed> {
-        let entry =
-            |byte| json!({"key": key(byte), "payout": "", "bonded": 6_000, "next_weight": 6_000, "status": "active"});
-        (1..=4).map(|byte| serde_json::from_value(entry(byte)).unwrap()).collect()
+        let founder = |byte| Listed {
+            key: key(byte),
+            payout: String::new(),
+            status: Some("active".to_owned()),
+            next_weight: Weight(6_000),
+            bonded: Amount(6_000),
+            bond: None,
+            vote: None,
+        };
+        (1..=4).map(founder).collect()
     }
 
     fn seat(byte: u8, bond: u64) -> Listed {
@@ -149,8 +147,7 @@ mod tests {
 
     #[test]
     fn a_node_without_rule_sets_has_the_first_and_an_unknown_set_counts_as_the_newest() {
-        let sets = [json!({}), json!({"rules": {"set": 2}}), json!({"rules": {"set": 99}})];
-        assert_eq!(sets.map(|info| rule_set(&info).number()), [1, 2, RuleSet::NEWEST.number()]);
+        assert_eq!([None, Some(2), Some(99)].map(|set| rule_set(set).number()), [1, 2, RuleSet::NEWEST.number()]);
     }
 
     #[test]

@@ -1,0 +1,199 @@
+//! The money and the history of addresses.
+
+use crate::chain::Gap;
+use crate::status::{Status, StatusName};
+use crate::transaction::Output;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use timecoin_protocol::address::{NetworkKind, Owner};
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::hash::{BlockHash, Txid};
+use timecoin_protocol::validator::Height;
+
+results! {
+    /// The validity of an address.
+    #[schemars(inline)]
+    pub struct AddressCheck {
+        /// Whether the text is an address of this network.
+        pub isvalid: bool,
+        /// The kind of network that the address is for.
+        pub network: Option<NetworkKind>,
+        /// A valid address, in its canonical form.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub address: Option<String>,
+        /// The hash of the owner's key, in a valid address.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub owner: Option<Owner>,
+        /// The reason why it is invalid, as in errors.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub reason: Option<String>,
+        /// The reason why it is invalid, for people.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub error: Option<String>,
+    }
+
+    /// The money of an address.
+    #[derive(Copy, Default)]
+    #[schemars(inline)]
+    pub struct Balance {
+        /// Money that can be spent now: the pool does not spend it, and it waits for nothing.
+        pub spendable: Amount,
+        /// The balance once all final transactions are in blocks.
+        #[serde(rename = "final")]
+        pub settled: Amount,
+        /// The balance after the last block.
+        pub committed: Amount,
+        /// Incoming money of transactions that are neither final nor contested.
+        pub pending: Amount,
+        /// Money in bonds.
+        pub bonded: Amount,
+        /// Money in withdrawn bonds that are still locked.
+        pub unbonding: Amount,
+        /// Height of the first block that can spend all withdrawn bonds.
+        pub unbonding_until: Option<u64>,
+        /// Rewards that validators have earned for the address, and that are not paid yet.
+        pub rewards: Amount,
+        /// Height of the first block that can pay them.
+        pub rewards_from: Option<u64>,
+        /// Number of unspent outputs after the last block.
+        pub outputs: u64,
+    }
+
+    /// The money of one of several addresses.
+    pub struct AddressBalance {
+        /// The address, in its canonical form.
+        pub address: String,
+        /// Its money.
+        #[serde(flatten)]
+        pub balance: Balance,
+        /// Whether the address has ever had a transaction or an output. Null if this node has found none,
+        /// but lacks older blocks.
+        pub used: Option<bool>,
+    }
+
+    /// The money of several addresses.
+    #[schemars(inline)]
+    pub struct Balances {
+        /// The height from which this node has all blocks.
+        pub first_block: Height,
+        /// One entry for each address, in the order of the request.
+        pub addresses: Vec<AddressBalance>,
+    }
+
+    /// An unspent output with its origin.
+    pub struct Coin {
+        /// Its amount and lock.
+        #[serde(flatten)]
+        pub output: Output,
+        /// Status of the transaction that created it.
+        pub status: StatusName,
+        /// Height of that transaction's block.
+        pub height: Option<u64>,
+        /// Number of blocks from that one to the last, inclusive.
+        pub confirmations: u64,
+        /// Whether it is a reward.
+        pub coinbase: bool,
+    }
+
+    /// An unspent output, as of a block.
+    pub struct TxOut {
+        /// The output.
+        #[serde(flatten)]
+        pub coin: Coin,
+        /// Hash of the last block.
+        pub bestblock: BlockHash,
+    }
+
+    /// An unspent output of an address.
+    pub struct Unspent {
+        /// The transaction that created it.
+        pub txid: Txid,
+        /// Its position, from 0.
+        pub vout: u32,
+        /// The output.
+        #[serde(flatten)]
+        pub coin: Coin,
+        /// Whether a payment may spend it now.
+        pub spendable: bool,
+        /// The part that is lost when it is spent, because the validator of a bond double-signed. Otherwise
+        /// 0.
+        pub burns: Amount,
+    }
+
+    /// Coins for a payment.
+    #[schemars(inline)]
+    pub struct Selection {
+        /// Spendable outputs, largest first.
+        pub coins: Vec<Unspent>,
+        /// Their sum, without what spending them burns.
+        pub total: Amount,
+        /// Whether `total` covers the amount. If false, `coins` is the most that one transaction can spend.
+        pub enough: bool,
+    }
+
+    /// A page of transactions, newest first.
+    #[schemars(inline)]
+    pub struct History {
+        /// Transactions that are not yet in a block. Empty if `before` is given.
+        pub pool: Vec<HistoryEntry>,
+        /// Transactions in blocks.
+        pub transactions: Vec<HistoryEntry>,
+        /// The `before` of the next page. Null at the end.
+        pub next: Option<Position>,
+        /// The height from which this node has all blocks. Above 1, older transactions may be missing.
+        #[schemars(with = "Height")]
+        pub first_block: Option<Height>,
+        /// As in `getblockchaininfo`, if there are any. The list ends at a gap.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub gaps: Option<Vec<Gap>>,
+        /// The `before` that continues below that gap. Only present with `gaps`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[schemars(extend("x-nullable" = true))]
+        pub earlier: Option<Option<Position>>,
+    }
+
+    /// A transaction's effect on the requested addresses.
+    pub struct HistoryEntry {
+        /// The transaction.
+        pub txid: Txid,
+        /// Its status.
+        #[serde(flatten)]
+        pub status: Status,
+        /// Money paid to the addresses.
+        pub received: Amount,
+        /// Money spent from them. Null if this node cannot tell who owned an input.
+        pub spent: Option<Amount>,
+        /// `received` minus `spent`.
+        #[schemars(with = "Option<Amount>")]
+        pub net: Option<i64>,
+        /// Its memo, in hexadecimal.
+        #[schemars(with = "String")]
+        pub memo: Option<String>,
+        /// Its memo as text, if that is printable.
+        pub memo_text: Option<String>,
+        /// Time of admission, while it is in the pool.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub admitted_ms: Option<u64>,
+        /// Position in its block.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub position: Option<u32>,
+        /// Whether it is its block's coinbase.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub coinbase: Option<bool>,
+        /// Time of its block, in seconds.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub time: Option<u64>,
+        /// Time of its block, in milliseconds.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub time_ms: Option<u64>,
+    }
+
+    /// A place in the chain.
+    #[derive(Copy, PartialOrd, Ord)]
+    pub struct Position {
+        /// Height of a block.
+        pub height: Height,
+        /// Position in the block.
+        pub position: u32,
+    }
+}

@@ -1,0 +1,84 @@
+//! Serves HTTP connections, limiting their number and lifetime.
+
+mod hosts;
+
+pub(crate) use hosts::{Foreign, Hosts};
+
+use crate::bounds::{
+    HTTP_CONNECTION_MS_MAX, HTTP_CONNECTIONS_MAX, HTTP_HEADERS_BYTES_MAX, HTTP_HEADERS_MS_MAX, HTTP_LAST_ANSWER_MS_MAX,
+};
+use crate::platform::has_free_descriptors;
+use axum::serve::Listener;
+use axum::{BoxError, Router};
+use hyper::body::{Body, Incoming};
+use hyper::server::conn::http1;
+use hyper::{Request, Response};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+/// Serves `router` until `stop`.
+pub async fn run(listener: TcpListener, router: Router, stop: CancellationToken) {
+    let connect = |stream| {
+        let (router, stop) = (router.clone(), stop.clone());
+        async move {
+            let life = timeout(Duration::from_millis(HTTP_CONNECTION_MS_MAX), stop.cancelled());
+            connection(stream, router, life).await;
+        }
+    };
+    accept(listener, HTTP_CONNECTIONS_MAX, connect, &stop).await;
+}
+
+/// Serves up to `most` concurrent connections with `connect` until `stop`. Closes new connections
+/// beyond that, or when file descriptors run low.
+pub async fn accept<C: Future<Output = ()> + Send + 'static>(
+    mut listener: TcpListener,
+    most: usize,
+    connect: impl Fn(TcpStream) -> C,
+    stop: &CancellationToken,
+) {
+    let room = Arc::new(Semaphore::new(most));
+    loop {
+        let (stream, _) = tokio::select! {
+            () = stop.cancelled() => return,
+            accepted = Listener::accept(&mut listener) => accepted,
+        };
+        let Ok(place) = Arc::clone(&room).try_acquire_owned() else { continue };
+        if !has_free_descriptors() {
+            continue;
+        }
+        let _ = stream.set_nodelay(true);
+        let connection = connect(stream);
+        tokio::spawn(async move {
+            connection.await;
+            drop(place);
+        });
+    }
+}
+
+/// Serves one connection, accepting no new requests after `life`. Errors are the client's: it
+/// disconnected, was too slow, or does not speak HTTP.
+pub async fn connection<S, B>(stream: TcpStream, service: S, life: impl Future)
+where
+    S: tower::Service<Request<Incoming>, Response = Response<B>, Future: Send> + Clone + Send + 'static,
+    S::Error: Into<BoxError>,
+    B: Body<Data: Send, Error: Into<BoxError>> + Send + 'static,
+{
+    let mut builder = http1::Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(Duration::from_millis(HTTP_HEADERS_MS_MAX));
+    builder.max_buf_size(HTTP_HEADERS_BYTES_MAX);
+    let served = builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(service));
+    let mut served = pin!(served.with_upgrades());
+    tokio::select! {
+        _ = served.as_mut() => return,
+        _ = life => {}
+    }
+    served.as_mut().graceful_shutdown();
+    let _ = timeout(Duration::from_millis(HTTP_LAST_ANSWER_MS_MAX), served).await;
+}

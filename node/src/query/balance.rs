@@ -1,0 +1,168 @@
+//! The balance of an owner, from the last block and the pool.
+
+use super::coins::Unspent;
+use super::error::RpcError;
+use super::pool_view::PoolView;
+use super::reader::Reader;
+use crate::bounds::BALANCE_PAGE_OUTPUTS;
+use crate::store::{Rank, Total};
+use timecoin_api::Balance;
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::bounds::UNBONDING_UNITS_MIN;
+use timecoin_protocol::ledger::ChainState;
+use timecoin_protocol::transaction::{Lock, Utxo};
+
+/// Returns an owner's balance and rewards, and whether all outputs were counted. Counts at least
+/// the `outputs_max` largest.
+///
+/// # Errors
+/// Storage failed.
+pub fn balance_of(reader: &Reader, owner: &Owner, outputs_max: usize) -> Result<(Balance, bool), RpcError> {
+    reader.at_one_height(|state| {
+        let due = state.rewards.get(owner).copied();
+        let rewards_from = due.map(|_| state.closes_from(&reader.view.genesis.params).0);
+        let (sums, is_whole) = sum_largest(reader, owner, state, outputs_max)?;
+        Ok((Balance { rewards: due.unwrap_or_default(), rewards_from, ..sums }, is_whole))
+    })
+}
+
+/// Returns an owner's balance at `state`, excluding amounts that spending would burn (L-12).
+pub fn balance_at(reader: &Reader, owner: &Owner, state: &ChainState) -> Result<Balance, RpcError> {
+    Ok(sum_largest(reader, owner, state, usize::MAX)?.0)
+}
+
+fn sum_largest(
+    reader: &Reader,
+    owner: &Owner,
+    state: &ChainState,
+    outputs_max: usize,
+) -> Result<(Balance, bool), RpcError> {
+    let unbonding_blocks = reader.view.genesis.params.unbonding_blocks;
+    let mut pool = PoolView::read(&reader.view, owner);
+    let mut sums = Balance::default();
+    let (mut after, mut counted) = (None, Total::default());
+    let is_whole = loop {
+        let page = reader.view.chain.utxos_of(owner, after, BALANCE_PAGE_OUTPUTS)?;
+        for (outpoint, utxo) in &page {
+            counted = counted.plus(Total::of(utxo));
+            let can_spend = Unspent::Committed(*utxo).is_spendable(reader, state);
+            let mut utxo = *utxo;
+            utxo.output.amount = utxo.output.amount.checked_sub(state.burned_of(outpoint)).unwrap_or_default();
+            count_committed(&mut sums, &utxo, pool.spends(outpoint), pool.spends_finally(outpoint), can_spend);
+            if !can_spend && matches!(utxo.output.lock, Lock::Unbonding { .. }) {
+                sums.unbonding_until = sums.unbonding_until.max(utxo.height.checked_add(unbonding_blocks));
+            }
+            // The pool snapshot may still hold committed transactions. Do not count their outputs
+            // twice.
+            pool.forget(outpoint);
+        }
+        after = page.last().map(|(outpoint, utxo)| Rank::of(*outpoint, utxo));
+        if page.len() < BALANCE_PAGE_OUTPUTS {
+            break true;
+        }
+        if sums.outputs >= u64::try_from(outputs_max).unwrap_or(u64::MAX) {
+            break false;
+        }
+        // Smaller outputs are neither bonds nor withdrawn bonds (L-8), so their total is enough.
+        if page.last().is_some_and(|(_, utxo)| utxo.output.amount.0 < UNBONDING_UNITS_MIN) {
+            for outpoint in pool.outpoints() {
+                let is_uncounted =
+                    |utxo: &Utxo| utxo.output.lock.owner() == owner && Some(Rank::of(outpoint, utxo)) > after;
+                let Some(utxo) = reader.view.chain.utxo(&outpoint)?.filter(is_uncounted) else { continue };
+                counted = counted.plus(Total::of(&utxo));
+                count_committed(&mut sums, &utxo, pool.spends(&outpoint), pool.spends_finally(&outpoint), true);
+                pool.forget(&outpoint);
+            }
+            count_rest(&mut sums, reader.view.chain.total_of(owner)?, counted);
+            break true;
+        }
+    };
+    count_pool(&mut sums, &pool);
+    Ok((sums, is_whole))
+}
+
+/// Adds to a sum, which never exceeds the supply.
+const fn add(sum: &mut Amount, amount: Amount) {
+    sum.0 = sum.0.saturating_add(amount.0);
+}
+
+fn count_committed(sums: &mut Balance, utxo: &Utxo, spent: bool, spent_finally: bool, can_spend: bool) {
+    sums.outputs = sums.outputs.saturating_add(1);
+    let amount = utxo.output.amount;
+    match utxo.output.lock {
+        Lock::Bond { .. } if spent => return, // its unbonding outputs are in the pool
+        Lock::Bond { .. } => return add(&mut sums.bonded, amount),
+        Lock::Unbonding { .. } if !can_spend => return add(&mut sums.unbonding, amount),
+        Lock::Unbonding { .. } | Lock::Address(_) => {}
+    }
+    add(&mut sums.committed, amount);
+    if !spent_finally {
+        add(&mut sums.settled, amount);
+    }
+    if !spent {
+        add(&mut sums.spendable, amount);
+    }
+}
+
+/// Counts the outputs of `all` beyond `counted` as spendable.
+fn count_rest(sums: &mut Balance, all: Total, counted: Total) {
+    sums.outputs = sums.outputs.saturating_add(all.outputs.saturating_sub(counted.outputs));
+    for sum in [&mut sums.committed, &mut sums.settled, &mut sums.spendable] {
+        add(sum, Amount(all.units.saturating_sub(counted.units)));
+    }
+}
+
+fn count_pool(sums: &mut Balance, pool: &PoolView) {
+    for (outpoint, output, is_final) in pool.made() {
+        match output.lock {
+            Lock::Bond { .. } if pool.spends(outpoint) => continue,
+            Lock::Bond { .. } => {
+                add(&mut sums.bonded, output.amount);
+                continue;
+            }
+            Lock::Unbonding { .. } => {
+                add(&mut sums.unbonding, output.amount);
+                continue;
+            }
+            Lock::Address(_) => {}
+        }
+        if is_final && !pool.spends_finally(outpoint) {
+            add(&mut sums.settled, output.amount);
+        }
+        if !pool.spends(outpoint) {
+            add(if is_final { &mut sums.spendable } else { &mut sums.pending }, output.amount);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use timecoin_protocol::transaction::Output;
+
+    fn utxo(units: u64, lock: Lock) -> Utxo {
+        Utxo { output: Output { amount: Amount(units), lock }, height: 1, coinbase: false }
+    }
+
+    #[test]
+    fn an_output_that_a_final_payment_spends_counts_only_as_committed() {
+        let mut sums = Balance::default();
+        let lock = Lock::Address(Owner([1; 20]));
+        count_committed(&mut sums, &utxo(1, lock), false, false, true);
+        count_committed(&mut sums, &utxo(20, lock), true, false, true);
+        count_committed(&mut sums, &utxo(300, lock), true, true, true);
+        assert_eq!((sums.committed.0, sums.settled.0, sums.spendable.0, sums.outputs), (321, 21, 1, 3));
+    }
+
+    #[test]
+    fn collateral_is_counted_apart_until_it_can_be_spent() {
+        let mut sums = Balance::default();
+        let owner = Owner([1; 20]);
+        let validator = timecoin_protocol::keys::PublicKey([2; 32]);
+        count_committed(&mut sums, &utxo(5, Lock::Bond { validator, owner }), false, false, false);
+        count_committed(&mut sums, &utxo(7, Lock::Unbonding { validator, owner }), false, false, false);
+        count_committed(&mut sums, &utxo(9, Lock::Unbonding { validator, owner }), false, false, true);
+        assert_eq!((sums.bonded.0, sums.unbonding.0, sums.committed.0, sums.spendable.0), (5, 7, 9, 9));
+    }
+}

@@ -1,0 +1,33 @@
+//! Questions about payments and addresses, answered from the [`View`](crate::view::View) and storage.
+//!
+//! RPC, the web pages and the metrics share them. Every query takes a [`Reader`], and knows nothing
+//! of HTTP or of parameters.
+
+mod balance;
+mod coins;
+mod error;
+mod history;
+mod pool_view;
+mod progress;
+mod reader;
+mod receipts;
+mod rejection;
+mod status;
+mod text;
+mod vote_fee;
+
+pub use error::{RpcError, code, reject_kind};
+pub use status::{fallback_name, path_name};
+
+pub(crate) use balance::{balance_at, balance_of};
+pub(crate) use coins::{Unspent, select_coins, unspent_of};
+pub(crate) use error::{address_reason, submit_reason};
+pub(crate) use history::{Entry, Extent, History, history_of, is_used};
+pub(crate) use pool_view::{effect, entries_of};
+pub(crate) use progress::Progress;
+pub(crate) use reader::Reader;
+pub(crate) use receipts::{Issued, receipt, with_receipt};
+pub(crate) use rejection::trace_ancestor;
+pub(crate) use status::{current_finality, finality_of, is_terminal, status_name, status_of};
+pub(crate) use text::{duration, memo_text, percent};
+pub(crate) use vote_fee::Shortfall;

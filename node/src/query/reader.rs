@@ -1,0 +1,172 @@
+//! Access to the node's state for queries, with limits on the work that they cause at once.
+
+use super::error::{RpcError, address_reason, code};
+use crate::bounds::READ_ATTEMPTS_MAX;
+use crate::sync::SyncState;
+use crate::view::{Outcome, SubmitError, View};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use timecoin_protocol::address::{NetworkKind, Owner, address_text, parse_address};
+use timecoin_protocol::engine::{Admitted, Support};
+use timecoin_protocol::finality::Certificate;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::ledger::ChainState;
+use timecoin_protocol::transaction::{OutPoint, Output, Transaction};
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+
+/// The node's state, as one group of callers reads it. Clones share the limits.
+#[derive(Clone, Debug)]
+pub struct Reader {
+    /// The node's view.
+    pub view: Arc<View>,
+    /// Cancelled when the node stops.
+    pub stop: CancellationToken,
+    reads: Arc<Semaphore>,
+    driver_calls: Arc<Semaphore>,
+}
+
+impl Reader {
+    /// Creates a reader with at most `reads_max` concurrent database reads.
+    pub(crate) fn new(view: Arc<View>, stop: CancellationToken, reads_max: usize) -> Self {
+        let driver_calls = Arc::new(Semaphore::new(Semaphore::MAX_PERMITS));
+        Self { view, stop, reads: Arc::new(Semaphore::new(reads_max)), driver_calls }
+    }
+
+    /// Limits the concurrent calls to the driver, whose queue all readers share.
+    pub(crate) fn with_driver_calls(self, calls_max: usize) -> Self {
+        Self { driver_calls: Arc::new(Semaphore::new(calls_max)), ..self }
+    }
+
+    /// Submits a transaction to the driver, for admission or as a dry run.
+    pub(crate) async fn submit(&self, transaction: Transaction, test_only: bool) -> Result<Admitted, SubmitError> {
+        let _permit = self.driver_calls.acquire().await;
+        self.view.submit(transaction, test_only).await
+    }
+
+    /// Returns the best certificate that the node holds for a transaction in the pool.
+    pub(super) async fn certificate(&self, txid: Txid) -> Option<Certificate> {
+        let _permit = self.driver_calls.acquire().await;
+        self.view.certificate(txid).await
+    }
+
+    /// Returns the votes counted for a transaction that is not yet in a block.
+    pub(crate) async fn support(&self, txid: Txid) -> Option<Support> {
+        let _permit = self.driver_calls.acquire().await;
+        self.view.support(txid).await
+    }
+
+    /// Returns a transaction's status, from memory if possible.
+    pub(crate) async fn look_up(&self, txid: Txid) -> Result<Option<Outcome>, RpcError> {
+        match self.recent_outcome(&txid) {
+            Some(outcome) => Ok(Some(outcome)),
+            None => self.blocking(move |reader| Ok(reader.view.outcome(&txid))).await,
+        }
+    }
+
+    /// Runs a database read on a blocking thread.
+    ///
+    /// # Errors
+    /// Those of `read`; internal if it panicked or the node is stopping.
+    pub async fn blocking<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Self) -> Result<T, RpcError> + Send + 'static,
+    ) -> Result<T, RpcError> {
+        let permit = Arc::clone(&self.reads).acquire_owned().await.map_err(|_| RpcError::stopping())?;
+        let reader = self.clone();
+        tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            read(&reader)
+        })
+        .await
+        .map_err(|_| RpcError::internal("the read did not end"))?
+    }
+
+    /// Retries `read` until no block arrives during it, so that it sees the pool and the chain at
+    /// one height. Returns the last result after [`READ_ATTEMPTS_MAX`] attempts.
+    ///
+    /// # Errors
+    /// Those of `read`.
+    pub fn at_one_height<T>(&self, read: impl Fn(&ChainState) -> Result<T, RpcError>) -> Result<T, RpcError> {
+        let mut attempts = 1;
+        loop {
+            let tip = self.view.chain.tip();
+            let answer = read(&self.view.state.load_full())?;
+            if self.view.chain.tip() == tip || attempts >= READ_ATTEMPTS_MAX {
+                return Ok(answer);
+            }
+            attempts += 1;
+        }
+    }
+
+    /// Returns the kind of network.
+    #[must_use]
+    pub fn network(&self) -> NetworkKind {
+        self.view.network()
+    }
+
+    /// Returns whether the node is in sync with its peers.
+    #[must_use]
+    pub fn synced(&self) -> bool {
+        self.view.synced.load(Ordering::Relaxed) && !self.view.disks.is_any_hung()
+    }
+
+    /// Fails if the node holds, since it then takes no transactions (N-24).
+    pub(crate) fn check_not_holding(&self) -> Result<(), RpcError> {
+        match SyncState::of(&self.view) {
+            holding @ SyncState::Holding(_) => {
+                Err(RpcError::new(code::IN_WARMUP, format!("this node is {holding}"), "holding", "use another node"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the text of an address on this network.
+    #[must_use]
+    pub fn address(&self, owner: &Owner) -> String {
+        address_text(owner, self.network())
+    }
+
+    /// Parses an address of this network.
+    ///
+    /// # Errors
+    /// The address is invalid; the message says why.
+    pub fn owner(&self, address: &str) -> Result<Owner, RpcError> {
+        parse_address(address, self.network()).map_err(|error| {
+            let hint = format!("addresses of this network begin with {}1", self.network().prefix());
+            RpcError::new(code::NOT_FOUND, format!("invalid address: {error}"), address_reason(&error), &hint)
+        })
+    }
+
+    /// Returns the number of blocks from `height` to the tip, inclusive, or 0 above the tip.
+    #[must_use]
+    pub fn confirmations(&self, height: u64) -> u64 {
+        (self.view.state.load().height.0 + 1).saturating_sub(height)
+    }
+
+    /// Returns a transaction's status from the pool or recent outcomes, without reading storage.
+    #[must_use]
+    pub fn recent_outcome(&self, txid: &Txid) -> Option<Outcome> {
+        let pooled = self.view.pool.get(txid).map(|entry| entry.outcome());
+        pooled.or_else(|| self.view.outcomes.get(txid).map(|outcome| outcome.clone()))
+    }
+
+    /// Looks up an output, spent or not, in the pool, the blocks or genesis.
+    ///
+    /// # Errors
+    /// Storage failed.
+    pub fn output(&self, outpoint: &OutPoint) -> Result<Option<Output>, RpcError> {
+        let index = usize::try_from(outpoint.index).unwrap_or(usize::MAX);
+        if let Some(entry) = self.view.pool.get(&outpoint.txid) {
+            return Ok(entry.transaction.body.outputs.get(index).copied());
+        }
+        if outpoint.txid.0 == self.view.genesis_hash.0 {
+            return Ok(self.view.genesis.outputs.get(index).copied());
+        }
+        if let Some(utxo) = self.view.chain.utxo(outpoint)? {
+            return Ok(Some(utxo.output));
+        }
+        let stored = self.view.chain.transaction(&outpoint.txid)?;
+        Ok(stored.and_then(|stored| stored.transaction.body.outputs.get(index).copied()))
+    }
+}

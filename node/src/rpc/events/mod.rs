@@ -1,0 +1,9 @@
+//! Delivers the node's events to waiting calls and to subscriptions.
+
+mod filter;
+mod router;
+mod waiters;
+
+pub(super) use filter::{BlockNews, Filter, Notification, Topic};
+pub(super) use router::{Inbox, Origin, Router};
+pub(super) use waiters::Waiters;

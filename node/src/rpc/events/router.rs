@@ -1,0 +1,262 @@
+//! Routes events to the subscribers of the addresses, txids or blocks that they involve, so a
+//! payment costs the same however many other subjects are watched.
+
+use super::filter::{Filter, Notification, Subject, movement, transactions};
+use crate::pool_index::parties;
+use crate::rpc::bounds::FOLLOWED_TRANSACTIONS_MAX;
+use crate::view::{News, View};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::engine::{Admitted, Status};
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::Transaction;
+use timecoin_protocol::validator::Height;
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::{broadcast, mpsc};
+use tokio_util::sync::CancellationToken;
+
+/// The block or payment that an event is about. Queues hold this instead of the event, so a slow
+/// client cannot keep whole blocks in memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::rpc) enum Origin {
+    Block(Height),
+    Payment(Txid),
+}
+
+impl Origin {
+    pub(in crate::rpc) fn of(news: &News) -> Option<Self> {
+        match news {
+            News::Block(block, _) => Some(Self::Block(block.block.header.height)),
+            News::Admitted(_, Admitted { txid, .. }) | News::Status { txid, .. } => Some(Self::Payment(*txid)),
+            News::FinalityLost => None,
+        }
+    }
+}
+
+/// An event's notifications for one subject.
+type Routed = (Origin, Vec<Notification>);
+/// The pool as of the last routed event. The view may be ahead.
+type Bodies = HashMap<Txid, Arc<Transaction>>;
+
+/// The queues of all routed subscriptions.
+#[derive(Debug, Default)]
+pub(in crate::rpc) struct Router(Mutex<Table>);
+
+#[derive(Debug, Default)]
+struct Table {
+    /// Subjects with the ids of their queues.
+    routes: BTreeSet<(Subject, u64)>,
+    /// Queues by id. One that loses an event is removed, which closes it.
+    queues: HashMap<u64, mpsc::Sender<Arc<Routed>>>,
+    last_id: u64,
+}
+
+/// The receiving end of one subscription. Dropping it removes its routes.
+pub(in crate::rpc) struct Inbox {
+    router: Arc<Router>,
+    id: u64,
+    subjects: Vec<Subject>,
+    queue: mpsc::Receiver<Arc<Routed>>,
+}
+
+impl Inbox {
+    /// Returns the next event, or `None` at a gap. Later events follow the gap.
+    pub(in crate::rpc) async fn next(&mut self) -> Option<Routed> {
+        let routed = self.queue.recv().await;
+        if routed.is_none() {
+            self.queue = self.router.table().open(self.id);
+        }
+        routed.map(Arc::unwrap_or_clone)
+    }
+}
+
+impl Drop for Inbox {
+    fn drop(&mut self) {
+        let mut table = self.router.table();
+        table.queues.remove(&self.id);
+        for subject in &self.subjects {
+            table.routes.remove(&(*subject, self.id));
+        }
+    }
+}
+
+impl Router {
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Opens a queue for the events of `subjects`. It also gets the height of every block.
+    pub(in crate::rpc) fn join(self: &Arc<Self>, subjects: Vec<Subject>) -> Inbox {
+        let mut table = self.table();
+        table.last_id += 1;
+        let id = table.last_id;
+        table.routes.extend(subjects.iter().map(|subject| (*subject, id)));
+        Inbox { router: Arc::clone(self), id, subjects, queue: table.open(id) }
+    }
+
+    /// Routes events until `stop`.
+    pub(in crate::rpc) async fn run(
+        self: Arc<Self>,
+        view: Arc<View>,
+        mut news: broadcast::Receiver<News>,
+        stop: CancellationToken,
+    ) {
+        let pool = || view.pool.iter().map(|entry| (*entry.key(), Arc::clone(&entry.transaction))).collect();
+        let mut bodies: Bodies = pool();
+        while let Some(item) = stop.run_until_cancelled(news.recv()).await {
+            match item {
+                Ok(news) => self.table().route(&news, &mut bodies),
+                Err(RecvError::Lagged(_)) => {
+                    // Skip the backlog, or the next event would cause another lag.
+                    news = news.resubscribe();
+                    bodies = pool();
+                    self.table().queues.clear();
+                }
+                Err(RecvError::Closed) => return,
+            }
+        }
+    }
+}
+
+impl Table {
+    fn open(&mut self, id: u64) -> mpsc::Receiver<Arc<Routed>> {
+        let (sender, receiver) = mpsc::channel(FOLLOWED_TRANSACTIONS_MAX);
+        self.queues.insert(id, sender);
+        receiver
+    }
+
+    fn ids(&self, subject: Subject) -> impl Iterator<Item = u64> {
+        self.routes.range((subject, 0)..=(subject, u64::MAX)).map(|(_, id)| *id)
+    }
+
+    fn is_watched(&self, subject: Subject) -> bool {
+        self.ids(subject).next().is_some()
+    }
+
+    fn route(&mut self, news: &News, bodies: &mut Bodies) {
+        let Some(origin) = Origin::of(news) else { return };
+        let mut deliveries = BTreeMap::new();
+        if matches!(origin, Origin::Block(_)) {
+            let height_alone = Arc::new((origin, Vec::new()));
+            deliveries.extend(self.queues.keys().map(|id| (*id, Arc::clone(&height_alone))));
+        }
+        for (subject, notifications) in self.notifications(news, bodies) {
+            let routed = Arc::new((origin, notifications));
+            deliveries.extend(self.ids(subject).map(|id| (id, Arc::clone(&routed))));
+        }
+        for (id, routed) in deliveries {
+            if self.queues.get(&id).is_some_and(|queue| queue.try_send(routed).is_err()) {
+                self.queues.remove(&id);
+            }
+        }
+    }
+
+    /// Returns an event's notifications for the watched subjects, and applies it to `bodies`.
+    fn notifications(&self, news: &News, bodies: &mut Bodies) -> BTreeMap<Subject, Vec<Notification>> {
+        let mut found = BTreeMap::<Subject, Vec<Notification>>::new();
+        let mut note = |transaction: &Transaction, status: &Status| {
+            for owner in self.watched_parties(transaction) {
+                found.entry(Subject::Address(owner)).or_default().extend(movement(transaction, &owner, status));
+            }
+        };
+        match news {
+            News::Admitted(transaction, admitted) => {
+                bodies.insert(admitted.txid, Arc::clone(transaction));
+                note(transaction, &admitted.conflict.map_or(Status::Pending, Status::Contested));
+            }
+            News::Status { txid, outcome, .. } => {
+                match &outcome.status {
+                    Status::Committed(_) => drop(bodies.remove(txid)), // reported with its block
+                    status @ Status::Rejected(_) => bodies.remove(txid).iter().for_each(|body| note(body, status)),
+                    status => bodies.get(txid).iter().for_each(|body| note(body, status)),
+                }
+                if self.is_watched(Subject::Payment(*txid)) {
+                    found.insert(Subject::Payment(*txid), vec![Notification::finality(*txid, outcome)]);
+                }
+            }
+            News::Block(block, _) => {
+                for transaction in transactions(block) {
+                    bodies.remove(&transaction.txid());
+                    note(&transaction, &Status::Committed(block.block.header.height));
+                }
+                if self.is_watched(Subject::Blocks) {
+                    found.insert(Subject::Blocks, Filter::Blocks.select(news));
+                }
+            }
+            News::FinalityLost => {}
+        }
+        found
+    }
+
+    /// Returns the payers and payees of a transaction that have subscribers.
+    fn watched_parties(&self, transaction: &Transaction) -> BTreeSet<Owner> {
+        let first_address = self.routes.range((Subject::Address(Owner([0; _])), 0)..).next();
+        if !matches!(first_address, Some((Subject::Address(_), _))) {
+            return BTreeSet::new(); // saves hashing the signers
+        }
+        parties(transaction).filter(|owner| self.is_watched(Subject::Address(*owner))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::view::Outcome;
+    use timecoin_protocol::amount::Amount;
+    use timecoin_protocol::hash::GenesisHash;
+    use timecoin_testkit::{coin, genesis_output, key, spend};
+
+    fn address(number: usize) -> Vec<Subject> {
+        vec![Subject::Address(Owner::from(&key(2, number).public()))]
+    }
+
+    /// Returns the admission of a payment from owner 0 to owner 1, with change.
+    fn admission() -> News {
+        let (genesis, outputs) = (GenesisHash([1; 32]), [0, 1].map(|to| coin(&key(2, to).public(), 5_000)));
+        let payment = spend([(genesis_output(&genesis, 0), 11_000)], outputs, "", &[&key(2, 0)], &genesis);
+        let admitted = Admitted { txid: payment.txid(), fee: Amount(1_000), bytes: 200, conflict: None };
+        News::Admitted(Arc::new(payment), admitted)
+    }
+
+    #[test]
+    fn a_payment_reaches_payer_and_payee_once_and_no_other_queue() {
+        let router = Arc::new(Router::default());
+        let inboxes = [address(0), address(1), address(2), vec![Subject::Blocks]].map(|one| router.join(one));
+        router.table().route(&admission(), &mut Bodies::new());
+        let counts = inboxes.map(|mut inbox| inbox.queue.try_recv().ok().map(|item| item.1.len()));
+        assert_eq!(counts, [Some(1), Some(1), None, None]);
+        let table = router.table();
+        assert!(table.routes.is_empty() && table.queues.is_empty());
+    }
+
+    #[test]
+    fn a_full_queue_is_closed_and_others_of_its_address_go_on() {
+        let (router, news) = (Arc::new(Router::default()), admission());
+        let (stalled, mut reading) = (router.join(address(1)), router.join(address(1)));
+        for _ in 0..=FOLLOWED_TRANSACTIONS_MAX {
+            assert!(!stalled.queue.is_closed());
+            router.table().route(&news, &mut Bodies::new());
+            reading.queue.try_recv().unwrap();
+        }
+        assert!(stalled.queue.is_closed() && !reading.queue.is_closed());
+    }
+
+    #[tokio::test]
+    async fn a_gap_in_one_of_several_subjects_is_reported_and_all_continue() {
+        let (router, txids) = (Arc::new(Router::default()), [Txid([1; 32]), Txid([2; 32])]);
+        let mut inbox = router.join(txids.map(Subject::Payment).to_vec());
+        let prepare = |txid| {
+            let news = News::Status { txid, outcome: Outcome::new(Status::Prepared), text: Arc::default() };
+            router.table().route(&news, &mut Bodies::new());
+        };
+        (0..=FOLLOWED_TRANSACTIONS_MAX).for_each(|_| prepare(txids[0]));
+        assert!(inbox.queue.is_closed());
+        while inbox.next().await.is_some() {}
+        for txid in txids {
+            prepare(Txid([3; 32]));
+            prepare(txid);
+            assert_eq!(inbox.queue.try_recv().unwrap().0, Origin::Payment(txid));
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! A limit on the points that each client spends per second, as a token bucket that can go into debt.
+
+use crate::rpc::bounds::PUBLIC_BURST_MS;
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// Number of clients up to which none is forgotten.
+const CLIENTS_MIN: usize = 1_024;
+
+/// The buckets of all clients.
+#[derive(Debug)]
+pub(super) struct Rate {
+    /// Time in which a client earns one point.
+    point: Duration,
+    buckets: Mutex<Buckets>,
+}
+
+#[derive(Debug, Default)]
+struct Buckets {
+    /// The time at which each client's bucket is full again.
+    full_at: HashMap<IpAddr, Instant>,
+    /// Number of clients after the last removal of full buckets.
+    kept: usize,
+}
+
+impl Rate {
+    pub(super) fn new(points_per_second: u32) -> Self {
+        Self { point: Duration::from_secs(1) / points_per_second.max(1), buckets: Mutex::default() }
+    }
+
+    fn buckets(&self) -> MutexGuard<'_, Buckets> {
+        self.buckets.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the time until a client is out of debt.
+    pub(super) fn delay(&self, client: IpAddr, now: Instant) -> Duration {
+        self.buckets().full_at.get(&client).map_or(Duration::ZERO, |full_at| debt(*full_at, now))
+    }
+
+    /// Takes points from a client. Returns its [`delay`](Self::delay) from before.
+    pub(super) fn charge(&self, client: IpAddr, points: usize, now: Instant) -> Duration {
+        let mut buckets = self.buckets();
+        if buckets.full_at.len() >= CLIENTS_MIN.max(2 * buckets.kept) {
+            buckets.full_at.retain(|_, full_at| *full_at > now);
+            buckets.kept = buckets.full_at.len();
+        }
+        let full_at = buckets.full_at.entry(client).or_insert(now);
+        let delay = debt(*full_at, now);
+        *full_at = now.max(*full_at) + self.point.saturating_mul(points.try_into().unwrap_or(u32::MAX));
+        delay
+    }
+}
+
+fn debt(full_at: Instant, now: Instant) -> Duration {
+    full_at.saturating_duration_since(now).saturating_sub(Duration::from_millis(PUBLIC_BURST_MS))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn client(number: u32) -> IpAddr {
+        number.to_be_bytes().into()
+    }
+
+    #[test]
+    fn a_client_spends_ten_seconds_at_once_and_then_waits() {
+        let (rate, now) = (Rate::new(100), Instant::now());
+        assert_eq!(rate.charge(client(1), 1_000, now), Duration::ZERO);
+        assert_eq!(rate.charge(client(1), 300, now), Duration::ZERO);
+        assert_eq!(rate.delay(client(1), now), 3 * SECOND);
+        assert_eq!(rate.delay(client(1), now + 2 * SECOND), SECOND);
+        assert_eq!(rate.delay(client(2), now), Duration::ZERO);
+    }
+
+    #[test]
+    fn a_long_pause_saves_no_more_than_the_burst() {
+        let (rate, now) = (Rate::new(100), Instant::now());
+        rate.charge(client(1), 1, now);
+        rate.charge(client(1), 1_100, now + 3_600 * SECOND);
+        assert_eq!(rate.delay(client(1), now + 3_600 * SECOND), SECOND);
+    }
+
+    #[test]
+    fn idle_clients_are_forgotten_and_debts_are_not() {
+        let (rate, now) = (Rate::new(100), Instant::now());
+        rate.charge(client(0), 1_000_000, now);
+        for number in 1..100_000 {
+            rate.charge(client(number), 1, now + SECOND * number / 100);
+        }
+        assert!(rate.buckets().full_at.len() <= CLIENTS_MIN);
+        assert!(rate.delay(client(0), now + 1_000 * SECOND) > SECOND);
+    }
+}

@@ -1,0 +1,266 @@
+//! Validators ("masternodes"), rounds and quorums.
+
+use super::define::{cost, methods};
+use super::headers::validator;
+use super::own_status::Facts;
+use crate::clock;
+use crate::query::{RpcError, balance_at};
+use crate::quorum::{Heard, launch};
+use crate::rpc::context::Context;
+use crate::rpc::method::{Access, Args};
+use crate::signing::Outlook;
+use crate::standing::{Place, Standings};
+use crate::sync::SyncState;
+use crate::view::MasternodeEntry;
+use std::sync::atomic::Ordering;
+use timecoin_api::{self as api, ConsensusInfo, Masternode, MasternodeStatus, Offender};
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::block::CommittedBlock;
+use timecoin_protocol::engine::{Participation, Signing};
+use timecoin_protocol::keys::PublicKey;
+use timecoin_protocol::ledger::ChainState;
+use timecoin_protocol::transaction::{Lock, Output};
+use timecoin_protocol::validator::{Round, Tier, Validator};
+
+methods![
+    Method {
+        name: "masternodelist",
+        about: "Returns the current and upcoming validators, with their announced addresses.",
+        params: &[],
+        result: "a list of validators",
+        errors: &[],
+        example: "[]",
+        access: Access::Read,
+        public: Some(cost::READ),
+        handler: Memory(masternode_list),
+    },
+    Method {
+        name: "masternodestatus",
+        about: "Returns whether this node is a validator and whether its votes count.",
+        params: &[],
+        result: "the role of this node",
+        errors: &[],
+        example: "[]",
+        access: Access::Read,
+        public: None,
+        handler: Storage(masternode_status),
+    },
+    Method {
+        name: "getconsensusinfo",
+        about: "Returns the consensus state (height, round, proposer, quorum) and the network's \
+                fixed parameters.",
+        params: &[],
+        result: "the state and the parameters",
+        errors: &[],
+        example: "[]",
+        access: Access::Read,
+        public: Some(cost::MEMORY),
+        handler: Memory(consensus_info),
+    },
+];
+
+/// Returns the share of `weight` in `total`, in millionths.
+fn share_ppm(weight: u64, total: u64) -> u64 {
+    let share = u128::from(weight) * 1_000_000 / u128::from(total.max(1));
+    u64::try_from(share).unwrap_or(u64::MAX)
+}
+
+/// Returns a validator's tier. A withdrawn bond keeps its tier for as long as it has weight.
+fn tier(member: &Validator, all: &Standings<'_>) -> Tier {
+    all.bond(&member.key).max(member.weight).tier()
+}
+
+fn masternode_list(context: &Context, _: &Args) -> Result<Vec<Masternode>, RpcError> {
+    let state = context.view.state.load_full();
+    let all = Standings::of(&state, &context.view.genesis.params);
+    Ok(all.validators().iter().map(|member| masternode(context, &state, &all, member)).collect())
+}
+
+fn masternode(context: &Context, state: &ChainState, all: &Standings<'_>, member: &Validator) -> Masternode {
+    let view = &context.view;
+    let key = member.key;
+    let standing = all.standing(&key);
+    let announced = view.masternodes.get(&key).map(|entry| entry.value().clone());
+    let is_connected = |entry: &MasternodeEntry| {
+        let peer_id = entry.peer.to_string();
+        view.peers.load().iter().any(|peer| peer.peer_id == peer_id)
+    };
+    let shown = announced.as_ref().filter(|_| !context.is_public());
+    Masternode {
+        validator: validator(context, member),
+        index: state.validators.index_of(&key),
+        tier: tier(member, all),
+        share_ppm: share_ppm(member.weight.0, state.validators.total().0),
+        next_weight: all.next.weight_of(&key),
+        bonded: all.later_weight(&key),
+        bond: Some(all.bond(&key)),
+        vote: standing.and_then(|standing| standing.vote).map(|vote| vote.word().to_owned()),
+        full_vote_epoch: standing.and_then(|standing| standing.full_epoch),
+        status: standing.map(|standing| standing.place.word().to_owned()),
+        since_epoch: standing.and_then(|standing| standing.epoch),
+        offender: offender(context, state, &key),
+        participation: view.participation.load().iter().find(|entry| entry.key == key).map(participation),
+        peer_id: shown.map(|entry| entry.peer.to_string()),
+        addresses: shown.iter().flat_map(|entry| &entry.addresses).map(ToString::to_string).collect(),
+        announced_ms: announced.as_ref().map(|entry| entry.announced_ms),
+        connected: view.validator == Some(key) || announced.as_ref().is_some_and(is_connected),
+        _more: (),
+    }
+}
+
+/// Returns a validator's offence, with the block that removed its vote if there is one yet (X-4, X-7).
+fn offender(context: &Context, state: &ChainState, key: &PublicKey) -> Option<Offender> {
+    let removed = state.offenders.get(key).map(|offender| (offender.kind, Some(offender.height)));
+    let (kind, height) = removed.or_else(|| Some((*context.view.accused.get(key)?, None)))?;
+    Some(Offender { kind, height, _more: () })
+}
+
+/// Returns the share of the blocks since the start that a validator signed (S-15).
+fn participation(&Participation { blocks, signed, .. }: &Participation) -> api::Participation {
+    api::Participation { blocks, signed, share_ppm: share_ppm(signed.into(), blocks.into()), _more: () }
+}
+
+fn masternode_status(context: &Context, _: &Args) -> Result<MasternodeStatus, RpcError> {
+    let view = &context.view;
+    let state = view.state.load_full();
+    let all = Standings::of(&state, &view.genesis.params);
+    let key = view.validator;
+    let standing = key.and_then(|key| all.standing(&key));
+    let index = key.and_then(|key| state.validators.index_of(&key));
+    let member = index.and_then(|index| state.validators.at(index));
+    let last = if member.is_some() && state.height.0 > 0 { view.chain.block(state.height)? } else { None };
+    let outlook = view.outlook();
+    let suspension = if let Signing::Disabled(suspension) = outlook.signing { Some(suspension) } else { None };
+    let (signing, signing_reason) = view.signing();
+    Ok(MasternodeStatus {
+        validator: key,
+        active: member.is_some(),
+        status: status_sentence(context, &state, &all, outlook)?,
+        synced: context.synced(),
+        peer_id: view.peer_id.to_string(),
+        signing: signing.to_owned(),
+        signing_reason,
+        signing_after_epoch: suspension.map(|suspension| suspension.after_epoch),
+        signing_after_ms: suspension.map(|suspension| suspension.after_ms),
+        bond: key.map(|key| all.bond(&key)),
+        vote: key.map(|_| Some(standing?.vote?.word().to_owned())),
+        full_vote_epoch: key.map(|_| standing?.full_epoch),
+        key: member.map(|member| member.key),
+        index,
+        weight: member.map(|member| member.weight),
+        tier: member.map(|member| tier(member, &all)),
+        share_ppm: member.map(|member| share_ppm(member.weight.0, state.validators.total().0)),
+        payout: member.map(|member| context.address(&member.payout)),
+        rewards: member.map(|member| state.rewards.get(&member.payout).copied().unwrap_or_default()),
+        rewards_from: member.map(|_| state.closes_from(&view.genesis.params)),
+        signed_last_block: member.map(|member| signed(last.as_ref()?, &state, &member.key)),
+        _more: (),
+    })
+}
+
+/// Returns whether this node votes, and any warnings, as text for its operator.
+fn status_sentence(
+    context: &Context,
+    state: &ChainState,
+    all: &Standings<'_>,
+    outlook: Outlook,
+) -> Result<String, RpcError> {
+    let key = context.view.validator;
+    let synced = context.synced();
+    let bond_free = key.and_then(|key| bond_free(context, state, all, &key).transpose()).transpose()?;
+    let bond_changes = key.is_some_and(|key| bond_changes(context, state, &key));
+    let params = &context.view.genesis.params;
+    let heard = Heard::of(&context.view);
+    let has_peers = !context.view.peers.load().is_empty();
+    let has_quorum = heard.is_quorum();
+    let mut status = match (SyncState::of(&context.view), launch(&context.view, &heard)) {
+        (sync @ (SyncState::Holding(_) | SyncState::Stuck(_)), _) => format!("This node does not vote. It is {sync}."),
+        (_, Some(launch)) => format!("This node waits for the first block: {launch}."),
+        _ => Facts { key, state, params, synced, has_peers, has_quorum, outlook, bond_free, bond_changes }.sentence(),
+    };
+    let ahead_ms = context.view.clock_ahead_ms.load(Ordering::Relaxed);
+    if let Some(problem) = clock::problem(ahead_ms, clock::block_date_ms(state), clock::date().millis()) {
+        status.push_str(&format!(" Its clock is {problem}."));
+    }
+    if let Some(warning) = context.view.upgrade.load().as_deref().and_then(crate::upgrade::warning) {
+        status.push_str(&format!(" Warning: {warning}."));
+    }
+    if let Some(warning) = context.view.omissions.warning() {
+        status.push_str(&format!(" Warning: {warning}."));
+    }
+    if let Some(warning) = crate::health::margin_warning(&context.view) {
+        status.push_str(&format!(" Warning: {warning}."));
+    }
+    Ok(status)
+}
+
+/// Returns whether a transaction in the pool makes or spends a bond for `key`.
+fn bond_changes(context: &Context, state: &ChainState, key: &PublicKey) -> bool {
+    let is_own = |output: &Output| matches!(output.lock, Lock::Bond { validator, .. } if validator == *key);
+    context.view.pool.iter().any(|entry| {
+        let body = &entry.transaction.body;
+        let spent = body.outpoints().filter_map(|input| state.bonds.get(input));
+        body.outputs.iter().any(is_own) || spent.into_iter().any(|utxo| is_own(&utxo.output))
+    })
+}
+
+/// Returns the first height at which a leaving validator's withdrawn bond can be spent.
+fn bond_free(
+    context: &Context,
+    state: &ChainState,
+    all: &Standings<'_>,
+    key: &PublicKey,
+) -> Result<Option<u64>, RpcError> {
+    let is_leaving = all.standing(key).is_some_and(|standing| standing.place == Place::Leaving);
+    let sets = [&state.validators, &all.next];
+    let payout = sets.iter().find_map(|set| Some(set.at(set.index_of(key)?)?.payout)).filter(|_| is_leaving);
+    match payout {
+        Some(payout) => Ok(balance_at(context, &payout, state)?.unbonding_until),
+        None => Ok(None),
+    }
+}
+
+/// Returns whether `key` precommitted the last block; unknown if it had no vote then.
+fn signed(last: &CommittedBlock, state: &ChainState, key: &PublicKey) -> Option<bool> {
+    let index = state.signers.validators.index_of(key)?;
+    Some(last.commit.signatures.iter().any(|signature| signature.validator == index))
+}
+
+fn consensus_info(context: &Context, _: &Args) -> Result<ConsensusInfo, RpcError> {
+    let (state, gauges) = (context.view.state.load(), context.view.gauges.load());
+    let params = &context.view.genesis.params;
+    let height = state.height.next();
+    // The gauges may lag by a block, in which case the round is 0.
+    let round = Round(if gauges.height == state.height.0 { gauges.round } else { 0 });
+    Ok(ConsensusInfo {
+        height,
+        round,
+        epoch: state.epoch,
+        proposer: state.proposer(round).map(|validator| validator.key),
+        validators: state.validators.len(),
+        total_weight: state.validators.total(),
+        quorum_weight: state.validators.quorum(),
+        last_block_time_ms: state.time_ms,
+        polls: gauges.polls,
+        block_interval_ms: params.block_interval_ms,
+        block_reward_units: Amount(params.block_reward_units),
+        unbonding_blocks: params.unbonding_blocks,
+        epoch_start: state.epoch_start,
+        epoch_blocks: params.epoch_blocks,
+        sealing: state.is_sealing(params),
+        next_validators: state.set_of_next_epoch().len(),
+        _more: (),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::share_ppm;
+
+    #[test]
+    fn a_share_is_in_millionths_and_never_divides_by_zero() {
+        assert_eq!(share_ppm(1, 3), 333_333);
+        assert_eq!(share_ppm(u64::MAX, u64::MAX), 1_000_000);
+        assert_eq!(share_ppm(0, 0), 0);
+    }
+}

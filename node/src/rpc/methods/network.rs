@@ -1,0 +1,91 @@
+//! This node and its peers.
+
+use super::define::{cost, methods};
+use super::pool::minimum_fees;
+use crate::network::{BootstrapInfo, PeerInfo};
+use crate::query::{RpcError, code};
+use crate::rpc::context::Context;
+use crate::rpc::method::{Access, Args, required};
+use timecoin_api::{BootstrapPeer, NetworkInfo, Peer};
+
+methods![
+    Method {
+        name: "getnetworkinfo",
+        about: "Returns this node's version, identity and connections.",
+        params: &[],
+        result: "the version, identity and connections",
+        errors: &[],
+        example: "[]",
+        access: Access::Read,
+        public: Some(cost::MEMORY),
+        handler: Memory(network_info),
+    },
+    Method {
+        name: "getpeerinfo",
+        about: "Returns the connected peers.",
+        params: &[],
+        result: "a list of peers",
+        errors: &[],
+        example: "[]",
+        access: Access::Read,
+        public: None,
+        handler: Memory(peer_info),
+    },
+    Method {
+        name: "setnetworkactive",
+        about: "Enables or disables all peer connections. RPC stays available. A node always \
+                starts with connections enabled.",
+        params: &[required("state", "boolean", "true: enable; false: disable")],
+        result: "the requested state; connections are closed a moment later",
+        errors: &[code::METHOD_NOT_FOUND],
+        example: "[false]",
+        access: Access::Unsafe,
+        public: None,
+        handler: Memory(set_network_active),
+    },
+];
+
+fn network_info(context: &Context, _: &Args) -> Result<NetworkInfo, RpcError> {
+    let view = &context.view;
+    let peers = view.peers.load();
+    let inbound = peers.iter().filter(|peer| peer.inbound).count();
+    let mut info = NetworkInfo {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        subversion: concat!("/timed:", env!("CARGO_PKG_VERSION"), "/").to_owned(),
+        commit: crate::version::commit().to_owned(),
+        network: view.network(),
+        genesis_hash: view.genesis_hash,
+        peer_id: view.peer_id.to_string(),
+        localaddresses: Vec::new(),
+        networkactive: *view.network_active.borrow(),
+        connections: peers.len(),
+        connections_in: inbound,
+        connections_out: peers.len() - inbound,
+        bootstrap: Vec::new(),
+        fees: minimum_fees(context),
+        _more: (),
+    };
+    if !context.is_public() {
+        info.localaddresses.extend(view.listening.load().iter().map(ToString::to_string));
+        info.bootstrap.extend(view.bootstrap.load().iter().cloned().map(bootstrap_peer));
+    }
+    Ok(info)
+}
+
+fn bootstrap_peer(BootstrapInfo { address, connected, error }: BootstrapInfo) -> BootstrapPeer {
+    BootstrapPeer { address, connected, error, _more: () }
+}
+
+fn set_network_active(context: &Context, args: &Args) -> Result<bool, RpcError> {
+    let state: bool = args.required("state")?;
+    context.view.network_active.send_replace(state);
+    Ok(state)
+}
+
+fn peer_info(context: &Context, _: &Args) -> Result<Vec<Peer>, RpcError> {
+    Ok(context.view.peers.load().iter().cloned().map(peer).collect())
+}
+
+fn peer(PeerInfo { peer_id, address, inbound, agent, ping_us, connected_at, penalty }: PeerInfo) -> Peer {
+    Peer { peer_id, address, inbound, agent, ping_us, connected_at, penalty, _more: () }
+}

@@ -1,0 +1,176 @@
+//! Submits signed transactions, or tests whether they would be accepted.
+
+use super::finality::{timeout, wait};
+use super::pool::fee_rate;
+use crate::query::{RpcError, Shortfall, code, current_finality, submit_reason, with_receipt};
+use crate::rpc::bounds::{SENT_AT_ONCE_MAX, SENT_TRANSACTIONS_MAX, TESTED_TRANSACTIONS_MAX};
+use crate::rpc::context::Context;
+use crate::rpc::method::Args;
+use crate::rpc::params::{HexBytes, describe};
+use crate::view::SubmitError;
+use futures::future::join_all;
+use serde_json::Value;
+use std::collections::HashSet;
+use std::sync::Arc;
+use timecoin_api::{Failure, FinalityWithReceipt, Submission, Verdict};
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::bounds::TRANSACTION_BYTES_MAX;
+use timecoin_protocol::codec::decode;
+use timecoin_protocol::engine::Refusal;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::ledger::{fee_at, fee_ceiling};
+use timecoin_protocol::transaction::Transaction;
+
+const FEE_TOO_HIGH: &str = "fee-too-high";
+
+pub(super) fn decoded(bytes: &HexBytes) -> Result<Transaction, RpcError> {
+    Ok(decode(&bytes.0, TRANSACTION_BYTES_MAX)?)
+}
+
+pub(super) async fn send_raw_transaction(context: Arc<Context>, args: Args) -> Result<Txid, RpcError> {
+    send(&context, decoded(&args.required("hex")?)?, Terms::of(&args)?).await
+}
+
+pub(super) async fn send_and_wait(context: Arc<Context>, args: Args) -> Result<FinalityWithReceipt, RpcError> {
+    let transaction = decoded(&args.required("hex")?)?;
+    let timeout = timeout(&args)?;
+    let txid = transaction.txid();
+    match send(&context, transaction, Terms::of(&args)?).await {
+        Err(error) if error.code != code::ALREADY_IN_CHAIN => return Err(error),
+        _ => {}
+    }
+    let naming_txid = |error: RpcError| error.with("txid", txid.to_string());
+    let outcome = wait(&context, txid, timeout).await.map_err(naming_txid)?;
+    with_receipt(&context, current_finality(&context, txid, &outcome), true).await.map_err(naming_txid)
+}
+
+/// Returns the highest fee that is accepted for a transaction.
+fn fee_limit(context: &Context, transaction: &Transaction, max_fee: Option<Amount>) -> Amount {
+    let required = || fee_at(fee_rate(context), transaction.encoded_len(), transaction.body.new_outputs());
+    max_fee.unwrap_or_else(|| fee_ceiling(required()))
+}
+
+fn fee_too_high(fee: Amount, limit: Amount) -> RpcError {
+    let message = format!("the fee of {} units is above the limit of {}", fee.units(), limit.units());
+    let hint = "nothing was sent; check for a missing change output, or allow the fee with `maxfee`";
+    RpcError::new(code::VERIFY_REJECTED, message, FEE_TOO_HIGH, hint)
+}
+
+/// A caller's conditions for sending a transaction.
+#[derive(Clone, Copy)]
+struct Terms {
+    max_fee: Option<Amount>,
+    no_wait: bool,
+}
+
+impl Terms {
+    fn of(args: &Args) -> Result<Self, RpcError> {
+        Ok(Self { max_fee: args.optional("maxfee")?, no_wait: args.optional("nowait")?.unwrap_or(false) })
+    }
+
+    /// Fails if `fee` is too high or too low for the caller.
+    fn check(self, context: &Context, transaction: &Transaction, fee: Amount) -> Result<(), RpcError> {
+        let limit = fee_limit(context, transaction, self.max_fee);
+        if fee > limit {
+            return Err(fee_too_high(fee, limit));
+        }
+        let shortfall = self.no_wait.then(|| Shortfall::of(&context.view, transaction, fee)).flatten();
+        shortfall.map_or(Ok(()), |shortfall| Err(shortfall.refusal()))
+    }
+}
+
+async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Result<Txid, RpcError> {
+    let txid = transaction.txid();
+    context.check_not_holding()?;
+    let check = |fee| terms.check(context, &transaction, fee).map_err(|error| error.with("txid", txid.to_string()));
+    let submitted = if transaction.body.fee().is_some_and(|surplus| check(surplus).is_err()) {
+        // A trial detects a resent payment, and finds the fee without burned money (L-12).
+        match context.submit(transaction.clone(), true).await {
+            Ok(trial) => {
+                check(trial.fee)?;
+                context.submit(transaction, false).await
+            }
+            // It was accepted before, and may need to be gossiped again (P-7).
+            Err(SubmitError::Refused(Refusal::Known)) => context.submit(transaction, false).await,
+            refused => refused,
+        }
+    } else {
+        context.submit(transaction, false).await
+    };
+    match submitted {
+        // Clients resend to be safe, so this is not an error (as in Bitcoin).
+        Ok(_) | Err(SubmitError::Refused(Refusal::Known)) => Ok(txid),
+        Err(_) if context.stop.is_cancelled() => Err(RpcError::stopping()),
+        Err(error) => Err(RpcError::refused(&error, context.synced()).with("txid", txid.to_string())),
+    }
+}
+
+pub(super) async fn send_raw_transactions(context: Arc<Context>, args: Args) -> Result<Vec<Submission>, RpcError> {
+    let transactions = several(&args, SENT_TRANSACTIONS_MAX)?;
+    let terms = Terms::of(&args)?;
+    let (mut answers, mut sending, mut parents) = (Vec::with_capacity(transactions.len()), Vec::new(), HashSet::new());
+    for transaction in transactions {
+        let waits = transaction.body.outpoints().any(|input| parents.contains(&input.txid));
+        if waits || sending.len() >= SENT_AT_ONCE_MAX {
+            answers.extend(join_all(std::mem::take(&mut sending)).await);
+            parents.clear();
+        }
+        parents.insert(transaction.txid());
+        sending.push(send(&context, transaction, terms));
+    }
+    answers.extend(join_all(sending).await);
+    let refused = |error: RpcError| {
+        Submission::Refused(Failure { error: error.naming_blocks(&context.view.chain).to_api(), _more: () })
+    };
+    Ok(answers.into_iter().map(|answer| answer.map_or_else(refused, Submission::Accepted)).collect())
+}
+
+/// Returns the transactions of the parameter `rawtxs`.
+fn several(args: &Args, max: usize) -> Result<Vec<Transaction>, RpcError> {
+    let list: Vec<Value> = args.required("rawtxs")?;
+    if list.len() > max {
+        return Err(RpcError::out_of_range("rawtxs", &format!("up to {max} transactions")));
+    }
+    let transaction = |item: &Value| {
+        let bytes = item.as_str().and_then(|text| hex::decode(text).ok()).map(HexBytes);
+        decoded(
+            &bytes.ok_or_else(|| RpcError::bad_parameter("rawtxs", "a list of hexadecimal texts", &describe(item)))?,
+        )
+    };
+    list.iter().map(transaction).collect()
+}
+
+pub(super) async fn test_mempool_accept(context: Arc<Context>, args: Args) -> Result<Vec<Verdict>, RpcError> {
+    let transactions = several(&args, TESTED_TRANSACTIONS_MAX)?;
+    let max_fee = args.optional("maxfee")?;
+    let mut verdicts = Vec::new();
+    for transaction in transactions {
+        verdicts.push(verdict(&context, transaction, max_fee).await?);
+    }
+    Ok(verdicts)
+}
+
+async fn verdict(context: &Context, transaction: Transaction, max_fee: Option<Amount>) -> Result<Verdict, RpcError> {
+    let txid = transaction.txid();
+    context.check_not_holding()?;
+    let limit = fee_limit(context, &transaction, max_fee);
+    let (admitted, refusal) = match context.submit(transaction, true).await {
+        Ok(admitted) if admitted.fee > limit => {
+            (None, Some((FEE_TOO_HIGH.to_owned(), fee_too_high(admitted.fee, limit).message)))
+        }
+        Ok(admitted) => (Some(admitted), None),
+        Err(error @ SubmitError::Busy) => return Err(RpcError::refused(&error, context.synced())),
+        Err(error) => (None, Some((submit_reason(&error), error.to_string()))),
+    };
+    let (reject_reason, reject_details) = refusal.unzip();
+    Ok(Verdict {
+        txid,
+        allowed: admitted.is_some(),
+        fee: admitted.as_ref().map(|admitted| admitted.fee),
+        size: admitted.as_ref().map(|admitted| admitted.bytes),
+        conflict: admitted.map(|admitted| admitted.conflict),
+        reject_reason,
+        reject_details,
+        _more: (),
+    })
+}

@@ -1,0 +1,237 @@
+//! Single transactions: look up, decode, build, send.
+
+use super::build;
+use super::define::{cost, methods};
+use super::finality::TIMEOUT;
+use super::sending::{self, decoded};
+use crate::query::{RpcError, code, current_finality, status_name};
+use crate::rpc::context::Context;
+use crate::rpc::method::{Access, Args, Param, optional, required};
+use crate::rpc::params::Verbosity;
+use crate::rpc::shape::{self, hex_of};
+use timecoin_api::{self as api, Inputs, KnownTransaction, Location, RawTransaction, StatusName, TransactionDetails};
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::keys::Signature;
+use timecoin_protocol::transaction::{OutPoint, Transaction};
+
+const MAX_FEE: Param = optional(
+    "maxfee",
+    "integer|string",
+    "highest fee per transaction, in units; by default ten times the required fee, and at least 0.1 TIME",
+);
+const NO_WAIT: Param = optional(
+    "nowait",
+    "boolean",
+    "true: refuse a payment that would have to wait in a nearly full pool (default false)",
+);
+
+methods![
+    Method {
+        name: "getrawtransaction",
+        about: "Returns a transaction from the pool or a block.",
+        params: &[
+            required("txid", "string", "the transaction"),
+            optional("verbose", "boolean|integer", "false (default): canonical bytes in hexadecimal; true: object"),
+        ],
+        result: "the bytes, or the transaction",
+        errors: &[code::NOT_FOUND],
+        example: r#"["0000000000000000000000000000000000000000000000000000000000000000", true]"#,
+        access: Access::Read,
+        public: Some(cost::READ),
+        handler: Storage(raw_transaction),
+    },
+    Method {
+        name: "gettransaction",
+        about: "Returns a transaction with its status and the owners of its inputs.",
+        params: &[required("txid", "string", "the transaction")],
+        result: "the transaction and its status",
+        errors: &[code::NOT_FOUND],
+        example: r#"["0000000000000000000000000000000000000000000000000000000000000000"]"#,
+        access: Access::Read,
+        public: Some(cost::READ),
+        handler: Storage(transaction),
+    },
+    Method {
+        name: "decoderawtransaction",
+        about: "Decodes a transaction, which need not be signed or valid.",
+        params: &[required("hex", "string", "canonical bytes in hexadecimal")],
+        result: "the transaction",
+        errors: &[code::DESERIALIZATION],
+        example: r#"["00000000"]"#,
+        access: Access::Read,
+        public: Some(cost::MEMORY),
+        handler: Memory(decode_raw_transaction),
+    },
+    Method {
+        name: "createrawtransaction",
+        about: "Builds an unsigned transaction. The fee is the sum of the inputs minus the sum of \
+                the outputs.",
+        params: &[
+            required(
+                "inputs",
+                "array",
+                "outputs to spend: [{\"txid\": hash, \"vout\": integer, \"amount\": units}, …]; \
+                 the node looks up omitted amounts",
+            ),
+            required(
+                "outputs",
+                "array|object",
+                "{address: units, …}, or a list of {address: units} or {\"amount\": units, \"address\": address} \
+                 or {\"amount\": units, \"bond\" | \"unbonding\": {\"validator\": key, \"owner\": address}}",
+            ),
+            required(
+                "signers",
+                "array",
+                "public keys in hexadecimal: one for each input owner, and the validator key of \
+                 each new bond",
+            ),
+            optional(
+                "memo",
+                "string|object",
+                "a note of up to 80 bytes (256 from rule set 2 on): a text, or {\"hex\": bytes}",
+            ),
+        ],
+        result: "canonical bytes in hexadecimal, ending with 64 zero bytes for each signature, in ascending key order",
+        errors: &[code::NOT_FOUND, code::INVALID_PARAMETER],
+        example: r#"[[], {}, []]"#,
+        access: Access::Read,
+        public: Some(cost::READ),
+        handler: Storage(create_raw_transaction),
+    },
+    Method {
+        name: "sendrawtransaction",
+        about: "Submits a signed transaction and returns once this node has accepted it. Use \
+                waittransactionfinality to wait for finality. Resending is safe.",
+        params: &[required("hex", "string", "canonical bytes in hexadecimal"), MAX_FEE, NO_WAIT],
+        result: "the txid",
+        errors: &[
+            code::MISC,
+            code::DESERIALIZATION,
+            code::VERIFY,
+            code::VERIFY_REJECTED,
+            code::ALREADY_IN_CHAIN,
+            code::IN_WARMUP,
+        ],
+        example: r#"["00000000"]"#,
+        access: Access::Send,
+        public: Some(cost::SEND),
+        handler: Waiting(sending::send_raw_transaction),
+    },
+    Method {
+        name: "sendandwait",
+        about: "Submits a signed transaction, waits until it is final or rejected, and returns its status with \
+                its receipt. Repeating the call is safe, also after a timeout.",
+        params: &[required("hex", "string", "canonical bytes in hexadecimal"), TIMEOUT, MAX_FEE, NO_WAIT],
+        result: "the status, which is final, committed or rejected",
+        errors: &[
+            code::MISC,
+            code::NOT_FOUND,
+            code::INVALID_PARAMETER,
+            code::DESERIALIZATION,
+            code::VERIFY,
+            code::VERIFY_REJECTED,
+            code::IN_WARMUP
+        ],
+        example: r#"["00000000"]"#,
+        access: Access::Send,
+        public: Some(cost::SEND),
+        handler: Waiting(sending::send_and_wait),
+    },
+    Method {
+        name: "sendrawtransactions",
+        about: "Submits several signed transactions, each as by sendrawtransaction. Parents must \
+                precede their children.",
+        params: &[required("rawtxs", "array", "canonical bytes in hexadecimal, up to 1,000 of them"), MAX_FEE, NO_WAIT],
+        result: "a list in the same order, each entry a txid or an error",
+        errors: &[code::DESERIALIZATION, code::INVALID_PARAMETER],
+        example: r#"[["00000000"]]"#,
+        access: Access::Send,
+        public: Some(cost::SEND),
+        handler: Waiting(sending::send_raw_transactions),
+    },
+    Method {
+        name: "testmempoolaccept",
+        about: "Returns whether each transaction would be accepted on its own, without submitting \
+                it.",
+        params: &[required("rawtxs", "array", "canonical bytes in hexadecimal, up to 25 of them"), MAX_FEE],
+        result: "a list of verdicts in the same order",
+        errors: &[code::MISC, code::DESERIALIZATION, code::INVALID_PARAMETER],
+        example: r#"[["00000000"]]"#,
+        access: Access::Read,
+        public: Some(cost::SEND),
+        handler: Async(sending::test_mempool_accept),
+    },
+];
+
+/// Looks up a transaction in the pool or a block.
+fn find(context: &Context, txid: &Txid) -> Result<KnownTransaction, RpcError> {
+    if let Some(entry) = context.view.pool.get(txid).map(|entry| entry.value().clone()) {
+        let location =
+            Location { confirmations: 0, blockhash: None, position: None, time: None, time_ms: None, _more: () };
+        let transaction = shape::transaction(&entry.transaction, context.network(), false);
+        return Ok(KnownTransaction {
+            transaction,
+            status: status_name(&entry.status),
+            height: None,
+            location,
+            _more: (),
+        });
+    }
+    let stored = context.view.chain.transaction(txid)?.ok_or_else(RpcError::unknown_transaction)?;
+    let time_ms = stored.block.block.header.time_ms;
+    let location = Location {
+        confirmations: context.confirmations(stored.height.0),
+        blockhash: Some(stored.block.commit.block),
+        position: Some(stored.position),
+        time: Some(time_ms / 1_000),
+        time_ms: Some(time_ms),
+        _more: (),
+    };
+    let transaction = shape::transaction(&stored.transaction, context.network(), stored.position == 0);
+    Ok(KnownTransaction {
+        transaction,
+        status: StatusName::Committed,
+        height: Some(stored.height),
+        location,
+        _more: (),
+    })
+}
+
+fn raw_transaction(context: &Context, args: &Args) -> Result<RawTransaction, RpcError> {
+    let verbose = args.optional::<Verbosity>("verbose")?.unwrap_or(Verbosity(0));
+    let known = find(context, &args.required("txid")?)?;
+    Ok(match verbose {
+        Verbosity(0) => RawTransaction::Hex(known.transaction.hex),
+        _ => RawTransaction::Decoded(Box::new(known)),
+    })
+}
+
+fn transaction(context: &Context, args: &Args) -> Result<TransactionDetails, RpcError> {
+    let txid: Txid = args.required("txid")?;
+    let KnownTransaction { mut transaction, height, location, .. } = find(context, &txid)?;
+    if let Inputs::Payment(inputs) = &mut transaction.vin {
+        inputs.iter_mut().try_for_each(|input| add_owner(context, input))?;
+    }
+    let outcome = context.view.outcome(&txid).ok_or_else(RpcError::unknown_transaction)?;
+    let api::Finality { mut status, times, .. } = current_finality(context, txid, &outcome);
+    status.height = status.height.or(height);
+    Ok(TransactionDetails { transaction, location, status, times, _more: () })
+}
+
+/// Adds the owner and the lock of the output that an input spends.
+fn add_owner(context: &Context, input: &mut api::Input) -> Result<(), RpcError> {
+    let spent = context.output(&OutPoint { txid: input.txid, index: input.vout })?;
+    let spent = spent.map(|output| shape::output(&output, context.network()));
+    (input.address, input.lock) = spent.map(|output| (output.address, output.lock)).unzip();
+    Ok(())
+}
+
+fn decode_raw_transaction(context: &Context, args: &Args) -> Result<api::Transaction, RpcError> {
+    Ok(shape::transaction(&decoded(&args.required("hex")?)?, context.network(), false))
+}
+
+fn create_raw_transaction(context: &Context, args: &Args) -> Result<String, RpcError> {
+    let body = build::body(args, context)?;
+    let signatures = vec![Signature([0; 64]); body.signers.len()];
+    Ok(hex_of(&Transaction::new(body, signatures)))
+}

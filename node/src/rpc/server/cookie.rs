@@ -1,0 +1,113 @@
+//! Cookie authentication: a new password on each start, in a file that only the node's user can
+//! read.
+
+use super::credentials::Credentials;
+use crate::platform::create_private_file;
+use rand::TryRng;
+use std::fs::symlink_metadata;
+use std::io::{Error, ErrorKind, Write as _};
+use std::path::{Path, PathBuf};
+
+/// User name for cookie authentication, as in Bitcoin.
+pub const COOKIE_USER: &str = "__cookie__";
+
+/// A cookie file of this run.
+pub struct Cookie {
+    path: PathBuf,
+    /// The user name and the password.
+    pub(super) content: String,
+}
+
+impl Cookie {
+    /// Generates a password and writes `__cookie__:<password>` to `path` with mode 0600, replacing
+    /// any stale cookie.
+    ///
+    /// # Errors
+    /// The path is a symbolic link or a directory, cannot be written, or the system has no
+    /// randomness.
+    pub fn create(path: &Path) -> Result<Self, Error> {
+        remove_old(path)?;
+        let mut password = [0_u8; 32];
+        rand::rngs::SysRng.try_fill_bytes(&mut password).map_err(Error::other)?;
+        let content = format!("{COOKIE_USER}:{}", hex::encode(password));
+        let named = |error: Error| {
+            Error::new(error.kind(), format!("cannot write the cookie file {}: {error}", path.display()))
+        };
+        let mut file = create_private_file(path).map_err(named)?;
+        file.write_all(content.as_bytes()).and_then(|()| file.sync_all()).map_err(named)?;
+        Ok(Self { path: path.to_owned(), content })
+    }
+
+    /// Removes the file if it still holds this run's cookie.
+    pub fn remove(&self) {
+        match std::fs::read_to_string(&self.path) {
+            Ok(content) if content == self.content => {
+                if let Err(error) = std::fs::remove_file(&self.path) {
+                    tracing::warn!(path = %self.path.display(), %error, "the cookie file cannot be removed");
+                }
+            }
+            _ => tracing::debug!(path = %self.path.display(), "the cookie file is gone or not ours"),
+        }
+    }
+}
+
+/// Returns the credentials in a cookie file that the operator wrote, which must be left alone. Any
+/// user name but [`COOKIE_USER`] marks such a file.
+pub(super) fn supplied(path: &Path) -> Option<Credentials> {
+    let credentials = path.is_file().then(|| Credentials::read(path).ok())??;
+    let is_generated = |line: &String| line.split(':').next() == Some(COOKIE_USER);
+    (!credentials.0.iter().all(is_generated)).then_some(credentials)
+}
+
+fn remove_old(path: &Path) -> Result<(), Error> {
+    let refused = |what: &str| {
+        let text = format!("the cookie file {} is {what}; remove it, or choose another path", path.display());
+        Err(Error::new(ErrorKind::InvalidInput, text))
+    };
+    match symlink_metadata(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(error),
+        Ok(found) if found.is_symlink() => refused("a symbolic link"),
+        Ok(found) if !found.is_file() => refused("not a file"),
+        Ok(_) => std::fs::remove_file(path),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[cfg(unix)]
+    #[test]
+    fn only_the_user_of_the_node_can_read_the_cookie() {
+        use std::os::unix::fs::PermissionsExt;
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("cookie");
+        let _cookie = Cookie::create(&path).unwrap();
+        assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+    }
+
+    #[test]
+    fn each_start_makes_a_new_password_in_the_place_of_the_old_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("cookie");
+        let first = Cookie::create(&path).unwrap();
+        let second = Cookie::create(&path).unwrap();
+        assert_ne!(first.content, second.content);
+        first.remove();
+        assert!(path.exists(), "the cookie of the running node stays");
+        second.remove();
+        assert!(!path.exists());
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn a_symbolic_link_is_refused_and_its_target_untouched() {
+        let dir = tempfile::tempdir().unwrap();
+        let (target, path) = (dir.path().join("target"), dir.path().join("cookie"));
+        std::fs::write(&target, "precious").unwrap();
+        std::os::unix::fs::symlink(&target, &path).unwrap();
+        assert!(Cookie::create(&path).err().unwrap().to_string().contains("symbolic link"));
+        assert_eq!(std::fs::read_to_string(&target).unwrap(), "precious");
+    }
+}

@@ -1,0 +1,234 @@
+//! The two listeners: the operator's port and the public endpoint.
+//!
+//! A request passes through [`http`] and the [`gate`] to [`dispatch`], which parses it with
+//! [`message`] and calls its method. [`websocket`] feeds the same dispatcher, and runs each
+//! subscription as a [`subscriber`].
+
+mod cookie;
+mod credentials;
+mod dispatch;
+mod gate;
+mod http;
+mod message;
+mod sink;
+mod subscriber;
+mod websocket;
+
+pub use cookie::COOKIE_USER;
+pub(crate) use credentials::Credentials;
+
+use super::bounds::{CONNECTIONS_MAX, PUBLIC_POINTS_PER_SECOND, UNREAD_BYTES_MAX};
+use super::calls::Calls;
+use super::context::{Audience, Context};
+use super::limits::{Limits, Quota, client_address, guest_connections};
+use crate::http_server::{self, Hosts};
+use crate::view::View;
+use axum::handler::Handler;
+use cookie::Cookie;
+use gate::{Gate, Service};
+use http::Connection;
+use ipnet::IpNet;
+use std::io::{Error, ErrorKind};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+/// Options of the RPC server.
+#[derive(Clone, Debug)]
+pub struct RpcOptions {
+    /// Address; port 0 lets the system choose.
+    pub listen: SocketAddr,
+    /// Path of the cookie file (user `__cookie__`, a random password, mode 0600). `None` disables
+    /// authentication, which is allowed only on loopback.
+    pub cookie: Option<PathBuf>,
+    /// Whether `stop` and the like are allowed.
+    pub unsafe_methods: bool,
+    /// Host names accepted in the `Host` header besides loopback names and the listening address.
+    pub allowed_hosts: Vec<String>,
+    /// Allowed cross-origin pages.
+    pub pages: Pages,
+}
+
+/// Cross-origin web pages that may call without a password.
+#[derive(Clone, Debug, Default)]
+pub struct Pages {
+    /// Their origins, such as `https://wallet.example`.
+    pub origins: Vec<String>,
+    /// Whether they may send signed payments, and not only read.
+    pub may_send: bool,
+}
+
+/// Options of the operator's port that the released [`RpcOptions`] has no fields for.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Passwords {
+    /// Credentials that are accepted besides the cookie.
+    pub(crate) fixed: Option<Credentials>,
+    /// Whether a server without any password may listen on addresses other than loopback.
+    pub(crate) are_optional: bool,
+}
+
+/// Options of the public endpoint, which serves wallets without a password.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct PublicOptions {
+    /// Address; port 0 lets the system choose.
+    pub listen: SocketAddr,
+    /// Points that each client may spend per second.
+    pub points_per_second: u32,
+    pub(crate) proxies: Vec<IpNet>,
+}
+
+impl PublicOptions {
+    /// Returns the default options for an address.
+    #[must_use]
+    pub const fn new(listen: SocketAddr) -> Self {
+        Self { listen, points_per_second: PUBLIC_POINTS_PER_SECOND, proxies: Vec::new() }
+    }
+
+    /// Adds a proxy whose `X-Forwarded-For` header names the client.
+    #[must_use]
+    pub fn behind(mut self, proxy: std::net::IpAddr) -> Self {
+        self.proxies.push(proxy.into());
+        self
+    }
+}
+
+/// A running RPC server.
+#[derive(Debug)]
+pub struct RpcServer {
+    /// The bound address.
+    pub address: SocketAddr,
+    task: JoinHandle<()>,
+}
+
+impl RpcServer {
+    /// Resolves when the server has ended: calls in progress are answered, the cookie file is gone.
+    pub async fn ended(self) {
+        if let Err(error) = self.task.await {
+            tracing::error!(%error, "the RPC server ended badly");
+        }
+    }
+}
+
+/// Starts the server, counting calls in `calls`. It runs until the `stop` token is cancelled, which
+/// the `stop` method does.
+///
+/// # Errors
+/// The address cannot be listened on, the cookie file cannot be written, or it would be open to
+/// other machines without a password.
+pub async fn serve(
+    options: RpcOptions,
+    view: Arc<View>,
+    calls: Calls,
+    stop: CancellationToken,
+) -> Result<RpcServer, Error> {
+    serve_with(options, Passwords::default(), view, calls, stop).await
+}
+
+/// Like [`serve`], with further ways of authentication.
+pub(crate) async fn serve_with(
+    options: RpcOptions,
+    passwords: Passwords,
+    view: Arc<View>,
+    calls: Calls,
+    stop: CancellationToken,
+) -> Result<RpcServer, Error> {
+    let mut credentials = passwords.fixed;
+    let has_password = options.cookie.is_some() || credentials.is_some();
+    if !has_password && !passwords.are_optional && !options.listen.ip().is_loopback() {
+        let text = format!(
+            "RPC on {} would let every machine that reaches it use this node without a password; configure a cookie \
+             file, or listen on 127.0.0.1",
+            options.listen
+        );
+        return Err(Error::new(ErrorKind::InvalidInput, text));
+    }
+    let listener = listen(options.listen)?;
+    let address = listener.local_addr()?;
+    // Bind first, so that a second node that fails to start does not replace the first one's cookie.
+    let mut cookie = None;
+    if let Some(path) = &options.cookie {
+        let lines = match cookie::supplied(path) {
+            Some(supplied) => supplied.0,
+            None => vec![cookie.insert(Cookie::create(path)?).content.clone()],
+        };
+        credentials.get_or_insert_default().0.extend(lines);
+    }
+    let service = |audience, limits| Service {
+        context: Arc::new(Context::start(audience, &view, calls.clone(), &stop, options.unsafe_methods)),
+        limits: Arc::new(limits),
+    };
+    let Pages { origins, may_send } = options.pages;
+    let gate = Gate::Private {
+        hosts: Hosts::new(address, &options.allowed_hosts),
+        credentials,
+        operator: service(Audience::Operator, Limits::of_operator()),
+        pages: (!origins.is_empty()).then(|| (origins, service(Audience::Pages { may_send }, Limits::of_pages()))),
+    };
+    let task = tokio::spawn(async move {
+        run(listener, gate, stop).await;
+        if let Some(cookie) = cookie
+            && tokio::task::spawn_blocking(move || cookie.remove()).await.is_err()
+        {
+            tracing::warn!("the cookie file may be left behind");
+        }
+    });
+    Ok(RpcServer { address, task })
+}
+
+/// Starts the public endpoint, counting calls in `calls`. It runs until `stop` is cancelled.
+///
+/// # Errors
+/// The address cannot be listened on.
+pub async fn serve_public(
+    options: PublicOptions,
+    view: Arc<View>,
+    calls: Calls,
+    stop: CancellationToken,
+) -> Result<RpcServer, Error> {
+    let listener = listen(options.listen)?;
+    let address = listener.local_addr()?;
+    let public = Service {
+        context: Arc::new(Context::start(Audience::Public, &view, calls, &stop, false)),
+        limits: Arc::new(Limits::of_public(options.points_per_second)),
+    };
+    let gate = Gate::Public { proxies: options.proxies, public };
+    Ok(RpcServer { address, task: tokio::spawn(run(listener, gate, stop)) })
+}
+
+/// Serves a listener until `stop`, and then waits for its connections.
+async fn run(listener: TcpListener, gate: Gate, stop: CancellationToken) {
+    let gate = Arc::new(gate);
+    let tasks = TaskTracker::new();
+    let guests = Quota::new(guest_connections(), usize::MAX);
+    let connect = |stream: TcpStream| {
+        let peer = stream.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |peer| peer.ip());
+        let evicted = CancellationToken::new();
+        let guest = Mutex::new(guests.take(client_address(peer), 1, &evicted));
+        let connection =
+            Connection { gate: Arc::clone(&gate), tasks: tasks.clone(), peer, evicted: evicted.clone(), guest };
+        let service = http::handle.with_state(Arc::new(connection));
+        let served = http_server::connection(stream, service, stop.clone().cancelled_owned());
+        tasks.track_future(async move { evicted.run_until_cancelled(served).await.unwrap_or_default() })
+    };
+    // Evicted connections need a moment to close.
+    let connections_max = CONNECTIONS_MAX as usize + 2 * guest_connections();
+    http_server::accept(listener, connections_max, connect, &stop).await;
+    tasks.close();
+    tasks.wait().await;
+}
+
+/// Binds a listener with a small send buffer. By default the OS buffers megabytes for a stalled
+/// client, and the node takes a minute to notice.
+fn listen(address: SocketAddr) -> Result<TcpListener, Error> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    crate::platform::reuse_address(&socket)?;
+    // Each connection inherits it.
+    socket.set_send_buffer_size(UNREAD_BYTES_MAX)?;
+    socket.bind(address)?;
+    socket.listen(CONNECTIONS_MAX)
+}
