@@ -416,7 +416,7 @@ impl PeerManager {
     }
 
     /// Disconnects the peer with the most unread responses, to make room for others (N-16).
-    pub(super) fn part_with_greediest(&mut self) {
+    pub(super) fn disconnect_slowest_reader(&mut self) {
         if let Some(peer) = self.peers.greediest(|peer| self.is_important(peer)) {
             tracing::debug!(%peer, "disconnecting a peer that does not read its responses");
             self.actions.push_back(Action::Disconnect(peer));

@@ -102,7 +102,7 @@ impl Requests {
         };
         let Some(shared) = self.inbound.room_for_answer(body.len(), is_validator) else {
             self.counters.requests_dropped.inc();
-            return manager.part_with_greediest();
+            return manager.disconnect_slowest_reader();
         };
         rooms.push(shared);
         // An error means that the requester is gone or has waited too long.
