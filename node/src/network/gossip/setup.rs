@@ -106,7 +106,8 @@ fn config(genesis: &GenesisHash, channel: Channel) -> Result<gossipsub::Config, 
             .history_gossip(1)
             .duplicate_cache_time(Duration::from_secs(1));
     } else {
-        // A set of up to twelve nodes is fully meshed; a hundred are two or three hops apart.
+        // Each node keeps 6 to 12 peers in its mesh, and adds peers only below 6. So only networks of
+        // up to seven nodes are sure to be fully meshed; a hundred are two or three hops apart.
         config.mesh_outbound_min(3).mesh_n_low(6).mesh_n(8).mesh_n_high(12);
         // Advertise to six peers outside the mesh instead of a quarter: with 256 peers, the id
         // lists would outweigh the messages. Lost messages can be requested (N-13).

@@ -112,7 +112,7 @@ pub struct BuildArgs {
           value_parser = clap::value_parser!(u64).range(EPOCH_BLOCKS_MIN..=1_000_000))]
     epoch_blocks: u64,
     /// Number of blocks before a withdrawn bond can be spent, at least three epochs. A mainnet node
-    /// that was offline for longer needs a checkpoint.
+    /// needs a checkpoint if its last block is older than this time minus two epochs.
     #[arg(long, value_name = "BLOCKS", default_value_t = 86_400, value_parser = clap::value_parser!(u64).range(..=100_000_000))]
     unbonding_blocks: u64,
 }
