@@ -37,8 +37,8 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: Too few validators of {{ $labels.network }} are heard, so no payment becomes final
-          description: Bring back validators until more than two thirds of the voting weight is there.
+          summary: Too few validators of {{ $labels.network }} are reachable, so no payment becomes final
+          description: Bring back validators until more than two thirds of the voting weight is online.
           # Up to ten validators, each with its node if this Prometheus has watched it.
           missing: &missing >-
             {{ range $at, $one := printf "topk(10, timecoin:missing{genesis_hash=%q})" $labels.genesis_hash | query | sortByLabel "name" }}
@@ -99,8 +99,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $value | humanizeDuration }} until 95 % of the payments of {{ $labels.network }} are final'
-          description: See whether validators sign late (dashboard Network), and whether machines lack CPU or have a slow disk (dashboard My node).
+          summary: 'The 95th percentile of finality in {{ $labels.network }} is {{ $value | humanizeDuration }}'
+          description: Check whether validators sign late (dashboard Network), and whether machines lack CPU or have a slow disk (dashboard My node).
 
   - name: node
     rules:
@@ -120,7 +120,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} does not answer'
-          description: Is the process running, and does it listen where Prometheus looks for it (metrics.listen)? Its log says why it ended.
+          description: Check that the process is running, and that metrics.listen matches the scrape target. If it exited, its log says why.
 
       - alert: Restarting
         expr: >-
@@ -129,14 +129,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} has restarted {{ $value }} times in 15 minutes'
-          description: Read its log before each start. If it breaks off without a reason, the process was killed, usually for lack of memory.
+          description: Read its log before each start. If the log ends without an error, the process was killed, usually for lack of memory.
 
       - alert: NoPeers
         expr: last_over_time(timecoin_health{check="peers"}[90s]) * on (instance) group_left (network, genesis_hash) timecoin:node == 0
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.instance }} has no connection with any other node'
+          summary: '{{ $labels.instance }} is not connected to any other node'
           description: Check the bootstrap addresses, the firewall and the genesis file. The log names the cause for each address.
 
       - alert: NodeBehind
@@ -146,7 +146,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} is {{ $value }} blocks behind and does not catch up'
+          summary: '{{ $labels.instance }} is {{ $value }} blocks behind and is not catching up'
           description: Run `timed healthcheck`, and look at its connection, disk and CPU on the dashboard My node. Clients see old balances until it has caught up.
 
       - alert: ClockWrong
@@ -154,8 +154,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The clock of {{ $labels.instance }} differs by {{ $value | humanizeDuration }} from those of the validators
-          description: Switch on NTP (`timedatectl set-ntp true`). The node follows the correction.
+          summary: The clock of {{ $labels.instance }} differs by {{ $value | humanizeDuration }} from the validators' clocks
+          description: Enable NTP (`timedatectl set-ntp true`). The node follows the correction.
 
       - alert: DiskFault
         expr: timecoin_health{check="database"} * on (instance) group_left (network, genesis_hash) timecoin:node == 0
@@ -179,8 +179,8 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations: &disk_full
-          summary: The disk of {{ $labels.instance }} is full soon, {{ $value | humanize1024 }}B are left
-          description: Make room, or stop the node and move its data directory to a larger disk. A node without room stops, and loses nothing.
+          summary: The disk of {{ $labels.instance }} is nearly full, with {{ $value | humanize1024 }}B free
+          description: Free some space, or stop the node and move its data directory to a larger disk. A node that runs out of space stops without losing data.
 
       - alert: DiskFull
         expr: >-
@@ -218,7 +218,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: The validator of {{ $labels.instance }} signs nothing and earns nothing
+          summary: The validator of {{ $labels.instance }} is not signing and earns no rewards
           description: "`timed validator status` says why and what to do. Never start its key on a second machine."
 
       # The check fails for one epoch, which may be shorter or longer than five minutes.
@@ -240,7 +240,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The validator of {{ $labels.instance }} missed {{ $value | humanizePercentage }} of the last blocks
-          description: It was away, or signs too late to be rewarded. If it ran all the time, look at its disk, CPU and round-trip time on the dashboard My node.
+          description: It was offline, or signs too late to be rewarded. If it was running the whole time, check its disk, CPU and round-trip time on the dashboard My node.
 
       - alert: WatchedValidatorDown
         expr: max by (network, genesis_hash, name) (timecoin_watched_up * on (instance) group_left (network, genesis_hash) timecoin:node) == 0
@@ -256,4 +256,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is not ready for the next rules of the network"
-          description: Its /healthz?verbose names the rule set and the date. Install a newer program before then, or the node holds.
+          description: Its /healthz?verbose names the rule set and the date. Install a newer program before then, or the node stops following the chain.

@@ -55,8 +55,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, network: devnet, genesis_hash: "1" }
             exp_annotations:
-              summary: Too few validators of devnet are heard, so no payment becomes final
-              description: Bring back validators until more than two thirds of the voting weight is there.
+              summary: Too few validators of devnet are reachable, so no payment becomes final
+              description: Bring back validators until more than two thirds of the voting weight is online.
               missing: 222 (b), berlin
 
   - name: NoBlocks
