@@ -134,7 +134,7 @@ impl Events {
         registry.register("transactions_admitted", "Payments that entered the pool", self.admitted.clone());
         let about = "Payments that became final, by votes or by a block";
         registry.register("transactions_final", about, self.finalized.clone());
-        let about = "Payments that became final by a block and not by votes before it, by reason";
+        let about = "Payments that became final only with their block, by reason";
         registry.register("transactions_final_by_block", about, self.fallback.clone());
         registry.register("transactions_rejected", "Payments that were rejected, by reason", self.rejected.clone());
         registry.register("transactions_committed", "Payments in blocks", self.committed.clone());

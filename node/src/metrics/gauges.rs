@@ -51,9 +51,9 @@ impl Gauges {
                 Family::new("block_round", "Round of the next block; it rises while validators cannot agree"),
                 u64::from(gauges.round),
             ),
-            (Family::new("blocks_behind", "Blocks that half of the peers have and this node has not"), behind),
+            (Family::new("blocks_behind", "Blocks that half of the peers have and this node lacks"), behind),
             (
-                Family::new("snapshot_parts_missing", "Parts of a snapshot that this node still fetches"),
+                Family::new("snapshot_parts_missing", "Snapshot parts that this node has yet to fetch"),
                 view.fetching
                     .load()
                     .as_ref()
@@ -64,7 +64,7 @@ impl Gauges {
             (
                 Family::new(
                     "upgrade_needed",
-                    "1 if this node holds, or a third of the weight is ready for rules that it is not ready for",
+                    "1 if this node is on hold, or is not ready for a rule set that a third of the weight is ready for",
                 ),
                 u64::from(
                     view.hold.load().is_some() || view.upgrade.load().as_ref().is_some_and(|upgrade| !upgrade.known),
@@ -75,36 +75,24 @@ impl Gauges {
             (
                 Family::new(
                     "heard_weight_units",
-                    "Voting weight of the validators that this node hears from; more than two thirds of the whole are \
-                     needed to make payments final",
+                    "Voting weight of the validators that this node hears from; \
+                     finality needs more than two thirds of the total",
                 ),
                 heard.weight.0,
             ),
-            (
-                Family::new("supply_units", "All money: unspent outputs, and rewards that are not paid yet"),
-                state.supply.0,
-            ),
+            (Family::new("supply_units", "Money supply: unspent outputs plus unpaid rewards"), state.supply.0),
             (Family::new("unspent_outputs", "Number of unspent outputs"), state.utxo_count),
             (
-                Family::new(
-                    "fee_rate_units",
-                    "Least fee for each byte of a payment that is sent now; it follows demand",
-                ),
+                Family::new("fee_rate_units", "Current minimum fee per byte of a payment; it follows demand"),
                 state.fee_rate_now(&view.genesis.params),
             ),
             (Family::new("pool_transactions", "Payments in the pool"), count(gauges.pool_transactions)),
             (Family::new("pool_final_transactions", "Final payments that wait for a block"), final_transactions),
             (
-                Family::new(
-                    "pool_contested_transactions",
-                    "Payments in the pool that spend the same money as another one",
-                ),
+                Family::new("pool_contested_transactions", "Payments in the pool that conflict with another payment"),
                 count(gauges.pool_contested),
             ),
-            (
-                Family::new("orphan_transactions", "Payments that wait for one that they spend from"),
-                count(gauges.orphans),
-            ),
+            (Family::new("orphan_transactions", "Payments that wait for an unknown parent"), count(gauges.orphans)),
         ]
     }
 
@@ -168,8 +156,12 @@ impl Gauges {
         let inbound = peers.iter().filter(|peer| peer.inbound).count();
         let directions = [("inbound", inbound), ("outbound", peers.len() - inbound)];
         let directions = directions.map(|(direction, peers)| (direction.to_owned(), peers));
-        families.gauges(&Family::new("peers", "Connected peers, by who connected"), "direction", directions)?;
-        let about = "Connected peers by the version that they name";
+        families.gauges(
+            &Family::new("peers", "Connected peers, by direction of the connection"),
+            "direction",
+            directions,
+        )?;
+        let about = "Connected peers, by reported version";
         families.gauges(&Family::new("peer_versions", about), "version", versions(&peers))?;
         let pings = peers.iter().filter_map(|peer| peer.ping_us);
         let ping = median(pings.collect()).map(|micros| Duration::from_micros(micros).as_secs_f64());
@@ -178,7 +170,7 @@ impl Gauges {
     }
 
     fn encode_validators(&self, families: &mut Families<'_>) -> Result<(), Error> {
-        let about = "Validators that signed messages that contradict each other: accused of it, or removed for it";
+        let about = "Validators that signed conflicting messages, by state: accused or removed";
         let removed = self.view.state.load().offenders.len();
         let offenders = [("accused".to_owned(), self.view.accused.len()), ("removed".to_owned(), removed)];
         families.gauges(&Family::new("offenders", about), "state", offenders)?;
@@ -227,12 +219,11 @@ impl Collector for Gauges {
         let about = "Time of the last block, in seconds since 1970 UTC";
         families.gauge(&Family::with_unit("block_timestamp", about, Unit::Seconds), Some(block_time))?;
         let ahead = self.view.clock_ahead_ms.load(Ordering::Relaxed) as f64 / 1e3;
-        let about =
-            "How far the clock of this machine is ahead of those of the validators, according to the latest blocks";
+        let about = "Offset of this machine's clock from the validators' clocks; positive if it is ahead";
         families.gauge(&Family::with_unit("clock_offset", about, Unit::Seconds), Some(ahead))?;
-        let about = "Stored blocks that are damaged, and that the node tries to fetch from its peers";
+        let about = "Damaged stored blocks that the node is trying to fetch from its peers";
         families.gauge(&Family::new("damaged_blocks", about), Some(self.view.chain.damaged_blocks().len()))?;
-        let about = "Stored blocks that were damaged, and can be read again";
+        let about = "Damaged stored blocks that are readable again";
         families.counter(&Family::new("mended_blocks", about), self.view.mended_blocks.total())?;
         self.encode_health(&mut families)?;
         self.encode_own(&mut families)?;
@@ -242,11 +233,11 @@ impl Collector for Gauges {
         let about = "Lines of output that were dropped because they could not be written";
         let lines = super::LOG_LINES_DROPPED.load(Ordering::Relaxed);
         families.counter(&Family::new("log_lines_dropped", about), lines)?;
-        let about = "What was dropped because the node had no room for it";
+        let about = "Messages and events dropped because a queue was full, by kind";
         families.counters(&Family::new("dropped", about), "kind", self.dropped())?;
-        let about = "Requests of peers that were refused because they asked too often";
+        let about = "Peer requests refused for exceeding the rate limit";
         families.counter(&Family::new("requests_over_quota", about), self.network.requests_over_quota.get())?;
-        families.counter(&Family::new("bans", "Peers that were blocked for breaking rules"), self.network.bans.get())
+        families.counter(&Family::new("bans", "Peers banned for breaking rules"), self.network.bans.get())
     }
 }
 

@@ -135,5 +135,5 @@ async fn healthz(State(shared): State<Arc<Shared>>, RawQuery(query): RawQuery) -
 
 async fn report(shared: Arc<Shared>) -> Report {
     let checked = tokio::task::spawn_blocking(move || Report::of(&shared.view)).await;
-    checked.unwrap_or_else(|_| Report::failed("the checks did not end"))
+    checked.unwrap_or_else(|_| Report::failed("the checks did not finish"))
 }

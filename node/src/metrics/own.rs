@@ -40,7 +40,7 @@ impl OwnValidator {
         let (blocks, proposals, rewards) = (Results::default(), Results::default(), Counter::default());
         let about = "Blocks that this validator signed in time to be rewarded, and those that it missed";
         registry.register("own_blocks", about, blocks.clone());
-        let about = "Turns of this validator to propose a block that led to one, and those that did not";
+        let about = "Turns of this validator as proposer, by whether they produced a block";
         registry.register("own_proposals", about, proposals.clone());
         let about = "Rewards and fees earned for this validator's payout address, which are paid when the epoch ends";
         registry.register("own_rewards_units", about, rewards.clone());

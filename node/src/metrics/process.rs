@@ -29,11 +29,11 @@ impl ProcessFigures {
 }
 
 const START_TIME: Family =
-    Family::with_unit("start_time", "When the process started, in seconds since 1970 UTC", Unit::Seconds);
+    Family::with_unit("start_time", "Start time of the process, in seconds since 1970 UTC", Unit::Seconds);
 const CPU: Family = Family::with_unit("cpu", "CPU time that the process has used", Unit::Seconds);
-const MEMORY: Family = Family::with_unit("resident_memory", "Memory that the process occupies", Unit::Bytes);
-const OPEN_FILES: Family = Family::new("open_fds", "Files and connections that are open");
-const OPEN_FILES_MAX: Family = Family::new("max_fds", "Files and connections that may be open");
+const MEMORY: Family = Family::with_unit("resident_memory", "Resident memory of the process", Unit::Bytes);
+const OPEN_FILES: Family = Family::new("open_fds", "Open files and connections");
+const OPEN_FILES_MAX: Family = Family::new("max_fds", "Maximum number of open files and connections");
 
 impl Collector for ProcessFigures {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> Result<(), Error> {
@@ -62,8 +62,7 @@ pub struct Databases {
 }
 
 const DATABASE: Family = Family::with_unit("database", "Size of each database file", Unit::Bytes);
-const DISK_FREE: Family =
-    Family::with_unit("disk_free", "Room that is left on the disk with the data directory", Unit::Bytes);
+const DISK_FREE: Family = Family::with_unit("disk_free", "Free space on the disk of the data directory", Unit::Bytes);
 
 /// The size of each database file, and the free space on the first one's disk, in bytes.
 #[derive(Clone, Debug, Default)]
@@ -119,7 +118,7 @@ impl Databases {
         let mut families = Families(encoder);
         families.gauges(&DATABASE, "database", sizes.files)?;
         families.gauge(&DISK_FREE, sizes.free)?;
-        let about = "Time until the votes and blocks of a turn are on the disk; nothing leaves the node before.";
+        let about = "Time to write the votes and blocks of a turn to disk; their messages wait for it.";
         let mut metric =
             families.0.encode_descriptor("journal_sync", about, Some(&Unit::Seconds), MetricType::Histogram)?;
         let (buckets, total) = self.syncs.snapshot();
