@@ -57,7 +57,7 @@ pub enum Failure {
     #[error(transparent)]
     Usage(#[from] Misuse),
     /// A node exited unexpectedly.
-    #[error("node {number} ended by itself ({status}); the last lines of {}:\n{tail}", log.display())]
+    #[error("node {number} exited unexpectedly ({status}); the last lines of {}:\n{tail}", log.display())]
     NodeExited {
         /// Node number, starting at 1.
         number: usize,

@@ -80,7 +80,7 @@ fn a_node_that_cannot_start_is_named_with_its_own_words() {
     let up = testnet(&["up", "--nodes", "2", "--base-port", &base_port, "--timed", timed().to_str().unwrap()]);
     let message = String::from_utf8_lossy(&up.stderr);
     assert_eq!(up.status.code(), Some(1), "{message}");
-    assert!(message.contains("node 1 ended by itself") && message.contains("in use"), "{message}");
+    assert!(message.contains("node 1 exited unexpectedly") && message.contains("in use"), "{message}");
 }
 
 #[test]

@@ -50,8 +50,8 @@ pub enum Failure {
     Rpc(#[from] RpcFailure),
     /// A payment was probably sent, but was not seen to become final.
     #[error(
-        "{txid} may still become final, so do not pay a second time: {reason}; `time-cli gettransactionfinality {txid}` says how it \
-         stands"
+        "{txid} may still become final, so do not pay a second time: {reason}; \
+         `time-cli gettransactionfinality {txid}` shows its status"
     )]
     NotFinal {
         /// The payment.
@@ -184,8 +184,8 @@ pub enum Misuse {
     /// A new vote history was requested without `--never-signed`.
     #[error(
         "nothing is created without --never-signed: with it you vouch that this key never signed anything in this \
-         network, or that nothing it signed is still in play. Without it, start the node: it makes a history by itself \
-         and waits for an epoch in which the key cannot have voted"
+         network, or that none of its signatures still counts. Otherwise start the node: it creates a history and \
+         waits for an epoch in which the key cannot have voted"
     )]
     NotVouched,
     /// The damage can be repaired only by fetching the chain again.

@@ -44,7 +44,7 @@ fn hide_caught_panics() {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         if is_panic_caught() {
-            tracing::debug!(%panic, "the database found a page that makes no sense");
+            tracing::debug!(%panic, "the database found a corrupt page");
         } else {
             print(panic);
         }

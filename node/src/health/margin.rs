@@ -72,7 +72,7 @@ impl Margin {
         let is_complete = self.missing().next().is_none();
         let (outcome, verdict) = match (self.is_quorum, self.has_spare) {
             (_, true) => (CheckStatus::Passed, "any one validator may fail"),
-            (true, false) if is_complete => (CheckStatus::Passed, "all validators are there, but none may fail"),
+            (true, false) if is_complete => (CheckStatus::Passed, "all validators are present, but none may fail"),
             (true, false) => (CheckStatus::Degraded, "one more failure stops the network"),
             (false, false) => (CheckStatus::Degraded, "too few validators vote"),
         };
@@ -198,7 +198,7 @@ mod tests {
         assert_eq!(said(&chain, &[9], &[4]), faded);
 
         chain.unbond(4);
-        let small = "all validators are there, but none may fail: 100 % of the voting weight is present";
+        let small = "all validators are present, but none may fail: 100 % of the voting weight is present";
         assert_eq!(said(&chain, &[4, 9], &[]), (true, small.to_owned()));
     }
 

@@ -73,7 +73,7 @@ pub(super) fn disk(free_bytes: u64) -> Check {
         DiskSpace::Enough => (CheckStatus::Passed, left),
         DiskSpace::Low | DiskSpace::Exhausted => {
             let needed = DISK_FREE_BYTES_MIN / 1_000_000;
-            (CheckStatus::Degraded, format!("{left}; make room, since the node stops below {needed} MB"))
+            (CheckStatus::Degraded, format!("{left}; free some space, since the node stops below {needed} MB"))
         }
     };
     Check { name: "disk", outcome, text }

@@ -126,7 +126,7 @@ fn what_is_wrong_is_in_the_answer() {
     let sync =
         SyncState::FetchingSnapshot(crate::view::Fetching { height: Height(9), parts: 256, fetched: 255, bytes: 0 });
     let summary = self::report(Facts { sync, ..well() }).summary();
-    assert_eq!(summary, "sync: fetching a snapshot, 99 % is here\n");
+    assert_eq!(summary, "sync: fetching a snapshot, 99 % done\n");
 }
 
 /// Regression test: an isolated node reported that it was catching up, so its operator waited.
@@ -153,7 +153,7 @@ fn an_operator_is_told_to_make_room_while_the_node_still_serves() {
     assert_eq!(disk(3_000_000_000), Check::new("disk", true, "3000 MB are left"));
     let report = Report(vec![disk(300_000_000)]);
     assert_eq!(report.status(), StatusCode::OK);
-    assert_eq!(report.lines(), "[-] disk: 300 MB are left; make room, since the node stops below 268 MB\n");
+    assert_eq!(report.lines(), "[-] disk: 300 MB are left; free some space, since the node stops below 268 MB\n");
 }
 
 #[test]

@@ -44,7 +44,7 @@ pub enum Notice {
 
 /// The reason for refusing a connection that is within the limits.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("the connection is not wanted")]
+#[error("the connection is not allowed")]
 struct Unwanted;
 
 /// A TimeCoin node in a libp2p swarm, with its consensus and storage on threads behind it.

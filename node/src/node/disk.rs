@@ -128,7 +128,7 @@ mod tests {
         assert_eq!(look(Some(DISK_FREE_BYTES_MIN)).unwrap(), DiskSpace::Low);
         let error = look(Some(DISK_FREE_BYTES_MIN - 1)).unwrap_err();
         assert_eq!(error.exit(), Exit::Database);
-        assert!(error.to_string().contains("make room"), "{error}");
+        assert!(error.to_string().contains("free some space"), "{error}");
     }
 
     #[test]

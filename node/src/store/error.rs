@@ -105,7 +105,7 @@ pub enum StoreError {
         "the vote history {} was exported and ended: the validator continues where the export was imported. To bring it \
          back, export it there and run `timed history import FILE` here; for a node without a vote, empty \
          validator.key_file; without any history, remove this file: the key then waits for a new epoch. But if \
-         `timed relaunch export` ended it on this machine, go on with `timed relaunch switch`",
+         `timed relaunch export` ended it on this machine, continue with `timed relaunch switch`",
         path.display()
     )]
     Retired {
@@ -126,8 +126,8 @@ pub enum StoreError {
     },
     /// The existing history is newer than the one being imported.
     #[error(
-        "the vote history {} is newer than the one to be imported; a validator must not go back: \
-         keep the one that is here",
+        "the vote history {} is newer than the one to be imported; a history must never be rolled back: \
+         keep the existing one",
         path.display()
     )]
     HistoryFurther {
@@ -173,7 +173,7 @@ pub enum StoreError {
     /// The disk is nearly full, so the node stopped or did not start.
     #[error(
         "only {} MB are left on the disk with {}; a node needs {} MB for its data, and {} MB for a vote history on \
-         another disk. Nothing is lost: make room and start it again. To remove old blocks, run `timed db prune`",
+         another disk. Nothing is lost: free some space and start it again. To remove old blocks, run `timed db prune`",
         free_bytes / 1_000_000, path.display(), DISK_FREE_BYTES_MIN.div_ceil(1_000_000),
         HISTORY_FREE_BYTES_MIN.div_ceil(1_000_000)
     )]
@@ -325,7 +325,8 @@ impl StoreFile {
                  epoch begins in which the key cannot have voted"
             }
             Self::Ledger => {
-                "check the disk, then run `timed db repair`: it makes the ledger anew from the blocks, or says how to fetch both"
+                "check the disk, then run `timed db repair`: it rebuilds the ledger from the blocks, or says \
+                 how to fetch both"
             }
         }
     }

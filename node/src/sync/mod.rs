@@ -73,7 +73,7 @@ impl fmt::Display for SyncState {
         match self {
             Self::Following => f.write_str("level with the network"),
             Self::FetchingBlocks => f.write_str("catching up with the network"),
-            Self::FetchingSnapshot(snapshot) => write!(f, "fetching a snapshot, {} % is here", snapshot.percent()),
+            Self::FetchingSnapshot(snapshot) => write!(f, "fetching a snapshot, {} % done", snapshot.percent()),
             Self::Holding(reason) => write!(f, "holding: {reason}; install a newer program and keep all files"),
             Self::Stuck(reason) => write!(f, "stuck: {reason}"),
         }

@@ -186,5 +186,5 @@ fn a_ledger_ahead_of_the_blocks_is_refused() {
     std::fs::remove_file(dir.path().join("blocks.redb")).unwrap();
     let error = Store::open(dir.path(), &chain.genesis).unwrap_err();
     assert!(matches!(error, StoreError::Corrupt { file: StoreFile::Blocks, .. }), "{error}");
-    assert!(error.to_string().contains("not of one moment"), "{error}");
+    assert!(error.to_string().contains("from different points in time"), "{error}");
 }

@@ -148,7 +148,7 @@ fn one_damaged_head_changes_nothing_and_two_are_refused() {
     assert_eq!(damage(&[0]).unwrap().records, [round(3)]);
     assert_eq!(damage(&[1]).unwrap().records, [round(3)]);
     let error = damage(&[0, 1]).unwrap_err().to_string();
-    assert!(error.contains("journal.log is damaged (it is no journal, or its heads are unreadable)"), "{error}");
+    assert!(error.contains("journal.log is damaged (it is not a journal, or its headers are unreadable)"), "{error}");
 }
 
 /// Regression test: any file shorter than two pages counted as an unfinished journal. Pointing
@@ -160,7 +160,7 @@ fn a_file_that_is_no_journal_is_left_as_it_is() {
     let path = dir.path().join("journal.log");
     std::fs::write(&path, "a log of something else\n").unwrap();
     let error = Store::open(dir.path(), &crate::support::genesis()).unwrap_err();
-    assert!(error.to_string().contains("it is no journal"), "{error}");
+    assert!(error.to_string().contains("it is not a journal"), "{error}");
     assert_eq!(std::fs::read_to_string(&path).unwrap(), "a log of something else\n");
 }
 

@@ -75,7 +75,7 @@ fn rows_that_belong_to_no_chain_are_found_although_their_checksums_are_right() {
         let other = blocks.get(5).unwrap().unwrap().value().to_vec();
         blocks.insert(4, other.as_slice()).unwrap();
     });
-    assert!(found.contains("block 4 is damaged (it has another height in its header)"), "{found}");
+    assert!(found.contains("block 4 is damaged (it has a different height in its header)"), "{found}");
     let found = blocks(|transaction| {
         let mut blocks = transaction.open_table(BLOCKS).unwrap();
         let mut block = blocks.get(4).unwrap().unwrap().value().to_vec();

@@ -122,7 +122,7 @@ fn undelivered(board: &Board) -> Vec<String> {
     let unopposed = all.filter(|((payment, _), _)| payment.pair.is_none());
     let refused = unopposed.filter_map(|((_, record), txid)| {
         let reason = record.refusal.get()?;
-        Some(format!("payment {txid} has no rival, but was refused: {reason}"))
+        Some(format!("payment {txid} has no conflict, but was refused: {reason}"))
     });
     refused.collect()
 }

@@ -40,7 +40,7 @@ pub enum Refusal {
     #[error("a request from your IP address was paid already; ask again in {}", duration_text(*.0))]
     Line(Duration),
     /// Too many claims are remembered.
-    #[error("too many people were paid lately; try again later")]
+    #[error("too many payments were made recently; try again later")]
     Full,
 }
 

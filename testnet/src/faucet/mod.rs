@@ -72,7 +72,7 @@ impl Faucet {
             Err(error) => return (StatusCode::BAD_REQUEST, error.to_string()),
         };
         let Ok(_place) = self.waiting.try_acquire() else {
-            return (StatusCode::SERVICE_UNAVAILABLE, "too many people ask at once; try again in a minute".to_owned());
+            return (StatusCode::SERVICE_UNAVAILABLE, "too many requests at once; try again in a minute".to_owned());
         };
         if let Err(refusal) = self.limits().claim(owner, ip, Instant::now()) {
             let status = match refusal {

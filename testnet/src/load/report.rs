@@ -143,7 +143,7 @@ impl fmt::Display for Report {
         };
         write!(f, "{}{}", reasons("rejected", &self.counts.rejected), reasons("failed", &self.counts.failed))?;
         if self.subscription_gaps > 0 {
-            writeln!(f, "{} subscriptions broke off: some times are too long", self.subscription_gaps)?;
+            writeln!(f, "{} subscriptions were interrupted: some times are overstated", self.subscription_gaps)?;
         }
         for violation in &self.violations {
             writeln!(f, "VIOLATION: {violation}")?;
@@ -171,7 +171,10 @@ fn counts_table(report: &Report) -> Table {
     row("accepted", counts.accepted.to_string());
     row("final", format!("{} ({:.1} tx/s during the load)", counts.finished, report.final_per_second));
     row("committed", counts.committed.to_string());
-    row("rejected", format!("{} ({} without rival)", counts.rejected.values().sum::<u64>(), counts.rejected_unopposed));
+    row(
+        "rejected",
+        format!("{} ({} without a conflict)", counts.rejected.values().sum::<u64>(), counts.rejected_unopposed),
+    );
     row("failed", counts.failed.values().sum::<u64>().to_string());
     row(
         "double spends",
@@ -191,7 +194,7 @@ fn counts_table(report: &Report) -> Table {
     row(
         "blocks",
         format!(
-            "{}, {:.1} tx in the average, {} in the fullest",
+            "{}, {:.1} tx on average, {} in the fullest",
             blocks.count, blocks.transactions_mean, blocks.transactions_max
         ),
     );

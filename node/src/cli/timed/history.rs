@@ -126,7 +126,7 @@ fn signing_after_start(summary: &HistorySummary) -> (&'static str, Option<String
     let HistorySummary { head, suspension } = summary;
     match (head.is_retired, head.doubt, suspension) {
         (true, ..) if head.is_relaunched() => {
-            ("disabled", Some("a relaunch has ended it: go on with `timed relaunch switch`".to_owned()))
+            ("disabled", Some("a relaunch has ended it: continue with `timed relaunch switch`".to_owned()))
         }
         (true, ..) => ("disabled", Some("it was exported: the validator continues where it was imported".to_owned())),
         (_, Some(doubt), _) => {

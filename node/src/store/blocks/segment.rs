@@ -98,7 +98,7 @@ fn read_slot(file: &dyn StorageBackend, height: Height) -> io::Result<Option<Slo
     }
     let slot = Slot::decode(&read_at(file, at, SLOT_BYTES)?);
     let Some(slot) = slot.filter(|slot| *slot != Slot::default()) else { return Ok(None) };
-    slot.end(file_bytes).ok_or_else(|| damaged("its place is outside the file"))?;
+    slot.end(file_bytes).ok_or_else(|| damaged("its offset is outside the file"))?;
     Ok(Some(slot))
 }
 

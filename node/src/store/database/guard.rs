@@ -48,7 +48,7 @@ impl StoreFile {
         match outcome.map_err(|panic| panic.downcast::<io::Error>()) {
             Ok(result) => result.map_err(|error| self.failed(error)),
             Err(Ok(error)) => Err(self.failed(*error)),
-            Err(Err(_)) => Err(self.corrupt("a page makes no sense")),
+            Err(Err(_)) => Err(self.corrupt("a page is corrupt")),
         }
     }
 

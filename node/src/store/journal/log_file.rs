@@ -122,7 +122,7 @@ impl Values<'_> {
         if self.0.is_empty() {
             return Ok(None);
         }
-        let short = || redb::Error::Corrupted("an entry is shorter than it says".to_owned());
+        let short = || redb::Error::Corrupted("an entry is shorter than its stated length".to_owned());
         let (length, rest) = self.0.split_first_chunk::<4>().ok_or_else(short)?;
         let length = usize::try_from(u32::from_le_bytes(*length)).unwrap_or(usize::MAX);
         let (value, rest) = rest.split_at_checked(length).ok_or_else(short)?;
@@ -240,7 +240,7 @@ impl LogFile {
     }
 
     fn attempt(&mut self, write: impl FnOnce(&mut Self) -> io::Result<()>) -> Result<(), StoreError> {
-        let earlier = || io::Error::other("an earlier write failed, and what the disk holds is unknown");
+        let earlier = || io::Error::other("an earlier write failed, and the state of the file is unknown");
         let written = if self.has_failed { Err(earlier()) } else { write(self) };
         self.has_failed |= written.is_err();
         written.map_err(|error| self.failed(error))
@@ -302,7 +302,11 @@ impl LogFile {
         // (0) and the second copy are all zeros.
         let heads = self.read_at(0, self.len.min(ENTRIES_START))?.unwrap_or_default();
         let is_unfinished = heads.iter().take(8).chain(heads.iter().skip(PAGE_BYTES as usize)).all(|byte| *byte == 0);
-        if is_unfinished { Ok(None) } else { Err(self.name.corrupt("it is no journal, or its heads are unreadable")) }
+        if is_unfinished {
+            Ok(None)
+        } else {
+            Err(self.name.corrupt("it is not a journal, or its headers are unreadable"))
+        }
     }
 
     fn head_at(&self, at: u64) -> Result<Option<Head>, StoreError> {

@@ -184,7 +184,8 @@ impl Base {
     /// Returns the error for blocks that do not belong to this ledger.
     pub fn block_gone(&self) -> StoreError {
         StoreFile::Blocks.corrupt(format!(
-            "it does not have block {} ({}), which ledger.redb was built from: the files are not of one moment",
+            "it does not have block {} ({}), which ledger.redb was built from: \
+             the files are from different points in time",
             self.state.height, self.state.hash
         ))
     }

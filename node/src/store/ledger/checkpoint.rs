@@ -112,7 +112,7 @@ fn write_outputs(transaction: &WriteTransaction, changes: &[(&OutPoint, Net<'_>)
             Net::Made(utxo) => drop(utxos.insert(&key, encode(utxo).as_slice())?),
             Net::Spent(_) => {
                 if utxos.remove(&key)?.is_none() {
-                    return Err(redb::Error::Corrupted(format!("output {outpoint} is spent but was never there")));
+                    return Err(redb::Error::Corrupted(format!("output {outpoint} is spent but was never created")));
                 }
             }
         }

@@ -42,7 +42,7 @@ pub enum SnapshotError {
     #[error("{} is not a complete snapshot of this version; fetch it again, or install a newer program if one wrote it", .0.display())]
     Malformed(PathBuf),
     /// There is no such block, or its ledger state is no longer available.
-    #[error("there is no block to make a snapshot of")]
+    #[error("no block is available for a snapshot")]
     NoBlock,
     /// The data directory already holds a chain.
     #[error("the data directory {} has a chain already; choose a new one, or delete it (never the vote history)", .0.display())]

@@ -49,7 +49,7 @@ impl ChainCheck {
         let block = blocks.block(height)?.ok_or_else(|| fault("is missing"))?;
         let header = &block.block.header;
         if header.height != height {
-            return Err(fault("has another height in its header"));
+            return Err(fault("has a different height in its header"));
         }
         let parent = match &self.before {
             Some(before) => Some(before.hash()),

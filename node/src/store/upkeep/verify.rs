@@ -116,7 +116,7 @@ impl Check<'_> {
     fn journal(&mut self) -> Option<JournalHead> {
         let [(file, _), ..] = self.upkeep.files();
         let Some(journal) = self.found.report.take(self.upkeep.read_journal())? else {
-            self.found.report.note(file, "missing; the next start makes it");
+            self.found.report.note(file, "missing; the next start creates it");
             return None;
         };
         let Some(head) = journal.head else {
@@ -141,7 +141,7 @@ impl Check<'_> {
     fn database(&mut self, file: StoreFile) -> Option<DatabaseFile> {
         (self.progress)(&format!("{file}: reading all pages"));
         let Some(mut database) = self.found.report.take(self.upkeep.look_at(file))? else {
-            self.found.report.note(file, "missing; the next start makes it");
+            self.found.report.note(file, "missing; the next start creates it");
             return None;
         };
         self.found.report.take(database.check())?;
@@ -235,7 +235,7 @@ impl Check<'_> {
         if kept.is_empty() && self.found.damaged.is_empty() {
             self.found.report.note(StoreFile::Blocks, "no blocks yet");
         } else if self.found.damaged.is_empty() {
-            let text = format!("{kept}, each on the one before; signatures of {} checked", check.commits);
+            let text = format!("{kept}, each linked to its parent; signatures of {} checked", check.commits);
             self.found.report.note(StoreFile::Blocks, text);
         }
         Ok(())

@@ -129,7 +129,7 @@ fn a_node_goes_on_once_its_disk_has_room_d_23() {
     let _node = Process::start(&mut site.shell(&format!("exec unshare --mount sh -ec '{script}'")));
     site.until("timed healthcheck --config my-node/config.toml", |said| said == "ready: ok");
     assert_eq!(site.output("cat code"), "4");
-    assert!(site.output("cat said").contains("make room and start it again"));
+    assert!(site.output("cat said").contains("free some space and start it again"));
 }
 
 #[test]

@@ -31,7 +31,7 @@ pub enum DeclarationError {
     #[error("node: {0}")]
     Node(#[from] Fault),
     /// The node address is local, so other machines cannot use it.
-    #[error("node: {0} can be reached on its own machine only; declare its public IP address or host name")]
+    #[error("node: {0} is reachable only from its own machine; declare its public IP address or host name")]
     Local(Multiaddr),
     /// Dated in the future, which would delay the start of the network.
     #[error("it is dated {0} s ahead of this machine's clock; check the clocks of both machines")]

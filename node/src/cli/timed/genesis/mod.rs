@@ -214,7 +214,7 @@ fn warnings(validators: usize, params: &Params) -> Vec<String> {
     if validators < VALIDATORS_ADVISED_MIN {
         warnings.push(format!(
             "one absent validator stops this network, and one that is lost forces a relaunch; it takes \
-             {VALIDATORS_ADVISED_MIN} validators to go on without one"
+             {VALIDATORS_ADVISED_MIN} validators to continue without one"
         ));
     }
     if params.epoch_blocks < EPOCH_BLOCKS_ADVISED_MIN {

@@ -212,7 +212,7 @@ fn owners(genesis: &Genesis) -> usize {
 fn warnings(genesis: &Genesis, outcome: &Outcome) -> Vec<String> {
     let mut warnings = Vec::new();
     if !outcome.coverage.is_enough {
-        warnings.push("final payments without a receipt may be missing, and the old chain may go on".to_owned());
+        warnings.push("final payments without a receipt may be missing, and the old chain may continue".to_owned());
     }
     if owners(genesis) > OWNERS_ADVISED_MAX {
         warnings.push(format!(
