@@ -15,6 +15,7 @@ results! {
         /// The methods, each with its parameters, errors and the schema of its result.
         pub methods: Vec<Map<String, Value>>,
         /// The shared schemas, under `schemas`.
+        #[serde(default)]
         pub components: Map<String, Value>,
     }
 }

@@ -89,7 +89,7 @@ impl NodeBuilder {
         let config = parse(effective)?;
         let optional_listen = implied_ipv6(&config);
         let RpcAccess { credentials_file, public } = rpc_access(effective);
-        let fixed = credentials_file.map(|file| credentials(effective, &file)).transpose()?;
+        let fixed = credentials_file.map(|file| read_credentials(effective, &file)).transpose()?;
         let options = NodeOptions {
             genesis: Arc::new(network.genesis),
             data_dir: config.data_dir,
@@ -178,7 +178,8 @@ fn public_options(PublicRpcConfig { listen, proxies, points_per_second }: Public
     PublicOptions { listen, points_per_second, proxies }
 }
 
-fn credentials(effective: &Effective, file: &Path) -> Result<Credentials, ConfigError> {
+/// Reads the file of `rpc.credentials_file`.
+pub(crate) fn read_credentials(effective: &Effective, file: &Path) -> Result<Credentials, ConfigError> {
     Credentials::read(file).map_err(|error| {
         let key = "rpc.credentials_file";
         let why = Fault::Path { text: file.display().to_string(), why: error.to_string() };

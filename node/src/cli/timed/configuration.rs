@@ -3,9 +3,9 @@
 use super::flags::NodeFlags;
 use crate::cli::failure::Failure;
 use crate::cli::output::{DIM, GOOD, Output, print, styled, table};
-use crate::config::{ConfigError, DEFAULT_FILE, NodeConfig, Origin, Sources, load, parse, read_genesis};
+use crate::config::{ConfigError, DEFAULT_FILE, NodeConfig, Origin, Sources, load, parse, read_genesis, rpc_access};
 use crate::exit::Exit;
-use crate::node::StartError;
+use crate::node::{StartError, read_credentials};
 use crate::wallet::{PrivateFileError, read_key};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -31,7 +31,7 @@ pub enum ConfigCommand {
 pub struct CheckArgs {
     /// The configuration file.
     file: PathBuf,
-    /// Treat a missing genesis file or validator key as an error.
+    /// Treat a missing genesis file, validator key or credentials file as an error.
     #[arg(long)]
     files: bool,
 }
@@ -53,7 +53,8 @@ impl ConfigCommand {
 impl CheckArgs {
     fn run(&self, output: Output) -> Result<Exit, Failure> {
         let sources = Sources { file: Some(self.file.clone()), ..Sources::default() };
-        let config = parse(&load(&sources)?)?;
+        let effective = load(&sources)?;
+        let config = parse(&effective)?;
         let missing: Vec<Failure> =
             [check_genesis(&config), check_validator_key(&config)].into_iter().filter_map(Result::err).collect();
         let mut notes = Vec::new();
@@ -62,6 +63,12 @@ impl CheckArgs {
                 return Err(failure);
             }
             notes.push(failure.to_string());
+        }
+        if let Some(file) = rpc_access(&effective).credentials_file {
+            match read_credentials(&effective, &file) {
+                Err(error) if !self.files && !file.exists() => notes.push(error.to_string()),
+                result => drop(result?),
+            }
         }
         notes.iter().for_each(|note| output.note(note));
         let value = json!({"file": self.file, "valid": true, "notes": notes});

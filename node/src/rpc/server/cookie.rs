@@ -11,6 +11,9 @@ use std::path::{Path, PathBuf};
 /// User name for cookie authentication, as in Bitcoin.
 pub const COOKIE_USER: &str = "__cookie__";
 
+/// Number of random bytes in a generated password.
+const PASSWORD_BYTES: usize = 32;
+
 /// A cookie file of this run.
 pub struct Cookie {
     path: PathBuf,
@@ -27,7 +30,7 @@ impl Cookie {
     /// randomness.
     pub fn create(path: &Path) -> Result<Self, Error> {
         remove_old(path)?;
-        let mut password = [0_u8; 32];
+        let mut password = [0_u8; PASSWORD_BYTES];
         rand::rngs::SysRng.try_fill_bytes(&mut password).map_err(Error::other)?;
         let content = format!("{COOKIE_USER}:{}", hex::encode(password));
         let named = |error: Error| {
@@ -51,12 +54,18 @@ impl Cookie {
     }
 }
 
-/// Returns the credentials in a cookie file that the operator wrote, which must be left alone. Any
-/// user name but [`COOKIE_USER`] marks such a file.
+/// Returns the credentials in a cookie file that the operator wrote, which must be left alone.
 pub(super) fn supplied(path: &Path) -> Option<Credentials> {
-    let credentials = path.is_file().then(|| Credentials::read(path).ok())??;
-    let is_generated = |line: &String| line.split(':').next() == Some(COOKIE_USER);
-    (!credentials.0.iter().all(is_generated)).then_some(credentials)
+    let bytes = path.is_file().then(|| std::fs::read(path).ok())??;
+    let password = bytes.strip_prefix(format!("{COOKIE_USER}:").as_bytes());
+    if password
+        .is_some_and(|password| password.len() == 2 * PASSWORD_BYTES && password.iter().all(u8::is_ascii_hexdigit))
+    {
+        return None; // left by a node that was killed
+    }
+    let credentials = Credentials::read(path).ok()?;
+    tracing::warn!(path = %path.display(), "the cookie file was supplied, so its password stays; delete it to get a new one at each start");
+    Some(credentials)
 }
 
 fn remove_old(path: &Path) -> Result<(), Error> {
@@ -98,6 +107,19 @@ mod tests {
         assert!(path.exists(), "the cookie of the running node stays");
         second.remove();
         assert!(!path.exists());
+    }
+
+    #[test]
+    fn only_a_file_that_no_node_wrote_counts_as_supplied() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("cookie");
+        let generated = Cookie::create(&path).unwrap().content;
+        for (text, is_supplied) in
+            [(&*generated, false), ("", false), (&format!("{generated}\n"), true), ("__cookie__:mine", true)]
+        {
+            std::fs::write(&path, text).unwrap();
+            assert_eq!(supplied(&path).is_some(), is_supplied, "{text}");
+        }
     }
 
     #[cfg(unix)]

@@ -1,12 +1,15 @@
 //! Hints of RPC errors that name a setting or a command. `tests/node/hints.rs` has those about payments.
 
 use super::site::{Site, command_in, word_after};
+use crate::page::section;
+use crate::support::Port;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 use std::io::Write;
 use std::net::TcpStream;
 use std::time::Duration;
 
+const REFERENCE: &str = include_str!("../../../RPC.md");
 const CLI: &str = "time-cli --cookie my-node/data/rpc.cookie";
 const LOCAL: &str = "Host: localhost";
 const PAGE: &str = "Host: localhost\r\nOrigin: https://wallet.example";
@@ -79,4 +82,77 @@ fn a_wrong_call_is_put_right_by_its_hint() {
     assert_eq!(hint(&refused), "ask for less at once");
     let limit = word_after(refused["error"]["message"].as_str().unwrap(), "the limit is ").parse().unwrap();
     assert!(post(&mut site, LOCAL, &batch(limit))[limit - 1]["result"].is_u64());
+}
+
+/// Runs the commands of a section of the reference, with `port` in place of the public endpoint's.
+fn follow(site: &mut Site, heading: &str, port: &Port) {
+    let script = section(REFERENCE, heading).split("```").nth(1).unwrap().strip_prefix("sh\n").unwrap();
+    let public = port.address().to_string();
+    let script = script.replace("0.0.0.0:24104", &public).replace("127.0.0.1:24104", &public);
+    for line in script.replace("http://127.0.0.1:24101", "$TIME_CLI_RPC").lines() {
+        match line.strip_prefix("timed --config my-node/config.toml") {
+            Some(more) => site.start_with("my-node", more),
+            None => site.run(line),
+        }
+    }
+    assert!(site.ran.out.trim().parse::<u64>().is_ok(), "{}", site.ran.out);
+}
+
+#[test]
+fn fixed_credentials_outlast_restarts_beside_the_cookie() {
+    let mut site = Site::solo();
+    follow(&mut site, "Fixed credentials", &Port::reserve());
+    site.run(&format!("{CLI} uptime"));
+    site.refused("echo shop:other > other; time-cli --cookie other uptime", 2, &["refuses access"]);
+    site.stop("my-node");
+
+    site.set("my-node", "rpc.credentials_file", "../rpc.credentials");
+    site.set("my-node", "rpc.cookie_file", "");
+    site.start("my-node");
+    site.run("time-cli --cookie rpc.credentials uptime");
+    site.refused("time-cli uptime", 2, &["refuses access"]);
+    site.stop("my-node");
+
+    site.run("echo 'bank = secret' >> rpc.credentials");
+    for command in ["timed config check my-node/config.toml", "timed --config my-node/config.toml"] {
+        let said = site.refused(command, 2, &["rpc.credentials_file", "line 2 is not user:password"]);
+        assert!(!said.contains("secret"), "{said}");
+    }
+}
+
+#[test]
+fn the_public_endpoint_serves_wallets_and_names_what_it_refuses() {
+    let mut site = Site::solo();
+    let port = Port::reserve();
+    follow(&mut site, "Public endpoint", &port);
+    let cli = format!("time-cli --rpc http://{}", port.address());
+    site.refused(&format!("{cli} getpeerinfo"), 1, &["not offered on the public endpoint"]);
+    assert!(site.output(&format!("{cli} rpc help")).contains("sendandwait("));
+    site.stop("my-node");
+
+    for (setting, cause) in [
+        ("rpc.public_listen=24104", "not an IP address with a port"),
+        ("rpc.public_listen=$TIMED_RPC__LISTEN", "overlaps with an address of rpc.listen"),
+        ("rpc.public_proxies=nginx", "IP addresses or ranges"),
+        ("rpc.allowed_origins='*'", "rpc.public_listen serves all origins"),
+    ] {
+        site.refused(&format!("timed --config my-node/config.toml --set {setting}"), 2, &[cause]);
+    }
+}
+
+/// Regression test: `time-cli` dropped the first amount, which then became fee.
+#[test]
+fn an_address_that_is_typed_twice_is_refused_and_a_list_pays_it_twice() {
+    let mut site = Site::solo();
+    site.start("my-node");
+    let payee = "dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3";
+    let create = |outputs: String| format!("{CLI} rpc createrawtransaction [] '{outputs}' []");
+    site.refused(
+        &create(format!(r#"{{"{payee}": 1000, "{payee}": 2000}}"#)),
+        2,
+        &["appears twice", "a list of objects"],
+    );
+    let made = site.output(&create(format!(r#"[{{"{payee}": 1000}}, {{"{payee}": 2000}}]"#)));
+    let outputs = site.ask("my-node", &format!("decoderawtransaction {made}"))["vout"].take();
+    assert_eq!([&outputs[0]["amount"], &outputs[1]["amount"]], [1000, 2000]);
 }
