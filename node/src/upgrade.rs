@@ -7,6 +7,7 @@ use crate::view::{Upgrade, View};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use timecoin_protocol::keys::PublicKey;
+use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::validator::Weight;
 
@@ -22,8 +23,7 @@ fn listed_by(view: &View, validator: &PublicKey) -> Vec<Listing> {
 }
 
 /// Returns the latest set that each validator of this epoch and the next lists exactly as this node.
-pub(crate) fn ready(view: &View) -> BTreeMap<PublicKey, RuleSet> {
-    let state = view.state.load();
+pub(crate) fn ready(view: &View, state: &ChainState) -> BTreeMap<PublicKey, RuleSet> {
     let latest = |key: PublicKey| {
         let shared = listed_by(view, &key).into_iter().find(|listing| view.peer_rules.own().contains(listing))?;
         Some((key, RuleSet::new(shared.number)?))

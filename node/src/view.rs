@@ -1,15 +1,27 @@
-//! The node's state as seen by RPC, metrics and status lines. The driver writes it, and readers
-//! load whole values, so they never block consensus.
+//! The node's state as seen by RPC, pages, metrics and status lines.
+//!
+//! Several components write it: the driver, the swarm, the verifiers, validator discovery and the
+//! tasks of `sync`. The fields of [`View`] are grouped by writer. Readers load whole values, so they
+//! never block consensus; two fields may therefore be from different moments.
+//!
+//! The driver keeps the pool, the chain state and the sync state that it works with, and only
+//! publishes them here. It reads them back only for the text of log lines.
 
+mod calls;
 mod counters;
 mod disks;
 mod last_votes;
+mod news;
 mod omissions;
+mod payments;
 mod signing;
 mod tip;
 
+pub use calls::{Call, Question, SubmitError};
 pub use counters::{Counter, Overload};
 pub(crate) use disks::{DataRead, DiskRead};
+pub use news::News;
+pub use payments::{Outcome, PoolEntry};
 pub(crate) use tip::{Arrival, TipAge};
 
 use crate::bounds::{BLOCK_NEWS_MAX, NEWS_MAX};
@@ -20,20 +32,19 @@ use crate::pool_index::PoolIndex;
 use crate::store::{ChainReader, KeptSnapshots};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use dashmap::{DashMap, DashSet};
-use jsonrpsee::core::JsonRawValue;
 use libp2p::{Multiaddr, PeerId};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use timecoin_protocol::address::NetworkKind;
-use timecoin_protocol::block::{CommittedBlock, EvidenceKind};
-use timecoin_protocol::engine::{Admitted, Gauges, Participation, Path, Refusal, Status, Support, Time};
+use timecoin_protocol::block::EvidenceKind;
+use timecoin_protocol::engine::{Admitted, Gauges, Participation, Status, Support, Time};
 use timecoin_protocol::finality::Certificate;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::keys::PublicKey;
-use timecoin_protocol::ledger::{BlockDelta, ChainState};
+use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::{Height, Weight};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
@@ -42,94 +53,6 @@ use tokio::sync::{broadcast, mpsc, oneshot, watch};
 const NEW_BLOCK_INTERVALS: u64 = 2;
 /// Timeout for a reader's query of a transaction's votes.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// A transaction in the pool.
-#[derive(Clone, Debug)]
-pub struct PoolEntry {
-    /// The transaction.
-    pub transaction: Arc<Transaction>,
-    /// Fee, size, conflict.
-    pub admitted: Admitted,
-    /// Time of admission to the pool.
-    pub admitted_at: Time,
-    /// Its status.
-    pub status: Status,
-    /// Time at which a quorum voted Prepare, if one has.
-    pub prepared_at: Option<Time>,
-    /// Time at which it became final, if it has.
-    pub final_at: Option<Time>,
-}
-
-impl PoolEntry {
-    /// Returns the status with its timestamps.
-    #[must_use]
-    pub fn outcome(&self) -> Outcome {
-        let mut outcome = Outcome::new(self.status.clone());
-        outcome.admitted_at = Some(self.admitted_at);
-        (outcome.prepared_at, outcome.final_at) = (self.prepared_at, self.final_at);
-        outcome
-    }
-}
-
-/// The status of a transaction, with its timestamps.
-#[derive(Clone, Debug)]
-pub struct Outcome {
-    /// The status.
-    pub status: Status,
-    /// Time of admission to this node's pool, if any.
-    pub admitted_at: Option<Time>,
-    /// Time at which this node saw a Prepare quorum, if it did.
-    pub prepared_at: Option<Time>,
-    /// Time at which this node saw it become final, if it did.
-    pub final_at: Option<Time>,
-    /// The way it became final, if this node saw that.
-    pub path: Option<Path>,
-}
-
-impl Outcome {
-    /// Creates an outcome without timestamps.
-    #[must_use]
-    pub const fn new(status: Status) -> Self {
-        let path = if let Status::Final(path) = &status { Some(*path) } else { None };
-        Self { status, admitted_at: None, prepared_at: None, final_at: None, path }
-    }
-}
-
-/// An event for subscribers. Events are sent in order, and only once durable.
-#[derive(Clone, Debug)]
-pub enum News {
-    /// A transaction entered the pool.
-    Admitted(Arc<Transaction>, Admitted),
-    /// A transaction's status changed.
-    Status {
-        /// The transaction.
-        txid: Txid,
-        /// The new status, with its timestamps.
-        outcome: Outcome,
-        /// Cached notification for subscribers to all payments, serialized by the first that needs
-        /// it.
-        text: Arc<OnceLock<Box<JsonRawValue>>>,
-    },
-    /// A block was committed.
-    Block(Arc<CommittedBlock>, Arc<BlockDelta>),
-    /// A final transaction was in no block when its epoch ended, so a third of the weight is
-    /// faulty (E-8).
-    FinalityLost,
-}
-
-impl News {
-    /// Passes all waiting events to `handle`. Returns the number of events that were lost.
-    pub(crate) fn drain(receiver: &mut broadcast::Receiver<Self>, mut handle: impl FnMut(&Self)) -> u64 {
-        let mut lost = 0;
-        loop {
-            match receiver.try_recv() {
-                Ok(news) => handle(&news),
-                Err(broadcast::error::TryRecvError::Lagged(missed)) => lost += missed,
-                Err(_) => return lost,
-            }
-        }
-    }
-}
 
 /// A validator's node, as it announced itself.
 #[derive(Clone, Debug)]
@@ -140,41 +63,6 @@ pub struct MasternodeEntry {
     pub addresses: Vec<Multiaddr>,
     /// Time of the announcement, in milliseconds since 1970 UTC.
     pub announced_ms: u64,
-}
-
-/// A call from RPC to the driver, with its reply channel.
-#[derive(Debug)]
-pub enum Call {
-    /// Admit a transaction and gossip it.
-    Submit(Transaction, oneshot::Sender<Result<Admitted, SubmitError>>),
-    /// Check whether a transaction would be admitted.
-    Test(Transaction, oneshot::Sender<Result<Admitted, SubmitError>>),
-    /// Answer a question about a transaction.
-    Ask(Question),
-}
-
-/// A question about a transaction. The driver answers after committing its turn, since the answer
-/// may include a vote from that turn.
-#[derive(Debug)]
-pub enum Question {
-    /// The proof that it is final, if this node has one.
-    Certificate(Txid, oneshot::Sender<Option<Certificate>>),
-    /// The votes for it.
-    Support(Txid, oneshot::Sender<Support>),
-}
-
-/// The reason a local transaction was not admitted.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SubmitError {
-    /// The engine refused it.
-    #[error(transparent)]
-    Refused(#[from] Refusal),
-    /// A signature is invalid.
-    #[error("a signature is invalid")]
-    Signature,
-    /// Too many concurrent calls.
-    #[error("the node is busy; try again")]
-    Busy,
 }
 
 /// The progress of a snapshot download (D-21).
@@ -221,6 +109,7 @@ pub(crate) struct Upgrade {
 /// The node's state, shared with readers.
 #[derive(Debug)]
 pub struct View {
+    // Set at the start (`node/start.rs`), and not changed by the node afterwards.
     /// The network.
     pub genesis: Arc<Genesis>,
     /// The genesis hash.
@@ -229,91 +118,119 @@ pub struct View {
     pub validator: Option<PublicKey>,
     /// This node's peer id.
     pub peer_id: PeerId,
-    /// The chain state after the last block.
-    pub state: ArcSwap<ChainState>,
-    /// Stored blocks, transactions and outputs, at least up to `state`.
-    pub chain: Arc<ChainReader>,
-    /// Snapshots of the chain for nodes that join.
-    pub snapshots: KeptSnapshots,
-    /// The snapshot download in progress, if any.
-    pub fetching: ArcSwapOption<Fetching>,
-    /// Whether a snapshot is preferred to blocks when this node is far behind.
-    pub prefers_snapshot: AtomicBool,
-    /// The reason why this node holds, if it does (N-24).
-    pub(crate) hold: ArcSwapOption<String>,
+    /// This node's start time.
+    pub started_at: Time,
     /// Whether this node fetches all blocks, and never a snapshot.
     pub(crate) is_archive: AtomicBool,
-    /// Damaged blocks that can be read again (D-27).
-    pub(crate) mended_blocks: Counter,
-    /// Whether all peers that are ahead lack the next block.
-    pub(crate) lacks_source: AtomicBool,
+    /// Validators that the operator listed in `metrics.watch`.
+    pub watched: ArcSwap<Vec<WatchedValidator>>,
+    clock: Clock,
+
+    // Written by the driver (`driver/readers.rs`), after the turn is durable.
+    /// The chain state after the last block.
+    pub state: ArcSwap<ChainState>,
     /// The arrival of the last block.
     pub(crate) arrival: ArcSwap<Arrival>,
-    /// The last height at which each validator voted.
-    pub(crate) last_votes: last_votes::LastVotes,
-    /// The state of the disks.
-    pub(crate) disks: disks::Disks,
+    /// Gauges as of the last turn.
+    pub gauges: ArcSwap<Gauges>,
+    /// Participation of each validator as this node has seen it, in the order of the set; refreshed
+    /// with each block.
+    pub participation: ArcSwap<Vec<Participation>>,
     /// The tip of the vote history while it is ahead of the chain, otherwise 0 (D-16).
     pub(crate) awaited_tip: AtomicU64,
-    /// The coming change of the rules, refreshed each second.
-    pub(crate) upgrade: ArcSwapOption<Upgrade>,
     /// The epochs whose blocks left this validator out (V-8).
     pub(crate) omissions: omissions::Omissions,
-    /// The rule sets of this node and its peers (U-4).
-    pub peer_rules: Arc<PeerRules>,
     /// The pool, by txid.
     pub pool: DashMap<Txid, PoolEntry>,
     /// The pool by address. A transaction enters it when its admission is published.
     pub(crate) pool_index: PoolIndex,
     /// Recent outcomes, by txid (bounded by `OUTCOMES_MAX`).
     pub outcomes: DashMap<Txid, Outcome>,
-    /// Gauges as of the last turn.
-    pub gauges: ArcSwap<Gauges>,
-    /// Participation of each validator as this node has seen it, in the order of the set; refreshed
-    /// with each block.
-    pub participation: ArcSwap<Vec<Participation>>,
+    news: broadcast::Sender<News>,
+    blocks: broadcast::Sender<News>,
+
+    // Written by the driver, also while it takes inputs and sends votes (`driver/mod.rs`,
+    // `driver/effects.rs`, `sync/level.rs`).
+    /// The last height at which each validator voted.
+    pub(crate) last_votes: last_votes::LastVotes,
+    /// Payments that were restored from the journal at the start.
+    pub(crate) restored: DashSet<Txid>,
+    /// Prepare and Commit votes for payments that this validator signed.
+    pub payment_votes: Counter,
+    /// Median height claimed by peers; 0 until one has answered.
+    pub peers_height: AtomicU64,
+    /// Whether all peers that are ahead lack the next block.
+    pub(crate) lacks_source: AtomicBool,
+
+    // Written by the swarm (`network/peers`). `node/wiring.rs` shares these with it.
     /// Connected peers, refreshed each second.
     pub peers: Arc<ArcSwap<Vec<PeerInfo>>>,
     /// State of each bootstrap address, refreshed each second.
     pub bootstrap: Arc<ArcSwap<Vec<BootstrapInfo>>>,
-    /// Demand for relayed votes (N-36).
-    pub relay_needs: Arc<RelayNeeds>,
-    /// Validators' nodes.
-    pub masternodes: DashMap<PublicKey, MasternodeEntry>,
-    /// Arrival time of each validator's latest gossiped vote or proposal.
-    pub heard: DashMap<PublicKey, Instant>,
-    /// Validators with pending evidence against them, and its kind.
-    pub accused: DashMap<PublicKey, EvidenceKind>,
-    /// This node's listening addresses.
-    pub listening: ArcSwap<Vec<Multiaddr>>,
     /// This node's addresses and private networks, refreshed each second.
     pub(crate) surroundings: Arc<ArcSwap<Surroundings>>,
-    /// The progress of long answers (N-14).
-    pub(crate) transfers: Arc<Transfers>,
-    /// Payments that were restored from the journal at the start.
-    pub(crate) restored: DashSet<Txid>,
-    /// This node's start time.
-    pub started_at: Time,
-    /// Whether the node is in sync with its peers.
-    pub synced: AtomicBool,
-    /// Offset of the local clock from the validators', in milliseconds. Positive if ahead.
-    pub clock_ahead_ms: AtomicI64,
-    /// Median height claimed by peers; 0 until one has answered.
-    pub peers_height: AtomicU64,
-    /// Prepare and Commit votes for payments that this validator signed.
-    pub payment_votes: Counter,
-    /// Counts of messages dropped because a queue was full.
-    pub overload: Overload,
-    /// Whether networking is enabled. The swarm watches this.
-    pub network_active: watch::Sender<bool>,
+    /// The rule sets of this node and its peers (U-4).
+    pub peer_rules: Arc<PeerRules>,
     /// Whether another node seems to use this node's peer id.
     pub peer_id_in_use: Arc<AtomicBool>,
-    /// Validators that the operator listed in `metrics.watch`.
-    pub watched: ArcSwap<Vec<WatchedValidator>>,
-    clock: Clock,
-    news: broadcast::Sender<News>,
-    blocks: broadcast::Sender<News>,
+
+    // Written by validator discovery and its directory (`masternodes/`).
+    /// Validators' nodes.
+    pub masternodes: DashMap<PublicKey, MasternodeEntry>,
+    /// Offset of the local clock from the validators', in milliseconds. Positive if ahead.
+    pub clock_ahead_ms: AtomicI64,
+    /// The coming change of the rules, refreshed each second.
+    pub(crate) upgrade: ArcSwapOption<Upgrade>,
+
+    // Written by the snapshot fetcher (`sync/fetch.rs`). The start sets the first preference.
+    /// The snapshot download in progress, if any.
+    pub fetching: ArcSwapOption<Fetching>,
+    /// Whether a snapshot is preferred to blocks when this node is far behind.
+    pub prefers_snapshot: AtomicBool,
+
+    // Written by the block mender (`sync/mend.rs`).
+    /// Damaged blocks that can be read again (D-27).
+    pub(crate) mended_blocks: Counter,
+
+    // Written by RPC, or by the program that embeds the node.
+    /// Whether networking is enabled. The swarm watches this.
+    pub network_active: watch::Sender<bool>,
     calls: mpsc::Sender<Call>,
+
+    // Written by several components, which each field names.
+    /// Stored blocks, transactions and outputs, at least up to `state`.
+    /// The driver publishes blocks, and the snapshot writer and the block mender change old ones.
+    pub chain: Arc<ChainReader>,
+    /// Snapshots of the chain for nodes that join.
+    /// The snapshot writer (`sync/keep.rs`) and the RPC method `exportsnapshot` write them.
+    pub snapshots: KeptSnapshots,
+    /// Whether the node is in sync with its peers.
+    /// The driver writes it. The snapshot fetcher also clears it when it sets `hold`.
+    pub synced: AtomicBool,
+    /// The reason for holding at a block with unknown rules, if this node does (N-24).
+    /// The driver sets it for a block, and the snapshot fetcher for a snapshot.
+    pub(crate) hold: ArcSwapOption<String>,
+    /// Arrival time of each validator's latest gossiped vote or proposal.
+    /// The verifiers add entries, and the driver removes those of former validators.
+    pub heard: DashMap<PublicKey, Instant>,
+    /// Validators with pending evidence against them, and its kind.
+    /// The verifiers and the driver add entries, and the driver removes them.
+    pub accused: DashMap<PublicKey, EvidenceKind>,
+    /// This node's listening addresses.
+    /// The start sets them, the intake adds new ones, and validator discovery drops lost ones.
+    pub listening: ArcSwap<Vec<Multiaddr>>,
+    /// Demand for relayed votes (N-36).
+    /// The directory writes this node's demand, and the swarm that of its peers.
+    pub relay_needs: Arc<RelayNeeds>,
+    /// The progress of long answers (N-14).
+    /// The swarm notes it, and the driver takes it.
+    pub(crate) transfers: Arc<Transfers>,
+    /// The state of the disks.
+    /// The disk monitor (`node/disk.rs`) and the health checks write it.
+    pub(crate) disks: disks::Disks,
+    /// Counts of messages dropped because a queue was full.
+    /// Each sender counts its own; the metrics task counts the events that it missed.
+    pub overload: Overload,
 }
 
 impl View {
@@ -384,7 +301,11 @@ impl View {
     /// peers claim.
     #[must_use]
     pub fn has_new_block(&self, now_ms: u64) -> bool {
-        let state = self.state.load();
+        self.is_block_new(&self.state.load(), now_ms)
+    }
+
+    /// Returns whether the last block of `state` is recent.
+    pub(crate) fn is_block_new(&self, state: &ChainState, now_ms: u64) -> bool {
         state.height.0 > 0 && now_ms.saturating_sub(state.time_ms) <= self.new_block_age_ms_max()
     }
 
@@ -396,8 +317,12 @@ impl View {
     /// Returns whether this node is so far behind that a newer snapshot must exist.
     #[must_use]
     pub fn is_far_behind(&self) -> bool {
-        let height = self.state.load().height.0.saturating_add(KeptSnapshots::distance(&self.genesis));
-        self.peers_height.load(Ordering::Relaxed) >= height
+        self.is_far_below(self.state.load().height, Height(self.peers_height.load(Ordering::Relaxed)))
+    }
+
+    /// Returns whether a snapshot must exist between the heights `own` and `peers`.
+    pub(crate) fn is_far_below(&self, own: Height, peers: Height) -> bool {
+        peers.0 >= own.0.saturating_add(KeptSnapshots::distance(&self.genesis))
     }
 
     /// Returns the time since the start in milliseconds, even if the date was set since.

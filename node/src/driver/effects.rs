@@ -16,9 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 use timecoin_protocol::codec::encode;
-use timecoin_protocol::engine::{
-    Admitted, Destination, Effect, Event, Refusal, RejectReason, ReplyTag, RequestId, Status, Time,
-};
+use timecoin_protocol::engine::{Admitted, Destination, Effect, Refusal, ReplyTag, RequestId, Status, Time};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::wire::{Request, Topic, Vote};
@@ -64,7 +62,7 @@ pub struct EffectHandler {
     pub directory: Arc<Directory>,
     /// Updates the view for readers.
     pub readers: Readers,
-    /// The view, used for its counters.
+    /// The view, used for its counters and for the state that other components write.
     pub view: Arc<View>,
     /// Votes and proposals already seen.
     pub votes: Arc<SeenVotes>,
@@ -120,12 +118,12 @@ impl EffectHandler {
         if self.directory.take_rejoined() {
             self.rebroadcast.restart(now);
         }
-        let entry = |txid: &Txid| self.view.pool.get(txid);
+        let pooled = |txid: &Txid| self.readers.pooled(txid);
         let unnoticed = self.rebroadcast.due(now, |txid| {
             // A prepared transaction is already known to a quorum.
-            entry(txid).is_some_and(|entry| matches!(entry.status, Status::Pending | Status::Contested(_)))
+            pooled(txid).is_some_and(|(_, status)| matches!(status, Status::Pending | Status::Contested(_)))
         });
-        let again: Vec<_> = unnoticed.iter().filter_map(|txid| Some(Arc::clone(&entry(txid)?.transaction))).collect();
+        let again: Vec<_> = unnoticed.iter().filter_map(|txid| Some(Arc::clone(pooled(txid)?.0))).collect();
         let repeated = if again.is_empty() { Vec::new() } else { pack(&again, now.0) };
         for message in self.outbox.due(now).into_iter().chain(repeated) {
             self.send(Command::Publish(Topic::Transactions, message));
@@ -158,9 +156,6 @@ impl EffectHandler {
                     self.send(Command::Penalize(peer, offence));
                 }
             }
-            // A late copy of a rejected payment waits in vain for its parent. The first reason stays.
-            Effect::Event(Event::Status { txid, status: Status::Rejected(RejectReason::Expired), .. })
-                if self.view.outcomes.contains_key(&txid) => {}
             Effect::Event(event) => self.readers.tell_soon(event),
         }
         None
@@ -176,7 +171,7 @@ impl EffectHandler {
 
     fn request(&self, id: RequestId, destination: Destination, request: &Request) -> Option<RequestId> {
         let kind = request.kind();
-        if crate::sync::supersedes(&self.view, kind) {
+        if crate::sync::supersedes(&self.view, self.readers.lag(), kind) {
             return Some(id);
         }
         let Some(peer) = self.resolve(destination) else { return Some(id) };

@@ -250,7 +250,9 @@ impl Driver {
         let (mut jobs, checked) = (Vec::new(), RefCell::new(Vec::with_capacity(items.len())));
         for item in items {
             match item {
-                DriverInput::Job(job) if is_surplus(&job, &self.handler.view) => self.surplus.add(*job, now),
+                DriverInput::Job(job) if is_surplus(&job, &self.handler.readers, &self.handler.view) => {
+                    self.surplus.add(*job, now)
+                }
                 DriverInput::Job(job) => jobs.push(*job),
                 item => checked.borrow_mut().push(item),
             }
@@ -289,18 +291,18 @@ impl Driver {
 
     /// Notes what an input shows about the heights of peers and the votes of validators.
     fn observe(&mut self, input: &Input) {
-        let view = &self.handler.view;
+        let height = self.consensus.engine().chain_state().height;
         match input {
             Input::Votes(_, votes) => votes.iter().for_each(|vote| self.note_vote(vote)),
             Input::Answered(_, peer, response) => match &**response {
                 Response::Status(status) => {
                     let is_connected = |peer| self.handler.peers.peer(peer).is_some();
-                    self.level.note_status(*peer, status.tip, view.state.load().height, Instant::now(), is_connected);
-                    self.level.publish(view, date().millis());
+                    self.level.note_status(*peer, status.tip, height, Instant::now(), is_connected);
+                    self.handler.readers.publish_level(&self.level, date().millis());
                     status.votes.iter().for_each(|vote| self.note_block_vote(vote));
                 }
                 Response::Blocks(blocks) if blocks.is_empty() => {
-                    self.level.note_no_blocks(*peer, view.state.load().height, Instant::now());
+                    self.level.note_no_blocks(*peer, height, Instant::now());
                 }
                 _ => {}
             },
@@ -326,7 +328,8 @@ impl Driver {
         }
         self.handler.readers.refresh(now, &self.consensus, &self.level);
         if effects.iter().any(|effect| matches!(effect, Effect::Event(Event::Block { .. }))) {
-            self.consensus.set_ready(crate::upgrade::ready(&self.handler.view));
+            let ready = crate::upgrade::ready(&self.handler.view, self.consensus.engine().chain_state());
+            self.consensus.set_ready(ready);
         }
         for effect in &effects {
             if let Effect::PublishVote(vote) = effect {
@@ -339,7 +342,8 @@ impl Driver {
         self.failed.extend(spared.iter().filter_map(periodic_request));
         if let Some(held) = self.consensus.engine().hold().filter(|_| !self.is_holding) {
             self.is_holding = true;
-            hold::begin(&self.handler.view, held).map_err(TurnError::from)?;
+            let rules = self.consensus.engine().chain_state().rules;
+            hold::begin(&self.handler.view, held, rules).map_err(TurnError::from)?;
         }
         Ok(())
     }

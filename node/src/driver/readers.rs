@@ -1,27 +1,40 @@
 //! Updates the view's pool, outcomes, gauges and events, in order and only after the changes are
-//! durable.
+//! durable. It keeps its own record of what the driver needs again, so the data flows one way.
 
 use super::consensus::Consensus;
 use super::settled::{Report, Settled};
 use crate::bounds::{GAUGES_INTERVAL_MS, OUTCOMES_MAX};
 use crate::signing::Outlook;
-use crate::sync::Level;
+use crate::sync::{Lag, Level};
 use crate::view::{Arrival, News, Outcome, PoolEntry, View};
-use std::collections::VecDeque;
+use dashmap::Entry;
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 use timecoin_protocol::block::CommittedBlock;
-use timecoin_protocol::engine::{Admitted, Event, Signing, Status, Time};
+use timecoin_protocol::engine::{Admitted, Event, RejectReason, Signing, Status, Time};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::ValidatorSet;
 
+/// A transaction in the published pool.
+#[derive(Debug)]
+struct Pooled {
+    transaction: Arc<Transaction>,
+    outcome: Outcome,
+}
+
 /// The only writer of the view's pool, outcomes, state and gauges.
 #[derive(Debug)]
 pub struct Readers {
     view: Arc<View>,
+    /// The published chain state.
+    state: Arc<ChainState>,
+    /// The published pool. The engine's limits on its own pool bound it.
+    pool: HashMap<Txid, Pooled>,
+    lag: Lag,
     /// Outcomes in arrival order, for evicting the oldest.
     finished: VecDeque<Txid>,
     /// The transaction finalized by the last event.
@@ -38,10 +51,13 @@ impl Readers {
     /// Creates the writer of `view`.
     #[must_use]
     pub fn new(view: Arc<View>) -> Self {
-        let signers = Arc::clone(&view.state.load().signers.validators);
+        let state = view.state.load_full();
         Self {
             view,
-            signers,
+            signers: Arc::clone(&state.signers.validators),
+            state,
+            pool: HashMap::new(),
+            lag: Lag::default(),
             finished: VecDeque::new(),
             just_final: None,
             settled: Settled::default(),
@@ -50,18 +66,39 @@ impl Readers {
         }
     }
 
+    /// Returns the published chain state.
+    pub(super) fn state(&self) -> &ChainState {
+        &self.state
+    }
+
+    /// Returns a transaction of the published pool, and its status.
+    pub(super) fn pooled(&self, txid: &Txid) -> Option<(&Arc<Transaction>, &Status)> {
+        self.pool.get(txid).map(|pooled| (&pooled.transaction, &pooled.outcome.status))
+    }
+
+    /// Returns the published distance from the peers.
+    pub(super) const fn lag(&self) -> Lag {
+        self.lag
+    }
+
+    /// Publishes the height of the peers, and whether this node is in sync with them.
+    pub(super) fn publish_level(&mut self, level: &Level, date_ms: u64) {
+        self.lag = level.publish(&self.view, &self.state, date_ms);
+    }
+
     /// Publishes the consensus state. Called before the turn's events, so that a block is readable
     /// by the time it is announced.
     pub fn refresh(&mut self, now: Time, consensus: &Consensus, level: &Level) {
-        let (shown, state) = (self.view.state.load(), consensus.engine().chain_state());
-        let moved = shown.hash != state.hash;
-        if shown.rules != state.rules {
+        let state = consensus.engine().chain_state();
+        let moved = self.state.hash != state.hash;
+        if self.state.rules != state.rules {
             tracing::info!(rule_set = %state.rules, height = %state.height, "the network changed its rules");
         }
+        let before = moved.then(|| std::mem::replace(&mut self.state, Arc::new(state.clone())));
         if moved {
             self.view.arrival.store(Arc::new(self.arrival(state, level)));
             self.view.last_votes.follow(state);
-            self.view.state.store(Arc::new(state.clone()));
+            self.view.state.store(Arc::clone(&self.state));
             self.view.participation.store(Arc::new(consensus.engine().participation()));
             self.view.accused.retain(|validator, _| state.is_accusable(validator));
             self.view.heard.retain(|validator, _| state.is_validator(validator));
@@ -70,10 +107,10 @@ impl Readers {
         if moved || now >= self.gauges_at {
             self.gauges_at = now.plus_ms(GAUGES_INTERVAL_MS);
             self.view.gauges.store(Arc::new(consensus.engine().gauges()));
-            level.publish(&self.view, self.date(now).millis());
+            self.publish_level(level, self.date(now).millis());
         }
-        if moved {
-            self.view.note_attendance(&shown);
+        if let Some(before) = before {
+            self.view.note_attendance(&before, state, self.lag.is_synced, consensus.engine().signing());
         }
     }
 
@@ -166,7 +203,7 @@ impl Readers {
         self.gauges_at = Time(0);
     }
 
-    fn admitted(&self, transaction: Arc<Transaction>, admitted: Admitted, at: Time) {
+    fn admitted(&mut self, transaction: Arc<Transaction>, admitted: Admitted, at: Time) {
         let status = admitted.conflict.map_or(Status::Pending, Status::Contested);
         let entry = PoolEntry {
             transaction: Arc::clone(&transaction),
@@ -176,6 +213,7 @@ impl Readers {
             prepared_at: None,
             final_at: None,
         };
+        self.pool.insert(admitted.txid, Pooled { transaction: Arc::clone(&transaction), outcome: entry.outcome() });
         self.view.pool.insert(admitted.txid, entry);
         self.view.publish(News::Admitted(transaction, admitted));
     }
@@ -184,7 +222,8 @@ impl Readers {
         // A block can finalize and commit a transaction at once, even one that was never in the
         // pool.
         let just_final = self.just_final.take_if(|(other, _)| *other == txid).map(|(_, outcome)| outcome);
-        let known = self.view.pool.get(&txid).map(|entry| entry.outcome()).or(just_final);
+        let pooled = self.pool.get_mut(&txid);
+        let known = pooled.as_ref().map(|pooled| pooled.outcome.clone()).or(just_final);
         let mut outcome = known.unwrap_or_else(|| Outcome::new(status.clone()));
         outcome.status = status;
         match outcome.status {
@@ -200,12 +239,18 @@ impl Readers {
             Status::Committed(_) | Status::Rejected(_) => {
                 // Add the outcome before removing the pool entry, so that readers always find one
                 // of them.
-                self.finish(txid, outcome.clone());
-                if let Some((_, entry)) = self.view.pool.remove(&txid) {
-                    self.view.pool_index.remove(&entry.transaction);
+                if !self.finish(txid, outcome.clone()) {
+                    return;
+                }
+                if let Some(pooled) = self.pool.remove(&txid) {
+                    self.view.pool.remove(&txid);
+                    self.view.pool_index.remove(&pooled.transaction);
                 }
             }
             Status::Pending | Status::Contested(_) | Status::Prepared | Status::Final(_) => {
+                if let Some(pooled) = pooled {
+                    pooled.outcome = outcome.clone();
+                }
                 if let Some(mut entry) = self.view.pool.get_mut(&txid) {
                     entry.status = outcome.status.clone();
                     (entry.prepared_at, entry.final_at) = (outcome.prepared_at, outcome.final_at);
@@ -215,15 +260,23 @@ impl Readers {
         self.view.publish(News::Status { txid, outcome, text: Arc::default() });
     }
 
-    fn finish(&mut self, txid: Txid, outcome: Outcome) {
-        if self.view.outcomes.insert(txid, outcome).is_some() {
-            return;
+    /// Publishes the last outcome of a transaction. Returns `false` if an earlier one stays instead.
+    fn finish(&mut self, txid: Txid, outcome: Outcome) -> bool {
+        let is_expired = matches!(outcome.status, Status::Rejected(RejectReason::Expired));
+        match self.view.outcomes.entry(txid) {
+            // A late copy of a rejected payment waits in vain for its parent. The first reason stays.
+            Entry::Occupied(_) if is_expired => return false,
+            Entry::Occupied(mut earlier) => *earlier.get_mut() = outcome,
+            Entry::Vacant(place) => {
+                place.insert(outcome);
+                self.finished.push_back(txid);
+            }
         }
-        self.finished.push_back(txid);
         if self.finished.len() > OUTCOMES_MAX
             && let Some(oldest) = self.finished.pop_front()
         {
             self.view.outcomes.remove(&oldest);
         }
+        true
     }
 }

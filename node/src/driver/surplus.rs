@@ -3,6 +3,7 @@
 //! They only serve as evidence (`SPEC.md` X-3) and for recovery (D-18), so they can wait for a
 //! common signature check instead of causing a turn each.
 
+use super::readers::Readers;
 use crate::bounds::{SURPLUS_VOTES_MAX, SURPLUS_VOTES_MS_MAX};
 use crate::network::lone_batch;
 use crate::verify::Job;
@@ -42,13 +43,13 @@ impl<T> Surplus<T> {
 
 /// Returns whether a message holds only votes whose quorums this node has seen. Votes of our own
 /// key (D-17) and votes that a peer wants relayed (N-36) never wait.
-pub(super) fn is_surplus(job: &Job, view: &View) -> bool {
+pub(super) fn is_surplus(job: &Job, readers: &Readers, view: &View) -> bool {
     let Job::Votes { bytes, .. } = job else { return false };
     let Some(batch) = lone_batch(bytes) else { return false };
     let is_late =
-        |(phase, txid): &(Phase, Txid)| view.pool.get(txid).is_some_and(|entry| has_quorum(&entry.status, *phase));
+        |(phase, txid): &(Phase, Txid)| readers.pooled(txid).is_some_and(|(_, status)| has_quorum(status, *phase));
     batch.votes.iter().all(is_late)
-        && batch.epoch == view.state.load().epoch
+        && batch.epoch == readers.state().epoch
         && view.validator != Some(batch.voter)
         && !view.relay_needs.has_takers()
 }

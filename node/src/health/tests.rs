@@ -169,7 +169,7 @@ fn a_signing_validator_that_blocks_leave_out_is_warned_and_stays_ready_v_8() {
         view.gauges.store(Arc::new(Gauges { signing, ..Gauges::default() }));
         for _ in 0..chain.genesis.params.epoch_blocks {
             chain.block(&[1]);
-            view.note_attendance(&view.state.swap(Arc::new(chain.state.clone())));
+            view.note_attendance(&view.state.swap(Arc::new(chain.state.clone())), &chain.state, is_synced, signing);
         }
         let report = Report::of(&view);
         assert_eq!(report.lines().contains("[-] weight: this validator loses weight although"), is_warned);

@@ -29,17 +29,18 @@ pub(crate) fn forget(view: &View) {
     let _ = file(view).map(std::fs::remove_file);
 }
 
-/// Saves the block for the next start and informs the operator.
+/// Saves the block for the next start and informs the operator. `in_force` is the rule set of the
+/// last applied block.
 ///
 /// # Errors
 /// The ledger is damaged. That, and not a new rule, is why the block does not fit (D-11).
-pub(crate) fn begin(view: &View, hold: &Hold) -> Result<(), StoreError> {
+pub(crate) fn begin(view: &View, hold: &Hold, in_force: RuleSet) -> Result<(), StoreError> {
     view.chain.check_outputs()?;
     if let Some(Err(error)) = file(view).map(|file| std::fs::write(file, encode(&hold.block))) {
         tracing::warn!(%error, "cannot save the held block; the next start fetches it again");
     }
     let height = hold.block.block.header.height;
-    let rules = match RuleSet::after(&hold.block.block.coinbase).filter(|rules| *rules > view.state.load().rules) {
+    let rules = match RuleSet::after(&hold.block.block.coinbase).filter(|rules| *rules > in_force) {
         Some(rules) => format!("rule set {rules}, which consensus.rules_max or this program does not accept"),
         None => "rules that this program does not know".to_owned(),
     };

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use timecoin_protocol::engine::PeerTag;
+use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::validator::Height;
 
 /// Time for which no peer must have had the next block before this is reported. A new node is still
@@ -21,6 +22,14 @@ struct Lacking {
     peers: BTreeSet<PeerTag>,
 }
 
+/// The distance between this node and its peers, as the driver last published it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Lag {
+    pub(crate) is_synced: bool,
+    /// Whether a snapshot must exist that is newer than this node's last block.
+    pub(crate) is_far_behind: bool,
+}
+
 /// The latest height claimed by each connected peer. Claims are unsigned, so they affect only a
 /// status flag and this node's requests.
 #[derive(Debug, Default)]
@@ -32,19 +41,21 @@ pub struct Level {
 }
 
 impl Level {
-    /// Shows readers the height of the peers, and whether this node is level with them.
-    pub(crate) fn publish(&self, view: &View, date_ms: u64) {
-        let state = view.state.load();
+    /// Compares `state` with the heights of the peers, shows the result to readers, and returns it.
+    pub(crate) fn publish(&self, view: &View, state: &ChainState, date_ms: u64) -> Lag {
         let alone = is_alone(&state.validators, view.validator);
-        let is_level = view.has_new_block(date_ms) || self.is_level(state.height, alone);
-        view.peers_height.store(self.height().unwrap_or_default().0, Ordering::Relaxed);
-        view.synced.store(is_level && view.hold.load().is_none(), Ordering::Relaxed);
+        let is_level = view.is_block_new(state, date_ms) || self.is_level(state.height, alone);
+        let is_synced = is_level && view.hold.load().is_none();
+        let peers_height = self.height().unwrap_or_default();
+        view.peers_height.store(peers_height.0, Ordering::Relaxed);
+        view.synced.store(is_synced, Ordering::Relaxed);
         let lacks_source = self.lacks_source(state.height, Instant::now());
         if !view.lacks_source.swap(lacks_source, Ordering::Relaxed)
             && let Some(reason) = super::missing_source(view)
         {
             tracing::warn!("this node is stuck: {reason}");
         }
+        Lag { is_synced, is_far_behind: view.is_far_below(state.height, peers_height) }
     }
 
     /// Notes a peer's answer to a status request. `own` is this node's height.

@@ -13,6 +13,7 @@ pub(crate) mod mend;
 mod parts;
 mod requests;
 
+pub(crate) use level::Lag;
 pub use level::Level;
 pub use requests::SnapshotRequests;
 
@@ -95,12 +96,12 @@ pub(crate) fn missing_source(view: &View) -> Option<String> {
 
 /// Returns whether the engine's requests of a kind are skipped, because catching up brings the
 /// data.
-pub(crate) fn supersedes(view: &View, kind: RequestKind) -> bool {
+pub(crate) fn supersedes(view: &View, lag: Lag, kind: RequestKind) -> bool {
     match kind {
-        RequestKind::Blocks => view.prefers_snapshot.load(Ordering::Relaxed) && view.is_far_behind(),
+        RequestKind::Blocks => view.prefers_snapshot.load(Ordering::Relaxed) && lag.is_far_behind,
         // Missing parents are in the missing blocks. A validator asks anyway: it needs proposed
         // transactions, and peers may lie about being ahead.
-        RequestKind::Transactions => view.validator.is_none() && !view.synced.load(Ordering::Relaxed),
+        RequestKind::Transactions => view.validator.is_none() && !lag.is_synced,
         _ => false,
     }
 }

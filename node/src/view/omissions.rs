@@ -70,11 +70,11 @@ fn is_omitted(key: &PublicKey, before: &ChainState, after: &ChainState, params: 
 }
 
 impl View {
-    /// Notes that the tip has moved on from `before`.
-    pub(crate) fn note_attendance(&self, before: &ChainState) {
+    /// Notes that the tip has moved on from `before` to `after`.
+    pub(crate) fn note_attendance(&self, before: &ChainState, after: &ChainState, is_synced: bool, signing: Signing) {
         let Some(key) = &self.validator else { return };
-        let is_signing = self.synced.load(Ordering::Relaxed) && matches!(self.gauges.load().signing, Signing::Enabled);
-        self.omissions.note(key, [before, &self.state.load()], &self.genesis.params, is_signing);
+        let is_signing = is_synced && matches!(signing, Signing::Enabled);
+        self.omissions.note(key, [before, after], &self.genesis.params, is_signing);
     }
 }
 
