@@ -239,9 +239,20 @@ pub const PENALTY_DECAY_MS: u64 = 10_000;
 pub const BAN_MS: u64 = 600_000;
 /// Maximum number of peers with remembered penalties. The lowest penalty is dropped first.
 pub const PENALIZED_PEERS_MAX: usize = 4_096;
-/// Maximum number of banned peers. Beyond this, the ban that ends soonest is lifted.
+/// Number of banned peers beyond which an automatic ban lifts the automatic ban that ends soonest.
 pub const BANNED_PEERS_MAX: usize = 4_096;
+/// Maximum number of peers that the operator can ban over RPC. Further bans are refused.
+pub(crate) const OPERATOR_BANS_MAX: usize = 1_024;
+/// Maximum number of addresses that the operator can add to a running node. Further ones are refused.
+pub(crate) const ADDED_ADDRESSES_MAX: usize = 64;
+/// Maximum number of the operator's orders that wait for the swarm. Further callers are told "busy".
+pub(crate) const PEER_ORDERS_MAX: usize = 64;
+/// Time that an order of the operator waits for the swarm's answer, in milliseconds.
+pub(crate) const PEER_ORDER_TIMEOUT_MS: u64 = 5_000;
+/// Maximum length of a log filter that is set while the node runs, in bytes.
+pub(crate) const LOG_FILTER_BYTES_MAX: usize = 1_024;
 
+const _: () = assert!(OPERATOR_BANS_MAX < BANNED_PEERS_MAX, "automatic bans always have room");
 const _: () = assert!(
     BLOCKS_CACHED_MAX >= timecoin_protocol::bounds::REQUEST_BLOCKS_MAX,
     "blocks of one answer, which are put on the chain in one turn, are not read back from the disk"

@@ -11,7 +11,7 @@
 //!
 //! Modules, each depending only on those above it: [`bounds`], [`exit`], [`failure`],
 //! `platform`, [`http_server`], [`version`], [`clock`],
-//! [`signing`], [`config`], [`wallet`], [`store`], `relaunch`, [`network`], `pool_index`, `standing`,
+//! [`signing`], [`config`], `log_filter`, [`wallet`], [`store`], `relaunch`, [`network`], `pool_index`, `standing`,
 //! [`view`], [`quorum`], `upgrade`, [`masternodes`], [`sync`], `health`, [`verify`], [`driver`], `query`,
 //! [`metrics`], [`rpc`], [`web`], [`node`], [`cli`], `compat`.
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
@@ -25,6 +25,7 @@ pub mod driver;
 pub mod failure;
 mod health;
 pub mod http_server;
+mod log_filter;
 pub mod masternodes;
 pub mod metrics;
 pub mod network;

@@ -27,7 +27,7 @@ pub(crate) use tip::{Arrival, TipAge};
 use crate::bounds::{BLOCK_NEWS_MAX, NEWS_MAX};
 use crate::clock::Clock;
 use crate::config::WatchedValidator;
-use crate::network::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds, Surroundings, Transfers};
+use crate::network::{BootstrapInfo, PeerControl, PeerInfo, PeerRules, RelayNeeds, Surroundings, Transfers};
 use crate::pool_index::PoolIndex;
 use crate::store::{ChainReader, KeptSnapshots};
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -196,6 +196,8 @@ pub struct View {
     /// Whether networking is enabled. The swarm watches this.
     pub network_active: watch::Sender<bool>,
     calls: mpsc::Sender<Call>,
+    /// The operator's orders for the swarm: add, drop and ban peers.
+    pub(crate) peer_control: PeerControl,
 
     // Written by several components, which each field names.
     /// Stored blocks, transactions and outputs, at least up to `state`.
@@ -290,6 +292,7 @@ impl View {
             overload: Overload::default(),
             network_active: watch::Sender::new(true),
             peer_id_in_use: Arc::default(),
+            peer_control: PeerControl::default(),
             watched: ArcSwap::default(),
             news: broadcast::channel(NEWS_MAX).0,
             blocks: broadcast::channel(BLOCK_NEWS_MAX).0,

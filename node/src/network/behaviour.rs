@@ -4,7 +4,7 @@ use super::address_book::{is_circuit, is_link_local};
 use super::circuits::Circuits;
 use super::config::{Extras, NetworkConfig, NetworkError};
 use super::gossip::Gossip;
-use super::peers::{Action, PeerManager};
+use super::peers::{Action, Order, PeerManager};
 use super::port::{Control, Port, Sink};
 use super::protocols::{Protocols, ProtocolsEvent, UpkeepEvent};
 use super::requests::Requests;
@@ -62,6 +62,8 @@ pub struct Behaviour {
     /// `None` once all senders are gone.
     commands: Option<mpsc::Receiver<Command>>,
     controls: mpsc::UnboundedReceiver<Control>,
+    /// The operator's changes to the peers.
+    orders: mpsc::Receiver<Order>,
     /// Changes of [`NetworkConfig::active`].
     switches: BoxStream<'static, bool>,
     is_enabled: bool,
@@ -88,6 +90,7 @@ impl Behaviour {
             Some((is_enabled, active))
         });
         let requests = Requests::new(extras.transfers.clone(), counters.clone());
+        let orders = extras.control.open();
         let behaviour = Self {
             keypair: config.keypair.clone(),
             protocols: Protocols::new(config, &extras)?,
@@ -97,6 +100,7 @@ impl Behaviour {
             requests,
             commands: Some(commands),
             controls,
+            orders,
             switches: switches.fuse().boxed(),
             is_enabled,
             sink: None,
@@ -189,6 +193,10 @@ impl Behaviour {
         while let Poll::Ready(Some(control)) = self.controls.poll_recv(cx) {
             self.control(control);
         }
+        while let Poll::Ready(Some(order)) = self.orders.poll_recv(cx) {
+            order(&mut self.manager, Instant::now());
+            self.act();
+        }
         while let Poll::Ready(Some(is_enabled)) = self.switches.poll_next_unpin(cx) {
             self.switch(is_enabled);
         }
@@ -210,7 +218,7 @@ impl Behaviour {
             Command::Refuse(id) => requests.refuse(id),
             Command::Penalize(peer, offence) => manager.penalize(peer, offence, Instant::now()),
             Command::Dial(peer, addresses) => manager.dial(peer, addresses, Instant::now()),
-            Command::Ban(peer) => manager.ban(peer),
+            Command::Ban(peer) => manager.ban(peer, None),
             Command::Unban(peer) => manager.unban(peer),
         }
         self.act();

@@ -1,6 +1,6 @@
 //! Network configuration and startup errors.
 
-use super::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds, Surroundings, Transfers};
+use super::{BootstrapInfo, PeerControl, PeerInfo, PeerRules, RelayNeeds, Surroundings, Transfers};
 use crate::bounds::{BAN_MS, PEERS_MAX};
 use arc_swap::ArcSwap;
 use libp2p::identity::Keypair;
@@ -95,6 +95,8 @@ pub(crate) struct Extras {
     pub(crate) surroundings: Arc<ArcSwap<Surroundings>>,
     /// The progress of long answers (N-14).
     pub(crate) transfers: Arc<Transfers>,
+    /// The operator's orders, which the behaviour takes.
+    pub(crate) control: PeerControl,
 }
 
 /// An error from starting the network.

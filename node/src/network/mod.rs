@@ -9,7 +9,7 @@
 //! |---|---|
 //! | `transport` | TCP, QUIC and DNS, with their limits |
 //! | `address_book` | which addresses are announced, believed, dialled and forgotten |
-//! | `peers` | connections, limits, penalties and bans |
+//! | `peers` | connections, limits, penalties and bans, and the operator's changes to them |
 //! | `circuits` | relays for validators that cannot be dialled, and the probes that show it |
 //! | `gossip` | Gossipsub: transactions, proposals, announcements and votes |
 //! | `requests` | request-response: sampling queries, blocks and snapshots |
@@ -48,7 +48,7 @@ pub(crate) use gossip::lone_batch;
 pub use gossip::{Bundle, RelayNeeds, ShortIds};
 pub use names::network_name;
 pub use peers::PeerRules;
-pub(crate) use peers::{Bucket, Listing};
+pub(crate) use peers::{Bucket, Listing, PeerControl, PeerError};
 pub(crate) use port::{Control, Port};
 pub(crate) use requests::Transfers;
 pub use room::{Load, Room};

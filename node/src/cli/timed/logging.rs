@@ -10,8 +10,8 @@ use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::IsTerminal;
 use std::sync::LazyLock;
 use tracing::Level;
-use tracing_subscriber::EnvFilter;
 use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{EnvFilter, reload};
 
 /// Library messages that peers and clients can cause at will, or that the node replaces with its
 /// own. Targets match by prefix. A filter that names one of them shows it again.
@@ -25,13 +25,23 @@ static DEAD_THREAD: LazyLock<crate::failure::Failure> = LazyLock::new(Default::d
 pub fn start(log: &LogConfig) -> Result<(), Failure> {
     let format = tracing_subscriber::fmt().with_env_filter(filter(&log.filter)).with_writer(|| Log);
     let started = if log.json {
-        format.json().event_format(JsonLines).finish().try_init()
+        let format = format.json().event_format(JsonLines).with_filter_reloading();
+        let handle = format.reload_handle();
+        format.finish().try_init().map(|()| allow_changes(log, handle))
     } else {
         let color = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-        format.with_ansi(color).finish().try_init()
+        let format = format.with_ansi(color).with_filter_reloading();
+        let handle = format.reload_handle();
+        format.finish().try_init().map(|()| allow_changes(log, handle))
     };
     log_panics();
     started.map_err(|error| Failure::Runtime(std::io::Error::other(error)))
+}
+
+/// Lets the operator replace the filter of the running logger.
+fn allow_changes<S: 'static>(log: &LogConfig, handle: reload::Handle<EnvFilter, S>) {
+    let reload = move |directives: &str| handle.reload(filter(directives)).map_err(|error| error.to_string());
+    crate::log_filter::register(&log.filter, Box::new(reload));
 }
 
 /// Resolves when a thread of this process has died.

@@ -85,14 +85,8 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
             never = progress::show(&node.view, Output { json: output.json || config.log.json }) => match never {},
         }
         builder = builder.listen_as(&node);
-        let restart = async {
-            if !node.stop(RESTART_GRACE).await {
-                return Err(Failure::Unclean { seconds: RESTART_GRACE.as_secs() });
-            }
-            Ok(builder.start().await?)
-        };
         node = tokio::select! {
-            node = Box::pin(restart) => node?,
+            node = Box::pin(restart(node, &builder)) => node?,
             () = signals.requested() => return Ok(Exit::Ok),
         };
     };
@@ -108,6 +102,20 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
         // A second signal exits at once. Committed data is safe.
         () = signals.requested() => Ok(Exit::Runtime),
     }
+}
+
+/// Restarts a node that has fetched a snapshot. The operator's added peers and bans stay (N-17).
+async fn restart(node: Node, builder: &NodeBuilder) -> Result<Node, Failure> {
+    let changes = node.view.peer_control.changes().await;
+    if !node.stop(RESTART_GRACE).await {
+        return Err(Failure::Unclean { seconds: RESTART_GRACE.as_secs() });
+    }
+    let node = builder.start().await?;
+    let control = &node.view.peer_control;
+    if let Err(error) = async { control.restore(changes?).await }.await {
+        tracing::warn!(%error, "the peers that the operator added or banned are forgotten; repeat those calls");
+    }
+    Ok(node)
 }
 
 /// Returns the node's addresses with its peer id, first the one to give to others.

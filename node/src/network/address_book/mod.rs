@@ -12,7 +12,10 @@ pub(crate) use kinds::{is_loopback, split_peer, why_undialable};
 pub(crate) use own::{Reach, Surroundings};
 
 use super::BootstrapInfo;
-use crate::bounds::{KNOWN_PEERS_MAX, PEERS_WANTED, REDIAL_FIRST_MS, REDIAL_MAX_MS, REDIALS_MAX, TURNED_AWAY_PAUSE_MS};
+use crate::bounds::{
+    ADDED_ADDRESSES_MAX, KNOWN_PEERS_MAX, PEERS_WANTED, REDIAL_FIRST_MS, REDIAL_MAX_MS, REDIALS_MAX,
+    TURNED_AWAY_PAUSE_MS,
+};
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 use std::collections::HashMap;
@@ -27,10 +30,12 @@ pub(super) enum Target {
     Address(Multiaddr),
 }
 
-/// An address that the operator configured.
+/// An address that the operator configured or added.
 #[derive(Clone, Debug)]
 struct Given {
     address: Multiaddr,
+    /// Whether it was added while the node ran, and so can be removed.
+    is_added: bool,
     /// Error of the last dial.
     error: Option<String>,
     /// Whether the error has been logged.
@@ -40,7 +45,7 @@ struct Given {
 /// Addresses and dial state of a target.
 #[derive(Clone, Debug, Default)]
 struct Known {
-    /// Configured addresses; only a bootstrap peer has any.
+    /// Configured and added addresses. A peer with any is a bootstrap peer.
     given: Vec<Given>,
     /// Addresses learned from the peer or from others.
     learned: Vec<Multiaddr>,
@@ -72,10 +77,14 @@ impl Known {
         self.stalled.as_ref().is_some_and(|stalled| is_quic(stalled) == is_quic(address) && !is_circuit(address))
     }
 
-    /// Adds a configured address.
-    fn give(&mut self, address: Multiaddr) {
-        if self.given.iter().all(|given| given.address != address) {
-            self.given.push(Given { address, error: None, is_reported: false });
+    fn is_given(&self, address: &Multiaddr) -> bool {
+        self.given.iter().any(|given| given.address == *address)
+    }
+
+    /// Adds an address of the operator's, unless it is there already.
+    fn give(&mut self, address: Multiaddr, is_added: bool) {
+        if !self.is_given(&address) {
+            self.given.push(Given { address, is_added, error: None, is_reported: false });
         }
     }
 }
@@ -133,7 +142,7 @@ impl AddressBook {
             }
             let target = peer.map_or_else(|| Target::Address(plain.clone()), Target::Peer);
             let entry = Known { next_dial: Some(now), ..Known::default() };
-            known.entry(target).or_insert(entry).give(plain);
+            known.entry(target).or_insert(entry).give(plain, false);
         }
         Self { own: Surroundings::default(), next: (!known.is_empty()).then_some(now), known }
     }
@@ -141,6 +150,39 @@ impl AddressBook {
     /// Returns whether this is a bootstrap peer.
     pub(super) fn is_bootstrap(&self, peer: &PeerId) -> bool {
         self.known.get(&Target::Peer(*peer)).is_some_and(Known::is_bootstrap)
+    }
+
+    /// Returns whether the configuration names an address of this peer.
+    pub(super) fn is_configured(&self, peer: &PeerId) -> bool {
+        self.known.get(&Target::Peer(*peer)).is_some_and(|known| known.given.iter().any(|given| !given.is_added))
+    }
+
+    /// Makes `address` a bootstrap address of `peer`. Returns `false` if too many were added.
+    pub(super) fn add(&mut self, peer: PeerId, address: Multiaddr) -> bool {
+        let is_given = self.known.get(&Target::Peer(peer)).is_some_and(|known| known.is_given(&address));
+        if !is_given && self.added().count() >= ADDED_ADDRESSES_MAX {
+            return false;
+        }
+        self.learn(peer, Vec::new()).give(address, true);
+        true
+    }
+
+    /// Returns the addresses that were [added](Self::add), each with its peer.
+    pub(super) fn added(&self) -> impl Iterator<Item = (PeerId, &Multiaddr)> {
+        let peers = self.known.iter().filter_map(|(target, known)| match target {
+            Target::Peer(peer) => Some((*peer, known)),
+            Target::Address(_) => None,
+        });
+        peers.flat_map(|(peer, known)| {
+            known.given.iter().filter(|given| given.is_added).map(move |given| (peer, &given.address))
+        })
+    }
+
+    /// Removes the addresses that were [added](Self::add) for a peer.
+    pub(super) fn remove_added(&mut self, peer: &PeerId) {
+        if let Some(known) = self.known.get_mut(&Target::Peer(*peer)) {
+            known.given.retain(|given| !given.is_added);
+        }
     }
 
     /// Takes the dials that are due, except to peers for which `skip` holds (connected or banned).
@@ -281,7 +323,7 @@ impl AddressBook {
         let Some(known) = self.known.remove(&Target::Address(address.clone())) else { return };
         let entry = self.known.entry(Target::Peer(peer)).or_default();
         for given in known.given {
-            entry.give(given.address);
+            entry.give(given.address, given.is_added);
         }
     }
 

@@ -3,12 +3,15 @@
 mod dial_errors;
 mod gate;
 mod links;
+mod operator;
 mod penalties;
 mod quota;
 mod rules;
 mod table;
 
 pub(super) use gate::Gate;
+pub(super) use operator::Order;
+pub(crate) use operator::{PeerControl, PeerError};
 pub(crate) use quota::Bucket;
 pub(crate) use rules::Listing;
 pub use rules::PeerRules;
@@ -361,8 +364,14 @@ impl PeerManager {
         self.book.reschedule(peers.members(), now, |peer| peers.contains(peer));
         self.actions.extend(peers.ids().map(|peer| Action::Score(peer, penalties.of(&peer, now))));
         self.snapshot.store(Arc::new(peers.snapshot(self.extras.keeps_other_peers, |peer| penalties.of(peer, now))));
-        self.bootstrap.store(Arc::new(self.book.bootstrap(|peer| peers.peer(peer).is_some_and(|peer| peer.ready))));
+        self.publish_bootstrap();
         self.extras.is_id_in_use.store(self.is_id_in_use(), Ordering::Relaxed);
+    }
+
+    /// Shows the bootstrap addresses and the added ones to readers.
+    fn publish_bootstrap(&self) {
+        let is_ready = |peer: &PeerId| self.peers.peer(peer).is_some_and(|peer| peer.ready);
+        self.bootstrap.store(Arc::new(self.book.bootstrap(is_ready)));
     }
 
     /// Shows this node's addresses to readers.
@@ -447,17 +456,5 @@ impl PeerManager {
             self.actions.push_back(Action::Block(peer));
             self.actions.extend(self.penalties.ban_for_a_while(peer, now).map(Action::Unblock));
         }
-    }
-
-    /// Bans a peer until it is explicitly unbanned.
-    pub(super) fn ban(&mut self, peer: PeerId) {
-        self.penalties.ban(peer);
-        self.actions.push_back(Action::Block(peer));
-    }
-
-    /// Lifts a ban and clears all penalties.
-    pub(super) fn unban(&mut self, peer: PeerId) {
-        self.penalties.forgive(&peer);
-        self.actions.extend([Action::Unblock(peer), Action::Score(peer, 0)]);
     }
 }

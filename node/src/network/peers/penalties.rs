@@ -1,7 +1,7 @@
 //! Penalties and bans (N-17). Only dishonest behaviour is penalized; being behind, slow or silent
 //! is not.
 
-use crate::bounds::{BANNED_PEERS_MAX, PENALIZED_PEERS_MAX, PENALTY_BAN, PENALTY_DECAY_MS};
+use crate::bounds::{BANNED_PEERS_MAX, OPERATOR_BANS_MAX, PENALIZED_PEERS_MAX, PENALTY_BAN, PENALTY_DECAY_MS};
 use libp2p::PeerId;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -40,14 +40,22 @@ impl Sum {
     }
 }
 
+/// The ban of one peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Ban {
+    /// End of the ban, or `None` if it lasts until it is lifted.
+    pub(crate) until: Option<Instant>,
+    /// Whether penalties caused it, and not the operator.
+    pub(crate) is_automatic: bool,
+}
+
 /// Penalties and bans of all peers. They survive reconnects, but not restarts.
 #[derive(Debug)]
 pub(super) struct Penalties {
     sums: HashMap<PeerId, Sum>,
     /// Start of each peer's one-second window, and its over-quota requests in that window.
     over_quota: HashMap<PeerId, (Instant, u32)>,
-    /// End of each ban, or `None` for an operator's ban.
-    bans: HashMap<PeerId, Option<Instant>>,
+    bans: HashMap<PeerId, Ban>,
     ban: Duration,
 }
 
@@ -102,18 +110,31 @@ impl Penalties {
         self.sums.remove(&peer);
         let until = now.checked_add(self.ban);
         // An operator's ban is not shortened.
-        self.bans.entry(peer).or_insert(until);
+        self.bans.entry(peer).or_insert(Ban { until, is_automatic: true });
         if self.bans.len() <= BANNED_PEERS_MAX {
             return None;
         }
-        let first = self.bans.iter().filter_map(|(peer, until)| until.map(|until| (until, *peer))).min()?.1;
+        let automatic = self.bans.iter().filter(|(_, ban)| ban.is_automatic);
+        let first = automatic.filter_map(|(peer, ban)| Some((ban.until?, *peer))).min()?.1;
         self.bans.remove(&first);
         Some(first)
     }
 
-    /// Bans a peer for the operator, until [`forgive`](Self::forgive).
-    pub(super) fn ban(&mut self, peer: PeerId) {
-        self.bans.insert(peer, None);
+    /// Bans a peer for the operator, until the given time or [`forgive`](Self::forgive).
+    pub(super) fn ban(&mut self, peer: PeerId, until: Option<Instant>) {
+        self.bans.insert(peer, Ban { until, is_automatic: false });
+    }
+
+    /// Returns whether a ban of `peer` by the operator stays within [`OPERATOR_BANS_MAX`].
+    pub(super) fn has_room_for(&self, peer: &PeerId) -> bool {
+        self.bans.iter().filter(|(other, ban)| !ban.is_automatic && *other != peer).count() < OPERATOR_BANS_MAX
+    }
+
+    /// Returns all bans, ordered by peer id.
+    pub(super) fn bans(&self) -> Vec<(PeerId, Ban)> {
+        let mut bans: Vec<_> = self.bans.iter().map(|(peer, ban)| (*peer, *ban)).collect();
+        bans.sort_unstable_by_key(|(peer, _)| *peer);
+        bans
     }
 
     /// Clears a peer's ban and penalties.
@@ -130,9 +151,9 @@ impl Penalties {
     /// Returns the peers whose ban has expired, and drops fully decayed penalties.
     pub(super) fn expire(&mut self, now: Instant) -> Vec<PeerId> {
         self.sums.retain(|_, sum| sum.at(now) > 0);
-        let ended = |until: &Option<Instant>| until.is_some_and(|until| until <= now);
-        let peers: Vec<_> = self.bans.iter().filter(|(_, until)| ended(until)).map(|(peer, _)| *peer).collect();
-        self.bans.retain(|_, until| !ended(until));
+        let ended = |ban: &Ban| ban.until.is_some_and(|until| until <= now);
+        let peers: Vec<_> = self.bans.iter().filter(|(_, ban)| ended(ban)).map(|(peer, _)| *peer).collect();
+        self.bans.retain(|_, ban| !ended(ban));
         peers
     }
 }
@@ -191,7 +212,7 @@ mod tests {
         let (mut penalties, now) = (Penalties::new(Duration::from_secs(60)), Instant::now());
         let (one, two) = (PeerId::random(), PeerId::random());
         penalties.ban_for_a_while(one, now);
-        penalties.ban(two);
+        penalties.ban(two, None);
         assert!(penalties.expire(after(now, 59_000)).is_empty());
         assert_eq!(penalties.expire(after(now, 60_000)), vec![one]);
         assert!(penalties.is_banned(&two));
