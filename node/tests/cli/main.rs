@@ -10,6 +10,7 @@ mod init;
 mod json_log;
 mod misread;
 mod operating;
+mod operator;
 mod outages;
 mod page;
 mod receipts;

@@ -21,6 +21,7 @@ mod intake;
 mod joining;
 mod later_rules;
 mod local_payments;
+mod operator;
 mod payments;
 mod rejections;
 mod restart;
