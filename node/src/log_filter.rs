@@ -26,7 +26,7 @@ pub(crate) enum LogFilterError {
     Invalid(Fault),
     #[error("the filter is longer than {LOG_FILTER_BYTES_MAX} bytes")]
     TooLong,
-    #[error("this node runs inside another program, which owns the log; change the level there")]
+    #[error("this node runs inside another program, which owns the log")]
     NotOwned,
     #[error("the logger refused the filter: {0}")]
     Reload(String),

@@ -128,7 +128,7 @@ async fn a_ban_holds_for_a_reserved_validator_until_it_is_lifted_n_17() {
     let bans = own.call("listbanned", json!([])).await;
     assert_eq!((&bans[0]["peer_id"], &bans[0]["automatic"]), (&json!(peer), &json!(false)));
     assert!((86_000..86_400).contains(&bans[0]["seconds_left"].as_u64().unwrap()), "{bans}");
-    own.refuses("addpeer", json!([tcp_address(validator).to_string()]), -1, "unbanpeer").await;
+    own.refuses("addpeer", json!([tcp_address(validator).to_string()]), -1, "is banned").await;
 
     assert_eq!(own.call("unbanpeer", json!([peer])).await, json!({"was_banned": true}));
     assert_eq!(own.call("unbanpeer", json!([peer])).await, json!({"was_banned": false}));
@@ -187,7 +187,7 @@ async fn peers_change_only_with_unsafe_methods_and_an_embedded_node_does_not_own
     let cluster = Cluster::start(1).await;
     let own = Operated::configured(&cluster, "").await;
     for method in ["addpeer", "droppeer", "banpeer", "unbanpeer"] {
-        own.refuses(method, json!([stranger().to_string()]), -32_601, "unsafe_methods").await;
+        own.refuses(method, json!([stranger().to_string()]), -32_601, "unsafe method").await;
     }
     assert_eq!(own.call("listbanned", json!([])).await, json!([]));
     own.refuses("setloglevel", json!(["debug"]), -1, "owns the log").await;

@@ -24,21 +24,21 @@ pub(in crate::network) type Order = Box<dyn FnOnce(&mut PeerManager, Instant) + 
 pub(crate) enum PeerError {
     #[error("this node's network is not running")]
     NoNetwork,
-    #[error("the network task is busy; try again")]
+    #[error("the network task is busy")]
     Busy,
-    #[error("the network task did not answer in time, so the result is unknown; try again")]
+    #[error("the network task did not answer in time, so the result is unknown")]
     Timeout,
     #[error("this is the node's own peer id")]
     OwnId,
     #[error("the address cannot be dialled: {0}")]
     Undialable(&'static str),
-    #[error("the peer is banned; lift the ban with unbanpeer first")]
+    #[error("the peer is banned")]
     Banned,
     #[error("network.reserved_only is set, and the peer is not in network.reserved")]
     NotReserved,
-    #[error("{ADDED_ADDRESSES_MAX} addresses were added already; remove some with droppeer")]
+    #[error("{ADDED_ADDRESSES_MAX} addresses were added already")]
     TooManyAddresses,
-    #[error("the operator has banned {OPERATOR_BANS_MAX} peers already; lift some bans with unbanpeer")]
+    #[error("the operator has banned {OPERATOR_BANS_MAX} peers already")]
     TooManyBans,
 }
 
