@@ -6,7 +6,8 @@ use super::context::Context;
 use super::method::Args;
 use super::methods::define::{Details, cost, methods};
 use super::methods::{
-    addresses, chain, consensus, finality, headers, network, outputs, pool, receipts, subscriptions, transactions,
+    addresses, chain, consensus, finality, headers, network, operator, outputs, pool, receipts, subscriptions,
+    transactions,
 };
 use super::schema::Schemas;
 use crate::query::{RpcError, code};
@@ -34,6 +35,7 @@ subjects![
     ("Addresses", addresses),
     ("Pool", pool),
     ("Network", network),
+    ("Operator", operator),
     ("Consensus", consensus),
     ("Subscriptions", subscriptions),
     ("Control", self),

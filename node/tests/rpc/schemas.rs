@@ -96,6 +96,7 @@ async fn every_method_is_routed_and_conforms_with_large_amounts_as_text() {
     for method in methods().filter(|method| method["x-notification"].is_null()) {
         let name = method["name"].as_str().unwrap();
         let params = match (name, method["params"][0]["name"].as_str()) {
+            ("addpeer", _) => method["x-example-params"].clone(),
             ("getmempoolentry", _) => json!([pooled]),
             ("gettxout", _) => json!([paid.txid(), 0]),
             ("getrawtransaction", _) => json!([paid.txid(), true]),
@@ -110,6 +111,12 @@ async fn every_method_is_routed_and_conforms_with_large_amounts_as_text() {
             _ => method["x-example-params"].clone(),
         };
         let answer = post_to(&server, "/?amounts=text", name, params).await.json();
+        if method["tags"][0]["name"] == "Operator" {
+            // This node has neither a swarm nor a logger. The tests `node` and `cli` call real ones.
+            let reason = if name == "setloglevel" { "log-not-owned" } else { "no-network" };
+            assert_eq!(answer["error"]["data"]["reason"], reason, "{name}");
+            continue;
+        }
         assert_eq!(answer.get("error"), None, "{name}");
         assert_result(name, &answer["result"]);
         large += large_amounts(&answer["result"]);
