@@ -96,7 +96,7 @@ async fn an_added_peer_is_dialled_until_it_is_dropped() {
     assert_eq!(listed().await[0]["address"], address);
     within("a failed dial", async || listed().await[0]["error"].is_string().then_some(())).await;
     other.call("setnetworkactive", json!([true])).await;
-    own.connects_to(&peer).await;
+    within("a ready peer", async || (listed().await[0]["connected"] == true).then_some(())).await;
     assert_eq!(own.call("addpeer", json!([address])).await["was_connected"], true);
     assert_eq!(listed().await.as_array().unwrap().len(), 1);
 

@@ -179,6 +179,8 @@ impl PeerManager {
         let before = self.state_of(peer)?;
         self.book.remove_added(&peer);
         self.drop_peer(peer);
+        // Kademlia's next search would dial it from the routing table.
+        self.actions.push_back(Action::Route(peer, Vec::new()));
         self.publish_bootstrap();
         if before.is_connected || before.is_added {
             tracing::info!(%peer, "the operator dropped a peer");
