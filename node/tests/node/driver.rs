@@ -20,7 +20,7 @@ use timecoin_node::verify::seen::SeenVotes;
 use timecoin_node::verify::{DriverInput, VerifierOutputs};
 use timecoin_node::view::{News, Question, SubmitError, View};
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
-use timecoin_protocol::engine::{Admitted, Config, Engine, Path, Status, Tuning};
+use timecoin_protocol::engine::{Admitted, Config, Engine, Event, Path, RejectReason, Status, Time, Tuning};
 use timecoin_protocol::finality::Certificate;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::Txid;
@@ -228,4 +228,20 @@ fn readers_hear_of_a_payments_life_in_order_and_find_it_at_each_station() {
 
 fn next(news: &mut broadcast::Receiver<News>) -> News {
     soon("news", news.recv()).unwrap()
+}
+
+#[test]
+fn the_expiry_of_a_late_copy_does_not_replace_the_first_reason() {
+    let fixture = crate::support::fixture();
+    let (mut readers, mut news) = (Readers::new(Arc::clone(&fixture.view)), fixture.view.subscribe());
+    let (rejected, unseen) = (Txid([1; 32]), Txid([2; 32]));
+    for (txid, reason) in
+        [(rejected, RejectReason::Evicted), (rejected, RejectReason::Expired), (unseen, RejectReason::Expired)]
+    {
+        readers.tell(Event::Status { txid, status: Status::Rejected(reason), at: Time(0) });
+    }
+    let status = |txid| fixture.view.outcome(&txid).unwrap().status;
+    assert_eq!(status(rejected), Status::Rejected(RejectReason::Evicted));
+    assert_eq!(status(unseen), Status::Rejected(RejectReason::Expired));
+    assert_eq!(std::iter::from_fn(|| news.try_recv().ok()).count(), 2);
 }
