@@ -33,3 +33,6 @@ pub const RECENT_PAYMENTS_MAX: usize = 64;
 pub const SPAN_SAMPLES_MAX: usize = 256;
 /// Blocks that are searched at the start for payments to show on the overview.
 pub const RECALLED_BLOCKS_MAX: usize = 4_096;
+/// Maximum number of `../` in a link, so that a long path cannot inflate the "not found" page. Real
+/// pages need two.
+pub const PATH_DEPTH_MAX: usize = 16;

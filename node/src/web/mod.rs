@@ -3,13 +3,15 @@
 //! A request passes the `Host` check against DNS rebinding, is routed by [`pages`], and is answered
 //! from the [`View`] and storage through [`query`](crate::query). The work a visitor can
 //! cause is limited ([`bounds`]): lists are paginated, few requests read the database at once, and
-//! everything runs on low-priority threads.
+//! everything runs on low-priority threads. All URLs are relative ([`root`]), so a proxy can serve
+//! the pages under any path.
 
 mod activity;
 mod bounds;
 mod live;
 mod pages;
 mod plot;
+mod root;
 mod text;
 
 use crate::http_server::{self, Hosts};

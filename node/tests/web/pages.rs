@@ -1,6 +1,6 @@
 //! Every page opens, has no broken links, and withstands hostile input.
 
-use crate::site::{PATIENCE, Site, check, get_with, visit_all};
+use crate::site::{PATIENCE, Site, check, get_with, links, resolve, visit_all};
 use crate::support::http::{request, send};
 use crate::support::{COIN_UNITS, FEE_UNITS, address};
 use timecoin_node::wallet::PaymentRequest;
@@ -64,10 +64,10 @@ async fn a_search_leads_to_whatever_has_this_name() {
         (validator.to_string(), format!("/validators#{validator}")),
     ] {
         let response = site.get(&format!("/search?q={text}")).await;
-        assert_eq!((response.status, response.header("location")), (303, Some(place.as_str())), "{text}");
+        assert_eq!((response.status, response.header("location")), (303, Some(format!(".{place}").as_str())), "{text}");
     }
     let by_hash = site.get(&format!("/block/{}", block.commit.block)).await;
-    assert_eq!(by_hash.header("location"), Some("/block/1"));
+    assert_eq!(by_hash.header("location"), Some("../block/1"));
 }
 
 #[tokio::test]
@@ -95,6 +95,18 @@ async fn what_does_not_exist_gets_a_page_that_helps() {
             response.body.contains(said) && response.body.contains("its height or its hash"),
             "{path}: {response:?}"
         );
+    }
+}
+
+#[tokio::test]
+async fn a_missing_page_links_to_the_overview_from_any_depth() {
+    let site = Site::new(Support::default()).await;
+    for path in ["/nowhere", "/validators/", "/block/x", "/payment/12/receipt", "/address/x/request", "/a/b/c/d?e=/f"] {
+        let page = site.get(path).await;
+        let targets: Vec<String> = links(&page.body).iter().map(|link| resolve(path, link)).collect();
+        for target in ["/", "/search", "/validators"] {
+            assert!(targets.iter().any(|found| found == target), "{path} links to {targets:?}");
+        }
     }
 }
 

@@ -73,24 +73,37 @@ pub async fn visit_all(address: SocketAddr) -> BTreeMap<String, Response> {
         check(&path, &response);
         let target = response.header("location").map(str::to_owned);
         let found = links(&response.body).into_iter().chain(target);
-        let paths = found.map(|link| link.split('#').next().unwrap().to_owned());
+        let paths: Vec<String> = found.map(|link| resolve(&path, &link)).collect();
         seen.insert(path, response);
-        open.extend(paths.filter(|path| !path.is_empty() && !seen.contains_key(path)));
+        // Forms need input, and the module is not text.
+        let is_page = |path: &String| path != "/search" && !path.contains(".wasm?");
+        open.extend(paths.into_iter().filter(|path| is_page(path) && !seen.contains_key(path)));
     }
     seen
 }
 
-/// Returns the URLs of the text resources that a page links to. All links must be local, except
-/// payment URIs.
-fn links(html: &str) -> Vec<String> {
+/// Returns the URLs of a page's links, forms and files, except payment URIs and anchors.
+pub fn links(html: &str) -> Vec<String> {
     let after = html.split([' ', '\n']).filter_map(|word| {
         let (name, rest) = word.split_once("=\"")?;
-        ["href", "src"].contains(&name).then(|| rest.split('"').next().unwrap().to_owned())
+        ["href", "src", "action", "data-script", "data-module"]
+            .contains(&name)
+            .then(|| rest.split('"').next().unwrap().to_owned())
     });
-    let links = after.filter(|link| !link.starts_with("timecoin:") && !link.contains(".wasm?"));
-    let links: Vec<String> = links.collect();
-    assert!(links.iter().all(|link| link.starts_with('/') || link.starts_with('#')), "{links:?}");
-    links
+    after.filter(|link| !link.starts_with("timecoin:") && !link.starts_with('#')).collect()
+}
+
+/// Returns the path and query of a link on the page `from`. The link must be relative, and must not
+/// lead above the root: under a sub-path it would leave the explorer.
+pub fn resolve(from: &str, link: &str) -> String {
+    assert!(link.starts_with("./") || link.starts_with("../"), "{from} has the link {link}");
+    let mut directory = from.split('?').next().unwrap().rsplit_once('/').unwrap().0;
+    let mut rest = link.split('#').next().unwrap().trim_start_matches("./");
+    while let Some(below) = rest.strip_prefix("../") {
+        directory = directory.rsplit_once('/').unwrap_or_else(|| panic!("{link} on {from} leads above the root")).0;
+        rest = below;
+    }
+    format!("{directory}/{rest}")
 }
 
 /// Checks the properties common to all responses and pages.
@@ -110,6 +123,11 @@ pub fn check(path: &str, response: &Response) {
         assert!(html.starts_with("<!doctype html>\n<html lang=\"en\">"), "{path}: {html}");
         for part in ["<main ", "<h1", "<title>", "name=\"viewport\"", "role=\"search\""] {
             assert!(html.contains(part), "{path} lacks {part}");
+        }
+        if path.starts_with('/') {
+            for link in links(html) {
+                resolve(path, &link);
+            }
         }
         // The content security policy would block these.
         for part in [" style=", "<style", " onclick=", "<script>", "javascript:"] {

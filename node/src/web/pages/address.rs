@@ -5,6 +5,7 @@ use crate::query::{Entry, Extent, History, Reader, RpcError, balance_of, history
 use crate::store::Heights;
 use crate::web::bounds::{BALANCE_OUTPUTS_MAX, HISTORY_OUTPUTS_MAX, PAGE_TRANSACTIONS_MAX};
 use crate::web::live::Subject;
+use crate::web::root::Root;
 use crate::web::text::{Id, Moment, Money};
 use crate::web::{Site, page};
 use askama::Template;
@@ -54,20 +55,21 @@ struct Payment {
 
 pub async fn show(
     State(site): State<Arc<Site>>,
+    root: Root,
     Path(text): Path<String>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Result<Response> {
     let owner = match parse_address(&text, site.context.network()) {
         Ok(owner) => owner,
-        Err(error) => return Ok(site.no_address(&text, &error)),
+        Err(error) => return Ok(site.no_address(root, &text, &error)),
     };
     let before = parameter(query.as_deref(), "before").and_then(|place| place_of(&place));
     let subject = Subject::Address(owner);
     site.changed(&subject, &headers).await?;
     let frame = match before {
-        None => site.live_frame("", site.version(&subject)),
-        Some(_) => site.frame(""),
+        None => site.live_frame(root, "", site.version(&subject)),
+        Some(_) => site.frame(root, ""),
     };
     let read = site.context.blocking(move |context| read(context, &owner, before, frame));
     Ok(page(StatusCode::OK, &read.await?))

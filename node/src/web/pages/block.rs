@@ -3,12 +3,13 @@
 use super::{Frame, paid, parameter};
 use crate::query::{Reader, RpcError};
 use crate::web::bounds::PAGE_TRANSACTIONS_MAX;
+use crate::web::root::Root;
 use crate::web::text::{Id, Moment, Money, count};
 use crate::web::{Site, page};
 use askama::Template;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Redirect, Response, Result};
+use axum::response::{Response, Result};
 use std::sync::Arc;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::CommittedBlock;
@@ -58,6 +59,7 @@ struct Facts {
 
 pub async fn show(
     State(site): State<Arc<Site>>,
+    root: Root,
     Path(text): Path<String>,
     RawQuery(query): RawQuery,
 ) -> Result<Response> {
@@ -67,19 +69,19 @@ pub async fn show(
         (_, Ok(hash)) => {
             let found = site.context.blocking(move |context| height_of(context, &hash)).await?;
             return Ok(match found {
-                Some(height) => Redirect::to(&format!("/block/{height}")).into_response(),
-                None => site.missing("There is no such block", "This node has no block with this hash.", &text),
+                Some(height) => root.redirect(&format!("block/{height}")),
+                None => site.missing(root, "There is no such block", "This node has no block with this hash.", &text),
             });
         }
-        _ => return Ok(site.missing("This is not a block", hint, &text)),
+        _ => return Ok(site.missing(root, "This is not a block", hint, &text)),
     };
     let tip = site.context.view.state.load().height;
     if height > tip {
         let said = format!("The last block is {tip}.");
-        return Ok(site.missing("This block does not exist yet", &said, &text));
+        return Ok(site.missing(root, "This block does not exist yet", &said, &text));
     }
     if height == Height(0) {
-        return Ok(page(StatusCode::OK, &genesis(&site, tip)));
+        return Ok(page(StatusCode::OK, &genesis(&site, root, tip)));
     }
     let from = parameter(query.as_deref(), "from").and_then(|from| from.parse().ok()).unwrap_or_default();
     let Some(found) = site.context.blocking(move |context| Ok(context.view.chain.block(height)?)).await? else {
@@ -88,11 +90,11 @@ pub async fn show(
             Some(_) => format!("This node lacks {gaps}, since it took a snapshot instead. Others may have this one."),
             None => "This node has only later blocks. Others may have this one.".to_owned(),
         };
-        return Ok(site.missing("This node does not have this block", &said, &text));
+        return Ok(site.missing(root, "This node does not have this block", &said, &text));
     };
     let state = site.context.view.state.load_full();
     let is_member = state.is_validator(&found.block.header.proposer);
-    Ok(page(StatusCode::OK, &block(site.frame(""), &found, tip, from, is_member)))
+    Ok(page(StatusCode::OK, &block(site.frame(root, ""), &found, tip, from, is_member)))
 }
 
 /// Returns the height of the block with this hash, genesis included.
@@ -138,12 +140,12 @@ fn block(frame: Frame, found: &CommittedBlock, tip: Height, from: usize, is_memb
 }
 
 /// Describes genesis, which has a supply but no payments, proposer or signatures.
-fn genesis(site: &Site, tip: Height) -> Block {
+fn genesis(site: &Site, root: Root, tip: Height) -> Block {
     let view = &site.context.view;
     let outputs = &view.genesis.outputs;
     let sum = Amount::checked_sum(outputs.iter().map(|output| output.amount)).unwrap_or_default();
     Block {
-        frame: site.frame(""),
+        frame: site.frame(root, ""),
         height: 0,
         hash: Id::new(view.genesis_hash),
         time: Moment(view.genesis.time_ms),

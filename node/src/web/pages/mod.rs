@@ -10,6 +10,7 @@ mod request;
 mod search;
 mod validators;
 
+use super::root::Root;
 use super::{Site, file, page};
 use askama::Template;
 use axum::Router;
@@ -65,6 +66,7 @@ pub fn router(site: Arc<Site>) -> Router {
 /// Parts that all pages share.
 #[derive(Debug)]
 struct Frame {
+    root: Root,
     network: String,
     files: &'static str,
     /// The active navigation entry.
@@ -85,29 +87,29 @@ struct Missing<'a> {
 }
 
 impl Site {
-    fn frame(&self, place: &'static str) -> Frame {
+    fn frame(&self, root: Root, place: &'static str) -> Frame {
         let network = self.context.view.genesis.name.clone();
-        Frame { network, files: &FILES, place, version: None, search: String::new() }
+        Frame { root, network, files: &FILES, place, version: None, search: String::new() }
     }
 
-    fn live_frame(&self, place: &'static str, version: String) -> Frame {
-        Frame { version: Some(version), ..self.frame(place) }
+    fn live_frame(&self, root: Root, place: &'static str, version: String) -> Frame {
+        Frame { version: Some(version), ..self.frame(root, place) }
     }
 
     /// Returns the error page for an invalid address.
-    fn no_address(&self, address: &str, error: &AddressError) -> Response {
-        self.missing("This is not an address of this network", &format!("{error}."), address)
+    fn no_address(&self, root: Root, address: &str, error: &AddressError) -> Response {
+        self.missing(root, "This is not an address of this network", &format!("{error}."), address)
     }
 
     /// Returns the "not found" page, with search hints.
-    fn missing(&self, title: &str, text: &str, search: &str) -> Response {
-        let frame = Frame { search: search.to_owned(), ..self.frame("") };
+    fn missing(&self, root: Root, title: &str, text: &str, search: &str) -> Response {
+        let frame = Frame { search: search.to_owned(), ..self.frame(root, "") };
         page(StatusCode::NOT_FOUND, &Missing { frame, title, text, prefix: self.context.network().prefix() })
     }
 }
 
-async fn unknown(State(site): State<Arc<Site>>) -> Response {
-    site.missing("There is no such page", "The address may be incomplete.", "")
+async fn unknown(State(site): State<Arc<Site>>, root: Root) -> Response {
+    site.missing(root, "There is no such page", "The address may be incomplete.", "")
 }
 
 /// Returns a decoded query parameter.

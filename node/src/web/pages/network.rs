@@ -7,6 +7,7 @@ use crate::query::duration;
 use crate::sync::SyncState;
 use crate::web::bounds::PAGE_MEMBERS_MAX;
 use crate::web::live::Subject;
+use crate::web::root::Root;
 use crate::web::text::{Id, Moment, Money};
 use crate::web::{Site, page};
 use askama::Template;
@@ -53,9 +54,9 @@ struct Version {
     nodes: usize,
 }
 
-pub async fn show(State(site): State<Arc<Site>>, headers: HeaderMap) -> Result<Response> {
+pub async fn show(State(site): State<Arc<Site>>, root: Root, headers: HeaderMap) -> Result<Response> {
     site.changed(&Subject::Blocks, &headers).await?;
-    let frame = site.live_frame("network", site.version(&Subject::Blocks));
+    let frame = site.live_frame(root, "network", site.version(&Subject::Blocks));
     let view = &site.context.view;
     let (peers, state) = (view.peers.load(), view.state.load_full());
     let said = match SyncState::of(view) {

@@ -7,6 +7,7 @@ use crate::quorum::Heard;
 use crate::web::activity::FinalPayment;
 use crate::web::live::Subject;
 use crate::web::plot::Plot;
+use crate::web::root::Root;
 use crate::web::text::{Id, Moment, Money, count, sentence};
 use crate::web::{Site, failed, html};
 use askama::Template;
@@ -57,7 +58,7 @@ struct Quorum {
     is_enough: bool,
 }
 
-pub async fn show(State(site): State<Arc<Site>>, headers: HeaderMap) -> Result<Response> {
+pub async fn show(State(site): State<Arc<Site>>, root: Root, headers: HeaderMap) -> Result<Response> {
     let subject = Subject::Everything;
     site.changed(&subject, &headers).await?;
     // Render once for all waiting browsers.
@@ -65,13 +66,13 @@ pub async fn show(State(site): State<Arc<Site>>, headers: HeaderMap) -> Result<R
     // Take the version first, so that later changes produce a newer one.
     let version = site.version(&subject);
     if latest.0 != version {
-        *latest = (version.clone(), read(&site, version).await?);
+        *latest = (version.clone(), read(&site, root, version).await?);
     }
     Ok(html(StatusCode::OK, latest.1.clone()))
 }
 
-async fn read(site: &Site, version: String) -> Result<Bytes> {
-    let frame = site.live_frame("overview", version);
+async fn read(site: &Site, root: Root, version: String) -> Result<Bytes> {
+    let frame = site.live_frame(root, "overview", version);
     let now = now();
     let plot = Plot::new(site.activity.spans(now), now);
     let payments = site.activity.payments(LATEST).iter().map(payment).collect();

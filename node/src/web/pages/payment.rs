@@ -4,12 +4,13 @@ use super::{Frame, outputs, paid};
 use crate::query::{Progress, Reader, RpcError, memo_text};
 use crate::web::bounds::PAGE_OUTPUTS_MAX;
 use crate::web::live::Subject;
+use crate::web::root::Root;
 use crate::web::text::{Id, Moment, Money, count, sentence};
 use crate::web::{Site, page};
 use askama::Template;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::{IntoResponse, Redirect, Response, Result};
+use axum::response::{Response, Result};
 use std::sync::Arc;
 use timecoin_api::{Cause, Step};
 use timecoin_protocol::address::Owner;
@@ -84,22 +85,27 @@ struct Made {
     amount: Money,
 }
 
-pub async fn show(State(site): State<Arc<Site>>, Path(text): Path<String>, headers: HeaderMap) -> Result<Response> {
+pub async fn show(
+    State(site): State<Arc<Site>>,
+    root: Root,
+    Path(text): Path<String>,
+    headers: HeaderMap,
+) -> Result<Response> {
     let Ok(txid) = text.parse::<Txid>() else {
-        return Ok(site.missing("This is not a payment", "A txid has 64 hexadecimal digits.", &text));
+        return Ok(site.missing(root, "This is not a payment", "A txid has 64 hexadecimal digits.", &text));
     };
     if txid.0 == site.context.view.genesis_hash.0 {
-        return Ok(Redirect::to("/block/0").into_response());
+        return Ok(root.redirect("block/0"));
     }
     let subject = Subject::Payment(txid);
     site.changed(&subject, &headers).await?;
-    let frame = site.live_frame("", site.version(&subject));
+    let frame = site.live_frame(root, "", site.version(&subject));
     let Some(progress) = Progress::of(&site.context, txid).await? else {
         let text = "This node does not know it. It may never have been sent, was rejected and forgotten, or is in a block that \
                     this node does not have.";
         let gaps = site.context.view.chain.gaps();
         let text = if gaps.is_empty() { text.to_owned() } else { format!("{text} It lacks {gaps}.") };
-        return Ok(site.missing("There is no such payment", &text, &txid.to_string()));
+        return Ok(site.missing(root, "There is no such payment", &text, &txid.to_string()));
     };
     let found = site.context.blocking(move |context| find(context, &txid)).await?;
     let (title, body) = match found {

@@ -2,6 +2,7 @@
 
 use super::{Frame, parameter};
 use crate::query::{Issued, receipt};
+use crate::web::root::Root;
 use crate::web::{POLICY, Site, page};
 use askama::Template;
 use axum::extract::{Path, RawQuery, State};
@@ -37,10 +38,10 @@ impl Site {
 }
 
 /// Returns the receipt of a payment as a file.
-pub async fn download(State(site): State<Arc<Site>>, Path(txid): Path<String>) -> Result<Response> {
+pub async fn download(State(site): State<Arc<Site>>, root: Root, Path(txid): Path<String>) -> Result<Response> {
     let Some(Issued { receipt, .. }) = site.receipt(&txid).await? else {
         let text = "Only a final payment has one. The payment's page shows its status.";
-        return Ok(site.missing("There is no such receipt", text, &txid));
+        return Ok(site.missing(root, "There is no such receipt", text, &txid));
     };
     let name = format!("attachment; filename=\"payment-{}.txt\"", txid.get(..8).unwrap_or_default());
     let headers = [(CONTENT_TYPE, "text/plain; charset=utf-8".to_owned()), (CONTENT_DISPOSITION, name)];
@@ -48,7 +49,7 @@ pub async fn download(State(site): State<Arc<Site>>, Path(txid): Path<String>) -
 }
 
 /// Returns the receipt verification page, prefilled if a payment is named.
-pub async fn check(State(site): State<Arc<Site>>, RawQuery(query): RawQuery) -> Result<Response> {
+pub async fn check(State(site): State<Arc<Site>>, root: Root, RawQuery(query): RawQuery) -> Result<Response> {
     let found = match parameter(query.as_deref(), "payment") {
         Some(txid) => site.receipt(&txid).await?,
         None => None,
@@ -66,6 +67,6 @@ pub async fn check(State(site): State<Arc<Site>>, RawQuery(query): RawQuery) -> 
     };
     // Allow WebAssembly, but still only the node's own scripts.
     let policy = POLICY.replace("script-src 'self'", "script-src 'self' 'wasm-unsafe-eval'");
-    let page = page(StatusCode::OK, &Check { frame: site.frame("receipt"), genesis, receipt, checkpoint });
+    let page = page(StatusCode::OK, &Check { frame: site.frame(root, "receipt"), genesis, receipt, checkpoint });
     Ok(([(CONTENT_SECURITY_POLICY, policy)], page).into_response())
 }

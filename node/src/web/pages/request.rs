@@ -3,6 +3,7 @@
 use super::{Frame, parameter};
 use crate::wallet::{PaymentRequest, RequestError, parse_amount};
 use crate::web::bounds::QR_CODE_VERSION_MAX;
+use crate::web::root::Root;
 use crate::web::text::{Id, Money, sentence};
 use crate::web::{Site, page};
 use askama::Template;
@@ -52,17 +53,22 @@ enum Problem {
     TooLong(#[from] DataTooLong),
 }
 
-pub async fn show(State(site): State<Arc<Site>>, Path(text): Path<String>, RawQuery(query): RawQuery) -> Response {
+pub async fn show(
+    State(site): State<Arc<Site>>,
+    root: Root,
+    Path(text): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Response {
     let owner = match parse_address(&text, site.context.network()) {
         Ok(owner) => owner,
-        Err(error) => return site.no_address(&text, &error),
+        Err(error) => return site.no_address(root, &text, &error),
     };
     let field = |name| parameter(query.as_deref(), name).unwrap_or_default();
     let (amount, reference, label) = (field("amount"), field("reference"), field("label"));
     let made = make(&site, owner, amount.trim(), &reference, &label).map_err(|problem| sentence(&problem.to_string()));
     let status = if made.is_ok() { StatusCode::OK } else { StatusCode::BAD_REQUEST };
     let address = Id::new(site.context.address(&owner));
-    page(status, &Request { frame: site.frame(""), address, amount, reference, label, made })
+    page(status, &Request { frame: site.frame(root, ""), address, amount, reference, label, made })
 }
 
 fn make(site: &Site, to: Owner, amount: &str, reference: &str, label: &str) -> Result<Made, Problem> {

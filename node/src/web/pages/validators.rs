@@ -7,6 +7,7 @@ use crate::standing::{Place, Standing, Standings, Vote, real_total, real_weight}
 use crate::view::View;
 use crate::web::bounds::PAGE_MEMBERS_MAX;
 use crate::web::live::Subject;
+use crate::web::root::Root;
 use crate::web::text::{Id, Money};
 use crate::web::{Site, page};
 use askama::Template;
@@ -40,9 +41,14 @@ struct Member {
     signed: String,
 }
 
-pub async fn show(State(site): State<Arc<Site>>, RawQuery(query): RawQuery, headers: HeaderMap) -> Result<Response> {
+pub async fn show(
+    State(site): State<Arc<Site>>,
+    root: Root,
+    RawQuery(query): RawQuery,
+    headers: HeaderMap,
+) -> Result<Response> {
     site.changed(&Subject::Blocks, &headers).await?;
-    let frame = site.live_frame("validators", site.version(&Subject::Blocks));
+    let frame = site.live_frame(root, "validators", site.version(&Subject::Blocks));
     let number = parameter(query.as_deref(), "page").and_then(|page| page.parse().ok()).unwrap_or(1_usize).max(1);
     let from = (number - 1).saturating_mul(PAGE_MEMBERS_MAX);
     let view = &site.context.view;
@@ -50,7 +56,7 @@ pub async fn show(State(site): State<Arc<Site>>, RawQuery(query): RawQuery, head
     let standings = Standings::of(&state, &view.genesis.params);
     let all = ranked(&state, &standings);
     if from >= all.len() && number > 1 {
-        return Ok(site.missing("There is no such page", &format!("There are {} validators.", all.len()), ""));
+        return Ok(site.missing(root, "There is no such page", &format!("There are {} validators.", all.len()), ""));
     }
     let members = members(view, &state, &standings, all.iter().skip(from).take(PAGE_MEMBERS_MAX));
     let more = from.saturating_add(PAGE_MEMBERS_MAX) < all.len();
