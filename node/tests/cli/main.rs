@@ -17,6 +17,7 @@ mod recovery_page;
 mod relaunch;
 mod release;
 mod remedies;
+mod replay;
 mod run;
 mod stopped_node;
 mod stored_files;
@@ -25,3 +26,5 @@ mod timed;
 mod validators_page;
 mod wallet;
 mod watch;
+#[path = "../wire/mod.rs"]
+mod wire;

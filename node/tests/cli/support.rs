@@ -7,7 +7,7 @@ mod process_support;
 #[cfg(unix)]
 pub use process_support::let_children_hang_up;
 pub use process_support::skipping::{is_installed, skip};
-pub use process_support::{Process, build_beside};
+pub use process_support::{PATIENCE, Process, build_beside};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
