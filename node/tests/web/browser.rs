@@ -21,21 +21,21 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const NARROW: u32 = 360;
 
 /// A browser controlled over a pipe with the DevTools protocol.
-struct Browser {
+pub struct Browser {
     process: Child,
     input: ChildStdin,
     messages: Receiver<Value>,
     session: Option<String>,
     calls: u64,
     /// Console errors and content security policy violations.
-    complaints: Vec<String>,
+    pub complaints: Vec<String>,
     loaded: u64,
     _home: tempfile::TempDir,
 }
 
 impl Browser {
     /// Starts a browser, or returns `None` if it is not installed.
-    fn start() -> Option<Self> {
+    pub fn start() -> Option<Self> {
         if !is_installed("chromium") {
             return None;
         }
@@ -67,7 +67,7 @@ impl Browser {
         Some(browser)
     }
 
-    fn call(&mut self, method: &str, params: Value) -> Value {
+    pub fn call(&mut self, method: &str, params: Value) -> Value {
         self.calls += 1;
         let mut call = json!({"id": self.calls, "method": method, "params": params});
         if let Some(session) = &self.session {
@@ -98,7 +98,7 @@ impl Browser {
     }
 
     /// Opens a page and waits until it has loaded.
-    fn open(&mut self, url: &str) {
+    pub fn open(&mut self, url: &str) {
         let before = self.loaded;
         self.call("Page.navigate", json!({"url": url}));
         while self.loaded == before {
@@ -115,7 +115,7 @@ impl Browser {
     }
 
     /// Evaluates an expression, awaiting it if it is a promise.
-    fn evaluate(&mut self, expression: &str) -> Value {
+    pub fn evaluate(&mut self, expression: &str) -> Value {
         let params = json!({"expression": expression, "awaitPromise": true, "returnByValue": true});
         let result = self.call("Runtime.evaluate", params);
         assert!(result.get("exceptionDetails").is_none(), "{expression}: {result}");
@@ -145,7 +145,7 @@ const SHOWN: &str = "new Promise((resolve) => new MutationObserver(() => resolve
     document.getElementById('payments'), {childList: true, subtree: true}))";
 
 /// An address that only receives.
-const PAYEE: &str = "dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3";
+pub const PAYEE: &str = "dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3";
 
 /// A development network with some payments.
 struct Dev {
@@ -252,7 +252,7 @@ fn pages_fit_a_telephone_and_show_a_payment_at_once() {
 }
 
 /// A script that resolves with the milliseconds from page load to receipt verification.
-const CHECKED: &str = "new Promise((resolve) => { const look = () => { const after = document.documentElement.dataset.checkedAfter; \
+pub const CHECKED: &str = "new Promise((resolve) => { const look = () => { const after = document.documentElement.dataset.checkedAfter; \
     after ? resolve(Number(after)) : setTimeout(look, 2); }; look(); })";
 
 /// A script that corrupts every 13th character of the receipt in turn, and counts the texts that

@@ -3,6 +3,7 @@
 
 mod browser;
 mod explain;
+mod nginx;
 mod node;
 mod pages;
 #[path = "../process_support/mod.rs"]
@@ -10,3 +11,5 @@ mod process_support;
 mod site;
 #[path = "../rpc/support/mod.rs"]
 mod support;
+#[path = "../wire/mod.rs"]
+mod wire;
