@@ -45,9 +45,13 @@ pub async fn many_signers(
 /// # Errors
 /// A payment cannot be encoded as a request.
 pub fn forged(count: usize, seed: u64) -> Result<Payments, Failure> {
-    let keys = account_keys(seed, 1);
-    let coin = |index| Input { outpoint: OutPoint { txid: Txid([1; 32]), index }, amount: Amount(1_000_000) };
-    (0..).take(count).map(|index| send_params(&gather(&[coin(index)], &keys, 1, &GenesisHash([0; 32])))).collect()
+    (0..).take(count).map(|index| send_params(&forgery(index, seed))).collect()
+}
+
+/// Returns one payment that is signed for another network. Each `index` gives another.
+pub fn forgery(index: u32, seed: u64) -> Transaction {
+    let coin = Input { outpoint: OutPoint { txid: Txid([1; 32]), index }, amount: Amount(1_000_000) };
+    gather(&[coin], &account_keys(seed, 1), 1, &GenesisHash([0; 32]))
 }
 
 /// Returns a payment of one coin from each key to the first key.

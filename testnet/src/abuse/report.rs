@@ -58,11 +58,15 @@ fn name(row: &Row) -> &'static str {
     row.attack.map_or("no attack", Attack::name)
 }
 
+/// Returns a violation if the median finality is too slow for a baseline of `calm_ms`.
+pub(super) fn slowdown(finality: &Latency, calm_ms: f64) -> Option<String> {
+    let is_slow = finality.p50_ms > (calm_ms * SLOWDOWN_MAX).max(FINALITY_FREE_MS);
+    is_slow.then(|| format!("finality takes {:.0} ms, and {calm_ms:.0} ms without an attack", finality.p50_ms))
+}
+
 fn judge(row: &Row, calm_ms: f64) -> Vec<String> {
     let mut violations = row.violations.clone();
-    if row.finality.p50_ms > (calm_ms * SLOWDOWN_MAX).max(FINALITY_FREE_MS) {
-        violations.push(format!("finality takes {:.0} ms, and {calm_ms:.0} ms without an attack", row.finality.p50_ms));
-    }
+    violations.extend(slowdown(&row.finality, calm_ms));
     if row.memory_bytes_max > MEMORY_BYTES_MAX {
         violations.push(format!("a node takes {} MB of memory", row.memory_bytes_max / 1_000_000));
     }

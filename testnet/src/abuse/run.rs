@@ -22,7 +22,7 @@ use timecoin_protocol::validator::{Height, Round};
 use timecoin_protocol::wire::StatusRequest;
 
 /// Time allowed for payments to settle after an attack.
-const SETTLE: Duration = Duration::from_secs(60);
+pub(super) const SETTLE: Duration = Duration::from_secs(60);
 /// Timeout for a new peer's first response.
 const NEWCOMER_TIMEOUT: Duration = Duration::from_secs(20);
 /// Payments per second before the first attack.

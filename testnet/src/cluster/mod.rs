@@ -12,6 +12,7 @@ use crate::failure::Failure;
 use crate::rpc::NodeClient;
 use futures::future::{join_all, select_all};
 use serde_json::{Value, json};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -72,6 +73,12 @@ impl Cluster {
     #[must_use]
     pub const fn endpoints(&self) -> &Endpoints {
         &self.endpoints
+    }
+
+    /// Returns the address of the first node's public endpoint, if the settings open one.
+    #[must_use]
+    pub fn public_rpc(&self) -> Option<SocketAddr> {
+        self.nodes.first()?.public_rpc
     }
 
     /// Starts a follower on OS-assigned ports with an open-file limit of `files`, and waits until

@@ -4,6 +4,7 @@ use crate::failure::Failure;
 use serde::Deserialize;
 use std::ffi::OsString;
 use std::io::{Read as _, Seek as _, SeekFrom};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -47,6 +48,8 @@ pub struct NodeProcess {
     pub directory: PathBuf,
     /// Its process id.
     pub pid: u32,
+    /// Address of its public endpoint, once it has announced one.
+    pub(super) public_rpc: Option<SocketAddr>,
     log: PathBuf,
     child: Child,
     /// The node's standard input. It closes when this process dies, which stops the node. Held
@@ -104,7 +107,7 @@ impl NodeProcess {
         let mut child = command.spawn().map_err(Failure::io("start", program))?;
         let pid = child.id().unwrap_or_default();
         let lifeline = child.stdin.take();
-        Ok(Self { number, directory: directory.to_owned(), pid, log, child, _lifeline: lifeline })
+        Ok(Self { number, directory: directory.to_owned(), pid, public_rpc: None, log, child, _lifeline: lifeline })
     }
 
     /// Waits until the node reports its addresses.
@@ -125,6 +128,9 @@ impl NodeProcess {
         }
         let announcement = serde_json::from_str(&line)
             .map_err(|error| Failure::io("understand the output of", &self.directory)(error.into()))?;
+        // `Announcement` is public, and cannot get further fields.
+        let fields: serde_json::Value = serde_json::from_str(&line).unwrap_or_default();
+        self.public_rpc = fields.get("public_rpc").and_then(|url| url.as_str()?.strip_prefix("http://")?.parse().ok());
         // Keep draining the pipe until the process exits, so that the node never blocks on it.
         tokio::spawn(async move { tokio::io::copy(&mut output, &mut tokio::io::sink()).await });
         Ok(announcement)
