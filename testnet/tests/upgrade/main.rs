@@ -6,7 +6,9 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 #![cfg(unix)]
 
+#[path = "../support/mod.rs"]
 mod support;
+mod wallets;
 
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
