@@ -1,6 +1,7 @@
 //! Compares an answer with its recording.
 
-use serde_json::Value;
+use super::player::Step;
+use serde_json::{Value, json};
 use std::mem::discriminant;
 
 /// Stands for every method in [`BY_TYPE`].
@@ -42,11 +43,20 @@ const BY_TYPE: &[(&str, &str)] = &[
     ("getpeerinfo", "agent"),
 ];
 
-/// Values that have changed on purpose since the release: method, path, recorded and present text.
-const CHANGED: &[(&str, &str, &str, &str)] = &[
+/// Applies the deliberate changes since the release to a recorded answer.
+pub fn amend(step: &Step, recorded: &mut Value) {
     // The tier of a joining validator follows its bond, and no longer its weight, which is still 0.
-    ("masternodelist", ".body.result[2].tier", "free", "bronze"),
-];
+    if step.method() == "masternodelist"
+        && let Some(tier) = recorded.pointer_mut("/body/result/2/tier")
+    {
+        *tier = json!("bronze");
+    }
+    // A list of addresses is now valid, so an empty one is too short instead of the wrong type.
+    if matches!(step, Step::Post(body) if body.contains(r#""method":"getaddresshistory","params":[[],"#)) {
+        recorded["body"]["error"]["code"] = json!(-8);
+        recorded["body"]["error"]["data"]["reason"] = json!("out-of-range");
+    }
+}
 
 /// Returns the recorded fields that are missing or changed in the answer to `method`.
 pub fn differences(method: &str, recorded: &Value, answer: &Value) -> Vec<String> {
@@ -59,7 +69,6 @@ fn at(path: &str, method: &str, recorded: &Value, answer: &Value) -> Vec<String>
         return Vec::new();
     }
     match (recorded, answer) {
-        (Value::String(was), Value::String(is)) if CHANGED.contains(&(method, path, was, is)) => Vec::new(),
         (Value::Object(recorded), Value::Object(answer)) => {
             let field = |(name, recorded): (&String, &Value)| match answer.get(name) {
                 Some(answer) => at(&format!("{path}.{name}"), method, recorded, answer),
@@ -82,7 +91,6 @@ fn at(path: &str, method: &str, recorded: &Value, answer: &Value) -> Vec<String>
 
 #[test]
 fn only_additions_and_listed_fields_may_differ() {
-    use serde_json::json;
     let recorded = json!({"result": {"fee": 1, "conflict": null, "depends": ["a"], "time": 5}});
     let count = |method, result| differences(method, &recorded, &json!({"result": result})).len();
     assert_eq!(count("getmempoolentry", json!({"fee": 1, "conflict": null, "depends": ["a"], "time": 6, "new": 1})), 0);

@@ -13,8 +13,9 @@
 mod compare;
 mod player;
 mod script;
+mod types;
 
-use compare::differences;
+use compare::{amend, differences};
 use player::{Player, Step};
 use ruzstd::decoding::StreamingDecoder;
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
@@ -56,7 +57,10 @@ fn recorded_calls_get_the_answers_of_the_release() {
         record(Path::new(program));
     }
     let mut player = Player::new(Path::new(released.as_deref().unwrap_or(env!("CARGO_BIN_EXE_timed"))));
-    let entries = recording();
+    let mut entries = recording();
+    if released.is_none() {
+        entries.iter_mut().for_each(|entry| amend(&entry.step, &mut entry.answer));
+    }
     let mut changed = Vec::new();
     for Entry { step, answer } in &entries {
         let found = differences(&step.method(), answer, &player.play(step, Some(answer)));
