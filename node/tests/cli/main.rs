@@ -18,6 +18,7 @@ mod recovery_page;
 mod relaunch;
 mod release;
 mod remedies;
+mod replay;
 mod run;
 mod stopped_node;
 mod stored_files;
@@ -26,3 +27,5 @@ mod timed;
 mod validators_page;
 mod wallet;
 mod watch;
+#[path = "../wire/mod.rs"]
+mod wire;
