@@ -4,6 +4,7 @@ use super::error::{RpcError, address_reason, code};
 use crate::bounds::READ_ATTEMPTS_MAX;
 use crate::sync::SyncState;
 use crate::view::{Outcome, SubmitError, View};
+use futures::future::OptionFuture;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text, parse_address};
@@ -12,7 +13,7 @@ use timecoin_protocol::finality::Certificate;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::{OutPoint, Output, Transaction};
-use tokio::sync::Semaphore;
+use tokio::sync::{Mutex, Semaphore};
 use tokio_util::sync::CancellationToken;
 
 /// The node's state, as one group of callers reads it. Clones share the limits.
@@ -24,18 +25,25 @@ pub struct Reader {
     pub stop: CancellationToken,
     reads: Arc<Semaphore>,
     driver_calls: Arc<Semaphore>,
+    /// Held by the one read of a client that is queued or running.
+    client_read: Option<Arc<Mutex<()>>>,
 }
 
 impl Reader {
     /// Creates a reader with at most `reads_max` concurrent database reads.
     pub(crate) fn new(view: Arc<View>, stop: CancellationToken, reads_max: usize) -> Self {
         let driver_calls = Arc::new(Semaphore::new(Semaphore::MAX_PERMITS));
-        Self { view, stop, reads: Arc::new(Semaphore::new(reads_max)), driver_calls }
+        Self { view, stop, reads: Arc::new(Semaphore::new(reads_max)), driver_calls, client_read: None }
     }
 
     /// Limits the concurrent calls to the driver, whose queue all readers share.
     pub(crate) fn with_driver_calls(self, calls_max: usize) -> Self {
         Self { driver_calls: Arc::new(Semaphore::new(calls_max)), ..self }
+    }
+
+    /// Returns a reader whose reads queue one at a time, so that clients take turns at the database.
+    pub(crate) fn for_client(&self, client_read: Arc<Mutex<()>>) -> Self {
+        Self { client_read: Some(client_read), ..self.clone() }
     }
 
     /// Submits a transaction to the driver, for admission or as a dry run.
@@ -72,10 +80,11 @@ impl Reader {
         &self,
         read: impl FnOnce(&Self) -> Result<T, RpcError> + Send + 'static,
     ) -> Result<T, RpcError> {
+        let turn = OptionFuture::from(self.client_read.clone().map(Mutex::lock_owned)).await;
         let permit = Arc::clone(&self.reads).acquire_owned().await.map_err(|_| RpcError::stopping())?;
         let reader = self.clone();
         tokio::task::spawn_blocking(move || {
-            let _permit = permit;
+            let _held = (turn, permit);
             read(&reader)
         })
         .await
@@ -168,5 +177,40 @@ impl Reader {
         }
         let stored = self.view.chain.transaction(&outpoint.txid)?;
         Ok(stored.and_then(|stored| stored.transaction.body.outputs.get(index).copied()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::Store;
+    use futures::future::{join, join_all};
+    use timecoin_protocol::bounds::BOND_UNITS_MIN;
+    use timecoin_protocol::engine::Time;
+    use timecoin_testkit::{bond, devnet, key};
+
+    /// Regression test: a wallet waited seconds behind the queued reads of a few clients.
+    #[tokio::test]
+    async fn clients_take_turns_at_the_database() {
+        let dir = tempfile::tempdir().unwrap();
+        let genesis = Arc::new(devnet("turns", 60, [bond(key(1, 0).public(), BOND_UNITS_MIN)]));
+        let opened = Store::open(dir.path(), &genesis).unwrap();
+        let calls = tokio::sync::mpsc::channel(1).0;
+        let view = View::new(genesis, None, libp2p::PeerId::random(), opened.state, opened.reader, Time(0), calls);
+        let shared = Reader::new(Arc::new(view), CancellationToken::new(), 1);
+        let [busy, wallet] = [(); 2].map(|()| shared.for_client(Arc::default()));
+        let (all_queued, gate) = std::sync::mpsc::channel::<()>();
+        let order = Arc::new(std::sync::Mutex::new((gate, String::new())));
+        let reads = [(&busy, 'b'), (&busy, 'b'), (&busy, 'b'), (&wallet, 'w')].map(|(reader, name)| {
+            let order = Arc::clone(&order);
+            reader.blocking(move |_| {
+                let (gate, names) = &mut *order.lock().unwrap();
+                let _ = gate.recv();
+                names.push(name);
+                Ok(())
+            })
+        });
+        join(join_all(reads), async move { drop(all_queued) }).await;
+        assert_eq!(order.lock().unwrap().1, "bwbb");
     }
 }

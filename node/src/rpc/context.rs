@@ -7,6 +7,7 @@ use crate::query::{Reader, RpcError};
 use crate::view::View;
 use std::ops::Deref;
 use std::sync::Arc;
+use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
 /// A group of callers with the same rights. Each has a context and limits of its own, so that it
@@ -25,7 +26,7 @@ pub(super) enum Audience {
 }
 
 /// State shared by the calls of one audience. It dereferences to their [`Reader`].
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Context {
     /// Counts of finished calls.
     pub calls: Calls,
@@ -58,6 +59,11 @@ impl Context {
         tokio::spawn(Arc::clone(&waiters).run(Arc::clone(view), view.subscribe(), stop.clone()));
         tokio::spawn(Arc::clone(&router).run(Arc::clone(view), view.subscribe(), stop.clone()));
         Self { calls, waiters, unsafe_methods, audience, router, reader }
+    }
+
+    /// Returns the context for one client's calls, whose reads queue one at a time.
+    pub(super) fn for_client(&self, client_read: Arc<Mutex<()>>) -> Self {
+        Self { reader: self.reader.for_client(client_read), ..self.clone() }
     }
 
     /// Returns whether the callers are those of the public endpoint.

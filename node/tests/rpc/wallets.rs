@@ -34,8 +34,8 @@ async fn balances_come_in_the_order_of_the_request_and_tell_emptied_from_unused_
     assert_eq!(column(&answer["addresses"], "used"), json!([false, true, true]));
     let error = call(&server, "getbalances", json!([[address(2), "x"]])).await.unwrap_err();
     assert_eq!((&error["code"], &error["data"]["index"]), (&json!(-5), &json!(1)));
-    for count in [0, 101] {
-        assert_eq!(call(&server, "getbalances", json!([vec![address(2); count]])).await.unwrap_err()["code"], -8);
+    for (count, code) in [(0, -32602), (101, -8)] {
+        assert_eq!(call(&server, "getbalances", json!([vec![address(2); count]])).await.unwrap_err()["code"], code);
     }
 }
 

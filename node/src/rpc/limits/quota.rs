@@ -27,6 +27,7 @@ struct Holder {
     total: usize,
     /// Amount and connection of each lease, oldest first.
     leases: BTreeMap<u64, (usize, CancellationToken)>,
+    lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// A part of a [`Quota`], returned on drop.
@@ -35,6 +36,8 @@ pub(in crate::rpc) struct Lease {
     quota: Arc<Quota>,
     client: IpAddr,
     id: u64,
+    /// A lock that all leases of the client share.
+    pub(in crate::rpc) client_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Quota {
@@ -65,12 +68,13 @@ impl Quota {
         let holder = state.holders.entry(client).or_default();
         holder.total += amount;
         holder.leases.insert(id, (amount, evicted.clone()));
+        let client_lock = Arc::clone(&holder.lock);
         while state.total > self.total_max
             && let Some(connection) = state.remove_oldest_of_largest()
         {
             connection.cancel();
         }
-        Some(Lease { quota: Arc::clone(self), client, id })
+        Some(Lease { quota: Arc::clone(self), client, id, client_lock })
     }
 }
 

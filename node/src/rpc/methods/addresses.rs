@@ -71,7 +71,7 @@ methods![
 /// Returns the owners of the addresses in a parameter, in their order.
 pub(super) fn owners(context: &Context, args: &Args, name: &str) -> Result<Vec<Owner>, RpcError> {
     let Addresses(addresses) = args.required(name)?;
-    if !(1..=ADDRESSES_MAX).contains(&addresses.len()) {
+    if addresses.len() > ADDRESSES_MAX {
         return Err(RpcError::out_of_range(name, &format!("1 to {ADDRESSES_MAX} addresses")));
     }
     let owner = |(index, text): (usize, &String)| context.owner(text).map_err(|error| error.with("index", index));

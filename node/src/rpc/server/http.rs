@@ -98,7 +98,7 @@ async fn admitted(
     request: Request,
     upload: &mut Upload,
 ) -> HttpResponse {
-    let context = Arc::clone(&admission.service.context);
+    let context = &admission.service.context;
     if context.audience == Audience::Operator {
         connection.guest.lock().unwrap_or_else(PoisonError::into_inner).take();
     }
@@ -116,6 +116,10 @@ async fn admitted(
             let text = "unknown value of `amounts` in the URL; use amounts=text, or omit it\n";
             return plain(StatusCode::BAD_REQUEST, text.to_owned());
         }
+    };
+    let context = match context.is_public() {
+        true => Arc::new(context.for_client(Arc::clone(&place.client_lock))),
+        false => Arc::clone(context),
     };
     let caller = Caller { context, client, amount_texts, subscriptions: None };
     match *request.method() {

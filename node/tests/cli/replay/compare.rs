@@ -51,11 +51,6 @@ pub fn amend(step: &Step, recorded: &mut Value) {
     {
         *tier = json!("bronze");
     }
-    // A list of addresses is now valid, so an empty one is too short instead of the wrong type.
-    if matches!(step, Step::Post(body) if body.contains(r#""method":"getaddresshistory","params":[[],"#)) {
-        recorded["body"]["error"]["code"] = json!(-8);
-        recorded["body"]["error"]["data"]["reason"] = json!("out-of-range");
-    }
 }
 
 /// Returns the recorded fields that are missing or changed in the answer to `method`.
