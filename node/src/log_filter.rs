@@ -7,6 +7,7 @@ use crate::bounds::LOG_FILTER_BYTES_MAX;
 use crate::config::{Fault, LogConfig};
 use std::sync::{Mutex, PoisonError};
 use tracing::Level;
+use tracing::level_filters::LevelFilter;
 
 /// The logger of this process, if it is `timed`.
 static LOGGER: Mutex<Option<Logger>> = Mutex::new(None);
@@ -26,6 +27,10 @@ pub(crate) enum LogFilterError {
     Invalid(Fault),
     #[error("the filter is longer than {LOG_FILTER_BYTES_MAX} bytes")]
     TooLong,
+    #[error(
+        "a filter without a default level hides all other messages; begin it with one, as in info,timecoin_node::network=debug"
+    )]
+    NoDefault,
     #[error("this node runs inside another program, which owns the log")]
     NotOwned,
     #[error("the logger refused the filter: {0}")]
@@ -55,13 +60,16 @@ pub(crate) fn set(filter: &str) -> Result<String, LogFilterError> {
     Ok(std::mem::replace(&mut logger.filter, filter.to_owned()))
 }
 
-/// Checks a filter as the configuration does. The error names the first wrong directive.
+/// Checks a filter as the configuration does, and that it has a default level. The error names the first wrong directive.
 fn check(filter: &str) -> Result<(), LogFilterError> {
     if filter.len() > LOG_FILTER_BYTES_MAX {
         return Err(LogFilterError::TooLong);
     }
-    let Err(fault) = LogConfig::new(filter, false) else { return Ok(()) };
     let mut directives = filter.split(',').map(str::trim).filter(|directive| !directive.is_empty());
+    let Err(fault) = LogConfig::new(filter, false) else {
+        let has_default = directives.any(|directive| directive.parse::<LevelFilter>().is_ok());
+        return if has_default { Ok(()) } else { Err(LogFilterError::NoDefault) };
+    };
     let first = directives.find_map(|directive| LogConfig::new(directive, false).err());
     Err(LogFilterError::Invalid(first.unwrap_or(fault)))
 }

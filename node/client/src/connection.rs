@@ -4,7 +4,7 @@
 //! file again when its password is refused, because a node makes a new one at each start.
 
 use crate::Error;
-use crate::exit::Exit;
+use crate::rpc_failure::{Rejection, RpcFailure};
 use crate::text::{clean_text, printable, read_text};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use jsonrpsee::core::ClientError;
@@ -39,105 +39,6 @@ const RETRIES_MAX: usize = 3;
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(10);
 /// Maximum response size in bytes, enough for the history or outputs of a busy address.
 const ANSWER_BYTES_MAX: u32 = 64 * 1024 * 1024;
-
-/// An error from an RPC call.
-#[derive(Debug, thiserror::Error)]
-pub enum RpcFailure {
-    /// The node does not answer.
-    #[error("no node answers at {url}: {why}")]
-    Unreachable {
-        /// URL of the node.
-        url: String,
-        /// The transport error.
-        why: String,
-    },
-    /// The cookie file does not exist. A node writes it when it starts.
-    #[error("there is no cookie file {}", .0.display())]
-    NoCookie(PathBuf),
-    /// The URL is invalid.
-    #[error("\"{url}\" is not a URL like http://127.0.0.1:24101: {why}")]
-    Url {
-        /// The URL as given.
-        url: String,
-        /// The parse error.
-        why: String,
-    },
-    /// Wrong or missing cookie.
-    #[error("the node at {url} refuses access (HTTP status {status})")]
-    Access {
-        /// URL of the node.
-        url: String,
-        /// HTTP status.
-        status: u16,
-    },
-    /// The cookie file is unreadable, or a node or proxy forbids access whatever the password.
-    #[error("no access to the node at {url}: {why}")]
-    Forbidden {
-        /// URL of the node.
-        url: String,
-        /// The cause, in the node's words if it gave any.
-        why: String,
-    },
-    /// The node returned an error.
-    #[error(transparent)]
-    Refused(#[from] Rejection),
-    /// The answer is not what this program expects.
-    #[error("the answer to {method} is not understood: {what} is missing or malformed")]
-    Answer {
-        /// The method called.
-        method: &'static str,
-        /// The unexpected field.
-        what: &'static str,
-    },
-}
-
-/// An error returned by the node.
-#[derive(Clone, Debug, PartialEq, thiserror::Error)]
-#[error("{message} (code {code})")]
-pub struct Rejection {
-    /// JSON-RPC error code.
-    pub code: i32,
-    /// The error message.
-    pub message: String,
-    /// `reason`, `hint` and more.
-    pub data: Value,
-}
-
-impl Rejection {
-    /// Returns the node's reason as a word for programs, such as `pool-full`.
-    #[must_use]
-    pub fn reason(&self) -> &str {
-        self.data.get("reason").and_then(Value::as_str).unwrap_or_default()
-    }
-}
-
-impl RpcFailure {
-    /// Returns the exit code.
-    #[must_use]
-    pub const fn exit(&self) -> Exit {
-        match self {
-            Self::Unreachable { .. } | Self::NoCookie(_) => Exit::Unreachable,
-            Self::Url { .. } | Self::Access { .. } | Self::Forbidden { .. } => Exit::Usage,
-            Self::Refused(_) | Self::Answer { .. } => Exit::Runtime,
-        }
-    }
-
-    /// Returns advice for the user, if there is any.
-    #[must_use]
-    pub fn hint(&self) -> Option<String> {
-        match self {
-            Self::Unreachable { .. } => Some("is the node running, and is this its rpc.listen?".to_owned()),
-            Self::NoCookie(_) => {
-                Some("a node writes it when it starts: is it running, with this data directory?".to_owned())
-            }
-            Self::Access { .. } => Some(
-                "give the node's cookie file with --cookie DATA_DIR/rpc.cookie; it changes at each start".to_owned(),
-            ),
-            Self::Refused(rejection) => rejection.data.get("hint").and_then(Value::as_str).map(printable),
-            Self::Url { .. } | Self::Forbidden { .. } | Self::Answer { .. } => None,
-        }
-    }
-}
 
 /// Root certificates of the system, or of `SSL_CERT_FILE`. If there are none, Mozilla's are used.
 static ROOTS: LazyLock<Vec<CertificateDer<'static>>> = LazyLock::new(|| rustls_native_certs::load_native_certs().certs);
@@ -217,7 +118,7 @@ impl Endpoint {
                 _ => unusable(&error.to_string()),
             })?;
             if !text.contains(':') || text.trim().contains(char::is_whitespace) {
-                return Err(unusable("it must hold user:password"));
+                return Err(unusable("it must hold user:password, on one line and nothing else"));
             }
             *known = basic(text.trim().as_bytes());
         }
@@ -431,7 +332,7 @@ impl Client {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
+    use crate::exit::Exit;
 
     #[tokio::test]
     async fn a_node_that_is_not_there_is_unreachable() {
@@ -440,6 +341,27 @@ mod tests {
         let failure = client.call("getblockcount", json!([])).await.unwrap_err();
         assert_eq!(failure.exit(), Exit::Unreachable);
         assert!(failure.to_string().contains(&free.to_string()), "{failure}");
+    }
+
+    #[tokio::test]
+    async fn a_server_that_is_no_node_gets_advice_that_fits() {
+        use std::io::Write as _;
+        let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = server.local_addr().unwrap();
+        std::thread::spawn(move || {
+            let answer = |mut stream: std::net::TcpStream| {
+                stream.peek(&mut [0]).unwrap();
+                stream.write_all(b"HTTP/1.1 405 No\r\nContent-Length: 0\r\n\r\n").unwrap();
+                stream
+            };
+            // The connections stay open, since a close would reset them.
+            server.incoming().flatten().map(answer).collect::<Vec<_>>()
+        });
+        for (scheme, advice) in [("http", "check its port and its path"), ("https", "try http://")] {
+            let client = Client::new(&format!("{scheme}://{address}"), None).unwrap();
+            let failure = client.call("getblockcount", json!([])).await.unwrap_err();
+            assert!(failure.hint().unwrap().contains(advice), "{failure}");
+        }
     }
 
     #[test]

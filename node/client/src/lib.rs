@@ -36,17 +36,19 @@ pub mod networks;
 mod order;
 mod payer;
 mod platform;
+mod rpc_failure;
 mod send;
 pub mod text;
 pub mod wallet;
 pub mod watch;
 
 pub use chain::{Chain, Proof, Trust};
-pub use connection::{Client, Rejection, RpcFailure};
+pub use connection::Client;
 pub use error::Error;
 pub use invoice::{Invoice, InvoiceState, InvoiceStatus};
 pub use order::Order;
 pub use payer::Wallet;
+pub use rpc_failure::{Rejection, RpcFailure};
 pub use send::Paid;
 pub use timecoin_protocol as protocol;
 

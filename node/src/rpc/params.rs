@@ -21,6 +21,7 @@ pub fn describe(value: &Value) -> String {
         Value::Null => "null".to_owned(),
         Value::Array(list) => format!("a list of {}", list.len()),
         Value::Object(_) => "an object".to_owned(),
+        Value::String(text) if text.starts_with("0x") && text.len() > 80 => "a text that begins with 0x".to_owned(),
         Value::String(text) if text.chars().count() > 80 => format!("a text of {} bytes", text.len()),
         other => other.to_string(),
     }

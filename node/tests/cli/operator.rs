@@ -30,6 +30,7 @@ fn the_filter_of_a_text_or_json_log_changes_while_the_node_runs() {
         let count = |line: &str| network.log("node-1").matches(line).count();
         node.await_blocks(2);
         for (filter, cause) in [
+            ("network=debug", "without a default level"),
             ("debgu", "debgu"),
             ("debug,libp2p=wran", "libp2p=wran"),
             ("", "is not a log level"),

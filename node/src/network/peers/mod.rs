@@ -261,7 +261,8 @@ impl PeerManager {
         // behind.
         self.actions.push_back(Action::Report(Event::PeerGone(peer)));
         if self.is_active && !gone.inbound && !gone.identified && !gone.is_foreign {
-            let reason = "the node there hangs up; it may be full, or accept only its reserved peers";
+            let reason =
+                "the node there hangs up; it may be full, or accept only its reserved peers, or have banned this node";
             self.explain(&Target::Peer(peer), &split_peer(gone.address.clone()).0, reason);
         }
         let is_colleague = self.is_validating() && self.is_validator(&peer);

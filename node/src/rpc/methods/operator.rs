@@ -86,7 +86,11 @@ methods![
         name: "setloglevel",
         about: "Replaces the log filter of the whole process until a restart. It fails in a node that \
                 another program embeds, since that program owns the log.",
-        params: &[required("filter", "string", "a level or a filter, as in `log.level`")],
+        params: &[required(
+            "filter",
+            "string",
+            "a level, optionally followed by levels for modules, as in `log.level`"
+        )],
         result: "the new filter and the previous one",
         errors: &[code::MISC, code::INVALID_PARAMETER],
         example: r#"["info,timecoin_node::network=debug"]"#,
@@ -179,7 +183,7 @@ fn peer_error(error: PeerError) -> RpcError {
 
 fn log_error(error: LogFilterError) -> RpcError {
     let (code, reason, hint) = match error {
-        LogFilterError::Invalid(_) | LogFilterError::TooLong => {
+        LogFilterError::Invalid(_) | LogFilterError::TooLong | LogFilterError::NoDefault => {
             (code::INVALID_PARAMETER, "bad-log-filter", "the previous filter stays in force")
         }
         LogFilterError::NotOwned => (code::MISC, "log-not-owned", "change the filter in that program"),

@@ -100,7 +100,7 @@ impl Caller {
         let Some((method, details)) = table::entries().find(|(method, _)| method.name == name) else {
             self.client.pay(cost::MEMORY as usize).await?;
             let is_ended = |method: &&Method| matches!(method.handler, Handler::Subscription { unsubscribe, .. } if unsubscribe == name);
-            let method = table::methods().find(is_ended).ok_or_else(|| unknown(name))?;
+            let method = table::methods().find(is_ended).ok_or_else(|| unknown(name, self.context.is_public()))?;
             return Ok(self.subscriptions(name)?.close(method, request.params()).into());
         };
         let started = Instant::now();
@@ -179,7 +179,7 @@ impl Caller {
 
     fn subscriptions(&self, name: &str) -> Result<&Subscriptions, RpcError> {
         self.subscriptions.as_ref().ok_or_else(|| {
-            let hint = "connect by WebSocket to the same address, such as ws://127.0.0.1:<port>";
+            let hint = "connect by WebSocket to the same URL, with ws:// for http:// and wss:// for https://";
             RpcError::new(
                 code::METHOD_NOT_FOUND,
                 format!("{name} needs a WebSocket connection"),
@@ -190,8 +190,19 @@ impl Caller {
     }
 }
 
-fn unknown(name: &str) -> RpcError {
-    let hint = match nearest_of(name, table::methods().map(|method| method.name)) {
+/// Methods of Bitcoin that have another name here.
+const RENAMED: [(&str, &str); 5] = [
+    ("addnode", "addpeer"),
+    ("disconnectnode", "droppeer"),
+    ("setban", "banpeer"),
+    ("logging", "setloglevel"),
+    ("sendtoaddress", "sendandwait"),
+];
+
+fn unknown(name: &str, is_public: bool) -> RpcError {
+    let name = RENAMED.iter().find(|(bitcoin, _)| *bitcoin == name).map_or(name, |(_, own)| own);
+    let offered = table::entries().filter(|(_, details)| !is_public || details.public.is_some());
+    let hint = match nearest_of(name, offered.map(|(method, _)| method.name)) {
         Some(best) => format!("did you mean {best}? `help` (`time-cli rpc help`) lists all methods"),
         None => "`help` (`time-cli rpc help`) lists all methods".to_owned(),
     };
@@ -205,13 +216,19 @@ mod tests {
     #[test]
     fn a_name_with_a_typing_mistake_gets_a_suggestion() {
         assert_eq!(
-            unknown("getblokcount").data["hint"],
+            unknown("getblokcount", false).data["hint"],
             "did you mean getblockcount? `help` (`time-cli rpc help`) lists all methods"
         );
         assert_eq!(
-            unknown("GetBlockCnt").data["hint"],
+            unknown("GetBlockCnt", false).data["hint"],
             "did you mean getblockcount? `help` (`time-cli rpc help`) lists all methods"
         );
-        assert_eq!(unknown("xyzzy").data["hint"], "`help` (`time-cli rpc help`) lists all methods");
+        assert_eq!(unknown("xyzzy", false).data["hint"], "`help` (`time-cli rpc help`) lists all methods");
+    }
+
+    #[test]
+    fn a_suggestion_knows_bitcoins_names_and_offers_the_public_only_what_it_may_call() {
+        assert!(unknown("setban", false).data["hint"].to_string().contains("did you mean banpeer?"));
+        assert!(!unknown("getpeerinf", true).data["hint"].to_string().contains("getpeerinfo"));
     }
 }
