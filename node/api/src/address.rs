@@ -74,8 +74,8 @@ results! {
     /// The money of several addresses.
     #[schemars(inline)]
     pub struct Balances {
-        /// The height from which this node has all blocks.
-        pub first_block: Height,
+        /// The height from which this node knows all transactions.
+        pub known_from: Height,
         /// One entry for each address, in the order of the request.
         pub addresses: Vec<AddressBalance>,
     }
@@ -140,9 +140,9 @@ results! {
         pub transactions: Vec<HistoryEntry>,
         /// The `before` of the next page. Null at the end.
         pub next: Option<Position>,
-        /// The height from which this node has all blocks. Above 1, older transactions may be missing.
+        /// The height from which this node knows all transactions. Above 1, older ones may be missing.
         #[schemars(with = "Height")]
-        pub first_block: Option<Height>,
+        pub known_from: Option<Height>,
         /// As in `getblockchaininfo`, if there are any. The list ends at a gap.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub gaps: Option<Vec<Gap>>,

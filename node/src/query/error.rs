@@ -104,7 +104,7 @@ impl RpcError {
             self.message = format!("{}, which lacks {gaps}", self.message);
             self = self.with("gaps", json!(gaps));
         }
-        self.with("first_block", chain.first_block().0)
+        self.with("known_from", chain.known_from().0)
     }
 
     /// Returns the error as it appears in a response.

@@ -51,11 +51,18 @@ pub struct ChainReader {
     published: Arc<Published>,
     blocks: Arc<BlockStore>,
     lock: Option<Arc<DirectoryLock>>,
+    /// It changes only while the node is stopped.
+    began_with: Height,
 }
 
 impl ChainReader {
-    pub(super) fn new(published: Arc<Published>, blocks: Arc<BlockStore>, lock: Option<Arc<DirectoryLock>>) -> Self {
-        Self { published, blocks, lock }
+    pub(super) fn new(
+        published: Arc<Published>,
+        blocks: Arc<BlockStore>,
+        lock: Option<Arc<DirectoryLock>>,
+    ) -> Result<Self, StoreError> {
+        let began_with = StoreFile::Ledger.read(|| published.overlay().base().begin())?;
+        Ok(Self { published, blocks, lock, began_with })
     }
 
     /// Returns the height of the last block; 0 is genesis.
@@ -148,7 +155,13 @@ impl ChainReader {
     /// # Errors
     /// Storage failed.
     pub fn began_with(&self) -> Result<Height, StoreError> {
-        StoreFile::Ledger.read(|| self.published.overlay().base().begin())
+        Ok(self.began_with)
+    }
+
+    /// Returns the height from which all transactions can be found. The block of a snapshot is
+    /// kept, but not indexed.
+    pub(crate) fn known_from(&self) -> Height {
+        self.first_block().max(self.began_with.next())
     }
 
     /// Returns the ledger after the block at `height`, unless it is too far back.

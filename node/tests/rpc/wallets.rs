@@ -28,7 +28,7 @@ async fn balances_come_in_the_order_of_the_request_and_tell_emptied_from_unused_
     let server = node.serve().await;
     let asked = [address(9), address(3).to_uppercase(), address(2)];
     let answer = call(&server, "getbalances", json!([asked])).await.unwrap();
-    assert_eq!(answer["first_block"], 1);
+    assert_eq!(answer["known_from"], 1);
     assert_eq!(column(&answer["addresses"], "address"), json!([address(9), address(3), address(2)]));
     assert_eq!(column(&answer["addresses"], "spendable"), json!([0, 5 * COIN_UNITS - FEE_UNITS, 0]));
     assert_eq!(column(&answer["addresses"], "used"), json!([false, true, true]));
@@ -49,7 +49,7 @@ async fn a_history_of_several_addresses_has_each_payment_once_with_its_memo() {
     let server = node.serve().await;
     let wallet = [address(2), address(4), address(2)];
     let page = call(&server, "getaddresshistory", json!([wallet, 2])).await.unwrap();
-    assert_eq!((column(&page["pool"], "memo_text"), &page["first_block"]), (json!(["August"]), &json!(1)));
+    assert_eq!((column(&page["pool"], "memo_text"), &page["known_from"]), (json!(["August"]), &json!(1)));
     assert_eq!(column(&page["transactions"], "memo"), json!(["1b5b324a", "4a756e65"]));
     assert_eq!(column(&page["transactions"], "memo_text"), json!([null, "June"]));
     assert_eq!(column(&page["transactions"], "net"), json!([-411_000, -411_000]), "the change counts as its own");
@@ -58,12 +58,12 @@ async fn a_history_of_several_addresses_has_each_payment_once_with_its_memo() {
 }
 
 #[tokio::test]
-async fn errors_about_the_past_name_the_first_block() {
+async fn errors_about_the_past_name_the_height_from_which_it_is_known() {
     let node = Node::new();
     let server = node.serve().await;
     for method in ["getblock", "getrawtransaction", "gettransactionfinality", "getreceipt"] {
         let error = call(&server, method, json!(["ab".repeat(32)])).await.unwrap_err();
-        assert_eq!(error["data"]["first_block"], 1, "{method}");
+        assert_eq!(error["data"]["known_from"], 1, "{method}");
     }
 }
 

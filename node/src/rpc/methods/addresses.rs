@@ -113,11 +113,11 @@ fn balances(context: &Context, args: &Args) -> Result<Balances, RpcError> {
             let used = if balance != Balance::default() || is_used(context, owner)? {
                 Some(true)
             } else {
-                (context.view.chain.first_block() <= Height(1)).then_some(false)
+                (context.view.chain.known_from() <= Height(1)).then_some(false)
             };
             addresses.push(AddressBalance { address: context.address(owner), balance, used, _more: () });
         }
-        Ok(Balances { first_block: context.view.chain.first_block(), addresses, _more: () })
+        Ok(Balances { known_from: context.view.chain.known_from(), addresses, _more: () })
     })
 }
 
@@ -133,7 +133,7 @@ fn address_history(context: &Context, args: &Args) -> Result<History, RpcError> 
         pool: page.pool.iter().map(history_entry).collect(),
         transactions: page.blocks.iter().map(history_entry).collect(),
         next: page.next.map(position),
-        first_block: Some(context.view.chain.first_block()),
+        known_from: Some(context.view.chain.known_from()),
         earlier: gaps.is_some().then(|| page.earlier.map(position)),
         gaps,
         _more: (),

@@ -260,7 +260,7 @@ impl Files {
             state = rebuild(&mut ledger, &blocks, &genesis.params, state)?;
             last_commit = blocks.block(tip)?.map(|block| block.commit.clone());
         }
-        let reader = Arc::new(ChainReader::new(published, Arc::clone(&blocks), lock.clone()));
+        let reader = Arc::new(ChainReader::new(published, Arc::clone(&blocks), lock.clone())?);
         if let Fit::Moved(origin) = fit {
             fit::adopt(&mut journal, &reader, origin)?;
         }

@@ -51,7 +51,7 @@ impl Upkeep {
         let base = Base::of(&database)?;
         let blocks = base.blocks(files, base.height())?;
         let before = blocks.kept();
-        let chain = ChainReader::new(Arc::new(Published::new(database, base)), Arc::clone(&blocks), None);
+        let chain = ChainReader::new(Arc::new(Published::new(database, base)), Arc::clone(&blocks), None)?;
         KeptSnapshots::new(Arc::new(chain), Arc::new(genesis.clone())).prune(epochs)?;
         shrink_if_sparse(&mut self.open(StoreFile::Ledger)?)?;
         Ok(before.without(&blocks.kept()))

@@ -130,6 +130,10 @@ fn the_public_endpoint_serves_wallets_and_names_what_it_refuses() {
     assert!(site.output(&format!("{cli} rpc help")).contains("sendandwait("));
     site.stop("my-node");
 
+    site.start_with("my-node", &format!("--set rpc.enabled=false --set rpc.public_listen={}", port.address()));
+    site.refused(&format!("{cli} uptime"), 5, &["no node answers"]);
+    site.stop("my-node");
+
     for (setting, cause) in [
         ("rpc.public_listen=24104", "not an IP address with a port"),
         ("rpc.public_listen=$TIMED_RPC__LISTEN", "overlaps with an address of rpc.listen"),

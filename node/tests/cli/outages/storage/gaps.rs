@@ -49,8 +49,16 @@ fn the_own_blocks_stay_readable_after_a_snapshot_and_answers_name_the_gap_d_28()
         ask("getreceipt", json!([txid(2)])),
     ] {
         assert_eq!(&answer["error"]["data"]["gaps"], gaps, "{answer}");
+        assert_eq!(answer["error"]["data"]["known_from"], last + 2, "the snapshot's block is not indexed");
         assert!(answer["error"]["message"].as_str().unwrap().ends_with(&format!("lacks blocks {first} to {last}")));
     }
+    let is_indexed = |height: u64| {
+        let coinbase = ask("getblock", json!([height]))["result"]["tx"][0].clone();
+        ask("getrawtransaction", json!([coinbase]))["result"].is_string()
+    };
+    assert_eq!([last + 1, last + 2].map(is_indexed), [false, true]);
+    let balances = ask("getbalances", json!(["dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3"]))["result"].clone();
+    assert_eq!((&balances["known_from"], &balances["addresses"][0]["used"]), (&json!(last + 2), &Value::Null));
     let txids = |page: &Value| {
         Value::from_iter(page["transactions"].as_array().unwrap().iter().map(|entry| entry["txid"].clone()))
     };
