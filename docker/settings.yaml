@@ -1,5 +1,6 @@
 # The settings that all nodes take from the shell, or from the file .env in this directory.
-# `timed config default` explains them. Paths and listening addresses are fixed in the containers.
+# `timed config default` explains them. Paths and listening addresses are fixed in the containers,
+# except that of the public endpoint, whose port is not published.
 
 services:
   node:
