@@ -373,7 +373,7 @@ async fn a_subscriber_that_falls_behind_is_closed_and_told_how_to_catch_up() {
     let received = node.commit(&[]).commit.height;
     let server = node.serve().await;
     let refused = call(&server, "subscribefinality", json!([])).await.unwrap_err();
-    assert!(refused["data"]["hint"].as_str().unwrap().contains("by WebSocket to the same address"), "{refused}");
+    assert!(refused["data"]["hint"].as_str().unwrap().contains("by WebSocket to the same URL"), "{refused}");
     let url = format!("ws://{}", server.address).parse().unwrap();
     let (mut sender, mut receiver) = WsTransportClientBuilder::default().build(url).await.unwrap();
     sender.send(r#"{"jsonrpc":"2.0","id":1,"method":"subscribefinality"}"#.to_owned()).await.unwrap();

@@ -216,7 +216,8 @@ fn a_payment_that_went_nowhere_is_not_called_final() {
                     link.header.transactions_root = path.root(&forged.payment.txid()).unwrap();
                     link.commit.block = link.header.hash();
                 }
-                json!({"result": {"status": "final", "final": true, "receipt": forged.text()}})
+                let txid = &request["params"][0];
+                json!({"result": {"txid": txid, "status": "final", "final": true, "receipt": forged.text()}})
             }
             _ => honest(),
         });
@@ -232,7 +233,7 @@ fn a_wrong_receipt_is_not_handed_out() {
     let (txid, served) = (genuine.payment.txid(), Arc::new(Mutex::new(String::new())));
     let text = Arc::clone(&served);
     let url = liar(&net, move |request, honest| match request["method"].as_str() {
-        Some("getreceipt") => json!({"result": {"receipt": *text.lock().unwrap()}}),
+        Some("getreceipt") => json!({"result": {"txid": txid, "receipt": *text.lock().unwrap()}}),
         _ => honest(),
     });
     let foreign = Receipt { network: ReceiptNetwork::Hash(GenesisHash([1; 32])), ..genuine.clone() };

@@ -220,7 +220,8 @@ fn the_wallet_keeps_to_the_limits_that_the_node_names() {
     let net = Net::new();
     until("rule set 2", || net.call("getblockchaininfo", json!([]))["rules"]["memo_bytes_max"] == 256);
     let line = format!("{} pay timecoin:{}?amount=1&reference={}", by(ANN), net.address(SHOP), "x".repeat(256));
-    let stricter = json!({"memo_bytes_max": 256, "dust_units": 2 * TIME, "bond_units_min": 1});
+    let mut stricter = net.call("getblockchaininfo", json!([]))["rules"].clone();
+    stricter["dust_units"] = json!(2 * TIME);
     for (rules, reason) in [(Value::Null, "at most 80 fit"), (stricter, "can be sent, 2.0")] {
         let url = liar(&net, move |_, honest| {
             let mut answer = honest();

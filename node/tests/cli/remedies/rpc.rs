@@ -103,7 +103,8 @@ fn fixed_credentials_outlast_restarts_beside_the_cookie() {
     let mut site = Site::solo();
     follow(&mut site, "Fixed credentials", &Port::reserve());
     site.run(&format!("{CLI} uptime"));
-    site.refused("echo shop:other > other; time-cli --cookie other uptime", 2, &["refuses access"]);
+    site.run("echo shop:other > other");
+    site.refused("time-cli --cookie other uptime", 2, &["refuses access"]);
     site.stop("my-node");
 
     site.set("my-node", "rpc.credentials_file", "../rpc.credentials");
