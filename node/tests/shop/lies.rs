@@ -180,7 +180,7 @@ fn a_dropped_payment_is_not_called_failed_and_its_retry_spends_the_same_coin() {
             json!({"result": payment.txid()})
         }
         Some("waittransactionfinality") => {
-            json!({"result": {"status": "rejected", "final": false, "reason": "evicted", "reason_text": "pushed out"}})
+            json!({"result": {"txid": request["params"][0], "status": "rejected", "final": false, "reason": "evicted", "reason_text": "pushed out"}})
         }
         _ => honest(),
     });
