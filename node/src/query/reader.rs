@@ -75,7 +75,7 @@ impl Reader {
     /// Runs a database read on a blocking thread.
     ///
     /// # Errors
-    /// Those of `read`; internal if it panicked or the node is stopping.
+    /// `read` failed or panicked, or the node is stopping.
     pub async fn blocking<T: Send + 'static>(
         &self,
         read: impl FnOnce(&Self) -> Result<T, RpcError> + Send + 'static,
@@ -95,7 +95,7 @@ impl Reader {
     /// one height. Returns the last result after [`READ_ATTEMPTS_MAX`] attempts.
     ///
     /// # Errors
-    /// Those of `read`.
+    /// `read` failed.
     pub fn at_one_height<T>(&self, read: impl Fn(&ChainState) -> Result<T, RpcError>) -> Result<T, RpcError> {
         let mut attempts = 1;
         loop {

@@ -74,7 +74,7 @@ impl Context {
     /// Runs a database read on a blocking thread.
     ///
     /// # Errors
-    /// Those of `read`; internal if it panicked or the node is stopping.
+    /// `read` failed or panicked, or the node is stopping.
     pub async fn blocking<T: Send + 'static>(
         self: &Arc<Self>,
         read: impl FnOnce(&Self) -> Result<T, RpcError> + Send + 'static,
