@@ -80,6 +80,21 @@ results! {
         pub addresses: Vec<AddressBalance>,
     }
 
+    /// The money of many addresses, added up.
+    #[schemars(inline)]
+    pub struct BalanceSum {
+        /// The height from which this node knows all transactions.
+        pub known_from: Height,
+        /// The sum of the balances, with the highest `unbonding_until` and `rewards_from`. An address that is
+        /// listed twice counts once.
+        pub total: Balance,
+        /// The spendable money of each address, in the order of the request.
+        pub spendable: Vec<Amount>,
+        /// Number of addresses up to and including the last one that has money, or a transaction that this
+        /// node knows.
+        pub used: usize,
+    }
+
     /// An unspent output with its origin.
     pub struct Coin {
         /// Its amount and lock.
@@ -143,6 +158,9 @@ results! {
         /// The height from which this node knows all transactions. Above 1, older ones may be missing.
         #[schemars(with = "Height")]
         pub known_from: Option<Height>,
+        /// A time in milliseconds: this node knows all transactions in blocks with a later time. 0 if it has
+        /// all blocks, and null if it cannot tell.
+        pub known_from_ms: Option<u64>,
         /// As in `getblockchaininfo`, if there are any. The list ends at a gap.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub gaps: Option<Vec<Gap>>,

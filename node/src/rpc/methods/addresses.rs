@@ -134,6 +134,7 @@ fn address_history(context: &Context, args: &Args) -> Result<History, RpcError> 
         transactions: page.blocks.iter().map(history_entry).collect(),
         next: page.next.map(position),
         known_from: Some(context.view.chain.known_from()),
+        known_from_ms: None,
         earlier: gaps.is_some().then(|| page.earlier.map(position)),
         gaps,
         _more: (),
