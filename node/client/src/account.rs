@@ -1,22 +1,19 @@
-//! Typed calls to a node. Their answers are the node's word; [`Chain`] checks proofs.
+//! Typed calls to a node. Their answers are the node's word; [`Chain`](crate::Chain) checks proofs.
 
-use crate::cli::output::Output;
-use crate::wallet::{Coin, Limits, fee_limit};
-use crate::{Chain, Error};
-use crate::{Client, RpcFailure};
-use serde::{Deserialize, Serialize};
+use crate::wallet::{Coin, fee_limit};
+use crate::{Client, Error, RpcFailure};
+use serde::Deserialize;
 use serde_json::json;
 use std::time::Duration;
-use timecoin_api::{self as api, ChainInfo, History, LockKind, PoolInfo};
+use timecoin_api::{self as api, ChainInfo, LockKind, PoolInfo};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::keys::{PublicKey, SecretKey};
+use timecoin_protocol::rules::{Limits, RuleSet};
 use timecoin_protocol::transaction::{Input, OutPoint, Transaction};
 
-/// Number of unused addresses in a row that ends the search for a wallet's addresses.
-pub(crate) const GAP: usize = 20;
 /// Maximum number of outputs read per address, the largest first.
 const OUTPUTS_MAX: usize = 1_000_000;
 /// JSON-RPC's error code for unknown or malformed parameters.
@@ -40,22 +37,15 @@ pub struct Network {
 }
 
 impl Network {
-    /// Warns that balances may be incomplete if the node is catching up.
-    pub fn warn_if_behind(&self, output: Output) {
-        if self.is_behind {
-            output.note(&format!(
-                "this node is still catching up with the network, at block {}: it does not know later payments",
-                self.blocks
-            ));
-        }
+    pub(crate) const fn of(info: &ChainInfo) -> Self {
+        let is_behind = info.initialblockdownload;
+        Self { kind: info.chain, genesis_hash: info.genesis_hash, blocks: info.blocks.0, is_behind }
     }
 }
 
 /// Asks a node for its network.
 pub async fn network(client: &Client) -> Result<Network, RpcFailure> {
-    let info = chain_info(client).await?;
-    let is_behind = info.initialblockdownload;
-    Ok(Network { kind: info.chain, genesis_hash: info.genesis_hash, blocks: info.blocks.0, is_behind })
+    Ok(Network::of(&chain_info(client).await?))
 }
 
 pub(crate) async fn chain_info(client: &Client) -> Result<ChainInfo, RpcFailure> {
@@ -94,7 +84,7 @@ pub struct Unspent {
 
 impl Unspent {
     /// Converts an entry of `listunspent`, unless its kind of lock is unknown.
-    fn of(api::Unspent { txid, vout, coin, spendable, burns, .. }: api::Unspent) -> Option<Self> {
+    pub(crate) fn of(api::Unspent { txid, vout, coin, spendable, burns, .. }: api::Unspent) -> Option<Self> {
         let lock = match coin.output.lock.kind {
             LockKind::Address => LockShape::Address {},
             LockKind::Bond => LockShape::Bond { validator: coin.output.lock.validator? },
@@ -102,6 +92,12 @@ impl Unspent {
             _ => return None,
         };
         Some(Self { txid, vout, amount: coin.output.amount, lock, spendable, burns })
+    }
+
+    /// Returns it as a coin of `owner`, if a payment may spend it now.
+    pub(crate) fn coin(&self, owner: Owner) -> Option<Coin> {
+        let Input { outpoint, amount } = self.input();
+        self.spendable.then_some(Coin { outpoint, amount, burns: self.burns, owner })
     }
 
     /// Returns the input that spends it, with the amount that the node says it holds.
@@ -134,11 +130,7 @@ pub async fn coins(client: &Client, keys: &[SecretKey], network: NetworkKind) ->
     for key in keys {
         let owner = Owner::from(&key.public());
         let outputs = unspent(client, &owner, network).await?;
-        let spendable = outputs.iter().filter(|output| output.spendable);
-        coins.extend(spendable.map(|output| {
-            let Input { outpoint, amount } = output.input();
-            Coin { outpoint, amount, burns: output.burns, owner }
-        }));
+        coins.extend(outputs.iter().filter_map(|output| output.coin(owner)));
     }
     Ok(coins)
 }
@@ -153,6 +145,12 @@ pub async fn submit(client: &Client, transaction: &Transaction) -> Result<(), Rp
     submit_with(client, transaction, None).await
 }
 
+/// Returns `max_fee` if the transaction may be above the default fee ceiling of nodes.
+pub(crate) fn raised_ceiling(transaction: &Transaction, max_fee: Option<Amount>) -> Option<Amount> {
+    let fee = transaction.body.fee().unwrap_or_default();
+    max_fee.filter(|_| fee > fee_limit(transaction.encoded_len(), transaction.body.new_outputs()))
+}
+
 /// Hands a transaction to a node, and replaces the node's fee ceiling by `max_fee` if necessary.
 pub(crate) async fn submit_with(
     client: &Client,
@@ -160,8 +158,7 @@ pub(crate) async fn submit_with(
     max_fee: Option<Amount>,
 ) -> Result<(), RpcFailure> {
     let (method, bytes) = ("sendrawtransaction", hex::encode(encode(transaction)));
-    let fee = transaction.body.fee().unwrap_or_default();
-    if max_fee.is_some() && fee > fee_limit(transaction.encoded_len(), transaction.body.new_outputs()) {
+    if raised_ceiling(transaction, max_fee).is_some() {
         match client.call(method, json!([bytes, max_fee])).await {
             // Older nodes have neither the ceiling nor the parameter.
             Err(RpcFailure::Refused(rejection)) if rejection.code == INVALID_PARAMS => {}
@@ -230,73 +227,21 @@ pub async fn finality(client: &Client, txid: &Txid) -> Result<Finality, Error> {
     rejected(Finality::of(finality), txid)
 }
 
-/// The summed balances of several addresses, in units.
-#[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(crate) struct Balance {
-    pub(crate) spendable: u64,
-    #[serde(skip)]
-    settled: u64,
-    pub(crate) pending: u64,
-    pub(crate) bonded: u64,
-    pub(crate) unbonding: u64,
-    /// First height at which all unbonding outputs can be spent.
-    pub(crate) unbonding_until: Option<u64>,
-    /// Unpaid validator rewards.
-    pub(crate) rewards: u64,
-    /// Height of the first block that can pay the rewards.
-    pub(crate) rewards_from: Option<u64>,
-}
-
-impl Balance {
-    /// Returns the money after all final transactions, with bonds.
-    pub(crate) const fn total(self) -> u64 {
-        self.settled.saturating_add(self.bonded).saturating_add(self.unbonding)
+/// Returns the limits and prices in force, as a node states them. Version 0.1.0 states none.
+pub(crate) fn limits(info: &ChainInfo) -> Limits {
+    let mut limits = *RuleSet::FIRST.limits();
+    if let Some(rules) = &info.rules {
+        limits.transaction_bytes_max = rules.transaction_bytes_max;
+        limits.inputs_max = rules.inputs_max;
+        limits.outputs_max = rules.outputs_max;
+        limits.memo_bytes_max = rules.memo_bytes_max;
+        limits.dust_units = rules.dust_units.units();
+        limits.priced_bytes_min = rules.priced_bytes_min;
+        limits.priced_bytes_per_new_output = rules.priced_bytes_per_new_output;
+        limits.bond_units_min = rules.bond_units_min.units();
+        limits.unbonding_units_min = rules.unbonding_units_min.units();
     }
-
-    fn plus(self, other: api::Balance) -> Self {
-        Self {
-            spendable: self.spendable.saturating_add(other.spendable.units()),
-            settled: self.settled.saturating_add(other.settled.units()),
-            pending: self.pending.saturating_add(other.pending.units()),
-            bonded: self.bonded.saturating_add(other.bonded.units()),
-            unbonding: self.unbonding.saturating_add(other.unbonding.units()),
-            unbonding_until: self.unbonding_until.max(other.unbonding_until),
-            rewards: self.rewards.saturating_add(other.rewards.units()),
-            rewards_from: self.rewards_from.max(other.rewards_from),
-        }
-    }
-}
-
-/// Returns the money of several addresses together.
-pub(crate) async fn balance(chain: &Chain, owners: &[Owner]) -> Result<Balance, RpcFailure> {
-    let mut sum = Balance::default();
-    for owner in owners {
-        sum = sum.plus(chain.client().ask("getbalance", json!([chain.address(owner)])).await?);
-    }
-    Ok(sum)
-}
-
-/// Returns the number of owners up to and including the last one that has been used.
-pub(crate) async fn used_count(chain: &Chain, owners: &[Owner]) -> Result<usize, RpcFailure> {
-    for (at, owner) in owners.iter().enumerate().rev() {
-        let (client, address) = (chain.client(), chain.address(owner));
-        // Money from genesis or from pruned blocks is in no history.
-        let outputs: Vec<api::Unspent> = client.ask("listunspent", json!([address, {"limit": 1}])).await?;
-        let history: History = client.ask("getaddresshistory", json!([address, 1])).await?;
-        if !outputs.is_empty() || !history.pool.is_empty() || !history.transactions.is_empty() {
-            return Ok(at + 1);
-        }
-    }
-    Ok(0)
-}
-
-/// Returns the limits of the network's present rules.
-pub(crate) async fn limits(client: &Client) -> Result<Limits, RpcFailure> {
-    Ok(chain_info(client).await?.rules.map_or(Limits::FIRST, |rules| Limits {
-        memo_bytes_max: rules.memo_bytes_max,
-        dust_units: rules.dust_units.units(),
-        bond_units_min: rules.bond_units_min.units(),
-    }))
+    limits
 }
 
 #[cfg(test)]

@@ -2,9 +2,13 @@
 
 use crate::RpcFailure;
 use crate::exit::Exit;
-use crate::wallet::{AmountError, BuildError, KeystoreError, PhraseError, PrivateFileError, RequestError, format_time};
+use crate::history::date;
+use crate::wallet::{AmountError, BuildError, PhraseError, RequestError, format_time};
+#[cfg(not(target_family = "wasm"))]
+use crate::wallet::{KeystoreError, PrivateFileError};
 use std::path::{Path, PathBuf};
 use timecoin_protocol::address::AddressError;
+use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::receipt::ReceiptError;
 
@@ -16,6 +20,7 @@ pub enum Error {
     #[error("{0}")]
     Input(String),
     /// A private file on this machine cannot be used.
+    #[cfg(not(target_family = "wasm"))]
     #[error(transparent)]
     File(#[from] PrivateFileError),
     /// Another file on this machine cannot be used.
@@ -29,6 +34,7 @@ pub enum Error {
         source: std::io::Error,
     },
     /// The keystore cannot be opened or written.
+    #[cfg(not(target_family = "wasm"))]
     #[error(transparent)]
     Keystore(#[from] KeystoreError),
     /// The wallet cannot make this payment. Nothing was sent.
@@ -88,6 +94,45 @@ pub enum Error {
         /// The cause.
         reason: String,
     },
+    /// The answer depends on blocks that no node has.
+    #[error("the answer is unknown: the node at {url} lacks the blocks below {below}")]
+    MissingBlocks {
+        /// URL of the last node that was asked.
+        url: String,
+        /// The height from which it has all blocks.
+        below: u64,
+    },
+    /// The answer depends on the latest payments, and no node is up to date.
+    #[error("the answer is unknown: the node at {url} is behind the network, at block {height} of {}", date(*time_ms))]
+    Behind {
+        /// URL of the last node that was asked.
+        url: String,
+        /// Height of its last block.
+        height: u64,
+        /// Time of that block, in milliseconds since 1970 UTC.
+        time_ms: u64,
+    },
+    /// The order's id belongs to a payment with other contents. Nothing was sent.
+    #[error("the id {0:?} belongs to a payment with another payee, amount or memo; nothing was sent")]
+    IdInUse(String),
+    /// The order depends on the outcome of another payment. Nothing was sent.
+    #[error("the payment {txid} is unfinished, and {why}; nothing was sent")]
+    Unfinished {
+        /// The other payment.
+        txid: Txid,
+        /// Its bearing on the order.
+        why: String,
+    },
+    /// The wallet has paid a part of this request or refund before. Nothing was sent.
+    #[error("{} TIME of this were already paid, as by {txid}; nothing was sent", format_time(*paid))]
+    PartlyPaid {
+        /// One of the wallet's payments.
+        txid: Txid,
+        /// The sum of all earlier payments.
+        paid: Amount,
+        /// The remainder.
+        rest: Amount,
+    },
 }
 
 macro_rules! input_errors {
@@ -106,17 +151,31 @@ impl Error {
         Self::Input(text.into())
     }
 
+    #[cfg(not(target_family = "wasm"))]
     pub(crate) fn io(action: &'static str, path: impl AsRef<Path>) -> impl FnOnce(std::io::Error) -> Self {
         move |source| Self::Io { action, path: path.as_ref().to_owned(), source }
+    }
+
+    /// Returns the error for a file of the wallet that cannot be understood.
+    pub(crate) fn malformed(path: &Path, expected: &'static str) -> Self {
+        #[cfg(not(target_family = "wasm"))]
+        return PrivateFileError::Malformed { path: path.to_owned(), expected }.into();
+        #[cfg(target_family = "wasm")]
+        Self::input(format!("{} does not hold {expected}", path.display()))
+    }
+
+    /// Returns whether another node may give a better answer.
+    pub(crate) const fn is_of_one_node(&self) -> bool {
+        matches!(self, Self::Rpc(_) | Self::Unproven { .. } | Self::MissingBlocks { .. } | Self::Behind { .. })
     }
 
     /// Returns the exit code of a program that ends with this error.
     #[must_use]
     pub const fn exit(&self) -> Exit {
         match self {
-            Self::Input(_) | Self::File(_) | Self::Keystore(_) | Self::OtherNetwork { .. } | Self::TrustExpired => {
-                Exit::Usage
-            }
+            Self::Input(_) | Self::OtherNetwork { .. } | Self::TrustExpired | Self::IdInUse(_) => Exit::Usage,
+            #[cfg(not(target_family = "wasm"))]
+            Self::File(_) | Self::Keystore(_) => Exit::Usage,
             Self::Rpc(error) => error.exit(),
             _ => Exit::Runtime,
         }
@@ -127,6 +186,7 @@ impl Error {
     pub fn hint(&self) -> Option<String> {
         match self {
             Self::Rpc(error) => error.hint(),
+            #[cfg(not(target_family = "wasm"))]
             Self::Keystore(KeystoreError::File(PrivateFileError::Missing(_))) => Some(
                 "make a wallet with `time-cli wallet create --network NETWORK`, name another one with --keystore, or \
                  use the accounts of `timed dev` with --dev"
@@ -140,14 +200,24 @@ impl Error {
             )),
             Self::Unproven { .. } => Some("ask another node with --rpc".to_owned()),
             Self::OtherNetwork { .. } => Some(
-                "check --rpc. If the network was replaced on purpose, as by a new `timed dev`, name it with --genesis HASH".to_owned(),
+                "check --rpc. If the network was replaced on purpose, name the new one: `time-cli wallet move --genesis \
+                 HASH`, or a new --progress file for `watch`".to_owned(),
             ),
             Self::TrustExpired => Some("give a recent block from a source that you trust with --trust HEIGHT:HASH:TIME_MS".to_owned()),
             Self::AlreadyPaid(_) => Some("add --again to pay it a second time".to_owned()),
             Self::NotFinal { .. } => Some(
                 "repeat this command, with another --rpc or --fee-rate if needed: it spends the same coins, so only one \
-                 try can succeed. --forget TXID gives the payment up".to_owned(),
+                 try can succeed. `time-cli cancel TXID` stops it".to_owned(),
             ),
+            Self::MissingBlocks { .. } => Some("add a node that has them, such as an archive node, to --rpc".to_owned()),
+            Self::Behind { .. } => Some("wait for it, add another node to --rpc, or check this machine's clock".to_owned()),
+            Self::Unfinished { .. } => {
+                Some("`time-cli unfinished` lists it. Finish it, or stop it with `time-cli cancel TXID`".to_owned())
+            }
+            Self::PartlyPaid { rest, .. } => Some(format!(
+                "add --rest to pay the remaining {} TIME, or --again to pay the amount once more",
+                format_time(*rest)
+            )),
             _ => None,
         }
     }

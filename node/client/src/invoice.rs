@@ -3,22 +3,25 @@
 //! The link holds everything, so a shop stores nothing else. `time` is the date of the request in
 //! seconds since 1970 and `exp` its lifetime in seconds. Older wallets ignore both.
 
-use crate::history::{Extent, income, listed};
+use crate::client::View;
+use crate::history::{Extent, Query, Sighting, Sightings, income};
+use crate::host::Stopwatch;
 use crate::wallet::{PaymentRequest, link_parameters};
-use crate::{Chain, Error, now_ms};
+use crate::{Chain, Error};
 use serde::Serialize;
-use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 use std::str::FromStr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 
-/// Time after the deadline in which a block still counts as punctual. Blocks follow finality.
+/// Time after the deadline in which a payment still counts as punctual.
 const GRACE_MS: u64 = 10_000;
-/// Time before the date of a request from which payments count, for clocks that are ahead.
-const CLOCK_SLACK_MS: u64 = 3_600_000;
+/// Time before the date of a request from which payments count, since clocks differ.
+const CLOCK_SLACK_MS: u64 = 2_000;
+/// Time before the date of a request in which payments are listed as earlier ones.
+pub(crate) const EARLIER_MS: u64 = 3_600_000;
 /// Interval between looks at the address while waiting.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -59,78 +62,112 @@ pub struct InvoiceStatus {
     pub received: Amount,
     /// The payments, oldest first.
     pub txids: Vec<Txid>,
+    /// Payments with the reference in the hour before the request. They do not count.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub earlier: Vec<Txid>,
+}
+
+impl Chain {
+    /// Returns the time from which payments count for a request of the date `issued_ms`. If this
+    /// machine's clock is ahead of the chain, so was that date.
+    pub(crate) fn counted_from_ms(&self, issued_ms: u64, view: &View) -> u64 {
+        let ahead_ms = self.now_ms().saturating_sub(view.info.time_ms).saturating_sub(self.block_delay_ms());
+        let slack_ms = CLOCK_SLACK_MS + if self.ensure_recent(view).is_ok() { ahead_ms } else { 0 };
+        issued_ms.saturating_sub(slack_ms)
+    }
+
+    /// Returns the longest usual wait for a block: the first of an epoch takes two intervals.
+    fn block_delay_ms(&self) -> u64 {
+        self.genesis().params.block_interval_ms.saturating_mul(2)
+    }
 }
 
 impl Invoice {
-    /// Returns a request that expires after `lifetime`, or never.
+    /// Returns a request of the date `now_ms` that expires after `lifetime`, or never.
     #[must_use]
-    pub fn new(request: PaymentRequest, lifetime: Option<Duration>) -> Self {
-        let now = now_ms() / 1_000;
+    pub fn issued_at(request: PaymentRequest, now_ms: u64, lifetime: Option<Duration>) -> Self {
+        let now = now_ms / 1_000;
         Self { request, period: lifetime.map(|lifetime| now..now.saturating_add(lifetime.as_secs())) }
     }
 
-    /// Returns whether the deadline has passed.
-    #[must_use]
-    pub fn is_expired(&self) -> bool {
-        now_ms() > self.deadline_ms()
+    pub(crate) fn issued_ms(&self) -> u64 {
+        self.period.as_ref().map_or(0, |period| period.start.saturating_mul(1_000))
     }
 
-    fn deadline_ms(&self) -> u64 {
+    pub(crate) fn deadline_ms(&self) -> u64 {
         self.period.as_ref().map_or(u64::MAX, |period| period.end.saturating_mul(1_000))
     }
 
     /// Returns the status, after waiting up to `wait` for the full amount or the deadline.
     ///
     /// # Errors
-    /// The request has no reference, or the node does not answer or fails to prove a payment.
+    /// The request has no reference, or no node answers and proves its payments.
+    /// [`Error::MissingBlocks`] and [`Error::Behind`] if no node can rule out further payments.
     pub async fn status(&self, chain: &Chain, wait: Duration) -> Result<InvoiceStatus, Error> {
         let PaymentRequest { to, network, reference, .. } = &self.request;
         if reference.is_empty() {
             return Err(Error::input("the request has no reference, so its payments cannot be told from others"));
         }
         chain.owner((*to, *network))?;
-        let issued_ms = self.period.as_ref().map_or(0, |period| period.start.saturating_mul(1_000));
-        let extent = Extent { since_ms: issued_ms.saturating_sub(CLOCK_SLACK_MS), ..Extent::ALL };
-        let (started, mut seen, mut txids) = (Instant::now(), BTreeSet::new(), Vec::new());
-        let (mut received, mut in_time) = (0_u64, 0_u64);
+        let watch = Stopwatch::start(chain.host());
+        let known = Sightings::default();
         loop {
-            let mut awaits_block = false;
-            for entry in listed(chain, &[*to], extent).await?.into_iter().rev() {
-                if !entry.is_final()
-                    || !seen.insert(entry.txid)
-                    || chain.body(entry.txid).await?.memo != reference.as_bytes()
-                {
-                    continue;
-                }
-                let (body, proven) = chain.prove(entry.txid).await?;
-                let units = income(&body, *to).units();
-                if proven.height.is_none() && self.is_expired() {
-                    // Only the date of its block shows whether it came in time.
-                    seen.remove(&entry.txid);
-                    awaits_block = true;
-                } else if units > 0 && (proven.height.is_none() || proven.time_ms >= extent.since_ms) {
-                    txids.push(entry.txid);
-                    received = received.saturating_add(units);
-                    if proven.time_ms <= self.deadline_ms().saturating_add(GRACE_MS) {
-                        in_time = in_time.saturating_add(units);
-                    }
-                }
+            match chain.client().at_any_node(|| self.look(chain, &known)).await {
+                Ok((status, true)) => return Ok(status),
+                Ok(_) | Err(Error::MissingBlocks { .. } | Error::Behind { .. }) if watch.elapsed() < wait => {}
+                last => return last.map(|(status, _)| status),
             }
-            let is_over = self.is_expired() && !awaits_block;
-            let due = self.request.amount.map_or(1, Amount::units).max(1);
-            let state = match received {
-                0 if is_over => InvoiceState::Expired,
-                0 => InvoiceState::Open,
-                _ if received < due => InvoiceState::Underpaid,
-                _ if in_time < due => InvoiceState::Late,
-                _ if received > due && self.request.amount.is_some() => InvoiceState::Overpaid,
-                _ => InvoiceState::Paid,
-            };
-            if is_over || received >= due || started.elapsed() >= wait {
-                return Ok(InvoiceStatus { state, received: Amount(received), txids });
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            chain.host().sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Returns the status at one node, and whether waiting for a change is pointless.
+    async fn look(&self, chain: &Chain, known: &Sightings) -> Result<(InvoiceStatus, bool), Error> {
+        let (to, memo) = (self.request.to, self.request.reference.as_bytes());
+        let extent = Extent { since_ms: self.issued_ms().saturating_sub(EARLIER_MS), ..Extent::ALL };
+        let listing = chain.list(Query { memo, ..Query::new(&[to], extent) }).await?;
+        let finals = listing.entries.iter().filter(|entry| entry.is_final());
+        let sightings = known.check(chain, finals.collect(), memo).await?;
+
+        let from_ms = chain.counted_from_ms(self.issued_ms(), &listing.view);
+        let last_arrival_ms = self.deadline_ms().saturating_add(GRACE_MS);
+        let last_block_ms = last_arrival_ms.saturating_add(chain.block_delay_ms());
+        // Only the chain's time closes a request, so no later payment can be in time.
+        let is_over = listing.view.info.time_ms > last_block_ms;
+        let (mut txids, mut earlier) = (Vec::new(), Vec::new());
+        let (mut received, mut in_time) = (0_u64, 0_u64);
+        for Sighting { txid, body, proven, time_ms } in sightings {
+            let units = income(&body, to).units();
+            let is_in_block = proven.is_some_and(|proven| proven.height.is_some());
+            let is_in_time = time_ms <= if is_in_block { last_block_ms } else { last_arrival_ms };
+            if units == 0 || !is_in_time && !is_in_block && !is_over {
+                // The date of its block will show whether it came in time.
+                continue;
+            }
+            if time_ms < from_ms {
+                earlier.push(txid);
+                continue;
+            }
+            txids.push(txid);
+            received = received.saturating_add(units);
+            in_time = in_time.saturating_add(if is_in_time { units } else { 0 });
+        }
+        let due = self.request.amount.map_or(1, Amount::units).max(1);
+        if in_time < due {
+            chain.ensure_complete(&listing, 0, from_ms).await?;
+        }
+        if received < due {
+            chain.ensure_recent(&listing.view)?;
+        }
+        let state = match received {
+            0 if is_over => InvoiceState::Expired,
+            0 => InvoiceState::Open,
+            _ if received < due => InvoiceState::Underpaid,
+            _ if in_time < due => InvoiceState::Late,
+            _ if received > due && self.request.amount.is_some() => InvoiceState::Overpaid,
+            _ => InvoiceState::Paid,
+        };
+        Ok((InvoiceStatus { state, received: Amount(received), txids, earlier }, is_over || received >= due))
     }
 }
 

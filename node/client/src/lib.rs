@@ -3,7 +3,11 @@
 //! A [`Client`] talks to nodes. A [`Chain`] on top of it believes only receipts that it has
 //! checked. A [`Wallet`] pays [`Order`]s through it; a [`watch::Watcher`], an [`Invoice`] and
 //! [`history`] report payments and need no key. [`wallet`] holds keys and builds transactions,
-//! without a node. [`cli`] is `time-cli`. Secret keys never leave the process.
+//! without a node. Secret keys never leave the process.
+//!
+//! These rules do no I/O: they take nodes, storage, locks, time and randomness from a
+//! [`host::Host`], and compile to WebAssembly. The operating system is the default host, and [`cli`]
+//! is `time-cli`. The tests run the same rules in a simulator.
 //!
 //! Run an example with `cargo run -p timecoin-client --example NAME -- ARGUMENTS`.
 //!
@@ -23,36 +27,48 @@
 //! ```
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
 
+// The core.
 pub mod account;
+mod address;
+mod balance;
 mod chain;
-pub mod cli;
-mod connection;
+mod client;
 mod error;
 pub mod exit;
 pub mod history;
+pub mod host;
 mod invoice;
 mod journal;
+mod mend;
 pub mod networks;
 mod order;
 mod payer;
-mod platform;
 mod rpc_failure;
 mod send;
 pub mod text;
 pub mod wallet;
 pub mod watch;
 
+// The operating system as host, and the command line.
+#[cfg(not(target_family = "wasm"))]
+pub mod cli;
+#[cfg(not(target_family = "wasm"))]
+mod platform;
+#[cfg(not(target_family = "wasm"))]
+mod system;
+
+#[cfg(test)]
+mod sim;
+
+pub use address::Address;
+pub use balance::Balance;
 pub use chain::{Chain, Proof, Trust};
-pub use connection::Client;
+pub use client::Client;
 pub use error::Error;
 pub use invoice::{Invoice, InvoiceState, InvoiceStatus};
+pub use journal::Stage;
 pub use order::Order;
-pub use payer::Wallet;
+pub use payer::{Earlier, Observer, Signer, Unfinished, Wallet};
 pub use rpc_failure::{Rejection, RpcFailure};
 pub use send::Paid;
 pub use timecoin_protocol as protocol;
-
-/// Returns the system's date, in milliseconds since 1970 UTC.
-fn now_ms() -> u64 {
-    u64::try_from(std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
-}

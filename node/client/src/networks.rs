@@ -1,11 +1,7 @@
-//! Networks that are known without asking a node: public ones, genesis files, and development.
+//! Networks that are known without asking a node: public ones, and those for development.
 
-use crate::Error;
-use crate::text::read_text;
-use serde::Deserialize;
-use std::path::Path;
+use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::genesis::Genesis;
-use timecoin_protocol::hash::GenesisHash;
 
 /// Name and genesis file of each public network: `config/networks/<name>.toml`.
 ///
@@ -15,35 +11,10 @@ pub const PUBLIC_NETWORKS: &[(&str, &str)] = &[];
 pub const FUNDED: u32 = 10;
 /// Entropy of the default recovery phrase for development networks.
 pub const DEV_ENTROPY: &[u8; 16] = b"timecoin devnet!";
+/// Name of each network that `timed dev` founds.
+pub const DEV_NAME: &str = "dev";
 
-/// The parts of a genesis file that concern a client.
-#[derive(Deserialize)]
-pub(crate) struct Definition {
-    #[serde(flatten)]
-    pub(crate) genesis: Genesis,
-    #[serde(default)]
-    pub(crate) checkpoints: Vec<String>,
-}
-
-impl Definition {
-    /// Reads a genesis file in TOML or JSON.
-    pub(crate) fn read(path: &Path) -> Result<Self, Error> {
-        let parsed = read_text(path).map_err(|error| error.to_string()).and_then(|text| Self::parse(&text));
-        parsed.map_err(|why| {
-            Error::input(format!("{} is neither a genesis hash nor a genesis file: {why}", path.display()))
-        })
-    }
-
-    /// Returns the public network with this genesis hash.
-    pub(crate) fn public(hash: &GenesisHash) -> Option<Self> {
-        let mut networks = PUBLIC_NETWORKS.iter().filter_map(|(_, text)| Self::parse(text).ok());
-        networks.find(|network| network.genesis.hash() == *hash)
-    }
-
-    fn parse(text: &str) -> Result<Self, String> {
-        if text.trim_start().starts_with('{') {
-            return serde_json::from_str(text).map_err(|error| error.to_string());
-        }
-        toml::from_str(text).map_err(|error| error.message().to_owned())
-    }
+/// Returns whether a network is one of `timed dev`, which founds a new one at each start.
+pub(crate) fn is_disposable(genesis: &Genesis) -> bool {
+    genesis.network == NetworkKind::Devnet && genesis.name == DEV_NAME
 }

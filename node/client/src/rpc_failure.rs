@@ -108,7 +108,7 @@ impl RpcFailure {
 
 /// Returns the advice for a transport error. The released [`RpcFailure`] holds only its text.
 fn transport_hint(why: &str) -> &'static str {
-    if why.contains("invalid peer certificate") {
+    if why.to_lowercase().contains("certificate") {
         "check the host name; for a certificate of a private authority, name its root in SSL_CERT_FILE"
     } else if why.contains("corrupt message") {
         "this port does not speak TLS; try http://"

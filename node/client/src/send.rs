@@ -3,19 +3,22 @@
 //! A refusal proves nothing, since the node may have passed the transaction on. Only a receipt
 //! ends the doubt: that of the transaction, or that of another one that spent its coins.
 
-use crate::account::submit_with;
-use crate::history::{Extent, listed, payers};
-use crate::journal::defeats;
+use crate::account::{raised_ceiling, submit_with};
+use crate::history::{Extent, Query, payers};
+use crate::host::Stopwatch;
 use crate::text::printable;
 use crate::{Chain, Error, RpcFailure};
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use timecoin_api::FinalityWithReceipt;
 use timecoin_protocol::amount::Amount;
+use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::receipt::Proven;
 use timecoin_protocol::transaction::{Transaction, TransactionBody};
 
+/// JSON-RPC's error code for an unknown method.
+const METHOD_NOT_FOUND: i32 = -32_601;
 /// Longest wait for finality before the transaction is sent again. The node may have lost it.
 const RESEND_INTERVAL: Duration = Duration::from_secs(3);
 /// Delay after a try that ended early.
@@ -38,6 +41,34 @@ pub struct Paid {
     pub proven: Option<Proven>,
     /// Time from admission to finality as the node reports it, in milliseconds.
     pub finality_ms: Option<u64>,
+    /// Whether an earlier call made the payment, so that this one sent nothing.
+    pub earlier: bool,
+}
+
+impl Paid {
+    /// Returns a payment that an earlier call made.
+    pub(crate) const fn earlier(body: TransactionBody, proven: Proven) -> Self {
+        Self { txid: proven.txid, body, proven: Some(proven), finality_ms: None, earlier: true }
+    }
+}
+
+/// The proven outcome of some attempts.
+pub(crate) enum Settled {
+    Paid(Paid),
+    /// This final transaction has spent a coin of each attempt.
+    Defeated(TransactionBody),
+}
+
+/// Returns whether a final transaction has spent a coin of each attempt, so that none can win.
+pub(crate) fn defeats(winner: &TransactionBody, attempts: &[Transaction]) -> bool {
+    let shares_coin =
+        |body: &TransactionBody| body.outpoints().any(|coin| winner.outpoints().any(|spent| spent == coin));
+    attempts.iter().all(|attempt| attempt.body != *winner && shares_coin(&attempt.body))
+}
+
+/// Returns the error for a transaction whose money `winner` has spent.
+pub(crate) fn rejected(txid: Txid, winner: &TransactionBody) -> Error {
+    Error::Rejected { txid, reason: format!("its money was spent by {}", winner.txid()) }
 }
 
 impl Chain {
@@ -54,34 +85,33 @@ impl Chain {
         wait: Duration,
     ) -> Result<Paid, Error> {
         self.ensure_current()?;
-        self.settle(std::slice::from_ref(transaction), max_fee, wait).await
+        match self.settle(transaction, std::slice::from_ref(transaction), max_fee, wait).await? {
+            Settled::Paid(paid) => Ok(paid),
+            Settled::Defeated(winner) => Err(rejected(transaction.txid(), &winner)),
+        }
     }
 
-    /// Sends the last of several conflicting attempts, and returns the one that becomes final.
+    /// Sends one of several conflicting attempts until their outcome is proven.
     pub(crate) async fn settle(
         &self,
+        transaction: &Transaction,
         attempts: &[Transaction],
         max_fee: Option<Amount>,
         wait: Duration,
-    ) -> Result<Paid, Error> {
-        let transaction = attempts.last().ok_or_else(|| Error::input("there is no transaction to send"))?;
-        let (txid, started) = (transaction.txid(), Instant::now());
-        let paid = |proven, finality_ms| Paid { txid, body: transaction.body.clone(), proven, finality_ms };
+    ) -> Result<Settled, Error> {
+        let txid = transaction.txid();
+        let watch = Stopwatch::start(self.host());
+        let paid = |proven, finality_ms| {
+            Settled::Paid(Paid { txid, body: transaction.body.clone(), proven, finality_ms, earlier: false })
+        };
         let (mut was_accepted, mut refusals) = (false, 0);
         loop {
-            let submitted = submit_with(self.client(), transaction, max_fee).await;
+            let slice = (!wait.is_zero()).then(|| wait.saturating_sub(watch.elapsed()).min(RESEND_INTERVAL));
+            let answer = self.offer(transaction, max_fee, slice, &mut was_accepted).await;
             let turn = self.client().turn();
-            was_accepted |= submitted.is_ok();
-            let answer = match submitted {
-                Ok(()) if wait.is_zero() => return Ok(paid(None, None)),
-                Ok(()) => {
-                    let slice = wait.saturating_sub(started.elapsed()).min(RESEND_INTERVAL);
-                    self.client().ask("waittransactionfinality", json!([txid, slice.as_millis(), true])).await
-                }
-                Err(failure) => Err(failure),
-            };
             let (reason, details) = match answer {
-                Ok(FinalityWithReceipt { finality, receipt, .. }) => match &finality.status.reason_text {
+                Ok(None) => return Ok(paid(None, None)),
+                Ok(Some(FinalityWithReceipt { finality, receipt, .. })) => match &finality.status.reason_text {
                     Some(text) => (printable(text), json!(finality.status)),
                     None => match self.check(txid, &receipt.flatten().unwrap_or_default()).await {
                         Ok((_, proven)) => return Ok(paid(Some(proven), finality.times.finality_ms)),
@@ -91,36 +121,65 @@ impl Chain {
                 Err(RpcFailure::Refused(rejection)) => {
                     let is_temporary = was_accepted || TEMPORARY.contains(&rejection.reason());
                     refusals += usize::from(!is_temporary);
-                    (rejection.to_string(), rejection.data)
+                    let below = rejection.data.get("known_from").and_then(Value::as_u64).filter(|below| *below > 1);
+                    let lack = below.map(|below| format!(", and the node lacks the blocks below {below}"));
+                    (format!("{rejection}{}", lack.unwrap_or_default()), rejection.data)
                 }
                 Err(failure) => (failure.to_string(), Value::Null),
             };
             if let Some(paid) = self.winner(attempts).await {
-                return Ok(paid);
+                return Ok(Settled::Paid(Paid { earlier: paid.txid != txid, ..paid }));
             }
             if let Some(other) = self.other_spender(attempts, &details).await {
-                return Err(Error::Rejected { txid, reason: format!("its money was spent by {other}") });
+                return Ok(Settled::Defeated(other));
             }
-            if refusals >= self.client().node_count() || started.elapsed() >= wait {
+            if refusals >= self.client().node_count() || watch.elapsed() >= wait {
                 return Err(Error::NotFinal { txid, reason, was_accepted });
             }
             self.client().leave(turn);
-            tokio::time::sleep(RETRY_DELAY).await;
+            self.host().sleep(RETRY_DELAY).await;
         }
     }
 
+    /// Hands a transaction to a node. Returns its status after at most `wait`, if that is given.
+    async fn offer(
+        &self,
+        transaction: &Transaction,
+        max_fee: Option<Amount>,
+        wait: Option<Duration>,
+        was_accepted: &mut bool,
+    ) -> Result<Option<FinalityWithReceipt>, RpcFailure> {
+        if let Some(wait) = wait {
+            let params = json!([hex::encode(encode(transaction)), wait.as_millis(), raised_ceiling(transaction, max_fee)]);
+            match self.client().ask("sendandwait", params).await {
+                // Nodes up to 0.2.0 need two calls.
+                Err(RpcFailure::Refused(rejection)) if rejection.code == METHOD_NOT_FOUND => {}
+                answer => {
+                    let is_pending = matches!(&answer, Err(RpcFailure::Refused(why)) if why.reason() == "timeout");
+                    *was_accepted |= answer.is_ok() || is_pending;
+                    return answer.map(Some);
+                }
+            }
+        }
+        submit_with(self.client(), transaction, max_fee).await?;
+        *was_accepted = true;
+        let Some(wait) = wait else { return Ok(None) };
+        let params = json!([transaction.txid(), wait.as_millis(), true]);
+        self.client().ask("waittransactionfinality", params).await.map(Some)
+    }
+
     /// Returns a final transaction that rules out all attempts. `details` are those of a refusal.
-    async fn other_spender(&self, attempts: &[Transaction], details: &Value) -> Option<Txid> {
+    async fn other_spender(&self, attempts: &[Transaction], details: &Value) -> Option<TransactionBody> {
         let mut suspects = Vec::from_iter(details.get("conflict").and_then(|txid| txid.as_str()?.parse().ok()));
         // A node names the spender only until that is in a block.
         if details.get("reason")? == "missing-input" {
             let extent = Extent { count: SEARCHED_MAX, ..Extent::ALL };
-            let history = listed(self, &payers(&attempts.last()?.body), extent).await.ok()?;
+            let history = self.list(Query::new(&payers(&attempts.last()?.body), extent)).await.ok()?.entries;
             suspects.extend(history.iter().filter(|entry| entry.spent != Some(0)).map(|entry| entry.txid));
         }
-        for txid in suspects {
-            if defeats(&self.body(txid).await.ok()?, attempts) && self.prove(txid).await.is_ok() {
-                return Some(txid);
+        for body in self.bodies(&suspects).await.ok()?.into_iter().flatten() {
+            if defeats(&body, attempts) && self.prove(body.txid()).await.is_ok() {
+                return Some(body);
             }
         }
         None
@@ -128,11 +187,8 @@ impl Chain {
 
     /// Returns the attempt that is proven to be final.
     pub(crate) async fn winner(&self, attempts: &[Transaction]) -> Option<Paid> {
-        for attempt in attempts {
-            if let Ok((body, proven)) = self.prove(attempt.txid()).await {
-                return Some(Paid { txid: proven.txid, body, proven: Some(proven), finality_ms: None });
-            }
-        }
-        None
+        let txids: Vec<Txid> = attempts.iter().map(Transaction::txid).collect();
+        let (body, proven) = self.prove_all(&txids).await.ok()?.into_iter().flatten().next()?;
+        Some(Paid::earlier(body, proven))
     }
 }

@@ -2,10 +2,11 @@
 
 use super::NodeArgs;
 use super::output::Output;
+use super::search::Found;
 use super::source::WalletSource;
 use crate::Error;
-use crate::account::balance;
 use crate::exit::Exit;
+use crate::history::date;
 use clap::Args;
 use serde_json::json;
 use timecoin_protocol::amount::Amount;
@@ -15,12 +16,19 @@ use timecoin_protocol::amount::Amount;
 pub struct BalanceArgs {
     /// The address to show; by default, all addresses of the wallet.
     address: Option<String>,
+    /// Search all 10,000 addresses of the wallet, in case a copy of it has handed out many.
+    #[arg(long, conflicts_with = "address")]
+    search: bool,
 }
 
 impl BalanceArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
-        let (chain, owners) = source.owners(self.address.as_deref(), node, output).await?;
-        let sum = balance(&chain, &owners).await?;
+        let Found { chain, survey, .. } = source.find(self.address.as_deref(), self.search, node, output).await?;
+        if chain.ensure_recent(&survey.view).is_err() && !chain.network().is_behind {
+            let time = date(survey.view.info.time_ms);
+            output.warn(&format!("this node's last block is of {time}: it may not know later payments"));
+        }
+        let sum = survey.balance;
         output.result(&json!(sum), || {
             let paid = |height| format!(", paid when the epoch ends, at block {height} or soon after");
             let free = |height| format!(", free from block {height} on");

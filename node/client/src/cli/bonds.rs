@@ -4,13 +4,14 @@ mod rewards;
 mod weight;
 
 use super::NodeArgs;
-use super::send::{FeeArgs, amount, announce, report};
+use super::offline::DraftFile;
+use super::paying::{FeeArgs, Printer, amount};
 use super::source::WalletSource;
-use crate::account::{LockShape, fee_rate, unspent};
+use crate::account::{LockShape, chain_info, fee_rate, limits, unspent};
 use crate::cli::output::Output;
 use crate::exit::Exit;
-use crate::wallet::{Fees, fee_limit, format_time, read_address, read_key, withdraw};
-use crate::{Chain, Error, Order, Wallet};
+use crate::wallet::{BuildError, check_fee, fee_limit, format_time, read_address, read_key, unsigned, withdrawal};
+use crate::{Chain, Error, Observer, Order, Wallet};
 use clap::Args;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,10 +20,8 @@ use std::time::Duration;
 use timecoin_api::{Masternode, NetworkInfo};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::bounds::INPUTS_MAX;
-use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
-use timecoin_protocol::transaction::{Input, Lock, Transaction};
+use timecoin_protocol::transaction::{Input, Lock, TransactionBody};
 use timecoin_protocol::validator::Weight;
 use weight::Terms;
 
@@ -81,8 +80,12 @@ pub struct BondArgs {
     /// rewards of a validator go to the owner of its largest single bond.
     amount: String,
     /// Validator key file (see `timed keys`); the validator must sign for its bond.
-    #[arg(long, value_name = "FILE")]
-    validator_key: PathBuf,
+    #[arg(long, value_name = "FILE", required_unless_present = "validator")]
+    validator_key: Option<PathBuf>,
+    /// The validator's public key, if its key file is on another machine. It signs the file of
+    /// --unsigned there.
+    #[arg(long, value_name = "KEY", conflicts_with = "validator_key", requires = "unsigned")]
+    validator: Option<PublicKey>,
     #[command(flatten)]
     fee: FeeArgs,
 }
@@ -90,16 +93,19 @@ pub struct BondArgs {
 impl BondArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let amount = amount(&self.amount)?;
-        let validator = read_key(&self.validator_key)?;
-        let wallet = source.open(node, output).await?;
-        self.check_key(&validator, wallet.chain()).await?;
-        output.detail(&format!("bonding for validator key {}", validator.public()));
-        let key = validator.public();
+        let secret = self.validator_key.as_deref().map(read_key).transpose()?;
+        let key = secret.as_ref().map(SecretKey::public).or(self.validator).ok_or_else(|| Error::input("name the validator"))?;
+        let wallet = source.open_for(self.fee.id.as_deref(), node, output).await?;
+        self.check_key(key, wallet.chain()).await?;
+        output.detail(&format!("bonding for validator key {key}"));
         let list = warn(&wallet, key, amount, output).await;
         if let Err(error) = &list {
             output.warn(&format!("the effect of this bond on weights and rewards is unknown: {error}"));
         }
-        self.fee.pay(&wallet, Order::bond(validator, wallet.home(), amount), output).await?;
+        let order = Order { validator: secret, ..Order::bond_for(key, wallet.home(), amount) };
+        if self.fee.pay(&wallet, order, &mut Printer::new(output)).await?.is_none() {
+            return Ok(Exit::Ok);
+        }
         // The epoch may have ended during the payment. The bond is made, so nothing may fail now.
         if let (Ok(list), Ok(terms)) = (list, Terms::of(wallet.chain()).await) {
             output.detail(&terms.prospect(&list, key, amount));
@@ -108,11 +114,12 @@ impl BondArgs {
     }
 
     /// Refuses the node's network key, whose file is easily mistaken for the validator key.
-    async fn check_key(&self, validator: &SecretKey, chain: &Chain) -> Result<(), Error> {
+    async fn check_key(&self, validator: PublicKey, chain: &Chain) -> Result<(), Error> {
         let info: NetworkInfo = chain.client().ask("getnetworkinfo", json!([])).await?;
-        let peer_id = bs58::encode([&PEER_ID_PREFIX[..], &validator.public().0].concat()).into_string();
+        let peer_id = bs58::encode([&PEER_ID_PREFIX[..], &validator.0].concat()).into_string();
         if info.peer_id == peer_id {
-            let (path, url) = (self.validator_key.display(), chain.client().url());
+            let path = self.validator_key.as_ref().map_or_else(|| validator.to_string(), |path| path.display().to_string());
+            let url = chain.client().url();
             return Err(Error::input(format!(
                 "{path} is the network key of the node at {url}, which never votes; the money would be locked for \
                  nothing. Name its validator key (`timed keys` shows the file)"
@@ -149,7 +156,7 @@ pub struct UnbondArgs {
 
 /// The bonds of one address for one validator.
 struct Holding {
-    key: SecretKey,
+    key: PublicKey,
     validator: PublicKey,
     bonds: Vec<Input>,
 }
@@ -160,15 +167,23 @@ impl UnbondArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let only = self.validator_key.as_deref().map(read_key).transpose()?.map(|key| key.public()).or(self.validator);
         let to = self.to.as_deref().map(read_address).transpose()?;
+        if self.fee.id.is_some() {
+            return Err(Error::input("unbond takes no --id: a bond can be withdrawn only once"));
+        }
+        let file = self.fee.unsigned.as_deref().map(DraftFile::new).transpose()?;
         let wallet = source.open(node, output).await?;
+        if file.is_none() {
+            wallet.ensure_can_sign()?;
+        }
         let (chain, FeeArgs { max_fee, wait, .. }) = (wallet.chain(), &self.fee);
         let to = to.map(|address| chain.owner(address)).transpose()?;
         let rate = self.fee.fee_rate.unwrap_or(fee_rate(chain.client()).await?);
-        let fees = Fees { rate, max: max_fee.unwrap_or(fee_limit(0, 0)) };
+        let limits = limits(&chain_info(chain.client()).await?);
         let mut holdings = Vec::new();
-        for key in wallet.keys().await? {
-            let found = bonds_of(chain, &Owner::from(&key.public())).await?;
-            holdings.extend(found.into_iter().map(|(validator, bonds)| Holding { key: key.clone(), validator, bonds }));
+        for owner in wallet.owners().await? {
+            let key = wallet.public_key(&owner).ok_or(BuildError::KeyMissing(owner))?;
+            let found = bonds_of(chain, &owner).await?;
+            holdings.extend(found.into_iter().map(|(validator, bonds)| Holding { key, validator, bonds }));
         }
         let holdings = select(holdings, only)?;
         holdings.iter().for_each(|holding| holding.announce(to, chain, output));
@@ -176,12 +191,23 @@ impl UnbondArgs {
             Ok(list) => weight::last_validator(&list, &sums(&holdings)).into_iter().for_each(|text| output.warn(text)),
             Err(error) => output.warn(&format!("whether another key has voting weight is unknown: {error}")),
         }
-        for holding in &holdings {
-            for bonds in holding.bonds.chunks(INPUTS_MAX) {
-                let transaction = holding.withdrawal(bonds, to, &fees, &chain.network().genesis_hash)?;
-                let sent = announce(&transaction, output);
-                report(&chain.send(&transaction, *max_fee, Duration::from_secs(*wait)).await?, Some(sent), output);
+        let mut transactions = Vec::new();
+        for &Holding { key, validator, ref bonds } in &holdings {
+            let lock = Lock::Unbonding { validator, owner: to.unwrap_or(Owner::from(&key)) };
+            for bonds in bonds.chunks(limits.inputs_max.max(1)) {
+                let body = TransactionBody { signers: vec![key], ..withdrawal(bonds.to_vec(), lock, rate, &limits)? };
+                check_fee(&body, max_fee.unwrap_or(fee_limit(0, 0)))?;
+                transactions.push(unsigned(body));
             }
+        }
+        if let Some(file) = file {
+            return file.export(&wallet.draft_of(transactions), output).map(|()| Exit::Ok);
+        }
+        let mut printer = Printer::new(output);
+        for transaction in &transactions {
+            let transaction = wallet.signed(transaction, None).await?;
+            printer.sending(&transaction);
+            printer.paid(&chain.send(&transaction, *max_fee, Duration::from_secs(*wait)).await?);
         }
         Ok(Exit::Ok)
     }
@@ -190,31 +216,13 @@ impl UnbondArgs {
 impl Holding {
     /// Prints a line for each bond.
     fn announce(&self, to: Option<Owner>, chain: &Chain, output: Output) {
-        let to = chain.address(&to.unwrap_or(Owner::from(&self.key.public())));
+        let to = chain.address(&to.unwrap_or(Owner::from(&self.key)));
         let validator = self.validator;
         for &Input { amount, .. } in &self.bonds {
             let value = json!({"withdrawing": amount, "validator": validator, "to": to});
             let text = format!("withdrawing {} TIME from validator key {validator} to {to}", format_time(amount));
             output.announce(&value, &text);
         }
-    }
-
-    /// Returns the signed withdrawal of some of the bonds.
-    fn withdrawal(
-        &self,
-        bonds: &[Input],
-        to: Option<Owner>,
-        fees: &Fees,
-        genesis: &GenesisHash,
-    ) -> Result<Transaction, Error> {
-        let transaction = withdraw(bonds.to_vec(), self.validator, &self.key, fees, genesis)?;
-        let Some(owner) = to else { return Ok(transaction) };
-        // Another owner changes neither size nor fee.
-        let mut body = transaction.body.clone();
-        for output in &mut body.outputs {
-            output.lock = Lock::Unbonding { validator: self.validator, owner };
-        }
-        Ok(Transaction::sign(body, &[&self.key], genesis))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::NodeArgs;
 use super::output::{Output, print, table};
+use super::search::Found;
 use super::source::WalletSource;
 use crate::Error;
 use crate::exit::Exit;
@@ -33,7 +34,7 @@ pub struct HistoryArgs {
 
 impl HistoryArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
-        let (chain, owners) = source.owners(self.address.as_deref(), node, output).await?;
+        let Found { chain, owners, .. } = source.find(self.address.as_deref(), false, node, output).await?;
         let rewards = self.rewards || self.csv;
         let extent = match self.limit {
             None if self.csv || output.json => Extent::ALL,

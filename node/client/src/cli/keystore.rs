@@ -1,16 +1,25 @@
-//! `time-cli wallet` and `time-cli address`: the keystore, without a node.
+//! `time-cli wallet`: the wallet's file.
 
+use super::NodeArgs;
+use super::search::counter;
 use super::source::WalletSource;
+use super::unfinished::move_wallet;
+use super::wallet_file::{WalletFile, look_ahead};
 use crate::Error;
+use crate::balance::ADDRESSES_MAX;
 use crate::cli::output::{BOLD, GOOD, Output, WARN, styled};
-use crate::cli::terminal::{new_passphrase, read_phrase, typed_phrase};
+use crate::cli::terminal::{chosen_passphrase, new_passphrase, read_phrase, typed_phrase};
 use crate::exit::Exit;
 use crate::platform::lock_directory;
-use crate::wallet::{Keystore, Phrase, UnlockedWallet, directory_of, link_target, path_text};
+use crate::wallet::{ACCOUNT, Phrase, UnlockedWallet, WatchOnly, create_private, directory_of, link_target, path_text};
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use timecoin_protocol::address::NetworkKind;
+use timecoin_protocol::keys::SecretKey;
+
+/// Default number of keys in a watch-only wallet beyond those in use.
+const SPARE_KEYS: usize = 1_000;
 
 /// Wallet subcommands.
 #[derive(Debug, Subcommand)]
@@ -23,6 +32,30 @@ pub enum WalletCommand {
     Show(ShowArgs),
     /// List all addresses.
     Addresses,
+    /// Write a watch-only wallet: public keys that can show, watch and prepare payments.
+    Export(ExportArgs),
+    /// Change the passphrase.
+    Passphrase(PassphraseArgs),
+    /// Move the wallet to the relaunched network that --genesis names. Its payments are not repeated there.
+    Move,
+}
+
+/// Arguments of `wallet export`.
+#[derive(Clone, Debug, Args)]
+pub struct ExportArgs {
+    /// The new file. Use it with --keystore.
+    file: PathBuf,
+    /// Number of keys, which limits its addresses [default: 1,000 more than are in use].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=10_000))]
+    keys: Option<u16>,
+}
+
+/// Arguments of `wallet passphrase`.
+#[derive(Clone, Debug, Args)]
+pub struct PassphraseArgs {
+    /// File whose first line is the new passphrase [default: ask at the terminal].
+    #[arg(long, value_name = "FILE")]
+    new_passphrase_file: Option<PathBuf>,
 }
 
 /// Arguments of `wallet create`.
@@ -54,19 +87,6 @@ pub struct ShowArgs {
     phrase: bool,
 }
 
-/// Arguments of `address`.
-#[derive(Clone, Debug, Args)]
-pub struct AddressArgs {
-    #[command(subcommand)]
-    command: Option<AddressCommand>,
-}
-
-#[derive(Clone, Debug, Subcommand)]
-enum AddressCommand {
-    /// Make a new address.
-    New,
-}
-
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum NetworkName {
     Mainnet,
@@ -85,12 +105,15 @@ impl From<NetworkName> for NetworkKind {
 }
 
 impl WalletCommand {
-    pub fn run(&self, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         match self {
-            Self::Create(args) => create(args, source, output),
+            Self::Create(args) => create(args, node, source, output).await,
             Self::Import(args) => import(args, source, output),
             Self::Show(args) => show(args, source, output),
             Self::Addresses => addresses(source, output),
+            Self::Export(args) => export(args, node, source, output).await,
+            Self::Passphrase(args) => change_passphrase(args, source, output),
+            Self::Move => move_wallet(node, source, output).await,
         }
     }
 }
@@ -103,13 +126,19 @@ fn refuse_existing(file: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-fn create(args: &NewArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+async fn create(args: &NewArgs, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
     let file = source.file()?;
     refuse_existing(&file)?;
     let passphrase = new_passphrase(source.passphrase_file.as_deref())?;
     let wallet = UnlockedWallet::new(Phrase::generate()?, args.network.into());
     wallet.seal(&passphrase)?.create(&file)?;
-    source.look_ahead(&wallet, wallet.keys().len());
+    let home = wallet.home();
+    let state = source.state(home, wallet.network).ok().flatten();
+    look_ahead(&wallet, 1, state.as_ref());
+    // A new phrase has no used addresses to search for.
+    if let Ok(client) = node.client(output) {
+        let _ = counter(state.as_ref(), home).raise(client.host(), |_| 1).await;
+    }
     let words = wallet.phrase.words();
     let value =
         json!({"keystore": file, "network": wallet.network, "mnemonic": *words, "addresses": wallet.addresses()});
@@ -142,34 +171,30 @@ fn import(args: &ImportArgs, source: &WalletSource, output: Output) -> Result<Ex
     let mut wallet = UnlockedWallet::new(phrase, args.new.network.into());
     wallet.extend_to(args.addresses.into())?;
     wallet.seal(&new_passphrase(source.passphrase_file.as_deref())?)?.create(&file)?;
-    source.look_ahead(&wallet, wallet.keys().len());
+    // Its first search covers all addresses.
+    look_ahead(&wallet, ADDRESSES_MAX, source.state(wallet.home(), wallet.network).ok().flatten().as_ref());
     let value = json!({"keystore": file, "network": wallet.network, "addresses": wallet.addresses()});
     output.result(&value, || made(&wallet, &file).join("\n"));
     Ok(Exit::Ok)
 }
 
-/// Opens an existing keystore without unlocking it.
-fn open(source: &WalletSource) -> Result<(PathBuf, Keystore), Error> {
-    let file = source.file()?;
-    let keystore = Keystore::read(&file)?;
-    Ok((file, keystore))
-}
-
 fn show(args: &ShowArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
-    let (file, keystore) = open(source)?;
+    let (file, keystore) = (source.file()?, source.read()?);
     let words = match args.phrase {
-        true => Some(source.unlock(&keystore)?.0.phrase.words()),
+        true => Some(source.unlock(&source.read()?.keystore()?)?.0.phrase.words()),
         false => None,
     };
-    let count = keystore.addresses().len();
+    let (count, is_watch_only) = (keystore.count(), matches!(keystore, WalletFile::WatchOnly(_)));
     let path = path_text(keystore.network(), 0, 0);
-    let mut value = json!({"keystore": file, "network": keystore.network(), "addresses": count, "first_path": path});
+    let mut value = json!({
+        "keystore": file, "network": keystore.network(), "addresses": count, "first_path": path, "watch_only": is_watch_only,
+    });
     if let (Some(words), Some(fields)) = (&words, value.as_object_mut()) {
         fields.insert("mnemonic".to_owned(), json!(**words));
     }
     output.result(&value, || {
         let mut lines = vec![
-            format!("keystore   {}", file.display()),
+            format!("keystore   {}{}", file.display(), if is_watch_only { " (watch-only)" } else { "" }),
             format!("network    {}", json!(keystore.network()).as_str().unwrap_or_default()),
             format!("addresses  {count}, derived by SLIP-0010 from {path} on"),
         ];
@@ -180,32 +205,35 @@ fn show(args: &ShowArgs, source: &WalletSource, output: Output) -> Result<Exit, 
 }
 
 fn addresses(source: &WalletSource, output: Output) -> Result<Exit, Error> {
-    let (_, keystore) = open(source)?;
-    output.result(&json!(keystore.addresses()), || keystore.addresses().join("\n"));
+    let addresses = source.read()?.addresses();
+    output.result(&json!(addresses), || addresses.join("\n"));
     Ok(Exit::Ok)
 }
 
-impl AddressArgs {
-    pub fn run(&self, source: &WalletSource, output: Output) -> Result<Exit, Error> {
-        let (file, keystore) = open(source)?;
-        let newest = match self.command {
-            None => keystore.addresses().last().cloned(),
-            Some(AddressCommand::New) => {
-                // Every child is hardened, so a new address needs the secret.
-                let (_, passphrase) = source.unlock(&keystore)?;
-                // Without the lock, concurrent commands would derive the same address. Some
-                // network file systems cannot lock a directory.
-                let _lock = lock_directory(directory_of(&link_target(&file))).ok();
-                let keystore = Keystore::read(&file)?;
-                let mut wallet = keystore.unlock(&passphrase)?;
-                wallet.extend_to(keystore.addresses().len().saturating_add(1))?;
-                wallet.seal(&passphrase)?.replace(&file)?;
-                source.look_ahead(&wallet, wallet.keys().len());
-                wallet.addresses().pop()
-            }
-        };
-        let newest = newest.unwrap_or_default();
-        output.result(&json!({"address": newest}), || newest.clone());
-        Ok(Exit::Ok)
-    }
+async fn export(args: &ExportArgs, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+    refuse_existing(&args.file)?;
+    let (wallet, _) = source.unlock(&source.read()?.keystore()?)?;
+    let state = source.state(wallet.home(), wallet.network).ok().flatten();
+    let noted = counter(state.as_ref(), wallet.home()).read(node.client(output)?.host()).await?;
+    let used = wallet.keys().len().max(noted.unwrap_or_default());
+    let count = args.keys.map_or(used + SPARE_KEYS, usize::from).clamp(used, ADDRESSES_MAX);
+    let keys = wallet.phrase.keys(wallet.network, ACCOUNT, 0..count as u32).iter().map(SecretKey::public).collect();
+    create_private(&args.file, format!("{}\n", WatchOnly::new(wallet.network, keys, used)).as_bytes())?;
+    output.result(&json!({"file": args.file, "keys": count, "addresses": used}), || {
+        format!("{} {}, with {count} public keys; name it with --keystore", styled(GOOD, "watch-only wallet:"), args.file.display())
+    });
+    Ok(Exit::Ok)
+}
+
+fn change_passphrase(args: &PassphraseArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+    let file = source.file()?;
+    let (_, old) = source.unlock(&source.read()?.keystore()?)?;
+    let new = chosen_passphrase(args.new_passphrase_file.as_deref(), "new passphrase", "--new-passphrase-file")?;
+    // The lock keeps an address that is made meanwhile.
+    let _lock = lock_directory(directory_of(&link_target(&file))).ok();
+    source.read()?.keystore()?.unlock(&old)?.seal(&new)?.replace(&file)?;
+    output.result(&json!({"keystore": file}), || {
+        format!("{}; copies of {} still open with the old one", styled(GOOD, "passphrase changed"), file.display())
+    });
+    Ok(Exit::Ok)
 }

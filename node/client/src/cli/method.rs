@@ -37,7 +37,7 @@ impl RpcArgs {
     /// Runs the command. Prints strings without quotes, and everything else as JSON.
     pub async fn run(&self, node: &NodeArgs, output: Output) -> Result<Exit, Error> {
         let parameters = self.parameters()?;
-        let answer = node.waiting_client(WAIT_MAX)?.call(&self.method, parameters).await?;
+        let answer = node.waiting_client(WAIT_MAX, output)?.call(&self.method, parameters).await?;
         output.result(&answer, || match &answer {
             Value::String(text) => text.clone(),
             other => format!("{other:#}"),

@@ -1,27 +1,34 @@
 //! The `time-cli` command line: wallet commands and RPC methods.
 
+mod address;
 mod balance;
 mod bonds;
 pub mod completions;
+mod definition;
 mod history;
 mod keystore;
 mod method;
+mod offline;
 pub mod output;
+mod paying;
 pub mod program;
 mod receipt;
 mod request;
+mod search;
 mod send;
 mod source;
+mod state;
 mod terminal;
+mod unfinished;
+mod wallet_file;
 mod watch;
 
-use crate::exit::Exit;
-use crate::networks::Definition;
 use crate::text::{clean_path, clean_text};
 use crate::{Client, Error, Trust};
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand};
 use completions::Completions;
+use definition::Definition;
 use output::Output;
 use source::WalletSource;
 use std::any::TypeId;
@@ -47,7 +54,8 @@ use timecoin_protocol::trust::Checkpoint;
         time-cli getblockcount                         any RPC method by its name\n  \
         time-cli rpc getblock 12 2                     the same, with parameters (JSON where it is JSON)\n  \
         time-cli rpc help getblock                     what the node says about a method\n\n\
-        Exit codes: 0 ok, 1 failed or refused, 2 wrong command line, wallet or access, 5 node unreachable."
+        Exit codes: 0 ok, 1 failed or refused, 2 wrong command line, wallet or access, 5 node unreachable,\n\
+        6 not paid (`status --exit-code`)."
 )]
 struct TimeCli {
     #[command(flatten)]
@@ -69,6 +77,7 @@ struct NodeArgs {
         long,
         value_name = "URL",
         env = "TIME_CLI_RPC",
+        hide_env_values = true,
         default_value = "http://127.0.0.1:24101",
         global = true,
         help_heading = "Node"
@@ -87,17 +96,17 @@ struct NodeArgs {
 }
 
 impl NodeArgs {
-    fn client(&self) -> Result<Client, Error> {
-        self.waiting_client(Duration::ZERO)
+    fn client(&self, output: Output) -> Result<Client, Error> {
+        self.waiting_client(Duration::ZERO, output)
     }
 
     /// Returns a client for calls that may block for up to `wait`.
-    fn waiting_client(&self, wait: Duration) -> Result<Client, Error> {
+    fn waiting_client(&self, wait: Duration, output: Output) -> Result<Client, Error> {
         // A password or a path may contain commas too.
         let list = self.rpc.iter().map(|urls| clean_text(urls)).collect::<Vec<_>>().join(" ");
         let list = list.replace(", ", " ").replace(",http", " http").replace(",ws", " ws");
         let cookies = self.cookie.iter().map(|file| Some(file.as_path())).chain(std::iter::repeat(None));
-        Ok(Client::with_nodes(list.split_whitespace().zip(cookies), wait)?)
+        Ok(Client::with_nodes(list.split_whitespace().zip(cookies), wait)?.notifying(move |text| output.note(text)))
     }
 
     /// Returns the hash that `--genesis` names, and its genesis file if that is at hand.
@@ -120,11 +129,11 @@ impl NodeArgs {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Create, import or show the wallet.
+    /// Create, import, show, export or move the wallet.
     #[command(subcommand)]
     Wallet(keystore::WalletCommand),
     /// Show the newest address, or make a new one.
-    Address(keystore::AddressArgs),
+    Address(address::AddressArgs),
     /// Show the balance of the wallet or of any address.
     Balance(balance::BalanceArgs),
     /// Pay, and wait until the payment is final.
@@ -135,6 +144,14 @@ enum Command {
     Refund(send::RefundArgs),
     /// Pay a payment request once, and wait until the payment is final.
     Pay(request::PayArgs),
+    /// List the payments whose outcome is unknown, or whose result was never printed.
+    Unfinished,
+    /// Stop a payment that is not final.
+    Cancel(unfinished::CancelArgs),
+    /// Show and sign a file of --unsigned, without a node.
+    Sign(offline::SignArgs),
+    /// Send a signed file, and wait until the payment is final.
+    Submit(offline::SubmitArgs),
     /// Make a payment request: a link, or a QR code.
     Request(request::RequestArgs),
     /// Show whether a payment request is open, paid, underpaid, overpaid, late or expired.
@@ -145,7 +162,7 @@ enum Command {
     Receipt(receipt::ReceiptArgs),
     /// Check a receipt, without a node.
     Verify(receipt::VerifyArgs),
-    /// Call a program or a webhook for each payment to an address.
+    /// Call a program or a webhook for each payment to the wallet or to an address.
     Watch(watch::WatchArgs),
     /// Bond money for a validator.
     Bond(bonds::BondArgs),
@@ -169,13 +186,13 @@ pub fn main() -> ExitCode {
     let output = Output { json: line.json };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let result = runtime.map_err(Error::io("start", "time-cli")).and_then(|runtime| {
-        let result = runtime.block_on(dispatch(line, output));
+        let result = runtime.block_on(Box::pin(dispatch(line, output)));
         // A blocking call that still runs must not keep the process alive.
         runtime.shutdown_background();
         result
     });
     match result {
-        Ok(exit) => output::checked(exit).into(),
+        Ok(code) => code,
         Err(error) => output.failure(&error, error.exit(), error.hint()),
     }
 }
@@ -202,26 +219,31 @@ pub fn tidy(command: clap::Command) -> clap::Command {
     })
 }
 
-async fn dispatch(line: TimeCli, output: Output) -> Result<Exit, Error> {
+async fn dispatch(line: TimeCli, output: Output) -> Result<ExitCode, Error> {
     let TimeCli { node, wallet, command, .. } = line;
-    match command {
-        Command::Wallet(command) => command.run(&wallet, output),
-        Command::Address(args) => args.run(&wallet, output),
+    let exit = match command {
+        Command::Wallet(command) => command.run(&node, &wallet, output).await,
+        Command::Address(args) => args.run(&node, &wallet, output).await,
         Command::Balance(args) => args.run(&node, &wallet, output).await,
         Command::Send(args) => args.run(&node, &wallet, output).await,
         Command::SendMany(args) => args.run(&node, &wallet, output).await,
         Command::Refund(args) => args.run(&node, &wallet, output).await,
-        Command::Status(args) => args.run(&node, &wallet, output).await,
+        Command::Status(args) => return args.run(&node, &wallet, output).await,
+        Command::Unfinished => unfinished::list(&node, &wallet, output).await,
+        Command::Cancel(args) => args.run(&node, &wallet, output).await,
+        Command::Sign(args) => args.run(&node, &wallet, output),
+        Command::Submit(args) => args.run(&node, &wallet, output).await,
         Command::Pay(args) => args.run(&node, &wallet, output).await,
         Command::Request(args) => args.run(output),
         Command::History(args) => args.run(&node, &wallet, output).await,
         Command::Receipt(args) => args.run(&node, &wallet, output).await,
         Command::Verify(args) => args.run(&node, output),
-        Command::Watch(args) => args.run(&node, output).await,
+        Command::Watch(args) => args.run(&node, &wallet, output).await,
         Command::Bond(args) => args.run(&node, &wallet, output).await,
         Command::Unbond(args) => args.run(&node, &wallet, output).await,
         Command::Rpc(args) => args.run(&node, output).await,
         Command::Completions(args) => Ok(args.run::<TimeCli>()),
         Command::Method(words) => method::RpcArgs::of_words(words).run(&node, output).await,
-    }
+    };
+    exit.map(|exit| output::checked(exit).into())
 }

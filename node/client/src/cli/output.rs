@@ -1,5 +1,6 @@
 //! Command output: human-readable text (colored on a terminal), or one JSON value.
 
+use crate::account::Network;
 use crate::exit::Exit;
 use anstyle::{AnsiColor, Style};
 use serde_json::{Value, json};
@@ -129,6 +130,18 @@ impl Output {
             print_error(&format!("{} {failure}{hint}", styled(BAD, "error:")));
         }
         exit.into()
+    }
+}
+
+impl Network {
+    /// Warns that balances may be incomplete if the node is catching up.
+    pub fn warn_if_behind(&self, output: Output) {
+        if self.is_behind {
+            output.note(&format!(
+                "this node is still catching up with the network, at block {}: it does not know later payments",
+                self.blocks
+            ));
+        }
     }
 }
 

@@ -1,14 +1,14 @@
 //! `time-cli receipt` and `time-cli verify`.
 
 use super::NodeArgs;
+use super::definition::Definition;
 use super::program::{program, quoted};
 use super::source::WalletSource;
 use crate::Error;
 use crate::Proof;
 use crate::cli::output::{GOOD, Output, styled};
 use crate::exit::Exit;
-use crate::networks::Definition;
-use crate::now_ms;
+use crate::system::now_ms;
 use crate::text::{clean_path, clean_text, read_from, read_text};
 use crate::wallet::format_time;
 use clap::Args;

@@ -1,17 +1,21 @@
 //! `time-cli request`, `pay` and `status`.
 
 use super::NodeArgs;
-use super::output::Output;
+use super::output::{Output, checked};
+use super::paying::{FeeArgs, Printer, amount, free_text};
 use super::receipt::qr_code;
-use super::send::{FeeArgs, amount, free_text};
 use super::source::WalletSource;
 use crate::exit::Exit;
-use crate::wallet::{Payment, PaymentRequest, format_time, read_address};
-use crate::{Error, Invoice, Order};
+use crate::wallet::{PaymentRequest, format_time, read_address};
+use crate::{Error, Invoice, InvoiceState, Order};
 use clap::Args;
 use serde_json::json;
+use std::process::ExitCode;
 use std::time::Duration;
 use timecoin_protocol::amount::Amount;
+
+/// Exit code of `status --exit-code` for a request that was not paid in full and in time.
+const UNPAID: u8 = 6;
 
 /// Arguments of `request`.
 #[derive(Clone, Debug, Args)]
@@ -56,30 +60,33 @@ pub struct PayArgs {
     /// Amount, if the request names none.
     #[arg(value_parser = amount)]
     amount: Option<Amount>,
+    /// Pay only what earlier payments of the request have left.
+    #[arg(long, conflicts_with_all = ["amount", "again"])]
+    rest: bool,
     #[command(flatten)]
     fee: FeeArgs,
 }
 
 impl PayArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
-        let PaymentRequest { to, network, reference, label, .. } = &self.request.request;
-        if self.request.is_expired() {
+        let PaymentRequest { to, network, label, .. } = &self.request.request;
+        // An id that was paid in time still has its result.
+        if self.request.is_expired() && self.fee.id.is_none() {
             return Err(Error::input(
-                "the payment request has expired; if you have not tried to pay it before, ask for a new one",
+                "the payment request has expired; if you have not tried to pay it before, ask for a new one. `time-cli \
+                 status` shows whether it was paid",
             ));
         }
-        let amount = match (self.request.request.amount, self.amount) {
-            (Some(amount), None) | (None, Some(amount)) => amount,
-            (None, None) => return Err(Error::input("the request names no amount; write one after it")),
-            (Some(_), Some(_)) => return Err(Error::input("the request names the amount; leave yours out")),
-        };
-        let wallet = source.open(node, output).await?;
-        let to = wallet.chain().owner((*to, *network))?;
-        let address = wallet.chain().address(&to);
+        let mut order = Order::for_request(&self.request, self.amount)?;
+        order.rest = self.rest;
+        let wallet = source.open_for(self.fee.id.as_deref(), node, output).await?;
+        let address = wallet.chain().address(&wallet.chain().owner((*to, *network))?);
         let payee = if label.is_empty() { address.clone() } else { format!("{label:?}, {address}") };
-        output.detail(&format!("paying {} TIME to {payee}", format_time(amount)));
-        let order = Order::once(Payment { to, amount, memo: reference.clone().into() });
-        self.fee.pay(&wallet, order, output).await.map(|_| Exit::Ok)
+        let part = if self.rest { "the rest of " } else { "" };
+        output.detail(&format!("paying {part}{} TIME to {payee}", format_time(order.payee().1)));
+        let mut printer = Printer::new(output);
+        printer.is_rest = self.rest;
+        self.fee.pay(&wallet, order, &mut printer).await.map(|_| Exit::Ok)
     }
 }
 
@@ -91,10 +98,13 @@ pub struct StatusArgs {
     /// Seconds to wait for the full amount.
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     wait: u64,
+    /// Exit with 6 unless the request is paid or overpaid.
+    #[arg(long)]
+    exit_code: bool,
 }
 
 impl StatusArgs {
-    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<ExitCode, Error> {
         let status = self.request.status(&source.chain(node, output).await?, Duration::from_secs(self.wait)).await?;
         output.result(&json!(status), || {
             let due = self.request.request.amount.map(|due| format!(" of {}", format_time(due))).unwrap_or_default();
@@ -103,6 +113,10 @@ impl StatusArgs {
                 format!("{}: {}{due} TIME received", state.as_str().unwrap_or_default(), format_time(status.received));
             status.txids.iter().fold(line, |text, txid| format!("{text}\n{txid}"))
         });
-        Ok(Exit::Ok)
+        for txid in &status.earlier {
+            output.note(&format!("{txid} has the reference too, but is older than the request and does not count"));
+        }
+        let is_paid = matches!(status.state, InvoiceState::Paid | InvoiceState::Overpaid);
+        Ok(if self.exit_code && !is_paid { UNPAID.into() } else { checked(Exit::Ok).into() })
     }
 }

@@ -1,40 +1,32 @@
-//! Sources of wallet keys: the keystore or, for development, a phrase or a single key.
+//! Sources of wallet keys: a keystore, a watch-only wallet or, for development, a phrase or a key.
 
 use super::NodeArgs;
 use super::output::Output;
+use super::state::{State, home, make_writable};
 use super::terminal::{read_phrase, unlock};
-use crate::account::{GAP, network, used_count};
-use crate::chain::TRUST_FILE;
-use crate::journal::{create_directory, try_lock_directory};
-use crate::networks::{DEV_ENTROPY, FUNDED};
-use crate::payer::owners_of;
-use crate::text::{clean_text, read_text};
-use crate::wallet::{
-    ADDRESSES_MAX, Keystore, KeystoreError, Phrase, UnlockedWallet, read_address, replace_private, state_beside,
-};
-use crate::{Chain, Error, Wallet};
+use super::wallet_file::WalletFile;
+use crate::journal::Journal;
+use crate::networks::{DEV_ENTROPY, FUNDED, is_disposable};
+use crate::text::clean_text;
+use crate::wallet::{ACCOUNT, Keystore, KeystoreError, Phrase, UnlockedWallet, state_beside};
+use crate::{Chain, Client, Error, Trust, Wallet};
 use clap::Args;
-use serde_json::json;
-use std::path::{Path, PathBuf};
-use timecoin_protocol::address::{NetworkKind, Owner, address_text, parse_address};
+use std::cell::RefCell;
+use std::path::PathBuf;
+use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::keys::SecretKey;
 use zeroize::Zeroizing;
-
-/// File in the state directory with the wallet's present and future addresses.
-const AHEAD_FILE: &str = "addresses.json";
-/// The BIP-44 account used with a recovery phrase.
-const ACCOUNT: u32 = 0;
 
 /// Options that select the wallet.
 #[derive(Clone, Debug, Args)]
 pub struct WalletSource {
-    /// The encrypted wallet [default: ~/.timecoin/wallet.json].
+    /// The encrypted wallet, or a watch-only one [default: ~/.timecoin/wallet.json].
     #[arg(long, value_name = "FILE", global = true, help_heading = "Wallet")]
     pub keystore: Option<PathBuf>,
     /// File whose first line is the passphrase [default: ask at the terminal].
     #[arg(long, value_name = "FILE", env = "TIME_CLI_PASSPHRASE_FILE", global = true, help_heading = "Wallet")]
     pub passphrase_file: Option<PathBuf>,
-    /// Directory for the remembered network and unfinished payments [default: KEYSTORE.state, or
+    /// Directory for the remembered network, ids and unfinished payments [default: KEYSTORE.state, or
     /// else ~/.timecoin/state].
     #[arg(long, value_name = "DIR", env = "TIME_CLI_STATE_DIR", global = true, help_heading = "Wallet")]
     state_dir: Option<PathBuf>,
@@ -49,6 +41,22 @@ pub struct WalletSource {
     from_key: Option<String>,
 }
 
+/// The keys of a wallet that is still locked.
+pub enum Keys {
+    File(WalletFile),
+    /// Keys from the options for development.
+    Given(Vec<SecretKey>),
+}
+
+/// A wallet that is still locked, and its network.
+pub struct Connected {
+    pub chain: Chain,
+    pub keys: Keys,
+    /// The owner of the first address.
+    pub home: Owner,
+    pub state: Option<State>,
+}
+
 impl WalletSource {
     /// Returns the keystore's file.
     pub fn file(&self) -> Result<PathBuf, Error> {
@@ -61,7 +69,12 @@ impl WalletSource {
         file.ok_or_else(|| Error::input("there is no home directory; name the wallet with --keystore FILE"))
     }
 
-    const fn is_keystore(&self) -> bool {
+    /// Reads the wallet's file without unlocking it.
+    pub fn read(&self) -> Result<WalletFile, Error> {
+        WalletFile::read(&self.file()?)
+    }
+
+    pub const fn is_keystore(&self) -> bool {
         !self.dev && self.mnemonic_file.is_none() && self.from_key.is_none()
     }
 
@@ -70,7 +83,7 @@ impl WalletSource {
         unlock(keystore, self.passphrase_file.as_deref())
     }
 
-    fn keys_outside_keystore(&self, network: NetworkKind) -> Result<Vec<SecretKey>, Error> {
+    pub fn keys_outside_keystore(&self, network: NetworkKind) -> Result<Vec<SecretKey>, Error> {
         let phrase = match (&self.from_key, &self.mnemonic_file) {
             (Some(text), _) => {
                 let mut seed = Zeroizing::new([0; 32]);
@@ -84,174 +97,148 @@ impl WalletSource {
         Ok(phrase.keys(network, ACCOUNT, 0..FUNDED))
     }
 
-    /// Returns the state directory of the wallet with this first address, unless none is writable.
-    fn state(&self, address: &str) -> Result<Option<PathBuf>, Error> {
-        if let Some(given) = &self.state_dir {
-            let state = given.join(address);
-            return create_directory(&state).map(|()| Some(state));
-        }
+    /// Returns the state of the wallet with this first address, unless no directory is writable.
+    pub fn state(&self, home: Owner, kind: NetworkKind) -> Result<Option<State>, Error> {
         let beside = self.file().ok().map(|file| state_beside(&file));
-        let mut places = beside.into_iter().chain(home().map(|home| home.join("state").join(address)));
-        Ok(places.find(|place| is_writable(place)))
+        State::find(self.state_dir.as_deref(), beside, &address_text(&home, kind))
     }
 
     /// Reads the wallet without unlocking it, and connects to the network that it remembers.
-    async fn connect(&self, node: &NodeArgs, output: Output) -> Result<Connected, Error> {
-        let (client, mut trust) = (node.client()?, node.trust()?);
-        let kind = network(&client).await?.kind;
-        let keystore = self.is_keystore().then(|| Ok::<_, Error>(Keystore::read(&self.file()?)?)).transpose()?;
-        let mut keys = Vec::new();
-        let owners: Vec<Owner> = match &keystore {
-            Some(keystore) if keystore.network() != kind => {
-                let (wallet, url) = (keystore.network(), client.url());
-                return Err(Error::input(format!(
-                    "the wallet is for {wallet:?}, the node at {url} is for {kind:?}; choose another --keystore or --rpc"
-                )));
+    pub async fn connect(&self, node: &NodeArgs, output: Output) -> Result<Connected, Error> {
+        let (client, given) = (node.client(output)?, node.trust()?);
+        let file = self.is_keystore().then(|| self.read()).transpose()?;
+        let mut likely = None;
+        if let Some(file) = &file {
+            let state = self.state(file.home()?, file.network())?;
+            likely = Trust { file: state.map(|state| state.trust_file()), ..Trust::default() }.remembered(client.host()).await?;
+        }
+        // The options for development name keys for any kind of network.
+        let found = RefCell::new(None);
+        let trust_for = async |kind| {
+            let (keys, home) = match &file {
+                Some(file) if file.network() != kind => {
+                    let (wallet, url) = (file.network(), client.url());
+                    return Err(Error::input(format!(
+                        "the wallet is for {wallet:?}, the node at {url} is for {kind:?}; choose another --keystore or --rpc"
+                    )));
+                }
+                Some(file) => (Vec::new(), file.home()?),
+                None => {
+                    let keys = self.keys_outside_keystore(kind)?;
+                    let home = Owner::from(&keys.first().ok_or(KeystoreError::Locked)?.public());
+                    (keys, home)
+                }
+            };
+            let state = self.state(home, kind)?;
+            let mut trust = given.clone();
+            // Development keys serve a new network at each start of `timed dev`.
+            if let Some(state) = state.as_ref().filter(|_| file.is_some() || kind != NetworkKind::Devnet) {
+                trust.file = Some(state.trust_file());
+                keep_payments(&client, &trust, state, home).await?;
             }
-            Some(keystore) => {
-                keystore.addresses().iter().map(|text| parse_address(text, kind)).collect::<Result<_, _>>()?
-            }
-            None => {
-                keys = self.keys_outside_keystore(kind)?;
-                owners_of(&keys)
-            }
+            found.replace(Some((keys, home, state, trust.file.is_some())));
+            Ok(trust)
         };
-        let first = owners.first().ok_or(KeystoreError::Locked)?;
-        let state = self.state(&address_text(first, kind))?;
-        // Development keys serve a new network at each start of `timed dev`.
-        if keystore.is_some() || kind != NetworkKind::Devnet {
-            trust.file = state.as_ref().map(|state| state.join(TRUST_FILE));
-            if trust.file.is_none() {
-                output.warn(
-                    "no state directory is writable, so the network is not remembered and a retry may pay twice; \
-                     name one with --state-dir",
-                );
-            } else if trust.genesis.is_none() && !trust.is_remembered() {
+        let chain = Chain::connect_by_kind(client.clone(), likely, |kind| trust_for(kind)).await?;
+        let (keys, home, state, is_pinned) = found.take().ok_or(Error::Busy)?;
+        let now = chain.network().genesis_hash;
+        match (chain.remembered_before(), given.genesis) {
+            (None, None) if is_pinned => {
                 output.note(&format!("first use: the wallet trusts the network of {} from now on", client.url()));
             }
-        }
-        let replaced = trust.replaced();
-        let connected = Chain::connect(client, trust.clone()).await;
-        // The file may change even if the connection fails.
-        if let (Some(before), Some(now)) = (replaced, trust.genesis)
-            && trust.is_remembered()
-        {
-            output.warn(&format!(
+            (Some(before), None) if before != now => output.note("`timed dev` has founded a new network; the wallet follows it"),
+            (Some(before), Some(_)) if before != now => output.warn(&format!(
                 "the wallet has changed its network to {now}, also for later commands; to go back, run one with \
                  `--genesis {before}` at a node of that network"
-            ));
+            )),
+            _ => {}
         }
-        let chain = connected?;
-        if chain.network().kind != kind {
-            return Err(chain.unproven("it names two different networks"));
+        if state.as_ref().is_none_or(|state| state.is_temporary) {
+            output.warn(
+                "no lasting state directory is writable, so the network may be forgotten and a later retry may pay \
+                 twice; name one with --state-dir",
+            );
         }
         chain.network().warn_if_behind(output);
-        Ok(Connected { chain, keystore, keys, owners, state })
+        Ok(Connected { chain, keys: file.map_or(Keys::Given(keys), Keys::File), home, state })
     }
 
     /// Connects for a command that needs no wallet. If there is one, it still pins the network.
     pub async fn chain(&self, node: &NodeArgs, output: Output) -> Result<Chain, Error> {
-        let (client, mut trust) = (node.client()?, node.trust()?);
-        let kind = network(&client).await?.kind;
-        let keystore = self.file().ok().and_then(|file| Keystore::read(&file).ok());
-        let is_pinned = match keystore.as_ref().map(Keystore::network) {
-            _ if trust.genesis.is_some() => false,
-            _ if self.keystore.is_some() && keystore.is_some() || !self.is_keystore() => true,
+        let (client, given) = (node.client(output)?, node.trust()?);
+        let file = self.read().ok();
+        let is_pinned = |kind| match file.as_ref().map(WalletFile::network) {
+            _ if given.genesis.is_some() => false,
+            _ if self.keystore.is_some() && file.is_some() || !self.is_keystore() => true,
             Some(NetworkKind::Mainnet) => true,
             Some(NetworkKind::Testnet) => kind == NetworkKind::Testnet,
             // Development networks come and go.
             Some(NetworkKind::Devnet) | None => false,
         };
-        if is_pinned {
+        if is_pinned(NetworkKind::Devnet) {
             return Ok(self.connect(node, output).await?.chain);
         }
-        // Trust in a mainnet expires, so it is carried on from the wallet or the last command.
-        if let Some(genesis) = trust.genesis.filter(|_| kind == NetworkKind::Mainnet) {
-            let first = keystore.as_ref().and_then(|keystore| keystore.addresses().first());
-            trust.file = first.and_then(|first| Some(self.state(first).ok()??.join(TRUST_FILE)));
-            if !trust.is_remembered() {
-                let shared = self.state_dir.clone().or_else(|| Some(home()?.join("state")));
-                trust.file =
-                    shared.filter(|place| is_writable(place)).map(|place| place.join(format!("{genesis}.json")));
+        let trust_for = async |kind| {
+            let mut trust = given.clone();
+            // Trust in a mainnet expires, so it is carried on from the wallet or the last command.
+            if let Some(genesis) = trust.genesis.filter(|_| kind == NetworkKind::Mainnet) {
+                trust.file = file.as_ref().and_then(|file| Some(self.state(file.home().ok()?, file.network()).ok()??.trust_file()));
+                if !trust.remembered(client.host()).await.is_ok_and(|known| known.is_some_and(|known| known.genesis == genesis)) {
+                    let shared = self.state_dir.clone().or_else(|| Some(home()?.join("state")));
+                    let shared = shared.filter(|place| make_writable(place).is_ok());
+                    trust.file = shared.map(|place| place.join(format!("{genesis}.json")));
+                }
             }
-        } else if trust.genesis.is_none() && kind != NetworkKind::Devnet {
+            Ok(trust)
+        };
+        let chain = Chain::connect_by_kind(client.clone(), None, |kind| trust_for(kind)).await?;
+        let kind = chain.network().kind;
+        if is_pinned(kind) {
+            return Ok(self.connect(node, output).await?.chain);
+        }
+        if given.genesis.is_none() && kind != NetworkKind::Devnet {
             output.note("the node is believed about which network it is on; pin the network with --genesis");
         }
-        let chain = Chain::connect(client, trust).await?;
         chain.network().warn_if_behind(output);
         Ok(chain)
     }
 
     /// Unlocks the wallet for paying.
     pub async fn open(&self, node: &NodeArgs, output: Output) -> Result<Wallet, Error> {
-        let Connected { chain, keystore, keys, state, .. } = self.connect(node, output).await?;
-        match keystore {
-            Some(keystore) => Wallet::unlocked(chain, self.unlock(&keystore)?.0, state.as_deref()),
-            None => Wallet::new(chain, keys, state.as_deref()),
-        }
+        self.open_for(None, node, output).await
     }
 
-    /// Returns the owner of `address`, or else all owners of the wallet, with any that a copy of
-    /// the wallet has used. The keystore is unlocked only if the search needs more addresses.
-    pub async fn owners(
-        &self,
-        address: Option<&str>,
-        node: &NodeArgs,
-        output: Output,
-    ) -> Result<(Chain, Vec<Owner>), Error> {
-        if let Some(address) = address.map(read_address).transpose()? {
-            let chain = self.chain(node, output).await?;
-            return chain.owner(address).map(|owner| (chain, vec![owner]));
-        }
-        let Connected { chain, keystore, mut owners, state, .. } = self.connect(node, output).await?;
-        let Some(keystore) = keystore else { return Ok((chain, owners)) };
-        let saved = state.and_then(|state| serde_json::from_str(&read_text(&state.join(AHEAD_FILE)).ok()?).ok());
-        let mut known: Vec<Owner> = saved.filter(|saved: &Vec<Owner>| saved.starts_with(&owners)).unwrap_or_default();
-        let mut unlocked = None;
-        while owners.len() < ADDRESSES_MAX {
-            if let Some(further) = known.get(owners.len()..owners.len() + GAP) {
-                match used_count(&chain, further).await? {
-                    0 => break,
-                    used => owners.extend(further.iter().take(used)),
-                }
-                continue;
-            }
-            match unlocked.get_or_insert_with(|| self.unlock(&keystore)) {
-                Ok((wallet, _)) => known = self.look_ahead(wallet, owners.len()),
-                Err(error) => {
-                    output.warn(&format!("further addresses of this wallet were not searched: {error}"));
-                    break;
-                }
-            }
-        }
-        Ok((chain, owners))
+    /// Unlocks the wallet for a payment that may have an id.
+    pub async fn open_for(&self, id: Option<&str>, node: &NodeArgs, output: Output) -> Result<Wallet, Error> {
+        let Connected { chain, keys, state, .. } = self.connect(node, output).await?;
+        let state = state.filter(|state| id.is_none() || !state.is_temporary).ok_or_else(|| {
+            Error::input("nothing was sent, since the payment could not be remembered; name a writable --state-dir")
+        })?;
+        let path = Some(state.path.as_path());
+        let mut wallet = match keys {
+            Keys::File(WalletFile::Keystore(keystore)) => Wallet::unlocked(chain, self.unlock(&keystore)?.0, path),
+            Keys::File(WalletFile::WatchOnly(file)) => Wallet::watch_only(chain, file.keys, file.addresses, path),
+            Keys::Given(keys) => Wallet::new(chain, keys, path),
+        }?;
+        wallet.journal.others = state.others;
+        Ok(wallet)
     }
 
-    /// Derives the owners well beyond the first `used`, and saves them if possible, so that later
-    /// searches need no passphrase.
-    pub fn look_ahead(&self, wallet: &UnlockedWallet, used: usize) -> Vec<Owner> {
-        let owners = owners_of(&wallet.phrase.keys(wallet.network, ACCOUNT, 0..(2 * used + 5 * GAP) as u32));
-        if let Some(Ok(Some(state))) = wallet.addresses().first().map(|first| self.state(first)) {
-            let _ = replace_private(&state.join(AHEAD_FILE), json!(owners).to_string().as_bytes());
-        }
-        owners
+    /// Opens the wallet's journal, without its keys.
+    pub async fn open_locked(&self, node: &NodeArgs, output: Output) -> Result<Wallet, Error> {
+        let Connected { chain, home, state, .. } = self.connect(node, output).await?;
+        let state = state.ok_or_else(|| Error::input("no state directory is writable; name one with --state-dir"))?;
+        let mut wallet = Wallet::locked(chain, home, Some(&state.path))?;
+        wallet.journal.others = state.others;
+        Ok(wallet)
     }
 }
 
-/// A wallet that is still locked, and its network.
-struct Connected {
-    chain: Chain,
-    keystore: Option<Keystore>,
-    /// The keys, if there is no keystore.
-    keys: Vec<SecretKey>,
-    owners: Vec<Owner>,
-    state: Option<PathBuf>,
-}
-
-fn home() -> Option<PathBuf> {
-    std::env::home_dir().map(|home| home.join(".timecoin"))
-}
-
-fn is_writable(directory: &Path) -> bool {
-    create_directory(directory).is_ok() && try_lock_directory(directory).is_ok()
+/// Makes a wallet's payments count on the network that `--genesis` is about to move it to.
+async fn keep_payments(client: &Client, trust: &Trust, state: &State, home: Owner) -> Result<(), Error> {
+    let (Some(genesis), Some(before)) = (trust.genesis, trust.remembered(client.host()).await?) else { return Ok(()) };
+    if before.genesis == genesis || before.description().is_some_and(|before| is_disposable(&before)) {
+        return Ok(());
+    }
+    Journal::new(client.clone(), state.path.clone(), genesis, home).take_over().await
 }

@@ -13,11 +13,16 @@ const FLAG: &str = "--passphrase-file";
 
 /// Returns the passphrase for a new keystore: the first line of `file`, or typed twice.
 pub fn new_passphrase(file: Option<&Path>) -> Result<Zeroizing<String>, Error> {
-    let passphrase = readings(file)?.into_iter().next().unwrap_or_default();
+    chosen_passphrase(file, "passphrase", FLAG)
+}
+
+/// Returns a passphrase as [`new_passphrase`] does, with other words in prompts and errors.
+pub fn chosen_passphrase(file: Option<&Path>, name: &str, flag: &str) -> Result<Zeroizing<String>, Error> {
+    let passphrase = readings(file, name, flag)?.into_iter().next().unwrap_or_default();
     if passphrase.is_empty() {
         return Err(Error::input("the passphrase is empty; a keystore without one protects nothing"));
     }
-    if file.is_none() && secret_line("passphrase again", FLAG)? != passphrase {
+    if file.is_none() && secret_line(&format!("{name} again"), flag)? != passphrase {
         return Err(Error::input("the two passphrases differ"));
     }
     Ok(passphrase)
@@ -25,7 +30,7 @@ pub fn new_passphrase(file: Option<&Path>) -> Result<Zeroizing<String>, Error> {
 
 /// Unlocks a keystore, and returns the wallet with the passphrase that opened it.
 pub fn unlock(keystore: &Keystore, file: Option<&Path>) -> Result<(UnlockedWallet, Zeroizing<String>), Error> {
-    for passphrase in readings(file)? {
+    for passphrase in readings(file, "passphrase", FLAG)? {
         match keystore.unlock(&passphrase) {
             Err(KeystoreError::Locked) => {}
             opened => return Ok((opened?, passphrase)),
@@ -36,8 +41,8 @@ pub fn unlock(keystore: &Keystore, file: Option<&Path>) -> Result<(UnlockedWalle
 
 /// Returns the passphrases that a file may stand for. Version 0.1.0 took the bytes of the first
 /// line as they were, so its keystores may be encrypted with a byte-order mark.
-fn readings(file: Option<&Path>) -> Result<Vec<Zeroizing<String>>, Error> {
-    let Some(file) = file else { return Ok(vec![secret_line("passphrase", FLAG)?]) };
+fn readings(file: Option<&Path>, name: &str, flag: &str) -> Result<Vec<Zeroizing<String>>, Error> {
+    let Some(file) = file else { return Ok(vec![secret_line(name, flag)?]) };
     let bytes = File::open(file).and_then(read_bytes).map_err(Error::io("read", file))?;
     let first_line = |text: &str| Zeroizing::new(text.lines().next().unwrap_or_default().to_owned());
     let mut readings = vec![first_line(&decode(&bytes).map_err(Error::io("read", file))?)];
@@ -67,6 +72,11 @@ pub fn typed_phrase() -> Result<Phrase, Error> {
     )?)?)
 }
 
+/// Returns whether a person can be asked.
+pub fn is_interactive() -> bool {
+    stdin().is_terminal() && stderr().is_terminal()
+}
+
 /// Asks a question at the terminal. Without a terminal the answer is no.
 pub fn confirm(question: &str) -> bool {
     let mut answer = String::new();
@@ -76,7 +86,7 @@ pub fn confirm(question: &str) -> bool {
 }
 
 fn secret_lines(name: &str, flag: &str, is_whole: fn(&str) -> bool) -> Result<Zeroizing<String>, Error> {
-    if !stdin().is_terminal() || !stderr().is_terminal() {
+    if !is_interactive() {
         return Err(Error::input(format!(
             "a {name} is needed and there is no terminal to ask at; give it with {flag}"
         )));

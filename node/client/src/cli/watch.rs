@@ -1,6 +1,9 @@
 //! `time-cli watch`.
 
 use super::output::Output;
+use super::search::{LiveAddresses, counter};
+use super::source::{Connected, Keys, WalletSource};
+use super::wallet_file::owners_of;
 use super::{NodeArgs, TimeCli};
 use crate::Error;
 use crate::exit::Exit;
@@ -11,12 +14,13 @@ use clap::{Args, CommandFactory};
 use serde_json::json;
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
+use std::sync::Arc;
 
 /// Arguments of `watch`.
 #[derive(Clone, Debug, Args)]
 pub struct WatchArgs {
-    /// The address whose payments are reported.
-    address: String,
+    /// The address whose payments are reported [default: all of the wallet, also later ones].
+    address: Option<String>,
     /// File that records the progress; created at the first start. Refused payments wait in
     /// FILE.state/refused.
     #[arg(long, value_name = "FILE")]
@@ -38,6 +42,9 @@ pub struct WatchArgs {
     /// Begin receipts at the checkpoint of this height instead of genesis.
     #[arg(long, value_name = "HEIGHT")]
     checkpoint: Option<u64>,
+    /// Also report payments from the watched address or wallet to itself. Change is never reported.
+    #[arg(long)]
+    internal: bool,
 }
 
 /// Returns the name of the long option that a word is.
@@ -63,9 +70,27 @@ pub fn exec_last(words: &mut [OsString]) {
 }
 
 impl WatchArgs {
-    pub async fn run(&self, node: &NodeArgs, output: Output) -> Result<Exit, Error> {
-        let mut watcher = Watcher::new(node.client()?, read_address(&self.address)?, &self.progress);
-        (watcher.trust, watcher.from, watcher.checkpoint) = (node.trust()?, self.from, self.checkpoint);
+    /// Returns the watcher, and the addresses of a wallet's file if it follows one.
+    async fn watcher(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<(Watcher, Option<LiveAddresses>), Error> {
+        let client = node.client(output)?;
+        if let Some(address) = &self.address {
+            return Ok((Watcher::new(client, read_address(address)?, &self.progress), None));
+        }
+        if !source.is_keystore() {
+            let Connected { chain, keys: Keys::Given(keys), .. } = source.connect(node, output).await? else { return Err(Error::Busy) };
+            return Ok((Watcher::of_wallet(client, Arc::new(owners_of(&keys)), chain.network().kind, &self.progress), None));
+        }
+        let file = source.read()?;
+        let (home, kind) = (file.home()?, file.network());
+        let state = source.state(home, kind)?;
+        if !self.progress.exists() && counter(state.as_ref(), home).read(client.host()).await?.is_none() {
+            source.find(None, false, node, output).await?;
+        }
+        let addresses = LiveAddresses::new(client.clone(), source.file()?, state, home);
+        Ok((Watcher::of_wallet(client, Arc::new(addresses.clone()), kind, &self.progress), Some(addresses)))
+    }
+
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let command = self.exec.as_deref().unwrap_or_default();
         if let Some(word) = command.iter().find(|word| is_own_option(word.as_ref())) {
             output.note(&format!("{word} is passed to the program; put it before --exec if it is meant for time-cli"));
@@ -74,7 +99,14 @@ impl WatchArgs {
             Some(url) => Receiver::webhook(clean_text(url), self.secret_file.as_deref())?,
             None => Receiver::program(command)?,
         };
+        let (mut watcher, addresses) = self.watcher(node, source, output).await?;
+        (watcher.trust, watcher.from, watcher.checkpoint) = (node.trust()?, self.from, self.checkpoint);
+        watcher.internal = self.internal;
+        let addresses = addresses.as_ref();
         let receive = |payment: Incoming| async move {
+            if let Some(addresses) = addresses {
+                addresses.note_used(&payment.address).await;
+            }
             let message = json!(payment);
             receiver.deliver(&payment.id, &message).await?;
             output.result(&message, || format!("{} reported", payment.txid));

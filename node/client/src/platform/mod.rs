@@ -6,9 +6,9 @@
 #[cfg_attr(windows, path = "windows.rs")]
 mod system;
 
-pub(crate) use system::{claim, lock_directory, permissions, quote, without_echo};
+pub(crate) use system::{claim, lock_directory, permissions, quote, temporary_directory, without_echo};
 
-use std::fs::{File, TryLockError};
+use std::fs::File;
 use std::io;
 use std::path::Path;
 
@@ -41,15 +41,6 @@ pub fn create_private_directory(path: &Path) -> io::Result<()> {
 pub(crate) fn open_lock_file(path: &Path) -> io::Result<File> {
     // Windows may refuse to truncate a file that another process has locked.
     File::options().write(true).create(true).truncate(false).open(path)
-}
-
-/// Locks a file until it is dropped. Returns `None` if it is locked already.
-pub(crate) fn try_lock(file: File) -> io::Result<Option<File>> {
-    match file.try_lock() {
-        Ok(()) => Ok(Some(file)),
-        Err(TryLockError::WouldBlock) => Ok(None),
-        Err(TryLockError::Error(error)) => Err(error),
-    }
 }
 
 #[cfg(test)]

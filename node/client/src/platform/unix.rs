@@ -1,13 +1,13 @@
 //! Linux and macOS.
 
-use super::{Permissions, try_lock};
+use super::Permissions;
 use rustix::fs::{StatVfsMountFlags, fstatvfs};
-use rustix::process::{getegid, getgroups};
+use rustix::process::{getegid, geteuid, getgroups};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
-use std::fs::{DirBuilder, File};
+use std::fs::{DirBuilder, File, TryLockError};
 use std::io::{self, stdin};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
@@ -16,6 +16,17 @@ pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
 /// Creates a directory that only its owner can enter, with its parents.
 pub(super) fn create_private_directory(path: &Path) -> io::Result<()> {
     DirBuilder::new().mode(0o700).recursive(true).create(path)
+}
+
+/// Returns this user's directory among the system's temporary files, if nobody else can enter it.
+pub(crate) fn temporary_directory(create: bool) -> Option<PathBuf> {
+    let user = geteuid().as_raw();
+    let path = std::env::temp_dir().join(format!("timecoin-{user}"));
+    if create {
+        create_private_directory(&path).ok()?;
+    }
+    let metadata = path.symlink_metadata().ok()?;
+    (metadata.is_dir() && metadata.uid() == user && metadata.mode() & 0o077 == 0).then_some(path)
 }
 
 /// Waits for a directory's lock, which lasts until the returned file is dropped.
@@ -27,7 +38,12 @@ pub(crate) fn lock_directory(directory: &Path) -> io::Result<File> {
 /// Opens a file as its only writer, for appending. Returns `None` if it has a writer. Other
 /// processes can still read it.
 pub(crate) fn claim(path: &Path) -> io::Result<Option<File>> {
-    try_lock(File::options().append(true).open(path)?)
+    let file = File::options().append(true).open(path)?;
+    match file.try_lock() {
+        Ok(()) => Ok(Some(file)),
+        Err(TryLockError::WouldBlock) => Ok(None),
+        Err(TryLockError::Error(error)) => Err(error),
+    }
 }
 
 /// Returns the permissions of an open file.

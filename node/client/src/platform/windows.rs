@@ -4,7 +4,7 @@ use super::{Permissions, open_lock_file};
 use std::fs::File;
 use std::io::{self, stdin};
 use std::os::windows::fs::OpenOptionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use winapi_util::console;
 use windows_sys::Win32::Foundation::{
     ERROR_ACCESS_DENIED, ERROR_INVALID_FUNCTION, ERROR_NOT_SUPPORTED, ERROR_SHARING_VIOLATION, WIN32_ERROR,
@@ -28,6 +28,15 @@ pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
 /// Creates a directory with its parents.
 pub(super) fn create_private_directory(path: &Path) -> io::Result<()> {
     std::fs::create_dir_all(path)
+}
+
+/// Returns a directory among the temporary files, which are each user's own.
+pub(crate) fn temporary_directory(create: bool) -> Option<PathBuf> {
+    let path = std::env::temp_dir().join("timecoin");
+    if create {
+        create_private_directory(&path).ok()?;
+    }
+    path.is_dir().then_some(path)
 }
 
 /// Waits for a directory's lock, which lasts until the returned file is dropped.

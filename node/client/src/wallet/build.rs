@@ -1,13 +1,14 @@
-//! Building and signing transactions: payments, bonds, withdrawals of bonds.
+//! Builds and signs payments, bonds and withdrawals without a node, under the first rule set.
+//! [`Wallet`](crate::Wallet) follows the rules in force instead.
 
-use super::coins::{Coin, Limits, Selection, SelectionError, Target, choose, signed_len};
+use super::coins::{Coin, Selection, SelectionError, Target, choose, signed_len};
 use super::sign::{Fees, sign};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::bounds::{BOND_UNITS_MIN, DUST_UNITS, FEE_RATE_MIN, MEMO_BYTES_MAX, UNBONDING_UNITS_MIN};
+use timecoin_protocol::bounds::{BOND_UNITS_MIN, DUST_UNITS, FEE_RATE_MIN, MEMO_BYTES_MAX};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
-use timecoin_protocol::ledger::fee_at;
+use timecoin_protocol::rules::{Limits, RuleSet};
 use timecoin_protocol::transaction::{Input, Lock, Output, Transaction, TransactionBody};
 
 /// An error from building a transaction.
@@ -111,7 +112,7 @@ impl Plan<'_> {
             memo,
             more_signers,
             fee_rate: self.fees.rate,
-            limits: Limits::FIRST,
+            limits: *RuleSet::FIRST.limits(),
         };
         check_target(target)?;
         let selection = choose(self.coins, target)?;
@@ -119,7 +120,7 @@ impl Plan<'_> {
     }
 
     /// Signs the transaction that spends a selection on these outputs and its change.
-    pub(crate) fn sign(
+    fn sign(
         &self,
         selection: &Selection,
         mut outputs: Vec<Output>,
@@ -155,17 +156,20 @@ pub fn withdraw(
     fees: &Fees,
     genesis: &GenesisHash,
 ) -> Result<Transaction, BuildError> {
-    check_rate(fees.rate)?;
-    let sum = Amount::checked_sum(bonds.iter().map(|bond| bond.amount)).ok_or(SelectionError::Overflow)?;
     let lock = Lock::Unbonding { validator, owner: Owner::from(&owner.public()) };
+    sign(withdrawal(bonds, lock, fees.rate, RuleSet::FIRST.limits())?, &[owner], fees, genesis)
+}
+
+/// Returns the withdrawal of one owner's bonds into `lock`, without its signer.
+pub(crate) fn withdrawal(bonds: Vec<Input>, lock: Lock, rate: u64, limits: &Limits) -> Result<TransactionBody, BuildError> {
+    check_rate(rate)?;
+    let sum = Amount::checked_sum(bonds.iter().map(|bond| bond.amount)).ok_or(SelectionError::Overflow)?;
     let output = |amount| Output { amount, lock };
     let whole = TransactionBody { inputs: bonds, outputs: vec![output(sum)], memo: Vec::new(), signers: Vec::new() };
     // Subtracting the fee never lengthens the amount's encoding.
-    let bytes = signed_len(whole.clone(), 1);
-    let fee = fee_at(fees.rate, bytes, whole.new_outputs());
-    let left =
-        sum.checked_sub(fee).filter(|left| left.units() >= UNBONDING_UNITS_MIN).ok_or(BuildError::NothingLeft)?;
-    sign(TransactionBody { outputs: vec![output(left)], ..whole }, &[owner], fees, genesis)
+    let fee = limits.fee_at(rate, signed_len(whole.clone(), 1), whole.new_outputs());
+    let left = sum.checked_sub(fee).filter(|left| left.units() >= limits.unbonding_units_min);
+    Ok(TransactionBody { outputs: vec![output(left.ok_or(BuildError::NothingLeft)?)], ..whole })
 }
 
 /// Refuses outputs, a memo or a fee rate that the network would refuse.

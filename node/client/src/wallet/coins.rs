@@ -7,10 +7,9 @@
 use std::cmp::Reverse;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::bounds::{BOND_UNITS_MIN, DUST_UNITS, INPUTS_MAX, MEMO_BYTES_MAX, TRANSACTION_BYTES_MAX};
 use timecoin_protocol::codec::encoded_len;
 use timecoin_protocol::keys::{PublicKey, Signature};
-use timecoin_protocol::ledger::fee_at;
+use timecoin_protocol::rules::Limits;
 use timecoin_protocol::transaction::{Input, Lock, OutPoint, Output, Transaction, TransactionBody};
 
 /// An output that can be spent.
@@ -28,7 +27,7 @@ pub struct Coin {
 
 impl Coin {
     /// Returns the input that spends this coin.
-    pub(super) const fn input(&self) -> Input {
+    pub(crate) const fn input(&self) -> Input {
         Input { outpoint: self.outpoint, amount: self.amount }
     }
 
@@ -39,7 +38,7 @@ impl Coin {
 }
 
 /// Returns the size of `body` once signed by `signers` keys, in bytes.
-pub(super) fn signed_len(mut body: TransactionBody, signers: usize) -> usize {
+pub(crate) fn signed_len(mut body: TransactionBody, signers: usize) -> usize {
     body.signers = vec![PublicKey([0; 32]); signers];
     encoded_len(&Transaction::new(body, vec![Signature([0; 64]); signers]))
 }
@@ -100,22 +99,8 @@ pub struct Target<'a> {
     pub more_signers: usize,
     /// Fee rate, in units per priced byte (L-5).
     pub fee_rate: u64,
-    /// The network's present limits.
+    /// The limits and prices in force.
     pub limits: Limits,
-}
-
-/// The limits of a network that concern a wallet, from `rules` in `getblockchaininfo`.
-#[derive(Clone, Copy, Debug, serde::Deserialize)]
-pub struct Limits {
-    pub memo_bytes_max: usize,
-    pub dust_units: u64,
-    pub bond_units_min: u64,
-}
-
-impl Limits {
-    /// The limits of the first rule set, and of nodes that name none.
-    pub const FIRST: Self =
-        Self { memo_bytes_max: MEMO_BYTES_MAX, dust_units: DUST_UNITS, bond_units_min: BOND_UNITS_MIN };
 }
 
 /// Chooses coins for `target`.
@@ -141,10 +126,10 @@ pub(crate) fn choose_all(
     target: Target<'_>,
 ) -> Result<Selection, SelectionError> {
     let mut coins = largest_after(first, others);
-    coins.truncate(INPUTS_MAX);
-    while size(&coins, target, false) > TRANSACTION_BYTES_MAX && coins.pop().is_some() {}
+    coins.truncate(target.limits.inputs_max);
+    while size(&coins, target, false) > target.limits.transaction_bytes_max && coins.pop().is_some() {}
     let bytes = size(&coins, target, false);
-    let fee = fee_at(target.fee_rate, bytes, 0);
+    let fee = target.limits.fee_at(target.fee_rate, bytes, 0);
     let available = Amount::checked_sum(coins.iter().map(Coin::value)).ok_or(SelectionError::Overflow)?;
     let needed = fee.checked_add(Amount(target.limits.dust_units)).ok_or(SelectionError::Overflow)?;
     if available < needed {
@@ -173,8 +158,8 @@ pub(crate) fn choose_with(
     for count in 2..=sorted.len() {
         let Some(biggest) = sorted.get(..count) else { break };
         let bytes = size(biggest, target, false);
-        let fee = fee_at(target.fee_rate, bytes, new_outputs(biggest, target, false));
-        if count > INPUTS_MAX || bytes > TRANSACTION_BYTES_MAX {
+        let fee = target.limits.fee_at(target.fee_rate, bytes, new_outputs(biggest, target, false));
+        if count > target.limits.inputs_max || bytes > target.limits.transaction_bytes_max {
             return Err(too_many(&sorted, count, fee, available, needed));
         }
         needed = pay.checked_add(fee).ok_or(SelectionError::Overflow)?;
@@ -182,7 +167,7 @@ pub(crate) fn choose_with(
             return Ok(selection);
         }
     }
-    let least = fee_at(target.fee_rate, size(&sorted, target, false), new_outputs(&sorted, target, false));
+    let least = target.limits.fee_at(target.fee_rate, size(&sorted, target, false), new_outputs(&sorted, target, false));
     let needed = pay.checked_add(least).ok_or(SelectionError::Overflow)?;
     // The coins are insufficient, or the change output does not fit.
     Err(too_many(&sorted, sorted.len(), least, available, needed))
@@ -201,18 +186,18 @@ fn too_many(sorted: &[Coin], count: usize, fee: Amount, available: Amount, neede
 fn settle(coins: &[Coin], target: Target<'_>, pay: Amount) -> Option<Selection> {
     let rest = Amount::checked_sum(coins.iter().map(Coin::value))?.checked_sub(pay)?;
     let with_change = size(coins, target, true);
-    let fee_with_change = fee_at(target.fee_rate, with_change, new_outputs(coins, target, true));
+    let fee_with_change = target.limits.fee_at(target.fee_rate, with_change, new_outputs(coins, target, true));
     let change = rest.checked_sub(fee_with_change).filter(|change| change.units() >= target.limits.dust_units);
     if let Some(change) = change {
-        if with_change > TRANSACTION_BYTES_MAX {
+        if with_change > target.limits.transaction_bytes_max {
             return None; // dropping the change would pay all of it as a fee
         }
         let fee = rest.checked_sub(change)?;
         return Some(Selection { coins: coins.to_vec(), change: Some(change), fee, bytes: with_change });
     }
     let bytes = size(coins, target, false);
-    let least = fee_at(target.fee_rate, bytes, new_outputs(coins, target, false));
-    let enough = rest >= least && bytes <= TRANSACTION_BYTES_MAX;
+    let least = target.limits.fee_at(target.fee_rate, bytes, new_outputs(coins, target, false));
+    let enough = rest >= least && bytes <= target.limits.transaction_bytes_max;
     enough.then(|| Selection { coins: coins.to_vec(), change: None, fee: rest, bytes })
 }
 
@@ -239,7 +224,10 @@ fn size(coins: &[Coin], target: Target<'_>, change: bool) -> usize {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use timecoin_protocol::bounds::{DUST_UNITS, TRANSACTION_BYTES_MAX};
     use timecoin_protocol::hash::Txid;
+    use timecoin_protocol::ledger::fee_at;
+    use timecoin_protocol::rules::RuleSet;
 
     fn coin(at: u32, units: u64, owner: u8) -> Coin {
         let outpoint = OutPoint { txid: Txid([9; 32]), index: at };
@@ -248,7 +236,7 @@ mod tests {
 
     fn pay(coins: &[Coin], units: u64, fee_rate: u64) -> Result<Selection, SelectionError> {
         let outputs = [Output { amount: Amount(units), lock: Lock::Address(Owner([1; 20])) }];
-        choose(coins, Target { outputs: &outputs, memo: b"", more_signers: 0, fee_rate, limits: Limits::FIRST })
+        choose(coins, Target { outputs: &outputs, memo: b"", more_signers: 0, fee_rate, limits: *RuleSet::FIRST.limits() })
     }
 
     #[test]
@@ -282,6 +270,15 @@ mod tests {
         let selection = pay(&[burning], 50_000, 1).unwrap();
         assert_eq!((selection.change, selection.fee), (Some(Amount(900_000 - 50_000 - 11_000)), Amount(11_000)));
         assert!(matches!(pay(&[burning], 900_000, 1), Err(SelectionError::Insufficient { .. })));
+    }
+
+    #[test]
+    fn the_fee_follows_the_prices_in_force() {
+        let mut limits = *RuleSet::FIRST.limits();
+        (limits.priced_bytes_min, limits.priced_bytes_per_new_output) = (2_000, 30_000);
+        let outputs = [Output { amount: Amount(50_000), lock: Lock::Address(Owner([1; 20])) }];
+        let target = Target { outputs: &outputs, memo: b"", more_signers: 0, fee_rate: 2, limits };
+        assert_eq!(choose(&[coin(0, 900_000, 1)], target).unwrap().fee, Amount(64_000));
     }
 
     #[test]

@@ -4,8 +4,9 @@
 //! derivation parameters) and the phrase's entropy, encrypted with ChaCha20-Poly1305 under an
 //! Argon2id key. The header is authenticated, so unlocking detects a changed address or network.
 
-use super::phrase::Phrase;
+use super::phrase::{ACCOUNT, Phrase};
 use super::private_file::{PrivateFileError, create_private, read_private_text, replace_private};
+use crate::balance::ADDRESSES_MAX;
 use argon2::{Algorithm, Argon2, Params, Version};
 use chacha20poly1305::aead::{Aead, Payload};
 use chacha20poly1305::{ChaCha20Poly1305, Key, KeyInit, Nonce};
@@ -17,8 +18,6 @@ use zeroize::Zeroizing;
 
 /// Version of the format.
 const VERSION: u32 = 1;
-/// Account of BIP-44 that wallets use.
-const ACCOUNT: u32 = 0;
 /// Argon2id memory for new keystores, in KiB.
 const MEMORY_KIB: u32 = 64 * 1024;
 /// Argon2id passes for new keystores.
@@ -29,8 +28,6 @@ const MEMORY_KIB_MAX: u32 = 1024 * 1024;
 const PASSES_MAX: u32 = 32;
 /// Maximum number of Argon2id lanes.
 const LANES_MAX: u32 = 16;
-/// Maximum number of addresses per wallet.
-pub const ADDRESSES_MAX: usize = 10_000;
 
 /// A keystore error.
 #[derive(Debug, thiserror::Error)]
@@ -128,6 +125,11 @@ impl UnlockedWallet {
     #[must_use]
     pub fn keys(&self) -> &[SecretKey] {
         &self.keys
+    }
+
+    /// Returns the owner of the oldest address.
+    pub(crate) fn home(&self) -> Owner {
+        self.keys.first().map_or(Owner([0; 20]), |key| Owner::from(&key.public()))
     }
 
     /// Returns all addresses, oldest first.

@@ -15,11 +15,14 @@ use zeroize::{Zeroize, Zeroizing};
 pub const COIN_TYPE_MAINNET: u32 = u32::from_be_bytes(*b"TIME");
 /// Coin type of all test networks (SLIP-44).
 pub const COIN_TYPE_TEST: u32 = 1;
+/// Account of BIP-44 that wallets use.
+pub(crate) const ACCOUNT: u32 = 0;
 /// BIP-44's purpose field.
 const PURPOSE: u32 = 44;
 /// The chain of receiving addresses; change goes back to addresses of the same chain.
 const CHAIN: u32 = 0;
 /// Entropy of a new phrase, in bytes (24 words).
+#[cfg(not(target_family = "wasm"))]
 const ENTROPY_BYTES: usize = 32;
 
 /// An error from parsing a recovery phrase.
@@ -65,6 +68,7 @@ impl Phrase {
     /// # Errors
     /// Never for a full set of random bytes; the type is that of
     /// [`from_entropy`](Self::from_entropy).
+    #[cfg(not(target_family = "wasm"))]
     pub fn generate() -> Result<Self, PhraseError> {
         let entropy = Zeroizing::new(rand::random::<[u8; ENTROPY_BYTES]>());
         Self::from_entropy(entropy.as_slice())

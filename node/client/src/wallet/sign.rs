@@ -6,7 +6,8 @@ use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::{FEE_RATE_MIN, TRANSACTION_BYTES_MAX};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::SecretKey;
-use timecoin_protocol::ledger::{fee_at, fee_ceiling};
+use timecoin_protocol::ledger::fee_ceiling;
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{Transaction, TransactionBody};
 
 /// Highest fee of [`Fees::default`], which is meant for payments to one payee: 0.01 TIME.
@@ -16,11 +17,11 @@ const _: () = assert!(FEE_MAX.units() > 50 * TRANSACTION_BYTES_MAX as u64 * FEE_
 
 /// Returns the default limit of [`Wallet::pay`](crate::Wallet::pay) for a transaction's fee.
 ///
-/// It is the ceiling of nodes at the lowest fee rate. The present rate comes without proof, so a
-/// limit based on it would let a lying node burn any amount.
+/// It is the ceiling of nodes at the lowest fee rate. The present rate and prices come without
+/// proof, so a limit based on them would let a lying node burn any amount.
 #[must_use]
 pub fn fee_limit(bytes: usize, new_outputs: usize) -> Amount {
-    fee_ceiling(fee_at(FEE_RATE_MIN, bytes, new_outputs))
+    fee_ceiling(RuleSet::NEWEST.limits().fee_at(FEE_RATE_MIN, bytes, new_outputs))
 }
 
 /// The fees that a wallet pays.
@@ -49,10 +50,13 @@ pub(super) fn sign(
     fees: &Fees,
     genesis: &GenesisHash,
 ) -> Result<Transaction, BuildError> {
-    let fee = body.fee().ok_or(SelectionError::Overflow)?;
-    if fee > fees.max {
-        let paid = body.outputs.first().map(|output| output.amount).unwrap_or_default();
-        return Err(BuildError::FeeTooHigh { paid, fee, max: fees.max });
-    }
+    check_fee(&body, fees.max)?;
     Ok(Transaction::sign(body, keys, genesis))
+}
+
+/// Fails if the fee of `body`, whose first output is the payment, is above `max`.
+pub(crate) fn check_fee(body: &TransactionBody, max: Amount) -> Result<(), BuildError> {
+    let fee = body.fee().ok_or(SelectionError::Overflow)?;
+    let paid = body.outputs.first().map(|output| output.amount).unwrap_or_default();
+    if fee > max { Err(BuildError::FeeTooHigh { paid, fee, max }) } else { Ok(()) }
 }

@@ -1,45 +1,50 @@
-//! Reports each proven payment to an address at least once, across crashes of any party.
+//! Reports each proven payment to an address or a wallet at least once, across crashes of any party.
 //!
-//! Payments are reported one at a time. One that the receiver refuses is set aside in a
-//! file of its own and retried with growing pauses, so it never holds up the others.
+//! The watcher lists the transactions since its last block, again and again. A subscription only
+//! says when to do so, so a lost notification costs time and no payment.
 
+#[cfg(not(target_family = "wasm"))]
 mod deliver;
+mod delivery;
 mod progress;
+mod scan;
 
+#[cfg(not(target_family = "wasm"))]
 pub use deliver::Receiver;
 
 use crate::account::network;
 use crate::chain::TRUST_FILE;
-use crate::history::{income, payers};
-use crate::journal::{create_directory, files_in, try_lock_directory};
-use crate::wallet::{PrivateFileError, read_private_text, replace_private, state_beside};
-use crate::{Chain, Client, Error, RpcFailure, Trust};
-use jsonrpsee::core::client::{Subscription, SubscriptionClientT};
-use jsonrpsee::rpc_params;
+use crate::host::{News, Stopwatch, Task};
+use crate::mend::{Mend, is_removed};
+use crate::networks::is_disposable;
+use crate::{Chain, Client, Error, Trust};
+use delivery::Delivery;
+use futures::FutureExt;
+use futures::future::{Either, select};
 use progress::Progress;
+use scan::Scan;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
-use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::fmt::Debug;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
-use timecoin_api::{AddressNews, ResumeHeight};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text, parse_address};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::validator::Height;
-use tokio::time::{Instant, sleep, sleep_until};
 
 /// Initial retry delay. Doubles with each failure.
 const RETRY_FIRST: Duration = Duration::from_millis(250);
 /// Longest delay before a node or a receiver that was unreachable is tried again.
 const RECONNECT_LONGEST: Duration = Duration::from_secs(5);
-/// Longest delay before a refused payment is tried again.
-const REFUSED_LONGEST: Duration = Duration::from_secs(600);
-/// Time without news after which the next node is tried. A healthy node reports every block.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// Interval between passes without a subscription.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between passes with a subscription that is silent.
+const QUIET_INTERVAL: Duration = Duration::from_secs(5);
+/// Ratio of the least pause between passes without a subscription to the time of a pass.
+const POLL_PAUSE_FACTOR: u32 = 4;
 
-/// A final payment to the watched address. Every field comes from the checked receipt.
+/// A final payment to a watched address. Every field comes from the checked receipt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Incoming {
@@ -61,6 +66,9 @@ pub struct Incoming {
     pub height: Option<u64>,
     /// Text of the receipt.
     pub receipt: String,
+    /// Whether a watched address has signed the payment. See [`Watcher::internal`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub internal: bool,
 }
 
 /// A receiver's reason for not accepting a payment.
@@ -74,7 +82,19 @@ pub enum Declined {
     Unavailable(String),
 }
 
-/// A watcher of one address.
+/// The addresses of a wallet, which may grow while they are watched.
+pub trait Addresses: Debug + Send + Sync {
+    /// Returns their owners. Each answer begins with the one before it.
+    fn owners(&self) -> Task<'_, Result<Vec<Owner>, Error>>;
+}
+
+impl Addresses for Vec<Owner> {
+    fn owners(&self) -> Task<'_, Result<Vec<Owner>, Error>> {
+        Box::pin(async { Ok(self.clone()) })
+    }
+}
+
+/// A watcher of one address, or of a wallet.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Watcher {
@@ -86,25 +106,12 @@ pub struct Watcher {
     pub from: Option<u64>,
     /// Height of a checkpoint at which receipts begin.
     pub checkpoint: Option<u64>,
-    owner: Owner,
-    address: String,
+    /// Also report payments that a watched address has signed. Change is never reported.
+    pub internal: bool,
+    addresses: Arc<dyn Addresses>,
+    is_wallet: bool,
+    kind: NetworkKind,
     progress: PathBuf,
-}
-
-/// The file of a refused payment.
-#[derive(Serialize, Deserialize)]
-struct Refused {
-    reason: String,
-    payment: Incoming,
-}
-
-/// The receiver, and the payments that it has refused.
-struct Delivery<R, N> {
-    receive: R,
-    note: N,
-    directory: PathBuf,
-    /// Files of refused payments, by the time of their next try, with the tries since the start.
-    due: BTreeSet<(Instant, PathBuf, u32)>,
 }
 
 fn delay(failures: u32, longest: Duration) -> Duration {
@@ -116,220 +123,183 @@ impl Watcher {
     /// directory of the same name with `.state` added.
     #[must_use]
     pub fn new(client: Client, (owner, kind): (Owner, NetworkKind), progress: &Path) -> Self {
-        let (address, progress) = (address_text(&owner, kind), progress.to_owned());
-        Self { client, trust: Trust::default(), from: None, checkpoint: None, owner, address, progress }
+        Self { is_wallet: false, ..Self::of_wallet(client, Arc::new(vec![owner]), kind, progress) }
+    }
+
+    /// Returns a watcher of several addresses. Payments to one that joins later are reported from
+    /// the watcher's first block on.
+    #[must_use]
+    pub fn of_wallet(client: Client, addresses: Arc<dyn Addresses>, kind: NetworkKind, progress: &Path) -> Self {
+        let (trust, progress) = (Trust::default(), progress.to_owned());
+        Self { client, trust, from: None, checkpoint: None, internal: false, addresses, is_wallet: true, kind, progress }
     }
 
     /// Calls `receive` for each payment, and `note` with a line for the log whenever it retries.
     /// Runs until the future is dropped.
     ///
     /// # Errors
-    /// Its own files cannot be used, the network is not the expected one, or a first start without
-    /// [`from`](Self::from) reaches no node. Everything else is retried.
+    /// Its own files cannot be used, the network is not the expected one, no node has the blocks
+    /// that it needs, or a first start without [`from`](Self::from) reaches no node. Everything else
+    /// is retried.
     pub async fn run<F: Future<Output = Result<(), Declined>>>(
         &self,
         receive: impl FnMut(Incoming) -> F,
         mut note: impl FnMut(&str),
     ) -> Result<Infallible, Error> {
-        let state = state_beside(&self.progress);
-        let directory = state.join("refused");
-        create_directory(&directory)?;
+        let host = self.client.host();
+        let mut state = host.resolve(self.progress.clone()).await?.into_os_string();
+        state.push(".state");
+        let state = PathBuf::from(state);
         let mut failures = 0;
         let _lock = loop {
-            if let Some(lock) = try_lock_directory(&state)? {
+            if let Some(lock) = host.claim(state.join("lock"), true).await? {
                 break lock;
             }
             note(&format!("another watcher uses {}; waiting for it to end", self.progress.display()));
-            sleep(delay(failures, RECONNECT_LONGEST)).await;
+            host.sleep(delay(failures, RECONNECT_LONGEST)).await;
             failures += 1;
         };
         let mut trust = self.trust.clone();
         trust.file.get_or_insert_with(|| state.join(TRUST_FILE));
-        let mut progress = match (Progress::read(&self.progress, &self.address)?, self.from) {
-            (Some(progress), _) => self.check_network(&trust).map(|()| progress)?,
-            (None, Some(from)) => Progress::create(&self.progress, &self.address, from)?,
-            (None, None) => Progress::create(&self.progress, &self.address, self.next_block(&trust, &mut note).await?)?,
-        };
-        note(&format!("reporting payments to {} from block {} on", self.address, progress.from()));
-        let files = files_in(&directory)?.into_iter().filter(|file| file.extension().is_some_and(|end| end == "json"));
-        let mut delivery =
-            Delivery { receive, note, due: files.map(|file| (Instant::now(), file, 0)).collect(), directory };
+        let first = self.addresses.owners().await?.first().copied().ok_or_else(|| Error::input("there is no address to watch"))?;
+        let address = address_text(&first, self.kind);
+        let mut progress = Box::pin(self.begin(&trust, &address, &mut note)).await?;
+        let whole = if self.is_wallet { "the wallet of " } else { "" };
+        note(&format!("reporting payments to {whole}{address} from block {} on", progress.from));
+        let mut delivery = Delivery::open(host, state.join("refused"), receive, note).await?;
         loop {
-            let (before, started, turn) = (progress.clone(), Instant::now(), self.client.turn());
-            match self.follow(&trust, &mut progress, &mut delivery).await {
-                Err(error @ (Error::Rpc(_) | Error::Unproven { .. })) => {
-                    (delivery.note)(&format!("{error}; trying again"));
-                    self.client.leave(turn);
-                }
-                Err(error) => return Err(error),
+            let (before, watch, turn) = (progress.from, Stopwatch::start(host), self.client.turn());
+            let Err(error) = Box::pin(self.follow(&trust, &address, &mut progress, &mut delivery)).await;
+            if !error.is_of_one_node() || matches!(error, Error::MissingBlocks { .. }) {
+                return Err(error);
             }
-            failures = if progress == before && started.elapsed() < RECONNECT_LONGEST { failures + 1 } else { 0 };
-            delivery.retry_until(sleep(delay(failures, RECONNECT_LONGEST))).await?;
+            (delivery.note)(&format!("{error}; trying again"));
+            self.client.leave(turn);
+            failures = if progress.from == before && watch.elapsed() < RECONNECT_LONGEST { failures + 1 } else { 0 };
+            delivery.retry_until(host.sleep(delay(failures, RECONNECT_LONGEST))).await?;
         }
     }
 
-    /// Refuses the progress of another network, whose heights would make the watcher skip payments.
-    fn check_network(&self, trust: &Trust) -> Result<(), Error> {
-        // The caller's own trust file may serve others too, so it says nothing about the progress.
-        let Some(before) = trust.replaced().filter(|_| self.trust.file.is_none()) else { return Ok(()) };
-        Err(Error::input(format!(
-            "{} counts the blocks of the network {before}, so it would skip payments on another one; check --genesis, \
-             or begin a new file with `--progress FILE --from 1`",
+    /// Reads or creates the progress file.
+    async fn begin(&self, trust: &Trust, address: &str, note: &mut impl FnMut(&str)) -> Result<Progress, Error> {
+        let host = self.client.host();
+        if let Some(mut progress) = Progress::read(host, &self.progress, address, self.is_wallet).await? {
+            // The caller's own trust file may serve others too, so it says nothing about the progress.
+            if progress.genesis.is_none() && self.trust.file.is_none() {
+                progress.genesis = trust.remembered(host).await?.map(|remembered| remembered.genesis);
+            }
+            return match (progress.genesis, trust.genesis) {
+                (Some(before), Some(given)) if before != given => Err(self.other_network(format!("the network {before}"))),
+                _ => Ok(progress),
+            };
+        }
+        let progress = match self.from {
+            Some(from) => Progress::new(&self.progress, address, from, self.is_wallet),
+            None => {
+                let chain = self.caught_up(trust, address, note).await?;
+                let mut progress = Progress::new(&self.progress, address, chain.network().blocks + 1, self.is_wallet);
+                progress.genesis = Some(chain.network().genesis_hash);
+                progress
+            }
+        };
+        progress.save(host).await?;
+        Ok(progress)
+    }
+
+    /// Returns the error for the progress of another network, whose heights would skip payments.
+    fn other_network(&self, name: String) -> Error {
+        Error::input(format!(
+            "{} counts the blocks of {name}, so it would skip payments on this one; check --rpc and --genesis, or begin \
+             a new file with `--progress FILE --from 1`",
             self.progress.display()
-        )))
+        ))
     }
 
-    async fn connect(&self, trust: &Trust) -> Result<Chain, Error> {
+    async fn connect(&self, trust: &Trust, address: &str) -> Result<Chain, Error> {
         // The kind is compared first, so that a wrong node is not remembered.
-        if trust.file.as_ref().is_some_and(|file| !file.exists()) {
-            parse_address(&self.address, network(&self.client).await?.kind)?;
-        }
-        let chain = Chain::connect(self.client.clone(), trust.clone()).await?;
-        parse_address(&self.address, chain.network().kind)?;
+        let trust_for = |kind| std::future::ready(parse_address(address, kind).map(|_| trust.clone()).map_err(Error::from));
+        let likely = trust.remembered(self.client.host()).await?;
+        let chain = Chain::connect_by_kind(self.client.clone(), likely, trust_for).await?;
         chain.ensure_current()?;
         Ok(chain)
     }
 
-    /// Returns the height of the next block once the node has caught up. A node that is still
-    /// joining may never get the blocks before that.
-    async fn next_block(&self, trust: &Trust, note: &mut impl FnMut(&str)) -> Result<u64, Error> {
+    /// Connects once the node has caught up. A node that is still joining may never get the blocks
+    /// before that.
+    async fn caught_up(&self, trust: &Trust, address: &str, note: &mut impl FnMut(&str)) -> Result<Chain, Error> {
         if network(&self.client).await?.is_behind {
             note("the node is catching up with the network; waiting for it");
             // The node restarts after fetching a snapshot.
             while !network(&self.client).await.is_ok_and(|network| !network.is_behind) {
-                sleep(RETRY_FIRST).await;
+                self.client.host().sleep(RETRY_FIRST).await;
             }
         }
-        let chain = self.connect(trust).await?;
+        let chain = self.connect(trust, address).await?;
         chain.reach(chain.network().blocks).await?;
-        Ok(chain.network().blocks + 1)
+        Ok(chain)
     }
 
-    /// Reports payments until the connection to the node ends.
+    /// Ties the progress to the chain's network. Each network of `timed dev` is watched from its start.
+    async fn bind(&self, chain: &Chain, progress: &mut Progress, note: &mut impl FnMut(&str)) -> Result<(), Error> {
+        let genesis = chain.network().genesis_hash;
+        match progress.genesis {
+            Some(before) if before == genesis || is_removed(Mend::ProgressNetwork) => return Ok(()),
+            Some(_) if is_disposable(chain.genesis()) => {
+                note("`timed dev` has founded a new network; reporting its payments from block 1 on");
+                *progress = progress.start_over();
+            }
+            Some(before) => return Err(self.other_network(format!("the network {before}"))),
+            // A file of version 0.1.0 names no network, but cannot be ahead of its own.
+            None if progress.from > chain.network().blocks.saturating_add(1) && self.from != Some(progress.from) => {
+                if !chain.network().is_behind {
+                    return Err(self.other_network("a longer chain".to_owned()));
+                }
+                return Err(self.client.unreachable(self.client.turn(), "it is catching up").into());
+            }
+            None => {}
+        }
+        progress.genesis = Some(genesis);
+        progress.save(chain.host()).await
+    }
+
+    /// Reports payments until a node fails.
     async fn follow<F: Future<Output = Result<(), Declined>>>(
         &self,
         trust: &Trust,
+        address: &str,
         progress: &mut Progress,
-        delivery: &mut Delivery<impl FnMut(Incoming) -> F, impl FnMut(&str)>,
+        delivery: &mut Delivery<'_, impl FnMut(Incoming) -> F, impl FnMut(&str)>,
     ) -> Result<Infallible, Error> {
-        let chain = self.connect(trust).await?;
-        let (socket, method) = (self.client.subscriptions().await?, "subscribeaddress");
-        let subscribed =
-            socket.subscribe(method, rpc_params![&self.address, progress.from()], "unsubscribeaddress").await;
-        let mut news: Subscription<AddressNews> = subscribed.map_err(|error| self.client.failure(error))?;
-        let lost = |why: &str| RpcFailure::Unreachable { url: self.client.url().to_owned(), why: why.to_owned() };
-        let silence = SILENCE_MAX.max(Duration::from_millis(chain.genesis().params.block_interval_ms) * 3);
+        let (host, chain) = (self.client.host(), self.connect(trust, address).await?);
+        self.bind(&chain, progress, &mut delivery.note).await?;
+        let mut news = if self.is_wallet { None } else { host.subscribe(self.client.node(), address.to_owned()).await };
+        let subscribed_at = self.client.node();
         loop {
-            let next = delivery.retry_until(tokio::time::timeout(silence, news.next())).await?;
-            let next =
-                next.map_err(|_| lost("it reports no new blocks"))?.ok_or_else(|| lost("the connection ended"))?;
-            match next.map_err(|_| RpcFailure::Answer { method, what: "a payment" })? {
-                // A notification only says which receipt to ask for.
-                AddressNews::Movement(movement) if movement.status.is_final || movement.status.height.is_some() => {
-                    let (txid, height) = (movement.txid, movement.status.height.map(|height| height.0));
-                    let payment = if progress.is_reported(&txid) { None } else { self.incoming(&chain, txid).await? };
-                    let payment =
-                        payment.filter(|payment| payment.height.is_none_or(|height| height >= progress.from()));
-                    // An invented height would make every later start skip payments.
-                    chain.reach(height.unwrap_or_default()).await?;
-                    let is_new = payment.is_some();
-                    if let Some(payment) = payment {
-                        delivery.deliver(payment, 0).await?;
-                    }
-                    progress.advance(txid, height, is_new)?;
-                }
-                AddressNews::Resume(ResumeHeight { next: Height(next), .. })
-                    if progress.is_due(next, chain.genesis().params.epoch_blocks) =>
-                {
-                    chain.reach(next).await?;
-                    progress.reach(next)?;
-                }
-                _ => {}
+            let (watch, before) = (Stopwatch::start(host), progress.clone());
+            let owners = self.addresses.owners().await?;
+            Box::pin(Scan { watcher: self, chain: &chain, progress, delivery }.run(&owners)).await?;
+            // Only a pass without payments shows what listing costs.
+            let cost = if *progress == before { watch.elapsed() } else { Duration::ZERO };
+            let Some(events) = news.as_mut().filter(|_| self.client.node() == subscribed_at) else {
+                delivery.retry_until(host.sleep(POLL_INTERVAL.max(cost * POLL_PAUSE_FACTOR))).await?;
+                continue;
+            };
+            if !delivery.retry_until(wake(&mut **events, host.sleep(QUIET_INTERVAL))).await? {
+                return Err(self.client.unreachable(subscribed_at, "the connection ended").into());
             }
         }
-    }
-
-    /// Returns the proven payment, unless the transaction is no income of the address.
-    async fn incoming(&self, chain: &Chain, txid: Txid) -> Result<Option<Incoming>, Error> {
-        let proof = chain.receipt(txid, self.checkpoint).await?;
-        let body = &proof.receipt.payment;
-        let amount = income(body, self.owner);
-        Ok((amount > Amount::ZERO).then(|| Incoming {
-            // A transaction may pay several addresses of a shop.
-            id: format!("{txid}-{}", self.address),
-            txid,
-            address: self.address.clone(),
-            amount,
-            reference: String::from_utf8(body.memo.clone()).ok().filter(|_| !body.signers.is_empty()),
-            memo: hex::encode(&body.memo),
-            payers: payers(body).iter().map(|payer| chain.address(payer)).collect(),
-            height: proof.proven.height.map(|height| height.0),
-            receipt: proof.receipt.text(),
-        }))
     }
 }
 
-impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut(&str)> Delivery<R, N> {
-    /// Returns once the payment is accepted, or set aside durably. It was refused `tries` times.
-    async fn deliver(&mut self, payment: Incoming, tries: u32) -> Result<(), Error> {
-        let (txid, mut failures) = (payment.txid, 0);
-        let file = self.directory.join(format!("{txid}.json"));
-        loop {
-            let started = Instant::now();
-            match (self.receive)(payment.clone()).await {
-                Ok(()) if file.exists() => return std::fs::remove_file(&file).map_err(Error::io("remove", &file)),
-                Ok(()) => return Ok(()),
-                Err(Declined::Unavailable(reason)) => {
-                    (self.note)(&format!("{txid} was not delivered: {reason}; trying again"));
-                    sleep(delay(failures, RECONNECT_LONGEST)).await;
-                    failures += 1;
-                }
-                Err(Declined::Refused(reason)) => {
-                    // A payment that makes the receiver hang gets at most a tenth of its time.
-                    let pause = delay(tries, REFUSED_LONGEST).max(started.elapsed() * 10);
-                    let (seconds, place) = (pause.as_secs_f32(), file.display());
-                    (self.note)(&format!(
-                        "{txid} was not accepted: {reason}; next try in {seconds:.1} s, kept in {place}"
-                    ));
-                    let refused = Refused { reason, payment };
-                    replace_private(&file, json!(refused).to_string().as_bytes())?;
-                    self.due.insert((Instant::now() + pause, file, tries.saturating_add(1)));
-                    return Ok(());
-                }
-            }
-        }
+/// Waits for news or for `timeout`, and skips further news that has arrived. Returns `false` if the
+/// subscription has ended.
+async fn wake(news: &mut dyn News, timeout: Task<'_, ()>) -> bool {
+    let mut is_open = match select(news.next(), timeout).await {
+        Either::Left((is_open, _)) => is_open,
+        Either::Right(_) => true,
+    };
+    while is_open && let Some(next) = news.next().now_or_never() {
+        is_open = next;
     }
-
-    /// Retries refused payments while waiting for `event`, which takes precedence.
-    async fn retry_until<T>(&mut self, event: impl Future<Output = T>) -> Result<T, Error> {
-        let mut event = std::pin::pin!(event);
-        while let Some((due, path, tries)) = self.due.first().cloned() {
-            tokio::select! {
-                biased;
-                value = &mut event => return Ok(value),
-                () = sleep_until(due) => drop(self.due.pop_first()),
-            }
-            // The operator gives a payment up by deleting its file.
-            if path.exists() {
-                let refused: Refused = serde_json::from_str(&read_private_text(&path)?)
-                    .map_err(|_| PrivateFileError::Malformed { path, expected: "a refused payment" })?;
-                self.deliver(refused.payment, tries).await?;
-            }
-        }
-        Ok(event.await)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_stored_refused_payment_is_read() {
-        let stored: Refused = serde_json::from_str(include_str!("../../tests/data/refused.json")).unwrap();
-        assert_eq!(
-            (stored.payment.amount, stored.payment.reference.as_deref()),
-            (Amount(200_000_000), Some("order-17"))
-        );
-    }
+    is_open
 }

@@ -1,103 +1,84 @@
 //! The file that remembers which payments were reported.
 
 use crate::Error;
-use crate::wallet::{PrivateFileError, create_private, read_private_text, replace_private};
+use crate::host::Host;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use timecoin_protocol::hash::Txid;
-
-/// Number of blocks without a payment after which progress is saved anyway, since the node may
-/// prune old blocks.
-const QUIET_BLOCKS: u64 = 100;
+use timecoin_protocol::hash::{GenesisHash, Txid};
 
 /// A receiver's position in the chain. It is saved before the next payment is reported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Progress {
+pub(super) struct Progress {
+    /// The watched address, or the first one of a wallet.
     address: String,
     /// Height of the first block that may have something to report.
-    from: u64,
-    /// Reported payments that the node may send again: those at or above `from`, or not yet in a
-    /// block.
+    pub(super) from: u64,
+    /// Handled transactions that a node may list again, with the heights of their blocks: those at
+    /// or above `from`, or not yet in a block.
     reported: BTreeMap<Txid, Option<u64>>,
+    /// The network whose blocks are counted. Versions up to 0.2.0 did not keep it.
+    pub(super) genesis: Option<GenesisHash>,
+    /// The state of a whole wallet's watcher.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) wallet: Option<Coverage>,
     #[serde(skip)]
     path: PathBuf,
 }
 
+/// The addresses of a wallet that the progress applies to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Coverage {
+    /// Their number.
+    pub(super) addresses: usize,
+    /// Height from which payments to further addresses are reported.
+    pub(super) start: u64,
+}
+
 impl Progress {
     /// Reads the file; `None` if it does not exist.
-    pub fn read(path: &Path, address: &str) -> Result<Option<Self>, Error> {
-        let text = match read_private_text(path) {
-            Ok(text) => text,
-            Err(PrivateFileError::Missing(_)) => return Ok(None),
-            Err(error) => return Err(error.into()),
-        };
-        let progress: Self = serde_json::from_str(&text).map_err(|_| {
-            Error::input(format!(
-                "{} does not hold the progress of `time-cli watch`; name a new file with --progress",
-                path.display()
-            ))
-        })?;
-        if progress.address != address {
-            return Err(Error::input(format!(
-                "{} belongs to the address {}; name another file with --progress",
-                path.display(),
-                progress.address
-            )));
+    pub(super) async fn read(host: &dyn Host, path: &Path, address: &str, is_wallet: bool) -> Result<Option<Self>, Error> {
+        let Some(text) = host.read(path.to_owned()).await? else { return Ok(None) };
+        let unfit = |why: &str| Error::input(format!("{} {why}; name another file with --progress", path.display()));
+        let progress: Self = serde_json::from_str(&text).map_err(|_| unfit("does not hold the progress of `time-cli watch`"))?;
+        if progress.address != address || progress.wallet.is_some() != is_wallet {
+            let whole = if progress.wallet.is_some() { "the wallet of " } else { "" };
+            return Err(unfit(&format!("belongs to {whole}the address {}", progress.address)));
         }
         Ok(Some(Self { path: path.to_owned(), ..progress }))
     }
 
-    /// Creates the file.
-    pub fn create(path: &Path, address: &str, from: u64) -> Result<Self, Error> {
-        let progress = Self { address: address.to_owned(), from, reported: BTreeMap::new(), path: path.to_owned() };
-        create_private(path, &progress.text())?;
-        Ok(progress)
+    /// Returns the progress before the block `from`. It is not saved yet.
+    pub(super) fn new(path: &Path, address: &str, from: u64, is_wallet: bool) -> Self {
+        let wallet = is_wallet.then_some(Coverage { addresses: 0, start: from });
+        Self { address: address.to_owned(), from, reported: BTreeMap::new(), genesis: None, wallet, path: path.to_owned() }
     }
 
-    /// Returns the height of the first block that may have something to report.
-    pub const fn from(&self) -> u64 {
-        self.from
+    /// Returns the progress before the first block of another network.
+    pub(super) fn start_over(&self) -> Self {
+        Self::new(&self.path, &self.address, 1, self.wallet.is_some())
     }
 
-    /// Returns whether a payment was accepted before.
-    pub fn is_reported(&self, txid: &Txid) -> bool {
+    /// Returns whether a transaction was handled before.
+    pub(super) fn is_reported(&self, txid: &Txid) -> bool {
         self.reported.contains_key(txid)
     }
 
-    /// Records a payment's height. `reported` means that the receiver accepted it.
-    pub fn advance(&mut self, txid: Txid, height: Option<u64>, reported: bool) -> Result<(), Error> {
-        let before = (self.from, self.reported.len());
-        if reported || self.is_reported(&txid) {
-            self.reported.insert(txid, height);
-        }
-        self.go_on_from(height.unwrap_or_default());
-        if reported || before != (self.from, self.reported.len()) {
-            replace_private(&self.path, &self.text())?;
-        }
-        Ok(())
-    }
-
-    /// Returns whether a quiet stretch up to a height is worth recording. That happens at least
-    /// once per epoch, which also keeps the trusted validators current.
-    pub fn is_due(&self, height: u64, epoch_blocks: u64) -> bool {
-        height >= self.from.saturating_add(QUIET_BLOCKS.min(epoch_blocks))
+    /// Notes a handled transaction, and the height of its block.
+    pub(super) fn mark(&mut self, txid: Txid, height: Option<u64>) {
+        self.reported.insert(txid, height);
     }
 
     /// Notes that all payments in blocks below a height are reported.
-    pub fn reach(&mut self, height: u64) -> Result<(), Error> {
-        self.go_on_from(height);
-        Ok(replace_private(&self.path, &self.text())?)
-    }
-
-    fn go_on_from(&mut self, height: u64) {
+    pub(super) fn reach(&mut self, height: u64) {
         if height > self.from {
             self.from = height;
             self.reported.retain(|_, at| at.is_none_or(|at| at >= height));
         }
     }
 
-    fn text(&self) -> Vec<u8> {
-        serde_json::to_vec(self).unwrap_or_default()
+    pub(super) async fn save(&self, host: &dyn Host) -> Result<(), Error> {
+        host.write(self.path.clone(), json!(self).to_string()).await
     }
 }

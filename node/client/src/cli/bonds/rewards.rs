@@ -3,7 +3,6 @@
 use super::{Listed, bonds_of};
 use crate::wallet::{format_time, read_address};
 use crate::{Error, Wallet};
-use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::PublicKey;
 
@@ -29,7 +28,7 @@ pub(super) async fn note(
     let chain = wallet.chain();
     let Some(listed) = list.iter().find(|listed| listed.key == validator) else { return Ok(None) };
     let payout = chain.owner(read_address(&listed.payout)?)?;
-    let own: Vec<Owner> = wallet.keys().await?.iter().map(|key| Owner::from(&key.public())).collect();
+    let own = wallet.owners().await?;
     let foreign = Some(payout).filter(|payout| !own.contains(payout));
     let mut bonds = Bonds { own: amount, other: None, unlisted: listed.bond() };
     for owner in own.iter().chain(&foreign) {

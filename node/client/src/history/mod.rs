@@ -2,23 +2,27 @@
 //!
 //! The node supplies the list of txids. Amounts, payees and finality come from checked receipts.
 
-use crate::account::{balance, chain_info};
-use crate::text::printable;
-use crate::wallet::format_time;
-use crate::{Chain, Error, now_ms};
+mod csv;
+mod listing;
+mod sightings;
+
+pub use csv::to_csv;
+pub(crate) use listing::{Listing, Query};
+pub(crate) use sightings::{Sighting, Sightings};
+
+use crate::account::chain_info;
+use crate::chain::Final;
+use crate::{Chain, Error};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
-use timecoin_api::{History, HistoryEntry};
+use timecoin_api::HistoryEntry;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::{Lock, Output, TransactionBody};
 
-/// Number of transactions that one call asks for.
-const PAGE: usize = 1_000;
+/// Number of receipts that are fetched at once.
+const PROOFS_AT_ONCE: usize = 99;
 /// The last millisecond of the year 9999. Later dates have no text.
 const DATE_MS_MAX: u64 = 253_402_300_799_999;
 
@@ -64,6 +68,9 @@ pub struct Entry {
     /// The figures for accounts.
     #[serde(flatten, skip_deserializing)]
     pub booking: Booking,
+    /// The memo according to the node, until the entry is checked. Nodes up to 0.2.0 list none.
+    #[serde(skip)]
+    pub(crate) listed_memo: Option<Vec<u8>>,
 }
 
 /// The figures of a transaction for accounts. Bonded money counts as its owner's.
@@ -108,6 +115,7 @@ impl Entry {
             spent: entry.spent.map(Amount::units),
             coinbase: entry.coinbase.unwrap_or_default(),
             booking: Booking::default(),
+            listed_memo: entry.memo.and_then(|memo| hex::decode(memo).ok()),
         }
     }
 
@@ -143,68 +151,25 @@ fn sum<'a>(outputs: impl Iterator<Item = &'a Output>) -> u64 {
     outputs.fold(0, |sum, output| sum.saturating_add(output.amount.units()))
 }
 
+/// Returns a memo as text if it is UTF-8, else in hexadecimal after `0x`.
+pub(crate) fn memo_text(memo: &[u8]) -> String {
+    std::str::from_utf8(memo).map_or_else(|_| format!("0x{}", hex::encode(memo)), str::to_owned)
+}
+
 /// Returns a time in RFC 3339.
 pub(crate) fn date(time_ms: u64) -> String {
     humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(time_ms.min(DATE_MS_MAX))).to_string()
 }
 
-/// Returns the transactions that the node lists, unchecked, newest first.
-pub(crate) async fn listed(chain: &Chain, owners: &[Owner], extent: Extent) -> Result<Vec<Entry>, Error> {
-    let is_recent = |entry: &HistoryEntry| entry.time_ms.is_none_or(|time_ms| time_ms >= extent.since_ms);
-    let limit = if extent.rewards { extent.count.clamp(1, PAGE) } else { PAGE };
-    let mut entries = Vec::new();
-    for owner in owners {
-        let (mut before, start) = (None, entries.len());
-        loop {
-            let page: History =
-                chain.client().ask("getaddresshistory", json!([chain.address(owner), limit, before])).await?;
-            let next = page.next.or(page.earlier.flatten());
-            let goes_on = next.is_some() && page.transactions.last().map_or(page.next.is_none(), is_recent);
-            let found = page.pool.into_iter().chain(page.transactions);
-            entries.extend(found.filter(is_recent).map(Entry::of).filter(|entry| extent.rewards || !entry.coinbase));
-            if !goes_on || entries.len() - start >= extent.count {
-                break;
-            }
-            if before.is_some() && next >= before {
-                return Err(chain.unproven("its history runs in a circle"));
-            }
-            before = next;
-        }
-    }
-    Ok(newest(merge(entries), extent.count))
-}
-
-/// Merges entries by transaction, summing over the wallet's addresses.
-fn merge(entries: Vec<Entry>) -> Vec<Entry> {
-    let mut merged: BTreeMap<Txid, Entry> = BTreeMap::new();
-    for entry in entries {
-        let (received, spent) = (entry.received, entry.spent);
-        merged
-            .entry(entry.txid)
-            .and_modify(|known| {
-                known.received = known.received.saturating_add(received);
-                known.spent = known.spent.zip(spent).map(|(known, more)| known.saturating_add(more));
-            })
-            .or_insert(entry);
-    }
-    merged.into_values().collect()
-}
-
-/// Returns the newest entries: pending ones by arrival time, then the rest by chain position.
-fn newest(mut entries: Vec<Entry>, limit: usize) -> Vec<Entry> {
-    entries.sort_by_key(|entry| Reverse((entry.height.unwrap_or(u64::MAX), entry.position, entry.admitted_ms)));
-    entries.truncate(limit);
-    entries
-}
-
 /// Returns the change of the balance outside of bonds, with its sign.
+#[cfg(not(target_family = "wasm"))]
 pub(crate) fn net(entry: &Entry) -> String {
     let Some(spent) = entry.spent else { return "unknown".to_owned() };
     let (sign, units) = match entry.received.checked_sub(spent) {
         Some(gain) => ("+", gain),
         None => ("-", spent.saturating_sub(entry.received)),
     };
-    format!("{sign}{}", format_time(Amount(units)))
+    format!("{sign}{}", crate::wallet::format_time(Amount(units)))
 }
 
 impl Chain {
@@ -217,12 +182,17 @@ impl Chain {
         let is_pruned = first_block > 1;
         // Older entries lie before a gap, so their balances are unknown.
         let is_counted = |entry: &Entry| entry.is_final() && entry.height.is_none_or(|height| height >= first_block);
-        let before = if is_pruned { Some(balance(self, owners).await?.total()) } else { None };
-        let mut entries = listed(self, owners, extent).await?;
-        let after = if is_pruned { Some(balance(self, owners).await?.total()) } else { None };
+        let before = if is_pruned { Some(self.survey_once(owners).await?.balance.total()) } else { None };
+        let mut entries = self.list(Query::new(owners, extent)).await?.entries;
+        let after = if is_pruned { Some(self.survey_once(owners).await?.balance.total()) } else { None };
         // Oldest first, so that the validators are followed forwards.
-        for entry in entries.iter_mut().rev() {
-            self.complete(entry, owners).await?;
+        for part in entries.rchunks_mut(PROOFS_AT_ONCE) {
+            let finals: Vec<Txid> = part.iter().rev().filter(|entry| entry.is_final()).map(|entry| entry.txid).collect();
+            let mut proofs = self.prove_all(&finals).await?.into_iter();
+            for entry in part.iter_mut().rev() {
+                let proof = if entry.is_final() { proofs.next().transpose()? } else { None };
+                self.complete(entry, proof, owners).await?;
+            }
         }
         let mut running = match after {
             _ if extent != Extent::ALL || before != after => None,
@@ -251,11 +221,11 @@ impl Chain {
     }
 
     /// Replaces the node's claims in an entry by the facts of the transaction.
-    async fn complete(&self, entry: &mut Entry, owners: &[Owner]) -> Result<(), Error> {
-        let (body, height) = if entry.is_final() {
-            let (body, proven) = self.prove(entry.txid).await?;
+    async fn complete(&self, entry: &mut Entry, proof: Option<Final>, owners: &[Owner]) -> Result<(), Error> {
+        entry.listed_memo = None;
+        let (body, height) = if let Some((body, proven)) = proof {
             // Without a block, the proof only bounds the date that the node claims.
-            let bounded = entry.admitted_ms.unwrap_or(u64::MAX).min(now_ms()).max(proven.time_ms);
+            let bounded = entry.admitted_ms.unwrap_or(u64::MAX).min(self.now_ms()).max(proven.time_ms);
             entry.admitted_ms = proven.height.is_none().then_some(bounded);
             entry.status = if proven.height.is_some() { "committed" } else { "final" }.to_owned();
             (body, proven.height.map(|height| (height.0, proven.time_ms)))
@@ -282,11 +252,7 @@ impl Chain {
             fee,
             payees: if entry.spent == Some(0) { own } else { foreign }.into_iter().map(payee).collect(),
             payers: payers(&body).iter().map(|payer| self.address(payer)).collect(),
-            memo: match std::str::from_utf8(&body.memo) {
-                _ if entry.coinbase => "validator reward".to_owned(),
-                Ok(text) => text.to_owned(),
-                Err(_) => format!("0x{}", hex::encode(&body.memo)),
-            },
+            memo: if entry.coinbase { "validator reward".to_owned() } else { memo_text(&body.memo) },
             balance: None,
         };
         Ok(())
@@ -311,57 +277,9 @@ impl Chain {
     }
 }
 
-/// Returns the final entries of a history as CSV for spreadsheets: oldest first, one row per payee.
-///
-/// With `decimal_comma`, numbers have a comma and columns are separated by semicolons.
-#[must_use]
-pub fn to_csv(entries: &[Entry], decimal_comma: bool) -> String {
-    let (separator, point) = if decimal_comma { (";", ",") } else { (",", ".") };
-    let number = |units: Option<i128>| {
-        let size = format_time(Amount(units?.unsigned_abs().try_into().ok()?)).replace('.', point);
-        Some(if units? < 0 { format!("-{size}") } else { size })
-    };
-    // Without a byte-order mark, Excel does not read UTF-8.
-    let mut text = "\u{feff}date,amount,fee,payee,payer,memo,balance,txid\r\n".replace(',', separator);
-    for entry in entries.iter().rev().filter(|entry| entry.is_final()) {
-        let Booking { date, amount, fee, payees, payers, memo, balance } = &entry.booking;
-        let (amount, mut fee) = (amount.map(i128::from), i128::from(*fee));
-        let share = |payee: &Payee| amount.map(|amount| amount.signum() * i128::from(payee.amount));
-        let mut rows: Vec<_> = payees.iter().map(|payee| (share(payee), payee.address.clone())).collect();
-        // A payment made together with others cannot be divided among its payees.
-        if rows.is_empty() || payees.iter().map(share).sum::<Option<i128>>() != amount {
-            rows = vec![(amount, rows.into_iter().map(|(_, address)| address).collect::<Vec<_>>().join(" "))];
-        }
-        let mut balance = balance.zip(amount).map(|(balance, amount)| i128::from(balance) - amount);
-        for (amount, payee) in rows {
-            balance = balance.zip(amount).map(|(balance, amount)| balance + amount);
-            let [amount, fee, balance] =
-                [amount, Some(std::mem::take(&mut fee)), balance].map(|units| number(units).unwrap_or_default());
-            let date = date.as_deref().unwrap_or_default().replace('T', " ").replace('Z', "");
-            text += &[date, amount, fee, payee, payers.join(" "), text_cell(memo), balance, entry.txid.to_string()]
-                .join(separator);
-            text += "\r\n";
-        }
-    }
-    text
-}
-
-/// Quotes a stranger's text so that a spreadsheet takes it for neither a formula nor a number,
-/// even if it splits rows at the other separator.
-fn text_cell(text: &str) -> String {
-    let mut cell = String::new();
-    for (at, part) in printable(text).split_inclusive([',', ';']).enumerate() {
-        if at == 0 && !part.starts_with(char::is_alphabetic) || part.trim_start().starts_with(['=', '+', '-', '@', '"'])
-        {
-            cell.push('\'');
-        }
-        cell += part;
-    }
-    format!("\"{}\"", cell.replace('"', "\"\""))
-}
-
 #[cfg(test)]
 mod tests {
+    use super::listing::{merge, newest};
     use super::*;
 
     fn entry(txid: u8, height: Option<u64>, received: u64, spent: u64) -> Entry {
@@ -378,6 +296,7 @@ mod tests {
             spent: Some(spent),
             coinbase: false,
             booking: Booking::default(),
+            listed_memo: None,
         }
     }
 
@@ -408,19 +327,5 @@ mod tests {
         let pending = |txid, admitted_ms| Entry { admitted_ms: Some(admitted_ms), ..entry(txid, None, 1, 0) };
         let sorted = newest(vec![pending(1, 30), pending(2, 50), pending(3, 40)], 3);
         assert_eq!(sorted.iter().map(|entry| entry.txid.0[0]).collect::<Vec<_>>(), [2, 3, 1]);
-    }
-
-    #[test]
-    fn text_from_strangers_stays_text_in_a_spreadsheet() {
-        for (memo, cell) in [
-            ("order 17, tea", r#""order 17, tea""#),
-            ("=1+1", r#""'=1+1""#),
-            ("\t@SUM(A1)", r#""' @SUM(A1)""#),
-            ("007", r#""'007""#),
-            ("a;=1\r\n=2", r#""a;'=1  =2""#),
-            ("a\",-1", r#""a"",'-1""#),
-        ] {
-            assert_eq!(text_cell(memo), cell);
-        }
     }
 }

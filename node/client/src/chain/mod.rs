@@ -3,51 +3,39 @@
 //! Trust begins at a genesis hash or a checkpoint and follows the validator set from there (T-5).
 //! A node can withhold a payment, but it cannot invent or change one.
 
+mod connect;
+
+pub(crate) use connect::TRUST_FILE;
+pub use connect::Trust;
+
 use crate::account::{Network, network};
-use crate::wallet::{PrivateFileError, read_private_text, replace_private};
-use crate::{Client, Error, RpcFailure, now_ms};
-use serde::{Deserialize, Serialize};
+use crate::client::{Answer, View};
+use crate::host::Host;
+use crate::mend::{Mend, is_removed};
+use crate::{Address, Client, Error, RpcFailure};
 use serde_json::json;
 use std::fmt::Display;
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use timecoin_api::{self as api, BlockTransactions};
-use timecoin_protocol::address::{AddressError, NetworkKind, Owner, address_text};
+use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::block::Header;
 use timecoin_protocol::bounds::RECEIPT_BYTES_MAX;
-use timecoin_protocol::codec::{Decode, Encode, decode_file, encode};
+use timecoin_protocol::codec::{Decode, Encode, decode_file};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::receipt::{Link, Proven, Receipt, ReceiptNetwork};
 use timecoin_protocol::transaction::{Transaction, TransactionBody};
-use timecoin_protocol::trust::{Checkpoint, SignedHeader, TrustError, TrustedSet, trust_period_ms};
+use timecoin_protocol::trust::{Checkpoint, SignedHeader, TrustError, TrustedSet};
 use timecoin_protocol::validator::{Epoch, Height};
 
-/// Name of [`Trust::file`] in a state directory.
-pub(crate) const TRUST_FILE: &str = "trust.json";
 /// Number of headers that one call asks for.
 const HEADERS_PER_CALL: u64 = 1_000;
+/// Age of its last block, beyond four block intervals, from which a node lags. It allows for clocks
+/// that differ.
+const LAG_MS_MAX: u64 = 120_000;
 
-/// The facts about a network that a client knows without asking a node.
-///
-/// The default knows nothing, and believes the first node about the network's identity.
-#[derive(Clone, Debug, Default)]
-pub struct Trust {
-    /// The expected network. It replaces one that `file` remembers.
-    pub genesis: Option<GenesisHash>,
-    /// Blocks that are known to be on the chain. A mainnet needs a recent one (T-1).
-    pub checkpoints: Vec<Checkpoint>,
-    /// File that remembers the network and its latest validators. It is created at first use.
-    pub file: Option<PathBuf>,
-}
-
-/// Content of [`Trust::file`].
-#[derive(Serialize, Deserialize)]
-struct Remembered {
-    genesis: GenesisHash,
-    /// The latest checked header with its validators, in hexadecimal.
-    latest: Option<String>,
-}
+/// A final transaction, and the facts of its proof.
+pub(crate) type Final = (TransactionBody, Proven);
 
 /// A receipt that was checked on this machine.
 #[derive(Clone, Debug)]
@@ -69,6 +57,8 @@ pub struct Chain {
     trust: Trust,
     first: TrustedSet,
     latest: Mutex<Option<SignedHeader>>,
+    /// The network that the trust file remembered before.
+    before: Option<GenesisHash>,
 }
 
 /// Decodes canonical bytes in hexadecimal.
@@ -81,89 +71,18 @@ fn decoded<T: Encode + Decode<()>>(method: &'static str, hex: &str) -> Result<T,
     from_hex(hex).ok_or(RpcFailure::Answer { method, what: "an encoded record" })
 }
 
-impl Trust {
-    /// Returns whether the file remembers the expected network.
-    pub(crate) fn is_remembered(&self) -> bool {
-        matches!(self.remembered(), Ok(Some(_)))
-    }
-
-    /// Returns the network that the file remembers, if `genesis` is about to replace it.
-    pub(crate) fn replaced(&self) -> Option<GenesisHash> {
-        let given = self.genesis?;
-        let remembered = Self { file: self.file.clone(), ..Self::default() }.remembered().ok()??;
-        Some(remembered.genesis).filter(|remembered| *remembered != given)
-    }
-
-    fn remembered(&self) -> Result<Option<Remembered>, PrivateFileError> {
-        let Some(path) = self.file.clone().filter(|file| file.exists()) else { return Ok(None) };
-        let remembered: Remembered = serde_json::from_str(&read_private_text(&path)?)
-            .map_err(|_| PrivateFileError::Malformed { path, expected: "a genesis hash and a header" })?;
-        Ok(self.genesis.is_none_or(|given| given == remembered.genesis).then_some(remembered))
-    }
-}
-
 impl Chain {
-    /// Connects to the first of the client's nodes that is on the expected network.
-    ///
-    /// # Errors
-    /// [`Error::OtherNetwork`] if the network is not the given or remembered one.
-    pub async fn connect(client: Client, trust: Trust) -> Result<Self, Error> {
-        for _ in 1..client.node_count() {
-            match Self::connect_once(client.clone(), trust.clone()).await {
-                Err(Error::OtherNetwork { .. } | Error::Unproven { .. }) => {}
-                connected => return connected,
-            }
-        }
-        Self::connect_once(client, trust).await
-    }
-
-    async fn connect_once(client: Client, trust: Trust) -> Result<Self, Error> {
-        let remembered = trust.remembered()?;
-        let expected = trust.genesis.or(remembered.as_ref().map(|remembered| remembered.genesis));
-        let method = "getblockheader";
-        let genesis: Genesis = decoded(method, &client.ask::<String>(method, json!([0, false])).await?)?;
-        let found = genesis.hash();
-        if let Some(expected) = expected.filter(|expected| *expected != found) {
-            return Err(Error::OtherNetwork { url: client.distrust(), found, expected });
-        }
-        let network = Network { kind: genesis.network, genesis_hash: found, ..network(&client).await? };
-        let latest = remembered.as_ref().and_then(|remembered| from_hex(remembered.latest.as_ref()?));
-        let first = TrustedSet::of_genesis(&genesis);
-        let mut chain = Self { client, genesis, network, trust, first, latest: Mutex::new(latest) };
-        let newest = chain.trust.checkpoints.iter().max_by_key(|checkpoint| checkpoint.height);
-        // A recent checkpoint overrules the memory, which may stem from a lie at first use.
-        let period_ms = trust_period_ms(&chain.genesis.params);
-        let is_recent = |checkpoint: &Checkpoint| checkpoint.time_ms.saturating_add(period_ms) >= now_ms();
-        let floor = if newest.is_some_and(is_recent) { Height(0) } else { chain.trusted().height };
-        if let Some(checkpoint) = newest.filter(|checkpoint| checkpoint.height > floor) {
-            match chain.header(checkpoint.height).await {
-                Ok(signed) if signed.header.hash() == checkpoint.hash => {
-                    chain.latest = Mutex::default();
-                    chain.remember(&signed)?;
-                }
-                Ok(_) => return Err(chain.unproven(format!("its chain contradicts the checkpoint {checkpoint}"))),
-                // The node may have pruned this block.
-                Err(Error::Rpc(RpcFailure::Refused(_))) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        if network.kind == NetworkKind::Mainnet && network.blocks > 0 {
-            if chain.ensure_current().is_ok() {
-                chain.reach(network.blocks).await?;
-            } else if expected.is_none() && newest.is_none() {
-                // First use: the node that names the network also names its validators.
-                chain.remember(&chain.header(Height(network.blocks)).await?)?;
-            }
-        }
-        if remembered.is_none() {
-            chain.save(chain.latest().as_ref())?;
-        }
-        Ok(chain)
-    }
-
     /// Returns the connection. Its answers are not checked.
     pub const fn client(&self) -> &Client {
         &self.client
+    }
+
+    pub(crate) fn host(&self) -> &dyn Host {
+        self.client.host()
+    }
+
+    pub(crate) fn now_ms(&self) -> u64 {
+        self.host().now_ms()
     }
 
     /// Returns the description of the network.
@@ -185,9 +104,8 @@ impl Chain {
     ///
     /// # Errors
     /// The address is for another kind of network.
-    pub fn owner(&self, (owner, found): (Owner, NetworkKind)) -> Result<Owner, Error> {
-        let expected = self.network.kind;
-        if found == expected { Ok(owner) } else { Err(AddressError::Network { found, expected }.into()) }
+    pub fn owner(&self, address: (Owner, NetworkKind)) -> Result<Owner, Error> {
+        Address::from(address).on(self.network.kind)
     }
 
     /// Fetches and checks a receipt that can be handed to others. It begins at the block of height
@@ -210,8 +128,28 @@ impl Chain {
     }
 
     /// Returns a payment once its finality is proven.
-    pub(crate) async fn prove(&self, txid: Txid) -> Result<(TransactionBody, Proven), Error> {
+    pub(crate) async fn prove(&self, txid: Txid) -> Result<Final, Error> {
         self.fetch(txid, None).await.map(|(receipt, proven)| (receipt.payment, proven))
+    }
+
+    /// Asks for the proofs of several payments at once. Returns them in order.
+    pub(crate) async fn prove_all(&self, txids: &[Txid]) -> Result<Vec<Result<Final, Error>>, Error> {
+        let mut proofs = Vec::new();
+        for (txid, answer) in txids.iter().zip(self.ask_about("getreceipt", txids).await?) {
+            proofs.push(match answer.parse::<api::Receipt>() {
+                Ok(answer) => self.check(*txid, &answer.receipt).await.map(|(receipt, proven)| (receipt.payment, proven)),
+                Err(failure) => Err(failure.into()),
+            });
+        }
+        Ok(proofs)
+    }
+
+    /// Calls a method with the parameters `txid, false` for each transaction.
+    async fn ask_about(&self, method: &'static str, txids: &[Txid]) -> Result<Vec<Answer>, RpcFailure> {
+        if txids.is_empty() {
+            return Ok(Vec::new());
+        }
+        Ok(self.client.batch(txids.iter().map(|txid| (method, json!([txid, false]))).collect()).await?.1)
     }
 
     async fn fetch(&self, txid: Txid, checkpoint: Option<u64>) -> Result<(Receipt, Proven), Error> {
@@ -230,22 +168,31 @@ impl Chain {
         }
         let (mut short, mut known) = (receipt.clone(), None);
         if let Some(last) = self.last_of(&receipt.path) {
-            if !self.vouches_for(&last) && receipt.check(&self.genesis, &self.trust.checkpoints, now_ms()).is_err() {
+            if !self.vouches_for(&last) && receipt.check(&self.genesis, &self.trust.checkpoints, self.now_ms()).is_err() {
                 self.confirm(&last).await?;
             }
-            self.remember(&last)?;
+            self.remember(&last).await?;
             known = Some(Checkpoint::of_header(&last.header));
             short.path =
                 vec![Link { header: last.header, commit: last.commit, next_validators: Some(last.next_validators) }];
         }
-        let proven = short.check(&self.genesis, known.as_slice(), now_ms()).map_err(|error| self.unproven(error))?;
+        let proven = short.check(&self.genesis, known.as_slice(), self.now_ms()).map_err(|error| self.unproven(error))?;
         Ok((receipt, proven))
     }
 
     /// Returns the content of a transaction, which its txid authenticates. It need not be final.
     pub(crate) async fn body(&self, txid: Txid) -> Result<TransactionBody, Error> {
-        let method = "getrawtransaction";
-        let found: Transaction = decoded(method, &self.client.ask::<String>(method, json!([txid])).await?)?;
+        self.parse_body(txid, self.client.ask("getrawtransaction", json!([txid])).await?)
+    }
+
+    /// Asks for the contents of several transactions at once. Returns them in order.
+    pub(crate) async fn bodies(&self, txids: &[Txid]) -> Result<Vec<Result<TransactionBody, Error>>, Error> {
+        let answers = self.ask_about("getrawtransaction", txids).await?;
+        Ok(txids.iter().zip(answers).map(|(txid, answer)| self.parse_body(*txid, answer.parse()?)).collect())
+    }
+
+    fn parse_body(&self, txid: Txid, hex: String) -> Result<TransactionBody, Error> {
+        let found: Transaction = decoded("getrawtransaction", &hex)?;
         if found.txid() != txid {
             return Err(self.unproven(format!("it sent another transaction than {txid}")));
         }
@@ -284,8 +231,27 @@ impl Chain {
         let renewed = self.trust.checkpoints.iter().filter(|checkpoint| checkpoint.height == trusted.height);
         trusted.time_ms = renewed.map(|checkpoint| checkpoint.time_ms).fold(trusted.time_ms, u64::max);
         let is_current =
-            self.network.kind != NetworkKind::Mainnet || trusted.is_trusted(&self.genesis.params, now_ms());
+            self.network.kind != NetworkKind::Mainnet || trusted.is_trusted(&self.genesis.params, self.now_ms());
         if is_current { Ok(()) } else { Err(Error::TrustExpired) }
+    }
+
+    /// Fails if an answer is from another network: a node may be replaced, or the next one be wrong.
+    pub(crate) fn ensure_same_network(&self, view: &View) -> Result<(), RpcFailure> {
+        let found = view.info.genesis_hash;
+        if found == self.network.genesis_hash || is_removed(Mend::ProgressNetwork) {
+            return Ok(());
+        }
+        Err(RpcFailure::Unreachable { url: self.client.distrust(), why: format!("it is on another network, {found}") })
+    }
+
+    /// Fails if a node is behind the network, so that it does not know the latest payments.
+    pub(crate) fn ensure_recent(&self, View { url, info }: &View) -> Result<(), Error> {
+        let age_ms_max = self.genesis.params.block_interval_ms.saturating_mul(4).saturating_add(LAG_MS_MAX);
+        let lags = info.initialblockdownload || self.now_ms().saturating_sub(info.time_ms) > age_ms_max;
+        if lags && !is_removed(Mend::LaggingNode) {
+            return Err(Error::Behind { url: url.clone(), height: info.blocks.0, time_ms: info.time_ms });
+        }
+        Ok(())
     }
 
     /// Blames the present node, and turns to the next one.
@@ -341,7 +307,7 @@ impl Chain {
             let (low, high) = (trusted.height.0, next.header.height.0);
             let has_gap = high.saturating_sub(low) > 1;
             next = match self.follow(&trusted, &next) {
-                Ok(_) => self.remember(&next).map(|()| wanted.clone())?,
+                Ok(_) => self.remember(&next).await.map(|()| wanted.clone())?,
                 Err(TrustError::ClosesLaterEpoch) if has_gap && next == *wanted => {
                     self.header(Height(high - 1)).await?
                 }
@@ -392,35 +358,19 @@ impl Chain {
     }
 
     /// Trusts the validators that a proven header names, if it is the newest one.
-    fn remember(&self, signed: &SignedHeader) -> Result<(), Error> {
+    async fn remember(&self, signed: &SignedHeader) -> Result<(), Error> {
         signed.checked_names().map_err(|error| self.unproven(error))?;
-        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
-        if latest.as_ref().is_some_and(|latest| latest.header.height >= signed.header.height) {
+        let before = {
+            let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+            if latest.as_ref().is_some_and(|latest| latest.header.height >= signed.header.height) {
+                return Ok(());
+            }
+            latest.replace(signed.clone())
+        };
+        // Validators change only between epochs, so one write per epoch is enough.
+        if before.is_some_and(|before| before.header.next_epoch() == signed.header.next_epoch()) {
             return Ok(());
         }
-        // Validators change only between epochs, so one write per epoch is enough.
-        match latest.replace(signed.clone()) {
-            Some(before) if before.header.next_epoch() == signed.header.next_epoch() => Ok(()),
-            _ => self.save(Some(signed)),
-        }
-    }
-
-    fn save(&self, latest: Option<&SignedHeader>) -> Result<(), Error> {
-        let Some(file) = &self.trust.file else { return Ok(()) };
-        let latest = latest.map(|latest| hex::encode(encode(latest)));
-        let text = json!(Remembered { genesis: self.network.genesis_hash, latest }).to_string();
-        Ok(replace_private(file, text.as_bytes())?)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_stored_trust_file_is_read() {
-        let stored: Remembered = serde_json::from_str(include_str!("../tests/data/trust.json")).unwrap();
-        let latest: SignedHeader = from_hex(&stored.latest.unwrap()).unwrap();
-        latest.commit.verify(latest.header.epoch, &latest.next_validators, &stored.genesis).unwrap();
+        self.save(Some(signed)).await
     }
 }

@@ -1,5 +1,6 @@
-//! Text as editors, shells and `.env` files leave it: small files, flags and environment variables.
+//! Small text files, and their paths.
 
+use super::{clean_text, is_blank};
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
@@ -68,27 +69,6 @@ pub(crate) fn decode(bytes: &[u8]) -> io::Result<Zeroizing<String>> {
     let unreadable = || io::Error::new(ErrorKind::InvalidData, "it is not Unicode text; save it as UTF-8");
     let text = Zeroizing::new(text.ok_or_else(unreadable)?);
     Ok(Zeroizing::new(text.trim_start_matches('\u{feff}').replace("\r\n", "\n")))
-}
-
-/// Returns whether a character is white space, or invisible and often copied by accident.
-pub(crate) const fn is_blank(character: char) -> bool {
-    character.is_whitespace() || matches!(character, '\u{feff}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2060}')
-}
-
-/// Replaces control characters, so that a stranger's text cannot steer a terminal or add lines.
-pub(crate) fn printable(text: &str) -> String {
-    text.replace(|character: char| character.is_control() || ('\u{2028}'..='\u{202e}').contains(&character), " ")
-}
-
-/// Removes blanks, line ends and one pair of quotation marks around a value.
-#[must_use]
-pub fn clean_text(text: &str) -> &str {
-    let text = text.trim_matches(is_blank);
-    let pairs = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’')];
-    let inner = pairs
-        .into_iter()
-        .find_map(|(open, close)| text.strip_prefix(open)?.strip_suffix(close).filter(|inner| !inner.contains(close)));
-    inner.unwrap_or(text).trim_matches(is_blank)
 }
 
 /// Cleans a path as [`clean_text`] does, and expands a leading `~` or `$HOME`.

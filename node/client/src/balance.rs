@@ -1,0 +1,219 @@
+//! The money of a set of addresses, and the search for a wallet's addresses. Both are the node's word.
+
+use crate::client::{Answer, Call, View};
+use crate::host::{Host, lock};
+use crate::mend::{Mend, is_removed};
+use crate::{Chain, Error, RpcFailure};
+use serde::Serialize;
+use serde_json::json;
+use std::path::{Path, PathBuf};
+use timecoin_api::{self as api, BalanceSum, History};
+use timecoin_protocol::address::Owner;
+
+/// Maximum number of addresses per wallet.
+pub(crate) const ADDRESSES_MAX: usize = 10_000;
+/// Number of addresses beyond the last used one that each search covers.
+pub(crate) const GAP: usize = 100;
+/// Number of addresses in one call of `sumbalances`. They fit a request to a public endpoint.
+const ADDRESSES_PER_SUM: usize = 800;
+
+/// The summed balances of several addresses, in units.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Balance {
+    /// Money that can be spent now.
+    pub spendable: u64,
+    #[serde(skip)]
+    settled: u64,
+    /// Incoming money that is not final yet.
+    pub pending: u64,
+    /// Money in bonds.
+    pub bonded: u64,
+    /// Money in withdrawn bonds that are still locked.
+    pub unbonding: u64,
+    /// First height at which all unbonding outputs can be spent.
+    pub unbonding_until: Option<u64>,
+    /// Unpaid validator rewards.
+    pub rewards: u64,
+    /// Height of the first block that can pay the rewards.
+    pub rewards_from: Option<u64>,
+}
+
+impl Balance {
+    /// Returns the money after all final transactions, with bonds.
+    #[must_use]
+    pub const fn total(self) -> u64 {
+        self.settled.saturating_add(self.bonded).saturating_add(self.unbonding)
+    }
+
+    pub(crate) fn is_empty(self) -> bool {
+        self == Self::default()
+    }
+
+    fn plus(self, other: api::Balance) -> Self {
+        Self {
+            spendable: self.spendable.saturating_add(other.spendable.units()),
+            settled: self.settled.saturating_add(other.settled.units()),
+            pending: self.pending.saturating_add(other.pending.units()),
+            bonded: self.bonded.saturating_add(other.bonded.units()),
+            unbonding: self.unbonding.saturating_add(other.unbonding.units()),
+            unbonding_until: self.unbonding_until.max(other.unbonding_until),
+            rewards: self.rewards.saturating_add(other.rewards.units()),
+            rewards_from: self.rewards_from.max(other.rewards_from),
+        }
+    }
+}
+
+/// A node's statement about a list of addresses.
+#[derive(Clone, Debug)]
+pub(crate) struct Survey {
+    pub(crate) balance: Balance,
+    /// The spendable units of each address.
+    pub(crate) spendable: Vec<u64>,
+    /// Number of addresses up to and including the last one that has been used.
+    pub(crate) used: usize,
+    pub(crate) view: View,
+}
+
+impl Chain {
+    /// Returns the money of several addresses together. It needs no keys.
+    ///
+    /// # Errors
+    /// No node answers, or [`Error::Behind`] if only nodes that lag do, and find no money.
+    pub async fn balance(&self, owners: &[Owner]) -> Result<Balance, Error> {
+        Ok(self.survey(owners).await?.balance)
+    }
+
+    /// Asks a node that is up to date, if there is one.
+    pub(crate) async fn survey(&self, owners: &[Owner]) -> Result<Survey, Error> {
+        let mut lagging = None;
+        for _ in 0..self.client().node_count() {
+            let turn = self.client().turn();
+            let survey = match self.survey_once(owners).await {
+                Err(_) if lagging.is_some() => break,
+                survey => survey?,
+            };
+            match self.ensure_recent(&survey.view) {
+                Ok(()) => return Ok(survey),
+                Err(error) => lagging = Some(if survey.balance.is_empty() { Err(error) } else { Ok(survey) }),
+            }
+            self.client().leave(turn);
+        }
+        lagging.unwrap_or(Err(Error::Busy))
+    }
+
+    /// Asks the present node.
+    pub(crate) async fn survey_once(&self, owners: &[Owner]) -> Result<Survey, RpcFailure> {
+        let method = "sumbalances";
+        let call = |part: &[Owner]| (method, json!([Vec::from_iter(part.iter().map(|owner| self.address(owner)))]));
+        let (view, answers) = self.client().batch(owners.chunks(ADDRESSES_PER_SUM).map(call).collect()).await?;
+        self.ensure_same_network(&view)?;
+        if answers.iter().any(Answer::is_refused) {
+            return self.survey_singly(owners).await;
+        }
+        let mut survey = Survey { balance: Balance::default(), spendable: Vec::new(), used: 0, view };
+        for (answer, part) in answers.into_iter().zip(owners.chunks(ADDRESSES_PER_SUM)) {
+            let sum: BalanceSum = answer.parse()?;
+            if sum.spendable.len() != part.len() || sum.used > part.len() {
+                return Err(RpcFailure::Answer { method, what: "an address" });
+            }
+            if sum.used > 0 {
+                survey.used = survey.spendable.len() + sum.used;
+            }
+            survey.balance = survey.balance.plus(sum.total);
+            survey.spendable.extend(sum.spendable.iter().map(|amount| amount.units()));
+        }
+        Ok(survey)
+    }
+
+    /// Asks a node that lacks `sumbalances`.
+    async fn survey_singly(&self, owners: &[Owner]) -> Result<Survey, RpcFailure> {
+        let call = |owner| ("getbalance", json!([self.address(owner)]));
+        let (view, answers) = self.client().batch(owners.iter().map(call).collect()).await?;
+        let mut survey = Survey { balance: Balance::default(), spendable: Vec::new(), used: 0, view };
+        for answer in answers {
+            let balance: api::Balance = answer.parse()?;
+            survey.balance = survey.balance.plus(balance);
+            survey.spendable.push(balance.spendable.units());
+            if balance != api::Balance::default() {
+                survey.used = survey.spendable.len();
+            }
+        }
+        // Emptied addresses follow the last funded one closely, or hold no money to find.
+        while owners.len() > 1 && survey.used < owners.len() {
+            let call = |owner| ("getaddresshistory", json!([self.address(owner), 1]));
+            let calls: Vec<Call> = owners.iter().skip(survey.used).take(GAP).map(call).collect();
+            let start = survey.used;
+            for (count, answer) in (1..).zip(self.client().batch(calls).await?.1) {
+                let history: History = answer.parse()?;
+                if !history.pool.is_empty() || !history.transactions.is_empty() {
+                    survey.used = start + count;
+                }
+            }
+            if survey.used == start {
+                break;
+            }
+        }
+        Ok(survey)
+    }
+
+    /// Returns the addresses that a wallet has in use, and their money.
+    ///
+    /// `derive` returns the wallet's first addresses, as many of the wanted number as it can. The
+    /// search covers `extent` of them, and at least [`GAP`] beyond the last used one.
+    pub(crate) async fn search(
+        &self,
+        counter: &Counter,
+        listed: usize,
+        extent: usize,
+        mut derive: impl FnMut(usize) -> Vec<Owner>,
+    ) -> Result<(Vec<Owner>, Survey), Error> {
+        let noted = counter.read(self.host()).await?;
+        let mut used = listed.max(noted.unwrap_or_default());
+        let mut wanted = if is_removed(Mend::FullSearch) { used + GAP } else { extent.max(used + GAP) };
+        loop {
+            let mut owners = derive(wanted.min(ADDRESSES_MAX));
+            let survey = self.survey(&owners).await?;
+            used = used.max(survey.used);
+            if owners.len() >= wanted && owners.len() < (used + GAP).min(ADDRESSES_MAX) {
+                wanted = 2 * used + GAP;
+                continue;
+            }
+            // A first search that finds nothing is repeated, since the node may have been wrong.
+            let is_new = noted.map_or(survey.used > 0, |noted| used > noted);
+            if is_new && self.ensure_recent(&survey.view).is_ok() {
+                // The note only saves time, and the directory may be read-only.
+                let _ = counter.raise(self.host(), |_| used).await;
+            }
+            owners.truncate(used);
+            return Ok((owners, survey));
+        }
+    }
+}
+
+/// The file that counts the addresses which a wallet has handed out or found in use. Without it,
+/// the wallet may be a restored one.
+#[derive(Clone, Debug)]
+pub(crate) struct Counter(Option<PathBuf>);
+
+impl Counter {
+    /// Returns the counter of the wallet with this first address.
+    pub(crate) fn new(state: Option<&Path>, home: Owner) -> Self {
+        Self(state.map(|state| state.join(format!("used-{home}"))))
+    }
+
+    pub(crate) async fn read(&self, host: &dyn Host) -> Result<Option<usize>, Error> {
+        let Some(file) = self.0.clone() else { return Ok(None) };
+        let text = host.read(file).await?.unwrap_or_default();
+        Ok(text.lines().filter_map(|line| line.parse().ok()).max().map(|count: usize| count.min(ADDRESSES_MAX)))
+    }
+
+    /// Raises the count to what `next` makes of the present one, and returns that.
+    pub(crate) async fn raise(&self, host: &dyn Host, next: impl FnOnce(usize) -> usize) -> Result<usize, Error> {
+        let Some(file) = self.0.clone() else { return Ok(next(0)) };
+        let claim = lock(host, file).await?;
+        let count = next(self.read(host).await?.unwrap_or_default());
+        claim.append(format!("\n{count}")).await?;
+        Ok(count)
+    }
+}

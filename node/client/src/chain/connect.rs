@@ -1,0 +1,192 @@
+//! Connects to a network, and remembers it for the next time.
+
+use super::{Chain, decoded, from_hex};
+use crate::account::Network;
+use crate::client::View;
+use crate::host::Host;
+use crate::networks::is_disposable;
+use crate::{Client, Error, RpcFailure};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::path::PathBuf;
+use std::sync::Mutex;
+use timecoin_protocol::address::NetworkKind;
+use timecoin_protocol::codec::encode;
+use timecoin_protocol::genesis::Genesis;
+use timecoin_protocol::hash::GenesisHash;
+use timecoin_protocol::trust::{Checkpoint, SignedHeader, TrustedSet, trust_period_ms};
+use timecoin_protocol::validator::Height;
+
+/// Name of [`Trust::file`] in a state directory.
+pub(crate) const TRUST_FILE: &str = "trust.json";
+/// A connection to a mainnet renews the trusted validators once this part of their time is over.
+const RENEWAL_DIVISOR: u64 = 16;
+
+/// The facts about a network that a client knows without asking a node.
+///
+/// The default knows nothing, and believes the first node about the network's identity.
+#[derive(Clone, Debug, Default)]
+pub struct Trust {
+    /// The expected network. It replaces one that `file` remembers.
+    pub genesis: Option<GenesisHash>,
+    /// Blocks that are known to be on the chain. A mainnet needs a recent one (T-1).
+    pub checkpoints: Vec<Checkpoint>,
+    /// File that remembers the network and its latest validators. It is created at first use.
+    pub file: Option<PathBuf>,
+}
+
+/// Content of [`Trust::file`].
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Remembered {
+    pub(crate) genesis: GenesisHash,
+    /// The latest checked header with its validators, in hexadecimal.
+    latest: Option<String>,
+    /// The genesis description, in hexadecimal. Versions up to 0.2.0 did not keep it.
+    description: Option<String>,
+}
+
+impl Remembered {
+    pub(crate) fn description(&self) -> Option<Genesis> {
+        from_hex(self.description.as_ref()?).filter(|genesis: &Genesis| genesis.hash() == self.genesis)
+    }
+}
+
+impl Trust {
+    /// Reads the file, whichever network it remembers.
+    pub(crate) async fn remembered(&self, host: &dyn Host) -> Result<Option<Remembered>, Error> {
+        let Some(path) = &self.file else { return Ok(None) };
+        let Some(text) = host.read(path.clone()).await? else { return Ok(None) };
+        serde_json::from_str(&text).map(Some).map_err(|_| Error::malformed(path, "a genesis hash and a header"))
+    }
+}
+
+/// Asks a node for its state, and for its genesis description unless that is `known`.
+async fn greet(client: &Client, known: Option<&Genesis>) -> Result<(View, Genesis), RpcFailure> {
+    let method = "getblockheader";
+    if let Some(known) = known {
+        let (view, _) = client.batch(Vec::new()).await?;
+        if view.info.genesis_hash == known.hash() {
+            return Ok((view, known.clone()));
+        }
+    }
+    let (view, mut answers) = client.batch(vec![(method, json!([0, false]))]).await?;
+    let text: String = answers.pop().ok_or(RpcFailure::Answer { method, what: "the description" })?.parse()?;
+    Ok((view, decoded(method, &text)?))
+}
+
+impl Chain {
+    /// Connects to the first of the client's nodes that is on the expected network.
+    ///
+    /// # Errors
+    /// [`Error::OtherNetwork`] if the network is not the given or remembered one.
+    pub async fn connect(client: Client, trust: Trust) -> Result<Self, Error> {
+        let remembered = trust.remembered(client.host()).await?;
+        Self::connect_by_kind(client, remembered, |_| std::future::ready(Ok(trust.clone()))).await
+    }
+
+    /// Connects with the trust that `trust_for` returns for the node's kind of network. `likely`
+    /// saves fetching the description.
+    pub(crate) async fn connect_by_kind<F: Future<Output = Result<Trust, Error>>>(
+        client: Client,
+        likely: Option<Remembered>,
+        mut trust_for: impl FnMut(NetworkKind) -> F,
+    ) -> Result<Self, Error> {
+        let known = likely.and_then(|likely| likely.description());
+        let mut others = client.node_count() - 1;
+        loop {
+            let (view, genesis) = greet(&client, known.as_ref()).await?;
+            let trust = trust_for(genesis.network).await?;
+            match Self::accept(client.clone(), trust, view, genesis).await {
+                Err(Error::OtherNetwork { .. } | Error::Unproven { .. }) if others > 0 => others -= 1,
+                connected => return connected,
+            }
+        }
+    }
+
+    async fn accept(client: Client, mut trust: Trust, view: View, genesis: Genesis) -> Result<Self, Error> {
+        let found = genesis.hash();
+        let stored = trust.remembered(client.host()).await?;
+        let before = stored.as_ref().map(|stored| stored.genesis);
+        let description = stored.as_ref().and_then(Remembered::description);
+        // Each start of `timed dev` founds a new network, whose money is worthless.
+        let is_successor = description
+            .as_ref()
+            .is_some_and(|old| is_disposable(old) && is_disposable(&genesis) && old.time_ms < genesis.time_ms);
+        let expected = trust.genesis.or(before.filter(|_| !is_successor));
+        if let Some(expected) = expected.filter(|expected| *expected != found) {
+            return Err(Error::OtherNetwork { url: client.distrust(), found, expected });
+        }
+        let stored = stored.filter(|stored| stored.genesis == found);
+        let latest: Option<SignedHeader> = stored.as_ref().and_then(|stored| from_hex(stored.latest.as_ref()?));
+        let network = Network { kind: genesis.network, genesis_hash: found, ..Network::of(&view.info) };
+        // The file changes only if the connection succeeds.
+        let file = trust.file.take();
+        let first = TrustedSet::of_genesis(&genesis);
+        let mut chain = Self { client, genesis, network, trust, first, latest: Mutex::new(latest.clone()), before };
+        chain.apply_checkpoint().await?;
+        if network.kind == NetworkKind::Mainnet && network.blocks > 0 {
+            let renewal_ms = trust_period_ms(&chain.genesis.params) / RENEWAL_DIVISOR;
+            let is_due = chain.trusted().time_ms.saturating_add(renewal_ms) < chain.now_ms();
+            if chain.ensure_current().is_err() && expected.is_none() && chain.trust.checkpoints.is_empty() {
+                // First use: the node that names the network also names its validators.
+                chain.remember(&chain.header(Height(network.blocks)).await?).await?;
+            } else if chain.ensure_current().is_ok() && is_due {
+                chain.reach(network.blocks).await?;
+            }
+        }
+        chain.trust.file = file;
+        if stored.is_none() || description.is_none() || chain.latest() != latest {
+            chain.save(chain.latest().as_ref()).await?;
+        }
+        Ok(chain)
+    }
+
+    /// Trusts the newest checkpoint, if the node has its block.
+    async fn apply_checkpoint(&mut self) -> Result<(), Error> {
+        let Some(&checkpoint) = self.trust.checkpoints.iter().max_by_key(|checkpoint| checkpoint.height) else {
+            return Ok(());
+        };
+        // A recent checkpoint overrules the memory, which may stem from a lie at first use.
+        let is_recent = checkpoint.time_ms.saturating_add(trust_period_ms(&self.genesis.params)) >= self.now_ms();
+        if checkpoint.height <= if is_recent { Height(0) } else { self.trusted().height } {
+            return Ok(());
+        }
+        match self.header(checkpoint.height).await {
+            Ok(signed) if signed.header.hash() == checkpoint.hash => {
+                self.latest = Mutex::default();
+                self.remember(&signed).await
+            }
+            Ok(_) => Err(self.unproven(format!("its chain contradicts the checkpoint {checkpoint}"))),
+            // The node may have pruned this block.
+            Err(Error::Rpc(RpcFailure::Refused(_))) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the network that [`Trust::file`] remembered before this connection.
+    pub(crate) const fn remembered_before(&self) -> Option<GenesisHash> {
+        self.before
+    }
+
+    pub(super) async fn save(&self, latest: Option<&SignedHeader>) -> Result<(), Error> {
+        let Some(file) = &self.trust.file else { return Ok(()) };
+        let remembered = Remembered {
+            genesis: self.network.genesis_hash,
+            latest: latest.map(|latest| hex::encode(encode(latest))),
+            description: Some(hex::encode(encode(&self.genesis))),
+        };
+        self.host().write(file.clone(), json!(remembered).to_string()).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stored_trust_file_is_read() {
+        let stored: Remembered = serde_json::from_str(include_str!("../../tests/data/trust.json")).unwrap();
+        let latest: SignedHeader = from_hex(&stored.latest.unwrap()).unwrap();
+        latest.commit.verify(latest.header.epoch, &latest.next_validators, &stored.genesis).unwrap();
+    }
+}

@@ -1,0 +1,106 @@
+//! `time-cli address`.
+
+use super::NodeArgs;
+use super::output::Output;
+use super::search::counter;
+use super::source::WalletSource;
+use super::wallet_file::{WalletFile, look_ahead};
+use crate::Error;
+use crate::balance::{ADDRESSES_MAX, GAP};
+use crate::exit::Exit;
+use crate::platform::lock_directory;
+use crate::wallet::{Keystore, UnlockedWallet, directory_of, link_target, replace_private};
+use clap::{Args, Subcommand};
+use serde_json::json;
+
+/// Arguments of `address`.
+#[derive(Clone, Debug, Args)]
+pub struct AddressArgs {
+    #[command(subcommand)]
+    command: Option<AddressCommand>,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+enum AddressCommand {
+    /// Make a new address. A restored wallet first asks a node which ones were used.
+    New {
+        /// Number of addresses to make.
+        #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..10_000))]
+        count: u16,
+    },
+}
+
+impl AddressArgs {
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+        let addresses = match self.command {
+            None => Vec::from_iter(source.read()?.addresses().pop()),
+            Some(AddressCommand::New { count }) => make(count.into(), node, source, output).await?,
+        };
+        output.result(&json!({"address": addresses.last(), "addresses": addresses}), || addresses.join("\n"));
+        Ok(Exit::Ok)
+    }
+}
+
+/// Returns the number of addresses that a wallet without a counter has used, if a node knows.
+async fn search(node: &NodeArgs, source: &WalletSource, unlocked: Option<&UnlockedWallet>, output: Output) -> Option<usize> {
+    let found = async { source.search(source.connect(node, output).await?, unlocked, true, output).await };
+    let risk = "if this wallet was restored, the address may have been used before";
+    match found.await {
+        Ok(found) => {
+            let first_block = found.survey.view.info.first_block.0;
+            if first_block > 1 {
+                output.warn(&format!("this node lacks the blocks below {first_block}; {risk}"));
+            }
+            Some(found.owners.len())
+        }
+        Err(error) => {
+            output.warn(&format!("{error}; {risk}"));
+            None
+        }
+    }
+}
+
+/// Adds addresses to the wallet's file, after all that are known to be used, and returns them.
+async fn make(count: usize, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Vec<String>, Error> {
+    let (path, file) = (source.file()?, source.read()?);
+    let state = source.state(file.home()?, file.network()).ok().flatten();
+    let (client, counter) = (node.client(output)?, counter(state.as_ref(), file.home()?));
+    // Every child is hardened, so a new address needs the secret.
+    let unlocked = if let WalletFile::Keystore(keystore) = &file { Some(source.unlock(keystore)?) } else { None };
+    let used = match counter.read(client.host()).await? {
+        None => search(node, source, unlocked.as_ref().map(|(wallet, _)| wallet), output).await,
+        noted => noted,
+    };
+    // Without the lock, concurrent commands would derive the same address. Some network file
+    // systems cannot lock a directory.
+    let _lock = lock_directory(directory_of(&link_target(&path))).ok();
+    let file = source.read()?;
+    let first = file.count().max(used.unwrap_or_default());
+    let end = first + count;
+    let known = file.known_owners(state.as_ref())?.len();
+    let addresses = match (file, unlocked) {
+        (WalletFile::Keystore(_), Some((_, passphrase))) => {
+            let mut wallet = Keystore::read(&path)?.unlock(&passphrase)?;
+            wallet.extend_to(end)?;
+            if known < (end + GAP).min(ADDRESSES_MAX) {
+                look_ahead(&wallet, end, state.as_ref());
+            }
+            wallet.seal(&passphrase)?.replace(&path)?;
+            wallet.addresses()
+        }
+        (WalletFile::WatchOnly(mut wallet), _) if end <= wallet.keys.len() => {
+            wallet.addresses = end;
+            replace_private(&path, format!("{wallet}\n").as_bytes())?;
+            WalletFile::WatchOnly(wallet).addresses()
+        }
+        _ => {
+            return Err(Error::input(format!(
+                "the watch-only wallet has only {known} keys; make a longer one with `time-cli wallet export FILE --keys N`"
+            )));
+        }
+    };
+    if used.is_some() {
+        counter.raise(client.host(), |noted| noted.max(end)).await?;
+    }
+    Ok(addresses.into_iter().skip(first).collect())
+}

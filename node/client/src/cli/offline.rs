@@ -1,0 +1,192 @@
+//! `time-cli sign` and `time-cli submit`: payments that are signed on another machine.
+
+use super::NodeArgs;
+use super::output::{GOOD, Output, styled, table};
+use super::paying::{Printer, amount};
+use super::program::quoted;
+use super::source::WalletSource;
+use super::terminal::confirm;
+use super::wallet_file::owners_of;
+use crate::balance::{ADDRESSES_MAX, GAP};
+use crate::exit::Exit;
+use crate::history::{memo_text, payers};
+use crate::text::{printable, read_text};
+use crate::wallet::{ACCOUNT, Draft, PrivateFileError, check_fee, fee_limit, format_time, read_key, replace_private};
+use crate::Error;
+use clap::Args;
+use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use timecoin_protocol::address::{Owner, address_text};
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::keys::{PublicKey, SecretKey};
+use timecoin_protocol::transaction::{Lock, Output as Payee, Transaction};
+
+/// A file that a draft may be written to.
+pub struct DraftFile<'a>(&'a Path);
+
+fn read_draft(path: &Path) -> Result<Draft, Error> {
+    let text = read_text(path).map_err(Error::io("read", path))?;
+    text.parse().map_err(|error| Error::input(format!("{}: {error}", path.display())))
+}
+
+impl<'a> DraftFile<'a> {
+    /// Refuses an existing file, unless it holds a draft.
+    pub fn new(path: &'a Path) -> Result<Self, Error> {
+        if path.exists() && read_draft(path).is_err() {
+            return Err(PrivateFileError::Exists(path.to_owned()).into());
+        }
+        Ok(Self(path))
+    }
+
+    /// Writes a draft, and prints the next step.
+    pub fn export(&self, draft: &Draft, output: Output) -> Result<(), Error> {
+        replace_private(self.0, format!("{draft}\n").as_bytes())?;
+        let txids: Vec<String> = draft.transactions().iter().map(|transaction| transaction.txid().to_string()).collect();
+        let (missing, file) = (draft.missing(), quoted(&self.0.to_string_lossy()));
+        let status = if missing.is_empty() { "signed" } else { "unsigned" };
+        output.result(&json!({"file": self.0, "txids": txids, "status": status, "missing": missing}), || {
+            let is_validator = |key: &PublicKey| draft.transactions().iter().any(|transaction| is_bonded(transaction, key));
+            let (validators, owners): (Vec<&PublicKey>, Vec<_>) = missing.iter().partition(|key| is_validator(key));
+            let mut steps = Vec::from_iter(owners.first().map(|_| format!("`time-cli sign {file}` where the wallet's keystore is")));
+            steps.extend(validators.first().map(|_| format!("`time-cli sign {file} --validator-key FILE` where the validator key is")));
+            steps.push(format!("`time-cli submit {file}` where a node is"));
+            format!("{}\n{}, not sent; next: {}", txids.join("\n"), styled(GOOD, status), steps.join(", then "))
+        });
+        Ok(())
+    }
+}
+
+/// Returns whether a transaction bonds money for a key.
+fn is_bonded(transaction: &Transaction, key: &PublicKey) -> bool {
+    transaction.body.outputs.iter().any(|output| matches!(output.lock, Lock::Bond { validator, .. } if validator == *key))
+}
+
+/// Arguments of `sign`.
+#[derive(Clone, Debug, Args)]
+pub struct SignArgs {
+    /// The file of --unsigned. The signatures are added to it.
+    file: PathBuf,
+    /// Give a validator's consent to a bond with this key, instead of signing with the wallet.
+    #[arg(long, value_name = "FILE")]
+    validator_key: Option<PathBuf>,
+    /// Write the result into another file.
+    #[arg(long, value_name = "FILE")]
+    output: Option<PathBuf>,
+    /// Highest fee to sign [default: ten times the fee at 1 unit per byte, and at least 0.1 TIME].
+    #[arg(long, value_name = "AMOUNT", value_parser = amount)]
+    max_fee: Option<Amount>,
+    /// Sign without asking for confirmation.
+    #[arg(long)]
+    yes: bool,
+}
+
+impl SignArgs {
+    pub fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+        let mut draft = read_draft(&self.file)?;
+        let file = DraftFile::new(self.output.as_ref().unwrap_or(&self.file))?;
+        if let Some(expected) = node.named_network()?.0.filter(|expected| *expected != draft.genesis()) {
+            return Err(Error::input(format!("the payment is for the network {}, not {expected}", draft.genesis())));
+        }
+        let keys = self.keys(&draft, source)?;
+        let own = if self.validator_key.is_some() { Vec::new() } else { owners_of(&keys) };
+        let signers = || draft.transactions().iter().flat_map(|transaction| &transaction.body.signers);
+        if !signers().any(|signer| keys.iter().any(|key| key.public() == *signer)) {
+            return Err(Error::input("this wallet has none of the keys that the payment needs; choose another --keystore"));
+        }
+        for transaction in draft.transactions() {
+            let (value, text) = summary(transaction, &draft, &own);
+            output.announce(&value, &text);
+            let limit = fee_limit(transaction.encoded_len(), transaction.body.new_outputs());
+            check_fee(&transaction.body, self.max_fee.unwrap_or(limit))?;
+        }
+        if !self.yes && !confirm("Sign?") {
+            return Err(Error::input("nothing was signed; confirm the summary at a terminal, or add --yes"));
+        }
+        draft.sign(&keys);
+        file.export(&draft, output).map(|()| Exit::Ok)
+    }
+
+    /// Returns the validator key, or the wallet's keys as far as the draft may need them.
+    fn keys(&self, draft: &Draft, source: &WalletSource) -> Result<Vec<SecretKey>, Error> {
+        if let Some(path) = &self.validator_key {
+            let key = read_key(path)?;
+            if !draft.transactions().iter().all(|transaction| is_bonded(transaction, &key.public())) {
+                return Err(Error::input(format!("the payment is no bond for the key {}; nothing was signed", key.public())));
+            }
+            return Ok(vec![key]);
+        }
+        if !source.is_keystore() {
+            return source.keys_outside_keystore(draft.network());
+        }
+        let keystore = source.read()?.keystore()?;
+        let (found, wanted) = (keystore.network(), draft.network());
+        if found != wanted {
+            return Err(Error::input(format!("the wallet is for {found:?}, and the payment for {wanted:?}")));
+        }
+        let (wallet, _) = source.unlock(&keystore)?;
+        let first = |count: usize| wallet.phrase.keys(found, ACCOUNT, 0..count.min(ADDRESSES_MAX) as u32);
+        // The watch-only wallet hands out addresses that the keystore does not list.
+        let near = first(wallet.keys().len() + GAP);
+        let owners = owners_of(&near);
+        let mut needed = draft.transactions().iter().flat_map(|transaction| payers(&transaction.body));
+        Ok(if needed.all(|payer| owners.contains(&payer)) { near } else { first(ADDRESSES_MAX) })
+    }
+}
+
+/// Describes a transaction to its signer, from its body alone.
+fn summary(transaction: &Transaction, draft: &Draft, own: &[Owner]) -> (Value, String) {
+    let body = &transaction.body;
+    let address = |payee: &Payee| address_text(payee.lock.owner(), draft.network());
+    let is_own = |payee: &Payee| own.contains(payee.lock.owner());
+    let remark = |payee: &Payee| {
+        let purpose = match payee.lock {
+            Lock::Address(_) => None,
+            Lock::Bond { validator, .. } => Some(format!("bond for the validator {validator}")),
+            Lock::Unbonding { validator, .. } => Some(format!("withdrawn from the validator {validator}")),
+        };
+        Vec::from_iter(is_own(payee).then(|| "this wallet".to_owned()).into_iter().chain(purpose)).join(", ")
+    };
+    let foreign = body.outputs.iter().filter(|payee| !is_own(payee)).map(|payee| payee.amount);
+    let (total, fee) = (Amount::checked_sum(foreign).unwrap_or_default(), body.fee().unwrap_or_default());
+    let memo = memo_text(&body.memo);
+    let payee = |payee| json!({"address": address(payee), "amount": payee.amount, "lock": payee.lock.kind(), "own": is_own(payee)});
+    let payees: Vec<Value> = body.outputs.iter().map(payee).collect();
+    let value = json!({"txid": transaction.txid(), "genesis_hash": draft.genesis(), "payees": payees, "total": total, "fee": fee, "memo": memo});
+    let rows = body.outputs.iter().map(|payee| vec![address(payee), format_time(payee.amount), remark(payee)]);
+    let memo = if memo.is_empty() { memo } else { format!(", memo {:?}", printable(&memo)) };
+    let text = format!(
+        "{}\n{} TIME to others, fee {} TIME{memo}\nnetwork {}",
+        table(&["PAYEE", "TIME", ""], rows),
+        format_time(total),
+        format_time(fee),
+        draft.genesis()
+    );
+    (value, text)
+}
+
+/// Arguments of `submit`.
+#[derive(Clone, Debug, Args)]
+pub struct SubmitArgs {
+    /// The file that `time-cli sign` has completed.
+    file: PathBuf,
+    /// Seconds to wait for finality; 0 does not wait.
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(0..=600))]
+    wait: u64,
+}
+
+impl SubmitArgs {
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+        let (draft, wait) = (read_draft(&self.file)?, Duration::from_secs(self.wait));
+        let printer = &mut Printer::new(output);
+        // Any machine can submit, but only the wallet that made the draft has its record.
+        if source.is_keystore() && source.keystore.is_none() && !source.read().is_ok_and(|file| file.network() == draft.network()) {
+            source.chain(node, output).await?.submit(&draft, wait, printer).await?;
+        } else {
+            let wallet = source.open_locked(node, output).await?;
+            wallet.submit(&draft, wait, printer).await?;
+            wallet.journal.flush().await;
+        }
+        Ok(Exit::Ok)
+    }
+}

@@ -1,0 +1,167 @@
+//! The options and the output of all commands that pay.
+
+use super::offline::DraftFile;
+use super::output::{GOOD, Output, styled};
+use super::terminal::{confirm, is_interactive};
+use crate::text::clean_text;
+use crate::wallet::{AmountError, format_time, parse_amount};
+use crate::{Earlier, Error, Observer, Order, Paid, Wallet};
+use clap::Args;
+use serde_json::json;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::Transaction;
+
+/// Options of all commands that pay.
+#[derive(Clone, Debug, Args)]
+pub struct FeeArgs {
+    /// Your name for this payment, such as an invoice number. The same id pays once, for ever, so the
+    /// command can always be repeated. It is not sent to anyone.
+    #[arg(long, value_name = "TEXT", allow_hyphen_values = true, value_parser = id)]
+    pub id: Option<String>,
+    /// Fee in units per byte. A payment counts as at least 1,000 bytes, plus 10,000 for each output
+    /// beyond the number of inputs [default: the network's minimum].
+    #[arg(long, value_name = "UNITS")]
+    pub fee_rate: Option<u64>,
+    /// Highest fee to sign [default: ten times the fee at 1 unit per byte, and at least 0.1 TIME].
+    #[arg(long, value_name = "AMOUNT", value_parser = amount)]
+    pub max_fee: Option<Amount>,
+    /// Seconds to wait for finality; 0 does not wait.
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(0..=600))]
+    pub wait: u64,
+    /// Pay even though the same request or refund was paid before. An --id still pays only once.
+    #[arg(long)]
+    pub again: bool,
+    /// Give up this unfinished payment and use other coins. If a node kept it, you may pay twice;
+    /// `time-cli cancel` is safe.
+    #[arg(long, value_name = "TXID")]
+    forget: Option<Txid>,
+    /// Write the payment into a file for `time-cli sign` and `time-cli submit`, instead of sending it.
+    #[arg(long, value_name = "FILE")]
+    pub unsigned: Option<PathBuf>,
+}
+
+/// Parses an amount on the command line.
+pub fn amount(text: &str) -> Result<Amount, AmountError> {
+    parse_amount(clean_text(text))
+}
+
+/// Accepts text that begins with a hyphen, but not the next option in place of a forgotten value.
+pub fn free_text(text: &str) -> Result<String, &'static str> {
+    let is_separate = || std::env::args_os().any(|word| word == text);
+    if text.starts_with("--") && !text.contains(' ') && is_separate() {
+        return Err("this looks like an option; if it is the text, join it with =");
+    }
+    Ok(text.to_owned())
+}
+
+/// Parses an id. A line end that a script left on it must not make it another one.
+pub fn id(text: &str) -> Result<String, &'static str> {
+    match clean_text(&free_text(text)?) {
+        "" => Err("it is empty; is a variable not set?"),
+        id => Ok(id.to_owned()),
+    }
+}
+
+impl FeeArgs {
+    pub fn apply(&self, order: Order) -> Order {
+        Order {
+            id: self.id.clone(),
+            fee_rate: self.fee_rate,
+            max_fee: self.max_fee,
+            wait: Duration::from_secs(self.wait),
+            again: self.again,
+            ..order
+        }
+    }
+
+    /// Pays an order and prints the result. Returns `None` if it wrote a draft instead.
+    pub async fn pay(&self, wallet: &Wallet, order: Order, printer: &mut Printer) -> Result<Option<Paid>, Error> {
+        let order = self.apply(order);
+        let file = self.unsigned.as_deref().map(DraftFile::new).transpose()?;
+        if let Some(txid) = self.forget {
+            wallet.forget(txid).await?;
+        }
+        if let Some(file) = file {
+            return file.export(&wallet.draft(&order, printer).await?, printer.output).map(|()| None);
+        }
+        printer.id.clone_from(&self.id);
+        let paid = wallet.pay_observed(&order, printer).await?;
+        wallet.journal.flush().await;
+        Ok(Some(paid))
+    }
+}
+
+/// Prints the progress and the result of a payment.
+pub struct Printer {
+    output: Output,
+    /// Whether the payment is a refund.
+    pub is_refund: bool,
+    /// Whether the order pays only a remainder.
+    pub is_rest: bool,
+    id: Option<String>,
+    /// The time of sending.
+    sent: Option<Instant>,
+    /// The earlier payments of the request or refund.
+    pub earlier: Option<Earlier>,
+}
+
+impl Printer {
+    pub const fn new(output: Output) -> Self {
+        Self { output, is_refund: false, is_rest: false, id: None, sent: None, earlier: None }
+    }
+}
+
+impl Observer for Printer {
+    fn earlier(&mut self, earlier: &Earlier) -> bool {
+        self.earlier = Some(*earlier);
+        let Some(paying) = earlier.paying else { return true };
+        let [paid, due, rest, now] = [earlier.paid, earlier.due, earlier.rest(), paying].map(format_time);
+        let verb = if self.is_refund { "refunded" } else { "paid" };
+        let before = format!("{paid} of {due} TIME were {verb} before, as by {}", earlier.txid);
+        let Some(excess) = paying.checked_sub(earlier.rest()).filter(|excess| *excess > Amount::ZERO) else {
+            self.output.detail(&format!("{before}; paying {}{now} TIME", if self.is_rest { "the remaining " } else { "" }));
+            return true;
+        };
+        let advice = if earlier.rest() > Amount::ZERO { format!("; --rest pays only the remaining {rest} TIME") } else { String::new() };
+        self.output.warn(&format!("{before}, so this payment exceeds the amount by {} TIME{advice}", format_time(excess)));
+        self.is_refund || !is_interactive() || confirm(&format!("Pay {now} TIME anyway?"))
+    }
+
+    fn merged(&mut self, merge: &Paid, gathered: Amount, needed: Amount) {
+        let (coins, fee) = (merge.body.inputs.len(), merge.body.fee().unwrap_or_default());
+        let value = json!({"merged": merge.txid, "coins": coins, "fee": fee, "gathered": gathered, "needed": needed});
+        let [fee, gathered, needed] = [fee, gathered, needed].map(format_time);
+        self.output.announce(&value, &format!("merged {coins} coins for a fee of {fee} TIME: {gathered} of {needed} TIME"));
+    }
+
+    /// Prints the txid, which the user needs whatever happens next.
+    fn sending(&mut self, transaction: &Transaction) {
+        let (txid, body, bytes) = (transaction.txid(), &transaction.body, transaction.encoded_len());
+        self.output.detail(&format!("{} input(s), {bytes} bytes, fee {}", body.inputs.len(), body.fee().unwrap_or_default()));
+        self.output.announce(&json!({"sending": txid}), &format!("sending {txid}"));
+        self.sent = Some(Instant::now());
+    }
+
+    fn paid(&mut self, paid: &Paid) {
+        let (txid, fee) = (paid.txid, paid.body.fee().unwrap_or_default());
+        let sent = self.sent.take().filter(|_| !paid.earlier);
+        let waited_ms = sent.map_or(0, |sent| sent.elapsed().as_millis());
+        let status = paid.proven.map_or("sent", |proven| if proven.height.is_some() { "committed" } else { "final" });
+        let value = json!({
+            "txid": txid, "id": self.id, "fee": fee, "status": status, "earlier": paid.earlier,
+            "final_in_ms": paid.proven.map(|_| waited_ms), "finality_ms": paid.finality_ms,
+        });
+        let fee = format_time(fee);
+        let text = match paid.proven {
+            None => format!("sent, fee {fee} TIME; `time-cli receipt {txid}` succeeds once it is final"),
+            Some(_) if paid.earlier => {
+                format!("{}, fee {fee} TIME; an earlier try paid this, so nothing new was sent", styled(GOOD, "final"))
+            }
+            Some(_) => format!("{}, fee {fee} TIME", styled(GOOD, &format!("final in {waited_ms} ms"))),
+        };
+        self.output.payment(&value, &format!("{txid}\n{text}"));
+    }
+}

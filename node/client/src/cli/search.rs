@@ -1,0 +1,165 @@
+//! Finds a wallet's addresses, if possible without its passphrase.
+
+use super::NodeArgs;
+use super::output::Output;
+use super::source::{Connected, Keys, WalletSource};
+use super::state::State;
+use super::wallet_file::{AHEAD_FILE, WalletFile, look_ahead, owners_of};
+use crate::balance::{ADDRESSES_MAX, Counter, GAP, Survey};
+use crate::host::Task;
+use crate::wallet::{UnlockedWallet, read_address};
+use crate::watch::Addresses;
+use crate::{Chain, Client, Error};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::SystemTime;
+use timecoin_protocol::address::Owner;
+
+/// Addresses and their money.
+pub struct Found {
+    pub chain: Chain,
+    pub owners: Vec<Owner>,
+    pub survey: Survey,
+}
+
+/// Returns the counter in a state directory.
+pub fn counter(state: Option<&State>, home: Owner) -> Counter {
+    Counter::new(state.map(|state| state.path.as_path()), home)
+}
+
+impl WalletSource {
+    /// Returns the money of `address`, or else of the wallet with the addresses that its copies have
+    /// used. With `is_thorough`, the search covers all addresses of the wallet.
+    pub async fn find(&self, address: Option<&str>, is_thorough: bool, node: &NodeArgs, output: Output) -> Result<Found, Error> {
+        if let Some(address) = address.map(read_address).transpose()? {
+            let chain = self.chain(node, output).await?;
+            let owners = vec![chain.owner(address)?];
+            return Ok(Found { survey: chain.survey(&owners).await?, chain, owners });
+        }
+        self.search(self.connect(node, output).await?, None, is_thorough, output).await
+    }
+
+    /// Searches for a wallet's addresses. Its keystore is unlocked only if more of them are needed.
+    pub async fn search(
+        &self,
+        Connected { chain, keys, home, state }: Connected,
+        unlocked: Option<&UnlockedWallet>,
+        is_thorough: bool,
+        output: Output,
+    ) -> Result<Found, Error> {
+        let file = match keys {
+            Keys::File(file) => file,
+            Keys::Given(keys) => {
+                let owners = owners_of(&keys);
+                return Ok(Found { survey: chain.survey(&owners).await?, chain, owners });
+            }
+        };
+        let counter = counter(state.as_ref(), home);
+        let is_first = counter.read(chain.host()).await?.is_none();
+        let mut known = file.known_owners(state.as_ref())?;
+        let known_count = known.len();
+        let mut opened = None;
+        let mut derive = |count: usize| {
+            if let (WalletFile::Keystore(keystore), true) = (&file, known.len() < count) {
+                let unlock = || {
+                    let warn = |error| output.warn(&format!("further addresses of this wallet were not searched: {error}"));
+                    self.unlock(keystore).map(|(wallet, _)| wallet).map_err(warn).ok()
+                };
+                if let Some(wallet) = unlocked.or_else(|| opened.get_or_insert_with(unlock).as_ref()) {
+                    known = look_ahead(wallet, count, state.as_ref());
+                }
+            }
+            known.iter().take(count).copied().collect()
+        };
+        // A wallet that has never searched may be a restored one. If its known addresses have money,
+        // that is no reason to ask for the passphrase.
+        let needs_no_passphrase = is_first && known_count > file.count() && unlocked.is_none();
+        let extent = match (is_thorough, is_first) {
+            (false, true) if needs_no_passphrase => known_count,
+            (false, false) => 0,
+            _ => ADDRESSES_MAX,
+        };
+        let (mut owners, mut survey) = chain.search(&counter, file.count(), extent, &mut derive).await?;
+        if is_first && survey.used == 0 && extent < ADDRESSES_MAX && matches!(file, WalletFile::Keystore(_)) {
+            (owners, survey) = chain.search(&counter, file.count(), ADDRESSES_MAX, &mut derive).await?;
+        }
+        let first_block = survey.view.info.first_block.0;
+        if survey.balance.is_empty() && first_block > 1 && survey.spendable.len() < ADDRESSES_MAX {
+            output.warn(&format!(
+                "this node lacks the blocks below {first_block}, so it cannot show which addresses were used. The first \
+                 {} have no money; `time-cli balance --search` tries all",
+                survey.spendable.len()
+            ));
+        }
+        Ok(Found { chain, owners, survey })
+    }
+}
+
+/// Size and date of files, to notice a change.
+type Stamps = Vec<Option<(u64, SystemTime)>>;
+
+/// The addresses of a wallet file, which other processes extend.
+#[derive(Clone, Debug)]
+pub struct LiveAddresses {
+    client: Client,
+    file: PathBuf,
+    state: Option<State>,
+    counter: Counter,
+    cache: Arc<Mutex<Cache>>,
+}
+
+#[derive(Debug, Default)]
+struct Cache {
+    stamps: Stamps,
+    known: Vec<Owner>,
+    listed: usize,
+}
+
+impl LiveAddresses {
+    pub fn new(client: Client, file: PathBuf, state: Option<State>, home: Owner) -> Self {
+        Self { client, file, counter: counter(state.as_ref(), home), state, cache: Arc::default() }
+    }
+
+    /// Returns the known owners, and the number that have been handed out.
+    fn read(&self) -> Result<(Vec<Owner>, usize), Error> {
+        let files = std::iter::once(self.file.clone()).chain(self.state.iter().map(|state| state.path.join(AHEAD_FILE)));
+        let stamps: Stamps = files.map(|file| file.metadata().and_then(|data| Ok((data.len(), data.modified()?))).ok()).collect();
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        if cache.stamps != stamps {
+            let read = WalletFile::read(&self.file).and_then(|file| Ok((file.known_owners(self.state.as_ref())?, file.count())));
+            match read {
+                Ok((known, _)) if cache.known.first().is_some_and(|home| known.first() != Some(home)) => {
+                    return Err(Error::input(format!("{} now holds another wallet", self.file.display())));
+                }
+                Ok((known, listed)) if known.len() >= cache.known.len() => *cache = Cache { stamps, known, listed },
+                Ok((_, listed)) => cache.listed = listed,
+                Err(error) if cache.known.is_empty() => return Err(error),
+                // It may be in the middle of being copied.
+                Err(_) => {}
+            }
+        }
+        Ok((cache.known.clone(), cache.listed))
+    }
+
+    /// Notes that an address was paid, so that those after it are watched too.
+    pub async fn note_used(&self, address: &str) {
+        let Ok((owner, _)) = read_address(address) else { return };
+        let position = self.cache.lock().unwrap_or_else(PoisonError::into_inner).known.iter().position(|own| *own == owner);
+        let (host, count) = (self.client.host(), position.map_or(0, |at| at + 1));
+        if self.counter.read(host).await.is_ok_and(|noted| noted < Some(count)) {
+            let _ = self.counter.raise(host, |noted| noted.max(count)).await;
+        }
+    }
+}
+
+impl Addresses for LiveAddresses {
+    fn owners(&self) -> Task<'_, Result<Vec<Owner>, Error>> {
+        Box::pin(async {
+            let shared = self.clone();
+            let read = tokio::task::spawn_blocking(move || shared.read()).await;
+            let (mut known, listed) = read.map_err(|error| Error::input(error.to_string()))??;
+            known.truncate(listed.max(self.counter.read(self.client.host()).await?.unwrap_or_default()) + GAP);
+            Ok(known)
+        })
+    }
+}

@@ -1,0 +1,147 @@
+//! `time-cli unfinished`, `cancel` and `wallet move`.
+
+use super::NodeArgs;
+use super::offline::DraftFile;
+use super::output::{GOOD, Output, styled, table};
+use super::paying::id;
+use super::source::WalletSource;
+use crate::exit::Exit;
+use crate::history::{date, memo_text};
+use crate::text::printable;
+use crate::wallet::format_time;
+use crate::{Chain, Error, Stage, Unfinished};
+use clap::Args;
+use serde_json::{Value, json};
+use std::path::PathBuf;
+use std::time::Duration;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::Output as Payee;
+
+fn total(payment: &Unfinished) -> Amount {
+    Amount::checked_sum(payment.outputs.iter().map(|output| output.amount)).unwrap_or_default()
+}
+
+fn to_json(payment: &Unfinished, chain: &Chain) -> Value {
+    let payee = |payee: &Payee| json!({"address": chain.address(payee.lock.owner()), "amount": payee.amount});
+    json!({
+        "txid": payment.txid, "id": payment.id, "stage": payment.stage, "amount": total(payment),
+        "payees": Vec::from_iter(payment.outputs.iter().map(payee)), "memo": memo_text(&payment.memo),
+        "tried_ms": payment.tried_ms, "running": payment.is_running, "earlier_network": payment.is_of_earlier_network,
+    })
+}
+
+fn to_text(payments: &[Unfinished], chain: &Chain) -> String {
+    let row = |payment: &Unfinished| {
+        let stage = json!(payment.stage).as_str().unwrap_or_default().to_owned();
+        let stage = match payment {
+            Unfinished { is_of_earlier_network: true, .. } => format!("{stage} on the earlier network"),
+            Unfinished { is_running: true, .. } => format!("{stage}, running"),
+            _ => stage,
+        };
+        let payee = match &payment.outputs[..] {
+            [only] => chain.address(only.lock.owner()),
+            several => format!("{} payees", several.len()),
+        };
+        let [id, memo] = [payment.id.clone().unwrap_or_default(), memo_text(&payment.memo)].map(|text| printable(&text));
+        let tried = payment.tried_ms.map(date).unwrap_or_default();
+        vec![payment.txid.to_string(), stage, tried, format_time(total(payment)), payee, id, memo]
+    };
+    match payments {
+        [] => "no unfinished payments".to_owned(),
+        _ => table(&["TRANSACTION", "STAGE", "LAST TRY", "TIME", "PAYEE", "ID", "MEMO"], payments.iter().map(row)),
+    }
+}
+
+/// Runs `unfinished`.
+pub async fn list(node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+    let wallet = source.open_locked(node, output).await?;
+    let (payments, chain) = (wallet.unfinished().await?, wallet.chain());
+    output.result(&payments.iter().map(|payment| to_json(payment, chain)).collect(), || to_text(&payments, chain));
+    if payments.iter().any(|payment| payment.stage == Stage::Proved) {
+        output.note("a proved payment is final. Repeat its command to get its result, or drop it with `time-cli cancel TXID --forget`");
+    }
+    Ok(Exit::Ok)
+}
+
+/// Runs `wallet move`.
+pub async fn move_wallet(node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+    if node.genesis.is_none() {
+        return Err(Error::input("name the new network with --genesis HASH or --genesis FILE"));
+    }
+    let wallet = source.open_locked(node, output).await?;
+    wallet.take_over().await?;
+    let (mut payments, chain) = (wallet.unfinished().await?, wallet.chain());
+    payments.retain(|payment| payment.is_of_earlier_network);
+    let genesis = chain.network().genesis_hash;
+    let unfinished: Vec<Value> = payments.iter().map(|payment| to_json(payment, chain)).collect();
+    output.result(&json!({"genesis_hash": genesis, "unfinished": unfinished}), || {
+        let moved = format!("the wallet is on the network {genesis}\n{}", to_text(&payments, chain));
+        let advice = "\nThese are not paid again. Look each up in carried.json and on the old chain; `time-cli cancel TXID \
+                      --forget` frees one that was not made.";
+        moved + if payments.is_empty() { "" } else { advice }
+    });
+    Ok(Exit::Ok)
+}
+
+/// Arguments of `cancel`.
+#[derive(Clone, Debug, Args)]
+pub struct CancelArgs {
+    /// The payment, as `time-cli unfinished` lists it.
+    #[arg(required_unless_present = "id")]
+    txid: Option<Txid>,
+    /// The payment's id, instead of its txid.
+    #[arg(long, value_name = "TEXT", conflicts_with = "txid", allow_hyphen_values = true, value_parser = id)]
+    id: Option<String>,
+    /// Only drop the wallet's record. If anyone has the signed payment, it can still become final.
+    #[arg(long)]
+    forget: bool,
+    /// Fee in units per byte [default: the network's minimum, and at least the payment's fee].
+    #[arg(long, value_name = "UNITS", conflicts_with = "forget")]
+    fee_rate: Option<u64>,
+    /// Seconds to wait for the outcome.
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=600))]
+    wait: u64,
+    /// Write the cancellation into a file for `time-cli sign` and `time-cli submit`.
+    #[arg(long, value_name = "FILE", conflicts_with = "forget")]
+    unsigned: Option<PathBuf>,
+}
+
+impl CancelArgs {
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+        let file = self.unsigned.as_deref().map(DraftFile::new).transpose()?;
+        let wallet = if self.forget { source.open_locked(node, output).await? } else { source.open(node, output).await? };
+        let unknown = |name: String| Error::input(format!("no unfinished payment has the {name}; see `time-cli unfinished`"));
+        let txid = match (self.txid, &self.id) {
+            (Some(txid), _) => txid,
+            (None, id) => {
+                let found = wallet.unfinished().await?.into_iter().find(|payment| payment.id == *id);
+                found.ok_or_else(|| unknown(format!("id {:?}", id.as_deref().unwrap_or_default())))?.txid
+            }
+        };
+        if self.forget {
+            if !wallet.forget_record(txid).await? {
+                return Err(unknown(format!("txid {txid}, or a process is working on it")));
+            }
+            output.result(&json!({"txid": txid, "status": "forgotten"}), || format!("forgot {txid}; this stops no signed payment"));
+            return Ok(Exit::Ok);
+        }
+        let cancelled = match file {
+            Some(file) => wallet.draft_cancellation(txid, self.fee_rate).await.and_then(|draft| file.export(&draft, output)),
+            None => wallet.cancel(txid, self.fee_rate, Duration::from_secs(self.wait)).await.map(|by| {
+                let cause = by.map_or_else(|| "other payments have".to_owned(), |by| format!("{by} has"));
+                let text = || format!("{}: {txid} can never be final, since {cause} spent its coins", styled(GOOD, "cancelled"));
+                output.result(&json!({"txid": txid, "status": "cancelled", "by": by}), text);
+            }),
+        };
+        // The hints of these errors are about paying.
+        cancelled.map(|()| Exit::Ok).map_err(|error| match error {
+            Error::AlreadyPaid(paid) => Error::Limit(format!("too late: the payment is final as {paid}")),
+            Error::NotFinal { reason, .. } => Error::Limit(format!(
+                "{reason}; {txid} is not cancelled yet. Repeat this command, with another --rpc if needed, or give the \
+                 payment up with --forget"
+            )),
+            other => other,
+        })
+    }
+}

@@ -1,0 +1,144 @@
+//! Several calls in one round trip.
+
+use super::{Client, THROTTLE_PAUSE, outcome, request};
+use crate::host::Stopwatch;
+use crate::rpc_failure::{Rejection, RpcFailure};
+use futures::future::try_join_all;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use std::time::Duration;
+use timecoin_api::ChainInfo;
+
+/// Maximum number of calls in one request, besides `getblockchaininfo`. Public endpoints take 100.
+const BATCH_CALLS_MAX: usize = 99;
+/// Maximum size of the calls in one request, in bytes. Public endpoints take 40 KiB.
+const BATCH_BYTES_MAX: usize = 39 * 1024;
+/// Maximum number of requests in flight.
+const REQUESTS_MAX: usize = 4;
+/// Error code of a call beyond the rate of a public client.
+const RATE_LIMITED: i32 = -32_005;
+/// The method that describes a node's chain.
+const INFO: &str = "getblockchaininfo";
+
+/// A method with its parameters.
+pub(crate) type Call = (&'static str, Value);
+
+/// A node's answer to one call.
+#[derive(Debug)]
+pub(crate) struct Answer {
+    pub(super) method: &'static str,
+    pub(super) result: Result<Value, Rejection>,
+}
+
+impl Answer {
+    pub(crate) const fn is_refused(&self) -> bool {
+        self.result.is_err()
+    }
+
+    pub(crate) fn parse<T: DeserializeOwned>(self) -> Result<T, RpcFailure> {
+        serde_json::from_value(self.result?).map_err(|_| RpcFailure::Answer { method: self.method, what: "a field" })
+    }
+}
+
+/// The state of the nodes that gave some answers, read just before them. The answers are complete
+/// up to the lowest tip, even if several nodes gave them.
+#[derive(Clone, Debug)]
+pub(crate) struct View {
+    /// The node with the lowest tip.
+    pub(crate) url: String,
+    /// Its description, with the highest `first_block` of all.
+    pub(crate) info: ChainInfo,
+}
+
+impl View {
+    pub(crate) fn merge(self, other: Self) -> Self {
+        let first_block = self.info.first_block.max(other.info.first_block);
+        let initialblockdownload = self.info.initialblockdownload || other.info.initialblockdownload;
+        let Self { url, info } = if other.info.blocks < self.info.blocks { other } else { self };
+        Self { url, info: ChainInfo { first_block, initialblockdownload, ..info } }
+    }
+}
+
+impl Client {
+    /// Makes calls in as few round trips as possible. Returns their answers in order.
+    pub(crate) async fn batch(&self, calls: Vec<Call>) -> Result<(View, Vec<Answer>), RpcFailure> {
+        let mut parts: Vec<Vec<(&'static str, String)>> = vec![Vec::new()];
+        let mut bytes = 0;
+        for (method, params) in calls {
+            let id = parts.last().map_or(0, Vec::len) + 1;
+            let mut text = request(id, method, &params);
+            bytes += text.len() + 1;
+            if id > BATCH_CALLS_MAX || bytes > BATCH_BYTES_MAX && id > 1 {
+                text = request(1, method, &params);
+                bytes = text.len() + 1;
+                parts.push(Vec::new());
+            }
+            parts.last_mut().into_iter().for_each(|part| part.push((method, std::mem::take(&mut text))));
+        }
+        let (mut views, mut answers) = (Vec::new(), Vec::new());
+        for group in parts.chunks(REQUESTS_MAX) {
+            let mut requests = Vec::new();
+            for part in group {
+                requests.push(self.ask_part(part));
+            }
+            for (view, more) in try_join_all(requests).await? {
+                views.extend(view);
+                answers.extend(more);
+            }
+        }
+        let view = views.into_iter().reduce(View::merge).ok_or(RpcFailure::Answer { method: INFO, what: "a field" })?;
+        Ok((view, answers))
+    }
+
+    /// Makes calls whose ids count from 1. Repeats them from the first that is over the node's rate.
+    async fn ask_part(&self, calls: &[(&'static str, String)]) -> Result<(Vec<View>, Vec<Answer>), RpcFailure> {
+        let watch = Stopwatch::start(self.host());
+        let (mut views, mut answers) = (Vec::new(), Vec::new());
+        let info = request(0, INFO, &json!([]));
+        loop {
+            let left = calls.get(answers.len()..).unwrap_or_default();
+            let mut requests = vec![(0, info.as_str())];
+            requests.extend((answers.len() + 1..).zip(left).map(|(id, (_, text))| (id, text.as_str())));
+            let results = self.results(&requests).await?;
+            let mut limited = None;
+            for (at, result) in results.into_iter().enumerate() {
+                match (result, at.checked_sub(1).and_then(|at| left.get(at))) {
+                    (Err(rejection), _) if rejection.code == RATE_LIMITED => limited = Some(rejection),
+                    (result, Some((method, _))) => answers.push(Answer { method, result }),
+                    (result, None) => {
+                        views.push(View { url: self.url().to_owned(), info: Answer { method: INFO, result }.parse()? });
+                    }
+                }
+                if limited.is_some() {
+                    break;
+                }
+            }
+            let Some(rejection) = limited else { return Ok((views, answers)) };
+            let seconds = rejection.data.get("retry_after").and_then(Value::as_u64).unwrap_or_default();
+            if !self.wait_for_points(watch, Duration::from_secs(seconds).max(THROTTLE_PAUSE)).await {
+                return Err(rejection.into());
+            }
+        }
+    }
+
+    /// Returns the results of requests with their ids, in order.
+    async fn results(&self, requests: &[(usize, &str)]) -> Result<Vec<Result<Value, Rejection>>, RpcFailure> {
+        let malformed = || self.unreachable(self.turn(), "the answer is not JSON-RPC");
+        let texts: Vec<&str> = requests.iter().map(|(_, text)| *text).collect();
+        if texts.len() > 1
+            && let Value::Array(mut responses) = self.exchange(&format!("[{}]", texts.join(","))).await?
+        {
+            let take = |(id, _): &(usize, &str)| {
+                let at = responses.iter().position(|response| response.get("id") == Some(&json!(id)))?;
+                outcome(responses.remove(at))
+            };
+            return requests.iter().map(take).collect::<Option<_>>().ok_or_else(malformed);
+        }
+        // Some gateways take no batches, and an answer may be too large for one.
+        let mut results = Vec::new();
+        for text in texts {
+            results.push(outcome(self.exchange(text).await?).ok_or_else(malformed)?);
+        }
+        Ok(results)
+    }
+}

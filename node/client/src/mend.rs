@@ -1,0 +1,71 @@
+//! The rules that the simulator can take out, to show that it notices their absence.
+//!
+//! Outside of this crate's tests, [`is_removed`] is constant and its branches compile away.
+
+macro_rules! mends {
+    ($($(#[$doc:meta])* $name:ident,)+) => {
+        /// A rule that protects money.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(crate) enum Mend {
+            $($(#[$doc])* $name,)+
+        }
+
+        #[cfg(test)]
+        pub(crate) const ALL: &[Mend] = &[$(Mend::$name,)+];
+    };
+}
+
+mends! {
+    /// A payment is saved before it is sent.
+    SaveBeforeSending,
+    /// All attempts of a payment spend the same first coin.
+    SharedCoin,
+    /// A payment is marked as reported only after its result was shown.
+    ReportLast,
+    /// A paid id is remembered.
+    LastingId,
+    /// An attempt of an earlier occasion does not pass for this order.
+    StaleAttempts,
+    /// No two payments have the same txid.
+    UniqueTxid,
+    /// A payment that was only sent does not count as paid.
+    SentIsNotPaid,
+    /// The order of payees does not matter.
+    SortedPayees,
+    /// Refunds of different amounts are different orders.
+    RefundAmount,
+    /// The rest of a refund excludes earlier refunds.
+    RefundRest,
+    /// Coins of a payee are spent last.
+    OtherCoins,
+    /// A node without the necessary blocks gives no answer.
+    MissingBlocks,
+    /// A node that lags gives no answer.
+    LaggingNode,
+    /// A restored wallet searches all its addresses.
+    FullSearch,
+    /// A watcher's progress belongs to one network.
+    ProgressNetwork,
+    /// A watcher waits for a receiver that is down, and keeps the order.
+    ReceiverDown,
+    /// A throttled call is repeated.
+    Throttling,
+    /// A node that hangs is left within seconds.
+    HangingNode,
+}
+
+#[cfg(test)]
+thread_local! {
+    /// The rule that is taken out on this thread.
+    pub(crate) static REMOVED: std::cell::Cell<Option<Mend>> = const { std::cell::Cell::new(None) };
+}
+
+#[cfg(test)]
+pub(crate) fn is_removed(mend: Mend) -> bool {
+    REMOVED.get() == Some(mend)
+}
+
+#[cfg(not(test))]
+pub(crate) const fn is_removed(_: Mend) -> bool {
+    false
+}

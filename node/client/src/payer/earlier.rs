@@ -1,0 +1,229 @@
+//! Earlier payments of a request or a refund, from the journal and from the chain.
+//!
+//! The journal knows this state directory's payments for good. The chain shows those of copies of
+//! the wallet and of other payers, by their memo.
+
+use super::Wallet;
+use super::prepare::{Step, unfinished};
+use super::run::Run;
+use crate::balance::GAP;
+use crate::history::{Entry, Extent, Query, Sighting, Sightings, income, payers};
+use crate::invoice::EARLIER_MS;
+use crate::journal::{Open, Record};
+use crate::mend::{Mend, is_removed};
+use crate::order::Kind;
+use crate::wallet::Payment;
+use crate::{Error, Order};
+use std::ops::ControlFlow::{self, Break, Continue};
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::{Output, TransactionBody};
+
+/// Number of transactions that are searched at a node that cannot select them by memo.
+const SEARCHED_MAX: usize = 20_000;
+/// Number of the payee's latest incoming transactions that are checked for a warning.
+const INCOMING_MAX: usize = 200;
+
+/// Earlier payments of a request or refund.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Earlier {
+    /// One of the payments.
+    pub txid: Txid,
+    /// Their sum.
+    pub paid: Amount,
+    /// The amount of the request, or of the refunded payment.
+    pub due: Amount,
+    /// The amount that the order adds. `None` if it is about to be refused.
+    pub paying: Option<Amount>,
+}
+
+impl Earlier {
+    /// Returns the amount that is still due.
+    #[must_use]
+    pub fn rest(&self) -> Amount {
+        self.due.checked_sub(self.paid).unwrap_or_default()
+    }
+}
+
+fn sum(amounts: impl Iterator<Item = Amount>) -> Amount {
+    Amount(amounts.fold(0, |sum, amount| sum.saturating_add(amount.units())))
+}
+
+type Decision = Result<ControlFlow<Step, Amount>, Error>;
+
+impl Wallet {
+    fn is_own(&self, body: &TransactionBody) -> bool {
+        payers(body).iter().any(|payer| self.keys.public(payer).is_some())
+    }
+
+    /// Returns the chain's payments to the order's payee with its memo.
+    pub(super) async fn look_up(&self, run: &Run<'_>) -> Result<Vec<Sighting>, Error> {
+        // A copy of the wallet may have paid from a later address.
+        self.keys.owners(run.owners.len() + GAP);
+        let known = Sightings::default();
+        self.chain.client().at_any_node(|| self.look_up_at_one_node(run, &known)).await
+    }
+
+    async fn look_up_at_one_node(&self, run: &Run<'_>, known: &Sightings) -> Result<Vec<Sighting>, Error> {
+        let order = run.order;
+        let (payee, _) = order.payee();
+        // These amounts depend on all earlier payments. For others, the journal suffices.
+        let is_strict = order.rest || order.kind == Kind::Refund && !order.again;
+        let mut owners = run.owners.clone();
+        owners.extend((order.kind == Kind::Once && !owners.contains(&payee)).then_some(payee));
+        let count = if is_strict { usize::MAX } else { SEARCHED_MAX };
+        let since_ms = order.since_ms.saturating_sub(if order.kind == Kind::Once { EARLIER_MS } else { 0 });
+        let extent = Extent { count, since_ms, rewards: false };
+        let listing = self.chain.list(Query { memo: &order.memo, ..Query::new(&owners, extent) }).await?;
+        let from_ms = match order.kind {
+            Kind::Once => self.chain.counted_from_ms(order.since_ms, &listing.view),
+            _ => since_ms,
+        };
+        if is_strict {
+            self.chain.ensure_complete(&listing, 0, from_ms).await?;
+            self.chain.ensure_recent(&listing.view)?;
+        }
+        let incoming_max = match order.kind {
+            Kind::Once if order.rest => usize::MAX,
+            Kind::Once if order.due.is_some() => INCOMING_MAX,
+            _ => 0,
+        };
+        let mut incoming = 0..incoming_max;
+        let is_wanted = |entry: &&Entry| entry.spent != Some(0) || entry.is_final() && incoming.next().is_some();
+        let entries = listing.entries.iter().filter(is_wanted).collect();
+        let mut sightings = known.check(&self.chain, entries, &order.memo).await?;
+        sightings.retain(|Sighting { body, time_ms, .. }| {
+            let is_equal = self.is_own(body) && order.is_paid_by(body);
+            is_equal || income(body, payee) > Amount::ZERO && (*time_ms >= from_ms || order.kind == Kind::Refund)
+        });
+        Ok(sightings)
+    }
+
+    /// Returns the outputs that an order has to pay now, or the step that comes first.
+    pub(super) async fn outputs_due(
+        &self,
+        run: &mut Run<'_>,
+        open: &Open<'_>,
+        resumed: Option<&Record>,
+    ) -> Result<ControlFlow<Step, Vec<Output>>, Error> {
+        let order = run.order;
+        let decision = match order.kind {
+            Kind::Once if !order.again => self.request_due(run, open, resumed).await?,
+            Kind::Refund => self.refund_due(run, open, resumed).await?,
+            _ => return Ok(Continue(order.outputs.clone())),
+        };
+        if matches!(decision, Break(Step::Wait(_))) {
+            run.sightings = None;
+        }
+        Ok(decision.map_continue(|amount| order.outputs.iter().map(|output| Output { amount, ..*output }).collect()))
+    }
+
+    /// Returns the sightings besides the attempts of open records, or the step that comes first.
+    fn others<'a>(&self, run: &'a Run<'_>, resumed: Option<&Record>) -> ControlFlow<Step, Vec<&'a Sighting>> {
+        let Some(sightings) = &run.sightings else { return Break(Step::Look) };
+        let others = sightings.iter().filter(|seen| resumed.is_none_or(|record| !record.has(seen.txid)));
+        let (proven, pending): (Vec<_>, Vec<_>) = others.partition(|seen| seen.proven.is_some());
+        match pending.iter().find(|seen| self.is_own(&seen.body) && !run.order.again) {
+            Some(seen) => Break(Step::Wait(Error::Unfinished { txid: seen.txid, why: "pays the same".to_owned() })),
+            None => Continue(proven),
+        }
+    }
+
+    async fn request_due(&self, run: &Run<'_>, open: &Open<'_>, resumed: Option<&Record>) -> Decision {
+        let order = run.order;
+        let (payee, amount) = order.payee();
+        let paid_before = open.payment_of(&order.released_key()).await?;
+        if let Some(txid) = paid_before.filter(|txid| resumed.is_none_or(|record| !record.has(*txid))) {
+            return Err(Error::AlreadyPaid(txid));
+        }
+        // The whole amount and its rest have different keys.
+        let is_related = |record: &&Record| record.facts.topic == order.topic() && !record.live().is_empty();
+        if let Some(record) = open.records.iter().find(is_related) {
+            return Err(unfinished(record, "pays the same request"));
+        }
+        if order.memo.is_empty() {
+            return Ok(Continue(amount));
+        }
+        let others = match self.others(run, resumed) {
+            Break(step) => return Ok(Break(step)),
+            Continue(others) => others,
+        };
+        if let Some(equal) = others.iter().find(|seen| self.is_own(&seen.body) && order.is_paid_by(&seen.body)) {
+            return Err(Error::AlreadyPaid(equal.txid));
+        }
+        let (Some(due), Some(last)) = (order.due, others.last()) else { return Ok(Continue(amount)) };
+        let paid = sum(others.iter().map(|seen| income(&seen.body, payee)));
+        let mut earlier = Earlier { txid: last.txid, paid, due, paying: Some(amount) };
+        let own_part = self.own_part(order, open, &others).await?;
+        match (earlier.rest(), own_part) {
+            (Amount::ZERO, _) if order.rest => return Err(Error::AlreadyPaid(last.txid)),
+            (rest, _) if order.rest => earlier.paying = Some(rest),
+            (Amount::ZERO, Some(txid)) => return Err(Error::AlreadyPaid(txid)),
+            (rest, Some(txid)) => return Err(Error::PartlyPaid { txid, paid, rest }),
+            // A link may be meant for many payers, and a stranger must not be able to block it.
+            (_, None) => {}
+        }
+        Ok(tell(run, earlier))
+    }
+
+    /// Returns the wallet's last payment towards a request. One that paid another request with the
+    /// same reference in full does not count.
+    async fn own_part(&self, order: &Order, open: &Open<'_>, others: &[&Sighting]) -> Result<Option<Txid>, Error> {
+        let (to, _) = order.payee();
+        for seen in others.iter().rev().filter(|seen| self.is_own(&seen.body)) {
+            let other = Order::once(Payment { to, amount: income(&seen.body, to), memo: order.memo.clone() });
+            let is_open = open.records.iter().any(|record| record.has(seen.txid) && record.facts.topic == other.topic());
+            if !is_open && open.payment_of(&other.released_key()).await? != Some(seen.txid) {
+                return Ok(Some(seen.txid));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn refund_due(&self, run: &Run<'_>, open: &Open<'_>, resumed: Option<&Record>) -> Decision {
+        let order = run.order;
+        let ((payee, amount), due) = (order.payee(), order.due.unwrap_or_default());
+        let mut refunds = open.refunds(&order.released_key()).await?;
+        for record in &open.records {
+            let Some(attempt) = record.live().last().filter(|attempt| attempt.body.memo == order.memo) else { continue };
+            let paid = match record.paid() {
+                None if !record.is_foreign => self.chain.winner(record.live()).await,
+                proved => proved,
+            };
+            let (txid, body) = match &paid {
+                Some(paid) => (paid.txid, &paid.body),
+                None if order.again => (attempt.txid(), &attempt.body),
+                None => return Err(unfinished(record, "refunds the same payment")),
+            };
+            refunds.insert(txid, Some(income(body, payee)));
+        }
+        let own = match self.others(run, resumed) {
+            Break(step) => return Ok(Break(step)),
+            Continue(others) => others.into_iter().filter(|seen| self.is_own(&seen.body)),
+        };
+        refunds.extend(own.map(|seen| (seen.txid, Some(income(&seen.body, payee)))));
+        refunds.retain(|txid, _| resumed.is_none_or(|record| !record.has(*txid)));
+        let Some(&txid) = refunds.keys().next() else { return Ok(Continue(amount)) };
+        let paid = sum(refunds.values().map(|refund| refund.unwrap_or(due)));
+        let mut earlier = Earlier { txid, paid, due, paying: None };
+        earlier.paying = match earlier.rest() {
+            _ if order.again || order.rest && is_removed(Mend::RefundRest) => Some(amount),
+            rest if order.rest && rest > Amount::ZERO => Some(rest),
+            rest if order.id.is_some() && amount <= rest => Some(amount),
+            _ => None,
+        };
+        if earlier.paying.is_none() && run.approved == paid {
+            return Err(Error::AlreadyPaid(txid));
+        }
+        Ok(tell(run, earlier))
+    }
+}
+
+/// Returns the amount to pay once the observer has seen the earlier payments.
+fn tell(run: &Run<'_>, earlier: Earlier) -> ControlFlow<Step, Amount> {
+    match earlier.paying {
+        Some(amount) if run.approved == earlier.paid => Continue(amount),
+        _ => Break(Step::Tell(earlier)),
+    }
+}

@@ -1,0 +1,303 @@
+//! Chooses the coins of a payment, and builds its transaction.
+
+use super::Wallet;
+use super::prepare::{Step, unfinished};
+use super::run::Run;
+use crate::account::{Unspent, limits, unspent};
+use crate::history::payers;
+use crate::journal::{Known, Open, Record, Stage};
+use crate::mend::{Mend, is_removed};
+use crate::order::Kind;
+use crate::wallet::{
+    BuildError, Coin, PAYEES_MAX, Selection, SelectionError, Target, check_fee, check_target, choose_all, choose_with,
+    fee_limit, unsigned,
+};
+use crate::{Chain, Error, Order, RpcFailure};
+use serde_json::json;
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::ops::ControlFlow::{self, Break, Continue};
+use timecoin_api::{self as api, PoolInfo};
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::rules::Limits;
+use timecoin_protocol::transaction::{Lock, OutPoint, Output, Transaction, TransactionBody};
+
+/// Number of an address's largest coins, and of a wallet's richest addresses, that a payment chooses
+/// from. It is more than fit a transaction.
+const CANDIDATES: usize = 300;
+/// Maximum number of outputs that a node lists at once.
+const PAGE_MAX: usize = 10_000;
+/// Number of addresses up to which all are asked for their coins. They fit one request.
+const ASKED_MAX: usize = 90;
+
+/// Coins and prices, as a node states them.
+pub(super) struct Offer {
+    coins: Vec<Coin>,
+    /// Whether the addresses have no further coins.
+    is_whole: bool,
+    pub(super) fee_rate: u64,
+    pub(super) limits: Limits,
+}
+
+impl Chain {
+    /// Returns all coins that these owners can spend, according to a node. It needs no keys.
+    ///
+    /// # Errors
+    /// As [`balance`](Self::balance).
+    pub async fn coins(&self, owners: &[Owner]) -> Result<Vec<Coin>, Error> {
+        let mut coins = Vec::new();
+        for (owner, _) in owners.iter().zip(self.survey(owners).await?.spendable).filter(|(_, units)| *units > 0) {
+            let outputs = unspent(self.client(), owner, self.network().kind).await?;
+            coins.extend(outputs.iter().filter_map(|output| output.coin(*owner)));
+        }
+        Ok(coins)
+    }
+
+    /// Returns the prices, and the `limit` largest coins of each owner, in one round trip.
+    pub(super) async fn coins_and_prices(&self, owners: &BTreeSet<Owner>, limit: usize) -> Result<Offer, RpcFailure> {
+        let method = "listunspent";
+        let mut calls = Vec::from_iter(owners.iter().map(|owner| (method, json!([self.address(owner), {"limit": limit}]))));
+        calls.push(("getmempoolinfo", json!([])));
+        let (view, mut answers) = self.client().batch(calls).await?;
+        self.ensure_same_network(&view)?;
+        let pool: PoolInfo = answers.pop().ok_or(RpcFailure::Answer { method, what: "the fee rate" })?.parse()?;
+        let fee_rate = pool.fees.minfee_per_byte.units();
+        let mut offer = Offer { coins: Vec::new(), is_whole: true, fee_rate, limits: limits(&view.info) };
+        let mut seen = BTreeSet::new();
+        for (owner, answer) in owners.iter().zip(answers) {
+            let page: Vec<api::Unspent> = answer.parse()?;
+            offer.is_whole &= page.len() < limit;
+            let coins = page.into_iter().filter_map(|entry| Unspent::of(entry)?.coin(*owner));
+            offer.coins.extend(coins.filter(|coin| seen.insert(coin.outpoint)));
+        }
+        Ok(offer)
+    }
+}
+
+impl Wallet {
+    /// Returns the fee that an order would cost now. Nothing is signed.
+    ///
+    /// # Errors
+    /// The node does not answer, or one transaction cannot pay the order.
+    pub async fn estimate_fee(&self, order: &Order) -> Result<Amount, Error> {
+        let run = Run { owners: self.owners().await?, ..self.start(order).await? };
+        Ok(self.estimate(&run).await?.fee)
+    }
+
+    /// Chooses coins without regard to other payments.
+    pub(super) async fn estimate(&self, run: &Run<'_>) -> Result<Selection, Error> {
+        let offer = self.offer(run, None, 0).await?;
+        let target = target(run.order, &run.order.outputs, &offer)?;
+        Ok(select(run, None, &offer.coins, &BTreeSet::new(), target).map_err(BuildError::from)?)
+    }
+
+    /// Asks for the wallet's largest coins, and `more` besides.
+    async fn offer(&self, run: &Run<'_>, resumed: Option<&Record>, more: usize) -> Result<Offer, Error> {
+        let count = (CANDIDATES + more + run.merged.len()).min(PAGE_MAX);
+        let mut funded: Vec<(Owner, u64)> = run.owners.iter().map(|owner| (*owner, 1)).collect();
+        if funded.len() > ASKED_MAX {
+            funded = run.owners.iter().copied().zip(self.chain.survey_once(&run.owners).await?.spendable).collect();
+            funded.retain(|(_, units)| *units > 0);
+            funded.sort_by_key(|(_, units)| Reverse(*units));
+        }
+        let mut owners: BTreeSet<Owner> = funded.iter().take(count).map(|(owner, _)| *owner).collect();
+        let earlier = resumed.and_then(|record| record.live().first()).map(|attempt| payers(&attempt.body));
+        owners.extend(earlier.into_iter().flatten().filter(|owner| self.keys.public(owner).is_some()));
+        let offer = self.chain.coins_and_prices(&owners, count).await?;
+        Ok(Offer { is_whole: offer.is_whole && funded.len() <= count, ..offer })
+    }
+
+    /// Returns the next attempt of an order, or `None` to send the last one again.
+    pub(super) async fn fund(
+        &self,
+        run: &mut Run<'_>,
+        open: &Open<'_>,
+        resumed: Option<&Record>,
+        outputs: Vec<Output>,
+    ) -> Result<ControlFlow<Step, Option<Transaction>>, Error> {
+        let holds = |record: &&Record| record.is_running() || record.facts.stage == Stage::Reserved;
+        let here = || open.records.iter().filter(|record| !record.is_foreign);
+        let reserved: BTreeSet<OutPoint> = here().filter(holds).flat_map(Record::coins).collect();
+        let anchor = resumed.and_then(Record::anchor).filter(|_| !is_removed(Mend::SharedCoin));
+        let running = || here().filter(|record| record.is_running());
+        if anchor.is_some_and(|anchor| running().flat_map(Record::coins).any(|coin| coin == anchor)) {
+            return Ok(Break(Step::Wait(Error::Busy)));
+        }
+        let turn = self.chain.client().turn();
+        let offer = self.offer(run, resumed, reserved.len()).await?;
+        let first = offer.coins.iter().find(|coin| Some(coin.outpoint) == anchor).copied();
+        if anchor.is_some() && first.is_none() {
+            // The node does not offer the coin, probably because it has the last attempt.
+            return Ok(Continue(None));
+        }
+        let is_free = |coin: &&Coin| !reserved.contains(&coin.outpoint) && !run.unusable.contains(&coin.outpoint);
+        let free: Vec<Coin> = offer.coins.iter().filter(is_free).filter(|coin| Some(**coin) != first).copied().collect();
+        let doubtful: BTreeSet<OutPoint> = here().flat_map(Record::coins).collect();
+        let target = target(run.order, &outputs, &offer)?;
+        let selection = match select(run, first, &free, &doubtful, target) {
+            Ok(selection) => selection,
+            Err(error) => {
+                if offer.coins.iter().any(|coin| run.unusable.contains(&coin.outpoint)) {
+                    self.chain.client().leave(turn);
+                }
+                return self.shortage(run, open, &offer, &outputs, error).await.map(Break);
+            }
+        };
+        let takes_all = offer.is_whole && selection.coins.len() == free.len() + first.iter().len();
+        if run.order.kind == Kind::Everything && run.order.id.is_some() && !takes_all {
+            let all = Amount(self.chain.survey_once(&run.owners).await?.balance.spendable);
+            return Ok(Break(Step::Scattered(all, SelectionError::TooManyPieces { possible: selection.paid() })));
+        }
+        let body = self.body(run.order, outputs, &selection)?;
+        let limit = run.order.max_fee.unwrap_or_else(|| fee_limit(selection.bytes, body.new_outputs()));
+        let Some(attempt) = self.unique(run, open, resumed, body, &offer.limits).await? else {
+            return Ok(if anchor.is_some() { Continue(None) } else { Break(Step::Again) });
+        };
+        check_fee(&attempt.body, limit.checked_sub(run.fees).unwrap_or_default())?;
+        Ok(Continue(Some(attempt)))
+    }
+
+    /// Returns the step for an order that the free coins cannot pay.
+    async fn shortage(
+        &self,
+        run: &Run<'_>,
+        open: &Open<'_>,
+        offer: &Offer,
+        outputs: &[Output],
+        error: SelectionError,
+    ) -> Result<Step, Error> {
+        let needed = match error {
+            SelectionError::Insufficient { needed, .. } => needed.units(),
+            SelectionError::TooManyPieces { .. } if run.order.kind != Kind::Merge => {
+                let needed = Amount::checked_sum(outputs.iter().map(|output| output.amount));
+                return Ok(Step::Scattered(needed.unwrap_or_default(), error));
+            }
+            _ => return Err(BuildError::from(error).into()),
+        };
+        if !run.is_searched && self.keys.can_grow() {
+            return Ok(Step::Search);
+        }
+        let survey = self.chain.survey(&run.owners).await?;
+        let drafts = || open.records.iter().filter(|record| record.is_idle() && record.facts.stage == Stage::Reserved);
+        let is_held = |coin: &&Coin| drafts().flat_map(Record::coins).any(|held| held == coin.outpoint);
+        let held = offer.coins.iter().filter(is_held).fold(0_u64, |sum, coin| sum.saturating_add(coin.amount.units()));
+        let spendable = survey.balance.spendable.saturating_sub(held);
+        if spendable >= needed && !offer.is_whole && !matches!(run.order.kind, Kind::Merge | Kind::Everything) {
+            let SelectionError::Insufficient { available, .. } = error else { return Err(Error::Busy) };
+            return Ok(Step::Scattered(Amount(needed), SelectionError::TooManyPieces { possible: available }));
+        }
+        if spendable.saturating_add(survey.balance.pending) >= needed || open.records.iter().any(Record::is_running) {
+            let spent = offer.coins.iter().find(|coin| run.unusable.contains(&coin.outpoint));
+            let url = survey.view.url;
+            let lie = spent.map(|coin| Error::Unproven { url, why: format!("it offers coins that are spent, such as {}", coin.outpoint) });
+            return Ok(Step::Wait(lie.unwrap_or(Error::Busy)));
+        }
+        self.chain.ensure_recent(&survey.view)?;
+        match drafts().next() {
+            Some(draft) if survey.balance.spendable >= needed => Err(unfinished(draft, "holds the coins that this one needs")),
+            _ if offer.is_whole => Err(BuildError::from(error).into()),
+            _ => Err(BuildError::from(SelectionError::Insufficient { needed: Amount(needed), available: Amount(spendable) }).into()),
+        }
+    }
+
+    /// Returns the transaction's body. Change is its last output and returns to an address that
+    /// pays, so it never looks like income.
+    fn body(&self, order: &Order, mut outputs: Vec<Output>, selection: &Selection) -> Result<TransactionBody, BuildError> {
+        let back = Lock::Address(selection.coins.first().map_or_else(|| self.home(), |coin| coin.owner));
+        match (order.kind, outputs.first_mut()) {
+            (Kind::Everything, Some(output)) => output.amount = selection.paid(),
+            (Kind::Merge, Some(output)) => *output = Output { amount: selection.paid(), lock: back },
+            _ => outputs.extend(selection.change.map(|amount| Output { amount, lock: back })),
+        }
+        let mut signers = BTreeSet::from_iter(order.cosigner());
+        for coin in &selection.coins {
+            signers.insert(self.keys.public(&coin.owner).ok_or(BuildError::KeyMissing(coin.owner))?);
+        }
+        let inputs = selection.coins.iter().map(Coin::input).collect();
+        Ok(TransactionBody { inputs, outputs, memo: order.memo.clone(), signers: signers.into_iter().collect() })
+    }
+
+    /// Raises the fee by single units until no other payment or occasion has the same txid, whose
+    /// receipt would pass for this one. Returns `None` if these coins cannot be used.
+    async fn unique(
+        &self,
+        run: &mut Run<'_>,
+        open: &Open<'_>,
+        resumed: Option<&Record>,
+        mut body: TransactionBody,
+        limits: &Limits,
+    ) -> Result<Option<Transaction>, Error> {
+        let can_shrink = body.outputs.len() > run.order.outputs.len() || matches!(run.order.kind, Kind::Everything | Kind::Merge);
+        loop {
+            let attempt = unsigned(body.clone());
+            let known = match resumed.filter(|record| record.has(attempt.txid())) {
+                Some(record) if record.is_stale(attempt.txid()) => Known::Taken,
+                Some(record) if record.live().iter().any(|live| live.txid() == attempt.txid()) => Known::No,
+                _ => open.knows(&attempt).await?,
+            };
+            let last = body.outputs.last_mut().filter(|last| can_shrink && last.amount.units() > limits.dust_units);
+            match (known, last) {
+                (Known::No, _) => return Ok(Some(attempt)),
+                (Known::Taken, Some(last)) => last.amount = Amount(last.amount.units() - 1),
+                (Known::Taken | Known::Final, _) => {
+                    run.unusable.extend(body.outpoints());
+                    return Ok(None);
+                }
+            }
+        }
+    }
+}
+
+/// Returns the target of coin selection, unless the order breaks a limit in force.
+fn target<'a>(order: &'a Order, outputs: &'a [Output], offer: &Offer) -> Result<Target<'a>, Error> {
+    let limits = offer.limits;
+    let fee_rate = order.fee_rate.unwrap_or(offer.fee_rate);
+    let target = Target { outputs, memo: &order.memo, more_signers: order.cosigner().iter().len(), fee_rate, limits };
+    // The messages of these errors name the limits of the first rule set.
+    check_target(target).map_err(|error| {
+        Error::Limit(match error {
+            BuildError::Dust(amount) => {
+                format!("{amount} is below the smallest amount that can be sent, {}", Amount(limits.dust_units))
+            }
+            BuildError::BondTooSmall(amount) => {
+                format!("{amount} is below the smallest bond, {}", Amount(limits.bond_units_min))
+            }
+            BuildError::MemoTooLong(bytes) => format!("the memo has {bytes} bytes; at most {} fit", limits.memo_bytes_max),
+            other => other.to_string(),
+        })
+    })?;
+    if !(1..=PAYEES_MAX).contains(&outputs.len()) {
+        return Err(Error::input(format!("a payment has 1 to {PAYEES_MAX} payees")));
+    }
+    Ok(target)
+}
+
+/// Chooses coins, beginning with `first`. It avoids the `doubtful` coins of unfinished payments, and
+/// the coins of payees, who would take the payment for change.
+fn select(
+    run: &Run<'_>,
+    first: Option<Coin>,
+    free: &[Coin],
+    doubtful: &BTreeSet<OutPoint>,
+    target: Target<'_>,
+) -> Result<Selection, SelectionError> {
+    let only = |is_wanted: &dyn Fn(&Coin) -> bool| Vec::from_iter(free.iter().copied().filter(|coin| is_wanted(coin)));
+    match run.order.kind {
+        Kind::Everything => choose_all(first, free, target),
+        Kind::Merge => {
+            let small = only(&|coin| !run.merged.contains(&coin.outpoint));
+            let selection = choose_all(first, if small.len() > 1 { &small } else { free }, target)?;
+            let possible = selection.paid();
+            if selection.coins.len() > 1 { Ok(selection) } else { Err(SelectionError::TooManyPieces { possible }) }
+        }
+        _ => {
+            let pays = |coin: &Coin| target.outputs.iter().any(|output| output.lock == Lock::Address(coin.owner));
+            let is_apart = |coin: &Coin| !pays(coin) || is_removed(Mend::OtherCoins);
+            let is_clear = |coin: &Coin| !doubtful.contains(&coin.outpoint);
+            choose_with(first, &only(&|coin| is_apart(coin) && is_clear(coin)), target)
+                .or_else(|_| choose_with(first, &only(&is_apart), target))
+                .or_else(|_| choose_with(first, free, target))
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! A wallet's keys: the public ones, and the secrets or the signer behind them.
+
+use crate::Error;
+use crate::balance::ADDRESSES_MAX;
+use crate::host::Task;
+use crate::wallet::{ACCOUNT, Draft, Phrase};
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use timecoin_protocol::address::{NetworkKind, Owner};
+use timecoin_protocol::keys::{PublicKey, SecretKey};
+
+/// A holder of secret keys apart from the wallet, such as a device or another process.
+pub trait Signer: Debug + Send + Sync {
+    /// Adds its signatures to a draft. The wallet checks them before it sends anything.
+    fn sign<'a>(&'a self, draft: &'a mut Draft) -> Task<'a, Result<(), Error>>;
+}
+
+impl Signer for Vec<SecretKey> {
+    fn sign<'a>(&'a self, draft: &'a mut Draft) -> Task<'a, Result<(), Error>> {
+        draft.sign(self);
+        Box::pin(async { Ok(()) })
+    }
+}
+
+/// The keys that are known so far, oldest first.
+#[derive(Debug, Default)]
+struct Derived {
+    owners: Vec<Owner>,
+    /// The position and public key of each owner.
+    public: BTreeMap<Owner, (usize, PublicKey)>,
+    secret: Vec<SecretKey>,
+}
+
+impl Derived {
+    fn add(&mut self, key: PublicKey) {
+        let owner = Owner::from(&key);
+        self.public.insert(owner, (self.owners.len(), key));
+        self.owners.push(owner);
+    }
+
+    fn add_secret(&mut self, key: SecretKey) {
+        self.add(key.public());
+        self.secret.push(key);
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Keyring {
+    derived: Mutex<Derived>,
+    /// Number of keys that were in use when the wallet was opened.
+    pub(super) listed: usize,
+    /// Source of further keys, which a copy of the wallet may have used.
+    pub(super) phrase: Option<(Phrase, NetworkKind)>,
+    pub(super) signer: Option<Arc<dyn Signer>>,
+}
+
+impl Keyring {
+    pub(super) fn of_secrets(mut keys: Vec<SecretKey>) -> Self {
+        let mut derived = Derived::default();
+        // A key that is listed twice would count its coins twice.
+        for key in keys.drain(..) {
+            if !derived.public.contains_key(&Owner::from(&key.public())) {
+                derived.add_secret(key);
+            }
+        }
+        Self { listed: derived.owners.len(), derived: Mutex::new(derived), phrase: None, signer: None }
+    }
+
+    pub(super) fn of_public(keys: Vec<PublicKey>, in_use: usize) -> Self {
+        let mut derived = Derived::default();
+        keys.into_iter().for_each(|key| derived.add(key));
+        Self { listed: in_use.max(1), derived: Mutex::new(derived), phrase: None, signer: None }
+    }
+
+    /// Returns a keyring that knows only the wallet's first address.
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) fn of_owner(home: Owner) -> Self {
+        let derived = Derived { owners: vec![home], ..Derived::default() };
+        Self { listed: 1, derived: Mutex::new(derived), phrase: None, signer: None }
+    }
+
+    /// Returns the keys, after deriving `count` of them if that is possible.
+    fn derived(&self, count: usize) -> MutexGuard<'_, Derived> {
+        let mut derived = self.derived.lock().unwrap_or_else(PoisonError::into_inner);
+        let missing = derived.owners.len() as u32..count.min(ADDRESSES_MAX) as u32;
+        if let Some((phrase, network)) = self.phrase.as_ref().filter(|_| !missing.is_empty()) {
+            phrase.keys(*network, ACCOUNT, missing).into_iter().for_each(|key| derived.add_secret(key));
+        }
+        derived
+    }
+
+    /// Returns whether the wallet has keys beyond the listed ones.
+    pub(super) fn can_grow(&self) -> bool {
+        self.phrase.is_some() || self.derived(0).owners.len() > self.listed
+    }
+
+    pub(super) fn can_sign(&self) -> bool {
+        self.signer.is_some() || !self.derived(0).secret.is_empty()
+    }
+
+    /// Returns the first `count` owners, or as many as the wallet has.
+    pub(super) fn owners(&self, count: usize) -> Vec<Owner> {
+        self.derived(count).owners.iter().take(count).copied().collect()
+    }
+
+    pub(super) fn secrets(&self, count: usize) -> Vec<SecretKey> {
+        self.derived(count).secret.iter().take(count).cloned().collect()
+    }
+
+    /// Returns the key of an owner that has been derived.
+    pub(super) fn public(&self, owner: &Owner) -> Option<PublicKey> {
+        self.derived(0).public.get(owner).map(|(_, key)| *key)
+    }
+
+    /// Completes the signatures of a draft. `validator` is the key of a bond.
+    pub(super) async fn sign(&self, draft: &mut Draft, validator: Option<&SecretKey>) -> Result<(), Error> {
+        for count in [0, ADDRESSES_MAX] {
+            let (derived, mut is_complete) = (self.derived(count), true);
+            draft.sign_with(|signer, digest| {
+                let own = derived.public.get(&Owner::from(signer)).and_then(|(at, _)| derived.secret.get(*at));
+                let key = own.or(validator.filter(|key| key.public() == *signer));
+                is_complete &= key.is_some();
+                key.map(|key| key.sign(digest))
+            });
+            if is_complete {
+                return Ok(());
+            }
+        }
+        if let Some(signer) = &self.signer {
+            let txids = |draft: &Draft| (draft.genesis(), Vec::from_iter(draft.transactions().iter().map(|one| one.txid())));
+            let asked = txids(draft);
+            signer.sign(draft).await?;
+            if txids(draft) != asked {
+                return Err(Error::input("the signer changed the payment; nothing was sent"));
+            }
+        }
+        match draft.missing().first() {
+            None => Ok(()),
+            Some(key) => Err(Error::input(format!("the payment lacks the signature of the key {key}; nothing was sent"))),
+        }
+    }
+}

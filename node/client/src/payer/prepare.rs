@@ -1,0 +1,190 @@
+//! Decides, under the journal's lock, whether an order is new, a retry, or paid.
+
+use super::Wallet;
+use super::earlier::Earlier;
+use super::run::Run;
+use crate::journal::{Open, Record, Stage};
+use crate::mend::{Mend, is_removed};
+use crate::order::Kind;
+use crate::wallet::SelectionError;
+use crate::{Error, Order, Paid};
+use std::ops::ControlFlow::{self, Break, Continue};
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::Transaction;
+
+/// Pause between two tries of an order without an id after which the second may be a new occasion,
+/// such as next month's rent, in milliseconds.
+const RETRY_AGE_MS_MAX: u64 = 3_600_000;
+/// Number of payments that were only sent whose receipts a later payment asks for.
+const TIDIED_MAX: usize = 8;
+
+/// The next thing to do for an order.
+pub(super) enum Step {
+    /// The order's id has been paid and reported.
+    Paid(Paid),
+    /// An attempt of this record is final.
+    Proved(Record, Paid),
+    /// Send the record's latest attempt. The flag is set if it might defeat other records.
+    Send(Record, bool),
+    /// Look for earlier payments on the chain.
+    Look,
+    /// Search for further addresses.
+    Search,
+    /// Tell the observer of earlier payments.
+    Tell(Earlier),
+    /// Merge coins, until this amount fits a transaction.
+    Scattered(Amount, SelectionError),
+    /// Prepare once more, with what this try has learned.
+    Again,
+    /// Other payments have to finish first. The error applies if they take too long.
+    Wait(Error),
+}
+
+/// Returns the error for an order that depends on an unfinished record.
+pub(super) fn unfinished(record: &Record, why: impl Into<String>) -> Error {
+    Error::Unfinished { txid: record.latest().map_or(Txid([0; 32]), Transaction::txid), why: why.into() }
+}
+
+/// Returns whether an order has to wait for a record on which another process is working.
+fn must_follow(order: &Order, key: &str, record: &Record) -> bool {
+    order.kind == Kind::Everything
+        || order.id.is_some() && record.facts.id == order.id
+        || order.is_once() && (record.is_for(order, key) || record.facts.topic == order.topic())
+}
+
+/// Returns whether an order with the same contents may be a retry of a record.
+fn may_repeat(order: &Order, key: &str, record: &Record) -> bool {
+    record.is_for(order, key) && (!record.facts.reported || order.is_once() && !order.again)
+}
+
+impl Wallet {
+    /// Resumes or begins the payment of an order.
+    pub(super) async fn prepare(&self, run: &mut Run<'_>) -> Result<Step, Error> {
+        let (order, key) = (run.order, run.order.key());
+        // The journal is read before the coins: a payment leaves it only after a node knows it.
+        let mut open = self.journal.lock().await?;
+        if open.records.iter().any(|record| record.is_running() && must_follow(order, &key, record)) {
+            return Ok(Step::Wait(Error::Busy));
+        }
+        // Declared after `open`, so that it is released before the lock.
+        let resumed = match self.resume(order, &key, &mut open).await? {
+            Break(step) => return Ok(step),
+            Continue(resumed) => resumed,
+        };
+        self.tidy(&mut open, TIDIED_MAX).await?;
+        if resumed.as_ref().is_none_or(|record| record.live().is_empty()) {
+            refuse_doubt(order, &key, &open)?;
+        }
+        let outputs = match self.outputs_due(run, &open, resumed.as_ref()).await? {
+            Break(step) => return Ok(step),
+            Continue(outputs) => outputs,
+        };
+        if self.chain.now_ms() > order.deadline_ms {
+            let expired = "the payment request has expired";
+            return Err(match resumed.filter(|record| !record.live().is_empty()) {
+                Some(record) => unfinished(&record, expired),
+                None => Error::input(format!("{expired}; ask for a new one")),
+            });
+        }
+        let attempt = match Box::pin(self.fund(run, &open, resumed.as_ref(), outputs)).await? {
+            Break(step) => return Ok(step),
+            Continue(attempt) => attempt,
+        };
+        let mut record = match resumed {
+            Some(record) => record,
+            None => open.begin(&key).await?,
+        };
+        record.assign(order);
+        record.facts.tried_ms = self.chain.now_ms();
+        record.facts.stage = if run.is_draft { Stage::Reserved } else { Stage::Signed };
+        match attempt {
+            Some(attempt) if is_removed(Mend::SaveBeforeSending) => record.add_unsaved(attempt),
+            attempt => record.save(attempt).await?,
+        }
+        Ok(Step::Send(record, !open.records.is_empty()))
+    }
+
+    /// Takes the record that the order repeats out of the journal, unless it is paid.
+    async fn resume(&self, order: &Order, key: &str, open: &mut Open<'_>) -> Result<ControlFlow<Step, Option<Record>>, Error> {
+        let is_own = |record: &Record| {
+            record.is_idle() && record.facts.id == order.id && (order.id.is_some() || may_repeat(order, key, record))
+        };
+        let record = open.take(is_own);
+        if let Some(id) = &order.id {
+            let done = open.payment_of_id(id).await?;
+            let bound = done.as_ref().map(|done| &done.key).or(record.as_ref().map(|record| &record.facts.key));
+            if bound.is_some_and(|bound| bound != key) {
+                return Err(Error::IdInUse(id.clone()));
+            }
+            match (done, record.is_some()) {
+                (Some(done), _) if done.is_foreign => {
+                    let txid = done.paid.txid;
+                    return Err(Error::input(format!("the id {id:?} was paid by {txid} on the wallet's earlier network")));
+                }
+                (Some(done), _) => {
+                    return Ok(Break(match record {
+                        Some(record) => Step::Proved(record, done.paid),
+                        None => Step::Paid(done.paid),
+                    }));
+                }
+                (None, _) => {}
+            }
+        }
+        let Some(mut record) = record else { return Ok(Continue(None)) };
+        let is_old = self.chain.now_ms().abs_diff(record.facts.tried_ms) > RETRY_AGE_MS_MAX;
+        if is_old && order.id.is_none() && !is_removed(Mend::StaleAttempts) {
+            record.mark_stale();
+        }
+        record.assign(order);
+        let was_sent = record.facts.reported && order.id.is_none();
+        if let Some(sent) = record.latest().filter(|_| was_sent && is_removed(Mend::SentIsNotPaid)) {
+            return Err(Error::AlreadyPaid(sent.txid()));
+        }
+        let paid = match record.paid() {
+            None => self.chain.winner(record.live()).await,
+            proved => proved,
+        };
+        let Some(paid) = paid else { return Ok(Continue(Some(record))) };
+        if was_sent {
+            // Its caller has had a result, so this order is a second one.
+            record.mark_stale();
+        }
+        Ok(Break(Step::Proved(record, paid)))
+    }
+
+    /// Closes up to `count` records that were reported as sent and have become final.
+    pub(super) async fn tidy(&self, open: &mut Open<'_>, count: usize) -> Result<(), Error> {
+        let mut sent: Vec<&Record> = open.records.iter().filter(|record| record.is_idle() && record.facts.reported).collect();
+        // Some may never be final, and must not keep the others waiting.
+        let start = usize::try_from(self.chain.host().random() % sent.len().max(1) as u64).unwrap_or_default();
+        sent.rotate_left(start);
+        let txids: Vec<Txid> = sent.iter().take(count).flat_map(|record| record.live()).map(Transaction::txid).collect();
+        for (body, proven) in self.chain.prove_all(&txids).await?.into_iter().flatten() {
+            if let Some(mut record) = open.take(|record| record.is_idle() && record.has(proven.txid)) {
+                self.journal.prove(&mut record, &Paid::earlier(body, proven)).await?;
+                self.journal.remove(record).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Refuses a new order that may be meant as the retry of a record which it cannot resume.
+fn refuse_doubt(order: &Order, key: &str, open: &Open<'_>) -> Result<(), Error> {
+    for record in open.records.iter().filter(|record| !record.is_running() && !record.live().is_empty()) {
+        let has_same_id = order.id.is_some() && record.facts.id == order.id;
+        // Two ids tell two equal payments apart, but a request is paid once.
+        let is_told_apart = order.id.is_some() && record.facts.id.is_some() && order.kind != Kind::Once;
+        if !has_same_id && (order.again || is_told_apart || !may_repeat(order, key, record)) {
+            continue;
+        }
+        return Err(match (record.paid(), &record.facts.id) {
+            (Some(paid), _) => Error::AlreadyPaid(paid.txid),
+            _ if record.is_foreign => unfinished(record, "the wallet's earlier network may have made it"),
+            (_, Some(id)) => unfinished(record, format!("has the same contents under the id {id:?}")),
+            (_, None) => unfinished(record, "has the same contents without an id"),
+        });
+    }
+    Ok(())
+}

@@ -1,0 +1,346 @@
+//! Takes an order through its stages: prepare, sign, send, prove, report.
+
+use super::Wallet;
+use super::earlier::Earlier;
+use super::prepare::Step;
+use crate::history::Sighting;
+use crate::host::Stopwatch;
+use crate::journal::{Record, Stage};
+use crate::mend::{Mend, is_removed};
+use crate::order::Kind;
+use crate::send::{Settled, defeats, rejected};
+use crate::wallet::{BuildError, Draft, SelectionError, fee_limit};
+use crate::{Error, Order, Paid};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::keys::SecretKey;
+use timecoin_protocol::transaction::{OutPoint, Transaction, TransactionBody};
+
+/// Interval between looks for the change of other payments.
+const COINS_INTERVAL: Duration = Duration::from_millis(20);
+/// Longest wait for other payments, for orders that do not wait for their own finality.
+const COINS_WAIT: Duration = Duration::from_secs(10);
+
+/// A witness of a payment's progress. `()` ignores it.
+pub trait Observer {
+    /// Learns of earlier payments of a request or refund. Returns whether to go on.
+    fn earlier(&mut self, _earlier: &Earlier) -> bool {
+        true
+    }
+
+    /// Learns that a transaction has merged coins, so that `gathered` of the `needed` money fits
+    /// the payment.
+    fn merged(&mut self, _merge: &Paid, _gathered: Amount, _needed: Amount) {}
+
+    /// Sees each attempt before it leaves.
+    fn sending(&mut self, _transaction: &Transaction) {}
+
+    /// Shows or stores the result. If the process ends before this has returned, an equal order
+    /// gets the same result, and pays nothing.
+    fn paid(&mut self, _paid: &Paid) {}
+}
+
+impl Observer for () {}
+
+struct Sending<F>(F);
+
+impl<F: FnMut(&Transaction)> Observer for Sending<F> {
+    fn sending(&mut self, transaction: &Transaction) {
+        self.0(transaction);
+    }
+}
+
+/// What one call has learned about its order.
+pub(super) struct Run<'a> {
+    pub(super) order: &'a Order,
+    /// Whether the payment is signed and sent elsewhere.
+    pub(super) is_draft: bool,
+    pub(super) owners: Vec<Owner>,
+    /// Whether the addresses of copies of the wallet were searched for.
+    pub(super) is_searched: bool,
+    /// Coins that cannot be used, whatever a node says.
+    pub(super) unusable: BTreeSet<OutPoint>,
+    /// Coins that merges have made for this order.
+    pub(super) merged: BTreeSet<OutPoint>,
+    /// The fees of those merges.
+    pub(super) fees: Amount,
+    /// The chain's payments of this request or refund, once they were looked up.
+    pub(super) sightings: Option<Vec<Sighting>>,
+    /// The sum of earlier payments that the observer has seen.
+    pub(super) approved: Amount,
+}
+
+/// The end of a run.
+enum End {
+    Paid(Paid),
+    Draft(Transaction),
+    /// The order needs this much money, which is in too many coins.
+    Scattered(Amount, SelectionError),
+}
+
+impl Wallet {
+    /// Pays, and returns once the payment's receipt has been checked. Coins are merged first if the
+    /// payment needs more than fit a transaction.
+    ///
+    /// After any error, or a crash, it is safe to pay an equal order: the wallet spends the same
+    /// coin again, so at most one of the attempts becomes final. Once this has returned, an equal
+    /// order is a new one, unless it has an [id](Order::id). Give it one, or store the result in
+    /// [`Observer::paid`], if a crash can lose the result.
+    ///
+    /// # Errors
+    /// [`Error::NotFinal`] if the outcome is unknown. After other errors this call paid nothing.
+    pub async fn pay(&self, order: &Order) -> Result<Paid, Error> {
+        self.pay_observed(order, &mut ()).await
+    }
+
+    /// Pays as [`pay`](Self::pay) does, and calls `sending` before each attempt leaves.
+    pub async fn pay_with(&self, order: &Order, sending: impl FnMut(&Transaction)) -> Result<Paid, Error> {
+        self.pay_observed(order, &mut Sending(sending)).await
+    }
+
+    /// Pays as [`pay`](Self::pay) does, and tells `observer` of each step.
+    pub async fn pay_observed(&self, order: &Order, observer: &mut impl Observer) -> Result<Paid, Error> {
+        self.ensure_can_sign()?;
+        if order.cosigner().is_some() && order.validator.is_none() && self.keys.signer.is_none() {
+            return Err(Error::input("the validator must sign its bond; give its key, or use --unsigned FILE"));
+        }
+        let result = Box::pin(self.pay_after_merging(order, observer)).await;
+        if result.is_err() {
+            // A retry by another process must find the record released.
+            self.journal.flush().await;
+        }
+        result
+    }
+
+    /// Returns the transaction for an order, to be signed elsewhere and then
+    /// [submitted](Self::submit). Its coins stay reserved until then, or until it is cancelled. An
+    /// equal order returns an attempt of the same payment.
+    ///
+    /// # Errors
+    /// The wallet cannot pay the order, or has paid it.
+    pub async fn draft(&self, order: &Order, observer: &mut impl Observer) -> Result<Draft, Error> {
+        let mut run = Run { is_draft: true, ..self.start(order).await? };
+        let end = Box::pin(self.drive(&mut run, observer)).await;
+        self.journal.flush().await;
+        match end? {
+            End::Draft(transaction) => {
+                let mut draft = self.draft_of(vec![transaction]);
+                draft.sign(order.validator.as_slice());
+                Ok(draft)
+            }
+            End::Paid(paid) => Err(Error::AlreadyPaid(paid.txid)),
+            End::Scattered(_, error) => Err(BuildError::from(error).into()),
+        }
+    }
+
+    pub(crate) fn ensure_can_sign(&self) -> Result<(), Error> {
+        let advice = "a watch-only wallet cannot sign; write the payment into a file with --unsigned FILE";
+        if self.keys.can_sign() { Ok(()) } else { Err(Error::input(advice)) }
+    }
+
+    pub(crate) fn draft_of(&self, transactions: Vec<Transaction>) -> Draft {
+        Draft::new(self.chain.network().kind, self.chain.network().genesis_hash, transactions)
+    }
+
+    pub(super) async fn start<'a>(&self, order: &'a Order) -> Result<Run<'a>, Error> {
+        order.check()?;
+        self.chain.ensure_current()?;
+        // The search costs a round trip, so most payments try without it first.
+        let is_searched = order.kind == Kind::Everything;
+        Ok(Run {
+            order,
+            is_draft: false,
+            owners: if is_searched { self.owners().await? } else { self.known_owners().await? },
+            is_searched,
+            unusable: BTreeSet::new(),
+            merged: BTreeSet::new(),
+            fees: Amount::ZERO,
+            sightings: None,
+            approved: Amount::ZERO,
+        })
+    }
+
+    async fn pay_after_merging(&self, order: &Order, observer: &mut impl Observer) -> Result<Paid, Error> {
+        let mut run = self.start(order).await?;
+        let mut gathered = Amount::ZERO;
+        loop {
+            let needed = match self.drive(&mut run, observer).await? {
+                End::Scattered(needed, _) => needed,
+                End::Paid(paid) => return Ok(paid),
+                End::Draft(_) => return Err(Error::Busy),
+            };
+            let merge = Box::pin(self.merge(&mut run, needed)).await?;
+            let made = merge.body.output_sum().unwrap_or_default();
+            gathered = Amount(gathered.units().saturating_add(made.units()));
+            observer.merged(&merge, gathered.min(needed), needed);
+        }
+    }
+
+    /// Merges as many coins as fit a transaction. All merges and the payment share one fee limit.
+    async fn merge(&self, run: &mut Run<'_>, needed: Amount) -> Result<Paid, Error> {
+        let max = run.order.max_fee.unwrap_or(fee_limit(0, 0));
+        let mut order = Order { kind: Kind::Merge, again: true, ..Order::everything(self.home()) };
+        order.fee_rate = run.order.fee_rate;
+        order.max_fee = Some(max);
+        order.wait = run.order.wait.max(COINS_WAIT);
+        let mut merging = Run { owners: run.owners.clone(), is_searched: true, ..self.start(&order).await? };
+        merging.unusable.clone_from(&run.unusable);
+        merging.merged.clone_from(&run.merged);
+        merging.fees = run.fees;
+        if run.merged.is_empty() {
+            let first = self.estimate(&merging).await?;
+            let count = needed.units().div_ceil(first.paid().units().max(1));
+            // One more transaction is the payment.
+            let fee = Amount(first.fee.units().saturating_mul(count.saturating_add(1)));
+            if fee > max {
+                return Err(BuildError::FeeTooHigh { paid: needed, fee, max }.into());
+            }
+        }
+        let End::Paid(paid) = self.drive(&mut merging, &mut ()).await? else { return Err(Error::Busy) };
+        run.merged.insert(OutPoint { txid: paid.txid, index: 0 });
+        run.unusable.extend(paid.body.outpoints());
+        run.fees = Amount(run.fees.units().saturating_add(paid.body.fee().unwrap_or_default().units()));
+        Ok(paid)
+    }
+
+    async fn drive(&self, run: &mut Run<'_>, observer: &mut impl Observer) -> Result<End, Error> {
+        let watch = Stopwatch::start(self.chain.host());
+        let patience = if run.order.wait.is_zero() { COINS_WAIT } else { run.order.wait };
+        loop {
+            let obstacle = match Box::pin(self.prepare(run)).await? {
+                Step::Paid(paid) if run.is_draft => return Ok(End::Paid(paid)),
+                Step::Paid(paid) => {
+                    observer.paid(&paid);
+                    return Ok(End::Paid(paid));
+                }
+                Step::Proved(record, paid) => match self.conclude(run, record, paid, observer).await? {
+                    Some(paid) => return Ok(End::Paid(paid)),
+                    None => continue,
+                },
+                Step::Send(record, _) if run.is_draft => return record.latest().cloned().map(End::Draft).ok_or(Error::Busy),
+                Step::Send(record, has_others) => match Box::pin(self.send(run, record, has_others, observer)).await? {
+                    Ok(paid) => return Ok(End::Paid(paid)),
+                    Err(obstacle) => obstacle,
+                },
+                Step::Look => {
+                    run.sightings = Some(Box::pin(self.look_up(run)).await?);
+                    continue;
+                }
+                Step::Search => {
+                    run.owners = self.owners().await?;
+                    run.is_searched = true;
+                    continue;
+                }
+                Step::Tell(earlier) if observer.earlier(&earlier) => {
+                    run.approved = earlier.paid;
+                    continue;
+                }
+                Step::Tell(_) => return Err(Error::input("nothing was signed")),
+                Step::Scattered(needed, error) => return Ok(End::Scattered(needed, error)),
+                Step::Again => continue,
+                Step::Wait(obstacle) => obstacle,
+            };
+            if watch.elapsed() >= patience {
+                return Err(obstacle);
+            }
+            self.chain.host().sleep(COINS_INTERVAL).await;
+        }
+    }
+
+    /// Sends a record's latest attempt. The inner error means that the order may be tried afresh.
+    async fn send(
+        &self,
+        run: &mut Run<'_>,
+        mut record: Record,
+        has_others: bool,
+        observer: &mut impl Observer,
+    ) -> Result<Result<Paid, Error>, Error> {
+        let order = run.order;
+        let transaction = self.signed(record.latest().ok_or(Error::Busy)?, order.validator.as_ref()).await?;
+        // Only a proof shows whether an earlier occasion's attempt has succeeded.
+        let wait = if record.is_stale(transaction.txid()) { order.wait.max(COINS_WAIT) } else { order.wait };
+        observer.sending(&transaction);
+        match self.chain.settle(&transaction, record.live(), order.max_fee, wait).await {
+            Ok(Settled::Paid(paid)) => {
+                if has_others && paid.proven.is_some() {
+                    // The payment is made, whether or not this succeeds.
+                    let _ = self.end_defeated(&paid.body).await;
+                }
+                Ok(self.conclude(run, record, paid, observer).await?.ok_or(Error::Busy))
+            }
+            Ok(Settled::Defeated(winner)) => {
+                self.journal.defeat(record).await?;
+                run.unusable.extend(winner.outpoints());
+                // A copy of the wallet may have spent the coin on this very order.
+                run.sightings = None;
+                Ok(Err(rejected(transaction.txid(), &winner)))
+            }
+            Err(error) => {
+                if matches!(error, Error::NotFinal { was_accepted: true, .. }) {
+                    record.facts.stage = Stage::Sent;
+                    let _ = record.save(None).await;
+                }
+                Err(error)
+            }
+        }
+    }
+
+    /// Returns a transaction with all its signatures.
+    pub(crate) async fn signed(&self, attempt: &Transaction, validator: Option<&SecretKey>) -> Result<Transaction, Error> {
+        let mut draft = self.draft_of(vec![attempt.clone()]);
+        self.keys.sign(&mut draft, validator).await?;
+        draft.transactions().first().cloned().ok_or(Error::Busy)
+    }
+
+    /// Reports a record's payment if it is this order's. Returns `None` if it was another
+    /// occasion's, and the caller wants a further one.
+    async fn conclude(
+        &self,
+        run: &Run<'_>,
+        mut record: Record,
+        paid: Paid,
+        observer: &mut impl Observer,
+    ) -> Result<Option<Paid>, Error> {
+        if !record.is_stale(paid.txid) && !run.is_draft {
+            return self.report(record, paid, observer).await.map(Some);
+        }
+        self.journal.prove(&mut record, &paid).await?;
+        let is_wanted_again = run.order.again && run.order.id.is_none();
+        // Without its record, a plain order would be paid again at the next try.
+        if is_wanted_again || run.order.is_once() {
+            self.journal.remove(record).await?;
+        }
+        if is_wanted_again { Ok(None) } else { Err(Error::AlreadyPaid(paid.txid)) }
+    }
+
+    /// Saves a result, shows it, and only then marks it as reported.
+    pub(super) async fn report(&self, mut record: Record, paid: Paid, observer: &mut impl Observer) -> Result<Paid, Error> {
+        let unsaved = |error: Error| Error::NotFinal { txid: paid.txid, reason: error.to_string(), was_accepted: true };
+        if paid.proven.is_none() {
+            record.facts.stage = Stage::Sent;
+        }
+        self.journal.prove(&mut record, &paid).await.map_err(unsaved)?;
+        if is_removed(Mend::ReportLast) {
+            record.report().await?;
+        }
+        observer.paid(&paid);
+        record.report().await.map_err(unsaved)?;
+        // Nothing is awaited from here on: a dropped future would lose a result that counts as reported.
+        if paid.proven.is_some() {
+            drop(self.journal.remove(record));
+        }
+        Ok(paid)
+    }
+
+    /// Ends the records whose coins a final transaction has spent.
+    pub(super) async fn end_defeated(&self, winner: &TransactionBody) -> Result<(), Error> {
+        let mut open = self.journal.lock().await?;
+        let is_defeated = |record: &Record| record.is_idle() && !record.live().is_empty() && defeats(winner, record.live());
+        while let Some(record) = open.take(is_defeated) {
+            self.journal.defeat(record).await?;
+        }
+        Ok(())
+    }
+}

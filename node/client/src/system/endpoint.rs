@@ -1,0 +1,268 @@
+//! One node, reached by HTTP or HTTPS and by WebSocket.
+//!
+//! A cookie file is read again when its password is refused, because a node makes a new one at each
+//! start.
+
+use crate::host::Reply;
+use crate::rpc_failure::{Rejection, RpcFailure};
+use crate::text::{clean_text, printable, read_text};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use jsonrpsee::core::ClientError;
+use jsonrpsee::ws_client::{HeaderMap, HeaderValue, PingConfig, WsClient, WsClientBuilder};
+use rustls::pki_types::CertificateDer;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::time::{Duration, SystemTime};
+use ureq::Agent;
+use ureq::http::header::RETRY_AFTER;
+use ureq::http::{Response, Uri};
+use ureq::tls::{Certificate, TlsConfig};
+
+/// Longest time to establish a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum number of calls in flight on one WebSocket. Further ones wait.
+const CALLS_MAX: usize = 4_096;
+/// Maximum number of unread notifications. Beyond it the subscription ends.
+const NOTIFICATIONS_MAX: usize = 65_536;
+/// Maximum response size in bytes, enough for the history or outputs of a busy address.
+const ANSWER_BYTES_MAX: u32 = 64 * 1024 * 1024;
+
+/// Root certificates of the system, or of `SSL_CERT_FILE`. If there are none, Mozilla's are used.
+static ROOTS: LazyLock<Vec<CertificateDer<'static>>> = LazyLock::new(|| rustls_native_certs::load_native_certs().certs);
+
+/// Returns the TLS settings for HTTP requests to a URL.
+pub(crate) fn tls_for(url: &str) -> TlsConfig {
+    if !url.starts_with("https") || ROOTS.is_empty() {
+        return TlsConfig::default();
+    }
+    TlsConfig::builder().root_certs(ROOTS.iter().map(|root| Certificate::from_der(root)).into()).build()
+}
+
+fn tls_for_socket() -> Result<rustls::ClientConfig, rustls::Error> {
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add_parsable_certificates(ROOTS.iter().cloned());
+    if roots.is_empty() {
+        roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
+    }
+    let builder = rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+    Ok(builder.with_safe_default_protocol_versions()?.with_root_certificates(roots).with_no_client_auth())
+}
+
+/// One node.
+#[derive(Debug)]
+pub(super) struct Endpoint {
+    /// The URL without user and password.
+    pub(super) url: String,
+    agent: Agent,
+    cookie: Option<PathBuf>,
+    authorization: Mutex<Option<HeaderValue>>,
+}
+
+fn basic(credentials: &[u8]) -> Option<HeaderValue> {
+    let mut value = HeaderValue::from_str(&format!("Basic {}", BASE64_STANDARD.encode(credentials))).ok()?;
+    value.set_sensitive(true);
+    Some(value)
+}
+
+/// Returns the delay in `Retry-After`, which holds seconds or a date.
+fn retry_after<B>(response: &Response<B>) -> Option<Duration> {
+    let text = response.headers().get(RETRY_AFTER)?.to_str().ok()?;
+    let date = || httpdate::parse_http_date(text).ok()?.duration_since(SystemTime::now()).ok();
+    text.parse().ok().map(Duration::from_secs).or_else(date)
+}
+
+/// Returns a URL, valid or not, without its user and password.
+fn without_password(url: &str) -> String {
+    let Some((before, host)) = url.rsplit_once('@') else { return url.to_owned() };
+    before.split_once("://").map_or_else(|| format!("…@{host}"), |(scheme, _)| format!("{scheme}://…@{host}"))
+}
+
+impl Endpoint {
+    pub(super) fn new(given: &str, cookie: Option<&Path>) -> Result<Self, RpcFailure> {
+        let malformed = |why: &str| RpcFailure::Url { url: printable(&without_password(given)), why: why.to_owned() };
+        let uri = clean_text(given).parse::<Uri>().map_err(|error| malformed(&error.to_string()))?;
+        let scheme = match uri.scheme_str() {
+            Some("http" | "ws") => "http",
+            Some("https" | "wss") => "https",
+            _ => return Err(malformed("it must begin with http:// or https://")),
+        };
+        let authority = uri.authority().map_or("", |authority| authority.as_str());
+        let (user, host) = authority.rsplit_once('@').map_or((None, authority), |(user, host)| (Some(user), host));
+        if uri.port().is_none() && uri.host() != Some(host) {
+            return Err(malformed("the port is not a number up to 65535"));
+        }
+        let path = uri.path_and_query().map(|path| path.as_str()).filter(|path| *path != "/").unwrap_or_default();
+        let url = format!("{scheme}://{host}{path}");
+        let config = Agent::config_builder().proxy(None).max_redirects(0).http_status_as_error(false);
+        let config = config.timeout_connect(Some(CONNECT_TIMEOUT));
+        let authorization =
+            user.and_then(|user| basic(&percent_encoding::percent_decode_str(user).collect::<Vec<_>>()));
+        let agent = config.tls_config(tls_for(&url)).build().into();
+        Ok(Self { url, agent, cookie: cookie.map(Path::to_owned), authorization: Mutex::new(authorization) })
+    }
+
+    /// Returns the `Authorization` header. The cookie file is read at first, and if `is_stale`.
+    pub(super) fn authorization(&self, is_stale: bool) -> Result<Option<HeaderValue>, RpcFailure> {
+        let mut known = self.authorization.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(cookie) = self.cookie.as_ref().filter(|_| is_stale || known.is_none()) {
+            let unusable =
+                |why: &str| self.forbidden(format!("cannot use the cookie file {}: {why}", cookie.display()));
+            let text = read_text(cookie).map_err(|error| match error.kind() {
+                std::io::ErrorKind::NotFound => RpcFailure::NoCookie(cookie.clone()),
+                _ => unusable(&error.to_string()),
+            })?;
+            if !text.contains(':') || text.trim().contains(char::is_whitespace) {
+                return Err(unusable("it must hold user:password, on one line and nothing else"));
+            }
+            *known = basic(text.trim().as_bytes());
+        }
+        Ok(known.clone())
+    }
+
+    fn forbidden(&self, why: String) -> RpcFailure {
+        RpcFailure::Forbidden { url: self.url.clone(), why }
+    }
+
+    pub(super) fn unreachable(&self, why: impl ToString) -> RpcFailure {
+        RpcFailure::Unreachable { url: self.url.clone(), why: printable(why.to_string().trim_start_matches("io: ")) }
+    }
+
+    /// Sends a request and blocks until it is answered.
+    pub(super) fn post(&self, request: &str, timeout: Duration) -> Result<Reply, RpcFailure> {
+        let post = |authorization: Option<HeaderValue>| {
+            let post = self.agent.post(&self.url).config().timeout_global(Some(timeout)).build();
+            let post = authorization.into_iter().fold(post, |post, value| post.header("authorization", value));
+            let mut response = post.content_type("application/json").send(request)?;
+            let body = response.body_mut().with_config().limit(ANSWER_BYTES_MAX.into()).read_to_vec()?;
+            Ok(Reply { status: response.status().as_u16(), retry_after: retry_after(&response), body })
+        };
+        let mut reply = post(self.authorization(false)?);
+        // The node may have closed a connection that was kept for reuse.
+        if matches!(reply, Err(ureq::Error::Io(_))) {
+            reply = post(self.authorization(false)?);
+        }
+        if matches!(reply, Ok(Reply { status: 401, .. })) && self.cookie.is_some() {
+            reply = post(self.authorization(true)?);
+        }
+        reply.map_err(|error| self.unreachable(error))
+    }
+
+    /// Opens a WebSocket whose calls time out after `timeout`.
+    pub(super) async fn socket(
+        self: &Arc<Self>,
+        ping_interval: Option<Duration>,
+        timeout: Duration,
+    ) -> Result<WsClient, RpcFailure> {
+        let node = Arc::clone(self);
+        let read_files = move || {
+            let tls = node.url.starts_with("https").then(tls_for_socket).transpose();
+            Ok::<_, RpcFailure>((node.authorization(false)?, tls.map_err(|error| node.unreachable(error))?))
+        };
+        let (authorization, tls) =
+            tokio::task::spawn_blocking(read_files).await.map_err(|error| self.unreachable(error))??;
+        let mut headers = HeaderMap::new();
+        headers.extend(authorization.map(|value| (ureq::http::header::AUTHORIZATION, value)));
+        let mut builder = WsClientBuilder::default()
+            .set_headers(headers)
+            // The number of tries: a redirection would carry the password to another server.
+            .max_redirections(1)
+            .connection_timeout(CONNECT_TIMEOUT)
+            .request_timeout(timeout)
+            .max_concurrent_requests(CALLS_MAX)
+            .max_buffer_capacity_per_subscription(NOTIFICATIONS_MAX)
+            .max_response_size(ANSWER_BYTES_MAX);
+        if let Some(interval) = ping_interval {
+            builder = builder.enable_ws_ping(PingConfig::new().ping_interval(interval).inactive_limit(interval * 2));
+        }
+        if let Some(tls) = tls {
+            builder = builder.with_custom_cert_store(tls);
+        }
+        // http becomes ws, and https wss.
+        let opened = tokio::time::timeout(timeout, Box::pin(builder.build(self.url.replacen("http", "ws", 1)))).await;
+        opened.map_err(|error| self.unreachable(error))?.map_err(|error| failure(&self.url, error))
+    }
+}
+
+/// Converts an error of a WebSocket.
+pub(super) fn failure(url: &str, error: ClientError) -> RpcFailure {
+    let ClientError::Call(error) = error else {
+        return RpcFailure::Unreachable { url: url.to_owned(), why: printable(&error.to_string()) };
+    };
+    let data = error.data().and_then(|data| serde_json::from_str(data.get()).ok()).unwrap_or_default();
+    Rejection { code: error.code(), message: printable(error.message()), data }.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::exit::Exit;
+    use crate::{Client, Error};
+    use serde_json::json;
+
+    #[tokio::test]
+    async fn a_node_that_is_not_there_is_unreachable() {
+        let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let client = Client::new(&format!("http://{free}"), None).unwrap();
+        let failure = client.call("getblockcount", json!([])).await.unwrap_err();
+        assert_eq!(failure.exit(), Exit::Unreachable);
+        assert!(failure.to_string().contains(&free.to_string()), "{failure}");
+    }
+
+    #[tokio::test]
+    async fn a_server_that_is_no_node_gets_advice_that_fits() {
+        use std::io::Write as _;
+        let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = server.local_addr().unwrap();
+        std::thread::spawn(move || {
+            let answer = |mut stream: std::net::TcpStream| {
+                stream.peek(&mut [0]).unwrap();
+                stream.write_all(b"HTTP/1.1 405 No\r\nContent-Length: 0\r\n\r\n").unwrap();
+                stream
+            };
+            // The connections stay open, since a close would reset them.
+            server.incoming().flatten().map(answer).collect::<Vec<_>>()
+        });
+        for (scheme, advice) in [("http", "check its port and its path"), ("https", "try http://")] {
+            let client = Client::new(&format!("{scheme}://{address}"), None).unwrap();
+            let failure = client.call("getblockcount", json!([])).await.unwrap_err();
+            assert!(failure.hint().unwrap().contains(advice), "{failure}");
+        }
+    }
+
+    #[test]
+    fn a_cookie_file_with_something_else_is_refused() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("rpc.cookie");
+        std::fs::write(&path, "hello world").unwrap();
+        assert!(matches!(
+            Client::new("http://127.0.0.1:1", Some(&path)),
+            Err(Error::Rpc(RpcFailure::Forbidden { .. }))
+        ));
+        std::fs::write(&path, "__cookie__:abc\n").unwrap();
+        assert!(Client::new("http://127.0.0.1:1", Some(&path)).is_ok());
+    }
+
+    /// Regression test: the message used to blame an unreachable node, although none was contacted.
+    #[test]
+    fn a_missing_cookie_file_is_named() {
+        let Err(Error::Rpc(failure)) = Client::new("http://127.0.0.1:1", Some(Path::new("/none/rpc.cookie"))) else {
+            panic!()
+        };
+        assert_eq!(failure.to_string(), "there is no cookie file /none/rpc.cookie");
+        assert_eq!(failure.exit(), Exit::Unreachable);
+    }
+
+    #[test]
+    fn what_is_not_a_url_is_the_users_mistake() {
+        let Err(Error::Rpc(failure)) = Client::new("localhost:24101", None) else { panic!() };
+        assert_eq!(failure.exit(), Exit::Usage);
+    }
+
+    #[test]
+    fn a_malformed_url_is_shown_without_its_password() {
+        for url in ["ann:secret@host:1", "http://ann:secret@host:port", "http://ann:sec ret@host", "http://ann:se/cret@host"] {
+            let error = Client::new(url, None).unwrap_err().to_string();
+            assert!(error.contains("…@host") && !error.contains("ret"), "{error}");
+        }
+    }
+}

@@ -1,0 +1,242 @@
+//! The operating system as the wallet's [`Host`], and the constructors that depend on it.
+
+mod endpoint;
+mod storage;
+
+pub(crate) use endpoint::tls_for;
+
+use crate::client::CALL_TIMEOUT;
+use crate::host::{Claim, Host, News, Reply, Task};
+use crate::wallet::{PaymentRequest, UnlockedWallet, link_target};
+use crate::{Chain, Client, Error, Invoice, RpcFailure, Wallet};
+use endpoint::Endpoint;
+use jsonrpsee::core::ClientError;
+use jsonrpsee::core::client::{Subscription, SubscriptionClientT};
+use jsonrpsee::rpc_params;
+use jsonrpsee::ws_client::WsClient;
+use serde::de::IgnoredAny;
+use serde_json::json;
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant, UNIX_EPOCH};
+use storage::Storage;
+
+/// Interval between WebSocket pings. A connection that is silent for two of them is dead.
+const PING_INTERVAL: Duration = Duration::from_secs(5);
+/// Time allowed for opening a watcher's subscription. Without one, the watcher polls.
+const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Returns the system's date, in milliseconds since 1970 UTC.
+pub(crate) fn now_ms() -> u64 {
+    u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
+}
+
+type Notify = Box<dyn Fn(&str) + Send + Sync>;
+
+/// HTTP, files and the clocks of this machine.
+pub(crate) struct System {
+    nodes: Vec<Arc<Endpoint>>,
+    storage: Storage,
+    started: Instant,
+    notify: OnceLock<Notify>,
+}
+
+impl fmt::Debug for System {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("System").field("nodes", &self.nodes).finish_non_exhaustive()
+    }
+}
+
+/// A subscription with the socket that carries it.
+struct Socket {
+    events: Subscription<IgnoredAny>,
+    _socket: WsClient,
+}
+
+impl News for Socket {
+    fn next(&mut self) -> Task<'_, bool> {
+        Box::pin(async { self.events.next().await.is_some() })
+    }
+}
+
+impl System {
+    fn node(&self, node: usize) -> Result<&Arc<Endpoint>, RpcFailure> {
+        self.nodes.get(node).ok_or_else(|| RpcFailure::Url { url: String::new(), why: "it is empty".to_owned() })
+    }
+}
+
+impl Host for System {
+    fn post(&self, node: usize, request: String, timeout: Duration) -> Task<'_, Result<Reply, RpcFailure>> {
+        Box::pin(async move {
+            let endpoint = self.node(node)?;
+            let shared = Arc::clone(endpoint);
+            let posted = tokio::task::spawn_blocking(move || shared.post(&request, timeout));
+            posted.await.map_err(|error| endpoint.unreachable(error))?
+        })
+    }
+
+    fn subscribe(&self, node: usize, address: String) -> Task<'_, Option<Box<dyn News>>> {
+        Box::pin(async move {
+            let socket = self.node(node).ok()?.socket(Some(PING_INTERVAL), SUBSCRIBE_TIMEOUT).await.ok()?;
+            let events = socket.subscribe("subscribeaddress", rpc_params![address], "unsubscribeaddress").await.ok()?;
+            Some(Box::new(Socket { events, _socket: socket }) as _)
+        })
+    }
+
+    fn read(&self, file: PathBuf) -> Task<'static, Result<Option<String>, Error>> {
+        self.storage.read(file)
+    }
+
+    fn write(&self, file: PathBuf, text: String) -> Task<'static, Result<(), Error>> {
+        self.storage.write(file, text)
+    }
+
+    fn remove(&self, file: PathBuf) -> Task<'static, Result<(), Error>> {
+        self.storage.remove(file)
+    }
+
+    fn list(&self, directory: PathBuf) -> Task<'static, Result<Vec<String>, Error>> {
+        self.storage.list(directory)
+    }
+
+    fn claim(&self, file: PathBuf, create: bool) -> Task<'static, Result<Option<Box<dyn Claim>>, Error>> {
+        self.storage.claim(file, create)
+    }
+
+    fn resolve(&self, path: PathBuf) -> Task<'static, Result<PathBuf, Error>> {
+        self.storage.run(path, |path| Ok(link_target(path)))
+    }
+
+    fn now_ms(&self) -> u64 {
+        now_ms()
+    }
+
+    fn uptime(&self) -> Duration {
+        self.started.elapsed()
+    }
+
+    fn sleep(&self, duration: Duration) -> Task<'static, ()> {
+        Box::pin(tokio::time::sleep(duration))
+    }
+
+    fn random(&self) -> u64 {
+        rand::random()
+    }
+
+    fn notify(&self, text: &str) {
+        self.notify.get().into_iter().for_each(|notify| notify(text));
+    }
+}
+
+impl Client {
+    /// A client for the node at `url`, with the user and password of a cookie file if one is given.
+    ///
+    /// # Errors
+    /// The URL is malformed, or the cookie file cannot be used.
+    pub fn new(url: &str, cookie: Option<&Path>) -> Result<Self, Error> {
+        Self::waiting(url, cookie, Duration::ZERO)
+    }
+
+    /// Returns a client whose calls may take `wait` longer than the usual 30 seconds.
+    ///
+    /// # Errors
+    /// As [`new`](Self::new).
+    pub fn waiting(url: &str, cookie: Option<&Path>, wait: Duration) -> Result<Self, Error> {
+        let client = Self::with_nodes([(url, cookie)], wait)?;
+        client.endpoint()?.authorization(false)?;
+        Ok(client)
+    }
+
+    /// Returns a client for several nodes, each a URL and a cookie file that need not exist yet.
+    /// Its calls may take `wait` longer than the usual 30 seconds.
+    ///
+    /// # Errors
+    /// There is no node, or a URL is malformed.
+    pub fn with_nodes<'a>(
+        nodes: impl IntoIterator<Item = (&'a str, Option<&'a Path>)>,
+        wait: Duration,
+    ) -> Result<Self, RpcFailure> {
+        let nodes = nodes.into_iter().map(|(url, cookie)| Endpoint::new(url, cookie).map(Arc::new));
+        let nodes: Vec<_> = nodes.collect::<Result<_, _>>()?;
+        let urls = nodes.iter().map(|node| node.url.clone()).collect();
+        let system = System { nodes, storage: Storage::default(), started: Instant::now(), notify: OnceLock::new() };
+        let system = Arc::new(system);
+        let mut client = Self::with_host(Arc::clone(&system) as _, urls)?;
+        client.timeout = CALL_TIMEOUT.saturating_add(wait);
+        client.system = Some(system);
+        Ok(client)
+    }
+
+    /// Sets the function that shows the reason for a delay.
+    pub(crate) fn notifying(self, notify: impl Fn(&str) + Send + Sync + 'static) -> Self {
+        if let Some(system) = &self.system {
+            let _ = system.notify.set(Box::new(notify));
+        }
+        self
+    }
+
+    fn endpoint(&self) -> Result<&Arc<Endpoint>, RpcFailure> {
+        let system = self.system.as_ref().ok_or_else(|| self.unreachable(self.turn(), "this host has no WebSocket"))?;
+        system.node(self.node())
+    }
+
+    /// Opens a WebSocket that closes when the node stops answering pings.
+    ///
+    /// # Errors
+    /// [`RpcFailure`]
+    pub async fn subscriptions(&self) -> Result<WsClient, RpcFailure> {
+        // A call finds a node that answers, renews the cookie, and explains a refusal.
+        self.call("getblockcount", json!([])).await?;
+        self.socket(Some(PING_INTERVAL)).await
+    }
+
+    /// Opens a WebSocket to the present node, for subscriptions and for many calls at once.
+    ///
+    /// # Errors
+    /// [`RpcFailure`]
+    pub async fn socket(&self, ping_interval: Option<Duration>) -> Result<WsClient, RpcFailure> {
+        self.endpoint()?.socket(ping_interval, self.timeout).await
+    }
+
+    /// Converts a transport or node error to a failure.
+    #[must_use]
+    pub fn failure(&self, error: ClientError) -> RpcFailure {
+        endpoint::failure(self.url(), error)
+    }
+}
+
+impl Wallet {
+    /// Returns the wallet of a keystore. It also finds money on addresses that it does not list.
+    ///
+    /// # Errors
+    /// The keystore is for another kind of network, or [`new`](Self::new) fails.
+    pub fn unlocked(chain: Chain, wallet: UnlockedWallet, state: Option<&Path>) -> Result<Self, Error> {
+        if wallet.network != chain.network().kind {
+            return Err(Error::input(format!("the wallet is for {:?}, and the node is not", wallet.network)));
+        }
+        Ok(Self::new(chain, wallet.keys().to_vec(), state)?.with_phrase(wallet.phrase))
+    }
+}
+
+impl Invoice {
+    /// Returns a request that expires after `lifetime`, or never.
+    #[must_use]
+    pub fn new(request: PaymentRequest, lifetime: Option<Duration>) -> Self {
+        Self::issued_at(request, now_ms(), lifetime)
+    }
+
+    /// Returns whether the deadline has passed.
+    #[must_use]
+    pub fn is_expired(&self) -> bool {
+        now_ms() > self.deadline_ms()
+    }
+}
+
+/// A state directory that is removed when it is dropped.
+pub(crate) type Temporary = tempfile::TempDir;
+
+/// Creates the state directory of a wallet that was given none.
+pub(crate) fn temporary() -> Result<Temporary, Error> {
+    Temporary::new().map_err(Error::io("write to", std::env::temp_dir()))
+}

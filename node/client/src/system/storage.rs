@@ -1,0 +1,178 @@
+//! The storage of a [`Host`](crate::host::Host) as files.
+//!
+//! One thread does all operations in the order of their calls, so no async thread waits for a disk.
+
+use crate::Error;
+use crate::host::{Claim, Task};
+use crate::platform::{claim, create_private_directory, sync_directory};
+use crate::text::{decode, read_bytes};
+use crate::wallet::{PrivateFileError, directory_of, replace_private};
+use std::fs::File;
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, mpsc};
+use tokio::sync::oneshot;
+
+type Job = Box<dyn FnOnce() + Send>;
+
+/// The queue of the storage thread, which starts with its first job.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Storage(Arc<OnceLock<mpsc::Sender<Job>>>);
+
+/// A claimed file.
+#[derive(Debug)]
+struct Claimed {
+    storage: Storage,
+    path: PathBuf,
+    /// `None` only while it is dropped.
+    file: Option<Arc<Locked>>,
+}
+
+#[derive(Debug)]
+struct Locked {
+    file: File,
+    /// Whether the file's entry in its directory is known to be durable.
+    is_linked: AtomicBool,
+}
+
+impl Drop for Locked {
+    fn drop(&mut self) {
+        // A child process that is being started shares the descriptor, and would keep the lock.
+        let _ = self.file.unlock();
+    }
+}
+
+/// Returns `None` in place of an error about a missing file.
+fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Creates a private directory with its parents, and makes their entries durable.
+fn create_directory(directory: &Path) -> Result<(), Error> {
+    let is_new = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
+    let new: Vec<&Path> = directory.ancestors().take_while(is_new).collect();
+    let created = if new.is_empty() { Ok(()) } else { create_private_directory(directory) };
+    let synced = created.and_then(|()| new.iter().try_for_each(|path| sync_directory(directory_of(path))));
+    synced.map_err(Error::io("create", directory))
+}
+
+impl Storage {
+    fn queue(&self, job: Job) {
+        let start = || {
+            let (sender, jobs) = mpsc::channel::<Job>();
+            // Without the thread, each job is dropped, and its task fails.
+            let _ = std::thread::Builder::new().name("storage".to_owned()).spawn(|| jobs.into_iter().for_each(|job| job()));
+            sender
+        };
+        let _ = self.0.get_or_init(start).send(job);
+    }
+
+    pub(super) fn run<T: Send + 'static>(
+        &self,
+        path: PathBuf,
+        operation: impl FnOnce(&Path) -> Result<T, Error> + Send + 'static,
+    ) -> Task<'static, Result<T, Error>> {
+        let (sender, result) = oneshot::channel();
+        let lost = Error::io("use", path.clone());
+        self.queue(Box::new(move || drop(sender.send(operation(&path)))));
+        Box::pin(async { result.await.map_err(|_| lost(io::Error::other("the storage thread does not run")))? })
+    }
+
+    pub(super) fn read(&self, file: PathBuf) -> Task<'static, Result<Option<String>, Error>> {
+        self.run(file, |path| {
+            let unreadable = |source| PrivateFileError::Io { action: "read", path: path.to_owned(), source };
+            let bytes = if_present(File::open(path).and_then(read_bytes)).map_err(unreadable)?;
+            // A crash may leave any bytes at the end of a record.
+            let text = |bytes: &[u8]| decode(bytes).map_or_else(|_| String::from_utf8_lossy(bytes).into(), |text| text.to_string());
+            Ok(bytes.map(|bytes| text(&bytes)))
+        })
+    }
+
+    pub(super) fn write(&self, file: PathBuf, text: String) -> Task<'static, Result<(), Error>> {
+        self.run(file, move |path| {
+            create_directory(directory_of(path))?;
+            Ok(replace_private(path, text.as_bytes())?)
+        })
+    }
+
+    pub(super) fn remove(&self, file: PathBuf) -> Task<'static, Result<(), Error>> {
+        self.run(file, |path| {
+            let removed = std::fs::remove_file(path).and_then(|()| sync_directory(directory_of(path)));
+            if_present(removed).map(drop).map_err(Error::io("remove", path))
+        })
+    }
+
+    pub(super) fn list(&self, directory: PathBuf) -> Task<'static, Result<Vec<String>, Error>> {
+        self.run(directory, |path| {
+            let name = |entry: io::Result<std::fs::DirEntry>| Ok(entry?.file_name().to_string_lossy().into_owned());
+            let names = path.read_dir().and_then(|entries| entries.map(name).collect());
+            Ok(if_present(names).map_err(Error::io("read", path))?.unwrap_or_default())
+        })
+    }
+
+    pub(super) fn claim(&self, file: PathBuf, create: bool) -> Task<'static, Result<Option<Box<dyn Claim>>, Error>> {
+        let storage = self.clone();
+        self.run(file, move |path| {
+            if create && !path.exists() {
+                // Each time, because systems remove temporary directories that are idle.
+                create_directory(directory_of(path))?;
+                match File::create_new(path) {
+                    Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(Error::io("create", path)(error)),
+                    _ => {}
+                }
+            }
+            let file = if_present(claim(path)).map_err(Error::io("lock", path))?.flatten();
+            let locked = file.map(|file| Arc::new(Locked { file, is_linked: AtomicBool::new(false) }));
+            Ok(locked.map(|file| Box::new(Claimed { storage, path: path.to_owned(), file: Some(file) }) as _))
+        })
+    }
+}
+
+impl Claim for Claimed {
+    fn append(&self, text: String) -> Task<'static, Result<(), Error>> {
+        let locked = self.file.clone();
+        self.storage.run(self.path.clone(), move |path| {
+            let append = |Locked { file, is_linked }: &Locked| {
+                (&*file).write_all(text.as_bytes())?;
+                file.sync_data()?;
+                if !is_linked.load(Ordering::Relaxed) {
+                    sync_directory(directory_of(path))?;
+                    is_linked.store(true, Ordering::Relaxed);
+                }
+                Ok(())
+            };
+            locked.as_deref().map_or(Ok(()), append).map_err(Error::io("write", path))
+        })
+    }
+}
+
+impl Drop for Claimed {
+    fn drop(&mut self) {
+        let file = self.file.take();
+        self.storage.queue(Box::new(move || drop(file)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn operations_whose_tasks_are_dropped_still_take_effect_in_order() {
+        let (storage, directory) = (Storage::default(), tempfile::tempdir().unwrap());
+        let path = directory.path().join("deep/record");
+        let claim = storage.claim(path.clone(), true).await.unwrap().unwrap();
+        assert!(Storage::default().claim(path.clone(), true).await.unwrap().is_none());
+        ["a", "b"].into_iter().for_each(|text| drop(claim.append(text.to_owned())));
+        drop(claim);
+        assert!(storage.claim(path.clone(), false).await.unwrap().is_some());
+        assert_eq!(storage.read(path.clone()).await.unwrap().as_deref(), Some("ab"));
+        drop(storage.remove(path.clone()));
+        assert!(storage.claim(path.clone(), false).await.unwrap().is_none());
+        assert_eq!(storage.read(path).await.unwrap(), None);
+    }
+}

@@ -1,0 +1,30 @@
+//! Text as editors, shells and `.env` files leave it: small files, flags and environment variables.
+
+#[cfg(not(target_family = "wasm"))]
+mod files;
+
+#[cfg(not(target_family = "wasm"))]
+pub use files::{TEXT_BYTES_MAX, clean_path, read_text};
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use files::{decode, directory_error, read_bytes, read_from};
+
+/// Returns whether a character is white space, or invisible and often copied by accident.
+pub(crate) const fn is_blank(character: char) -> bool {
+    character.is_whitespace() || matches!(character, '\u{feff}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2060}')
+}
+
+/// Replaces control characters, so that a stranger's text cannot steer a terminal or add lines.
+pub(crate) fn printable(text: &str) -> String {
+    text.replace(|character: char| character.is_control() || ('\u{2028}'..='\u{202e}').contains(&character), " ")
+}
+
+/// Removes blanks, line ends and one pair of quotation marks around a value.
+#[must_use]
+pub fn clean_text(text: &str) -> &str {
+    let text = text.trim_matches(is_blank);
+    let pairs = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’')];
+    let inner = pairs
+        .into_iter()
+        .find_map(|(open, close)| text.strip_prefix(open)?.strip_suffix(close).filter(|inner| !inner.contains(close)));
+    inner.unwrap_or(text).trim_matches(is_blank)
+}

@@ -1,0 +1,199 @@
+//! One pass over the transactions since the last one: lists, proves and reports them, oldest first.
+
+use super::delivery::Delivery;
+use super::progress::{Coverage, Progress};
+use super::{Declined, Incoming, Watcher};
+use crate::history::{Entry, Extent, Listing, Query, payers};
+use crate::{Chain, Error};
+use std::collections::{BTreeMap, BTreeSet};
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::transaction::{Lock, Output, TransactionBody};
+
+/// Number of blocks without a payment after which progress is saved anyway, since the node may
+/// prune old blocks.
+const QUIET_BLOCKS: u64 = 100;
+
+/// Returns what a transaction pays to each of the `own` addresses, and whether they signed it.
+///
+/// Change is never income. A wallet puts it last, so an own signer's output counts only if change
+/// follows it.
+fn incomes(body: &TransactionBody, own: &BTreeSet<Owner>) -> (BTreeMap<Owner, Amount>, bool) {
+    let signers: Vec<Owner> = body.signers.iter().map(Owner::from).collect();
+    let is_internal = signers.iter().any(|signer| own.contains(signer));
+    let is_back = |output: &Output| signers.contains(output.lock.owner());
+    let (outputs, has_change) = match body.outputs.split_last() {
+        Some((last, others)) if is_internal && !others.is_empty() && (is_back(last) || own.contains(last.lock.owner())) => {
+            (others, true)
+        }
+        _ => (&body.outputs[..], false),
+    };
+    let mut sums: BTreeMap<Owner, Amount> = BTreeMap::new();
+    for output in outputs.iter().filter(|output| has_change || !is_back(output)) {
+        if let Lock::Address(owner) = output.lock
+            && own.contains(&owner)
+        {
+            let sum = sums.entry(owner).or_default();
+            *sum = Amount(sum.units().saturating_add(output.amount.units()));
+        }
+    }
+    (sums, is_internal)
+}
+
+/// A pass with its network, addresses and receiver.
+pub(super) struct Scan<'a, 'b, R, N> {
+    pub(super) watcher: &'a Watcher,
+    pub(super) chain: &'a Chain,
+    pub(super) progress: &'a mut Progress,
+    pub(super) delivery: &'a mut Delivery<'b, R, N>,
+}
+
+impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut(&str)> Scan<'_, '_, R, N> {
+    /// Lists the transactions of `owners` at the first node that has the blocks from `from` on.
+    async fn list(chain: &Chain, owners: &[Owner], from: u64) -> Result<Listing, Error> {
+        let ask = || async {
+            let listing = chain.list(Query { from: from.max(1), ..Query::new(owners, Extent::ALL) }).await?;
+            chain.ensure_complete(&listing, from, 0).await.map(|()| listing)
+        };
+        chain.client().at_any_node(ask).await
+    }
+
+    /// Reports all payments that a node lists.
+    ///
+    /// # Errors
+    /// [`Error::Behind`] after the pass, if the node may not know the latest payments.
+    pub(super) async fn run(&mut self, owners: &[Owner]) -> Result<(), Error> {
+        let (chain, host) = (self.chain, self.chain.host());
+        let own: BTreeSet<Owner> = owners.iter().copied().collect();
+        self.cover(owners, &own).await?;
+        let listing = Self::list(chain, owners, self.progress.from).await?;
+        let tip = listing.view.info.blocks.0;
+        let saved_from = self.progress.from;
+        for entry in listing.entries.iter().rev().filter(|entry| entry.is_final()) {
+            if self.progress.is_reported(&entry.txid) {
+                self.progress.mark(entry.txid, entry.height);
+                continue;
+            }
+            let (is_delivered, height) = self.report(entry, &own, &own, self.progress.from).await?;
+            self.progress.mark(entry.txid, height);
+            // The list is complete only up to its tip.
+            if entry.height == height {
+                self.progress.reach(height.unwrap_or_default().min(tip.saturating_add(1)));
+            }
+            if is_delivered {
+                self.progress.save(host).await?;
+            }
+        }
+        // At least once per epoch, which also keeps the trusted validators current.
+        if tip >= saved_from.saturating_add(QUIET_BLOCKS.min(chain.genesis().params.epoch_blocks)) {
+            // An invented height would make every later start skip payments.
+            chain.reach(tip).await?;
+            self.progress.reach(tip);
+            self.progress.save(host).await?;
+        }
+        chain.ensure_recent(&listing.view)
+    }
+
+    /// Reports the payments to addresses that have joined the wallet, in blocks that have been passed.
+    async fn cover(&mut self, owners: &[Owner], own: &BTreeSet<Owner>) -> Result<(), Error> {
+        let Some(Coverage { addresses, start }) = self.progress.wallet else { return Ok(()) };
+        if addresses == owners.len() {
+            return Ok(());
+        }
+        if let Some(new) = owners.get(addresses..).filter(|_| addresses > 0) {
+            let listing = match Self::list(self.chain, new, start).await {
+                Err(Error::MissingBlocks { below, .. }) if below <= self.progress.from => {
+                    let count = new.len();
+                    (self.delivery.note)(&format!("payments to {count} new address(es) below block {below} are unknown"));
+                    Self::list(self.chain, new, below).await?
+                }
+                listing => listing?,
+            };
+            if listing.view.info.blocks.0.saturating_add(1) < self.progress.from {
+                let info = &listing.view.info;
+                return Err(Error::Behind { url: listing.view.url.clone(), height: info.blocks.0, time_ms: info.time_ms });
+            }
+            let new = new.iter().copied().collect();
+            for entry in listing.entries.iter().rev().filter(|entry| entry.is_final()) {
+                if entry.height.is_some_and(|height| height < self.progress.from) || self.progress.is_reported(&entry.txid) {
+                    self.report(entry, own, &new, start).await?;
+                }
+            }
+        }
+        self.progress.wallet = Some(Coverage { addresses: owners.len(), start });
+        self.progress.save(self.chain.host()).await
+    }
+
+    /// Proves a transaction and reports its payments to the `wanted` addresses, unless its block is
+    /// below `from`. Returns whether there were any, and the proven height.
+    async fn report(
+        &mut self,
+        entry: &Entry,
+        own: &BTreeSet<Owner>,
+        wanted: &BTreeSet<Owner>,
+        from: u64,
+    ) -> Result<(bool, Option<u64>), Error> {
+        let (chain, txid) = (self.chain, entry.txid);
+        // The list only says which receipts to ask for.
+        let proof = chain.receipt(txid, self.watcher.checkpoint).await?;
+        let (body, height) = (&proof.receipt.payment, proof.proven.height.map(|height| height.0));
+        let (mut sums, internal) = incomes(body, own);
+        sums.retain(|owner, _| wanted.contains(owner));
+        if internal && !self.watcher.internal || height.is_some_and(|height| height < from) {
+            sums.clear();
+        }
+        for (owner, amount) in &sums {
+            let address = chain.address(owner);
+            let payment = Incoming {
+                // A transaction may pay several addresses of a shop.
+                id: format!("{txid}-{address}"),
+                txid,
+                address,
+                amount: *amount,
+                reference: String::from_utf8(body.memo.clone()).ok().filter(|_| !body.signers.is_empty()),
+                memo: hex::encode(&body.memo),
+                payers: payers(body).iter().map(|payer| chain.address(payer)).collect(),
+                height,
+                receipt: proof.receipt.text(),
+                internal,
+            };
+            let name = if self.progress.wallet.is_some() { payment.id.clone() } else { txid.to_string() };
+            self.delivery.deliver(payment, &name).await?;
+        }
+        Ok((!sums.is_empty(), height))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use timecoin_testkit::key;
+
+    #[test]
+    fn change_is_never_income() {
+        let owner = |number| Owner::from(&key(1, number).public());
+        // The signers, the payees in order, and the numbers of those that have income. 1 and 2 are own.
+        let cases: [(&[usize], &[usize], &[usize]); 8] = [
+            (&[9], &[1, 2, 9], &[1, 2]),
+            (&[1], &[9, 1], &[]),
+            (&[1], &[2, 1], &[2]),
+            (&[1, 2], &[2, 1], &[2]),
+            (&[1], &[2], &[2]),
+            // A merge, change that comes first, and change to another own address.
+            (&[1, 2], &[1], &[]),
+            (&[1], &[1, 9], &[]),
+            (&[1], &[9, 2], &[]),
+        ];
+        for (signers, payees, expected) in cases {
+            let body = TransactionBody {
+                inputs: Vec::new(),
+                outputs: payees.iter().map(|to| Output { amount: Amount(5), lock: Lock::Address(owner(*to)) }).collect(),
+                memo: Vec::new(),
+                signers: signers.iter().map(|number| key(1, *number).public()).collect(),
+            };
+            let (sums, is_internal) = incomes(&body, &[owner(1), owner(2)].into());
+            assert_eq!(sums, expected.iter().map(|to| (owner(*to), Amount(5))).collect(), "{signers:?} {payees:?}");
+            assert_eq!(is_internal, signers != [9]);
+        }
+    }
+}
