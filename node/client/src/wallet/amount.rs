@@ -3,7 +3,7 @@
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 
 /// Number of decimal places in a TIME amount.
-const DECIMALS: usize = 8;
+pub(super) const DECIMALS: usize = 8;
 
 /// An error from parsing an amount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -11,7 +11,7 @@ pub enum AmountError {
     /// Something other than digits, one point, and the suffix `u`.
     #[error("not an amount: write TIME like 1.5, or whole units like 150000000u")]
     Malformed,
-    /// More than eight decimals: there is nothing smaller than a unit.
+    /// A digit other than 0 after the eighth decimal: there is nothing smaller than a unit.
     #[error("an amount has at most {DECIMALS} decimals; the smallest is 0.00000001 TIME (1u)")]
     TooPrecise,
     /// Above the 64-bit range of units.
@@ -19,7 +19,9 @@ pub enum AmountError {
     TooLarge,
 }
 
-/// Parses `12`, `1.5`, `0.00000001` (TIME) or `150000000u` (units).
+/// Parses `12`, `1.5`, `.5`, `5.`, `0.00000001` (TIME) or `150000000u` (units).
+///
+/// Any number of zeros may follow the last decimal.
 ///
 /// # Errors
 /// [`AmountError`]; nothing is rounded.
@@ -27,13 +29,17 @@ pub fn parse_amount(text: &str) -> Result<Amount, AmountError> {
     if let Some(units) = text.strip_suffix('u') {
         return digits(units).map(Amount);
     }
-    let (whole, fraction) = text.split_once('.').unwrap_or((text, "0"));
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+    if whole.is_empty() && fraction.is_empty() {
+        return Err(AmountError::Malformed);
+    }
+    let fraction = fraction.trim_end_matches('0');
     if fraction.len() > DECIMALS && fraction.bytes().all(|byte| byte.is_ascii_digit()) {
         return Err(AmountError::TooPrecise);
     }
-    let whole = digits(whole)?.checked_mul(UNITS_PER_TIME).ok_or(AmountError::TooLarge)?;
-    let fraction = digits(&format!("{fraction:0<DECIMALS$}"))
-        .and_then(|units| if fraction.is_empty() { Err(AmountError::Malformed) } else { Ok(units) })?;
+    let whole = if whole.is_empty() { 0 } else { digits(whole)? };
+    let whole = whole.checked_mul(UNITS_PER_TIME).ok_or(AmountError::TooLarge)?;
+    let fraction = digits(&format!("{fraction:0<DECIMALS$}"))?;
     whole.checked_add(fraction).map(Amount).ok_or(AmountError::TooLarge)
 }
 
@@ -78,8 +84,18 @@ mod tests {
     }
 
     #[test]
+    fn zeros_around_the_point_may_be_missing_or_in_excess() {
+        for (text, units) in [(".5", 50_000_000), ("5.", 500_000_000), (".0", 0), ("0.000000010000000000", 1)] {
+            assert_eq!(parse_amount(text), Ok(Amount(units)), "{text}");
+        }
+        assert_eq!(parse_amount("1.000000000000000010"), Err(AmountError::TooPrecise));
+    }
+
+    #[test]
     fn what_is_not_an_amount_is_refused() {
-        for text in ["", ".", "1.", ".5", "-1", "+1", "1e3", "1,5", " 1", "1 ", "0x10", "u", "1.5u", "1.2.3", "१"] {
+        for text in
+            ["", ".", "..", ".u", "1.0.0", "-1", "+1", "1e3", "1,5", " 1", "1 ", "0x10", "u", "1.5u", "1.2.3", "१"]
+        {
             assert_eq!(parse_amount(text), Err(AmountError::Malformed), "{text:?}");
         }
     }

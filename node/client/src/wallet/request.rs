@@ -94,10 +94,20 @@ impl fmt::Display for PaymentRequest {
     }
 }
 
-/// Removes the blanks, quotation marks and angle brackets that mail puts around links.
+/// Removes the fragment, and the blanks, quotation marks and angle brackets that mail puts around links.
 fn bare(link: &str) -> &str {
     let link = clean_text(link);
-    link.strip_prefix('<').and_then(|link| link.strip_suffix('>')).unwrap_or(link)
+    let link = link.strip_prefix('<').and_then(|link| link.strip_suffix('>')).unwrap_or(link);
+    let mut cuts = link.match_indices('#').map(|(at, _)| link.split_at(at));
+    cuts.find(|(before, after)| !is_character_reference(before, after)).map_or(link, |(before, _)| before)
+}
+
+/// Returns whether the `#` that begins `after` is part of an HTML reference such as `&#38;`.
+fn is_character_reference(before: &str, after: &str) -> bool {
+    let follows_ampersand = ["&", "&amp;", "&#38;", "\\u0026"].iter().any(|ampersand| before.ends_with(ampersand));
+    let number = after.strip_prefix('#').unwrap_or(after).trim_start_matches(['x', 'X']);
+    let rest = number.trim_start_matches(|c: char| c.is_ascii_hexdigit());
+    follows_ampersand && rest.len() < number.len() && rest.starts_with(';')
 }
 
 /// Returns the names and encoded values in a link, also if it was copied from HTML or JSON source.
@@ -180,10 +190,26 @@ mod tests {
 
     #[test]
     fn links_copied_from_html_json_or_mail_keep_their_reference() {
-        for and in ["&amp;", "&amp;amp;", "&#38;", "\\u0026"] {
+        for and in ["&amp;", "&amp;amp;", "&#38;", "&#038;", "&#x26;", "&amp;#38;", "\\u0026"] {
             let link = format!(" <timecoin://{ADDRESS}?amount=1{and}reference=a>\r\n");
             assert_eq!(link.parse(), read("?amount=1&reference=a"), "{link}");
         }
+    }
+
+    #[test]
+    fn a_fragment_is_no_part_of_the_request() {
+        for rest in ["", "?amount=1", "?reference=a", "?amount=1&#38;reference=a", "?reference=a&"] {
+            for fragment in ["#", "#top", "#top?amount=2&label=b"] {
+                assert_eq!(read(&format!("{rest}{fragment}")).unwrap(), read(rest).unwrap(), "{rest}{fragment}");
+            }
+        }
+        assert_eq!(read("?reference=a%2317#38;").unwrap().reference, "a#17");
+        assert_eq!(link_parameters("x?time=1&exp=60#top").collect::<Vec<_>>(), [("time", "1"), ("exp", "60")]);
+    }
+
+    #[test]
+    fn an_amount_may_begin_with_its_point() {
+        assert_eq!(read("?amount=.5").unwrap().amount, Some(Amount(50_000_000)));
     }
 
     proptest! {
