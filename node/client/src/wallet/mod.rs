@@ -22,7 +22,7 @@ pub use build::{BuildError, Payment, Plan, bond, pay, withdraw};
 pub use coins::{Coin, Selection, SelectionError};
 pub use keyfile::{create_key, read_key};
 pub use keystore::{Keystore, KeystoreError, UnlockedWallet};
-pub use payees::{PAYEES_MAX, PayeesError, parse_payees};
+pub use payees::{PAYEES_MAX, PayeeList, PayeesError, parse_payees, read_payees};
 pub use phrase::{COIN_TYPE_MAINNET, COIN_TYPE_TEST, Phrase, PhraseError, path_text};
 pub use private_file::{
     PrivateFileError, create_private, directory_of, read_private, read_private_text, replace_private, state_beside,

@@ -1,0 +1,112 @@
+//! Lists of payees in CSV, as spreadsheets and people save them.
+//!
+//! A row that might be a payment is never skipped, and an amount is never guessed. `table` splits
+//! the text into cells, `column` finds the amounts with the help of `titles` and `currency`, and
+//! `number` reads them.
+
+mod column;
+mod currency;
+mod number;
+mod table;
+#[cfg(test)]
+mod tests;
+mod titles;
+mod words;
+
+use super::{BuildError, read_address};
+use column::AmountColumn;
+use number::{DECIMAL_MARKS, is_number, read_amount, with_mark};
+use table::{Row, Table, is_address};
+use timecoin_protocol::address::{AddressError, NetworkKind, Owner};
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::bounds::{DUST_UNITS, OUTPUTS_MAX};
+
+/// Maximum number of payees of one payment. One more output is for the change.
+pub const PAYEES_MAX: usize = OUTPUTS_MAX - 1;
+
+/// A defect in a list of payees.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}: {reason}")]
+pub struct PayeesError {
+    /// Line number, from 1.
+    pub line: usize,
+    /// The defect and its remedy.
+    pub reason: String,
+}
+
+/// The payments in a list, and the columns that were used and ignored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PayeeList {
+    /// The payees and their amounts, in the order of the list.
+    pub payees: Vec<(Owner, Amount)>,
+    /// The column of the amounts, for people: `column 3 ("Wage")`, or `column 3` without a title.
+    pub amount_column: String,
+    /// The non-empty columns that hold neither addresses nor the amounts, such as `column 1 ("Id")`.
+    pub ignored_columns: Vec<String>,
+}
+
+/// Returns the payees of a list, as [`read_payees`] does if no column is named.
+///
+/// # Errors
+/// A row is wrong, or the list is ambiguous.
+pub fn parse_payees(text: &str, network: NetworkKind) -> Result<Vec<(Owner, Amount)>, PayeesError> {
+    read_payees(text, network, None).map(|list| list.payees)
+}
+
+/// Reads a list with one address and one amount in TIME per row.
+///
+/// Cells are separated by tabs, semicolons, bars, commas or spaces. Titles, notes, empty rows and
+/// other columns are allowed. A row "Total" must match the sum.
+///
+/// `amount_column` is a title in any case, or a number from 1. It states that the column holds
+/// amounts in TIME, whatever the titles and the other columns suggest.
+///
+/// # Errors
+/// A row is wrong or ambiguous. Without `amount_column` also: several columns could hold the
+/// amounts, a title says that its numbers are no amounts, or the list points to another currency.
+pub fn read_payees(text: &str, network: NetworkKind, amount_column: Option<&str>) -> Result<PayeeList, PayeesError> {
+    let table = Table::read(text)?;
+    let amounts = match amount_column {
+        Some(name) => AmountColumn::named(&table, name)?,
+        None => AmountColumn::find(&table)?,
+    };
+    let column = amounts.index;
+    // The decimal marks that fit every amount. Two that fit must agree on each value.
+    let fits = |mark: &char| table.cells(column).all(|cell| with_mark(cell, *mark).is_some());
+    let marks: Vec<char> = DECIMAL_MARKS.into_iter().filter(fits).collect();
+    let amount_of = |row: &Row| read_amount(row.cell(column), &marks).map_err(|reason| row.error(reason));
+
+    let mut payees: Vec<(Owner, Amount)> = Vec::new();
+    for row in table.rows.iter().filter(|row| row.may_pay(column)) {
+        if row.cells.iter().any(|cell| cell.contains('\n') && cell.to_lowercase().contains("time1")) {
+            return Err(row.error("a quotation mark is not closed, and hides the rows below"));
+        }
+        if row.cell(0).starts_with('#') && !is_number(row.cell(0)) && row.is_payment() {
+            return Err(row.error("the row begins with #; delete the row, or the # to pay it"));
+        }
+        let address = match row.columns(is_address)[..] {
+            [address] => row.cell(address),
+            [] if row.cells.iter().any(|cell| words::has_word(cell, "total sum")) => {
+                if Some(amount_of(row)?) != Amount::checked_sum(payees.iter().map(|(_, amount)| *amount)) {
+                    return Err(row.error("the total is not the sum of the rows above"));
+                }
+                continue;
+            }
+            _ => return Err(row.error("expected exactly one TimeCoin address, in a cell of its own")),
+        };
+        let (owner, found) = read_address(address).map_err(|error| row.error(error))?;
+        if found != network {
+            return Err(row.error(AddressError::Network { found, expected: network }));
+        }
+        amounts.check_row(&table, row)?;
+        let amount = amount_of(row)?;
+        if amount.units() < DUST_UNITS {
+            return Err(row.error(BuildError::Dust(amount)));
+        }
+        payees.push((owner, amount));
+    }
+    let ignored = table.data_columns().filter(|other| *other != column);
+    let ignored_columns = ignored.map(|other| table.describe(other)).collect();
+    Ok(PayeeList { payees, amount_column: table.describe(column), ignored_columns })
+}
