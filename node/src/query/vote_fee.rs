@@ -5,7 +5,6 @@ use crate::view::View;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::ledger::fee_at;
 use timecoin_protocol::transaction::Transaction;
 
 /// Advice for an admitted payment with a [`Shortfall`].
@@ -26,8 +25,9 @@ impl Shortfall {
         let gauges = view.gauges.load();
         // The rate is also missing before the first turn.
         let Some(rate) = gauges.vote_rate else { return (gauges.pool_transactions > 0).then_some(Self::Room) };
-        let needed = fee_at(rate, transaction.encoded_len(), transaction.body.new_outputs());
-        (rate > view.state.load().fee_rate && fee < needed).then_some(Self::Fee(needed))
+        let state = view.state.load();
+        let needed = state.rules.limits().fee_at(rate, transaction.encoded_len(), transaction.body.new_outputs());
+        (rate > state.fee_rate && fee < needed).then_some(Self::Fee(needed))
     }
 
     /// Returns the shortfall of a payment in the pool that still needs Prepare votes.

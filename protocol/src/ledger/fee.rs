@@ -9,6 +9,8 @@ use crate::transaction::{Lock, OutPoint, TransactionBody};
 
 /// Returns a transaction's priced size in bytes: its encoded size, plus a surcharge for each output
 /// in excess of the inputs (L-5).
+///
+/// Uses the first rule set. [`Limits::priced_bytes`] follows the rules in force.
 #[must_use]
 pub const fn priced_bytes(bytes: usize, new_outputs: usize) -> u64 {
     RuleSet::FIRST.limits().priced_bytes(bytes, new_outputs)
@@ -16,9 +18,11 @@ pub const fn priced_bytes(bytes: usize, new_outputs: usize) -> u64 {
 
 /// Returns the fee of a transaction of `bytes` bytes that has `new_outputs` more outputs than
 /// inputs, at a fee rate (L-5).
+///
+/// Uses the first rule set. [`Limits::fee_at`] follows the rules in force.
 #[must_use]
 pub fn fee_at(rate: u64, bytes: usize, new_outputs: usize) -> Amount {
-    Amount(priced_bytes(bytes, new_outputs).saturating_mul(rate))
+    RuleSet::FIRST.limits().fee_at(rate, bytes, new_outputs)
 }
 
 /// Returns the highest fee that wallets sign and nodes accept over RPC by default: ten times the
@@ -31,10 +35,11 @@ pub fn fee_ceiling(asked: Amount) -> Amount {
 }
 
 /// Returns a transaction's fee rate, in thousandths of a unit per priced byte.
+///
+/// Uses the first rule set. [`Limits::fee_rate_milli`] follows the rules in force.
 #[must_use]
 pub fn fee_rate_milli(fee: Amount, bytes: usize, new_outputs: usize) -> u64 {
-    let milli = u128::from(fee.units()) * 1_000 / u128::from(priced_bytes(bytes, new_outputs));
-    u64::try_from(milli).unwrap_or(u64::MAX)
+    RuleSet::FIRST.limits().fee_rate_milli(fee, bytes, new_outputs)
 }
 
 /// Size and fee of a transaction that passed [`form`](super::form).
@@ -56,7 +61,7 @@ pub(super) fn check_fee(body: &TransactionBody, bytes: usize, state: &ChainState
     let left = inputs.checked_sub(outputs).ok_or(TransactionError::OutputsAboveInputs { inputs, outputs })?;
     let burned = burned_by(body, state);
     let (rate, new_outputs) = (state.fee_rate, body.new_outputs());
-    let needed = Amount(state.rules.limits().priced_bytes(bytes, new_outputs).saturating_mul(rate));
+    let needed = state.rules.limits().fee_at(rate, bytes, new_outputs);
     match left.checked_sub(burned) {
         Some(fee) if fee >= needed => Ok(Form { bytes, fee, burned }),
         _ if burned > Amount(0) => Err(TransactionError::Unburned { left, burned, fee: needed }),
@@ -94,6 +99,20 @@ impl Limits {
     pub const fn priced_bytes(&self, bytes: usize, new_outputs: usize) -> u64 {
         let own = if bytes as u64 > self.priced_bytes_min { bytes as u64 } else { self.priced_bytes_min };
         own.saturating_add((new_outputs as u64).saturating_mul(self.priced_bytes_per_new_output))
+    }
+
+    /// Returns the fee under these rules of a transaction of `bytes` bytes that has `new_outputs` more
+    /// outputs than inputs, at a fee rate (L-5).
+    #[must_use]
+    pub const fn fee_at(&self, rate: u64, bytes: usize, new_outputs: usize) -> Amount {
+        Amount(self.priced_bytes(bytes, new_outputs).saturating_mul(rate))
+    }
+
+    /// Returns a transaction's fee rate under these rules, in thousandths of a unit per priced byte.
+    #[must_use]
+    pub fn fee_rate_milli(&self, fee: Amount, bytes: usize, new_outputs: usize) -> u64 {
+        let milli = u128::from(fee.units()) * 1_000 / u128::from(self.priced_bytes(bytes, new_outputs).max(1));
+        u64::try_from(milli).unwrap_or(u64::MAX)
     }
 
     /// Returns the minimum fee rate after an epoch with `bytes` bytes of transfers in `blocks`

@@ -222,6 +222,16 @@ fn a_large_transaction_pays_for_its_bytes() {
     );
 }
 
+/// Covers fees (L-5).
+#[test]
+fn fees_follow_the_prices_of_the_given_limits() {
+    let mut limits = *timecoin_protocol::rules::RuleSet::FIRST.limits();
+    assert_eq!(limits.fee_at(3, 250, 1), fee_at(3, 250, 1));
+    (limits.priced_bytes_min, limits.priced_bytes_per_new_output) = (300, 50);
+    assert_eq!([250, 400].map(|bytes| limits.fee_at(3, bytes, 2)), [Amount(1_200), Amount(1_500)]);
+    assert_eq!(limits.fee_rate_milli(Amount(1_000), 250, 2), 2_500);
+}
+
 /// Regression test (L-5): 0.17 TIME bought half a million dust outputs, which every node must keep.
 #[test]
 fn outputs_beyond_the_number_of_inputs_have_a_price() {

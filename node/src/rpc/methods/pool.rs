@@ -8,11 +8,8 @@ use crate::rpc::params::Verbosity;
 use crate::view::PoolEntry;
 use timecoin_api::{self as api, FeeEstimate, MinimumFees, Pool, PoolInfo};
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::bounds::{
-    BLOCK_BYTES_MAX, BLOCK_TRANSACTIONS_MAX, PRICED_BYTES_MIN, PRICED_BYTES_PER_NEW_OUTPUT, TRANSACTION_BYTES_MAX,
-};
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::ledger::{fee_at, fee_rate_milli, priced_bytes};
+use timecoin_protocol::rules::Limits;
 
 methods![
     Method {
@@ -80,10 +77,11 @@ fn mempool_info(context: &Context, _: &Args) -> Result<PoolInfo, RpcError> {
 /// Returns the minimum fees for a payment sent now (L-5, L-11).
 pub(super) fn minimum_fees(context: &Context) -> MinimumFees {
     let rate = fee_rate(context);
+    let limits = context.view.state.load().rules.limits();
     MinimumFees {
-        minfee: Amount(rate.saturating_mul(PRICED_BYTES_MIN)),
+        minfee: Amount(rate.saturating_mul(limits.priced_bytes_min)),
         minfee_per_byte: Amount(rate),
-        minfee_per_new_output: Amount(rate.saturating_mul(PRICED_BYTES_PER_NEW_OUTPUT)),
+        minfee_per_new_output: Amount(rate.saturating_mul(limits.priced_bytes_per_new_output)),
         _more: (),
     }
 }
@@ -130,28 +128,29 @@ fn pool_entry(context: &Context, entry: &PoolEntry) -> api::PoolEntry {
 }
 
 fn estimate_fee(context: &Context, args: &Args) -> Result<FeeEstimate, RpcError> {
-    let size = args.count("bytes", USUAL_TRANSACTION_BYTES, TRANSACTION_BYTES_MAX as u64)?;
+    let limits = context.view.state.load().rules.limits();
+    let size = args.count("bytes", USUAL_TRANSACTION_BYTES, limits.transaction_bytes_max as u64)?;
     let rate = |entry: &PoolEntry| {
-        fee_rate_milli(entry.admitted.fee, entry.admitted.bytes, entry.transaction.body.new_outputs())
+        limits.fee_rate_milli(entry.admitted.fee, entry.admitted.bytes, entry.transaction.body.new_outputs())
     };
     let waiting = context.view.pool.iter().map(|entry| (rate(&entry), entry.admitted.bytes)).collect();
     let least = fee_rate(context);
-    let rate_milli = rate_to_beat_milli(waiting, size).max(least.saturating_mul(1_000));
-    let minimum = fee_at(least, size, 1); // a payment with change from one coin
+    let rate_milli = rate_to_beat_milli(limits, waiting, size).max(least.saturating_mul(1_000));
+    let minimum = limits.fee_at(least, size, 1); // a payment with change from one coin
     // Round up, so that the fee never falls just short of the rate.
-    let fee = rate_milli.saturating_mul(priced_bytes(size, 1)).div_ceil(1_000);
+    let fee = rate_milli.saturating_mul(limits.priced_bytes(size, 1)).div_ceil(1_000);
     Ok(FeeEstimate { fee: Amount(fee), minimum, fee_per_byte_milli: Amount(rate_milli), bytes: size as u64, _more: () })
 }
 
 /// Returns the fee rate that gets `size` bytes into the next block, in thousandths of a unit per
 /// byte. If the block is full, this is just above the best rate that does not fit. `waiting` holds
 /// each transaction's fee rate and size.
-fn rate_to_beat_milli(mut waiting: Vec<(u64, usize)>, size: usize) -> u64 {
+fn rate_to_beat_milli(limits: &Limits, mut waiting: Vec<(u64, usize)>, size: usize) -> u64 {
     waiting.sort_unstable_by_key(|(rate_milli, _)| std::cmp::Reverse(*rate_milli));
     let mut used = size;
     for (at, (rate_milli, bytes)) in waiting.iter().enumerate() {
         used = used.saturating_add(*bytes);
-        if used > BLOCK_BYTES_MAX || at + 1 >= BLOCK_TRANSACTIONS_MAX {
+        if used > limits.block_bytes_max || at + 1 >= limits.block_transactions_max {
             return rate_milli.saturating_add(1);
         }
     }
@@ -161,18 +160,21 @@ fn rate_to_beat_milli(mut waiting: Vec<(u64, usize)>, size: usize) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use timecoin_protocol::rules::RuleSet;
+
+    const LIMITS: &Limits = RuleSet::FIRST.limits();
 
     #[test]
     fn while_there_is_room_no_rate_has_to_be_beaten() {
-        assert_eq!(rate_to_beat_milli(Vec::new(), 250), 0);
-        assert_eq!(rate_to_beat_milli(vec![(4_000_000, 250); 100], 250), 0);
+        assert_eq!(rate_to_beat_milli(LIMITS, Vec::new(), 250), 0);
+        assert_eq!(rate_to_beat_milli(LIMITS, vec![(4_000_000, 250); 100], 250), 0);
     }
 
     #[test]
     fn when_the_next_block_is_full_the_last_that_fits_must_be_beaten() {
-        let crowd = BLOCK_BYTES_MAX / 1_000 + 10;
+        let crowd = LIMITS.block_bytes_max / 1_000 + 10;
         let mut waiting = vec![(5_000, 1_000); crowd];
         waiting.extend(vec![(2_000, 1_000); 50]);
-        assert_eq!(rate_to_beat_milli(waiting, 250), 5_001);
+        assert_eq!(rate_to_beat_milli(LIMITS, waiting, 250), 5_001);
     }
 }

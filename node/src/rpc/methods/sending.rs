@@ -18,7 +18,7 @@ use timecoin_protocol::bounds::TRANSACTION_BYTES_MAX;
 use timecoin_protocol::codec::decode;
 use timecoin_protocol::engine::Refusal;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::ledger::{fee_at, fee_ceiling};
+use timecoin_protocol::ledger::fee_ceiling;
 use timecoin_protocol::transaction::Transaction;
 
 const FEE_TOO_HIGH: &str = "fee-too-high";
@@ -46,7 +46,8 @@ pub(super) async fn send_and_wait(context: Arc<Context>, args: Args) -> Result<F
 
 /// Returns the highest fee that is accepted for a transaction.
 fn fee_limit(context: &Context, transaction: &Transaction, max_fee: Option<Amount>) -> Amount {
-    let required = || fee_at(fee_rate(context), transaction.encoded_len(), transaction.body.new_outputs());
+    let limits = context.view.state.load().rules.limits();
+    let required = || limits.fee_at(fee_rate(context), transaction.encoded_len(), transaction.body.new_outputs());
     max_fee.unwrap_or_else(|| fee_ceiling(required()))
 }
 

@@ -10,7 +10,7 @@ use crate::engine::context::StepContext;
 use crate::finality::Phase;
 use crate::hash::Txid;
 use crate::keys::Verified;
-use crate::ledger::{TransactionError, Transfer, check_transfer, fee_rate_milli, policy};
+use crate::ledger::{TransactionError, Transfer, check_transfer, policy};
 use crate::transaction::{OutPoint, Transaction};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -36,6 +36,7 @@ type Admission = Result<Admitted, Refusal>;
 /// The place that a transaction would take in the pool.
 struct Place {
     admitted: Admitted,
+    rate_milli: u64,
     parents: BTreeSet<Txid>,
     depth: usize,
     /// Cheaper payments that must make room.
@@ -99,12 +100,13 @@ impl Payments {
     }
 
     fn enter(&mut self, transaction: &Arc<Transaction>, place: Place, cx: &mut StepContext<'_>) -> Admitted {
-        let Place { admitted, parents, depth, evict } = place;
+        let Place { admitted, rate_milli, parents, depth, evict } = place;
         let txid = admitted.txid;
         evict.iter().for_each(|victim| self.drop_family(victim, &RejectReason::Evicted, cx));
         self.pool.insert(Entry {
             transaction: Arc::clone(transaction),
             fee: admitted.fee,
+            rate_milli,
             number: 0,
             admitted_at: cx.now,
             stage: Stage::Waiting,
@@ -157,10 +159,11 @@ impl Payments {
         if is_limited && depth > ANCESTORS_MAX {
             return Err(Refusal::ChainTooLong { max: ANCESTORS_MAX });
         }
-        let worth = (self.pool.are_final(&parents), fee_rate_milli(fee, bytes, body.new_outputs()));
+        let rate_milli = cx.chain.state.rules.limits().fee_rate_milli(fee, bytes, body.new_outputs());
+        let worth = (self.pool.are_final(&parents), rate_milli);
         let evict = if is_limited { self.room_for(transaction, worth, &parents, cx.tuning)? } else { Vec::new() };
         let conflict = self.pool.conflicts(transaction).first().copied();
-        Ok(Place { admitted: Admitted { txid, fee, bytes, conflict }, parents, depth, evict })
+        Ok(Place { admitted: Admitted { txid, fee, bytes, conflict }, rate_milli, parents, depth, evict })
     }
 
     /// Checks a transaction against the UTXO set and the outputs of the pool.

@@ -92,7 +92,7 @@ impl Payments {
         if !cx.may_vote() || self.pool.locked_conflict(&entry.transaction).is_some() {
             return; // the epoch is sealed (E-4), or an input is locked (F-1)
         }
-        if !policy::buys_vote(entry.rate_milli(), self.vote_rate(cx.chain, cx.tuning)) {
+        if !policy::buys_vote(entry.rate_milli, self.vote_rate(cx.chain, cx.tuning)) {
             self.pool.edit(txid, |entry| entry.is_underpaid = true); // room is short (P-6)
             return;
         }

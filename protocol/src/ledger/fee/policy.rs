@@ -1,9 +1,8 @@
 //! The pool's fee policy (`SPEC.md` P-6, N-17). Nodes need not agree on it: it can delay a payment,
 //! but never makes a block invalid.
 
-use super::fee_at;
 use crate::amount::Amount;
-use crate::bounds::FEE_RATE_MIN;
+use crate::rules::RuleSet;
 
 /// Doublings of the required fee rate while the priced part of a [`Room`] fills.
 const VOTE_RATE_DOUBLINGS: usize = 10;
@@ -39,7 +38,9 @@ pub(crate) fn buys_vote(rate_milli: u64, vote_rate: Option<u64>) -> bool {
     vote_rate.is_some_and(|rate| rate_milli >= rate.saturating_mul(1_000))
 }
 
-/// Returns whether a fee suffices in the cheapest epoch, so an honest peer may have relayed it.
+/// Returns whether a fee suffices in the cheapest epoch of any rule set, so an honest peer may have
+/// relayed it.
 pub(crate) fn could_suffice(fee: Amount, bytes: usize, new_outputs: usize) -> bool {
-    fee >= fee_at(FEE_RATE_MIN, bytes, new_outputs)
+    let sets = core::iter::successors(Some(RuleSet::FIRST), |set| set.next());
+    sets.map(RuleSet::limits).any(|limits| fee >= limits.fee_at(limits.fee_rate_min, bytes, new_outputs))
 }

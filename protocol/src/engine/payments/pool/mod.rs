@@ -73,11 +73,11 @@ impl Totals {
             apply(&mut self.voted, 1);
             apply(&mut self.voted_bytes, entry.transaction.encoded_len());
         } else if entry.children.is_empty() {
-            let key = ((entry.stage == Stage::Open, entry.rate_milli()), Reverse(entry.number));
+            let key = ((entry.stage == Stage::Open, entry.rate_milli), Reverse(entry.number));
             set(&mut self.evictable, key, is_added.then(|| entry.transaction.txid()));
         }
         if entry.is_underpaid && entry.stage == Stage::Open {
-            let key = (entry.rate_milli(), Reverse(entry.number));
+            let key = (entry.rate_milli, Reverse(entry.number));
             set(&mut self.underpaid, key, is_added.then(|| entry.transaction.txid()));
         }
     }

@@ -7,7 +7,6 @@ use crate::engine::comparing::Unhashed;
 use crate::finality::Tally;
 use crate::hash::Txid;
 use crate::keys::Verified;
-use crate::ledger::fee_rate_milli;
 use crate::snow::Snowball;
 use crate::transaction::{OutPoint, Transaction};
 use alloc::boxed::Box;
@@ -38,6 +37,8 @@ pub(in crate::engine) type Worth = (bool, u64);
 pub(in crate::engine) struct Entry {
     pub transaction: Arc<Transaction>,
     pub fee: Amount,
+    /// Fee rate under the rules at admission, in thousandths of a unit per priced byte.
+    pub rate_milli: u64,
     /// Position in the order of admission, in which parents precede their children.
     pub number: u64,
     pub admitted_at: Time,
@@ -57,13 +58,6 @@ pub(in crate::engine) struct Entry {
     pub is_underpaid: bool,
     /// Whether a user of this node submitted the payment.
     pub is_local: Unhashed<bool>,
-}
-
-impl Entry {
-    /// Returns the fee rate, in thousandths of a unit per byte.
-    pub fn rate_milli(&self) -> u64 {
-        fee_rate_milli(self.fee, self.transaction.encoded_len(), self.transaction.body.new_outputs())
-    }
 }
 
 /// A transaction that waits for an unknown parent (P-2).
