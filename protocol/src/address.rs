@@ -83,17 +83,16 @@ pub fn address_text(owner: &Owner, network: NetworkKind) -> String {
 /// [`AddressError`] says what is wrong with the text.
 pub fn parse_any_address(text: &str) -> Result<(Owner, NetworkKind), AddressError> {
     let checked = CheckedHrpstring::new::<Bech32m>(text).map_err(|_| AddressError::Checksum)?;
-    let prefix = checked.hrp().to_lowercase();
-    let network = NETWORKS.into_iter().find(|network| network.prefix() == prefix).ok_or(AddressError::Prefix)?;
+    let prefix = checked.hrp();
+    let has_prefix = |network: &NetworkKind| network.prefix().as_bytes().eq_ignore_ascii_case(prefix.as_bytes());
+    let network = NETWORKS.into_iter().find(has_prefix).ok_or(AddressError::Prefix)?;
     let mut bytes = checked.byte_iter();
     if bytes.next() != Some(VERSION) || bytes.len() != size_of::<Owner>() {
         return Err(AddressError::Version);
     }
     let owner = Owner(first_bytes(bytes));
     // bech32m ignores padding bits, but each owner must have exactly one address.
-    if !address_text(&owner, network).eq_ignore_ascii_case(text) {
-        return Err(AddressError::Version);
-    }
+    checked.validate_segwit_padding().map_err(|_| AddressError::Version)?;
     Ok((owner, network))
 }
 
