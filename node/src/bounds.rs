@@ -142,6 +142,10 @@ pub(crate) const SALVAGED_BYTES: usize = 8 * 1024 * 1024;
 pub const PRUNED_BLOCKS: usize = 256;
 /// Number of transactions at which a pruning batch ends.
 pub const PRUNED_TRANSACTIONS: usize = 4_096;
+/// Maximum number of stored blocks whose memos are indexed in one batch.
+pub(crate) const MEMO_BATCH_BLOCKS: usize = 4_096;
+/// Number of rows at which a batch of memos ends. Checkpoints wait while it is written.
+pub(crate) const MEMO_BATCH_ROWS: usize = 16_384;
 /// Maximum number of peers that a snapshot is fetched from concurrently.
 pub const SNAPSHOT_PEERS_MAX: usize = 8;
 /// Maximum number of 1.4 MB pieces per snapshot part, enough for 67,000,000 outputs in total.

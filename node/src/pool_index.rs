@@ -26,8 +26,13 @@ impl PoolIndex {
 
     /// Returns the txids of all transactions that may involve `owner`.
     pub(crate) fn candidates(&self, owner: &Owner) -> Vec<Txid> {
+        self.candidates_of(std::slice::from_ref(owner))
+    }
+
+    /// Returns the txids of all transactions that may involve one of the `owners`, possibly with duplicates.
+    pub(crate) fn candidates_of(&self, owners: &[Owner]) -> Vec<Txid> {
         let under = |key| self.0.get(&key).map(|txids| Vec::from_iter(txids.iter().copied()));
-        [Some(*owner), None].into_iter().filter_map(under).flatten().collect()
+        owners.iter().copied().map(Some).chain([None]).filter_map(under).flatten().collect()
     }
 }
 

@@ -85,8 +85,8 @@ results! {
     pub struct BalanceSum {
         /// The height from which this node knows all transactions.
         pub known_from: Height,
-        /// The sum of the balances, with the highest `unbonding_until` and `rewards_from`. An address that is
-        /// listed twice counts once.
+        /// The fields of `getbalance`, added up, with the highest `unbonding_until` and `rewards_from`. An
+        /// address that is listed twice counts once.
         pub total: Balance,
         /// The spendable money of each address, in the order of the request.
         pub spendable: Vec<Amount>,

@@ -1,12 +1,13 @@
-//! The balance of an owner, from the last block and the pool.
+//! The balance of one owner or many, from the last block and the pool.
 
 use super::coins::Unspent;
 use super::error::RpcError;
-use super::pool_view::PoolView;
+use super::pool_view::{PoolView, entries_by_owner};
 use super::reader::Reader;
 use crate::bounds::BALANCE_PAGE_OUTPUTS;
 use crate::store::{Rank, Total};
-use timecoin_api::Balance;
+use std::sync::Arc;
+use timecoin_api::{Balance, BalanceSum};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::UNBONDING_UNITS_MIN;
@@ -20,26 +21,86 @@ use timecoin_protocol::transaction::{Lock, Utxo};
 /// Storage failed.
 pub fn balance_of(reader: &Reader, owner: &Owner, outputs_max: usize) -> Result<(Balance, bool), RpcError> {
     reader.at_one_height(|state| {
-        let due = state.rewards.get(owner).copied();
-        let rewards_from = due.map(|_| state.closes_from(&reader.view.genesis.params).0);
-        let (sums, is_whole) = sum_largest(reader, owner, state, outputs_max)?;
-        Ok((Balance { rewards: due.unwrap_or_default(), rewards_from, ..sums }, is_whole))
+        let (sums, is_whole) = sum_largest(reader, owner, state, PoolView::read(&reader.view, owner), outputs_max)?;
+        Ok((with_rewards(sums, reader, owner, state), is_whole))
     })
+}
+
+/// Returns the sum of the owners' balances at one height, so that a payment between two of them
+/// counts once.
+///
+/// # Errors
+/// Storage failed.
+pub fn sum_balances(reader: &Reader, owners: &[Owner]) -> Result<BalanceSum, RpcError> {
+    let chain = &reader.view.chain;
+    let mut distinct = owners.to_vec();
+    distinct.sort_unstable();
+    distinct.dedup();
+    reader.at_one_height(|state| {
+        let pooled = entries_by_owner(&reader.view, &distinct);
+        let mut total = Balance::default();
+        // The spendable money of each owner that has any balance or a transaction in the pool.
+        let mut active = hashbrown::HashMap::new();
+        for owner in &distinct {
+            let entries = pooled.get(owner);
+            let pool = PoolView::of(entries.into_iter().flatten().map(Arc::as_ref), owner);
+            let (sums, _) = sum_largest(reader, owner, state, pool, usize::MAX)?;
+            let balance = with_rewards(sums, reader, owner, state);
+            if entries.is_some() || balance != Balance::default() {
+                total = plus(total, balance);
+                active.insert(owner, balance.spendable);
+            }
+        }
+        let mut used = owners.len();
+        for owner in owners.iter().rev() {
+            if active.contains_key(owner) || !chain.history_of(owner, None, 1)?.is_empty() {
+                break;
+            }
+            used -= 1;
+        }
+        let spendable = owners.iter().map(|owner| active.get(owner).copied().unwrap_or_default()).collect();
+        Ok(BalanceSum { known_from: chain.known_from(), total, spendable, used, _more: () })
+    })
+}
+
+fn with_rewards(sums: Balance, reader: &Reader, owner: &Owner, state: &ChainState) -> Balance {
+    let due = state.rewards.get(owner).copied();
+    let rewards_from = due.map(|_| state.closes_from(&reader.view.genesis.params).0);
+    Balance { rewards: due.unwrap_or_default(), rewards_from, ..sums }
+}
+
+/// Returns the sum of two balances, with the later of their heights.
+fn plus(a: Balance, b: Balance) -> Balance {
+    let sum = |a: Amount, b: Amount| Amount(a.0.saturating_add(b.0));
+    Balance {
+        spendable: sum(a.spendable, b.spendable),
+        settled: sum(a.settled, b.settled),
+        committed: sum(a.committed, b.committed),
+        pending: sum(a.pending, b.pending),
+        bonded: sum(a.bonded, b.bonded),
+        unbonding: sum(a.unbonding, b.unbonding),
+        unbonding_until: a.unbonding_until.max(b.unbonding_until),
+        rewards: sum(a.rewards, b.rewards),
+        rewards_from: a.rewards_from.max(b.rewards_from),
+        outputs: a.outputs.saturating_add(b.outputs),
+        _more: (),
+    }
 }
 
 /// Returns an owner's balance at `state`, excluding amounts that spending would burn (L-12).
 pub fn balance_at(reader: &Reader, owner: &Owner, state: &ChainState) -> Result<Balance, RpcError> {
-    Ok(sum_largest(reader, owner, state, usize::MAX)?.0)
+    Ok(sum_largest(reader, owner, state, PoolView::read(&reader.view, owner), usize::MAX)?.0)
 }
 
+/// Adds up an owner's outputs. The `pool` is read before the chain, so that no payment is missed.
 fn sum_largest(
     reader: &Reader,
     owner: &Owner,
     state: &ChainState,
+    mut pool: PoolView,
     outputs_max: usize,
 ) -> Result<(Balance, bool), RpcError> {
     let unbonding_blocks = reader.view.genesis.params.unbonding_blocks;
-    let mut pool = PoolView::read(&reader.view, owner);
     let mut sums = Balance::default();
     let (mut after, mut counted) = (None, Total::default());
     let is_whole = loop {

@@ -3,6 +3,7 @@
 use super::error::RpcError;
 use super::pool_view::{effect, entries_of, paid_to};
 use super::reader::Reader;
+use crate::store::{StoreError, StoredTransaction};
 use crate::view::PoolEntry;
 use std::collections::{BTreeMap, BTreeSet};
 use timecoin_protocol::address::Owner;
@@ -75,17 +76,14 @@ impl Entry {
     fn committed(
         reader: &Reader,
         owners: &BTreeSet<Owner>,
-        txid: &Txid,
+        stored: &StoredTransaction,
         outputs: &mut usize,
     ) -> Result<Self, RpcError> {
-        let stored = reader.view.chain.transaction(txid)?;
-        let stored =
-            stored.ok_or_else(|| RpcError::internal(format!("transaction {txid} is listed, but not stored")))?;
         Ok(Self {
             status: Status::Committed(stored.height),
             position: Some(stored.position),
             time_ms: stored.block.block.header.time_ms,
-            ..Self::new(reader, owners, *txid, &stored.transaction, outputs)?
+            ..Self::new(reader, owners, stored.transaction.txid(), &stored.transaction, outputs)?
         })
     }
 }
@@ -125,24 +123,28 @@ fn spent(
 
 /// Returns the transactions of the owners below `before`, as many as `extent` allows.
 ///
+/// With a `memo`, which must not be empty, returns only those that have it. A page can then be short
+/// and still have a `next`.
+///
 /// # Errors
 /// Storage failed.
 pub fn history_of(
     reader: &Reader,
     owners: &BTreeSet<Owner>,
+    memo: Option<&[u8]>,
     before: Option<(Height, u32)>,
     extent: Extent,
 ) -> Result<History, RpcError> {
     reader.at_one_height(|_| {
         let mut outputs = extent.outputs;
         let mut pool = Vec::new();
-        for found in if before.is_none() { of_pool(reader, owners, extent.pool) } else { Vec::new() } {
+        for found in if before.is_none() { of_pool(reader, owners, memo, extent.pool) } else { Vec::new() } {
             let entry = Entry::new(reader, owners, found.admitted.txid, &found.transaction, &mut outputs)?;
             pool.push(Entry { status: found.status, time_ms: found.admitted_at.millis(), ..entry });
         }
         let mut merged = BTreeSet::new();
         for owner in owners {
-            merged.extend(reader.view.chain.history_of(owner, before, extent.blocks)?);
+            merged.extend(candidates(reader, owner, memo, before, extent.blocks)?);
         }
         let mut page: Vec<_> = merged.into_iter().rev().take(extent.blocks).collect();
         // Programs add up the entries of a list, so it never crosses a gap.
@@ -151,16 +153,47 @@ pub fn history_of(
         page.retain(|(height, ..)| gap.as_ref().is_none_or(|gap| height > gap.end()));
         let next =
             page.last().filter(|_| page.len() == extent.blocks).map(|(height, position, _)| (*height, *position));
-        let blocks: Result<_, RpcError> =
-            page.iter().map(|(_, _, txid)| Entry::committed(reader, owners, txid, &mut outputs)).collect();
+        let mut blocks = Vec::new();
+        for (_, _, txid) in &page {
+            let missing = || RpcError::internal(format!("transaction {txid} is listed, but not stored"));
+            let stored = reader.view.chain.transaction(txid)?.ok_or_else(missing)?;
+            if has_memo(&stored.transaction, memo) {
+                blocks.push(Entry::committed(reader, owners, &stored, &mut outputs)?);
+            }
+        }
         let earlier = gap.filter(|_| next.is_none()).map(|gap| (*gap.start(), 0));
-        Ok(History { pool, blocks: blocks?, next, earlier })
+        Ok(History { pool, blocks, next, earlier })
     })
 }
 
+fn has_memo(transaction: &Transaction, memo: Option<&[u8]>) -> bool {
+    memo.is_none_or(|memo| transaction.body.memo == memo)
+}
+
+/// Returns an owner's transactions in blocks that may have the memo. While the index of memos is
+/// incomplete, these are all of them (D-29).
+fn candidates(
+    reader: &Reader,
+    owner: &Owner,
+    memo: Option<&[u8]>,
+    before: Option<(Height, u32)>,
+    limit: usize,
+) -> Result<Vec<(Height, u32, Txid)>, StoreError> {
+    let chain = &reader.view.chain;
+    if let Some(memo) = memo
+        && let Some(found) = chain.history_with_memo(owner, memo, before, limit)?
+    {
+        return Ok(found);
+    }
+    chain.history_of(owner, before, limit)
+}
+
 /// Returns the transactions of the pool that concern the owners, newest first.
-fn of_pool(reader: &Reader, owners: &BTreeSet<Owner>, max: usize) -> Vec<PoolEntry> {
-    let of_owner = |owner| entries_of(&reader.view, owner).filter(|entry| effect(&entry.transaction, owner).is_some());
+fn of_pool(reader: &Reader, owners: &BTreeSet<Owner>, memo: Option<&[u8]>, max: usize) -> Vec<PoolEntry> {
+    let of_owner = |owner| {
+        let entries = entries_of(&reader.view, owner).filter(|entry| has_memo(&entry.transaction, memo));
+        entries.filter(|entry| effect(&entry.transaction, owner).is_some())
+    };
     let by_txid: BTreeMap<_, _> = owners.iter().flat_map(of_owner).map(|entry| (entry.admitted.txid, entry)).collect();
     let mut found: Vec<PoolEntry> = by_txid.into_values().collect();
     found.sort_by_key(|entry| std::cmp::Reverse(entry.admitted_at));

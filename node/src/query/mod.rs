@@ -19,7 +19,7 @@ mod vote_fee;
 pub use error::{RpcError, code, reject_kind};
 pub use status::{fallback_name, path_name};
 
-pub(crate) use balance::{balance_at, balance_of};
+pub(crate) use balance::{balance_at, balance_of, sum_balances};
 pub(crate) use coins::{Unspent, select_coins, unspent_of};
 pub(crate) use error::{address_reason, submit_reason};
 pub(crate) use history::{Entry, Extent, History, history_of, is_used};

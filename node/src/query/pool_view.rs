@@ -2,7 +2,9 @@
 
 use crate::pool_index::parties;
 use crate::view::{PoolEntry, View};
+use std::borrow::Borrow;
 use std::collections::HashMap;
+use std::sync::Arc;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::Status;
@@ -21,8 +23,13 @@ impl PoolView {
     /// Reads the transactions of the pool that `owner` pays or is paid by.
     #[must_use]
     pub fn read(view: &View, owner: &Owner) -> Self {
+        Self::of(entries_of(view, owner), owner)
+    }
+
+    /// Builds the snapshot from the transactions that `owner` pays or is paid by.
+    pub(super) fn of(entries: impl Iterator<Item = impl Borrow<PoolEntry>>, owner: &Owner) -> Self {
         let mut pool = Self::default();
-        entries_of(view, owner).for_each(|entry| pool.add(&entry, owner));
+        entries.for_each(|entry| pool.add(entry.borrow(), owner));
         pool
     }
 
@@ -85,6 +92,24 @@ pub fn entries_of(view: &View, owner: &Owner) -> impl Iterator<Item = PoolEntry>
     entries.filter(|entry| parties(&entry.transaction).any(|party| party == *owner))
 }
 
+/// Returns the pool transactions of each of the `owners` that has any, reading each transaction once.
+/// The owners must be sorted.
+pub(super) fn entries_by_owner(view: &View, owners: &[Owner]) -> HashMap<Owner, Vec<Arc<PoolEntry>>> {
+    let mut txids = view.pool_index.candidates_of(owners);
+    txids.sort_unstable();
+    txids.dedup();
+    let mut found: HashMap<Owner, Vec<Arc<PoolEntry>>> = HashMap::new();
+    for entry in txids.iter().filter_map(|txid| Some(Arc::new(view.pool.get(txid)?.clone()))) {
+        for owner in parties(&entry.transaction).filter(|party| owners.binary_search(party).is_ok()) {
+            let entries = found.entry(owner).or_default();
+            if entries.last().is_none_or(|last| !Arc::ptr_eq(last, &entry)) {
+                entries.push(Arc::clone(&entry));
+            }
+        }
+    }
+    found
+}
+
 /// Returns whether `owner` signed the transaction: each owner of an input does (L-6).
 #[must_use]
 pub fn is_spender(transaction: &Transaction, owner: &Owner) -> bool {
@@ -112,7 +137,6 @@ pub fn effect(transaction: &Transaction, owner: &Owner) -> Option<(Amount, bool)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::Arc;
     use timecoin_protocol::engine::{Admitted, Path, Time};
     use timecoin_protocol::hash::Txid;
     use timecoin_protocol::keys::PublicKey;

@@ -59,8 +59,10 @@ pub const UNSPENT_LIMIT_DEFAULT: u64 = 1_000;
 pub const HISTORY_LIMIT_MAX: u64 = 1_000;
 /// Default page size of `getaddresshistory`.
 pub const HISTORY_LIMIT_DEFAULT: u64 = 50;
-/// Maximum number of addresses in one call.
+/// Maximum number of addresses in one call, except for `sumbalances`.
 pub(super) const ADDRESSES_MAX: usize = 100;
+/// Maximum number of addresses in a call of `sumbalances`.
+pub(super) const SUMMED_ADDRESSES_MAX: usize = 1_000;
 /// Number of outputs per database read when summing a balance.
 pub const BALANCE_PAGE_OUTPUTS: usize = crate::bounds::BALANCE_PAGE_OUTPUTS;
 /// Maximum page size of `getheaders`.

@@ -93,8 +93,7 @@ impl Schemas {
         }
         for (name, schema) in schema.get("properties").and_then(Value::as_object).into_iter().flatten() {
             if let Some(amount) = schema.get("x-text-of").and_then(|source| fields.get(source.as_str()?)) {
-                let text = amount.as_number().map(ToString::to_string);
-                fields.insert(name.clone(), text.into());
+                fields.insert(name.clone(), as_text(amount));
             } else if let Some(field) = fields.get_mut(name) {
                 self.add_texts(schema, field);
             }
@@ -115,6 +114,14 @@ impl Schemas {
             );
         }
         fields
+    }
+}
+
+/// Returns an amount, or each one in a list, in decimal digits.
+fn as_text(amount: &Value) -> Value {
+    match amount {
+        Value::Array(amounts) => amounts.iter().map(as_text).collect(),
+        _ => amount.as_number().map(ToString::to_string).into(),
     }
 }
 
@@ -161,6 +168,9 @@ fn complete_fields(schema: &mut Schema) {
             [only] if component_name(only) == Some(UNITS) => json!({"type": "string", "x-text-of": name}),
             [first, nothing] if component_name(first) == Some(UNITS) => {
                 json!({"anyOf": [{"type": "string"}, nothing], "x-text-of": name})
+            }
+            [list] if list.get("items").and_then(component_name) == Some(UNITS) => {
+                json!({"type": "array", "items": {"type": "string"}, "x-text-of": name})
             }
             _ => continue,
         };

@@ -4,7 +4,7 @@ use super::StoreFile;
 use super::blocks::table;
 use super::database::DatabaseFile;
 use super::ledger::checkpoint::write_genesis;
-use super::ledger::tables::{Rank, outpoint_key, owner_key, owner_transaction_key};
+use super::ledger::tables::{Rank, memo_key, outpoint_key, owner_key, owner_transaction_key};
 use redb::backends::InMemoryBackend;
 use redb::{ReadableDatabase, TableHandle, Value};
 use timecoin_protocol::address::Owner;
@@ -59,6 +59,7 @@ fn the_rows_in_the_document_are_those_of_the_tables() {
         hex::encode(owner_key(&owner, &Rank::of(outpoint, &utxo))),
         hex::encode(<(u64, u32)>::as_bytes(&(7, 3))),
         hex::encode(owner_transaction_key(&owner, Height(7), 3)),
+        hex::encode(memo_key(&owner, b"rent", Height(7), 3)),
     ];
     for row in rows {
         assert!(DOCUMENT.lines().any(|line| line.split_whitespace().last() == Some(&row)), "{row}");

@@ -3,12 +3,12 @@
 use super::blocks::segment::number_of;
 use super::blocks::{BlockFiles, BlockStore};
 use super::database::schema::META;
-use super::ledger::headers;
 use super::ledger::published::Published;
 use super::ledger::tables::{
-    BLOCK_HASHES, META_EARLIER, META_PATH, META_PRUNED, META_SPARSE, OWNER_TRANSACTIONS, TRANSACTIONS,
+    BLOCK_HASHES, MEMOS, META_EARLIER, META_PATH, META_PRUNED, META_SPARSE, OWNER_TRANSACTIONS, TRANSACTIONS,
     owner_transaction_key,
 };
+use super::ledger::{headers, memos};
 use super::{StoreError, StoreFile};
 use crate::bounds::{PRUNED_BLOCKS, PRUNED_TRANSACTIONS};
 use redb::WriteTransaction;
@@ -122,9 +122,13 @@ fn next_batch(files: &BlockFiles, from: Height, end: Height) -> Result<(Vec<Comm
 fn remove_rows(transaction: &WriteTransaction, blocks: &[CommittedBlock]) -> Result<(), redb::Error> {
     let mut hashes = transaction.open_table(BLOCK_HASHES)?;
     let mut transactions = transaction.open_table(TRANSACTIONS)?;
+    let mut by_memo = transaction.open_table(MEMOS)?;
     let mut last_entries = BTreeMap::new();
     for CommittedBlock { block, commit } in blocks {
         hashes.remove(&commit.block.0)?;
+        for key in memos::keys_of(block) {
+            by_memo.remove(&key)?;
+        }
         let coinbase = Transaction::new(block.coinbase.clone(), Vec::new());
         for (position, transaction) in (0..).zip(std::iter::once(&coinbase).chain(&block.transactions)) {
             transactions.remove(&transaction.txid().0)?;

@@ -2,9 +2,9 @@
 
 use super::blocks::{BlockStore, Heights, damage};
 use super::directory::DirectoryLock;
-use super::ledger::headers;
 use super::ledger::overlay::Overlay;
 use super::ledger::published::Published;
+use super::ledger::{headers, memos};
 use super::snapshots::adoption;
 use super::{Rank, SnapshotError, SnapshotSummary, StoreError, StoreFile, StoredEpoch, Total, mend, prune};
 use std::path::Path;
@@ -18,6 +18,9 @@ use timecoin_protocol::snapshot::{CheckedPart, Handover, PartialUtxoSet};
 use timecoin_protocol::transaction::{OutPoint, Transaction, Utxo};
 use timecoin_protocol::trust::{SignedHeader, TrustedSet};
 use timecoin_protocol::validator::{Epoch, Height};
+
+/// The height, position and id of a transaction in a history.
+type Listed = (Height, u32, Txid);
 
 /// A transaction in a block.
 #[derive(Clone, Debug)]
@@ -162,6 +165,16 @@ impl ChainReader {
     /// kept, but not indexed.
     pub(crate) fn known_from(&self) -> Height {
         self.first_block().max(self.began_with.next())
+    }
+
+    /// Returns a time after which the transactions of all blocks can be found, in milliseconds, or 0
+    /// if no block is missing.
+    pub(crate) fn known_from_ms(&self) -> Result<Option<u64>, StoreError> {
+        if self.known_from() <= Height(1) {
+            return Ok(Some(0));
+        }
+        // The first block is that of the snapshot or a later one, and times rise with the height (B-5).
+        StoreFile::Ledger.read(|| self.published.overlay().base().first_block_ms())
     }
 
     /// Returns the ledger after the block at `height`, unless it is too far back.
@@ -313,6 +326,36 @@ impl ChainReader {
         // Pruning leaves a marker for each owner.
         found.retain(|(height, ..)| self.blocks.has(*height));
         Ok(found)
+    }
+
+    /// Like [`history_of`](Self::history_of), but only for transactions with a memo, which must not be
+    /// empty. Returns `None` until [`index_memos`](Self::index_memos) has completed the index.
+    ///
+    /// # Errors
+    /// Storage failed.
+    pub fn history_with_memo(
+        &self,
+        owner: &Owner,
+        memo: &[u8],
+        before: Option<(Height, u32)>,
+        limit: usize,
+    ) -> Result<Option<Vec<Listed>>, StoreError> {
+        let (file, ledger) = (StoreFile::Ledger, self.published.overlay());
+        if file.read(|| ledger.base().memos_end())? < ledger.base().height() {
+            return Ok(None);
+        }
+        // Rows of pruned blocks may still be there.
+        let lowest = self.kept().iter().next().unwrap_or_default();
+        file.read(|| ledger.transactions_with_memo(owner, memo, lowest, before, limit)).map(Some)
+    }
+
+    /// Indexes the memos in one batch of the blocks that came from an earlier program or a snapshot
+    /// (D-29). Returns `false` if the index was already complete.
+    ///
+    /// # Errors
+    /// A block is damaged, or storage failed.
+    pub fn index_memos(&self) -> Result<bool, StoreError> {
+        memos::catch_up(&self.published, &self.blocks)
     }
 }
 

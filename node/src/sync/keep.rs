@@ -1,4 +1,4 @@
-//! Writes snapshots for nodes that join, and removes old blocks.
+//! Writes snapshots for nodes that join, removes old blocks, and completes the index of memos.
 
 use crate::platform::{BEHIND_CONSENSUS, stand_back};
 use crate::store::{KeptSnapshots, SnapshotError};
@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 /// Writes each snapshot when it is due, and prunes blocks older than `keep_epochs` epochs then and at
-/// the start. Runs until stopped.
+/// the start. Indexes the memos of old blocks at the same times. Runs until stopped.
 pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationToken) {
     let mut news = view.subscribe_blocks();
     let prune = move |view: &View| {
@@ -19,9 +19,11 @@ pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationT
             tracing::warn!(%error, "old blocks were not removed");
         }
     };
+    let stopped = stop.clone();
     in_background(&view, move |view| {
         view.snapshots.find();
         prune(view);
+        index_memos(view, &stopped);
     })
     .await;
     while let Some(item) = stop.run_until_cancelled(news.recv()).await {
@@ -35,11 +37,23 @@ pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationT
             Err(RecvError::Closed) => return,
         };
         if snapshot.is_some() || keep_epochs.is_some() {
+            let stopped = stop.clone();
             in_background(&view, move |view| {
                 snapshot.into_iter().for_each(|height| write_snapshot(view, height));
                 prune(view);
+                index_memos(view, &stopped);
             })
             .await;
+        }
+    }
+}
+
+fn index_memos(view: &View, stop: &CancellationToken) {
+    while !stop.is_cancelled() {
+        match view.chain.index_memos() {
+            Ok(true) => {}
+            Ok(false) => return,
+            Err(error) => return tracing::warn!(%error, "old memos were not indexed; searches by memo are slow"),
         }
     }
 }

@@ -3,7 +3,7 @@
 use crate::support::http::{Response, post_with, request, send};
 use crate::support::schema::methods;
 use crate::support::socket::{CONTINUATION, FIN, Socket, TEXT, body};
-use crate::support::{Node, call, key};
+use crate::support::{Node, address, call, key};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -102,6 +102,16 @@ async fn a_client_over_its_rate_is_told_when_to_return_and_others_are_served() {
     assert!(error["data"]["reason"] == "rate-limited" && error["data"]["retry_after"].is_u64(), "{error}");
     let forged = post_with(server, &["X-Forwarded-For: 192.0.2.3, 192.0.2.1"], &uptime).await;
     assert_eq!((forged.status, ask(server, 2, &uptime).await.status), (429, 200));
+}
+
+#[tokio::test]
+async fn a_sum_of_800_addresses_fits_a_request_and_is_paid_by_its_size() {
+    let node = Node::new();
+    let server = serve(&node, 10).await;
+    let sum = |count| body("sumbalances", json!([vec![address(2); count]]));
+    for (count, status) in [(1, 200), (800, 200), (1, 429)] {
+        assert_eq!(ask(server, 1, &sum(count)).await.status, status);
+    }
 }
 
 #[tokio::test]

@@ -120,6 +120,9 @@ async fn every_method_is_routed_and_conforms_with_large_amounts_as_text() {
         assert_eq!(answer.get("error"), None, "{name}");
         assert_result(name, &answer["result"]);
         large += large_amounts(&answer["result"]);
+        if name == "sumbalances" {
+            assert_eq!(answer["result"]["spendable_text"], json!([LARGE.to_string()]));
+        }
         if name == "getrawmempool" {
             assert_eq!(answer["result"][pooled.to_string()]["fee_text"], "11000");
         }

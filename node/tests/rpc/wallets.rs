@@ -50,6 +50,7 @@ async fn a_history_of_several_addresses_has_each_payment_once_with_its_memo() {
     let wallet = [address(2), address(4), address(2)];
     let page = call(&server, "getaddresshistory", json!([wallet, 2])).await.unwrap();
     assert_eq!((column(&page["pool"], "memo_text"), &page["known_from"]), (json!(["August"]), &json!(1)));
+    assert_eq!(page["known_from_ms"], 0);
     assert_eq!(column(&page["transactions"], "memo"), json!(["1b5b324a", "4a756e65"]));
     assert_eq!(column(&page["transactions"], "memo_text"), json!([null, "June"]));
     assert_eq!(column(&page["transactions"], "net"), json!([-411_000, -411_000]), "the change counts as its own");

@@ -5,6 +5,7 @@ mod damage;
 mod directory;
 mod history;
 mod journal;
+mod memos;
 mod mending;
 mod model;
 mod moved;

@@ -2,7 +2,7 @@
 
 use crate::support::Choices;
 use crate::support::disk::Disk;
-use crate::support::solo::{Solo, Stopped};
+use crate::support::solo::{MEMO, Solo, Stopped};
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 use std::sync::Arc;
 use timecoin_node::store::{ChainReader, Disks, KeptSnapshots, Store, Upkeep};
@@ -18,6 +18,7 @@ const BLOCKS: u64 = 90;
 
 const TRANSACTIONS: TableDefinition<'static, &[u8; 32], (u64, u32)> = TableDefinition::new("transactions");
 const HISTORY: TableDefinition<'static, &[u8; 32], &[u8; 32]> = TableDefinition::new("history");
+const MEMOS: TableDefinition<'static, &[u8; 32], ()> = TableDefinition::new("memos");
 const BLOCK_HASHES: TableDefinition<'static, &[u8; 32], u64> = TableDefinition::new("block_hashes");
 
 /// Returns the first of the blocks that are kept.
@@ -60,7 +61,9 @@ fn old_blocks_and_their_payments_are_removed_and_the_node_goes_on_d_24() {
     let mut running = node.solo.start(opened).unwrap();
     let paid = running.pay(50).unwrap();
     running.run_to(BLOCKS + 20).unwrap();
-    assert!(chain.transaction(&paid).unwrap().is_some());
+    let stored = chain.transaction(&paid).unwrap().unwrap();
+    let with_memo = chain.history_with_memo(&owner, MEMO.as_bytes(), None, usize::MAX).unwrap();
+    assert_eq!(with_memo, Some(vec![(stored.height, stored.position, paid)]));
     snapshots.prune(KEPT).unwrap();
     let first = kept_from(&chain, running.consensus.engine().chain_state().epoch);
     begins_at(&chain, genesis, first);
@@ -78,6 +81,8 @@ fn old_blocks_and_their_payments_are_removed_and_the_node_goes_on_d_24() {
     assert!(transactions.iter().unwrap().all(|row| row.unwrap().1.value().0 >= first.0));
     let hashes = tables.open_table(BLOCK_HASHES).unwrap();
     assert!(hashes.iter().unwrap().all(|row| row.unwrap().1.value() >= first.0));
+    let memos = tables.open_table(MEMOS).unwrap();
+    assert!(memos.iter().unwrap().all(|row| row.unwrap().0.value()[20..28] >= first.0.to_be_bytes()[..]));
     let history = tables.open_table(HISTORY).unwrap();
     let txids = history.iter().unwrap().map(|row| *row.unwrap().1.value());
     let removed = txids.filter(|txid| transactions.get(txid).unwrap().is_none()).count();

@@ -5,10 +5,11 @@ use std::path::Path;
 use std::sync::Arc;
 use timecoin_node::config::GenesisFile;
 use timecoin_node::driver::consensus::Consensus;
-use timecoin_node::store::{HistoryAt, Store, Trust, Upkeep, import_snapshot};
+use timecoin_node::store::{HistoryAt, Store, StoreFile, Trust, Upkeep, import_snapshot};
 use timecoin_node::wallet::read_key;
 use timecoin_protocol::engine::{Config, Engine, Tuning};
 use timecoin_protocol::genesis::Genesis;
+use timecoin_protocol::validator::Height;
 
 /// Four validators at height 40 (blocks 9, ledger 10, journal 9). Node 4 was killed.
 const NETWORK_0_1_0: &[u8] = include_bytes!("../data/network-0.1.0.tar.zst");
@@ -152,4 +153,35 @@ fn files_of_both_releases_migrate_on_request_and_stay_whole_d_26() {
             assert!(restore(&home, &genesis).engine().chain_state().height.0 >= 40);
         }
     }
+}
+
+#[test]
+fn the_memos_of_released_files_are_indexed_without_a_new_version_d_29() {
+    let mut searches = 0;
+    for archive in [NETWORK_0_1_0, NETWORK_0_2_0, NETWORK_DD84637, NETWORK_RULES_3, NETWORK_BLOCKS_12] {
+        let dir = tempfile::tempdir().unwrap();
+        unpack(archive, dir.path());
+        let genesis = Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
+        let data = dir.path().join("net/node-1/data");
+        let chain = Store::open(&data, &genesis).unwrap().reader;
+        while chain.index_memos().unwrap() {}
+        for height in chain.first_block().0..=chain.tip().0 {
+            let block = &chain.block(Height(height)).unwrap().unwrap().block;
+            let bodies = block.transactions.iter().map(|transfer| &transfer.body).chain([&block.coinbase]);
+            for body in bodies.filter(|body| !body.memo.is_empty()) {
+                for output in &body.outputs {
+                    let found = chain.history_with_memo(output.lock.owner(), &body.memo, None, 1_000).unwrap();
+                    assert!(found.unwrap().iter().any(|(.., txid)| *txid == body.txid()));
+                    searches += 1;
+                }
+            }
+        }
+        drop(chain);
+        let upkeep = Upkeep::of(&data, None).unwrap();
+        let report = upkeep.verify(&genesis, true, &|_| {});
+        assert!(report.faults.is_empty(), "{:?}", report.faults);
+        let files = upkeep.statistics().unwrap().files;
+        assert!(files.iter().any(|file| (file.file, file.version) == (StoreFile::Ledger, Some(10))));
+    }
+    assert!(searches > 10, "{searches}");
 }

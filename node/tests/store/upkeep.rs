@@ -11,6 +11,7 @@ const UTXOS: TableDefinition<'static, &[u8; 36], &[u8]> = TableDefinition::new("
 const OWNER_UTXOS: TableDefinition<'static, &[u8; 64], &[u8]> = TableDefinition::new("owner_utxos");
 const TRANSACTIONS: TableDefinition<'static, &[u8; 32], (u64, u32)> = TableDefinition::new("transactions");
 const HISTORY: TableDefinition<'static, &[u8; 32], &[u8; 32]> = TableDefinition::new("history");
+const MEMOS: TableDefinition<'static, &[u8; 32], ()> = TableDefinition::new("memos");
 
 fn upkeep(node: &Stopped) -> Upkeep {
     Upkeep::of(&node.data, Some(node.history.path.clone())).unwrap()
@@ -102,6 +103,8 @@ fn rows_that_belong_to_no_chain_are_found_although_their_checksums_are_right() {
     assert!(found.contains("its indexes lack transaction"), "{found}");
     let found = ledger(|transaction| drop(transaction.open_table(HISTORY).unwrap().pop_first().unwrap()));
     assert!(found.contains("its indexes lack a payment"), "{found}");
+    let found = ledger(|transaction| drop(transaction.open_table(MEMOS).unwrap().pop_first().unwrap()));
+    assert!(found.contains("its indexes lack a memo"), "{found}");
 }
 
 /// Regression test: a node with a flipped ledger bit ran until that output was spent, then

@@ -2,14 +2,16 @@
 
 use super::define::{cost, methods};
 use crate::query::{
-    Entry, Extent, RpcError, address_reason, balance_of, code, history_of, is_used, memo_text, status_of,
+    Entry, Extent, RpcError, address_reason, balance_of, code, history_of, is_used, memo_text, status_of, sum_balances,
 };
-use crate::rpc::bounds::{ADDRESSES_MAX, HISTORY_LIMIT_DEFAULT, HISTORY_LIMIT_MAX, PUBLIC_LOOKUPS_MAX};
+use crate::rpc::bounds::{
+    ADDRESSES_MAX, HISTORY_LIMIT_DEFAULT, HISTORY_LIMIT_MAX, PUBLIC_LOOKUPS_MAX, SUMMED_ADDRESSES_MAX,
+};
 use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args, Param, optional, required};
-use crate::rpc::params::Addresses;
+use crate::rpc::params::{Addresses, HexBytes};
 use crate::rpc::shape;
-use timecoin_api::{AddressBalance, AddressCheck, Balance, Balances, History, HistoryEntry, Position};
+use timecoin_api::{AddressBalance, AddressCheck, Balance, BalanceSum, Balances, History, HistoryEntry, Position};
 use timecoin_protocol::address::{AddressError, Owner, address_text, parse_any_address};
 use timecoin_protocol::validator::Height;
 
@@ -47,6 +49,12 @@ methods![
             required("address", "string|array", "the address, or a list of up to 100"),
             optional("limit", "integer", "number of committed transactions (default 50, maximum 1000)"),
             optional("before", "object", "`next` of the previous page: {\"height\", \"position\"}"),
+            optional(
+                "memo",
+                "string",
+                "only transactions with exactly this memo, in hexadecimal and not empty. A page can then be \
+                 short or empty before the end: follow `next` until it is null",
+            ),
         ],
         result: "a page of the history",
         errors: &[code::NOT_FOUND, code::INVALID_PARAMETER],
@@ -66,13 +74,32 @@ methods![
         public: Some(cost::READ),
         handler: Storage(balances),
     },
+    Method {
+        name: "sumbalances",
+        about: "Returns the sum of the balances of many addresses, read at one height.",
+        params: &[required(
+            "addresses",
+            "string|array",
+            "an address, or a list of up to 1000; 800 fit a request to the public endpoint",
+        )],
+        result: "the sum",
+        errors: &[code::NOT_FOUND, code::INVALID_PARAMETER],
+        example: r#"[["dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3"]]"#,
+        access: Access::Read,
+        public: Some(cost::READ),
+        handler: Storage(balance_sum),
+    },
 ];
 
 /// Returns the owners of the addresses in a parameter, in their order.
 pub(super) fn owners(context: &Context, args: &Args, name: &str) -> Result<Vec<Owner>, RpcError> {
+    owners_up_to(context, args, name, ADDRESSES_MAX)
+}
+
+fn owners_up_to(context: &Context, args: &Args, name: &str, max: usize) -> Result<Vec<Owner>, RpcError> {
     let Addresses(addresses) = args.required(name)?;
-    if addresses.len() > ADDRESSES_MAX {
-        return Err(RpcError::out_of_range(name, &format!("1 to {ADDRESSES_MAX} addresses")));
+    if addresses.len() > max {
+        return Err(RpcError::out_of_range(name, &format!("1 to {max} addresses")));
     }
     let owner = |(index, text): (usize, &String)| context.owner(text).map_err(|error| error.with("index", index));
     addresses.iter().enumerate().map(owner).collect()
@@ -121,12 +148,20 @@ fn balances(context: &Context, args: &Args) -> Result<Balances, RpcError> {
     })
 }
 
+fn balance_sum(context: &Context, args: &Args) -> Result<BalanceSum, RpcError> {
+    sum_balances(context, &owners_up_to(context, args, "addresses", SUMMED_ADDRESSES_MAX)?)
+}
+
 fn address_history(context: &Context, args: &Args) -> Result<History, RpcError> {
     let owners = owners(context, args, "address")?.into_iter().collect();
     let blocks = args.count("limit", HISTORY_LIMIT_DEFAULT, HISTORY_LIMIT_MAX)?;
     let before = args.optional::<Position>("before")?.map(|before| (before.height, before.position));
+    let memo = args.optional("memo")?.map(|HexBytes(memo)| memo);
+    if memo.as_ref().is_some_and(Vec::is_empty) {
+        return Err(RpcError::out_of_range("memo", "1 byte or more"));
+    }
     let outputs = if context.is_public() { PUBLIC_LOOKUPS_MAX } else { usize::MAX };
-    let page = history_of(context, &owners, before, Extent { blocks, pool: usize::MAX, outputs })?;
+    let page = history_of(context, &owners, memo.as_deref(), before, Extent { blocks, pool: usize::MAX, outputs })?;
     let position = |(height, position)| Position { height, position, _more: () };
     let gaps = Some(shape::gaps(&context.view.chain.gaps())).filter(|gaps| !gaps.is_empty());
     Ok(History {
@@ -134,7 +169,7 @@ fn address_history(context: &Context, args: &Args) -> Result<History, RpcError> 
         transactions: page.blocks.iter().map(history_entry).collect(),
         next: page.next.map(position),
         known_from: Some(context.view.chain.known_from()),
-        known_from_ms: None,
+        known_from_ms: context.view.chain.known_from_ms()?,
         earlier: gaps.is_some().then(|| page.earlier.map(position)),
         gaps,
         _more: (),

@@ -1,18 +1,18 @@
 //! The ledger as of one checkpoint, read through one transaction of the database.
 
 use super::tables::{
-    self, BLOCK_HASHES, EPOCHS, META_BEGIN, META_COMMIT, META_EARLIER, META_PATH, META_PRUNED, META_SPARSE, META_STATE,
-    OWNER_TRANSACTIONS, OWNER_UTXOS, Rank, TRANSACTIONS, UTXOS, VALIDATOR_SETS, outpoint_key, outpoint_of, owner_key,
-    owner_transaction_key, place_of_key,
+    self, BLOCK_HASHES, EPOCHS, MEMOS, META_BEGIN, META_COMMIT, META_EARLIER, META_MEMOS, META_PATH, META_PRUNED,
+    META_SPARSE, META_STATE, OWNER_TRANSACTIONS, OWNER_UTXOS, Rank, TRANSACTIONS, UTXOS, VALIDATOR_SETS, outpoint_key,
+    outpoint_of, owner_key, owner_transaction_key, place_of_key,
 };
 use super::totals::{Total, Totals};
 use crate::store::blocks::{BlockFiles, BlockStore, Heights};
 use crate::store::database::schema::{META, rules_after};
 use crate::store::{StoreError, StoreFile};
-use redb::{Database, ReadOnlyTable, ReadableDatabase};
+use redb::{Database, ReadOnlyTable, ReadableDatabase, TableError};
 use std::fmt;
-use std::ops::Bound;
-use std::sync::Arc;
+use std::ops::{Bound, Range};
+use std::sync::{Arc, OnceLock};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::Commit;
@@ -57,11 +57,14 @@ fn first_of(path: &[SignedHeader]) -> Height {
 pub struct Base {
     state: ChainState,
     pub(in crate::store) totals: Totals,
+    /// Cached, because the path that holds it can be long.
+    first_block_ms: OnceLock<Option<u64>>,
     meta: ReadOnlyTable<&'static str, &'static [u8]>,
     utxos: ReadOnlyTable<&'static [u8; 36], &'static [u8]>,
     owner_utxos: ReadOnlyTable<&'static [u8; 64], &'static [u8]>,
     transactions: ReadOnlyTable<&'static [u8; 32], (u64, u32)>,
     owner_transactions: ReadOnlyTable<&'static [u8; 32], &'static [u8; 32]>,
+    memos: Option<ReadOnlyTable<&'static [u8; 32], ()>>,
     block_hashes: ReadOnlyTable<&'static [u8; 32], u64>,
     epochs: ReadOnlyTable<u64, (u64, &'static [u8; 32])>,
     validator_sets: ReadOnlyTable<&'static [u8; 32], &'static [u8]>,
@@ -74,14 +77,20 @@ impl Base {
         let meta = transaction.open_table(META)?;
         let state = meta.get(META_STATE)?.ok_or_else(|| redb::Error::Corrupted("it has no checkpoint".to_owned()))?;
         let state = tables::decode(state.value())?;
+        let memos = match transaction.open_table(MEMOS) {
+            Err(TableError::TableDoesNotExist(_)) => None,
+            table => Some(table?),
+        };
         Ok(Self {
             state,
             totals: Totals::default(),
+            first_block_ms: OnceLock::new(),
             meta,
             utxos: transaction.open_table(UTXOS)?,
             owner_utxos: transaction.open_table(OWNER_UTXOS)?,
             transactions: transaction.open_table(TRANSACTIONS)?,
             owner_transactions: transaction.open_table(OWNER_TRANSACTIONS)?,
+            memos,
             block_hashes: transaction.open_table(BLOCK_HASHES)?,
             epochs: transaction.open_table(EPOCHS)?,
             validator_sets: transaction.open_table(VALIDATOR_SETS)?,
@@ -130,6 +139,20 @@ impl Base {
     /// Returns the height from which on all blocks are kept.
     pub fn first_block(&self) -> Result<Height, redb::Error> {
         Ok(first_of(&self.path()?))
+    }
+
+    /// Returns the time of the block to which the [path](Self::path) leads, unless that is empty.
+    pub fn first_block_ms(&self) -> Result<Option<u64>, redb::Error> {
+        if let Some(time_ms) = self.first_block_ms.get() {
+            return Ok(*time_ms);
+        }
+        let time_ms = self.path()?.last().map(|last| last.header.time_ms);
+        Ok(*self.first_block_ms.get_or_init(|| time_ms))
+    }
+
+    /// Returns the height up to which the table `memos` is complete.
+    pub fn memos_end(&self) -> Result<Height, redb::Error> {
+        self.height_in(META_MEMOS)
     }
 
     /// Returns the height of the last snapshot that this ledger took, or 0. The indexes cover later
@@ -279,6 +302,26 @@ impl Base {
             let (height, position) = place_of_key(key.value());
             Ok((height, position, Txid(*txid.value())))
         }))
+    }
+
+    /// Returns the transaction at a place in the chain, if it involves `owner`.
+    pub fn transaction_of(&self, owner: &Owner, height: Height, position: u32) -> Result<Option<Txid>, redb::Error> {
+        let row = self.owner_transactions.get(&owner_transaction_key(owner, height, position))?;
+        Ok(row.map(|txid| Txid(*txid.value())))
+    }
+
+    /// Returns whether the table `memos` has a key.
+    pub fn has_memo_key(&self, key: &[u8; 32]) -> Result<bool, redb::Error> {
+        self.memos.as_ref().map_or(Ok(false), |memos| Ok(memos.get(key)?.is_some()))
+    }
+
+    /// Returns the heights and positions in a range of the table `memos`, newest first.
+    pub fn memo_places(
+        &self,
+        keys: Range<&[u8; 32]>,
+    ) -> Result<impl Iterator<Item = Result<(Height, u32), redb::Error>>, redb::Error> {
+        let rows = self.memos.as_ref().map(|memos| memos.range::<&[u8; 32]>(keys)).transpose()?;
+        Ok(rows.into_iter().flatten().rev().map(|row| Ok(place_of_key(row?.0.value()))))
     }
 }
 

@@ -3,8 +3,9 @@
 //! blocks are skipped.
 
 use super::layer::{Layer, transactions};
+use super::memos;
 use super::tables::{
-    BLOCK_HASHES, EPOCHS, META_COMMIT, META_STATE, OWNER_TRANSACTIONS, OWNER_UTXOS, Rank, TRANSACTIONS, UTXOS,
+    BLOCK_HASHES, EPOCHS, MEMOS, META_COMMIT, META_STATE, OWNER_TRANSACTIONS, OWNER_UTXOS, Rank, TRANSACTIONS, UTXOS,
     VALIDATOR_SETS, outpoint_key, owner_key, owner_transaction_key,
 };
 use crate::store::StoreFile;
@@ -31,10 +32,12 @@ pub enum Net<'a> {
 
 /// Writes `layers`, which follow the checkpoint, and the state after them.
 pub fn write(transaction: &WriteTransaction, layers: &[Arc<Layer>]) -> Result<(), redb::Error> {
-    let Some(last) = layers.last() else { return Ok(()) };
+    let Some((first, last)) = layers.first().zip(layers.last()) else { return Ok(()) };
     write_outputs(transaction, &net_changes(layers))?;
     write_transactions(transaction, layers)?;
     write_owner_transactions(transaction, layers)?;
+    let memo_keys = layers.iter().flat_map(|layer| layer.memo_keys()).copied().collect();
+    memos::extend(transaction, first.changes().height(), last.changes().height(), memo_keys)?;
     write_blocks(transaction, layers)?;
     for state in layers.iter().map(|layer| &layer.changes().delta().state) {
         if state.epoch_start == state.height.next() {
@@ -76,6 +79,7 @@ pub fn write_new(transaction: &WriteTransaction, outputs: &[(OutPoint, Utxo)]) -
 pub fn write_first(transaction: &WriteTransaction, state: &ChainState) -> Result<(), redb::Error> {
     transaction.open_table(TRANSACTIONS)?;
     transaction.open_table(OWNER_TRANSACTIONS)?;
+    transaction.open_table(MEMOS)?;
     transaction.open_table(BLOCK_HASHES)?;
     write_epoch(transaction, state)?;
     write_state(transaction, state)

@@ -1,5 +1,6 @@
 //! One block's effect, indexed in memory for lookups.
 
+use super::memos;
 use super::tables::Rank;
 use super::totals::Total;
 use hashbrown::HashMap;
@@ -88,6 +89,8 @@ pub struct OwnerChanges {
 pub struct Layer {
     changes: Changes,
     owners: HashMap<Owner, OwnerChanges>,
+    /// The block's keys of the table `memos`, in order.
+    memo_keys: Vec<[u8; 32]>,
     commit: Commit,
 }
 
@@ -113,7 +116,7 @@ impl Layer {
         for owner in owners.values_mut() {
             owner.created.sort_unstable_by_key(|index| changes.rank(*index));
         }
-        Self { changes, owners, commit: block.commit.clone() }
+        Self { changes, owners, memo_keys: memos::keys_of(&block.block), commit: block.commit.clone() }
     }
 
     pub fn commit(&self) -> &Commit {
@@ -126,6 +129,10 @@ impl Layer {
 
     pub fn owner(&self, owner: &Owner) -> Option<&OwnerChanges> {
         self.owners.get(owner)
+    }
+
+    pub fn memo_keys(&self) -> &[[u8; 32]] {
+        &self.memo_keys
     }
 
     pub fn owners(&self) -> impl Iterator<Item = (&Owner, &OwnerChanges)> {

@@ -3,12 +3,13 @@
 //!
 //! `tables` has the rows of `ledger.redb`, and `base` reads them as of one checkpoint. Each later
 //! block is a `layer` in memory, and an `overlay` joins both. `published` shares the current overlay
-//! between threads, and runs each `checkpoint`.
+//! between threads, and runs each `checkpoint`. `memos` keeps the index by memo complete.
 
 pub(super) mod base;
 pub(super) mod checkpoint;
 pub(super) mod headers;
 mod layer;
+pub(super) mod memos;
 pub(super) mod overlay;
 pub(super) mod published;
 pub(super) mod rebuild;

@@ -6,7 +6,7 @@
 use super::base::{Base, StoredEpoch};
 use super::checkpoint::{Net, net_changes};
 use super::layer::{Layer, OwnerChanges};
-use super::tables::Rank;
+use super::tables::{Rank, memo_key, place_of_key};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -180,6 +180,45 @@ impl Overlay {
             found.push(entry?);
         }
         Ok(found)
+    }
+
+    /// Returns up to `limit` transactions of an owner with a memo, from height `lowest` to below
+    /// `before`, newest first. The index must be complete (D-29).
+    pub fn transactions_with_memo(
+        &self,
+        owner: &Owner,
+        memo: &[u8],
+        lowest: Height,
+        before: Option<(Height, u32)>,
+        limit: usize,
+    ) -> Result<Vec<(Height, u32, Txid)>, redb::Error> {
+        let (height, position) = before.unwrap_or((Height(u64::MAX), u32::MAX));
+        let (start, end) = (memo_key(owner, memo, lowest, 0), memo_key(owner, memo, height, position));
+        let from_layers = self.newest_first().flat_map(|layer| {
+            let keys = layer.memo_keys();
+            let (below, _) = keys.split_at(keys.partition_point(|key| *key < end));
+            below.iter().rev().take_while(|key| **key >= start).map(|key| Ok(place_of_key(key)))
+        });
+        let mut found = Vec::new();
+        for place in from_layers.chain(self.base.memo_places(&start..&end)?) {
+            if found.len() == limit {
+                break;
+            }
+            let (height, position) = place?;
+            // The history omits a key that only consented to a bond (L-7), and the block of a snapshot.
+            found.extend(self.transaction_of(owner, height, position)?.map(|txid| (height, position, txid)));
+        }
+        Ok(found)
+    }
+
+    /// Returns the transaction at a place in the chain, if it involves `owner`.
+    fn transaction_of(&self, owner: &Owner, height: Height, position: u32) -> Result<Option<Txid>, redb::Error> {
+        let Some(layer) = self.layers.iter().find(|layer| layer.changes().height() == height) else {
+            return self.base.transaction_of(owner, height, position);
+        };
+        let owned = layer.owner(owner).map_or(&[][..], |changes| &changes.transactions);
+        let at = owned.binary_search_by_key(&position, |(position, _)| *position).ok();
+        Ok(at.and_then(|at| owned.get(at)).map(|(_, txid)| *txid))
     }
 
     pub fn next_block_of(&self, owner: &Owner, from: Height) -> Result<Option<Height>, redb::Error> {

@@ -21,6 +21,8 @@ pub const OWNER_UTXOS: TableDefinition<'static, &[u8; 64], &[u8]> = TableDefinit
 pub const TRANSACTIONS: TableDefinition<'static, &[u8; 32], (u64, u32)> = TableDefinition::new("transactions");
 /// Owner ‖ height ‖ position → txid.
 pub const OWNER_TRANSACTIONS: TableDefinition<'static, &[u8; 32], &[u8; 32]> = TableDefinition::new("history");
+/// Hash of owner and memo ‖ height ‖ position. A ledger of an earlier program may lack this table.
+pub const MEMOS: TableDefinition<'static, &[u8; 32], ()> = TableDefinition::new("memos");
 /// Block hash → height.
 pub const BLOCK_HASHES: TableDefinition<'static, &[u8; 32], u64> = TableDefinition::new("block_hashes");
 
@@ -44,6 +46,8 @@ pub const META_COMMIT: &str = "commit";
 pub const META_EARLIER: &str = "earlier";
 /// Key in `meta`: the height below which pruning has removed the index rows.
 pub const META_PRUNED: &str = "pruned";
+/// Key in `meta`: the height up to which [`MEMOS`] is complete. Earlier releases do not update it.
+pub const META_MEMOS: &str = "memos";
 /// Key in `meta`, present if pruning has freed so much that the next start compacts the file.
 pub const META_SPARSE: &str = "sparse";
 
@@ -110,17 +114,28 @@ pub fn owner_transaction_key(owner: &Owner, height: Height, position: u32) -> [u
     joined([&owner.0, &height.0.to_be_bytes(), &position.to_be_bytes()])
 }
 
-/// Returns the height and position of a key of [`OWNER_TRANSACTIONS`].
+/// Encodes a [`MEMOS`] key. The keys of one owner and memo sort by height and position.
+pub fn memo_key(owner: &Owner, memo: &[u8], height: Height, position: u32) -> [u8; 32] {
+    let hash = blake3::Hasher::new().update(&owner.0).update(memo).finalize();
+    let (start, _) = hash.as_bytes().split_at(20);
+    joined([start, &height.0.to_be_bytes(), &position.to_be_bytes()])
+}
+
+/// Returns the height and position of a key of [`OWNER_TRANSACTIONS`] or [`MEMOS`].
 pub fn place_of_key(key: &[u8; 32]) -> (Height, u32) {
     let (_, place) = key.split_at(20);
     let (height, position) = place.split_at(8);
     (Height(u64::from_be_bytes(joined([height, &[], &[]]))), u32::from_be_bytes(joined([position, &[], &[]])))
 }
 
+/// Concatenates parts of fixed sizes, which must add up to `N`.
 fn joined<const N: usize>(parts: [&[u8]; 3]) -> [u8; N] {
     let mut out = [0; N];
-    for (to, from) in out.iter_mut().zip(parts.into_iter().flatten()) {
-        *to = *from;
+    let mut rest = out.as_mut_slice();
+    for part in parts {
+        let (to, after) = rest.split_at_mut(part.len());
+        to.copy_from_slice(part);
+        rest = after;
     }
     out
 }

@@ -2,6 +2,7 @@
 
 use crate::store::blocks::BlockStore;
 use crate::store::ledger::base::Base;
+use crate::store::ledger::memos;
 use crate::store::ledger::overlay::Overlay;
 use crate::store::ledger::tables::{self, OWNER_UTXOS, Rank, owner_key};
 use crate::store::reader::set_of;
@@ -60,7 +61,7 @@ fn owned(ledger: &Database) -> Result<PartialUtxoSet, redb::Error> {
     }))
 }
 
-/// Checks that a block and its transactions are indexed, including by recipient.
+/// Checks that a block and its transactions are indexed, including by recipient and by memo.
 pub fn check_indexes(ledger: &Overlay, block: &CommittedBlock) -> Result<(), StoreError> {
     let (file, header) = (StoreFile::Ledger, &block.block.header);
     let height = header.height;
@@ -78,6 +79,13 @@ pub fn check_indexes(ledger: &Overlay, block: &CommittedBlock) -> Result<(), Sto
             let found = file.read(|| ledger.transactions_of(output.lock.owner(), Some((height, position + 1)), 1))?;
             if found != [(height, position, txid)] {
                 return Err(lacks(format!("a payment by transaction {txid}")));
+            }
+        }
+    }
+    if height <= file.read(|| ledger.base().memos_end())? {
+        for key in memos::keys_of(&block.block) {
+            if !file.read(|| ledger.base().has_memo_key(&key))? {
+                return Err(lacks("a memo".to_owned()));
             }
         }
     }

@@ -89,7 +89,7 @@ fn read(
 ) -> std::result::Result<Address, RpcError> {
     let (balance, is_whole) = balance_of(context, owner, BALANCE_OUTPUTS_MAX)?;
     let extent = Extent { blocks: PAGE_TRANSACTIONS_MAX, pool: PAGE_TRANSACTIONS_MAX, outputs: HISTORY_OUTPUTS_MAX };
-    let History { pool, blocks, next, earlier } = history_of(context, &[*owner].into(), before, extent)?;
+    let History { pool, blocks, next, earlier } = history_of(context, &[*owner].into(), None, before, extent)?;
     let parts = [
         ("On its way, not final yet", balance.pending),
         ("Bonded for a validator", balance.bonded),

@@ -79,8 +79,19 @@ impl Node {
     }
 
     pub fn of(genesis: Genesis) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let genesis = Arc::new(genesis);
+        Self::open(tempfile::tempdir().unwrap(), Arc::new(genesis))
+    }
+
+    /// Stops a node that has no server, lets `change` edit its data directory, and starts it again.
+    pub fn restarted(self, change: impl FnOnce(&std::path::Path)) -> Self {
+        self.checkpoint();
+        let genesis = Arc::clone(&self.view.genesis);
+        drop((self.view, self.journal, self.ledger));
+        change(&self.dir.path().join("data"));
+        Self::open(self.dir, genesis)
+    }
+
+    fn open(dir: TempDir, genesis: Arc<Genesis>) -> Self {
         let opened = Store::open(&dir.path().join("data"), &genesis).unwrap();
         let (sender, calls) = mpsc::channel(64);
         let peer_id = libp2p::identity::Keypair::generate_ed25519().public().to_peer_id();
@@ -89,7 +100,7 @@ impl Node {
         view.synced.store(true, Ordering::Relaxed);
         let (journal, ledger) = (opened.journal, opened.ledger);
         let stop = CancellationToken::new();
-        Self { view: Arc::new(view), calls, stop, dir, journal, ledger, parent_commit: None }
+        Self { view: Arc::new(view), calls, stop, dir, journal, ledger, parent_commit: opened.last_commit }
     }
 
     pub fn checkpoint(&self) {

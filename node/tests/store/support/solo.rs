@@ -23,6 +23,8 @@ use timecoin_testkit::{bond, coin, devnet, genesis_output, key, spend};
 
 /// Payments that genesis has money for.
 pub const PAYMENTS_MAX: usize = 200;
+/// The memo of every payment.
+pub const MEMO: &str = "rent";
 const COIN: u64 = 1_000_000;
 
 /// The validator and its network.
@@ -102,7 +104,7 @@ impl Solo {
     fn payment(&self, number: usize) -> Transaction {
         let network = self.genesis.hash();
         let output = coin(&self.key.public(), COIN - 10_000);
-        spend([(genesis_output(&network, 1 + number), COIN)], [output], "", &[&self.key], &network)
+        spend([(genesis_output(&network, 1 + number), COIN)], [output], MEMO, &[&self.key], &network)
     }
 }
 

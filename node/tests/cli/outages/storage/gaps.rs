@@ -66,6 +66,19 @@ fn the_own_blocks_stay_readable_after_a_snapshot_and_answers_name_the_gap_d_28()
     assert_eq!((txids(&newer), &newer["next"], &newer["gaps"]), (json!([txid(3)]), &Value::Null, gaps));
     let older = ask("getaddresshistory", json!([chain.address(), 50, newer["earlier"]]))["result"].clone();
     assert_eq!((txids(&older), &older["earlier"]), (json!([txid(1), txid(0)]), &Value::Null));
+    let time_ms = |height: u64| ask("getblock", json!([height]))["result"]["time_ms"].as_u64().unwrap();
+    assert_eq!(newer["known_from_ms"], time_ms(last + 1));
+    let pruned = chain.ask("node-1", &validator, "getaddresshistory", json!([chain.address()]))["result"].clone();
+    assert!(pruned["known_from_ms"].as_u64() > Some(time_ms(first - 1)), "{pruned}");
+    let search = |payment: usize, before: &Value| {
+        let memo = hex::encode(&chain.paid[payment].body.memo);
+        ask("getaddresshistory", json!([chain.address(), 1, before, memo]))["result"].clone()
+    };
+    // Without the index, this page would end at the newer payment (D-29).
+    until("the index of memos", || txids(&search(0, &newer["earlier"])) == json!([txid(0)]));
+    assert_eq!(txids(&search(3, &Value::Null)), json!([txid(3)]));
+    let above = search(0, &Value::Null);
+    assert_eq!((txids(&above), &above["next"], &above["earlier"]), (json!([]), &Value::Null, &newer["earlier"]));
     for page in [format!("/block/{missed}"), format!("/payment/{}", txid(2)), format!("/address/{}", chain.address())] {
         let page = http(&shop.ready["web"], &format!("GET {page} HTTP/1.0"));
         assert!(page.contains(&format!("lacks blocks {first} to {last}")), "{page}");
