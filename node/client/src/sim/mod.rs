@@ -1,1 +1,93 @@
-//! Simulator.
+//! A deterministic simulator of the wallet's core. A seed decides everything.
+//!
+//! Several processes share one wallet and are killed between any two steps. Answers get lost, days
+//! pass, and nodes restart, lag, prune, throttle, hang or lie. The simulator checks that no order is
+//! paid twice, that success means that this order was paid, that refunds stay within their payment,
+//! that no request or wallet is wrongly called unpaid or empty, and that all income is reported.
+//!
+//! The wallet's code is the real one, with real receipts. The nodes are a model: [`ledger`] is the
+//! truth, and [`node`] answers from it. A liar does not leave payments out of a history, since no
+//! client can notice that.
+//!
+//! ```sh
+//! WALLET_SEEDS=0..100000 cargo test --release -p timecoin-client --lib sim::seeds -- --nocapture
+//! ```
+
+mod host;
+mod ledger;
+mod node;
+mod payers;
+mod scenario;
+mod shop;
+mod world;
+
+use crate::mend::{ALL, REMOVED};
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// Seeds of the default run.
+const SLICE: Range<u64> = 0..600;
+/// Number of seeds within which each removed rule must be noticed.
+const SEEDS_PER_MEND: u64 = 3_000;
+
+#[test]
+fn seeds() {
+    let parse = |text: String| text.split_once("..").map(|(from, to)| from.parse().unwrap()..to.parse().unwrap());
+    let seeds = std::env::var("WALLET_SEEDS").map_or(SLICE, |text| parse(text).expect("WALLET_SEEDS is FROM..TO"));
+    let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    let share = |first: usize| {
+        let mut events = BTreeMap::<&str, u64>::new();
+        for seed in seeds.clone().skip(first).step_by(threads) {
+            let outcome = scenario::run(seed);
+            assert_eq!(outcome.violation, None, "seed {seed}; WALLET_TRACE=1 shows its steps");
+            outcome.events.into_iter().for_each(|(name, count)| *events.entry(name).or_default() += count);
+        }
+        events
+    };
+    let mut events = BTreeMap::<&str, u64>::new();
+    std::thread::scope(|scope| {
+        let running: Vec<_> = (0..threads).map(|first| scope.spawn(move || share(first))).collect();
+        let counts = running.into_iter().flat_map(|thread| thread.join().unwrap());
+        counts.for_each(|(name, count)| *events.entry(name).or_default() += count);
+    });
+    eprintln!("seeds {seeds:?} without a violation: {events:#?}");
+    if seeds == SLICE {
+        let hard = ["killed", "timed out", "answer lost", "paid earlier", "stale", "cancelled", "merged", "unknown", "hoarded"];
+        assert_eq!(hard.iter().find(|name| !events.contains_key(**name)), None, "the slice misses a hard case");
+    }
+}
+
+#[test]
+fn each_removed_rule_is_noticed() {
+    for mend in ALL {
+        REMOVED.set(Some(*mend));
+        let found = (0..SEEDS_PER_MEND).find_map(|seed| Some((seed, scenario::run(seed).violation?)));
+        let (seed, violation) = found.unwrap_or_else(|| panic!("no seed notices that {mend:?} is missing"));
+        REMOVED.set(None);
+        assert_eq!(scenario::run(seed).violation, None, "seed {seed} fails with {mend:?} too");
+        eprintln!("{mend:?}: seed {seed}: {violation}");
+    }
+}
+
+#[test]
+fn a_seed_always_runs_the_same_way() {
+    assert_eq!(scenario::run(7), scenario::run(7));
+}
+
+/// WebAssembly has `std::fs` and `Instant`, which fail only when they run.
+#[test]
+fn the_core_does_no_io() {
+    fn check(path: &std::path::Path) {
+        let outside = ["cli", "platform", "system", "sim", "deliver", "files.rs", "keyfile.rs", "keystore.rs", "private_file.rs", "main.rs"];
+        if outside.iter().any(|name| path.ends_with(name)) {
+        } else if path.is_dir() {
+            path.read_dir().unwrap().for_each(|entry| check(&entry.unwrap().path()));
+        } else {
+            let text = std::fs::read_to_string(path).unwrap();
+            let code = text.split("#[cfg(test)]\nmod ").next().unwrap();
+            let words = ["std::fs", "std::net", "std::env", "std::thread", "Instant", "SystemTime", "EPOCH.elapsed", ".exists()", "HashMap"];
+            assert_eq!(words.iter().find(|word| code.contains(**word)), None, "{}", path.display());
+        }
+    }
+    check("src".as_ref());
+}

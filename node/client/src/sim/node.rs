@@ -1,0 +1,292 @@
+//! A model of a node's JSON-RPC, with its faults.
+
+use super::ledger::{Final, IN_POOL, Ledger};
+use super::world::{State, World};
+use crate::chain::from_hex;
+use crate::history::paid_to;
+use crate::host::Reply;
+use serde_json::{Value, json};
+use std::time::Duration;
+use timecoin_protocol::address::{Owner, parse_any_address};
+use timecoin_protocol::codec::encode;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::{Input, Transaction};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Mode {
+    #[default]
+    Honest,
+    Down,
+    Hanging,
+    /// Answers this many requests with 429.
+    Throttling(u64),
+    /// Stuck at a height, and aware of it or not.
+    Lagging(u64, bool),
+    /// Offers the coins of a past height, hoards payments, and hands out wrong proofs.
+    Lying(u64),
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Node {
+    pub mode: Mode,
+    /// The height from which it has all blocks.
+    pub first_block: u64,
+    /// Whether it has only the methods of version 0.2.0.
+    pub is_old: bool,
+    /// The number of inputs that its rules allow.
+    pub inputs_max: usize,
+}
+
+type Outcome = Result<Value, Value>;
+
+fn refusal(reason: &str) -> Value {
+    json!({"code": -26, "message": reason, "data": {"reason": reason}})
+}
+
+fn owners(parameter: &Value) -> Vec<Owner> {
+    let texts = parameter.as_array().map_or(std::slice::from_ref(parameter), Vec::as_slice);
+    texts.iter().map(|text| parse_any_address(text.as_str().unwrap()).unwrap().0).collect()
+}
+
+/// Answers a request or a batch.
+pub async fn serve(world: &World, at: usize, request: &str) -> Reply {
+    let mode = world.state().nodes[at].mode;
+    if let Mode::Throttling(left @ 1..) = mode {
+        let mut state = world.state();
+        state.nodes[at].mode = Mode::Throttling(left - 1);
+        return Reply { retry_after: state.one_in(2).then_some(Duration::from_secs(1)), ..Reply::new(429, Vec::new()) };
+    }
+    let request: Value = serde_json::from_str(request).unwrap();
+    let mut responses = Vec::new();
+    for call in request.as_array().map_or(std::slice::from_ref(&request), Vec::as_slice) {
+        let (method, params) = (call["method"].as_str().unwrap(), &call["params"]);
+        let outcome = answer(world, at, method, params).await;
+        world.state().trace(|| format!("node {at} {method} {:.60}: {:.90}", params.to_string(), json!(outcome).to_string()));
+        let mut response = json!({"id": call["id"]});
+        let name = if outcome.is_ok() { "result" } else { "error" };
+        response[name] = outcome.unwrap_or_else(|error| error);
+        responses.push(response);
+    }
+    let body = if request.is_array() { serde_json::to_vec(&responses) } else { serde_json::to_vec(&responses[0]) };
+    Reply::new(200, body.unwrap())
+}
+
+async fn answer(world: &World, at: usize, method: &str, params: &Value) -> Outcome {
+    let is_old = world.state().nodes[at].is_old;
+    let txid = match method {
+        "sendandwait" if !is_old => match Server::of(&mut world.state(), at).call("sendrawtransaction", params) {
+            Err(error) if error["message"] == "committed" => error["data"]["txid"].clone(),
+            sent => sent?,
+        },
+        "waittransactionfinality" => params[0].clone(),
+        _ => return Server::of(&mut world.state(), at).call(method, params),
+    };
+    for _ in 0..=params[1].as_u64().unwrap() / 250 {
+        world.sleep_ms(250).await;
+        if let Ok(proof) = Server::of(&mut world.state(), at).call("getreceipt", &json!([txid])) {
+            return Ok(json!({"txid": txid, "status": "final", "final": true, "receipt": proof["receipt"]}));
+        }
+    }
+    Err(refusal("timeout"))
+}
+
+/// A node at one moment.
+struct Server<'a> {
+    state: &'a mut State,
+    at: usize,
+    node: Node,
+    /// The height up to which it knows the ledger.
+    height: u64,
+}
+
+impl<'a> Server<'a> {
+    fn of(state: &'a mut State, at: usize) -> Self {
+        state.ledger.advance(state.now_ms());
+        let node = state.nodes[at].clone();
+        Self { height: if let Mode::Lagging(height, _) = node.mode { height } else { IN_POOL }, state, at, node }
+    }
+
+    fn lies(&mut self, name: &'static str, rarity: u64) -> bool {
+        matches!(self.node.mode, Mode::Lying(_)) && self.state.mishap(name, rarity)
+    }
+
+    fn finals(&self) -> impl DoubleEndedIterator<Item = &Final> {
+        self.state.ledger.finals.iter().filter(|done| (self.node.first_block..=self.height).contains(&done.height))
+    }
+
+    fn pending(&self) -> impl Iterator<Item = &Transaction> {
+        let held = self.state.ledger.travelling.iter().filter(|(_, node, _)| *node == Some(self.at));
+        held.map(|(.., transaction)| transaction)
+    }
+
+    fn coins(&self, owner: Owner, height: u64) -> Vec<Input> {
+        let is_free = |input: &Input| !self.pending().any(|pending| pending.body.inputs.contains(input));
+        self.state.ledger.coins_of(owner, height).filter(is_free).collect()
+    }
+
+    fn call(&mut self, method: &str, params: &Value) -> Outcome {
+        let txid = || params[0].as_str().unwrap().parse::<Txid>().unwrap();
+        Ok(match method {
+            "getblockcount" => json!(1),
+            "getblockchaininfo" => self.info(),
+            "getblockheader" => json!(hex::encode(encode(&self.state.ledger.genesis))),
+            "getblock" | "getheaders" => self.block(method, params[0].as_u64().unwrap())?,
+            "getmempoolinfo" => {
+                let rate = if self.lies("fee raised", 4) { 1 + self.state.below(3) * 500 } else { 1 };
+                json!({"size": 0, "bytes": 0, "final": 0, "contested": 0, "orphans": 0, "minfee": 0, "minfee_per_byte": rate, "minfee_per_new_output": 0})
+            }
+            "getbalance" => self.balance(&owners(&params[0])),
+            "sumbalances" if !self.node.is_old => self.sum(&owners(&params[0])),
+            "listunspent" => self.unspent(&params[0]),
+            "getaddresshistory" => self.history(params)?,
+            "sendrawtransaction" => self.send(from_hex(params[0].as_str().unwrap()).unwrap())?,
+            "getreceipt" => json!({"txid": params[0], "receipt": self.receipt(txid())?}),
+            "getrawtransaction" => {
+                let mut known = self.finals().map(|done| &done.transaction).chain(self.pending());
+                json!(hex::encode(encode(known.find(|known| known.txid() == txid()).ok_or(refusal("unknown-transaction"))?)))
+            }
+            _ => return Err(json!({"code": -32_601, "message": "no such method"})),
+        })
+    }
+
+    fn info(&mut self) -> Value {
+        let tip = self.height.min(self.state.ledger.tip());
+        let blocks = if self.lies("height invented", 8) { tip + 1_000 } else { tip };
+        let (ledger, zeros) = (&self.state.ledger, "0".repeat(64));
+        let mut rules = json!(timecoin_protocol::rules::RuleSet::NEWEST.limits());
+        ["set", "block_interval_ms", "block_reward_units", "epoch_blocks", "unbonding_blocks"].iter().for_each(|name| rules[name] = json!(1));
+        rules["inputs_max"] = json!(self.node.inputs_max);
+        let mut info = json!({
+            "chain": "devnet", "name": "", "genesis_hash": ledger.hash, "blocks": blocks, "first_block": self.node.first_block,
+            "bestblockhash": zeros, "time": 0, "time_ms": ledger.blocks[tip as usize].time_ms, "checkpoint": "", "epoch": 0,
+            "validators": 1, "utxo_set": zeros, "txouts": 0, "supply": 0,
+            "initialblockdownload": matches!(self.node.mode, Mode::Lagging(_, true)),
+        });
+        info["rules"] = rules;
+        info
+    }
+
+    fn block(&mut self, method: &str, height: u64) -> Outcome {
+        if !(self.node.first_block..=self.height.min(self.state.ledger.tip())).contains(&height) {
+            return Err(refusal("unknown-block"));
+        }
+        let zeros = "0".repeat(64);
+        if method == "getheaders" {
+            let header = hex::encode(encode(&self.state.ledger.link(height).header));
+            return Ok(json!([{"height": height, "hash": zeros, "header": header, "commit": ""}]));
+        }
+        let mut block = json!({"tx": [Ledger::coinbase(height).txid()]});
+        let hashes = ["hash", "proposer", "previousblockhash", "merkleroot", "utxo_set", "next_validators", "state", "parent_commit", "closing"];
+        hashes.iter().for_each(|name| block[name] = json!(zeros));
+        let numbers = ["height", "epoch", "time", "time_ms", "confirmations", "round", "commit_signatures", "size", "nTx"];
+        numbers.iter().for_each(|name| block[name] = json!(0));
+        Ok(block)
+    }
+
+    fn units(&self, owner: Owner) -> u64 {
+        self.coins(owner, self.height).iter().map(|coin| coin.amount.units()).sum()
+    }
+
+    fn balance(&self, owners: &[Owner]) -> Value {
+        let spendable: u64 = owners.iter().map(|owner| self.units(*owner)).sum();
+        let pending: u64 = self.pending().map(|pending| paid_to(&pending.body, owners).units()).sum();
+        json!({"spendable": spendable, "final": spendable, "committed": 0, "pending": pending, "bonded": 0, "unbonding": 0, "rewards": 0, "outputs": 0})
+    }
+
+    fn sum(&self, owners: &[Owner]) -> Value {
+        let spendable: Vec<u64> = owners.iter().map(|owner| self.units(*owner)).collect();
+        let used = spendable.iter().rposition(|units| *units > 0).map_or(0, |last| last + 1);
+        json!({"known_from": self.node.first_block, "total": self.balance(owners), "spendable": spendable, "used": used})
+    }
+
+    fn unspent(&mut self, address: &Value) -> Value {
+        let height = match self.node.mode {
+            Mode::Lying(past) if self.state.mishap("spent coins offered", 2) => past,
+            _ => self.height,
+        };
+        let entry = |Input { outpoint, amount }: Input| {
+            json!({
+                "txid": outpoint.txid, "vout": outpoint.index, "amount": amount, "address": "", "lock": {"type": "address", "address": ""},
+                "status": "final", "confirmations": 0, "coinbase": false, "spendable": true, "burns": 0,
+            })
+        };
+        self.coins(owners(address)[0], height).into_iter().map(entry).collect()
+    }
+
+    fn history(&self, params: &Value) -> Outcome {
+        if self.node.is_old && (params[0].is_array() || !params[3].is_null()) {
+            return Err(refusal("bad-parameter"));
+        }
+        let (owners, memo) = (owners(&params[0]), params[3].as_str().map(|memo| hex::decode(memo).unwrap()));
+        let entry = |transaction: &Transaction, status: &str| {
+            let (body, received) = (&transaction.body, paid_to(&transaction.body, &owners).units());
+            let signs = body.signers.iter().any(|key| owners.contains(&Owner::from(key)));
+            let is_listed = (signs || received > 0) && memo.as_ref().is_none_or(|memo| *memo == body.memo);
+            is_listed.then(|| {
+                let memo = (!self.node.is_old).then(|| hex::encode(&body.memo));
+                json!({"txid": transaction.txid(), "status": status, "final": status != "pending", "received": received, "spent": u64::from(signs), "memo": memo})
+            })
+        };
+        let before = params[2]["height"].as_u64().zip(params[2]["position"].as_u64());
+        let mut pool = Vec::from_iter(self.pending().filter_map(|pending| entry(pending, "pending")).filter(|_| before.is_none()));
+        let mut page = Vec::new();
+        for done in self.finals().rev() {
+            let position = self.state.ledger.finals.iter().position(|other| std::ptr::eq(other, done)).unwrap() as u64;
+            let is_due = before.is_none_or(|before| (done.height, position) < before);
+            let Some(mut entry) = entry(&done.transaction, "final").filter(|_| is_due) else { continue };
+            if done.height == IN_POOL {
+                entry["admitted_ms"] = json!(done.time_ms);
+                pool.push(entry);
+            } else if page.len() < params[1].as_u64().unwrap() as usize {
+                (entry["height"], entry["position"]) = (json!(done.height), json!(position));
+                entry["time_ms"] = json!(self.state.ledger.blocks[done.height as usize].time_ms);
+                page.push(entry);
+            }
+        }
+        let last = page.last().filter(|_| params[1] == page.len());
+        let mut history = json!({"next": last.map(|last| json!({"height": last["height"], "position": last["position"]}))});
+        (history["pool"], history["transactions"]) = (pool.into(), page.into());
+        if !self.node.is_old {
+            let before = self.node.first_block - 1;
+            history["known_from"] = json!(self.node.first_block);
+            history["known_from_ms"] = json!(if before == 0 { 0 } else { self.state.ledger.blocks[before as usize].time_ms });
+        }
+        Ok(history)
+    }
+
+    fn send(&mut self, transaction: Transaction) -> Outcome {
+        let (txid, now_ms) = (transaction.txid(), self.state.now_ms());
+        self.state.check(transaction.signatures.iter().all(|signature| signature.0 != [0; 64]), || format!("{txid} is unsigned"));
+        if self.lies("hoarded", 2) {
+            let delay_ms = [500, 8_000, 20_000, 4_000_000][self.state.below(4) as usize];
+            self.state.ledger.travelling.push((now_ms + delay_ms, None, transaction));
+            let conflict = self.state.ledger.finals.last().map(|done| done.transaction.txid());
+            return Err(json!({"code": -26, "message": "a lie", "data": {"reason": "spent-by-final", "conflict": conflict}}));
+        }
+        if let Some(known) = self.finals().find(|done| done.transaction.txid() == txid) {
+            let committed = json!({"code": -27, "message": "committed", "data": {"reason": "committed", "txid": txid}});
+            return if known.height == IN_POOL { Ok(json!(txid)) } else { Err(committed) };
+        }
+        let ledger = &self.state.ledger;
+        if let Some(coin) = transaction.body.outpoints().find(|coin| ledger.unspent(coin, self.height).is_none()) {
+            return Err(match ledger.spender(coin, self.height).filter(|spender| spender.height == IN_POOL) {
+                Some(spender) => json!({"code": -26, "message": "spent", "data": {"reason": "spent-by-final", "conflict": spender.transaction.txid()}}),
+                None => refusal("missing-input"),
+            });
+        }
+        if !self.state.mishap("forgotten", 5) && !self.pending().any(|pending| pending.txid() == txid) {
+            let delay_ms = if self.state.mishap("slow", 6) { 6_000 } else { 20 + self.state.below(200) };
+            self.state.ledger.travelling.push((now_ms + delay_ms, Some(self.at), transaction));
+        }
+        Ok(json!(txid))
+    }
+
+    fn receipt(&mut self, txid: Txid) -> Result<String, Value> {
+        let (is_forged, tip) = (self.lies("wrong proof", 4), self.height.min(self.state.ledger.tip()));
+        let found = self.finals().rfind(|done| is_forged || done.transaction.txid() == txid);
+        let coinbase = || (self.node.first_block..=tip).rev().map(|at| (Ledger::coinbase(at), at)).take(4).find(|(body, _)| body.txid() == txid);
+        let found = found.map(|done| (done.transaction.body.clone(), done.height)).or_else(coinbase);
+        let (body, height) = found.ok_or(refusal("unknown-receipt"))?;
+        Ok(self.state.ledger.receipt(body, height))
+    }
+}

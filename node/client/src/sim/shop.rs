@@ -1,0 +1,129 @@
+//! The receiving side: customers pay requests, the shop asks for their status, and a watcher reports.
+
+use super::host::Process;
+use super::ledger::{KEYS, TIME, own};
+use super::world::World;
+use crate::wallet::PaymentRequest;
+use crate::watch::{Declined, Incoming, Watcher};
+use crate::{Chain, Error, Invoice, InvoiceState, Trust, Wallet};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use timecoin_protocol::address::NetworkKind::Devnet;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::hash::Txid;
+
+/// The address at which only a search of the whole wallet finds money.
+pub const FAR: usize = 125;
+/// The money at that address.
+pub const FAR_UNITS: u64 = 500 * TIME;
+
+pub struct Shop {
+    world: World,
+    /// Whether the watcher follows both addresses of the wallet, or only the second.
+    pub follows_wallet: bool,
+    /// Requests, and whether each was paid.
+    requests: RefCell<Vec<(Invoice, bool)>>,
+    /// The units that the watcher has to report, by transaction.
+    pub expected: RefCell<BTreeMap<Txid, u64>>,
+    pub booked: RefCell<BTreeMap<Txid, u64>>,
+}
+
+impl Shop {
+    pub fn new(world: &World) -> Self {
+        let (requests, expected, booked) = Default::default();
+        Self { world: world.clone(), follows_wallet: world.one_in(2), requests, expected, booked }
+    }
+
+    /// Lets a customer pay the deposit address.
+    pub fn income(&self, units: u64, memo: &str) -> Txid {
+        let mut state = self.world.state();
+        let now_ms = state.now_ms();
+        let txid = state.ledger.income(own(1), units, memo, now_ms);
+        self.expected.borrow_mut().insert(txid, units);
+        txid
+    }
+
+    /// Makes a request, which a customer may pay at once.
+    pub fn sell(&self) {
+        let reference = format!("order {}", self.requests.borrow().len());
+        let request = PaymentRequest { to: own(1), network: Devnet, amount: Some(Amount(TIME)), reference, label: String::new() };
+        let (lifetime, is_paid) = (self.world.one_in(2).then_some(Duration::from_secs(900)), !self.world.one_in(4));
+        let invoice = Invoice::issued_at(request, self.world.state().now_ms(), lifetime);
+        if is_paid {
+            self.income(TIME, &invoice.request.reference);
+        }
+        self.requests.borrow_mut().push((invoice, is_paid));
+    }
+
+    /// Asks for the status of some request.
+    pub async fn ask_status(&self) {
+        let count = self.requests.borrow().len() as u64;
+        let (invoice, is_paid) = self.requests.borrow()[self.world.below(count) as usize].clone();
+        let process = Process::start(&self.world, 1_000);
+        let work = async { invoice.status(&Chain::connect(process.client(), Trust::default()).await?, Duration::ZERO).await };
+        let result = process.run(600_000, work).await;
+        let mut state = self.world.state();
+        let is_expired = state.now_ms() > invoice.deadline_ms();
+        match result {
+            Some(Ok(status)) => {
+                let is_true = match status.state {
+                    InvoiceState::Paid => is_paid,
+                    InvoiceState::Open => !is_paid,
+                    InvoiceState::Expired => !is_paid && is_expired,
+                    _ => false,
+                };
+                state.check(is_true, || format!("{invoice} is called {:?}; paid: {is_paid}", status.state));
+            }
+            Some(Err(Error::MissingBlocks { .. } | Error::Behind { .. })) => state.count("unknown"),
+            failed => {
+                let is_calm = state.is_calm;
+                state.check(!is_calm, || format!("no status of {invoice}: {failed:?}"));
+            }
+        }
+    }
+
+    /// Restores the wallet into a new state directory, and asks for its balance.
+    pub async fn restore(&self) {
+        let process = Process::start(&self.world, 1_000);
+        let work = async {
+            let (chain, keys) = (Chain::connect(process.client(), Trust::default()).await?, KEYS.iter().map(|key| key.public()));
+            Wallet::watch_only(chain, keys.collect(), 1, Some("restored".as_ref()))?.balance().await
+        };
+        if let Some(Ok(balance)) = process.run(600_000, work).await {
+            self.world.check(balance.spendable >= FAR_UNITS, || format!("the restored wallet has only {balance:?}"));
+        }
+    }
+
+    /// Runs the watcher for some time, unless it is killed.
+    pub async fn watch(&self, duration_ms: u64) {
+        let (process, progress) = (Process::start(&self.world, 60), "progress".as_ref());
+        let mut watcher = match self.follows_wallet {
+            true => Watcher::of_wallet(process.client(), Arc::new(vec![own(0), own(1)]), Devnet, progress),
+            false => Watcher::new(process.client(), (own(1), Devnet), progress),
+        };
+        (watcher.from, watcher.internal) = (Some(1), self.follows_wallet);
+        let mut waiting = None;
+        let receive = |payment: Incoming| {
+            let mut state = self.world.state();
+            let first = waiting.take().unwrap_or(payment.txid);
+            state.check(first == payment.txid, || format!("{} overtook {first} while the shop was down", payment.txid));
+            std::future::ready(if !process.step() || state.mishap("refused", 6) {
+                Err(Declined::Refused(String::new()))
+            } else if state.mishap("shop down", 6) {
+                waiting = Some(payment.txid);
+                Err(Declined::Unavailable(String::new()))
+            } else {
+                self.booked.borrow_mut().insert(payment.txid, payment.amount.units());
+                Ok(())
+            })
+        };
+        let note = |text: &str| self.world.state().trace(|| text.to_owned());
+        match process.run(duration_ms, watcher.run(receive, note)).await {
+            Some(Err(Error::MissingBlocks { .. })) => self.world.state().count("unknown"),
+            Some(Err(error)) => self.world.check(false, || format!("the watcher ended: {error}")),
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! The simulated world: a clock, chance, one disk, the ledger and its nodes.
+
+use super::ledger::Ledger;
+use super::node::Node;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::pin::pin;
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
+use std::task::{Context, Poll, Waker};
+
+/// The date at which each run begins, in milliseconds since 1970 UTC.
+pub const START_MS: u64 = 1_800_000_000_000;
+
+static IS_TRACED: LazyLock<bool> = LazyLock::new(|| std::env::var_os("WALLET_TRACE").is_some());
+
+pub struct State {
+    /// Time since the start, without the days that were skipped.
+    pub uptime_ms: u64,
+    pub skipped_ms: u64,
+    /// The earliest time for which a task waits.
+    wake_ms: u64,
+    chance: u64,
+    /// Whether processes and messages are safe.
+    pub is_calm: bool,
+    pub files: BTreeMap<PathBuf, String>,
+    pub claims: BTreeSet<PathBuf>,
+    pub ledger: Ledger,
+    pub nodes: Vec<Node>,
+    pub events: BTreeMap<&'static str, u64>,
+    pub violation: Option<String>,
+}
+
+impl State {
+    pub const fn now_ms(&self) -> u64 {
+        START_MS + self.uptime_ms + self.skipped_ms
+    }
+
+    /// Returns a number below `bound`.
+    pub const fn below(&mut self, bound: u64) -> u64 {
+        timecoin_testkit::draw(&mut self.chance) % bound
+    }
+
+    pub const fn one_in(&mut self, count: u64) -> bool {
+        self.below(count) == 0
+    }
+
+    /// Returns whether an accident of this rarity happens, and counts it.
+    pub fn mishap(&mut self, name: &'static str, rarity: u64) -> bool {
+        let happens = !self.is_calm && self.one_in(rarity);
+        if happens {
+            self.count(name);
+        }
+        happens
+    }
+
+    pub fn count(&mut self, name: &'static str) {
+        *self.events.entry(name).or_default() += 1;
+        self.trace(|| name.to_owned());
+    }
+
+    pub fn trace(&self, text: impl FnOnce() -> String) {
+        if *IS_TRACED {
+            eprintln!("{:>7} {}", self.uptime_ms, text());
+        }
+    }
+
+    /// Records a violation unless `holds`.
+    pub fn check(&mut self, holds: bool, violation: impl FnOnce() -> String) {
+        if !holds && self.violation.is_none() {
+            self.violation = Some(violation());
+        }
+    }
+}
+
+#[derive(Clone)]
+pub struct World(Arc<Mutex<State>>);
+
+impl World {
+    pub fn new(seed: u64, ledger: Ledger) -> Self {
+        Self(Arc::new(Mutex::new(State {
+            uptime_ms: 0,
+            skipped_ms: 0,
+            wake_ms: u64::MAX,
+            chance: timecoin_testkit::mix(seed, 37),
+            is_calm: true,
+            files: BTreeMap::new(),
+            claims: BTreeSet::new(),
+            ledger,
+            nodes: Vec::new(),
+            events: BTreeMap::new(),
+            violation: None,
+        })))
+    }
+
+    pub fn state(&self) -> MutexGuard<'_, State> {
+        self.0.try_lock().expect("the state is borrowed twice")
+    }
+
+    pub fn below(&self, bound: u64) -> u64 {
+        self.state().below(bound)
+    }
+
+    pub fn one_in(&self, count: u64) -> bool {
+        self.state().one_in(count)
+    }
+
+    pub fn check(&self, holds: bool, violation: impl FnOnce() -> String) {
+        self.state().check(holds, violation);
+    }
+
+    pub fn sleep_ms(&self, duration_ms: u64) -> impl Future<Output = ()> + Send + use<> {
+        let (world, end_ms) = (self.clone(), self.state().uptime_ms + duration_ms);
+        std::future::poll_fn(move |_| {
+            let mut state = world.state();
+            if state.uptime_ms >= end_ms {
+                return Poll::Ready(());
+            }
+            state.wake_ms = state.wake_ms.min(end_ms);
+            Poll::Pending
+        })
+    }
+
+    /// Runs a future until it ends, or until the first violation.
+    pub fn run(&self, future: impl Future<Output = ()>) {
+        let mut future = pin!(future);
+        while future.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
+            let mut state = self.state();
+            let wake_ms = std::mem::replace(&mut state.wake_ms, u64::MAX);
+            state.check(wake_ms < 36_000_000, || "the run does not end".to_owned());
+            if state.violation.is_some() {
+                return;
+            }
+            state.uptime_ms = wake_ms;
+        }
+    }
+}
