@@ -170,14 +170,24 @@ impl Chain {
 
     /// Returns a final transaction that rules out all attempts. `details` are those of a refusal.
     async fn other_spender(&self, attempts: &[Transaction], details: &Value) -> Option<TransactionBody> {
-        let mut suspects = Vec::from_iter(details.get("conflict").and_then(|txid| txid.as_str()?.parse().ok()));
+        let suspect = details.get("conflict").and_then(|txid| txid.as_str()?.parse().ok());
         // A node names the spender only until that is in a block.
         if details.get("reason")? == "missing-input" {
-            let extent = Extent { count: SEARCHED_MAX, ..Extent::ALL };
-            let history = self.list(Query::new(&payers(&attempts.last()?.body), extent)).await.ok()?.entries;
-            suspects.extend(history.iter().filter(|entry| entry.spent != Some(0)).map(|entry| entry.txid));
+            return self.spender_in_history(attempts).await;
         }
-        for body in self.bodies(&suspects).await.ok()?.into_iter().flatten() {
+        self.spender_among(suspect.as_slice(), attempts).await
+    }
+
+    /// Searches the payers' latest transactions for a final one that rules out all attempts.
+    pub(crate) async fn spender_in_history(&self, attempts: &[Transaction]) -> Option<TransactionBody> {
+        let extent = Extent { count: SEARCHED_MAX, ..Extent::ALL };
+        let history = self.list(Query::new(&payers(&attempts.last()?.body), extent)).await.ok()?.entries;
+        let suspects = Vec::from_iter(history.iter().filter(|entry| entry.spent != Some(0)).map(|entry| entry.txid));
+        self.spender_among(&suspects, attempts).await
+    }
+
+    async fn spender_among(&self, suspects: &[Txid], attempts: &[Transaction]) -> Option<TransactionBody> {
+        for body in self.bodies(suspects).await.ok()?.into_iter().flatten() {
             if defeats(&body, attempts) && self.prove(body.txid()).await.is_ok() {
                 return Some(body);
             }

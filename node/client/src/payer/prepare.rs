@@ -92,6 +92,10 @@ impl Wallet {
             Continue(attempt) => attempt,
         };
         let mut record = match resumed {
+            // A draft is not sent from here, so no refusal would show that its coin is spent.
+            Some(record) if run.is_draft && attempt.is_none() && self.chain.spender_in_history(record.live()).await.is_some() => {
+                return self.journal.defeat(record).await.map(|()| Step::Again);
+            }
             Some(record) => record,
             None => open.begin(&key).await?,
         };

@@ -4,7 +4,7 @@ use super::Wallet;
 use super::run::Observer;
 use crate::history::payers;
 use crate::journal::{Record, Stage};
-use crate::send::{Settled, defeats};
+use crate::send::{Settled, defeats, rejected};
 use crate::wallet::{BuildError, Draft, check_fee, fee_limit, unsigned};
 use crate::{Chain, Error, Paid};
 use std::collections::BTreeSet;
@@ -72,7 +72,10 @@ impl Chain {
     ) -> Result<Vec<Paid>, Error> {
         let mut all = Vec::new();
         for transaction in self.signed_transactions(draft)? {
-            let paid = self.submit_one(transaction, wait, observer).await?;
+            let paid = match self.submit_one(transaction, wait, observer).await? {
+                Settled::Paid(paid) => paid,
+                Settled::Defeated(winner) => return Err(rejected(transaction.txid(), &winner)),
+            };
             observer.paid(&paid);
             all.push(paid);
         }
@@ -92,13 +95,15 @@ impl Chain {
         }
     }
 
-    async fn submit_one(&self, transaction: &Transaction, wait: Duration, observer: &mut impl Observer) -> Result<Paid, Error> {
-        if let Some(paid) = self.winner(std::slice::from_ref(transaction)).await {
-            return Ok(paid);
+    async fn submit_one(&self, transaction: &Transaction, wait: Duration, observer: &mut impl Observer) -> Result<Settled, Error> {
+        self.ensure_current()?;
+        let only = std::slice::from_ref(transaction);
+        if let Some(paid) = self.winner(only).await {
+            return Ok(Settled::Paid(paid));
         }
         observer.sending(transaction);
         // The signer has seen the fee.
-        self.send(transaction, transaction.body.fee(), wait).await
+        self.settle(transaction, only, transaction.body.fee(), wait).await
     }
 }
 
@@ -240,15 +245,25 @@ impl Wallet {
         let mut all = Vec::new();
         for transaction in self.chain.signed_transactions(draft)? {
             let txid = transaction.txid();
-            let paid = match self.chain.submit_one(transaction, wait, observer).await {
-                Err(error @ Error::Rejected { .. }) => return Err(self.explain(transaction).await.unwrap_or(error)),
-                paid => paid?,
+            let is_own = |record: &Record| record.is_idle() && record.has(txid);
+            let is_reserved = |record: &Record| is_own(record) && record.facts.stage == Stage::Reserved;
+            if let Some(mut record) = self.journal.lock().await?.take(is_reserved) {
+                record.facts.stage = Stage::Signed;
+                record.save(None).await?;
+            }
+            let paid = match self.chain.submit_one(transaction, wait, observer).await? {
+                Settled::Paid(paid) => paid,
+                Settled::Defeated(winner) => {
+                    self.end_defeated(&winner).await?;
+                    let is_same = self.journal.lock().await?.take(is_own).is_some_and(|record| record.has(winner.txid()));
+                    return Err(if is_same { Error::AlreadyPaid(winner.txid()) } else { rejected(txid, &winner) });
+                }
             };
             if paid.proven.is_some() {
                 self.journal.mark_final(txid).await?;
                 self.end_defeated(&paid.body).await?;
             }
-            let record = self.journal.lock().await?.take(|record| record.is_idle() && record.has(txid));
+            let record = self.journal.lock().await?.take(is_own);
             all.push(match record {
                 Some(record) => self.report(record, paid, observer).await?,
                 None => {
@@ -258,13 +273,5 @@ impl Wallet {
             });
         }
         Ok(all)
-    }
-
-    /// Returns the error for a rejected draft if another attempt of its payment is final.
-    async fn explain(&self, transaction: &Transaction) -> Option<Error> {
-        match self.attempts_in_doubt(transaction.txid()).await {
-            Err(paid @ Error::AlreadyPaid(_)) => Some(paid),
-            _ => None,
-        }
     }
 }

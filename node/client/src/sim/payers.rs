@@ -66,8 +66,6 @@ pub struct Books {
     pub cancelled: Vec<String>,
     /// Units of forced refunds that were asked for.
     pub forced: u64,
-    /// Whether a rent was given up or only sent, and no later one has met it.
-    pub has_open_rent: bool,
 }
 
 /// The standard output of a command.
@@ -153,10 +151,7 @@ impl Wish {
         match result {
             // The user knows this txid from a command that was killed after printing it.
             Some(Ok(paid)) if paid.earlier && self.kind == Kind::Rent && was_printed.contains(&paid.txid) => false,
-            Some(Ok(paid)) if paid.proven.is_none() => {
-                books.borrow_mut().has_open_rent |= self.kind == Kind::Rent;
-                self.kind == Kind::Rent
-            }
+            Some(Ok(paid)) if paid.proven.is_none() => self.kind == Kind::Rent,
             Some(Ok(paid)) => {
                 self.check_success(world, &mut books.borrow_mut(), &paid);
                 true

@@ -179,6 +179,8 @@ impl Scenario {
         // Users give up a refund, and a rent once the next one cannot be taken for its retry.
         let may_drop = |wish: &Wish| matches!(wish.kind, Kind::Refund(..)) || wish.kind == Kind::Rent && night_ms > 60 * MINUTE_MS;
         self.open.retain(|wish| !(may_drop(wish) && state.mishap("given up", 2)));
+        // After an hour, `--again` means a further payment.
+        self.open.retain(|wish| !matches!(wish.kind, Kind::Refund(.., true)) || night_ms < 60 * MINUTE_MS);
         self.open.iter_mut().for_each(|wish| wish.again &= night_ms < 60 * MINUTE_MS);
     }
 
