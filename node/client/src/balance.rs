@@ -199,7 +199,7 @@ pub(crate) struct Counter(Option<PathBuf>);
 impl Counter {
     /// Returns the counter of the wallet with this first address.
     pub(crate) fn new(state: Option<&Path>, home: Owner) -> Self {
-        Self(state.map(|state| state.join(format!("used-{home}"))))
+        Self(state.map(|state| state.join(format!("{home}.used"))))
     }
 
     pub(crate) async fn read(&self, host: &dyn Host) -> Result<Option<usize>, Error> {

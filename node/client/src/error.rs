@@ -200,14 +200,15 @@ impl Error {
             )),
             Self::Unproven { .. } => Some("ask another node with --rpc".to_owned()),
             Self::OtherNetwork { .. } => Some(
-                "check --rpc. If the network was replaced on purpose, name the new one: `time-cli wallet move --genesis \
-                 HASH`, or a new --progress file for `watch`".to_owned(),
+                "check --rpc. If the network was replaced on purpose, name it with --genesis HASH; a wallet needs that \
+                 once, in `time-cli wallet move`"
+                    .to_owned(),
             ),
             Self::TrustExpired => Some("give a recent block from a source that you trust with --trust HEIGHT:HASH:TIME_MS".to_owned()),
             Self::AlreadyPaid(_) => Some("add --again to pay it a second time".to_owned()),
             Self::NotFinal { .. } => Some(
                 "repeat this command, with another --rpc or --fee-rate if needed: it spends the same coins, so only one \
-                 try can succeed. `time-cli cancel TXID` stops it".to_owned(),
+                 try can succeed. `time-cli cancel TXID` stops it, and --forget TXID gives it up".to_owned(),
             ),
             Self::MissingBlocks { .. } => Some("add a node that has them, such as an archive node, to --rpc".to_owned()),
             Self::Behind { .. } => Some("wait for it, add another node to --rpc, or check this machine's clock".to_owned()),

@@ -150,7 +150,8 @@ impl Chain {
         was_accepted: &mut bool,
     ) -> Result<Option<FinalityWithReceipt>, RpcFailure> {
         if let Some(wait) = wait {
-            let params = json!([hex::encode(encode(transaction)), wait.as_millis(), raised_ceiling(transaction, max_fee)]);
+            let params =
+                json!([hex::encode(encode(transaction)), wait.as_millis(), raised_ceiling(transaction, max_fee)]);
             match self.client().ask("sendandwait", params).await {
                 // Nodes up to 0.2.0 need two calls.
                 Err(RpcFailure::Refused(rejection)) if rejection.code == METHOD_NOT_FOUND => {}

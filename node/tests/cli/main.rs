@@ -4,6 +4,7 @@
 mod db;
 mod dev;
 mod example;
+mod first_hour;
 mod genesis;
 mod history;
 mod init;

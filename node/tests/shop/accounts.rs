@@ -1,7 +1,7 @@
 //! Requests, refunds and the export.
 
 use crate::net::{ANN, BOB, Net, RICH, SHOP, TIME, by, until};
-use crate::support::{Port, Process, run};
+use crate::support::{Process, run};
 use serde_json::json;
 use std::time::UNIX_EPOCH;
 
@@ -28,7 +28,34 @@ fn a_request_shows_each_of_its_states() {
     net.cli(&format!("{} pay {old}", by(ANN))).fails_with("expired");
     net.send(ANN, &shop, "2 --memo b");
     assert!(status(&format!("{old} --wait 60")).starts_with("late"));
+    let codes =
+        [&link, &old, &link.replace("=a", "=c")].map(|link| net.cli(&format!("status {link} --exit-code")).code);
+    assert_eq!(codes, [0, 6, 6]);
     net.cli(&format!("status timecoin:{shop}?amount=2")).fails_with("no reference");
+}
+
+/// Regression test: it was called expired, and then paid within the ten seconds of grace.
+#[test]
+fn a_request_stays_open_while_a_payment_can_still_be_in_time() {
+    let net = Net::new();
+    let shop = net.address(SHOP);
+    let link =
+        format!("timecoin:{shop}?amount=2&reference=a&time={}&exp=60", UNIX_EPOCH.elapsed().unwrap().as_secs() - 61);
+    assert!(net.cli(&format!("status {link}")).first_line().starts_with("open"));
+    assert!(net.cli(&format!("status {link} --wait 60")).first_line().starts_with("expired"));
+    net.send(ANN, &shop, "2 --memo a");
+    assert!(net.cli(&format!("status {link}")).first_line().starts_with("late"));
+}
+
+#[test]
+fn a_payment_from_before_the_request_does_not_count() {
+    let net = Net::new();
+    let shop = net.address(SHOP);
+    let txid = net.send(ANN, &shop, "2 --memo a");
+    net.await_blocks(50);
+    let link = net.cli(&format!("request {shop} --amount 2 --reference a --expires 1h")).first_line();
+    let status = net.cli(&format!("status {link}")).ok();
+    assert!(status.out.starts_with("open") && status.err.contains(&txid), "{}{}", status.out, status.err);
 }
 
 #[test]
@@ -40,7 +67,7 @@ fn a_payment_is_refunded_to_its_payer_once() {
     net.cli(&format!("{} refund {txid}", by(ANN))).fails_with("this wallet made it");
     net.cli(&format!("{} refund {txid}", by(SHOP))).fails_with("paid nothing");
     net.cli(&line).ok();
-    for more in ["", "1", "2 --state-dir elsewhere"] {
+    for more in ["", "1", "--rest", "1 --id more", "2 --state-dir elsewhere"] {
         net.cli(&format!("{line} {more}")).fails_with("already paid");
     }
     assert_eq!(net.money(&net.address(ANN)), before + 7 * TIME);
@@ -109,18 +136,11 @@ fn bonds_stay_in_the_exported_balance_and_rewards_add_to_it() {
 
 #[test]
 fn a_node_without_old_blocks_serves_payments_and_an_export_that_says_so() {
-    let (net, port) = (Net::with(|genesis| genesis.params.epoch_blocks = 5), Port::reserve());
+    let net = Net::with(|genesis| genesis.params.epoch_blocks = 5);
     let shop = net.address(SHOP);
     net.send(ANN, &shop, "5");
-    net.await_blocks(50);
-    let _late = Process::start(
-        net.timed(2).args(["--bootstrap", &net.peer]).env("TIMED_RPC__LISTEN", port.address().to_string()),
-    );
-    let there = format!("--json --rpc http://{} --cookie net/node-2/data/rpc.cookie", port.address());
-    until("it has joined", || {
-        let info = net.cli(&format!("{there} getblockchaininfo"));
-        info.code == 0 && info.json()["first_block"].as_u64() > Some(1) && info.json()["initialblockdownload"] == false
-    });
+    let (_late, _port, there) = net.join_late();
+    let there = format!("--json {there}");
     let mut watcher = Process::start(&mut net.command(&format!("{there} watch {shop} --progress p --exec true")));
     until("the watcher has started", || net.path("p").exists());
     net.send(ANN, &shop, &format!("2 {there}"));

@@ -1,7 +1,7 @@
 //! A node between client and network that changes any field of any answer.
 
 use crate::net::{ANN, BOB, Net, RICH, RUNTIME, SHOP, TIME, by, owner};
-use crate::proxy::liar;
+use crate::proxy::{liar, unknown_method};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -173,6 +173,7 @@ fn a_dropped_payment_is_not_called_failed_and_its_retry_spends_the_same_coin() {
     let sent = Arc::new(Mutex::new(Vec::<Transaction>::new()));
     let seen = Arc::clone(&sent);
     let url = liar(&net, move |request, honest| match request["method"].as_str() {
+        Some("sendandwait") => unknown_method(),
         Some("sendrawtransaction") => {
             let payment: Transaction =
                 decode(&hex::decode(request["params"][0].as_str().unwrap()).unwrap(), 16_384).unwrap();
@@ -203,11 +204,9 @@ fn a_payment_that_went_nowhere_is_not_called_final() {
     for steps in 1..=3 {
         let (genuine, swallowed) = (genuine.clone(), OnceLock::<Transaction>::new());
         let url = liar(&net, move |request, honest| match request["method"].as_str() {
-            Some("sendrawtransaction") => {
+            Some("sendandwait" | "getreceipt") => {
                 let bytes = hex::decode(request["params"][0].as_str().unwrap()).unwrap();
-                json!({"result": swallowed.get_or_init(|| decode(&bytes, 16_384).unwrap()).txid()})
-            }
-            Some("waittransactionfinality" | "getreceipt") => {
+                let txid = swallowed.get_or_init(|| decode(&bytes, 16_384).unwrap()).txid();
                 let mut forged = genuine.clone();
                 if steps >= 2 {
                     forged.payment = swallowed.get().unwrap().body.clone();
@@ -216,7 +215,6 @@ fn a_payment_that_went_nowhere_is_not_called_final() {
                     link.header.transactions_root = path.root(&forged.payment.txid()).unwrap();
                     link.commit.block = link.header.hash();
                 }
-                let txid = &request["params"][0];
                 json!({"result": {"txid": txid, "status": "final", "final": true, "receipt": forged.text()}})
             }
             _ => honest(),

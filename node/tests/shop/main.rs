@@ -7,12 +7,16 @@
 mod accounts;
 mod connection;
 mod input;
+mod kills;
 mod lies;
 mod net;
+mod offline;
+mod once;
 mod paying;
 mod proxy;
 mod released;
 #[path = "../cli/support.rs"]
 mod support;
 mod trust;
+mod unknown;
 mod watching;

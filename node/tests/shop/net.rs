@@ -198,4 +198,42 @@ impl Net {
     pub fn await_empty_pool(&self) {
         until("an empty pool", || self.call("getrawmempool", json!([])) == json!([]));
     }
+
+    /// Starts a node that joins by snapshot. Returns it with the options that name it.
+    pub fn join_late(&self) -> (Process, Port, String) {
+        let port = Port::reserve();
+        self.await_blocks(50);
+        let node = Process::start(
+            self.timed(2).args(["--bootstrap", &self.peer]).env("TIMED_RPC__LISTEN", port.address().to_string()),
+        );
+        let options = format!("--rpc http://{} --cookie net/node-2/data/rpc.cookie", port.address());
+        until("it has joined", || {
+            let info = self.cli(&format!("--json {options} getblockchaininfo"));
+            info.code == 0
+                && info.json()["first_block"].as_u64() > Some(1)
+                && info.json()["initialblockdownload"] == false
+        });
+        (node, port, options)
+    }
+
+    /// Returns the records of unfinished payments in all state directories.
+    pub fn records(&self) -> Vec<PathBuf> {
+        let (mut records, mut places) = (Vec::new(), vec![self.home.path().to_owned()]);
+        while let Some(place) = places.pop() {
+            let inside = place.read_dir().into_iter().flatten().map(|entry| entry.unwrap().path());
+            if place.ends_with("open") { &mut records } else { &mut places }
+                .extend(inside.filter(|path| !path.ends_with("net")));
+        }
+        records
+    }
+
+    /// Moves the last try of each unfinished payment into the past.
+    pub fn age_payments(&self, days: u64) {
+        for record in self.records() {
+            let text = std::fs::read_to_string(&record).unwrap();
+            let mut facts: Value = text.lines().rev().find_map(|line| serde_json::from_str(line).ok()).unwrap();
+            facts["tried_ms"] = json!(facts["tried_ms"].as_u64().unwrap() - days * 86_400_000);
+            std::fs::write(record, format!("{text}\n{facts}")).unwrap();
+        }
+    }
 }

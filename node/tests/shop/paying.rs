@@ -1,13 +1,12 @@
 //! Each payment is made once, whatever else happens.
 
 use crate::net::{ANN, BOB, Net, RICH, SHOP, TIME, by, key, until};
-use crate::proxy::{liar, refusal};
+use crate::proxy::{hoarder, liar, two_faced};
 use crate::support::{Process, run};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::sync::{Arc, Mutex, OnceLock};
-use std::time::{Duration, SystemTime};
+use std::sync::OnceLock;
 
 /// Runs a command line ten times at once, and returns the txids of those that succeed.
 fn ten_at_once(net: &Net, line: &str) -> Vec<String> {
@@ -19,28 +18,6 @@ fn ten_at_once(net: &Net, line: &str) -> Vec<String> {
         .filter(|ran| ran.code == 0)
         .map(|ran| ran.first_line())
         .collect()
-}
-
-/// Returns a node that passes payments on, claims that its pool is full, and gives no receipts.
-fn two_faced(net: &Net) -> String {
-    liar(net, |request, honest| match (request["method"].as_str(), honest()) {
-        (Some("sendrawtransaction" | "getreceipt"), _) => refusal("pool-full"),
-        (_, answer) => answer,
-    })
-}
-
-/// Returns a node that refuses payments and keeps them, and the list of those.
-fn hoarder(net: &Net) -> (String, Arc<Mutex<Vec<Value>>>) {
-    let kept = Arc::new(Mutex::new(Vec::new()));
-    let list = Arc::clone(&kept);
-    let url = liar(net, move |request, honest| {
-        if request["method"] != "sendrawtransaction" {
-            return honest();
-        }
-        list.lock().unwrap().push(request["params"][0].clone());
-        refusal("pool-full")
-    });
-    (url, kept)
 }
 
 #[test]
@@ -98,11 +75,7 @@ fn an_unfinished_payment_of_last_month_does_not_pass_for_a_new_one() {
     let line = format!("{} send {} 5", by(ANN), net.address(SHOP));
     net.cli(&format!("{line} --wait 0 --rpc {}", two_faced(&net))).fails_with("pool-full");
     net.await_empty_pool();
-    let only = |directory: std::path::PathBuf| {
-        directory.read_dir().unwrap().map(|entry| entry.unwrap().path()).find(|path| !path.ends_with("lock")).unwrap()
-    };
-    let record = only(only(only(net.path(".timecoin/state"))).join("open"));
-    File::open(record).unwrap().set_modified(SystemTime::now() - Duration::from_secs(30 * 86_400)).unwrap();
+    net.age_payments(30);
     net.cli(&line).fails_with("already paid");
     net.cli(&format!("{line} --again")).ok();
     assert_eq!(net.money(&net.address(SHOP)), 10 * TIME);
@@ -124,12 +97,13 @@ fn the_receipt_of_an_equal_earlier_payment_does_not_pass_for_a_new_one() {
     let (net, first) = (Net::new(), OnceLock::new());
     let url = liar(&net, move |request, honest| match request["method"].as_str() {
         Some("listunspent") => first.get_or_init(honest).clone(),
-        Some("sendrawtransaction") => json!({"result": honest()["result"]}),
         _ => honest(),
     });
     let line = format!("{} --rpc {url} send {} 5", by(ANN), net.address(SHOP));
-    net.cli(&line).ok();
+    // The node keeps offering the wallet's first three coins.
+    let txids = BTreeSet::from_iter((0..3).map(|_| net.cli(&line).first_line()));
     net.cli(&format!("{line} --wait 1")).fails_with("offers coins");
+    assert_eq!((txids.len(), net.money(&net.address(SHOP))), (3, 15 * TIME));
 }
 
 #[test]
@@ -186,16 +160,24 @@ fn copied_and_restored_wallets_find_money_on_later_addresses() {
     std::fs::write(net.path("words"), created["mnemonic"].as_str().unwrap()).unwrap();
     std::fs::copy(net.path(".timecoin/wallet.json"), net.path("copied")).unwrap();
     let import = "--json wallet import --network devnet --phrase-file words";
-    let addresses = net.cli(&format!("{import} --keystore long --addresses 50")).json()["addresses"].clone();
-    // The second payment lies at the end of the gap, and the third beyond the next one.
-    for (index, amount) in [(2, "1"), (22, "2"), (43, "4")] {
+    let addresses = net.cli(&format!("{import} --keystore long --addresses 500")).json()["addresses"].clone();
+    // Regression test: the search used to end after 20 unused addresses.
+    for (index, amount) in [(2, "1"), (22, "2"), (499, "4")] {
         net.send(ANN, addresses[index].as_str().unwrap(), amount);
     }
     net.cli(&format!("{import} --keystore restored")).ok();
     let locked = run(net.command("--json --keystore restored balance").env_remove("TIME_CLI_PASSPHRASE_FILE"));
-    assert_eq!(locked.json()["spendable"], 3 * TIME);
-    assert_eq!(net.cli("--json --keystore copied balance").json()["spendable"], 3 * TIME);
-    net.cli(&format!("--keystore copied send {} 2.5", net.address(SHOP))).ok();
+    assert_eq!(locked.json()["spendable"], 7 * TIME);
+    assert_eq!(net.cli("--json --keystore copied balance").json()["spendable"], 7 * TIME);
+    net.cli(&format!("--keystore copied send {} 6.5", net.address(SHOP))).ok();
+    // The original searches only a little beyond its own addresses, unless it is told otherwise.
+    net.send(ANN, addresses[300].as_str().unwrap(), "8");
+    let spendable = |line: &str| net.cli(line).json()["spendable"].as_u64().unwrap() / TIME;
+    assert_eq!([spendable("--json balance"), spendable("--json balance --search")], [0, 8]);
+    // Regression test: a restored wallet handed out a used address.
+    net.cli(&format!("{import} --keystore again")).ok();
+    let next = net.cli("--keystore long address new").first_line();
+    assert_eq!(net.cli("--keystore again address new").first_line(), next);
 }
 
 #[cfg(target_os = "linux")]

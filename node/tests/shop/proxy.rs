@@ -4,7 +4,7 @@ use crate::net::Net;
 use serde_json::{Value, json};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 /// Reads the head and the JSON body of a request or response.
 fn read_message(stream: &mut impl BufRead) -> io::Result<(String, Value)> {
@@ -42,7 +42,7 @@ pub fn serve(handle: impl Fn(&TcpStream, &str, Value) -> io::Result<()> + Send +
     url
 }
 
-/// Serves JSON-RPC in front of the node. `lie` gets each request and a function that returns the
+/// Serves JSON-RPC in front of the node. `lie` gets each call and a function that returns the
 /// honest answer. A notification comes as its own request.
 pub fn liar(net: &Net, lie: impl Fn(&Value, &dyn Fn() -> Value) -> Value + Send + Sync + 'static) -> String {
     let node = net.port.address();
@@ -50,15 +50,58 @@ pub fn liar(net: &Net, lie: impl Fn(&Value, &dyn Fn() -> Value) -> Value + Send 
         if head.starts_with("GET") {
             return relay_socket(stream, head, node, |message| lie(&message, &|| message.clone()));
         }
-        let ask = || {
-            let mut upstream = TcpStream::connect(node)?;
-            upstream.write_all(format!("{head}{request}").as_bytes())?;
-            read_message(&mut BufReader::new(upstream))
+        let answer = |call: &Value| {
+            let mut answer = lie(call, &|| forward(node, head, call).unwrap_or_default());
+            (answer["jsonrpc"], answer["id"]) = (json!("2.0"), call["id"].clone());
+            answer
         };
-        let mut answer = lie(&request, &|| ask().unwrap_or_default().1);
-        (answer["jsonrpc"], answer["id"]) = (json!("2.0"), request["id"].clone());
-        respond(stream, 200, &answer)
+        respond(
+            stream,
+            200,
+            &request.as_array().map_or_else(|| answer(&request), |calls| calls.iter().map(answer).collect()),
+        )
     })
+}
+
+/// Sends a request to a node with the headers of another one, and returns the answer.
+pub fn forward(node: SocketAddr, head: &str, request: &Value) -> io::Result<Value> {
+    let (body, mut upstream) = (request.to_string(), TcpStream::connect(node)?);
+    let kept = head.lines().filter(|line| !line.is_empty() && !line.to_lowercase().starts_with("content-length"));
+    let head: String = kept.map(|line| format!("{line}\r\n")).collect();
+    upstream.write_all(format!("{head}content-length: {}\r\n\r\n{body}", body.len()).as_bytes())?;
+    Ok(read_message(&mut BufReader::new(upstream))?.1)
+}
+
+/// Returns whether a request hands in a transaction.
+pub fn is_sending(request: &Value) -> bool {
+    request["method"] == "sendrawtransaction" || request["method"] == "sendandwait"
+}
+
+/// Returns a node that passes payments on, claims that its pool is full, and gives no receipts.
+pub fn two_faced(net: &Net) -> String {
+    liar(net, |request, honest| {
+        let answer = honest();
+        if is_sending(request) || request["method"] == "getreceipt" { refusal("pool-full") } else { answer }
+    })
+}
+
+/// Returns a node that refuses payments and keeps them, and the list of those.
+pub fn hoarder(net: &Net) -> (String, Arc<Mutex<Vec<Value>>>) {
+    let kept = Arc::new(Mutex::new(Vec::new()));
+    let list = Arc::clone(&kept);
+    let url = liar(net, move |request, honest| {
+        if !is_sending(request) {
+            return honest();
+        }
+        list.lock().unwrap().push(request["params"][0].clone());
+        refusal("pool-full")
+    });
+    (url, kept)
+}
+
+/// Returns the answer of a node that lacks a method.
+pub fn unknown_method() -> Value {
+    json!({"error": {"code": -32_601, "message": "no such method"}})
 }
 
 /// Relays a WebSocket, and changes the node's text messages.

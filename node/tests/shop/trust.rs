@@ -1,6 +1,7 @@
 //! A wallet remembers its network and follows the validators (T-1, T-5, T-6).
 
 use crate::net::{ANN, BOB, Net, RICH, SHOP, TIME, by, until};
+use crate::proxy::two_faced;
 use crate::support::Process;
 use serde_json::json;
 use timecoin_protocol::address::NetworkKind;
@@ -28,6 +29,37 @@ fn another_network_is_an_alarm_until_the_user_names_it() {
     let watch = format!("watch {address} --progress p --from 1 --exec true");
     Process::start(&mut net.command(&watch)).line().unwrap();
     net.cli(&format!("{there} {watch}")).fails_with("WRONG NETWORK");
+    // Regression test: a progress file that was copied without its state skipped all income.
+    std::fs::remove_dir_all(net.path("p.state")).unwrap();
+    net.cli(&format!("{there} {watch}")).fails_with("counts the blocks of the network");
+}
+
+#[test]
+fn a_wallet_that_has_moved_repeats_none_of_its_payments() {
+    let (old, new) = (Net::new(), Net::new());
+    let (address, shop) = (old.create_wallet(), old.address(SHOP));
+    [&old, &new].iter().for_each(|net| drop(net.send(ANN, &address, "50")));
+    let lines = [
+        format!("send {shop} 1 --id a"),
+        format!("pay timecoin:{shop}?amount=2&reference=b"),
+        format!("send {shop} 4"),
+    ];
+    lines[..2].iter().for_each(|line| drop(old.cli(line).ok()));
+    old.cli(&format!("{} --wait 0 --rpc {}", lines[2], two_faced(&old))).fails_with("may still become final");
+
+    let there = |line: &str| old.cli(&format!("--rpc {} --cookie {} {line}", new.url(), new.cookie().display()));
+    there("wallet move").fails_with("--genesis");
+    let moved = there(&format!("--json wallet move --genesis {}", new.genesis.hash())).json();
+    lines
+        .iter()
+        .zip(["earlier network", "already paid", "earlier network"])
+        .for_each(|(line, why)| there(line).fails_with(why));
+    assert_eq!(new.money(&shop), 0);
+    let txid = moved["unfinished"][0]["txid"].as_str().unwrap();
+    there(&format!("cancel {txid}")).fails_with("--forget");
+    there(&format!("cancel {txid} --forget")).ok();
+    there(&lines[2]).ok();
+    assert_eq!(new.money(&shop), 4 * TIME);
 }
 
 #[test]

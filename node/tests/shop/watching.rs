@@ -1,6 +1,6 @@
 //! `time-cli watch` delivers each payment, whatever fails.
 
-use crate::net::{ANN, BOB, Net, RICH, RUNTIME, SHOP, owner, until};
+use crate::net::{ANN, BOB, Net, RICH, RUNTIME, SHOP, TIME, owner, until};
 use crate::proxy::{liar, respond, serve};
 use crate::support::Process;
 use futures::{StreamExt, stream};
@@ -9,6 +9,7 @@ use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs::{File, read_to_string};
+use std::io::Write;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -48,8 +49,11 @@ fn the_watcher_replaces_a_connection_that_died_silently() {
         honest()
     });
     let mut watcher = watch(&net, &net.address(SHOP), &format!("--rpc {url} --exec true"));
+    until("the watcher has started", || {
+        read_to_string(net.path("p")).is_ok_and(|progress| !progress.contains("\"from\":1,"))
+    });
     expect(&mut watcher, &net.send(ANN, &net.address(SHOP), "1"));
-    assert!(read_to_string(net.path("log")).unwrap().contains("the connection ended"), "pings noticed it");
+    until("pings notice it", || read_to_string(net.path("log")).unwrap().contains("the connection ended"));
 }
 
 #[test]
@@ -67,6 +71,61 @@ fn change_of_payments_and_bonds_returns_to_the_paying_address_and_is_no_income()
 }
 
 #[test]
+fn a_payment_to_an_own_address_uses_other_coins_or_is_reported_with_a_flag() {
+    let net = Net::new();
+    let (first, deposit) = (net.create_wallet(), net.cli("address new").first_line());
+    net.send(ANN, &first, "30");
+    let mut watcher = watch(&net, &deposit, "--exec true");
+    expect(&mut watcher, &net.send(ANN, &deposit, "20"));
+    // Regression test: the wallet spent the smaller coin, which was that of the deposit address.
+    expect(&mut watcher, &net.cli(&format!("send {deposit} 5")).first_line());
+    watcher.kill();
+    let mut watcher = watch(&net, &deposit, "--json --internal --exec true");
+    let txid = net.cli(&format!("send {deposit} 40")).first_line();
+    let payment = std::iter::from_fn(|| watcher.line()).map(|line| serde_json::from_str::<Value>(&line).unwrap());
+    let payment = payment.take(2).find(|payment| payment["txid"] == txid).unwrap();
+    assert_eq!((&payment["amount"], &payment["internal"]), (&json!(40 * TIME), &json!(true)));
+}
+
+#[test]
+fn one_watcher_follows_a_wallet_and_the_addresses_that_it_gets_meanwhile() {
+    let net = Net::new();
+    let first = net.create_wallet();
+    net.cli("wallet export public.json").ok();
+    for (keystore, count) in [("", 250), ("--keystore public.json", 600)] {
+        let _ = std::fs::remove_file(net.path("p"));
+        let mut watcher = Process::start(&mut net.command(&format!("{keystore} watch --progress p --exec true")));
+        until("the watcher has started", || net.path("p").exists());
+        expect(&mut watcher, &net.send(ANN, &first, "2"));
+        let newest = net.cli(&format!("--json {keystore} address new --count {count}")).json()["address"].take();
+        expect(&mut watcher, &net.send(ANN, newest.as_str().unwrap(), "3"));
+        // Neither change nor a payment within the wallet is income.
+        net.cli(&format!("send {} 1", net.address(BOB))).ok();
+        net.cli(&format!("send {first} 0.5")).ok();
+        expect(&mut watcher, &net.send(BOB, &first, "4"));
+        net.await_empty_pool();
+    }
+    net.cli(&format!("watch {first} --progress p --exec true")).fails_with("belongs to the wallet");
+}
+
+#[test]
+fn a_shop_that_is_down_gets_its_payments_later_in_order() {
+    let (net, requests) = (Net::new(), Arc::new(AtomicU64::new(0)));
+    let (shop, counter) = (net.address(SHOP), Arc::clone(&requests));
+    let url = serve(move |mut stream, _, _| match counter.fetch_add(1, SeqCst) {
+        0 => stream.write_all(b"HTTP/1.1 429 X\r\nretry-after: 2\r\nconnection: close\r\ncontent-length: 0\r\n\r\n"),
+        1 => respond(stream, 502, &json!({})),
+        _ => respond(stream, 200, &json!({})),
+    });
+    let txids = ["1", "2", "3"].map(|amount| net.send(ANN, &shop, amount));
+    net.await_empty_pool();
+    let listed = net.cli(&format!("--json history {shop}")).json();
+    let mut watcher = watch(&net, &shop, &format!("--webhook {url}"));
+    listed.as_array().unwrap().iter().rev().for_each(|entry| expect(&mut watcher, entry["txid"].as_str().unwrap()));
+    assert_eq!((requests.load(SeqCst), net.path("p.state/refused").exists()), (2 + txids.len() as u64, false));
+}
+
+#[test]
 fn payments_that_a_webhook_refuses_or_crashes_on_hold_up_no_others() {
     let (net, is_mended) = (Net::new(), Arc::new(AtomicBool::new(false)));
     let (shop, flag) = (net.address(SHOP), Arc::clone(&is_mended));
@@ -79,6 +138,10 @@ fn payments_that_a_webhook_refuses_or_crashes_on_hold_up_no_others() {
     let [unknown, crash, good] =
         ["unknown", "crash", "good"].map(|memo| net.send(ANN, &shop, &format!("1 --memo {memo}")));
     expect(&mut watcher, &good);
+    let progress = || serde_json::from_str::<Value>(&read_to_string(net.path("p")).unwrap()).unwrap();
+    net.await_empty_pool();
+    let tip = net.call("getblockcount", json!([])).as_u64();
+    until("the progress is saved", || progress()["from"].as_u64() > tip);
     until("a second try is shown", || read_to_string(net.path("log")).unwrap().matches("404").count() >= 2);
     watcher.kill();
     let file = |txid: &str| net.path(&format!("p.state/refused/{txid}.json"));
@@ -145,7 +208,7 @@ fn each_payment_is_booked_once(payments: u64, kills: u64) {
     let paying = RUNTIME.spawn(stream::iter(0..payments).map(pay).buffer_unordered(3).collect::<BTreeMap<_, _>>());
     let count = |net: &Net, name: &str| {
         // A killed watcher may leave a temporary file.
-        let files = net.path(name).read_dir().unwrap().flatten();
+        let files = net.path(name).read_dir().into_iter().flatten().flatten();
         files.filter(|file| !file.file_name().to_string_lossy().starts_with('.')).count() as u64
     };
     let (mut rng, share) = (StdRng::seed_from_u64(21), payments / kills);

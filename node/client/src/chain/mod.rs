@@ -137,7 +137,9 @@ impl Chain {
         let mut proofs = Vec::new();
         for (txid, answer) in txids.iter().zip(self.ask_about("getreceipt", txids).await?) {
             proofs.push(match answer.parse::<api::Receipt>() {
-                Ok(answer) => self.check(*txid, &answer.receipt).await.map(|(receipt, proven)| (receipt.payment, proven)),
+                Ok(answer) => {
+                    self.check(*txid, &answer.receipt).await.map(|(receipt, proven)| (receipt.payment, proven))
+                }
                 Err(failure) => Err(failure.into()),
             });
         }
@@ -168,7 +170,8 @@ impl Chain {
         }
         let (mut short, mut known) = (receipt.clone(), None);
         if let Some(last) = self.last_of(&receipt.path) {
-            if !self.vouches_for(&last) && receipt.check(&self.genesis, &self.trust.checkpoints, self.now_ms()).is_err() {
+            if !self.vouches_for(&last) && receipt.check(&self.genesis, &self.trust.checkpoints, self.now_ms()).is_err()
+            {
                 self.confirm(&last).await?;
             }
             self.remember(&last).await?;
@@ -176,7 +179,8 @@ impl Chain {
             short.path =
                 vec![Link { header: last.header, commit: last.commit, next_validators: Some(last.next_validators) }];
         }
-        let proven = short.check(&self.genesis, known.as_slice(), self.now_ms()).map_err(|error| self.unproven(error))?;
+        let proven =
+            short.check(&self.genesis, known.as_slice(), self.now_ms()).map_err(|error| self.unproven(error))?;
         Ok((receipt, proven))
     }
 

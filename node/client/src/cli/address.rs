@@ -42,7 +42,12 @@ impl AddressArgs {
 }
 
 /// Returns the number of addresses that a wallet without a counter has used, if a node knows.
-async fn search(node: &NodeArgs, source: &WalletSource, unlocked: Option<&UnlockedWallet>, output: Output) -> Option<usize> {
+async fn search(
+    node: &NodeArgs,
+    source: &WalletSource,
+    unlocked: Option<&UnlockedWallet>,
+    output: Output,
+) -> Option<usize> {
     let found = async { source.search(source.connect(node, output).await?, unlocked, true, output).await };
     let risk = "if this wallet was restored, the address may have been used before";
     match found.await {

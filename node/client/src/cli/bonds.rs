@@ -94,7 +94,11 @@ impl BondArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let amount = amount(&self.amount)?;
         let secret = self.validator_key.as_deref().map(read_key).transpose()?;
-        let key = secret.as_ref().map(SecretKey::public).or(self.validator).ok_or_else(|| Error::input("name the validator"))?;
+        let key = secret
+            .as_ref()
+            .map(SecretKey::public)
+            .or(self.validator)
+            .ok_or_else(|| Error::input("name the validator"))?;
         let wallet = source.open_for(self.fee.id.as_deref(), node, output).await?;
         self.check_key(key, wallet.chain()).await?;
         output.detail(&format!("bonding for validator key {key}"));
@@ -118,7 +122,8 @@ impl BondArgs {
         let info: NetworkInfo = chain.client().ask("getnetworkinfo", json!([])).await?;
         let peer_id = bs58::encode([&PEER_ID_PREFIX[..], &validator.0].concat()).into_string();
         if info.peer_id == peer_id {
-            let path = self.validator_key.as_ref().map_or_else(|| validator.to_string(), |path| path.display().to_string());
+            let path =
+                self.validator_key.as_ref().map_or_else(|| validator.to_string(), |path| path.display().to_string());
             let url = chain.client().url();
             return Err(Error::input(format!(
                 "{path} is the network key of the node at {url}, which never votes; the money would be locked for \

@@ -220,7 +220,11 @@ async fn export(args: &ExportArgs, node: &NodeArgs, source: &WalletSource, outpu
     let keys = wallet.phrase.keys(wallet.network, ACCOUNT, 0..count as u32).iter().map(SecretKey::public).collect();
     create_private(&args.file, format!("{}\n", WatchOnly::new(wallet.network, keys, used)).as_bytes())?;
     output.result(&json!({"file": args.file, "keys": count, "addresses": used}), || {
-        format!("{} {}, with {count} public keys; name it with --keystore", styled(GOOD, "watch-only wallet:"), args.file.display())
+        format!(
+            "{} {}, with {count} public keys; name it with --keystore",
+            styled(GOOD, "watch-only wallet:"),
+            args.file.display()
+        )
     });
     Ok(Exit::Ok)
 }

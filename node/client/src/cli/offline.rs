@@ -7,12 +7,12 @@ use super::program::quoted;
 use super::source::WalletSource;
 use super::terminal::confirm;
 use super::wallet_file::owners_of;
+use crate::Error;
 use crate::balance::{ADDRESSES_MAX, GAP};
 use crate::exit::Exit;
 use crate::history::{memo_text, payers};
 use crate::text::{printable, read_text};
 use crate::wallet::{ACCOUNT, Draft, PrivateFileError, check_fee, fee_limit, format_time, read_key, replace_private};
-use crate::Error;
 use clap::Args;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -42,14 +42,22 @@ impl<'a> DraftFile<'a> {
     /// Writes a draft, and prints the next step.
     pub fn export(&self, draft: &Draft, output: Output) -> Result<(), Error> {
         replace_private(self.0, format!("{draft}\n").as_bytes())?;
-        let txids: Vec<String> = draft.transactions().iter().map(|transaction| transaction.txid().to_string()).collect();
+        let txids: Vec<String> =
+            draft.transactions().iter().map(|transaction| transaction.txid().to_string()).collect();
         let (missing, file) = (draft.missing(), quoted(&self.0.to_string_lossy()));
         let status = if missing.is_empty() { "signed" } else { "unsigned" };
         output.result(&json!({"file": self.0, "txids": txids, "status": status, "missing": missing}), || {
-            let is_validator = |key: &PublicKey| draft.transactions().iter().any(|transaction| is_bonded(transaction, key));
+            let is_validator =
+                |key: &PublicKey| draft.transactions().iter().any(|transaction| is_bonded(transaction, key));
             let (validators, owners): (Vec<&PublicKey>, Vec<_>) = missing.iter().partition(|key| is_validator(key));
-            let mut steps = Vec::from_iter(owners.first().map(|_| format!("`time-cli sign {file}` where the wallet's keystore is")));
-            steps.extend(validators.first().map(|_| format!("`time-cli sign {file} --validator-key FILE` where the validator key is")));
+            let mut steps = Vec::from_iter(
+                owners.first().map(|_| format!("`time-cli sign {file}` where the wallet's keystore is")),
+            );
+            steps.extend(
+                validators
+                    .first()
+                    .map(|_| format!("`time-cli sign {file} --validator-key FILE` where the validator key is")),
+            );
             steps.push(format!("`time-cli submit {file}` where a node is"));
             format!("{}\n{}, not sent; next: {}", txids.join("\n"), styled(GOOD, status), steps.join(", then "))
         });
@@ -59,7 +67,11 @@ impl<'a> DraftFile<'a> {
 
 /// Returns whether a transaction bonds money for a key.
 fn is_bonded(transaction: &Transaction, key: &PublicKey) -> bool {
-    transaction.body.outputs.iter().any(|output| matches!(output.lock, Lock::Bond { validator, .. } if validator == *key))
+    transaction
+        .body
+        .outputs
+        .iter()
+        .any(|output| matches!(output.lock, Lock::Bond { validator, .. } if validator == *key))
 }
 
 /// Arguments of `sign`.
@@ -92,7 +104,9 @@ impl SignArgs {
         let own = if self.validator_key.is_some() { Vec::new() } else { owners_of(&keys) };
         let signers = || draft.transactions().iter().flat_map(|transaction| &transaction.body.signers);
         if !signers().any(|signer| keys.iter().any(|key| key.public() == *signer)) {
-            return Err(Error::input("this wallet has none of the keys that the payment needs; choose another --keystore"));
+            return Err(Error::input(
+                "this wallet has none of the keys that the payment needs; choose another --keystore",
+            ));
         }
         for transaction in draft.transactions() {
             let (value, text) = summary(transaction, &draft, &own);
@@ -112,7 +126,10 @@ impl SignArgs {
         if let Some(path) = &self.validator_key {
             let key = read_key(path)?;
             if !draft.transactions().iter().all(|transaction| is_bonded(transaction, &key.public())) {
-                return Err(Error::input(format!("the payment is no bond for the key {}; nothing was signed", key.public())));
+                return Err(Error::input(format!(
+                    "the payment is no bond for the key {}; nothing was signed",
+                    key.public()
+                )));
             }
             return Ok(vec![key]);
         }
@@ -180,7 +197,10 @@ impl SubmitArgs {
         let (draft, wait) = (read_draft(&self.file)?, Duration::from_secs(self.wait));
         let printer = &mut Printer::new(output);
         // Any machine can submit, but only the wallet that made the draft has its record.
-        if source.is_keystore() && source.keystore.is_none() && !source.read().is_ok_and(|file| file.network() == draft.network()) {
+        if source.is_keystore()
+            && source.keystore.is_none()
+            && !source.read().is_ok_and(|file| file.network() == draft.network())
+        {
             source.chain(node, output).await?.submit(&draft, wait, printer).await?;
         } else {
             let wallet = source.open_locked(node, output).await?;

@@ -122,11 +122,17 @@ impl Observer for Printer {
         let verb = if self.is_refund { "refunded" } else { "paid" };
         let before = format!("{paid} of {due} TIME were {verb} before, as by {}", earlier.txid);
         let Some(excess) = paying.checked_sub(earlier.rest()).filter(|excess| *excess > Amount::ZERO) else {
-            self.output.detail(&format!("{before}; paying {}{now} TIME", if self.is_rest { "the remaining " } else { "" }));
+            self.output
+                .detail(&format!("{before}; paying {}{now} TIME", if self.is_rest { "the remaining " } else { "" }));
             return true;
         };
-        let advice = if earlier.rest() > Amount::ZERO { format!("; --rest pays only the remaining {rest} TIME") } else { String::new() };
-        self.output.warn(&format!("{before}, so this payment exceeds the amount by {} TIME{advice}", format_time(excess)));
+        let advice = if earlier.rest() > Amount::ZERO {
+            format!("; --rest pays only the remaining {rest} TIME")
+        } else {
+            String::new()
+        };
+        self.output
+            .warn(&format!("{before}, so this payment exceeds the amount by {} TIME{advice}", format_time(excess)));
         self.is_refund || !is_interactive() || confirm(&format!("Pay {now} TIME anyway?"))
     }
 
@@ -134,13 +140,18 @@ impl Observer for Printer {
         let (coins, fee) = (merge.body.inputs.len(), merge.body.fee().unwrap_or_default());
         let value = json!({"merged": merge.txid, "coins": coins, "fee": fee, "gathered": gathered, "needed": needed});
         let [fee, gathered, needed] = [fee, gathered, needed].map(format_time);
-        self.output.announce(&value, &format!("merged {coins} coins for a fee of {fee} TIME: {gathered} of {needed} TIME"));
+        self.output
+            .announce(&value, &format!("merged {coins} coins for a fee of {fee} TIME: {gathered} of {needed} TIME"));
     }
 
     /// Prints the txid, which the user needs whatever happens next.
     fn sending(&mut self, transaction: &Transaction) {
         let (txid, body, bytes) = (transaction.txid(), &transaction.body, transaction.encoded_len());
-        self.output.detail(&format!("{} input(s), {bytes} bytes, fee {}", body.inputs.len(), body.fee().unwrap_or_default()));
+        self.output.detail(&format!(
+            "{} input(s), {bytes} bytes, fee {}",
+            body.inputs.len(),
+            body.fee().unwrap_or_default()
+        ));
         self.output.announce(&json!({"sending": txid}), &format!("sending {txid}"));
         self.sent = Some(Instant::now());
     }

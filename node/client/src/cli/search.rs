@@ -30,7 +30,13 @@ pub fn counter(state: Option<&State>, home: Owner) -> Counter {
 impl WalletSource {
     /// Returns the money of `address`, or else of the wallet with the addresses that its copies have
     /// used. With `is_thorough`, the search covers all addresses of the wallet.
-    pub async fn find(&self, address: Option<&str>, is_thorough: bool, node: &NodeArgs, output: Output) -> Result<Found, Error> {
+    pub async fn find(
+        &self,
+        address: Option<&str>,
+        is_thorough: bool,
+        node: &NodeArgs,
+        output: Output,
+    ) -> Result<Found, Error> {
         if let Some(address) = address.map(read_address).transpose()? {
             let chain = self.chain(node, output).await?;
             let owners = vec![chain.owner(address)?];
@@ -62,7 +68,8 @@ impl WalletSource {
         let mut derive = |count: usize| {
             if let (WalletFile::Keystore(keystore), true) = (&file, known.len() < count) {
                 let unlock = || {
-                    let warn = |error| output.warn(&format!("further addresses of this wallet were not searched: {error}"));
+                    let warn =
+                        |error| output.warn(&format!("further addresses of this wallet were not searched: {error}"));
                     self.unlock(keystore).map(|(wallet, _)| wallet).map_err(warn).ok()
                 };
                 if let Some(wallet) = unlocked.or_else(|| opened.get_or_insert_with(unlock).as_ref()) {
@@ -122,11 +129,14 @@ impl LiveAddresses {
 
     /// Returns the known owners, and the number that have been handed out.
     fn read(&self) -> Result<(Vec<Owner>, usize), Error> {
-        let files = std::iter::once(self.file.clone()).chain(self.state.iter().map(|state| state.path.join(AHEAD_FILE)));
-        let stamps: Stamps = files.map(|file| file.metadata().and_then(|data| Ok((data.len(), data.modified()?))).ok()).collect();
+        let files =
+            std::iter::once(self.file.clone()).chain(self.state.iter().map(|state| state.path.join(AHEAD_FILE)));
+        let stamps: Stamps =
+            files.map(|file| file.metadata().and_then(|data| Ok((data.len(), data.modified()?))).ok()).collect();
         let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         if cache.stamps != stamps {
-            let read = WalletFile::read(&self.file).and_then(|file| Ok((file.known_owners(self.state.as_ref())?, file.count())));
+            let read = WalletFile::read(&self.file)
+                .and_then(|file| Ok((file.known_owners(self.state.as_ref())?, file.count())));
             match read {
                 Ok((known, _)) if cache.known.first().is_some_and(|home| known.first() != Some(home)) => {
                     return Err(Error::input(format!("{} now holds another wallet", self.file.display())));
@@ -144,7 +154,8 @@ impl LiveAddresses {
     /// Notes that an address was paid, so that those after it are watched too.
     pub async fn note_used(&self, address: &str) {
         let Ok((owner, _)) = read_address(address) else { return };
-        let position = self.cache.lock().unwrap_or_else(PoisonError::into_inner).known.iter().position(|own| *own == owner);
+        let position =
+            self.cache.lock().unwrap_or_else(PoisonError::into_inner).known.iter().position(|own| *own == owner);
         let (host, count) = (self.client.host(), position.map_or(0, |at| at + 1));
         if self.counter.read(host).await.is_ok_and(|noted| noted < Some(count)) {
             let _ = self.counter.raise(host, |noted| noted.max(count)).await;

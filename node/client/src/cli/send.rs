@@ -81,8 +81,9 @@ impl SendManyArgs {
         let text = decode(&bytes).unwrap_or_else(|_| bytes.iter().copied().map(char::from).collect::<String>().into());
         let wallet = source.open_for(self.fee.id.as_deref(), node, output).await?;
         let chain = wallet.chain();
-        let PayeeList { payees, amount_column, ignored_columns, .. } = read_payees(&text, chain.network().kind, self.amount_column.as_deref())
-            .map_err(|error| Error::input(format!("{}, {error}", self.file.display())))?;
+        let PayeeList { payees, amount_column, ignored_columns, .. } =
+            read_payees(&text, chain.network().kind, self.amount_column.as_deref())
+                .map_err(|error| Error::input(format!("{}, {error}", self.file.display())))?;
         let total = Amount::checked_sum(payees.iter().map(|(_, amount)| *amount)).ok_or(AmountError::TooLarge)?;
         let order = self.fee.apply(Order::many(payees.clone()).with_memo(self.memo.as_str()));
         // A retry needs no money of its own, so a lack of it is reported only when paying.
@@ -98,7 +99,11 @@ impl SendManyArgs {
         let listed: Vec<_> =
             payees.iter().map(|(to, amount)| json!({"address": chain.address(to), "amount": amount})).collect();
         let cost = fee.map(|fee| format!(", fee {} TIME", format_time(fee))).unwrap_or_default();
-        let ignored = if ignored_columns.is_empty() { String::new() } else { format!("; ignored: {}", ignored_columns.join(", ")) };
+        let ignored = if ignored_columns.is_empty() {
+            String::new()
+        } else {
+            format!("; ignored: {}", ignored_columns.join(", "))
+        };
         let summary = format!(
             "{}\namounts from {amount_column}{ignored}\n{} payee(s), total {} TIME{cost}",
             table(&["PAYEE", "TIME", ""], rows),
@@ -150,12 +155,15 @@ impl RefundArgs {
         let result = self.fee.pay(&wallet, order, &mut printer).await;
         let owed = printer.earlier.and_then(|earlier| earlier.paying).unwrap_or(amount).units();
         match result {
-            Err(Error::AlreadyPaid(txid)) => Err(match printer.earlier.filter(|earlier| earlier.rest() > Amount::ZERO) {
-                Some(earlier) => Error::PartlyPaid { txid, paid: earlier.paid, rest: earlier.rest() },
-                None => Error::AlreadyPaid(txid),
-            }),
+            Err(Error::AlreadyPaid(txid)) => {
+                Err(match printer.earlier.filter(|earlier| earlier.rest() > Amount::ZERO) {
+                    Some(earlier) => Error::PartlyPaid { txid, paid: earlier.paid, rest: earlier.rest() },
+                    None => Error::AlreadyPaid(txid),
+                })
+            }
             Err(Error::Build(BuildError::Coins(error @ SelectionError::Insufficient { needed, available }))) => {
-                let possible = format_time(Amount(available.units().saturating_sub(needed.units().saturating_sub(owed))));
+                let possible =
+                    format_time(Amount(available.units().saturating_sub(needed.units().saturating_sub(owed))));
                 Err(Error::input(format!(
                     "{error}; add money, or write an amount of at most {possible} after the txid"
                 )))

@@ -110,7 +110,9 @@ impl WalletSource {
         let mut likely = None;
         if let Some(file) = &file {
             let state = self.state(file.home()?, file.network())?;
-            likely = Trust { file: state.map(|state| state.trust_file()), ..Trust::default() }.remembered(client.host()).await?;
+            likely = Trust { file: state.map(|state| state.trust_file()), ..Trust::default() }
+                .remembered(client.host())
+                .await?;
         }
         // The options for development name keys for any kind of network.
         let found = RefCell::new(None);
@@ -146,7 +148,9 @@ impl WalletSource {
             (None, None) if is_pinned => {
                 output.note(&format!("first use: the wallet trusts the network of {} from now on", client.url()));
             }
-            (Some(before), None) if before != now => output.note("`timed dev` has founded a new network; the wallet follows it"),
+            (Some(before), None) if before != now => {
+                output.note("`timed dev` has founded a new network; the wallet follows it")
+            }
             (Some(before), Some(_)) if before != now => output.warn(&format!(
                 "the wallet has changed its network to {now}, also for later commands; to go back, run one with \
                  `--genesis {before}` at a node of that network"
@@ -182,8 +186,14 @@ impl WalletSource {
             let mut trust = given.clone();
             // Trust in a mainnet expires, so it is carried on from the wallet or the last command.
             if let Some(genesis) = trust.genesis.filter(|_| kind == NetworkKind::Mainnet) {
-                trust.file = file.as_ref().and_then(|file| Some(self.state(file.home().ok()?, file.network()).ok()??.trust_file()));
-                if !trust.remembered(client.host()).await.is_ok_and(|known| known.is_some_and(|known| known.genesis == genesis)) {
+                trust.file = file
+                    .as_ref()
+                    .and_then(|file| Some(self.state(file.home().ok()?, file.network()).ok()??.trust_file()));
+                if !trust
+                    .remembered(client.host())
+                    .await
+                    .is_ok_and(|known| known.is_some_and(|known| known.genesis == genesis))
+                {
                     let shared = self.state_dir.clone().or_else(|| Some(home()?.join("state")));
                     let shared = shared.filter(|place| make_writable(place).is_ok());
                     trust.file = shared.map(|place| place.join(format!("{genesis}.json")));

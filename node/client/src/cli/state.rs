@@ -35,14 +35,19 @@ impl State {
     /// Returns the state of the wallet with this first address, unless no directory is writable.
     /// `beside` is the directory beside its keystore.
     pub fn find(given: Option<&Path>, beside: Option<PathBuf>, address: &str) -> Result<Option<Self>, Error> {
-        let lasting = |path: PathBuf, others| make_writable(&path).map(|()| Some(Self { path, others, is_temporary: false }));
+        let lasting =
+            |path: PathBuf, others| make_writable(&path).map(|()| Some(Self { path, others, is_temporary: false }));
         if let Some(given) = given {
             create_private_directory(given).map_err(Error::io("create", given))?;
             if !beside.as_ref().is_some_and(|beside| is_same(given, beside)) {
                 // One directory serves many wallets, unless it is a keystore's that was moved.
                 let own = given.join(address);
                 let is_moved = given.join(TRUST_FILE).exists() && !own.exists();
-                return if is_moved { lasting(given.to_owned(), Vec::new()) } else { lasting(own, vec![given.to_owned()]) };
+                return if is_moved {
+                    lasting(given.to_owned(), Vec::new())
+                } else {
+                    lasting(own, vec![given.to_owned()])
+                };
             }
             make_writable(given)?;
         }
@@ -51,7 +56,9 @@ impl State {
         let writable = places.iter().find(|place| make_writable(place).is_ok()).cloned();
         let temporary = temporary_directory(writable.is_none()).map(|directory| directory.join(address));
         let is_temporary = writable.is_none();
-        let Some(path) = writable.or(temporary.clone().filter(|place| make_writable(place).is_ok())) else { return Ok(None) };
+        let Some(path) = writable.or(temporary.clone().filter(|place| make_writable(place).is_ok())) else {
+            return Ok(None);
+        };
         // Version 0.2.0 added the address to `--state-dir KEYSTORE.state`.
         places.extend(beside.map(|beside| beside.join(address)).into_iter().chain(temporary));
         places.retain(|place| place.is_dir() && !is_same(place, &path));

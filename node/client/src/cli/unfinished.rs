@@ -43,7 +43,8 @@ fn to_text(payments: &[Unfinished], chain: &Chain) -> String {
             [only] => chain.address(only.lock.owner()),
             several => format!("{} payees", several.len()),
         };
-        let [id, memo] = [payment.id.clone().unwrap_or_default(), memo_text(&payment.memo)].map(|text| printable(&text));
+        let [id, memo] =
+            [payment.id.clone().unwrap_or_default(), memo_text(&payment.memo)].map(|text| printable(&text));
         let tried = payment.tried_ms.map(date).unwrap_or_default();
         vec![payment.txid.to_string(), stage, tried, format_time(total(payment)), payee, id, memo]
     };
@@ -110,8 +111,10 @@ pub struct CancelArgs {
 impl CancelArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let file = self.unsigned.as_deref().map(DraftFile::new).transpose()?;
-        let wallet = if self.forget { source.open_locked(node, output).await? } else { source.open(node, output).await? };
-        let unknown = |name: String| Error::input(format!("no unfinished payment has the {name}; see `time-cli unfinished`"));
+        let wallet =
+            if self.forget { source.open_locked(node, output).await? } else { source.open(node, output).await? };
+        let unknown =
+            |name: String| Error::input(format!("no unfinished payment has the {name}; see `time-cli unfinished`"));
         let txid = match (self.txid, &self.id) {
             (Some(txid), _) => txid,
             (None, id) => {
@@ -123,14 +126,20 @@ impl CancelArgs {
             if !wallet.forget_record(txid).await? {
                 return Err(unknown(format!("txid {txid}, or a process is working on it")));
             }
-            output.result(&json!({"txid": txid, "status": "forgotten"}), || format!("forgot {txid}; this stops no signed payment"));
+            output.result(&json!({"txid": txid, "status": "forgotten"}), || {
+                format!("forgot {txid}; this stops no signed payment")
+            });
             return Ok(Exit::Ok);
         }
         let cancelled = match file {
-            Some(file) => wallet.draft_cancellation(txid, self.fee_rate).await.and_then(|draft| file.export(&draft, output)),
+            Some(file) => {
+                wallet.draft_cancellation(txid, self.fee_rate).await.and_then(|draft| file.export(&draft, output))
+            }
             None => wallet.cancel(txid, self.fee_rate, Duration::from_secs(self.wait)).await.map(|by| {
                 let cause = by.map_or_else(|| "other payments have".to_owned(), |by| format!("{by} has"));
-                let text = || format!("{}: {txid} can never be final, since {cause} spent its coins", styled(GOOD, "cancelled"));
+                let text = || {
+                    format!("{}: {txid} can never be final, since {cause} spent its coins", styled(GOOD, "cancelled"))
+                };
                 output.result(&json!({"txid": txid, "status": "cancelled", "by": by}), text);
             }),
         };

@@ -80,8 +80,11 @@ impl WalletFile {
             Self::WatchOnly(wallet) => return Ok(wallet.keys.iter().map(Owner::from).collect()),
         };
         let (listed, kind) = (keystore.addresses(), keystore.network());
-        let saved = state.and_then(|state| serde_json::from_slice(&std::fs::read(state.path.join(AHEAD_FILE)).ok()?).ok());
-        let is_listed = |saved: &Vec<Owner>, at: usize| saved.get(at).map(|owner| address_text(owner, kind)).as_ref() == listed.get(at);
+        let saved =
+            state.and_then(|state| serde_json::from_slice(&std::fs::read(state.path.join(AHEAD_FILE)).ok()?).ok());
+        let is_listed = |saved: &Vec<Owner>, at: usize| {
+            saved.get(at).map(|owner| address_text(owner, kind)).as_ref() == listed.get(at)
+        };
         match saved.filter(|saved| is_listed(saved, 0) && is_listed(saved, listed.len().saturating_sub(1))) {
             Some(saved) => Ok(saved),
             None => Ok(listed.iter().map(|text| parse_address(text, kind)).collect::<Result<_, _>>()?),

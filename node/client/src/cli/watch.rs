@@ -71,14 +71,24 @@ pub fn exec_last(words: &mut [OsString]) {
 
 impl WatchArgs {
     /// Returns the watcher, and the addresses of a wallet's file if it follows one.
-    async fn watcher(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<(Watcher, Option<LiveAddresses>), Error> {
+    async fn watcher(
+        &self,
+        node: &NodeArgs,
+        source: &WalletSource,
+        output: Output,
+    ) -> Result<(Watcher, Option<LiveAddresses>), Error> {
         let client = node.client(output)?;
         if let Some(address) = &self.address {
             return Ok((Watcher::new(client, read_address(address)?, &self.progress), None));
         }
         if !source.is_keystore() {
-            let Connected { chain, keys: Keys::Given(keys), .. } = source.connect(node, output).await? else { return Err(Error::Busy) };
-            return Ok((Watcher::of_wallet(client, Arc::new(owners_of(&keys)), chain.network().kind, &self.progress), None));
+            let Connected { chain, keys: Keys::Given(keys), .. } = source.connect(node, output).await? else {
+                return Err(Error::Busy);
+            };
+            return Ok((
+                Watcher::of_wallet(client, Arc::new(owners_of(&keys)), chain.network().kind, &self.progress),
+                None,
+            ));
         }
         let file = source.read()?;
         let (home, kind) = (file.home()?, file.network());

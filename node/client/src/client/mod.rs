@@ -219,7 +219,8 @@ impl Client {
         let hangs = pin!(async {
             loop {
                 self.host.sleep(PROBE_AFTER).await;
-                if let Err(failure) = self.host.post(node, request(0, "getblockcount", &json!([])), PROBE_TIMEOUT).await {
+                if let Err(failure) = self.host.post(node, request(0, "getblockcount", &json!([])), PROBE_TIMEOUT).await
+                {
                     return failure;
                 }
             }

@@ -32,8 +32,17 @@ pub fn to_csv(entries: &[Entry], decimal_comma: bool) -> String {
             let [amount, fee, balance] =
                 [amount, Some(std::mem::take(&mut fee)), balance].map(|units| number(units).unwrap_or_default());
             let date = date.as_deref().unwrap_or_default().replace('T', " ").replace('Z', "");
-            text += &[date, amount, fee, payee, payers.join(" "), text_cell(memo, decimal_comma), balance, entry.txid.to_string()]
-                .join(separator);
+            text += &[
+                date,
+                amount,
+                fee,
+                payee,
+                payers.join(" "),
+                text_cell(memo, decimal_comma),
+                balance,
+                entry.txid.to_string(),
+            ]
+            .join(separator);
             text += "\r\n";
         }
     }

@@ -187,7 +187,8 @@ impl Chain {
         let after = if is_pruned { Some(self.survey_once(owners).await?.balance.total()) } else { None };
         // Oldest first, so that the validators are followed forwards.
         for part in entries.rchunks_mut(PROOFS_AT_ONCE) {
-            let finals: Vec<Txid> = part.iter().rev().filter(|entry| entry.is_final()).map(|entry| entry.txid).collect();
+            let finals: Vec<Txid> =
+                part.iter().rev().filter(|entry| entry.is_final()).map(|entry| entry.txid).collect();
             let mut proofs = self.prove_all(&finals).await?.into_iter();
             for entry in part.iter_mut().rev() {
                 let proof = if entry.is_final() { proofs.next().transpose()? } else { None };

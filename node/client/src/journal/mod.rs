@@ -16,8 +16,8 @@
 
 mod record;
 
-pub use record::Stage;
 pub(crate) use record::Record;
+pub use record::Stage;
 
 use crate::chain::from_hex;
 use crate::host::{CLAIM_INTERVAL, Claim, Host};
@@ -154,7 +154,10 @@ impl Journal {
 
     /// Locks this journal and all others that have records, or none. Returns the locks and the
     /// directories of the records.
-    async fn try_lock(&self, all: &[(PathBuf, bool)]) -> Result<Option<(Vec<Box<dyn Claim>>, Vec<(PathBuf, bool)>)>, Error> {
+    async fn try_lock(
+        &self,
+        all: &[(PathBuf, bool)],
+    ) -> Result<Option<(Vec<Box<dyn Claim>>, Vec<(PathBuf, bool)>)>, Error> {
         let (mut locks, mut locked) = (Vec::new(), Vec::new());
         for (directory, is_foreign) in all {
             if locks.is_empty() || !self.host().list(directory.join("open")).await?.is_empty() {
@@ -275,7 +278,8 @@ impl Open<'_> {
         for (directory, _) in &self.directories {
             let names = self.journal.host().list(directory.join("done").join(format!("{topic}.refunds"))).await?;
             let pairs = names.iter().filter_map(|name| name.split_once('-'));
-            refunds.extend(pairs.filter_map(|(txid, units)| Some((txid.parse().ok()?, units.parse().ok().map(Amount)))));
+            refunds
+                .extend(pairs.filter_map(|(txid, units)| Some((txid.parse().ok()?, units.parse().ok().map(Amount)))));
         }
         Ok(refunds)
     }
@@ -309,7 +313,9 @@ mod tests {
     fn stored(directory: &str, state: &Path) -> Journal {
         let client = Client::new("http://127.0.0.1:1", None).unwrap();
         let journal = Journal::new(client, state.to_owned(), GenesisHash([1; 32]), Owner([2; 20]));
-        ["open", "done"].iter().for_each(|name| copy(&Path::new(directory).join(name), &journal.directory().join(name)));
+        ["open", "done"]
+            .iter()
+            .for_each(|name| copy(&Path::new(directory).join(name), &journal.directory().join(name)));
         journal
     }
 
@@ -337,7 +343,10 @@ mod tests {
         let open = journal.lock().await.unwrap();
         assert_eq!(open.payment_of_id("paid").await.unwrap().unwrap().key, order("2").key());
         let [record] = &open.records[..] else { panic!() };
-        assert_eq!((record.facts.id.as_deref(), record.facts.stage, record.facts.reported), (Some("sent"), Stage::Sent, true));
+        assert_eq!(
+            (record.facts.id.as_deref(), record.facts.stage, record.facts.reported),
+            (Some("sent"), Stage::Sent, true)
+        );
         assert!(record.is_for(&order("3"), &order("3").key()) && order("3").is_paid_by(&record.live()[0].body));
     }
 }

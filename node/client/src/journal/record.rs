@@ -124,7 +124,8 @@ impl Record {
 
     /// Returns the attempt that is proved, or else the last one.
     pub(crate) fn latest(&self) -> Option<&Transaction> {
-        let proved = self.facts.proof.and_then(|proof| self.attempts.iter().find(|attempt| attempt.txid() == proof.txid));
+        let proved =
+            self.facts.proof.and_then(|proof| self.attempts.iter().find(|attempt| attempt.txid() == proof.txid));
         proved.or(self.attempts.last())
     }
 
@@ -158,7 +159,8 @@ impl Record {
         if !self.facts.key.is_empty() {
             return self.facts.key == key;
         }
-        let has_key = || self.path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&order.released_key()));
+        let has_key =
+            || self.path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&order.released_key()));
         let is_paid = self.attempts.last().is_some_and(|attempt| order.is_paid_by(&attempt.body));
         match order.kind {
             // The key of a refund ignored the amount, and that of a list depended on the order of rows.

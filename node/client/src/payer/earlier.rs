@@ -173,7 +173,8 @@ impl Wallet {
         let (to, _) = order.payee();
         for seen in others.iter().rev().filter(|seen| self.is_own(&seen.body)) {
             let other = Order::once(Payment { to, amount: income(&seen.body, to), memo: order.memo.clone() });
-            let is_open = open.records.iter().any(|record| record.has(seen.txid) && record.facts.topic == other.topic());
+            let is_open =
+                open.records.iter().any(|record| record.has(seen.txid) && record.facts.topic == other.topic());
             if !is_open && open.payment_of(&other.released_key()).await? != Some(seen.txid) {
                 return Ok(Some(seen.txid));
             }
@@ -186,7 +187,9 @@ impl Wallet {
         let ((payee, amount), due) = (order.payee(), order.due.unwrap_or_default());
         let mut refunds = open.refunds(&order.released_key()).await?;
         for record in &open.records {
-            let Some(attempt) = record.live().last().filter(|attempt| attempt.body.memo == order.memo) else { continue };
+            let Some(attempt) = record.live().last().filter(|attempt| attempt.body.memo == order.memo) else {
+                continue;
+            };
             let paid = match record.paid() {
                 None if !record.is_foreign => self.chain.winner(record.live()).await,
                 proved => proved,

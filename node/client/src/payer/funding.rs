@@ -57,7 +57,8 @@ impl Chain {
     /// Returns the prices, and the `limit` largest coins of each owner, in one round trip.
     pub(super) async fn coins_and_prices(&self, owners: &BTreeSet<Owner>, limit: usize) -> Result<Offer, RpcFailure> {
         let method = "listunspent";
-        let mut calls = Vec::from_iter(owners.iter().map(|owner| (method, json!([self.address(owner), {"limit": limit}]))));
+        let mut calls =
+            Vec::from_iter(owners.iter().map(|owner| (method, json!([self.address(owner), {"limit": limit}]))));
         calls.push(("getmempoolinfo", json!([])));
         let (view, mut answers) = self.client().batch(calls).await?;
         self.ensure_same_network(&view)?;
@@ -132,7 +133,8 @@ impl Wallet {
             return Ok(Continue(None));
         }
         let is_free = |coin: &&Coin| !reserved.contains(&coin.outpoint) && !run.unusable.contains(&coin.outpoint);
-        let free: Vec<Coin> = offer.coins.iter().filter(is_free).filter(|coin| Some(**coin) != first).copied().collect();
+        let free: Vec<Coin> =
+            offer.coins.iter().filter(is_free).filter(|coin| Some(**coin) != first).copied().collect();
         let doubtful: BTreeSet<OutPoint> = here().flat_map(Record::coins).collect();
         let target = target(run.order, &outputs, &offer)?;
         let selection = match select(run, first, &free, &doubtful, target) {
@@ -190,20 +192,34 @@ impl Wallet {
         if spendable.saturating_add(survey.balance.pending) >= needed || open.records.iter().any(Record::is_running) {
             let spent = offer.coins.iter().find(|coin| run.unusable.contains(&coin.outpoint));
             let url = survey.view.url;
-            let lie = spent.map(|coin| Error::Unproven { url, why: format!("it offers coins that are spent, such as {}", coin.outpoint) });
+            let lie = spent.map(|coin| Error::Unproven {
+                url,
+                why: format!("it offers coins that are spent, such as {}", coin.outpoint),
+            });
             return Ok(Step::Wait(lie.unwrap_or(Error::Busy)));
         }
         self.chain.ensure_recent(&survey.view)?;
         match drafts().next() {
-            Some(draft) if survey.balance.spendable >= needed => Err(unfinished(draft, "holds the coins that this one needs")),
+            Some(draft) if survey.balance.spendable >= needed => {
+                Err(unfinished(draft, "holds the coins that this one needs"))
+            }
             _ if offer.is_whole => Err(BuildError::from(error).into()),
-            _ => Err(BuildError::from(SelectionError::Insufficient { needed: Amount(needed), available: Amount(spendable) }).into()),
+            _ => Err(BuildError::from(SelectionError::Insufficient {
+                needed: Amount(needed),
+                available: Amount(spendable),
+            })
+            .into()),
         }
     }
 
     /// Returns the transaction's body. Change is its last output and returns to an address that
     /// pays, so it never looks like income.
-    fn body(&self, order: &Order, mut outputs: Vec<Output>, selection: &Selection) -> Result<TransactionBody, BuildError> {
+    fn body(
+        &self,
+        order: &Order,
+        mut outputs: Vec<Output>,
+        selection: &Selection,
+    ) -> Result<TransactionBody, BuildError> {
         let back = Lock::Address(selection.coins.first().map_or_else(|| self.home(), |coin| coin.owner));
         match (order.kind, outputs.first_mut()) {
             (Kind::Everything, Some(output)) => output.amount = selection.paid(),
@@ -228,7 +244,8 @@ impl Wallet {
         mut body: TransactionBody,
         limits: &Limits,
     ) -> Result<Option<Transaction>, Error> {
-        let can_shrink = body.outputs.len() > run.order.outputs.len() || matches!(run.order.kind, Kind::Everything | Kind::Merge);
+        let can_shrink =
+            body.outputs.len() > run.order.outputs.len() || matches!(run.order.kind, Kind::Everything | Kind::Merge);
         loop {
             let attempt = unsigned(body.clone());
             let known = match resumed.filter(|record| record.has(attempt.txid())) {
@@ -263,7 +280,9 @@ fn target<'a>(order: &'a Order, outputs: &'a [Output], offer: &Offer) -> Result<
             BuildError::BondTooSmall(amount) => {
                 format!("{amount} is below the smallest bond, {}", Amount(limits.bond_units_min))
             }
-            BuildError::MemoTooLong(bytes) => format!("the memo has {bytes} bytes; at most {} fit", limits.memo_bytes_max),
+            BuildError::MemoTooLong(bytes) => {
+                format!("the memo has {bytes} bytes; at most {} fit", limits.memo_bytes_max)
+            }
             other => other.to_string(),
         })
     })?;

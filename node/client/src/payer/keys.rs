@@ -128,7 +128,8 @@ impl Keyring {
             }
         }
         if let Some(signer) = &self.signer {
-            let txids = |draft: &Draft| (draft.genesis(), Vec::from_iter(draft.transactions().iter().map(|one| one.txid())));
+            let txids =
+                |draft: &Draft| (draft.genesis(), Vec::from_iter(draft.transactions().iter().map(|one| one.txid())));
             let asked = txids(draft);
             signer.sign(draft).await?;
             if txids(draft) != asked {
@@ -137,7 +138,9 @@ impl Keyring {
         }
         match draft.missing().first() {
             None => Ok(()),
-            Some(key) => Err(Error::input(format!("the payment lacks the signature of the key {key}; nothing was sent"))),
+            Some(key) => {
+                Err(Error::input(format!("the payment lacks the signature of the key {key}; nothing was sent")))
+            }
         }
     }
 }

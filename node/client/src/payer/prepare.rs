@@ -93,7 +93,11 @@ impl Wallet {
         };
         let mut record = match resumed {
             // A draft is not sent from here, so no refusal would show that its coin is spent.
-            Some(record) if run.is_draft && attempt.is_none() && self.chain.spender_in_history(record.live()).await.is_some() => {
+            Some(record)
+                if run.is_draft
+                    && attempt.is_none()
+                    && self.chain.spender_in_history(record.live()).await.is_some() =>
+            {
                 return self.journal.defeat(record).await.map(|()| Step::Again);
             }
             Some(record) => record,
@@ -110,7 +114,12 @@ impl Wallet {
     }
 
     /// Takes the record that the order repeats out of the journal, unless it is paid.
-    async fn resume(&self, order: &Order, key: &str, open: &mut Open<'_>) -> Result<ControlFlow<Step, Option<Record>>, Error> {
+    async fn resume(
+        &self,
+        order: &Order,
+        key: &str,
+        open: &mut Open<'_>,
+    ) -> Result<ControlFlow<Step, Option<Record>>, Error> {
         let is_own = |record: &Record| {
             record.is_idle() && record.facts.id == order.id && (order.id.is_some() || may_repeat(order, key, record))
         };
@@ -124,7 +133,9 @@ impl Wallet {
             match (done, record.is_some()) {
                 (Some(done), _) if done.is_foreign => {
                     let txid = done.paid.txid;
-                    return Err(Error::input(format!("the id {id:?} was paid by {txid} on the wallet's earlier network")));
+                    return Err(Error::input(format!(
+                        "the id {id:?} was paid by {txid} on the wallet's earlier network"
+                    )));
                 }
                 (Some(done), _) => {
                     return Ok(Break(match record {
@@ -159,11 +170,13 @@ impl Wallet {
 
     /// Closes up to `count` records that were reported as sent and have become final.
     pub(super) async fn tidy(&self, open: &mut Open<'_>, count: usize) -> Result<(), Error> {
-        let mut sent: Vec<&Record> = open.records.iter().filter(|record| record.is_idle() && record.facts.reported).collect();
+        let mut sent: Vec<&Record> =
+            open.records.iter().filter(|record| record.is_idle() && record.facts.reported).collect();
         // Some may never be final, and must not keep the others waiting.
         let start = usize::try_from(self.chain.host().random() % sent.len().max(1) as u64).unwrap_or_default();
         sent.rotate_left(start);
-        let txids: Vec<Txid> = sent.iter().take(count).flat_map(|record| record.live()).map(Transaction::txid).collect();
+        let txids: Vec<Txid> =
+            sent.iter().take(count).flat_map(|record| record.live()).map(Transaction::txid).collect();
         for (body, proven) in self.chain.prove_all(&txids).await?.into_iter().flatten() {
             if let Some(mut record) = open.take(|record| record.is_idle() && record.has(proven.txid)) {
                 self.journal.prove(&mut record, &Paid::earlier(body, proven)).await?;

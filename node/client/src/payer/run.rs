@@ -219,7 +219,9 @@ impl Wallet {
                     Some(paid) => return Ok(End::Paid(paid)),
                     None => continue,
                 },
-                Step::Send(record, _) if run.is_draft => return record.latest().cloned().map(End::Draft).ok_or(Error::Busy),
+                Step::Send(record, _) if run.is_draft => {
+                    return record.latest().cloned().map(End::Draft).ok_or(Error::Busy);
+                }
                 Step::Send(record, has_others) => match Box::pin(self.send(run, record, has_others, observer)).await? {
                     Ok(paid) => return Ok(End::Paid(paid)),
                     Err(obstacle) => obstacle,
@@ -288,7 +290,11 @@ impl Wallet {
     }
 
     /// Returns a transaction with all its signatures.
-    pub(crate) async fn signed(&self, attempt: &Transaction, validator: Option<&SecretKey>) -> Result<Transaction, Error> {
+    pub(crate) async fn signed(
+        &self,
+        attempt: &Transaction,
+        validator: Option<&SecretKey>,
+    ) -> Result<Transaction, Error> {
         let mut draft = self.draft_of(vec![attempt.clone()]);
         self.keys.sign(&mut draft, validator).await?;
         draft.transactions().first().cloned().ok_or(Error::Busy)
@@ -316,7 +322,12 @@ impl Wallet {
     }
 
     /// Saves a result, shows it, and only then marks it as reported.
-    pub(super) async fn report(&self, mut record: Record, paid: Paid, observer: &mut impl Observer) -> Result<Paid, Error> {
+    pub(super) async fn report(
+        &self,
+        mut record: Record,
+        paid: Paid,
+        observer: &mut impl Observer,
+    ) -> Result<Paid, Error> {
         let unsaved = |error: Error| Error::NotFinal { txid: paid.txid, reason: error.to_string(), was_accepted: true };
         if paid.proven.is_none() {
             record.facts.stage = Stage::Sent;
@@ -337,7 +348,8 @@ impl Wallet {
     /// Ends the records whose coins a final transaction has spent.
     pub(super) async fn end_defeated(&self, winner: &TransactionBody) -> Result<(), Error> {
         let mut open = self.journal.lock().await?;
-        let is_defeated = |record: &Record| record.is_idle() && !record.live().is_empty() && defeats(winner, record.live());
+        let is_defeated =
+            |record: &Record| record.is_idle() && !record.live().is_empty() && defeats(winner, record.live());
         while let Some(record) = open.take(is_defeated) {
             self.journal.defeat(record).await?;
         }

@@ -95,7 +95,12 @@ impl Chain {
         }
     }
 
-    async fn submit_one(&self, transaction: &Transaction, wait: Duration, observer: &mut impl Observer) -> Result<Settled, Error> {
+    async fn submit_one(
+        &self,
+        transaction: &Transaction,
+        wait: Duration,
+        observer: &mut impl Observer,
+    ) -> Result<Settled, Error> {
         self.ensure_current()?;
         let only = std::slice::from_ref(transaction);
         if let Some(paid) = self.winner(only).await {
@@ -152,7 +157,9 @@ impl Wallet {
     pub async fn cancel(&self, txid: Txid, fee_rate: Option<u64>, wait: Duration) -> Result<Option<Txid>, Error> {
         self.chain.ensure_current()?;
         if !self.keys.can_sign() {
-            return Err(Error::input("a watch-only wallet cannot sign; use --unsigned FILE, or --forget if nobody signed"));
+            return Err(Error::input(
+                "a watch-only wallet cannot sign; use --unsigned FILE, or --forget if nobody signed",
+            ));
         }
         let attempts = self.attempts_in_doubt(txid).await?;
         let mut spender = None;
@@ -160,7 +167,11 @@ impl Wallet {
         for attempt in attempts.iter().rev() {
             let cancellation = self.signed(&self.cancellation(attempt, fee_rate).await?, None).await?;
             let own = std::slice::from_ref(&cancellation);
-            let winner = match self.chain.settle(&cancellation, own, cancellation.body.fee(), wait.max(CANCEL_WAIT_MIN)).await? {
+            let winner = match self
+                .chain
+                .settle(&cancellation, own, cancellation.body.fee(), wait.max(CANCEL_WAIT_MIN))
+                .await?
+            {
                 Settled::Paid(paid) => paid.body,
                 Settled::Defeated(winner) => winner,
             };
@@ -227,7 +238,12 @@ impl Wallet {
         let (payers, sum) = (payers(&attempt.body), attempt.body.input_sum().unwrap_or_default());
         let signers = attempt.body.signers.iter().filter(|key| payers.contains(&Owner::from(*key))).copied().collect();
         let back = Output { amount: sum, lock: Lock::Address(payers.first().copied().unwrap_or_else(|| self.home())) };
-        let mut body = TransactionBody { inputs: attempt.body.inputs.clone(), outputs: vec![back], memo: CANCEL_MEMO.to_vec(), signers };
+        let mut body = TransactionBody {
+            inputs: attempt.body.inputs.clone(),
+            outputs: vec![back],
+            memo: CANCEL_MEMO.to_vec(),
+            signers,
+        };
         let bytes = unsigned(body.clone()).encoded_len();
         let before = attempt.body.fee().unwrap_or_default();
         let fee = offer.limits.fee_at(fee_rate.unwrap_or(offer.fee_rate), bytes, 0).max(before);
@@ -241,7 +257,12 @@ impl Wallet {
     ///
     /// # Errors
     /// As `Chain::submit`.
-    pub async fn submit(&self, draft: &Draft, wait: Duration, observer: &mut impl Observer) -> Result<Vec<Paid>, Error> {
+    pub async fn submit(
+        &self,
+        draft: &Draft,
+        wait: Duration,
+        observer: &mut impl Observer,
+    ) -> Result<Vec<Paid>, Error> {
         let mut all = Vec::new();
         for transaction in self.chain.signed_transactions(draft)? {
             let txid = transaction.txid();
@@ -255,7 +276,8 @@ impl Wallet {
                 Settled::Paid(paid) => paid,
                 Settled::Defeated(winner) => {
                     self.end_defeated(&winner).await?;
-                    let is_same = self.journal.lock().await?.take(is_own).is_some_and(|record| record.has(winner.txid()));
+                    let is_same =
+                        self.journal.lock().await?.take(is_own).is_some_and(|record| record.has(winner.txid()));
                     return Err(if is_same { Error::AlreadyPaid(winner.txid()) } else { rejected(txid, &winner) });
                 }
             };

@@ -129,7 +129,8 @@ impl Host for Process {
     fn list(&self, directory: PathBuf) -> Task<'static, Result<Vec<String>, Error>> {
         self.storage(|| {
             let state = self.world.state();
-            let inside = state.files.range(directory.clone()..).map_while(|(path, _)| path.strip_prefix(&directory).ok());
+            let inside =
+                state.files.range(directory.clone()..).map_while(|(path, _)| path.strip_prefix(&directory).ok());
             let mut names = Vec::from_iter(inside.filter_map(|path| Some(path.iter().next()?.to_str()?.to_owned())));
             names.dedup();
             names
@@ -174,7 +175,8 @@ struct Claimed {
 impl Claim for Claimed {
     fn append(&self, text: String) -> Task<'static, Result<(), Error>> {
         let world = &self.process.world;
-        let append = |text: &str| world.state().files.get_mut(&self.file).into_iter().for_each(|content| *content += text);
+        let append =
+            |text: &str| world.state().files.get_mut(&self.file).into_iter().for_each(|content| *content += text);
         let was_alive = !self.process.is_dead();
         let appended = self.process.storage(|| append(&text));
         if was_alive && self.process.is_dead() {

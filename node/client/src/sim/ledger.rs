@@ -72,7 +72,8 @@ impl Ledger {
     pub fn new(age_ms: u64, outputs: impl IntoIterator<Item = Output>) -> Self {
         let outputs = std::iter::once(bond(VALIDATOR.public(), 1_000 * TIME)).chain(outputs);
         let genesis = Genesis { time_ms: START_MS - age_ms, ..devnet(crate::networks::DEV_NAME, 20, outputs) };
-        let coins = genesis.utxos().skip(1).map(|(at, utxo)| (at, Coin { output: utxo.output, made: 0, spender: None }));
+        let coins =
+            genesis.utxos().skip(1).map(|(at, utxo)| (at, Coin { output: utxo.output, made: 0, spender: None }));
         Self {
             hash: genesis.hash(),
             validators: TrustedSet::of_genesis(&genesis).validators.hash(),
@@ -119,7 +120,8 @@ impl Ledger {
         let body = &transaction.body;
         let is_spendable = |input: &Input| {
             let is_signed = |output: &Output| body.signers.iter().any(|key| Owner::from(key) == *output.lock.owner());
-            self.unspent(&input.outpoint, IN_POOL).is_some_and(|output| output.amount == input.amount && is_signed(&output))
+            self.unspent(&input.outpoint, IN_POOL)
+                .is_some_and(|output| output.amount == input.amount && is_signed(&output))
         };
         if !body.inputs.iter().all(is_spendable) || body.fee().is_none() {
             return;
@@ -138,7 +140,8 @@ impl Ledger {
         let customer = Owner::from(&CUSTOMER.public());
         let input = self.coins_of(customer, IN_POOL).max_by_key(|input| input.amount).unwrap();
         let outputs = vec![pay(to, units), pay(customer, input.amount.units() - units - 11_000)];
-        let body = TransactionBody { inputs: vec![input], outputs, memo: memo.into(), signers: vec![CUSTOMER.public()] };
+        let body =
+            TransactionBody { inputs: vec![input], outputs, memo: memo.into(), signers: vec![CUSTOMER.public()] };
         let transaction = crate::wallet::unsigned(body);
         let txid = transaction.txid();
         self.finalize(transaction, now_ms);
@@ -171,7 +174,12 @@ impl Ledger {
     }
 
     pub fn coinbase(height: u64) -> TransactionBody {
-        TransactionBody { inputs: Vec::new(), outputs: Vec::new(), memo: height.to_le_bytes().into(), signers: Vec::new() }
+        TransactionBody {
+            inputs: Vec::new(),
+            outputs: Vec::new(),
+            memo: height.to_le_bytes().into(),
+            signers: Vec::new(),
+        }
     }
 
     fn txids(&self, height: u64) -> Vec<Txid> {
@@ -189,7 +197,15 @@ impl Ledger {
                 ..header(BlockHash([0; 32]), Height(height))
             };
             let (block, round) = (header.hash(), Round(0));
-            let vote = BlockVote::sign(Epoch(0), header.height, round, BlockPhase::Precommit, Some(block), &VALIDATOR, &self.hash);
+            let vote = BlockVote::sign(
+                Epoch(0),
+                header.height,
+                round,
+                BlockPhase::Precommit,
+                Some(block),
+                &VALIDATOR,
+                &self.hash,
+            );
             let signatures = vec![CommitSignature { validator: 0, signature: vote.signature }];
             let commit = Commit { height: header.height, round, block, signatures };
             self.blocks[height as usize].link = Some(Link { header, commit, next_validators: None });
@@ -201,7 +217,8 @@ impl Ledger {
     pub fn receipt(&mut self, payment: TransactionBody, height: u64) -> String {
         let txid = payment.txid();
         let proof = if height == IN_POOL {
-            let VoteBatch { voter, signature, .. } = VoteBatch::sign(Epoch(0), vec![(Phase::Commit, txid)], &VALIDATOR, &self.hash);
+            let VoteBatch { voter, signature, .. } =
+                VoteBatch::sign(Epoch(0), vec![(Phase::Commit, txid)], &VALIDATOR, &self.hash);
             let path = MerklePath { index: 0, leaves: 1, siblings: Vec::new() };
             ReceiptProof::Votes(vec![CertificateVote { voter, path, signature }])
         } else {

@@ -52,7 +52,17 @@ fn seeds() {
     });
     eprintln!("seeds {seeds:?} without a violation: {events:#?}");
     if seeds == SLICE {
-        let hard = ["killed", "timed out", "answer lost", "paid earlier", "stale", "cancelled", "merged", "unknown", "hoarded"];
+        let hard = [
+            "killed",
+            "timed out",
+            "answer lost",
+            "paid earlier",
+            "stale",
+            "cancelled",
+            "merged",
+            "unknown",
+            "hoarded",
+        ];
         assert_eq!(hard.iter().find(|name| !events.contains_key(**name)), None, "the slice misses a hard case");
     }
 }
@@ -78,14 +88,35 @@ fn a_seed_always_runs_the_same_way() {
 #[test]
 fn the_core_does_no_io() {
     fn check(path: &std::path::Path) {
-        let outside = ["cli", "platform", "system", "sim", "deliver", "files.rs", "keyfile.rs", "keystore.rs", "private_file.rs", "main.rs"];
+        let outside = [
+            "cli",
+            "platform",
+            "system",
+            "sim",
+            "deliver",
+            "files.rs",
+            "keyfile.rs",
+            "keystore.rs",
+            "private_file.rs",
+            "main.rs",
+        ];
         if outside.iter().any(|name| path.ends_with(name)) {
         } else if path.is_dir() {
             path.read_dir().unwrap().for_each(|entry| check(&entry.unwrap().path()));
         } else {
             let text = std::fs::read_to_string(path).unwrap();
             let code = text.split("#[cfg(test)]\nmod ").next().unwrap();
-            let words = ["std::fs", "std::net", "std::env", "std::thread", "Instant", "SystemTime", "EPOCH.elapsed", ".exists()", "HashMap"];
+            let words = [
+                "std::fs",
+                "std::net",
+                "std::env",
+                "std::thread",
+                "Instant",
+                "SystemTime",
+                "EPOCH.elapsed",
+                ".exists()",
+                "HashMap",
+            ];
             assert_eq!(words.iter().find(|word| code.contains(**word)), None, "{}", path.display());
         }
     }

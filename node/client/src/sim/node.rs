@@ -61,7 +61,9 @@ pub async fn serve(world: &World, at: usize, request: &str) -> Reply {
     for call in request.as_array().map_or(std::slice::from_ref(&request), Vec::as_slice) {
         let (method, params) = (call["method"].as_str().unwrap(), &call["params"]);
         let outcome = answer(world, at, method, params).await;
-        world.state().trace(|| format!("node {at} {method} {:.60}: {:.90}", params.to_string(), json!(outcome).to_string()));
+        world
+            .state()
+            .trace(|| format!("node {at} {method} {:.60}: {:.90}", params.to_string(), json!(outcome).to_string()));
         let mut response = json!({"id": call["id"]});
         let name = if outcome.is_ok() { "result" } else { "error" };
         response[name] = outcome.unwrap_or_else(|error| error);
@@ -143,7 +145,9 @@ impl<'a> Server<'a> {
             "getreceipt" => json!({"txid": params[0], "receipt": self.receipt(txid())?}),
             "getrawtransaction" => {
                 let mut known = self.finals().map(|done| &done.transaction).chain(self.pending());
-                json!(hex::encode(encode(known.find(|known| known.txid() == txid()).ok_or(refusal("unknown-transaction"))?)))
+                json!(hex::encode(encode(
+                    known.find(|known| known.txid() == txid()).ok_or(refusal("unknown-transaction"))?
+                )))
             }
             _ => return Err(json!({"code": -32_601, "message": "no such method"})),
         })
@@ -154,7 +158,9 @@ impl<'a> Server<'a> {
         let blocks = if self.lies("height invented", 8) { tip + 1_000 } else { tip };
         let (ledger, zeros) = (&self.state.ledger, "0".repeat(64));
         let mut rules = json!(timecoin_protocol::rules::RuleSet::NEWEST.limits());
-        ["set", "block_interval_ms", "block_reward_units", "epoch_blocks", "unbonding_blocks"].iter().for_each(|name| rules[name] = json!(1));
+        ["set", "block_interval_ms", "block_reward_units", "epoch_blocks", "unbonding_blocks"]
+            .iter()
+            .for_each(|name| rules[name] = json!(1));
         rules["inputs_max"] = json!(self.node.inputs_max);
         let mut info = json!({
             "chain": "devnet", "name": "", "genesis_hash": ledger.hash, "blocks": blocks, "first_block": self.node.first_block,
@@ -176,9 +182,20 @@ impl<'a> Server<'a> {
             return Ok(json!([{"height": height, "hash": zeros, "header": header, "commit": ""}]));
         }
         let mut block = json!({"tx": [Ledger::coinbase(height).txid()]});
-        let hashes = ["hash", "proposer", "previousblockhash", "merkleroot", "utxo_set", "next_validators", "state", "parent_commit", "closing"];
+        let hashes = [
+            "hash",
+            "proposer",
+            "previousblockhash",
+            "merkleroot",
+            "utxo_set",
+            "next_validators",
+            "state",
+            "parent_commit",
+            "closing",
+        ];
         hashes.iter().for_each(|name| block[name] = json!(zeros));
-        let numbers = ["height", "epoch", "time", "time_ms", "confirmations", "round", "commit_signatures", "size", "nTx"];
+        let numbers =
+            ["height", "epoch", "time", "time_ms", "confirmations", "round", "commit_signatures", "size", "nTx"];
         numbers.iter().for_each(|name| block[name] = json!(0));
         Ok(block)
     }
@@ -228,7 +245,8 @@ impl<'a> Server<'a> {
             })
         };
         let before = params[2]["height"].as_u64().zip(params[2]["position"].as_u64());
-        let mut pool = Vec::from_iter(self.pending().filter_map(|pending| entry(pending, "pending")).filter(|_| before.is_none()));
+        let mut pool =
+            Vec::from_iter(self.pending().filter_map(|pending| entry(pending, "pending")).filter(|_| before.is_none()));
         let mut page = Vec::new();
         for done in self.finals().rev() {
             let position = self.state.ledger.finals.iter().position(|other| std::ptr::eq(other, done)).unwrap() as u64;
@@ -244,24 +262,30 @@ impl<'a> Server<'a> {
             }
         }
         let last = page.last().filter(|_| params[1] == page.len());
-        let mut history = json!({"next": last.map(|last| json!({"height": last["height"], "position": last["position"]}))});
+        let mut history =
+            json!({"next": last.map(|last| json!({"height": last["height"], "position": last["position"]}))});
         (history["pool"], history["transactions"]) = (pool.into(), page.into());
         if !self.node.is_old {
             let before = self.node.first_block - 1;
             history["known_from"] = json!(self.node.first_block);
-            history["known_from_ms"] = json!(if before == 0 { 0 } else { self.state.ledger.blocks[before as usize].time_ms });
+            history["known_from_ms"] =
+                json!(if before == 0 { 0 } else { self.state.ledger.blocks[before as usize].time_ms });
         }
         Ok(history)
     }
 
     fn send(&mut self, transaction: Transaction) -> Outcome {
         let (txid, now_ms) = (transaction.txid(), self.state.now_ms());
-        self.state.check(transaction.signatures.iter().all(|signature| signature.0 != [0; 64]), || format!("{txid} is unsigned"));
+        self.state.check(transaction.signatures.iter().all(|signature| signature.0 != [0; 64]), || {
+            format!("{txid} is unsigned")
+        });
         if self.lies("hoarded", 2) {
             let delay_ms = [500, 8_000, 20_000, 4_000_000][self.state.below(4) as usize];
             self.state.ledger.travelling.push((now_ms + delay_ms, None, transaction));
             let conflict = self.state.ledger.finals.last().map(|done| done.transaction.txid());
-            return Err(json!({"code": -26, "message": "a lie", "data": {"reason": "spent-by-final", "conflict": conflict}}));
+            return Err(
+                json!({"code": -26, "message": "a lie", "data": {"reason": "spent-by-final", "conflict": conflict}}),
+            );
         }
         if let Some(known) = self.finals().find(|done| done.transaction.txid() == txid) {
             let committed = json!({"code": -27, "message": "committed", "data": {"reason": "committed", "txid": txid}});
@@ -270,7 +294,9 @@ impl<'a> Server<'a> {
         let ledger = &self.state.ledger;
         if let Some(coin) = transaction.body.outpoints().find(|coin| ledger.unspent(coin, self.height).is_none()) {
             return Err(match ledger.spender(coin, self.height).filter(|spender| spender.height == IN_POOL) {
-                Some(spender) => json!({"code": -26, "message": "spent", "data": {"reason": "spent-by-final", "conflict": spender.transaction.txid()}}),
+                Some(spender) => {
+                    json!({"code": -26, "message": "spent", "data": {"reason": "spent-by-final", "conflict": spender.transaction.txid()}})
+                }
                 None => refusal("missing-input"),
             });
         }
@@ -284,7 +310,13 @@ impl<'a> Server<'a> {
     fn receipt(&mut self, txid: Txid) -> Result<String, Value> {
         let (is_forged, tip) = (self.lies("wrong proof", 4), self.height.min(self.state.ledger.tip()));
         let found = self.finals().rfind(|done| is_forged || done.transaction.txid() == txid);
-        let coinbase = || (self.node.first_block..=tip).rev().map(|at| (Ledger::coinbase(at), at)).take(4).find(|(body, _)| body.txid() == txid);
+        let coinbase = || {
+            (self.node.first_block..=tip)
+                .rev()
+                .map(|at| (Ledger::coinbase(at), at))
+                .take(4)
+                .find(|(body, _)| body.txid() == txid)
+        };
         let found = found.map(|done| (done.transaction.body.clone(), done.height)).or_else(coinbase);
         let (body, height) = found.ok_or(refusal("unknown-receipt"))?;
         Ok(self.state.ledger.receipt(body, height))

@@ -147,7 +147,12 @@ impl Wish {
     pub async fn attempt(&mut self, world: &World, books: &RefCell<Books>) -> bool {
         let was_printed = books.borrow().printed.clone();
         let result = Box::pin(self.command(world, books)).await;
-        world.state().trace(|| format!("{self:?}: {:?}", result.as_ref().map(|result| result.as_ref().map(|paid| (paid.txid, paid.proven.is_some())))));
+        world.state().trace(|| {
+            format!(
+                "{self:?}: {:?}",
+                result.as_ref().map(|result| result.as_ref().map(|paid| (paid.txid, paid.proven.is_some())))
+            )
+        });
         match result {
             // The user knows this txid from a command that was killed after printing it.
             Some(Ok(paid)) if paid.earlier && self.kind == Kind::Rent && was_printed.contains(&paid.txid) => false,
@@ -184,7 +189,9 @@ impl Wish {
             is_due && body.memo == self.memo.as_bytes() && time_ms >= self.since_ms
         });
         let number = *books.paid.entry(paid.txid).or_insert(self.number);
-        state.check(is_own && number == self.number, || format!("success for {self:?} with {}, which is not its payment", paid.txid));
+        state.check(is_own && number == self.number, || {
+            format!("success for {self:?} with {}, which is not its payment", paid.txid)
+        });
     }
 
     /// Handles "already paid". Returns whether that settles the wish.
@@ -197,7 +204,8 @@ impl Wish {
         }
         state.count("stale");
         // The user looks the txid up, and learns which month it has paid.
-        let is_own = books.sent.get(&txid) == Some(&self.number) && *books.paid.entry(txid).or_insert(self.number) == self.number;
+        let is_own = books.sent.get(&txid) == Some(&self.number)
+            && *books.paid.entry(txid).or_insert(self.number) == self.number;
         self.again = !is_own;
         is_own
     }

@@ -51,7 +51,8 @@ pub fn run(seed: u64) -> Outcome {
 impl Scenario {
     async fn begin(world: &World) -> Self {
         // With small coins and few inputs per transaction, payments need merges.
-        let (coins, units, inputs_max) = [(1, 400, 256), (3, 100, 256), (3, 100, 256), (24, 8, 4)][world.below(4) as usize];
+        let (coins, units, inputs_max) =
+            [(1, 400, 256), (3, 100, 256), (3, 100, 256), (24, 8, 4)][world.below(4) as usize];
         let node = |_| Node { first_block: 1, is_old: world.one_in(5), inputs_max, ..Node::default() };
         let nodes = (0..=world.below(3)).map(node).collect();
         world.state().nodes = nodes;
@@ -77,7 +78,8 @@ impl Scenario {
             _ => (format!("wish {number}"), 1 + self.world.below(5)),
         };
         let kind = if let Kind::Id(_) = kind { Kind::Id(number) } else { kind };
-        let wish = Wish { kind, memo, units: whole * TIME, number, since_ms: self.world.state().now_ms(), again: false };
+        let wish =
+            Wish { kind, memo, units: whole * TIME, number, since_ms: self.world.state().now_ms(), again: false };
         self.wishes.push(wish.clone());
         wish
     }
@@ -85,12 +87,21 @@ impl Scenario {
     /// Returns a new wish, unless it would be taken for the retry of an open one.
     fn random_wish(&mut self) -> Option<Wish> {
         let refund = |part, is_forced| Kind::Refund(self.refundable, part, is_forced);
-        let kinds = [Kind::Plain, Kind::Copy, Kind::Payroll, Kind::Id(0), Kind::Id(0), Kind::Draft, Kind::Link, Kind::Link];
-        let kinds = [&kinds[..], &[Kind::Rent; 3], &[refund(Some(1), false), refund(Some(4), false), refund(None, false), refund(Some(6), true)]].concat();
+        let kinds =
+            [Kind::Plain, Kind::Copy, Kind::Payroll, Kind::Id(0), Kind::Id(0), Kind::Draft, Kind::Link, Kind::Link];
+        let kinds = [
+            &kinds[..],
+            &[Kind::Rent; 3],
+            &[refund(Some(1), false), refund(Some(4), false), refund(None, false), refund(Some(6), true)],
+        ]
+        .concat();
         let kind = kinds[self.world.below(kinds.len() as u64) as usize];
         let large = self.wishes.iter().filter(|wish| wish.units > 10 * TIME).count();
         let has = |wishes: &[Wish]| wishes.iter().any(|wish| wish.kind == kind);
-        if kind == Kind::Rent && has(&self.open) || matches!(kind, Kind::Refund(..)) && has(&self.wishes) || kind == Kind::Plain && large > 1 {
+        if kind == Kind::Rent && has(&self.open)
+            || matches!(kind, Kind::Refund(..)) && has(&self.wishes)
+            || kind == Kind::Plain && large > 1
+        {
             return None;
         }
         self.books.borrow_mut().forced += if let Kind::Refund(_, Some(whole), true) = kind { whole * TIME } else { 0 };
@@ -144,7 +155,10 @@ impl Scenario {
             }
             Some(wish)
         };
-        let paying = join(join_all(std::mem::take(&mut self.open).into_iter().map(payer)), join_all(twins.into_iter().map(payer)));
+        let paying = join(
+            join_all(std::mem::take(&mut self.open).into_iter().map(payer)),
+            join_all(twins.into_iter().map(payer)),
+        );
         let selling = async {
             shop.ask_status().await;
             match world.below(8) {
@@ -172,12 +186,14 @@ impl Scenario {
         let tip = state.ledger.tip();
         for at in 0..state.nodes.len() {
             let height = tip.saturating_sub(state.below(6)).max(state.nodes[at].first_block - 1);
-            state.nodes[at].mode = if state.mishap("stood still", 4) { Mode::Lagging(height, false) } else { Mode::Honest };
+            state.nodes[at].mode =
+                if state.mishap("stood still", 4) { Mode::Lagging(height, false) } else { Mode::Honest };
         }
         state.skipped_ms += night_ms;
         state.trace(|| format!("a night of {night_ms} ms"));
         // Users give up a refund, and a rent once the next one cannot be taken for its retry.
-        let may_drop = |wish: &Wish| matches!(wish.kind, Kind::Refund(..)) || wish.kind == Kind::Rent && night_ms > 60 * MINUTE_MS;
+        let may_drop =
+            |wish: &Wish| matches!(wish.kind, Kind::Refund(..)) || wish.kind == Kind::Rent && night_ms > 60 * MINUTE_MS;
         self.open.retain(|wish| !(may_drop(wish) && state.mishap("given up", 2)));
         // After an hour, `--again` means a further payment.
         self.open.retain(|wish| !matches!(wish.kind, Kind::Refund(.., true)) || night_ms < 60 * MINUTE_MS);
@@ -188,11 +204,18 @@ impl Scenario {
     fn check_ledger(&self) {
         let (mut state, books) = (self.world.state(), self.books.borrow());
         for wish in &self.wishes {
-            let amounts: Vec<u64> = state.ledger.with_memo(&wish.memo).map(|done| done.transaction.body.outputs[0].amount.units()).collect();
+            let amounts: Vec<u64> = state
+                .ledger
+                .with_memo(&wish.memo)
+                .map(|done| done.transaction.body.outputs[0].amount.units())
+                .collect();
             let wished = self.wishes.iter().filter(|other| other.memo == wish.memo).count();
             let allowed = if books.cancelled.contains(&wish.memo) { 0 } else { wished };
-            state.check(amounts.len() <= allowed, || format!("{wish:?} was paid {} times, not {allowed}", amounts.len()));
-            let is_within = !matches!(wish.kind, Kind::Refund(..)) || amounts.iter().sum::<u64>() <= REFUNDABLE + books.forced;
+            state.check(amounts.len() <= allowed, || {
+                format!("{wish:?} was paid {} times, not {allowed}", amounts.len())
+            });
+            let is_within =
+                !matches!(wish.kind, Kind::Refund(..)) || amounts.iter().sum::<u64>() <= REFUNDABLE + books.forced;
             state.check(is_within, || format!("the refunds {amounts:?} exceed the payment"));
         }
     }
@@ -205,7 +228,9 @@ impl Scenario {
         self.world.state().nodes.iter_mut().zip(modes).for_each(|(node, mode)| node.mode = mode);
         let process = Process::start(&self.world, 1);
         let connected = process.run(25_000, Chain::connect(process.client(), Trust::default())).await;
-        self.world.check(matches!(connected, Some(Ok(_))), || format!("no connection past bad nodes: {:?}", connected.map(Result::err)));
+        self.world.check(matches!(connected, Some(Ok(_))), || {
+            format!("no connection past bad nodes: {:?}", connected.map(Result::err))
+        });
     }
 
     async fn calm_day(&mut self) {
@@ -251,7 +276,8 @@ impl Scenario {
         state.ledger.advance(now_ms);
         for wish in self.wishes.iter().filter(|wish| !matches!(wish.kind, Kind::Rent | Kind::Refund(..))) {
             let wished = self.wishes.iter().filter(|other| other.memo == wish.memo).count();
-            let is_paid = state.ledger.with_memo(&wish.memo).count() >= wished || self.books.borrow().cancelled.contains(&wish.memo);
+            let is_paid = state.ledger.with_memo(&wish.memo).count() >= wished
+                || self.books.borrow().cancelled.contains(&wish.memo);
             state.check(is_paid, || format!("{wish:?} was never paid"));
         }
         let paid = state.ledger.with_memo(&internal.memo).map(|done| (done.transaction.txid(), internal.units));

@@ -48,7 +48,8 @@ impl Shop {
     /// Makes a request, which a customer may pay at once.
     pub fn sell(&self) {
         let reference = format!("order {}", self.requests.borrow().len());
-        let request = PaymentRequest { to: own(1), network: Devnet, amount: Some(Amount(TIME)), reference, label: String::new() };
+        let request =
+            PaymentRequest { to: own(1), network: Devnet, amount: Some(Amount(TIME)), reference, label: String::new() };
         let (lifetime, is_paid) = (self.world.one_in(2).then_some(Duration::from_secs(900)), !self.world.one_in(4));
         let invoice = Invoice::issued_at(request, self.world.state().now_ms(), lifetime);
         if is_paid {
@@ -62,7 +63,8 @@ impl Shop {
         let count = self.requests.borrow().len() as u64;
         let (invoice, is_paid) = self.requests.borrow()[self.world.below(count) as usize].clone();
         let process = Process::start(&self.world, 1_000);
-        let work = async { invoice.status(&Chain::connect(process.client(), Trust::default()).await?, Duration::ZERO).await };
+        let work =
+            async { invoice.status(&Chain::connect(process.client(), Trust::default()).await?, Duration::ZERO).await };
         let result = process.run(600_000, work).await;
         let mut state = self.world.state();
         let is_expired = state.now_ms() > invoice.deadline_ms();
@@ -88,7 +90,8 @@ impl Shop {
     pub async fn restore(&self) {
         let process = Process::start(&self.world, 1_000);
         let work = async {
-            let (chain, keys) = (Chain::connect(process.client(), Trust::default()).await?, KEYS.iter().map(|key| key.public()));
+            let (chain, keys) =
+                (Chain::connect(process.client(), Trust::default()).await?, KEYS.iter().map(|key| key.public()));
             Wallet::watch_only(chain, keys.collect(), 1, Some("restored".as_ref()))?.balance().await
         };
         if let Some(Ok(balance)) = process.run(600_000, work).await {

@@ -260,7 +260,9 @@ mod tests {
 
     #[test]
     fn a_malformed_url_is_shown_without_its_password() {
-        for url in ["ann:secret@host:1", "http://ann:secret@host:port", "http://ann:sec ret@host", "http://ann:se/cret@host"] {
+        for url in
+            ["ann:secret@host:1", "http://ann:secret@host:port", "http://ann:sec ret@host", "http://ann:se/cret@host"]
+        {
             let error = Client::new(url, None).unwrap_err().to_string();
             assert!(error.contains("…@host") && !error.contains("ret"), "{error}");
         }

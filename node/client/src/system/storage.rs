@@ -65,7 +65,8 @@ impl Storage {
         let start = || {
             let (sender, jobs) = mpsc::channel::<Job>();
             // Without the thread, each job is dropped, and its task fails.
-            let _ = std::thread::Builder::new().name("storage".to_owned()).spawn(|| jobs.into_iter().for_each(|job| job()));
+            let _ =
+                std::thread::Builder::new().name("storage".to_owned()).spawn(|| jobs.into_iter().for_each(|job| job()));
             sender
         };
         let _ = self.0.get_or_init(start).send(job);
@@ -87,7 +88,9 @@ impl Storage {
             let unreadable = |source| PrivateFileError::Io { action: "read", path: path.to_owned(), source };
             let bytes = if_present(File::open(path).and_then(read_bytes)).map_err(unreadable)?;
             // A crash may leave any bytes at the end of a record.
-            let text = |bytes: &[u8]| decode(bytes).map_or_else(|_| String::from_utf8_lossy(bytes).into(), |text| text.to_string());
+            let text = |bytes: &[u8]| {
+                decode(bytes).map_or_else(|_| String::from_utf8_lossy(bytes).into(), |text| text.to_string())
+            };
             Ok(bytes.map(|bytes| text(&bytes)))
         })
     }
@@ -121,7 +124,9 @@ impl Storage {
                 // Each time, because systems remove temporary directories that are idle.
                 create_directory(directory_of(path))?;
                 match File::create_new(path) {
-                    Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(Error::io("create", path)(error)),
+                    Err(error) if error.kind() != ErrorKind::AlreadyExists => {
+                        return Err(Error::io("create", path)(error));
+                    }
                     _ => {}
                 }
             }

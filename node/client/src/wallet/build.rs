@@ -161,7 +161,12 @@ pub fn withdraw(
 }
 
 /// Returns the withdrawal of one owner's bonds into `lock`, without its signer.
-pub(crate) fn withdrawal(bonds: Vec<Input>, lock: Lock, rate: u64, limits: &Limits) -> Result<TransactionBody, BuildError> {
+pub(crate) fn withdrawal(
+    bonds: Vec<Input>,
+    lock: Lock,
+    rate: u64,
+    limits: &Limits,
+) -> Result<TransactionBody, BuildError> {
     check_rate(rate)?;
     let sum = Amount::checked_sum(bonds.iter().map(|bond| bond.amount)).ok_or(SelectionError::Overflow)?;
     let output = |amount| Output { amount, lock };

@@ -167,7 +167,8 @@ pub(crate) fn choose_with(
             return Ok(selection);
         }
     }
-    let least = target.limits.fee_at(target.fee_rate, size(&sorted, target, false), new_outputs(&sorted, target, false));
+    let least =
+        target.limits.fee_at(target.fee_rate, size(&sorted, target, false), new_outputs(&sorted, target, false));
     let needed = pay.checked_add(least).ok_or(SelectionError::Overflow)?;
     // The coins are insufficient, or the change output does not fit.
     Err(too_many(&sorted, sorted.len(), least, available, needed))
@@ -236,7 +237,10 @@ mod tests {
 
     fn pay(coins: &[Coin], units: u64, fee_rate: u64) -> Result<Selection, SelectionError> {
         let outputs = [Output { amount: Amount(units), lock: Lock::Address(Owner([1; 20])) }];
-        choose(coins, Target { outputs: &outputs, memo: b"", more_signers: 0, fee_rate, limits: *RuleSet::FIRST.limits() })
+        choose(
+            coins,
+            Target { outputs: &outputs, memo: b"", more_signers: 0, fee_rate, limits: *RuleSet::FIRST.limits() },
+        )
     }
 
     #[test]

@@ -113,7 +113,8 @@ impl FromStr for Draft {
         if draft != VERSION {
             return Err(Error::input(format!("the payment file has version {draft}; this program reads {VERSION}")));
         }
-        let is_sound = |transaction: &Transaction| transaction.body.fee().is_some() && !transaction.body.signers.is_empty();
+        let is_sound =
+            |transaction: &Transaction| transaction.body.fee().is_some() && !transaction.body.signers.is_empty();
         let transactions: Option<Vec<_>> = transactions.iter().map(|text| from_hex(text).filter(is_sound)).collect();
         Ok(Self { network, genesis, transactions: transactions.filter(|all| !all.is_empty()).ok_or_else(damaged)? })
     }

@@ -42,14 +42,14 @@ mod private_file;
 #[cfg(not(target_family = "wasm"))]
 pub use crate::platform::{create_private_directory, sync_directory};
 #[cfg(not(target_family = "wasm"))]
+pub(crate) use build::withdrawal;
+#[cfg(not(target_family = "wasm"))]
 pub use keyfile::{create_key, read_key};
 #[cfg(not(target_family = "wasm"))]
 pub use keystore::{Keystore, KeystoreError, UnlockedWallet};
 #[cfg(not(target_family = "wasm"))]
-pub use private_file::{
-        PrivateFileError, create_private, directory_of, read_private, read_private_text, replace_private, state_beside,
-    };
-#[cfg(not(target_family = "wasm"))]
-pub(crate) use build::withdrawal;
-#[cfg(not(target_family = "wasm"))]
 pub(crate) use private_file::link_target;
+#[cfg(not(target_family = "wasm"))]
+pub use private_file::{
+    PrivateFileError, create_private, directory_of, read_private, read_private_text, replace_private, state_beside,
+};

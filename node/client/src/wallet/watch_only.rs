@@ -48,7 +48,9 @@ impl FromStr for WatchOnly {
         let wallet: Self = serde_json::from_str(text).map_err(|_| damaged())?;
         if wallet.watch_only != VERSION {
             let version = wallet.watch_only;
-            return Err(Error::input(format!("the watch-only wallet has version {version}; this program reads {VERSION}")));
+            return Err(Error::input(format!(
+                "the watch-only wallet has version {version}; this program reads {VERSION}"
+            )));
         }
         let is_sound = (1..=wallet.keys.len()).contains(&wallet.addresses) && wallet.keys.len() <= ADDRESSES_MAX;
         if is_sound { Ok(wallet) } else { Err(damaged()) }

@@ -63,7 +63,9 @@ impl<'a, F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: F
                     // A payment that makes the receiver hang gets at most a tenth of its time.
                     let pause = delay(tries, REFUSED_LONGEST).max(watch.elapsed() * 10);
                     let (seconds, place) = (pause.as_secs_f32(), file.display());
-                    (self.note)(&format!("{txid} was not accepted: {reason}; next try in {seconds:.1} s, kept in {place}"));
+                    (self.note)(&format!(
+                        "{txid} was not accepted: {reason}; next try in {seconds:.1} s, kept in {place}"
+                    ));
                     self.host.write(file.clone(), json!(Refused { reason, payment }).to_string()).await?;
                     self.due.insert((self.host.uptime() + pause, file, tries.saturating_add(1)));
                     return Ok(());
@@ -76,13 +78,16 @@ impl<'a, F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: F
     pub(super) async fn retry_until<T>(&mut self, event: impl Future<Output = T>) -> Result<T, Error> {
         let mut event = std::pin::pin!(event);
         while let Some((due, path, tries)) = self.due.first().cloned() {
-            if let Either::Left((value, _)) = select(&mut event, self.host.sleep(due.saturating_sub(self.host.uptime()))).await {
+            if let Either::Left((value, _)) =
+                select(&mut event, self.host.sleep(due.saturating_sub(self.host.uptime()))).await
+            {
                 return Ok(value);
             }
             self.due.pop_first();
             // The operator gives a payment up by deleting its file.
             if let Some(text) = self.host.read(path.clone()).await? {
-                let refused: Refused = serde_json::from_str(&text).map_err(|_| Error::malformed(&path, "a refused payment"))?;
+                let refused: Refused =
+                    serde_json::from_str(&text).map_err(|_| Error::malformed(&path, "a refused payment"))?;
                 self.try_again(refused.payment, path, tries).await?;
             }
         }

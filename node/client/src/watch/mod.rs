@@ -131,7 +131,17 @@ impl Watcher {
     #[must_use]
     pub fn of_wallet(client: Client, addresses: Arc<dyn Addresses>, kind: NetworkKind, progress: &Path) -> Self {
         let (trust, progress) = (Trust::default(), progress.to_owned());
-        Self { client, trust, from: None, checkpoint: None, internal: false, addresses, is_wallet: true, kind, progress }
+        Self {
+            client,
+            trust,
+            from: None,
+            checkpoint: None,
+            internal: false,
+            addresses,
+            is_wallet: true,
+            kind,
+            progress,
+        }
     }
 
     /// Calls `receive` for each payment, and `note` with a line for the log whenever it retries.
@@ -161,7 +171,13 @@ impl Watcher {
         };
         let mut trust = self.trust.clone();
         trust.file.get_or_insert_with(|| state.join(TRUST_FILE));
-        let first = self.addresses.owners().await?.first().copied().ok_or_else(|| Error::input("there is no address to watch"))?;
+        let first = self
+            .addresses
+            .owners()
+            .await?
+            .first()
+            .copied()
+            .ok_or_else(|| Error::input("there is no address to watch"))?;
         let address = address_text(&first, self.kind);
         let mut progress = Box::pin(self.begin(&trust, &address, &mut note)).await?;
         let whole = if self.is_wallet { "the wallet of " } else { "" };
@@ -189,7 +205,9 @@ impl Watcher {
                 progress.genesis = trust.remembered(host).await?.map(|remembered| remembered.genesis);
             }
             return match (progress.genesis, trust.genesis) {
-                (Some(before), Some(given)) if before != given => Err(self.other_network(format!("the network {before}"))),
+                (Some(before), Some(given)) if before != given => {
+                    Err(self.other_network(format!("the network {before}")))
+                }
                 _ => Ok(progress),
             };
         }
@@ -217,7 +235,8 @@ impl Watcher {
 
     async fn connect(&self, trust: &Trust, address: &str) -> Result<Chain, Error> {
         // The kind is compared first, so that a wrong node is not remembered.
-        let trust_for = |kind| std::future::ready(parse_address(address, kind).map(|_| trust.clone()).map_err(Error::from));
+        let trust_for =
+            |kind| std::future::ready(parse_address(address, kind).map(|_| trust.clone()).map_err(Error::from));
         let likely = trust.remembered(self.client.host()).await?;
         let chain = Chain::connect_by_kind(self.client.clone(), likely, trust_for).await?;
         chain.ensure_current()?;

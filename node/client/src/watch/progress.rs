@@ -38,10 +38,16 @@ pub(super) struct Coverage {
 
 impl Progress {
     /// Reads the file; `None` if it does not exist.
-    pub(super) async fn read(host: &dyn Host, path: &Path, address: &str, is_wallet: bool) -> Result<Option<Self>, Error> {
+    pub(super) async fn read(
+        host: &dyn Host,
+        path: &Path,
+        address: &str,
+        is_wallet: bool,
+    ) -> Result<Option<Self>, Error> {
         let Some(text) = host.read(path.to_owned()).await? else { return Ok(None) };
         let unfit = |why: &str| Error::input(format!("{} {why}; name another file with --progress", path.display()));
-        let progress: Self = serde_json::from_str(&text).map_err(|_| unfit("does not hold the progress of `time-cli watch`"))?;
+        let progress: Self =
+            serde_json::from_str(&text).map_err(|_| unfit("does not hold the progress of `time-cli watch`"))?;
         if progress.address != address || progress.wallet.is_some() != is_wallet {
             let whole = if progress.wallet.is_some() { "the wallet of " } else { "" };
             return Err(unfit(&format!("belongs to {whole}the address {}", progress.address)));
@@ -52,7 +58,14 @@ impl Progress {
     /// Returns the progress before the block `from`. It is not saved yet.
     pub(super) fn new(path: &Path, address: &str, from: u64, is_wallet: bool) -> Self {
         let wallet = is_wallet.then_some(Coverage { addresses: 0, start: from });
-        Self { address: address.to_owned(), from, reported: BTreeMap::new(), genesis: None, wallet, path: path.to_owned() }
+        Self {
+            address: address.to_owned(),
+            from,
+            reported: BTreeMap::new(),
+            genesis: None,
+            wallet,
+            path: path.to_owned(),
+        }
     }
 
     /// Returns the progress before the first block of another network.

@@ -23,7 +23,9 @@ fn incomes(body: &TransactionBody, own: &BTreeSet<Owner>) -> (BTreeMap<Owner, Am
     let is_internal = signers.iter().any(|signer| own.contains(signer));
     let is_back = |output: &Output| signers.contains(output.lock.owner());
     let (outputs, has_change) = match body.outputs.split_last() {
-        Some((last, others)) if is_internal && !others.is_empty() && (is_back(last) || own.contains(last.lock.owner())) => {
+        Some((last, others))
+            if is_internal && !others.is_empty() && (is_back(last) || own.contains(last.lock.owner())) =>
+        {
             (others, true)
         }
         _ => (&body.outputs[..], false),
@@ -104,18 +106,26 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
             let listing = match Self::list(self.chain, new, start).await {
                 Err(Error::MissingBlocks { below, .. }) if below <= self.progress.from => {
                     let count = new.len();
-                    (self.delivery.note)(&format!("payments to {count} new address(es) below block {below} are unknown"));
+                    (self.delivery.note)(&format!(
+                        "payments to {count} new address(es) below block {below} are unknown"
+                    ));
                     Self::list(self.chain, new, below).await?
                 }
                 listing => listing?,
             };
             if listing.view.info.blocks.0.saturating_add(1) < self.progress.from {
                 let info = &listing.view.info;
-                return Err(Error::Behind { url: listing.view.url.clone(), height: info.blocks.0, time_ms: info.time_ms });
+                return Err(Error::Behind {
+                    url: listing.view.url.clone(),
+                    height: info.blocks.0,
+                    time_ms: info.time_ms,
+                });
             }
             let new = new.iter().copied().collect();
             for entry in listing.entries.iter().rev().filter(|entry| entry.is_final()) {
-                if entry.height.is_some_and(|height| height < self.progress.from) || self.progress.is_reported(&entry.txid) {
+                if entry.height.is_some_and(|height| height < self.progress.from)
+                    || self.progress.is_reported(&entry.txid)
+                {
                     self.report(entry, own, &new, start).await?;
                 }
             }
@@ -187,7 +197,10 @@ mod tests {
         for (signers, payees, expected) in cases {
             let body = TransactionBody {
                 inputs: Vec::new(),
-                outputs: payees.iter().map(|to| Output { amount: Amount(5), lock: Lock::Address(owner(*to)) }).collect(),
+                outputs: payees
+                    .iter()
+                    .map(|to| Output { amount: Amount(5), lock: Lock::Address(owner(*to)) })
+                    .collect(),
                 memo: Vec::new(),
                 signers: signers.iter().map(|number| key(1, *number).public()).collect(),
             };

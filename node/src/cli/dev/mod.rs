@@ -177,7 +177,8 @@ impl DevArgs {
         let validators = self.validators.unwrap_or(VALIDATORS);
         let block_time = self.block_time.unwrap_or(BLOCK_TIME_MS);
         let epoch_blocks = self.epoch_blocks.unwrap_or(EPOCH_BLOCKS);
-        let devnet = Devnet::found(timecoin_client::networks::DEV_NAME, phrase, validators.into(), block_time, epoch_blocks);
+        let devnet =
+            Devnet::found(timecoin_client::networks::DEV_NAME, phrase, validators.into(), block_time, epoch_blocks);
         devnet.create(home)?;
         Ok(devnet)
     }
