@@ -163,11 +163,6 @@ impl Chain {
         }
     }
 
-    /// Returns the network that [`Trust::file`] remembered before this connection.
-    pub(crate) const fn remembered_before(&self) -> Option<GenesisHash> {
-        self.before
-    }
-
     pub(super) async fn save(&self, latest: Option<&SignedHeader>) -> Result<(), Error> {
         let Some(file) = &self.trust.file else { return Ok(()) };
         let remembered = Remembered {

@@ -58,7 +58,8 @@ pub struct Chain {
     first: TrustedSet,
     latest: Mutex<Option<SignedHeader>>,
     /// The network that the trust file remembered before.
-    before: Option<GenesisHash>,
+    #[cfg_attr(target_family = "wasm", expect(dead_code, reason = "only the command line shows it"))]
+    pub(crate) before: Option<GenesisHash>,
 }
 
 /// Decodes canonical bytes in hexadecimal.

@@ -144,7 +144,7 @@ impl WalletSource {
         let chain = Chain::connect_by_kind(client.clone(), likely, |kind| trust_for(kind)).await?;
         let (keys, home, state, is_pinned) = found.take().ok_or(Error::Busy)?;
         let now = chain.network().genesis_hash;
-        match (chain.remembered_before(), given.genesis) {
+        match (chain.before, given.genesis) {
             (None, None) if is_pinned => {
                 output.note(&format!("first use: the wallet trusts the network of {} from now on", client.url()));
             }
