@@ -81,25 +81,33 @@ impl Chain {
     /// # Errors
     /// No node answers, or [`Error::Behind`] if only nodes that lag do, and find no money.
     pub async fn balance(&self, owners: &[Owner]) -> Result<Balance, Error> {
-        Ok(self.survey(owners).await?.balance)
+        self.stated_balance(&self.survey(owners).await?)
     }
 
-    /// Asks a node that is up to date, if there is one.
+    /// Returns the money in a survey, unless a node that lags has found none.
+    pub(crate) fn stated_balance(&self, survey: &Survey) -> Result<Balance, Error> {
+        if survey.balance.is_empty() {
+            self.ensure_recent(&survey.view)?;
+        }
+        Ok(survey.balance)
+    }
+
+    /// Asks a node that is up to date, or else the one that lags least.
     pub(crate) async fn survey(&self, owners: &[Owner]) -> Result<Survey, Error> {
-        let mut lagging = None;
-        for _ in 0..self.client().node_count() {
-            let turn = self.client().turn();
-            let survey = match self.survey_once(owners).await {
-                Err(_) if lagging.is_some() => break,
-                survey => survey?,
-            };
-            match self.ensure_recent(&survey.view) {
-                Ok(()) => return Ok(survey),
-                Err(error) => lagging = Some(if survey.balance.is_empty() { Err(error) } else { Ok(survey) }),
+        let mut turn = self.client().turn();
+        let mut best = self.survey_once(owners).await?;
+        for _ in 1..self.client().node_count() {
+            if self.ensure_recent(&best.view).is_ok() {
+                break;
             }
             self.client().leave(turn);
+            turn = self.client().turn();
+            let next = self.survey_once(owners).await.ok();
+            let is_better =
+                |next: &Survey| next.view.info.blocks > best.view.info.blocks || self.ensure_recent(&next.view).is_ok();
+            best = next.filter(is_better).unwrap_or(best);
         }
-        lagging.unwrap_or(Err(Error::Busy))
+        Ok(best)
     }
 
     /// Asks the present node.

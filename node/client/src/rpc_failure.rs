@@ -74,6 +74,11 @@ impl Rejection {
     pub fn reason(&self) -> &str {
         self.data.get("reason").and_then(Value::as_str).unwrap_or_default()
     }
+
+    /// Returns the height below which the node lacks blocks, if that may be the cause.
+    pub(crate) fn missing_below(&self) -> Option<u64> {
+        self.data.get("known_from").and_then(Value::as_u64).filter(|below| *below > 1)
+    }
 }
 
 impl RpcFailure {

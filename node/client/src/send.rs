@@ -121,7 +121,7 @@ impl Chain {
                 Err(RpcFailure::Refused(rejection)) => {
                     let is_temporary = was_accepted || TEMPORARY.contains(&rejection.reason());
                     refusals += usize::from(!is_temporary);
-                    let below = rejection.data.get("known_from").and_then(Value::as_u64).filter(|below| *below > 1);
+                    let below = rejection.missing_below();
                     let lack = below.map(|below| format!(", and the node lacks the blocks below {below}"));
                     (format!("{rejection}{}", lack.unwrap_or_default()), rejection.data)
                 }

@@ -43,6 +43,8 @@ fn a_node_that_joined_by_snapshot_tells_the_truth_or_names_the_missing_blocks() 
     net.cli("--keystore restored wallet import --network devnet --phrase-file words").ok();
     assert_eq!(net.cli(&format!("{late} --json --keystore restored balance")).json()["spendable"], 500 * TIME);
 
+    net.cli(&format!("{late} {} refund {paid}", by(SHOP))).fails_with("lacks the blocks below");
+
     let watch = format!("watch {shop} --progress p --from 1 --exec true");
     net.cli(&format!("{late} {watch}")).fails_with("lacks the blocks below");
     assert_eq!(Process::start(&mut net.command(&format!("{both} {watch}"))).line(), Some(format!("{paid} reported")));

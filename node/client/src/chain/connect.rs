@@ -135,8 +135,11 @@ impl Chain {
             }
         }
         chain.trust.file = file;
-        if stored.is_none() || description.is_none() || chain.latest() != latest {
+        if stored.is_none() || chain.latest() != latest {
             chain.save(chain.latest().as_ref()).await?;
+        } else if description.is_none() {
+            // It only saves a call, and the file may be read-only.
+            let _ = chain.save(latest.as_ref()).await;
         }
         Ok(chain)
     }

@@ -259,6 +259,13 @@ impl Chain {
         Ok(())
     }
 
+    /// Turns a refusal into [`Error::MissingBlocks`] if the node says that it lacks old blocks.
+    pub(crate) fn naming_blocks(&self, error: Error) -> Error {
+        let Error::Rpc(RpcFailure::Refused(rejection)) = &error else { return error };
+        let below = rejection.missing_below();
+        below.map_or(error, |below| Error::MissingBlocks { url: self.client.url().to_owned(), below })
+    }
+
     /// Blames the present node, and turns to the next one.
     pub(crate) fn unproven(&self, why: impl Display) -> Error {
         Error::Unproven { url: self.client.distrust(), why: why.to_string() }

@@ -9,6 +9,7 @@ use crate::Error;
 use crate::balance::{ADDRESSES_MAX, GAP};
 use crate::exit::Exit;
 use crate::platform::lock_directory;
+use crate::system::System;
 use crate::wallet::{Keystore, UnlockedWallet, directory_of, link_target, replace_private};
 use clap::{Args, Subcommand};
 use serde_json::json;
@@ -50,7 +51,7 @@ async fn search(
 ) -> Option<usize> {
     let found = async { source.search(source.connect(node, output).await?, unlocked, true, output).await };
     let risk = "if this wallet was restored, the address may have been used before";
-    match found.await {
+    match found.await.and_then(|found| found.chain.ensure_recent(&found.survey.view).map(|()| found)) {
         Ok(found) => {
             let first_block = found.survey.view.info.first_block.0;
             if first_block > 1 {
@@ -69,10 +70,10 @@ async fn search(
 async fn make(count: usize, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Vec<String>, Error> {
     let (path, file) = (source.file()?, source.read()?);
     let state = source.state(file.home()?, file.network()).ok().flatten();
-    let (client, counter) = (node.client(output)?, counter(state.as_ref(), file.home()?));
+    let (host, counter) = (&System::without_nodes(), counter(state.as_ref(), file.home()?));
     // Every child is hardened, so a new address needs the secret.
     let unlocked = if let WalletFile::Keystore(keystore) = &file { Some(source.unlock(keystore)?) } else { None };
-    let used = match counter.read(client.host()).await? {
+    let used = match counter.read(host).await? {
         None => search(node, source, unlocked.as_ref().map(|(wallet, _)| wallet), output).await,
         noted => noted,
     };
@@ -105,7 +106,7 @@ async fn make(count: usize, node: &NodeArgs, source: &WalletSource, output: Outp
         }
     };
     if used.is_some() {
-        counter.raise(client.host(), |noted| noted.max(end)).await?;
+        counter.raise(host, |noted| noted.max(end)).await?;
     }
     Ok(addresses.into_iter().skip(first).collect())
 }

@@ -2,11 +2,9 @@
 
 use super::NodeArgs;
 use super::output::Output;
-use super::search::Found;
 use super::source::WalletSource;
 use crate::Error;
 use crate::exit::Exit;
-use crate::history::date;
 use clap::Args;
 use serde_json::json;
 use timecoin_protocol::amount::Amount;
@@ -23,12 +21,9 @@ pub struct BalanceArgs {
 
 impl BalanceArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
-        let Found { chain, survey, .. } = source.find(self.address.as_deref(), self.search, node, output).await?;
-        if chain.ensure_recent(&survey.view).is_err() && !chain.network().is_behind {
-            let time = date(survey.view.info.time_ms);
-            output.warn(&format!("this node's last block is of {time}: it may not know later payments"));
-        }
-        let sum = survey.balance;
+        let found = source.find(self.address.as_deref(), self.search, node, output).await?;
+        let sum = found.chain.stated_balance(&found.survey)?;
+        found.warn_of_lag(output);
         output.result(&json!(sum), || {
             let paid = |height| format!(", paid when the epoch ends, at block {height} or soon after");
             let free = |height| format!(", free from block {height} on");

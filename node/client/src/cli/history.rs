@@ -34,7 +34,9 @@ pub struct HistoryArgs {
 
 impl HistoryArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
-        let Found { chain, owners, .. } = source.find(self.address.as_deref(), false, node, output).await?;
+        let found = source.find(self.address.as_deref(), false, node, output).await?;
+        found.warn_of_lag(output);
+        let Found { chain, owners, .. } = found;
         let rewards = self.rewards || self.csv;
         let extent = match self.limit {
             None if self.csv || output.json => Extent::ALL,

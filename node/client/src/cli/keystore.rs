@@ -11,6 +11,7 @@ use crate::cli::output::{BOLD, GOOD, Output, WARN, styled};
 use crate::cli::terminal::{chosen_passphrase, new_passphrase, read_phrase, typed_phrase};
 use crate::exit::Exit;
 use crate::platform::lock_directory;
+use crate::system::System;
 use crate::wallet::{ACCOUNT, Phrase, UnlockedWallet, WatchOnly, create_private, directory_of, link_target, path_text};
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::json;
@@ -107,11 +108,11 @@ impl From<NetworkName> for NetworkKind {
 impl WalletCommand {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         match self {
-            Self::Create(args) => create(args, node, source, output).await,
+            Self::Create(args) => create(args, source, output).await,
             Self::Import(args) => import(args, source, output),
             Self::Show(args) => show(args, source, output),
             Self::Addresses => addresses(source, output),
-            Self::Export(args) => export(args, node, source, output).await,
+            Self::Export(args) => export(args, source, output).await,
             Self::Passphrase(args) => change_passphrase(args, source, output),
             Self::Move => move_wallet(node, source, output).await,
         }
@@ -126,7 +127,7 @@ fn refuse_existing(file: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-async fn create(args: &NewArgs, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+async fn create(args: &NewArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
     let file = source.file()?;
     refuse_existing(&file)?;
     let passphrase = new_passphrase(source.passphrase_file.as_deref())?;
@@ -136,9 +137,7 @@ async fn create(args: &NewArgs, node: &NodeArgs, source: &WalletSource, output: 
     let state = source.state(home, wallet.network).ok().flatten();
     look_ahead(&wallet, 1, state.as_ref());
     // A new phrase has no used addresses to search for.
-    if let Ok(client) = node.client(output) {
-        let _ = counter(state.as_ref(), home).raise(client.host(), |_| 1).await;
-    }
+    let _ = counter(state.as_ref(), home).raise(&System::without_nodes(), |_| 1).await;
     let words = wallet.phrase.words();
     let value =
         json!({"keystore": file, "network": wallet.network, "mnemonic": *words, "addresses": wallet.addresses()});
@@ -210,11 +209,11 @@ fn addresses(source: &WalletSource, output: Output) -> Result<Exit, Error> {
     Ok(Exit::Ok)
 }
 
-async fn export(args: &ExportArgs, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+async fn export(args: &ExportArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
     refuse_existing(&args.file)?;
     let (wallet, _) = source.unlock(&source.read()?.keystore()?)?;
     let state = source.state(wallet.home(), wallet.network).ok().flatten();
-    let noted = counter(state.as_ref(), wallet.home()).read(node.client(output)?.host()).await?;
+    let noted = counter(state.as_ref(), wallet.home()).read(&System::without_nodes()).await?;
     let used = wallet.keys().len().max(noted.unwrap_or_default());
     let count = args.keys.map_or(used + SPARE_KEYS, usize::from).clamp(used, ADDRESSES_MAX);
     let keys = wallet.phrase.keys(wallet.network, ACCOUNT, 0..count as u32).iter().map(SecretKey::public).collect();

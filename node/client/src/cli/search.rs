@@ -6,6 +6,7 @@ use super::source::{Connected, Keys, WalletSource};
 use super::state::State;
 use super::wallet_file::{AHEAD_FILE, WalletFile, look_ahead, owners_of};
 use crate::balance::{ADDRESSES_MAX, Counter, GAP, Survey};
+use crate::history::date;
 use crate::host::Task;
 use crate::wallet::{UnlockedWallet, read_address};
 use crate::watch::Addresses;
@@ -20,6 +21,16 @@ pub struct Found {
     pub chain: Chain,
     pub owners: Vec<Owner>,
     pub survey: Survey,
+}
+
+impl Found {
+    /// Warns of a node that lags without knowing it.
+    pub fn warn_of_lag(&self, output: Output) {
+        if self.chain.ensure_recent(&self.survey.view).is_err() && !self.chain.network().is_behind {
+            let time = date(self.survey.view.info.time_ms);
+            output.warn(&format!("this node's last block is of {time}: it may not know later payments"));
+        }
+    }
 }
 
 /// Returns the counter in a state directory.

@@ -141,7 +141,7 @@ impl WalletSource {
             found.replace(Some((keys, home, state, trust.file.is_some())));
             Ok(trust)
         };
-        let chain = Chain::connect_by_kind(client.clone(), likely, |kind| trust_for(kind)).await?;
+        let chain = Chain::connect_by_kind(client.clone(), likely, &trust_for).await?;
         let (keys, home, state, is_pinned) = found.take().ok_or(Error::Busy)?;
         let now = chain.network().genesis_hash;
         match (chain.before, given.genesis) {
@@ -201,7 +201,7 @@ impl WalletSource {
             }
             Ok(trust)
         };
-        let chain = Chain::connect_by_kind(client.clone(), None, |kind| trust_for(kind)).await?;
+        let chain = Chain::connect_by_kind(client.clone(), None, &trust_for).await?;
         let kind = chain.network().kind;
         if is_pinned(kind) {
             return Ok(self.connect(node, output).await?.chain);

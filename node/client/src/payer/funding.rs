@@ -47,7 +47,9 @@ impl Chain {
     /// As [`balance`](Self::balance).
     pub async fn coins(&self, owners: &[Owner]) -> Result<Vec<Coin>, Error> {
         let mut coins = Vec::new();
-        for (owner, _) in owners.iter().zip(self.survey(owners).await?.spendable).filter(|(_, units)| *units > 0) {
+        let survey = self.survey(owners).await?;
+        self.stated_balance(&survey)?;
+        for (owner, _) in owners.iter().zip(survey.spendable).filter(|(_, units)| *units > 0) {
             let outputs = unspent(self.client(), owner, self.network().kind).await?;
             coins.extend(outputs.iter().filter_map(|output| output.coin(*owner)));
         }

@@ -165,7 +165,12 @@ impl Wallet {
     /// # Errors
     /// The node does not answer, or the wallet has no further key.
     pub async fn new_address(&self) -> Result<Address, Error> {
-        let used = self.owners().await?.len();
+        let (owners, survey) = self.search().await?;
+        if self.counter.read(self.chain.host()).await?.is_none() {
+            // The wallet may be a restored one.
+            self.chain.ensure_recent(&survey.view)?;
+        }
+        let used = owners.len();
         let count = self.counter.raise(self.chain.host(), |noted| noted.max(used) + 1).await?;
         let owner = self.keys.owners(count).get(count - 1).copied();
         let owner = owner.ok_or_else(|| Error::input("the wallet has no further address"))?;
@@ -177,7 +182,7 @@ impl Wallet {
     /// # Errors
     /// As [`Chain::balance`].
     pub async fn balance(&self) -> Result<Balance, Error> {
-        Ok(self.search().await?.1.balance)
+        self.chain.stated_balance(&self.search().await?.1)
     }
 
     /// Returns all coins that the wallet can spend, according to a node.
@@ -196,7 +201,8 @@ impl Wallet {
     /// # Errors
     /// The payment is not proven to be final, or did not pay this wallet that much.
     pub async fn refund(&self, txid: Txid, part: Option<Amount>) -> Result<Order, Error> {
-        let (body, proven) = self.chain.client().at_any_node(|| self.chain.prove(txid)).await?;
+        let prove = || async { self.chain.prove(txid).await.map_err(|error| self.chain.naming_blocks(error)) };
+        let (body, proven) = self.chain.client().at_any_node(prove).await?;
         let (own, payers) = (self.owners().await?, payers(&body));
         let received = paid_to(&body, &own);
         let amount = part.unwrap_or(received);

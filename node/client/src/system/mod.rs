@@ -61,6 +61,11 @@ impl News for Socket {
 }
 
 impl System {
+    /// Returns a host for storage alone.
+    pub(crate) fn without_nodes() -> Self {
+        Self { nodes: Vec::new(), storage: Storage::default(), started: Instant::now(), notify: OnceLock::new() }
+    }
+
     fn node(&self, node: usize) -> Result<&Arc<Endpoint>, RpcFailure> {
         self.nodes.get(node).ok_or_else(|| RpcFailure::Url { url: String::new(), why: "it is empty".to_owned() })
     }
@@ -160,8 +165,7 @@ impl Client {
         let nodes = nodes.into_iter().map(|(url, cookie)| Endpoint::new(url, cookie).map(Arc::new));
         let nodes: Vec<_> = nodes.collect::<Result<_, _>>()?;
         let urls = nodes.iter().map(|node| node.url.clone()).collect();
-        let system = System { nodes, storage: Storage::default(), started: Instant::now(), notify: OnceLock::new() };
-        let system = Arc::new(system);
+        let system = Arc::new(System { nodes, ..System::without_nodes() });
         let mut client = Self::with_host(Arc::clone(&system) as _, urls)?;
         client.timeout = CALL_TIMEOUT.saturating_add(wait);
         client.system = Some(system);

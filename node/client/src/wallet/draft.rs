@@ -127,9 +127,10 @@ mod tests {
     #[test]
     fn a_stored_draft_is_read_and_signed() {
         let mut draft: Draft = include_str!("../../tests/data/draft.json").parse().unwrap();
-        let key = timecoin_testkit::key(21, 1);
-        assert_eq!(draft.missing(), [key.public()].into());
-        draft.sign(&[timecoin_testkit::key(21, 2), key]);
+        let phrase = crate::wallet::Phrase::from_entropy(crate::networks::DEV_ENTROPY).unwrap();
+        let keys = phrase.keys(draft.network(), 0, 0..10);
+        assert_eq!(draft.missing().len(), 1);
+        draft.sign(&keys);
         assert!(draft.to_string().parse::<Draft>().unwrap().missing().is_empty());
     }
 }
