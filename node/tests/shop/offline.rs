@@ -47,6 +47,12 @@ fn a_watch_only_wallet_pays_through_a_signer_without_a_node() {
     asked.fails_with("nothing was signed");
     cold("sign pay.json --yes --max-fee 0.0001").fails_with("the limit is");
     cold("sign pay.json --yes").ok();
+    // Regression tests: the signed file was overwritten, by the same payment and by another.
+    assert!(hot(&net, &line).ok().out.contains("\nsigned"));
+    net.send(RICH, &hot(&net, "address").first_line(), "2");
+    hot(&net, &format!("send {shop} 1 --id b --unsigned pay.json")).fails_with("another file");
+    hot(&net, &format!("send {shop} 1 --id b --unsigned other.json")).ok();
+    hot(&net, "cancel --id b --forget").ok();
     assert_eq!([hot(&net, "submit pay.json"), net.cli("submit pay.json")].map(Ran::first_line), [txid.clone(), txid]);
     hot(&net, &line).fails_with("already paid");
     assert_eq!((net.money(&shop), net.records()), (5 * TIME, Vec::new()));

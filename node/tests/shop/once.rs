@@ -29,6 +29,41 @@ fn an_id_pays_once_for_ever_and_only_its_own_contents() {
     assert_eq!((net.money(&shop), net.records()), (10 * TIME, Vec::new()));
 }
 
+/// Regression test: the record was dropped without a word, and its id paid twice.
+#[test]
+fn a_damaged_record_stops_payments_and_one_with_other_line_ends_is_read() {
+    let net = Net::new();
+    let line = format!("{} send {} 5 --id a", by(ANN), net.address(SHOP));
+    net.cli(&format!("{line} --wait 0 --rpc {}", two_faced(&net))).fails_with("may still become final");
+    net.await_empty_pool();
+    let record = net.records().remove(0);
+    let text = std::fs::read_to_string(&record).unwrap();
+    for length in [0, 20, text.len() - 1] {
+        std::fs::write(&record, &text[..length]).unwrap();
+        net.cli(&line).fails_with("is damaged");
+    }
+    std::fs::write(&record, text.replace('\n', "\r\n") + "\r").unwrap();
+    assert!(net.cli(&line).ok().out.contains("an earlier try paid this"));
+    net.cli(&format!("{} cancel --id a", by(ANN))).fails_with("too late");
+    assert_eq!(net.money(&net.address(SHOP)), 5 * TIME);
+
+    net.cli(&format!("{line}b --wait 0 --rpc {}", hoarder(&net).0)).fails_with("may still become final");
+    let record = net.records().remove(0);
+    std::fs::write(&record, "").unwrap();
+    net.cli(&format!("{} history", by(ANN))).ok();
+    std::fs::remove_file(record).unwrap();
+    net.cli(&format!("{line}b")).ok();
+}
+
+#[test]
+fn a_keystore_that_has_lost_its_state_directory_says_so() {
+    let net = Net::new();
+    net.create_wallet();
+    assert!(!net.cli("balance").ok().err.contains("new state directory"));
+    std::fs::rename(net.path(".timecoin/wallet.json"), net.path("renamed")).unwrap();
+    assert!(net.cli("--keystore renamed balance").ok().err.contains("new state directory"));
+}
+
 #[test]
 fn a_request_that_was_only_sent_and_then_forgotten_is_sent_again() {
     let net = Net::new();

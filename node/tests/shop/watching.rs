@@ -97,7 +97,8 @@ fn one_watcher_follows_a_wallet_and_the_addresses_that_it_gets_meanwhile() {
         let mut watcher = Process::start(&mut net.command(&format!("{keystore} watch --progress p --exec true")));
         until("the watcher has started", || net.path("p").exists());
         expect(&mut watcher, &net.send(ANN, &first, "2"));
-        let newest = net.cli(&format!("--json {keystore} address new --count {count}")).json()["address"].take();
+        // Regression test: a watch-only wallet missed the addresses that the keystore handed out.
+        let newest = net.cli(&format!("--json address new --count {count}")).json()["address"].take();
         expect(&mut watcher, &net.send(ANN, newest.as_str().unwrap(), "3"));
         // Neither change nor a payment within the wallet is income.
         net.cli(&format!("send {} 1", net.address(BOB))).ok();

@@ -206,7 +206,7 @@ impl UnbondArgs {
             }
         }
         if let Some(file) = file {
-            return file.export(&wallet.draft_of(transactions), output).map(|()| Exit::Ok);
+            return file.export(&wallet, &wallet.draft_of(transactions), output).await.map(|()| Exit::Ok);
         }
         let mut printer = Printer::new(output);
         for transaction in &transactions {

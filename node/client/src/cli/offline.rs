@@ -5,14 +5,14 @@ use super::output::{GOOD, Output, styled, table};
 use super::paying::{Printer, amount};
 use super::program::quoted;
 use super::source::WalletSource;
-use super::terminal::confirm;
+use super::terminal::{confirm, unconfirmed};
 use super::wallet_file::owners_of;
-use crate::Error;
 use crate::balance::{ADDRESSES_MAX, GAP};
 use crate::exit::Exit;
 use crate::history::{memo_text, payers};
 use crate::text::{printable, read_text};
 use crate::wallet::{ACCOUNT, Draft, PrivateFileError, check_fee, fee_limit, format_time, read_key, replace_private};
+use crate::{Error, Wallet};
 use clap::Args;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -39,13 +39,36 @@ impl<'a> DraftFile<'a> {
         Ok(Self(path))
     }
 
+    /// Writes a wallet's new draft, unless that would lose the signatures of an unfinished payment.
+    pub async fn export(&self, wallet: &Wallet, draft: &Draft, output: Output) -> Result<(), Error> {
+        let Some(signed) = read_draft(self.0).ok().filter(Draft::has_signatures) else {
+            return self.write(draft, output);
+        };
+        let txids = |draft: &Draft| Vec::from_iter(draft.transactions().iter().map(Transaction::txid));
+        if txids(&signed) == txids(draft) && signed.genesis() == draft.genesis() {
+            return self.write(&signed, output);
+        }
+        if let Some(payment) = wallet.unfinished().await?.iter().find(|payment| txids(&signed).contains(&payment.txid))
+        {
+            let (file, txid) = (self.0.display(), payment.txid);
+            return Err(Error::input(format!(
+                "{file} holds the signed payment {txid}, which is unfinished; repeat this command with another file"
+            )));
+        }
+        self.write(draft, output)
+    }
+
     /// Writes a draft, and prints the next step.
-    pub fn export(&self, draft: &Draft, output: Output) -> Result<(), Error> {
+    fn write(&self, draft: &Draft, output: Output) -> Result<(), Error> {
         replace_private(self.0, format!("{draft}\n").as_bytes())?;
         let txids: Vec<String> =
             draft.transactions().iter().map(|transaction| transaction.txid().to_string()).collect();
         let (missing, file) = (draft.missing(), quoted(&self.0.to_string_lossy()));
-        let status = if missing.is_empty() { "signed" } else { "unsigned" };
+        let status = match (missing.is_empty(), draft.has_signatures()) {
+            (true, _) => "signed",
+            (false, true) => "partly signed",
+            (false, false) => "unsigned",
+        };
         output.result(&json!({"file": self.0, "txids": txids, "status": status, "missing": missing}), || {
             let is_validator =
                 |key: &PublicKey| draft.transactions().iter().any(|transaction| is_bonded(transaction, key));
@@ -115,10 +138,10 @@ impl SignArgs {
             check_fee(&transaction.body, self.max_fee.unwrap_or(limit))?;
         }
         if !self.yes && !confirm("Sign?") {
-            return Err(Error::input("nothing was signed; confirm the summary at a terminal, or add --yes"));
+            return Err(unconfirmed());
         }
         draft.sign(&keys);
-        file.export(&draft, output).map(|()| Exit::Ok)
+        file.write(&draft, output).map(|()| Exit::Ok)
     }
 
     /// Returns the validator key, or the wallet's keys as far as the draft may need them.
@@ -172,13 +195,10 @@ fn summary(transaction: &Transaction, draft: &Draft, own: &[Owner]) -> (Value, S
     let value = json!({"txid": transaction.txid(), "genesis_hash": draft.genesis(), "payees": payees, "total": total, "fee": fee, "memo": memo});
     let rows = body.outputs.iter().map(|payee| vec![address(payee), format_time(payee.amount), remark(payee)]);
     let memo = if memo.is_empty() { memo } else { format!(", memo {:?}", printable(&memo)) };
-    let text = format!(
-        "{}\n{} TIME to others, fee {} TIME{memo}\nnetwork {}",
-        table(&["PAYEE", "TIME", ""], rows),
-        format_time(total),
-        format_time(fee),
-        draft.genesis()
-    );
+    // A validator cannot tell change from a payment.
+    let sum = if own.is_empty() { String::new() } else { format!("{} TIME to others, ", format_time(total)) };
+    let rows = table(&["PAYEE", "TIME", ""], rows);
+    let text = format!("{rows}\n{sum}fee {} TIME{memo}\nnetwork {}", format_time(fee), draft.genesis());
     (value, text)
 }
 

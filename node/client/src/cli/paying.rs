@@ -17,8 +17,8 @@ use timecoin_protocol::transaction::Transaction;
 /// Options of all commands that pay.
 #[derive(Clone, Debug, Args)]
 pub struct FeeArgs {
-    /// Your name for this payment, such as an invoice number. The same id pays once, for ever, so the
-    /// command can always be repeated. It is not sent to anyone.
+    /// Your name for this payment, such as an invoice number. Within the wallet's state directory an
+    /// id pays once, for ever, so the command can be repeated. It is not sent to anyone.
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true, value_parser = id)]
     pub id: Option<String>,
     /// Fee in units per byte. A payment counts as at least 1,000 bytes, plus 10,000 for each output
@@ -85,7 +85,14 @@ impl FeeArgs {
             wallet.forget(txid).await?;
         }
         if let Some(file) = file {
-            return file.export(&wallet.draft(&order, printer).await?, printer.output).map(|()| None);
+            let draft = wallet.draft(&order, printer).await.map_err(|error| match error {
+                // Its hint names --again, which does not apply to an id.
+                Error::AlreadyPaid(txid) if self.id.is_some() => {
+                    Error::Limit(format!("this was already paid by {txid}; there is nothing to sign"))
+                }
+                other => other,
+            })?;
+            return file.export(wallet, &draft, printer.output).await.map(|()| None);
         }
         printer.id.clone_from(&self.id);
         let paid = wallet.pay_observed(&order, printer).await?;

@@ -79,6 +79,11 @@ impl PayArgs {
         }
         let mut order = Order::for_request(&self.request, self.amount)?;
         order.rest = self.rest;
+        if order.memo.is_empty() {
+            output.note(
+                "this request has no reference; a shell cuts a link at its first & unless it is in quotation marks",
+            );
+        }
         let wallet = source.open_for(self.fee.id.as_deref(), node, output).await?;
         let address = wallet.chain().address(&wallet.chain().owner((*to, *network))?);
         let payee = if label.is_empty() { address.clone() } else { format!("{label:?}, {address}") };

@@ -92,7 +92,8 @@ impl WalletSource {
         // A wallet that has never searched may be a restored one. If its known addresses have money,
         // that is no reason to ask for the passphrase.
         let needs_no_passphrase = is_first && known_count > file.count() && unlocked.is_none();
-        let extent = match (is_thorough, is_first) {
+        // The keystore may have handed out any address of a watch-only wallet.
+        let extent = match (is_thorough || matches!(file, WalletFile::WatchOnly(_)), is_first) {
             (false, true) if needs_no_passphrase => known_count,
             (false, false) => 0,
             _ => ADDRESSES_MAX,
@@ -146,8 +147,12 @@ impl LiveAddresses {
             files.map(|file| file.metadata().and_then(|data| Ok((data.len(), data.modified()?))).ok()).collect();
         let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         if cache.stamps != stamps {
-            let read = WalletFile::read(&self.file)
-                .and_then(|file| Ok((file.known_owners(self.state.as_ref())?, file.count())));
+            let read = WalletFile::read(&self.file).and_then(|file| {
+                let known = file.known_owners(self.state.as_ref())?;
+                // The keystore may have handed out any address of a watch-only wallet.
+                let listed = if matches!(file, WalletFile::WatchOnly(_)) { known.len() } else { file.count() };
+                Ok((known, listed))
+            });
             match read {
                 Ok((known, _)) if cache.known.first().is_some_and(|home| known.first() != Some(home)) => {
                     return Err(Error::input(format!("{} now holds another wallet", self.file.display())));

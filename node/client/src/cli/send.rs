@@ -4,7 +4,7 @@ use super::NodeArgs;
 use super::output::{Output, table};
 use super::paying::{FeeArgs, Printer, amount, free_text};
 use super::source::WalletSource;
-use super::terminal::confirm;
+use super::terminal::{confirm, unconfirmed};
 use crate::exit::Exit;
 use crate::text::{clean_text, decode, read_bytes};
 use crate::wallet::{AmountError, BuildError, PayeeList, SelectionError, format_time, read_address, read_payees};
@@ -114,14 +114,11 @@ impl SendManyArgs {
             "payees": listed, "total": total, "fee": fee, "amount_column": amount_column, "ignored_columns": ignored_columns,
         });
         output.announce(&value, &summary);
-        if let Some(txid) = wallet.last_payment(&order).await?.filter(|_| self.fee.id.is_none()) {
-            output.warn(&format!(
-                "this list was paid before, by {txid}, and is paid again unless that command was interrupted; with --id, \
-                 a list is paid only once"
-            ));
+        if let Some(txid) = wallet.last_payment(&order).await? {
+            output.warn(&format!("this list was paid before, by {txid}; unless this is a retry, it is paid once more"));
         }
         if !self.yes && !confirm("Pay?") {
-            return Err(Error::input("nothing was signed; confirm the summary at a terminal, or add --yes"));
+            return Err(unconfirmed());
         }
         self.fee.pay(&wallet, order, &mut Printer::new(output)).await.map(|_| Exit::Ok)
     }
@@ -157,7 +154,11 @@ impl RefundArgs {
         match result {
             Err(Error::AlreadyPaid(txid)) => {
                 Err(match printer.earlier.filter(|earlier| earlier.rest() > Amount::ZERO) {
-                    Some(earlier) => Error::PartlyPaid { txid, paid: earlier.paid, rest: earlier.rest() },
+                    Some(earlier) => {
+                        let rest = format_time(earlier.rest());
+                        output.note(&format!("a further refund of up to {rest} TIME needs its own --id"));
+                        Error::PartlyPaid { txid, paid: earlier.paid, rest: earlier.rest() }
+                    }
                     None => Error::AlreadyPaid(txid),
                 })
             }

@@ -2,6 +2,7 @@
 
 use super::NodeArgs;
 use super::output::Output;
+use super::search::counter;
 use super::state::{State, home, make_writable};
 use super::terminal::{read_phrase, unlock};
 use super::wallet_file::WalletFile;
@@ -156,6 +157,15 @@ impl WalletSource {
                  `--genesis {before}` at a node of that network"
             )),
             _ => {}
+        }
+        if let Some(state) = state.as_ref().filter(|_| file.is_some() && chain.before.is_none())
+            && counter(Some(state), home).read(client.host()).await?.is_none()
+        {
+            output.warn(&format!(
+                "{} is a new state directory, so ids that were paid through another one would pay again. If the \
+                 keystore was renamed or moved, do the same with its .state directory",
+                state.path.display()
+            ));
         }
         if state.as_ref().is_none_or(|state| state.is_temporary) {
             output.warn(

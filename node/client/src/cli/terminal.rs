@@ -85,6 +85,12 @@ pub fn confirm(question: &str) -> bool {
         && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
 }
 
+/// Returns the error for a summary that was not confirmed.
+pub fn unconfirmed() -> Error {
+    let advice = if stdin().is_terminal() { "" } else { "; confirm the summary at a terminal, or add --yes" };
+    Error::input(format!("nothing was signed{advice}"))
+}
+
 fn secret_lines(name: &str, flag: &str, is_whole: fn(&str) -> bool) -> Result<Zeroizing<String>, Error> {
     if !is_interactive() {
         return Err(Error::input(format!(

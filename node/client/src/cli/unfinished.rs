@@ -108,6 +108,10 @@ pub struct CancelArgs {
     unsigned: Option<PathBuf>,
 }
 
+fn too_late(txid: Txid) -> Error {
+    Error::Limit(format!("too late: the payment is final as {txid}"))
+}
+
 impl CancelArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let file = self.unsigned.as_deref().map(DraftFile::new).transpose()?;
@@ -119,7 +123,12 @@ impl CancelArgs {
             (Some(txid), _) => txid,
             (None, id) => {
                 let found = wallet.unfinished().await?.into_iter().find(|payment| payment.id == *id);
-                found.ok_or_else(|| unknown(format!("id {:?}", id.as_deref().unwrap_or_default())))?.txid
+                let id = id.as_deref().unwrap_or_default();
+                match (found, wallet.journal.lock().await?.payment_of_id(id).await?) {
+                    (Some(payment), _) => payment.txid,
+                    (None, Some(done)) => return Err(too_late(done.paid.txid)),
+                    (None, None) => return Err(unknown(format!("id {id:?}"))),
+                }
             }
         };
         if self.forget {
@@ -132,9 +141,10 @@ impl CancelArgs {
             return Ok(Exit::Ok);
         }
         let cancelled = match file {
-            Some(file) => {
-                wallet.draft_cancellation(txid, self.fee_rate).await.and_then(|draft| file.export(&draft, output))
-            }
+            Some(file) => match wallet.draft_cancellation(txid, self.fee_rate).await {
+                Ok(draft) => file.export(&wallet, &draft, output).await,
+                Err(error) => Err(error),
+            },
             None => wallet.cancel(txid, self.fee_rate, Duration::from_secs(self.wait)).await.map(|by| {
                 let cause = by.map_or_else(|| "other payments have".to_owned(), |by| format!("{by} has"));
                 let text = || {
@@ -145,7 +155,7 @@ impl CancelArgs {
         };
         // The hints of these errors are about paying.
         cancelled.map(|()| Exit::Ok).map_err(|error| match error {
-            Error::AlreadyPaid(paid) => Error::Limit(format!("too late: the payment is final as {paid}")),
+            Error::AlreadyPaid(paid) => too_late(paid),
             Error::NotFinal { reason, .. } => Error::Limit(format!(
                 "{reason}; {txid} is not cancelled yet. Repeat this command, with another --rpc if needed, or give the \
                  payment up with --forget"

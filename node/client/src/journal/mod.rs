@@ -4,7 +4,7 @@
 //!
 //! | name | content |
 //! |---|---|
-//! | `open/KEY-RANDOM` | a [`Record`]. The paying process claims it, which reserves its coins |
+//! | `open/KEY-RANDOM.record` | a [`Record`]. The paying process claims it, which reserves its coins |
 //! | `done/TXID` | empty for a final transaction, `forgotten` for one that was given up |
 //! | `done/id-HASH` | the payment of an id |
 //! | `done/TOPIC` | the txid that last paid a request, a refund or a list |
@@ -34,6 +34,8 @@ use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::transaction::Transaction;
 
+/// Ending of the records that are created atomically. Those of versions up to 0.2.0 have none.
+const RECORD: &str = ".record";
 const MOVED: &str = "moved";
 const FORGOTTEN: &str = "forgotten";
 
@@ -136,11 +138,20 @@ impl Journal {
         for (directory, is_foreign) in locked {
             let mut names = self.host().list(directory.clone()).await?;
             names.sort_unstable();
-            for path in names.into_iter().map(|name| directory.join(name)) {
+            // Hidden files are left by editors, and by a kill during an atomic write.
+            for name in names.iter().filter(|name| !name.starts_with('.')) {
+                let path = directory.join(name);
                 let claim = self.host().claim(path.clone(), false).await?;
                 // It is read after the claim, to notice that its owner has just finished it.
                 let Some(text) = self.host().read(path.clone()).await? else { continue };
                 let record = Record::new(path, claim, is_foreign, &text);
+                if record.latest().is_none() && name.ends_with(RECORD) {
+                    return Err(Error::input(format!(
+                        "{} is damaged, and its payment may have been made. Look for it in `time-cli history`, then \
+                         delete the file",
+                        record.path.display()
+                    )));
+                }
                 let is_over = record.facts.reported && record.facts.proof.is_some() || record.latest().is_none();
                 if is_over && !record.is_running() {
                     self.remove(record).await?;
@@ -239,12 +250,25 @@ impl Open<'_> {
         self.records.iter().position(fits).map(|at| self.records.remove(at))
     }
 
-    /// Creates the empty record of an order with this key.
-    pub(crate) async fn begin(&self, key: &str) -> Result<Record, Error> {
-        let host = self.journal.host();
-        let path = self.journal.directory().join("open").join(format!("{key}-{:016x}", host.random()));
-        let claim = host.claim(path.clone(), true).await?.ok_or(Error::Busy)?;
-        Ok(Record::new(path, Some(claim), false, ""))
+    /// Returns a record for an order with this key. It is not saved yet.
+    pub(crate) fn begin(&self, key: &str) -> Record {
+        let ending = if is_removed(Mend::SaveBeforeSending) { "" } else { RECORD };
+        let name = format!("{key}-{:016x}{ending}", self.journal.host().random());
+        Record::new(self.journal.directory().join("open").join(name), None, false, "")
+    }
+
+    /// Saves a new or resumed record with its next attempt. Only then may that be sent.
+    pub(crate) async fn save(&self, record: &mut Record, attempt: Option<Transaction>) -> Result<(), Error> {
+        let (host, mut lines) = (self.journal.host(), record.add(attempt));
+        if is_removed(Mend::SaveBeforeSending) {
+            lines.clear();
+        }
+        if let Some(claim) = &record.claim {
+            return claim.append(lines).await;
+        }
+        host.write(record.path.clone(), lines).await?;
+        record.claim = Some(host.claim(record.path.clone(), false).await?.ok_or(Error::Busy)?);
+        Ok(())
     }
 
     /// Returns a file in `done/` with its content, and whether it is of another network.

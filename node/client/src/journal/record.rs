@@ -2,7 +2,8 @@
 //!
 //! A record is a file that only grows. A line holds either an attempt, as a transaction in
 //! hexadecimal, or the payment's [`Facts`] in JSON, of which the last count. A torn line was never
-//! acted on, and is ignored. Records of versions up to 0.2.0 have only attempts.
+//! acted on, and is ignored. The file is created atomically with its first attempt, so one without
+//! any is damaged. Records of versions up to 0.2.0 have only attempts, and may be empty.
 
 use crate::chain::from_hex;
 use crate::host::Claim;
@@ -84,7 +85,7 @@ pub(crate) struct Facts {
 pub(crate) struct Record {
     pub(super) path: PathBuf,
     /// `None` if another task or process is working on the payment.
-    claim: Option<Box<dyn Claim>>,
+    pub(super) claim: Option<Box<dyn Claim>>,
     /// Whether the payment was made on a network that the wallet has left.
     pub(crate) is_foreign: bool,
     pub(crate) facts: Facts,
@@ -95,7 +96,7 @@ pub(crate) struct Record {
 impl Record {
     pub(super) fn new(path: PathBuf, claim: Option<Box<dyn Claim>>, is_foreign: bool, text: &str) -> Self {
         let facts = text.lines().rev().find_map(|line| serde_json::from_str(line).ok()).unwrap_or_default();
-        Self { path, claim, is_foreign, facts, attempts: text.lines().filter_map(from_hex).collect() }
+        Self { path, claim, is_foreign, facts, attempts: text.lines().map(str::trim).filter_map(from_hex).collect() }
     }
 
     /// Returns whether another task or process is working on the payment.
@@ -178,17 +179,18 @@ impl Record {
         self.facts.payees = order.outputs.len();
     }
 
-    /// Saves the facts, and a new attempt if one is given. Only then may that be sent.
-    pub(crate) async fn save(&mut self, attempt: Option<Transaction>) -> Result<(), Error> {
+    /// Adds an attempt if it is new, and returns the lines that save it with the facts.
+    pub(crate) fn add(&mut self, attempt: Option<Transaction>) -> String {
         let attempt = attempt.filter(|attempt| self.live().last().map(Transaction::txid) != Some(attempt.txid()));
         let line = attempt.iter().map(|attempt| format!("\n{}", hex::encode(encode(attempt)))).collect::<String>();
         self.attempts.extend(attempt);
-        self.claim.as_ref().ok_or(Error::Busy)?.append(format!("\n{}{line}", json!(self.facts))).await
+        format!("\n{}{line}", json!(self.facts))
     }
 
-    /// Adds an attempt without saving it, for [`Mend::SaveBeforeSending`](crate::mend::Mend).
-    pub(crate) fn add_unsaved(&mut self, attempt: Transaction) {
-        self.attempts.push(attempt);
+    /// Saves the facts, and a new attempt if one is given. Only then may that be sent.
+    pub(crate) async fn save(&mut self, attempt: Option<Transaction>) -> Result<(), Error> {
+        let lines = self.add(attempt);
+        self.claim.as_ref().ok_or(Error::Busy)?.append(lines).await
     }
 
     /// Marks the payment as reported. If this fails or is dropped, the caller gets no result, so the

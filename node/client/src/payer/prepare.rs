@@ -102,15 +102,12 @@ impl Wallet {
                 return self.journal.defeat(record).await.map(|()| Step::Again);
             }
             Some(record) => record,
-            None => open.begin(&key).await?,
+            None => open.begin(&key),
         };
         record.assign(order);
         record.facts.tried_ms = self.chain.now_ms();
         record.facts.stage = if run.is_draft { Stage::Reserved } else { Stage::Signed };
-        match attempt {
-            Some(attempt) if is_removed(Mend::SaveBeforeSending) => record.add_unsaved(attempt),
-            attempt => record.save(attempt).await?,
-        }
+        open.save(&mut record, attempt).await?;
         Ok(Step::Send(record, !open.records.is_empty()))
     }
 

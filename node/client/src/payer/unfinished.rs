@@ -90,7 +90,8 @@ impl Chain {
         match draft.missing().first() {
             None => Ok(draft.transactions()),
             Some(key) => Err(Error::input(format!(
-                "the payment lacks the signature of the key {key}; add it with `time-cli sign` where that key is"
+                "the payment lacks the signature of the key {key}; add it with `time-cli sign` where that key is, with \
+                 --validator-key if it is a validator's"
             ))),
         }
     }

@@ -80,6 +80,12 @@ impl Draft {
         missing
     }
 
+    /// Returns whether any signature has been added.
+    #[must_use]
+    pub fn has_signatures(&self) -> bool {
+        self.transactions.iter().flat_map(|transaction| &transaction.signatures).any(|signature| *signature != MISSING)
+    }
+
     /// Adds the signatures of those `keys` that the transactions need. It checks nothing else.
     pub fn sign(&mut self, keys: &[SecretKey]) {
         self.sign_with(|signer, digest| keys.iter().find(|key| key.public() == *signer).map(|key| key.sign(digest)));
