@@ -7,10 +7,16 @@ use crate::wallet::{AmountError, BuildError, PhraseError, RequestError, format_t
 #[cfg(not(target_family = "wasm"))]
 use crate::wallet::{KeystoreError, PrivateFileError};
 use std::path::{Path, PathBuf};
+use timecoin_api::Gap;
 use timecoin_protocol::address::AddressError;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::receipt::ReceiptError;
+
+/// Expected content of the file that remembers a network.
+pub(crate) const TRUST_CONTENT: &str = "a genesis hash and a header";
+/// Expected content of the files that remember a paid id, request, refund or list.
+pub(crate) const PAID_CONTENT: &str = "a payment";
 
 /// An error of the client. Only after [`NotFinal`](Self::NotFinal) may a payment still succeed.
 #[derive(Debug, thiserror::Error)]
@@ -95,12 +101,14 @@ pub enum Error {
         reason: String,
     },
     /// The answer depends on blocks that no node has.
-    #[error("the answer is unknown: the node at {url} lacks the blocks below {below}")]
+    #[error("the answer is unknown: the node at {url} lacks {}", missing(*below, gap.as_ref()))]
     MissingBlocks {
         /// URL of the last node that was asked.
         url: String,
         /// The height from which it has all blocks.
         below: u64,
+        /// The last range that it lacks, if it has older blocks too.
+        gap: Option<Gap>,
     },
     /// The answer depends on the latest payments, and no node is up to date.
     #[error("the answer is unknown: the node at {url} is behind the network, at block {height} of {}", date(*time_ms))]
@@ -146,6 +154,11 @@ macro_rules! input_errors {
 }
 input_errors!(AddressError, AmountError, PhraseError, RequestError);
 
+/// Names the blocks that a node lacks.
+fn missing(below: u64, gap: Option<&Gap>) -> String {
+    gap.map_or_else(|| format!("the blocks below {below}"), |gap| format!("blocks {} to {}", gap.first, gap.last))
+}
+
 impl Error {
     pub(crate) fn input(text: impl Into<String>) -> Self {
         Self::Input(text.into())
@@ -190,6 +203,16 @@ impl Error {
             Self::Keystore(KeystoreError::File(PrivateFileError::Missing(_))) => Some(
                 "make a wallet with `time-cli wallet create --network NETWORK`, name another one with --keystore, or \
                  use the accounts of `timed dev` with --dev"
+                    .to_owned(),
+            ),
+            #[cfg(not(target_family = "wasm"))]
+            Self::File(PrivateFileError::Malformed { expected: TRUST_CONTENT, .. }) => {
+                Some("delete the file, and name the network with --genesis HASH".to_owned())
+            }
+            #[cfg(not(target_family = "wasm"))]
+            Self::File(PrivateFileError::Malformed { expected: PAID_CONTENT, .. }) => Some(
+                "the file says that this order was paid; look for it in `time-cli history`. Without the file, the \
+                 order can be paid again"
                     .to_owned(),
             ),
             Self::Build(BuildError::FeeTooHigh { fee, .. }) => Some(format!(

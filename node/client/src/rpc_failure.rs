@@ -79,6 +79,11 @@ impl Rejection {
     pub(crate) fn missing_below(&self) -> Option<u64> {
         self.data.get("known_from").and_then(Value::as_u64).filter(|below| *below > 1)
     }
+
+    /// Returns the last range of blocks that the node lacks between others.
+    pub(crate) fn last_gap(&self) -> Option<timecoin_api::Gap> {
+        serde_json::from_value(self.data.get("gaps")?.as_array()?.last()?.clone()).ok()
+    }
 }
 
 impl RpcFailure {

@@ -7,7 +7,7 @@ use crate::support::{Port, command, run, text};
 use std::path::Path;
 
 /// Waits for the webhook, as a reader does before typing on.
-const AWAIT_BOOKING: &str = "for _ in $(seq 600); do grep -q order-17 \"$0\" && break; sleep 0.1; done";
+const AWAIT_BOOKING: &str = "for _ in $(seq 600); do grep -q 'booked 2' \"$0\" && break; sleep 0.1; done";
 
 #[test]
 fn the_first_hour_works_on_the_second_day_too() {

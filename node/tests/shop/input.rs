@@ -1,6 +1,6 @@
 //! Text as people type, paste and save it.
 
-use crate::net::time_cli;
+use crate::net::{Net, time_cli};
 use crate::support::run;
 use serde_json::json;
 use timecoin_client::wallet::{Keystore, Phrase, UnlockedWallet};
@@ -79,4 +79,13 @@ fn a_closed_pipe_is_no_error() {
     drop(reader);
     let ran = time_cli(home.path(), "completions bash").stdout(writer).output().unwrap();
     assert!(ran.status.success() && ran.stderr.is_empty(), "{ran:?}");
+}
+
+#[test]
+fn a_misspelled_command_is_named_and_an_unknown_method_is_not_taken_for_one() {
+    let net = Net::new();
+    for (typed, meant) in [("balanse", "balance"), ("Send", "send"), ("sendmany", "send-many")] {
+        net.cli(typed).fails_with(&format!("did you mean `time-cli {meant}`"));
+    }
+    assert!(!net.cli("getnothing").err.contains("did you mean `time-cli"));
 }

@@ -4,6 +4,8 @@ use crate::net::{ANN, BOB, Net, RICH, SHOP, TIME, by, key};
 use crate::proxy::{hoarder, is_sending, liar, two_faced};
 use crate::support::run;
 use serde_json::{Value, json};
+use std::path::PathBuf;
+use std::process::Command;
 
 #[test]
 fn an_id_pays_once_for_ever_and_only_its_own_contents() {
@@ -53,6 +55,30 @@ fn a_damaged_record_stops_payments_and_one_with_other_line_ends_is_read() {
     net.cli(&format!("{} history", by(ANN))).ok();
     std::fs::remove_file(record).unwrap();
     net.cli(&format!("{line}b")).ok();
+}
+
+#[test]
+fn damaged_files_of_a_paid_id_and_of_the_network_name_their_remedies() {
+    let net = Net::new();
+    net.send(RICH, &net.create_wallet(), "20");
+    let line = format!("send {} 5 --id a", net.address(SHOP));
+    let txid = net.cli(&line).first_line();
+    let only = |pattern: &str| {
+        let found = run(Command::new("find").arg(net.path(".timecoin")).args(["-type", "f", "-name", pattern]));
+        let path = PathBuf::from(found.first_line());
+        std::fs::write(&path, "{").unwrap();
+        path
+    };
+    let trust = only("trust.json");
+    net.cli(&line).fails_with("name the network with --genesis");
+    std::fs::remove_file(trust).unwrap();
+    assert_eq!(net.cli(&format!("{line} --genesis {}", net.genesis.hash())).first_line(), txid);
+
+    let id = only("id-*");
+    net.cli(&line).fails_with("this order was paid");
+    assert!(net.cli("history").ok().out.contains(&txid));
+    std::fs::remove_file(id).unwrap();
+    assert_ne!(net.cli(&line).first_line(), txid);
 }
 
 #[test]

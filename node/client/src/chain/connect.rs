@@ -56,7 +56,7 @@ impl Trust {
     pub(crate) async fn remembered(&self, host: &dyn Host) -> Result<Option<Remembered>, Error> {
         let Some(path) = &self.file else { return Ok(None) };
         let Some(text) = host.read(path.clone()).await? else { return Ok(None) };
-        serde_json::from_str(&text).map(Some).map_err(|_| Error::malformed(path, "a genesis hash and a header"))
+        serde_json::from_str(&text).map(Some).map_err(|_| Error::malformed(path, crate::error::TRUST_CONTENT))
     }
 }
 

@@ -56,9 +56,10 @@ impl HistoryArgs {
         }
         let rows = entries.iter().map(|entry| {
             let place = entry.height.map_or_else(String::new, |height| format!(" in block {height}"));
-            vec![format!("{}{place}", entry.status), net(entry), entry.txid.to_string()]
+            let remark = if entry.is_bonding() { "bond or withdrawal" } else { "" };
+            vec![format!("{}{place}", entry.status), net(entry), entry.txid.to_string(), remark.to_owned()]
         });
-        output.result(&json!(entries), || table(&["STATUS", "AMOUNT", "TRANSACTION"], rows));
+        output.result(&json!(entries), || table(&["STATUS", "AMOUNT", "TRANSACTION", ""], rows));
         Ok(Exit::Ok)
     }
 }

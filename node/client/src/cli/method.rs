@@ -15,6 +15,8 @@ const WAIT_MAX: Duration = Duration::from_secs(600);
 /// A parameter with at least this many digits is treated as hexadecimal, even if all digits are
 /// decimal.
 const HEX_DIGITS_MIN: usize = 40;
+/// Most wrong letters in a word that is taken for a misspelled command.
+const TYPOS_MAX: usize = 2;
 
 /// Arguments of `rpc`.
 #[derive(Clone, Debug, Args)]
@@ -43,6 +45,15 @@ impl RpcArgs {
             other => format!("{other:#}"),
         });
         Ok(Exit::Ok)
+    }
+
+    /// Names the command of which the method may be a misspelling.
+    pub fn suggest(&self, program: &clap::Command, output: Output) {
+        let distance = |name: &&str| strsim::damerau_levenshtein(name, &self.method.to_lowercase());
+        let nearest = program.get_subcommands().map(clap::Command::get_name).min_by_key(distance);
+        if let Some(name) = nearest.filter(|name| distance(name) <= TYPOS_MAX) {
+            output.note(&format!("this was taken for an RPC method; did you mean `time-cli {name}`?"));
+        }
     }
 
     fn parameters(&self) -> Result<Value, Error> {

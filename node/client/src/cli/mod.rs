@@ -26,7 +26,7 @@ mod watch;
 use crate::text::{clean_path, clean_text};
 use crate::{Client, Error, Trust};
 use clap::builder::{OsStringValueParser, TypedValueParser};
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory, Parser, Subcommand};
 use completions::Completions;
 use definition::Definition;
 use output::Output;
@@ -243,7 +243,10 @@ async fn dispatch(line: TimeCli, output: Output) -> Result<ExitCode, Error> {
         Command::Unbond(args) => args.run(&node, &wallet, output).await,
         Command::Rpc(args) => args.run(&node, output).await,
         Command::Completions(args) => Ok(args.run::<TimeCli>()),
-        Command::Method(words) => method::RpcArgs::of_words(words).run(&node, output).await,
+        Command::Method(words) => {
+            let call = method::RpcArgs::of_words(words);
+            call.run(&node, output).await.inspect_err(|_| call.suggest(&TimeCli::command(), output))
+        }
     };
     exit.map(|exit| output::checked(exit).into())
 }

@@ -161,7 +161,8 @@ impl Chain {
         if since_ms > 0 && known_from_ms.is_some_and(|time_ms| time_ms <= since_ms) {
             return Ok(());
         }
-        Err(Error::MissingBlocks { url: listing.view.url.clone(), below })
+        let View { url, info } = &listing.view;
+        Err(Error::MissingBlocks { url: url.clone(), below, gap: info.gaps.last().cloned() })
     }
 
     /// Returns the height from which a node up to 0.2.0 knows all transactions. It may hold the

@@ -125,6 +125,13 @@ impl Entry {
         matches!(self.status.as_str(), "final" | "committed")
     }
 
+    /// Returns whether money moves into a bond or within bonds, and so remains its owner's.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) fn is_bonding(&self) -> bool {
+        let outside = self.spent.map(|spent| i128::from(self.received) - i128::from(spent));
+        self.net().zip(outside).is_some_and(|(all, outside)| all != outside)
+    }
+
     fn net(&self) -> Option<i128> {
         Some(i128::from(self.booking.amount?) - i128::from(self.booking.fee))
     }

@@ -20,6 +20,7 @@ pub(crate) use record::Record;
 pub use record::Stage;
 
 use crate::chain::from_hex;
+use crate::error::PAID_CONTENT;
 use crate::host::{CLAIM_INTERVAL, Claim, Host};
 use crate::mend::{Mend, is_removed};
 use crate::order::digest;
@@ -287,13 +288,13 @@ impl Open<'_> {
         let payment = serde_json::from_str(&text).ok().and_then(|PaidId { key, body, proof, .. }| {
             Some(IdPayment { key, paid: Paid::earlier(from_hex(&body)?, proof.into()), is_foreign })
         });
-        payment.map(Some).ok_or_else(|| Error::malformed(&path, "the payment of an id"))
+        payment.map(Some).ok_or_else(|| Error::malformed(&path, PAID_CONTENT))
     }
 
     /// Returns the transaction that last paid a topic.
     pub(crate) async fn payment_of(&self, topic: &str) -> Result<Option<Txid>, Error> {
         let Some((path, text, _)) = self.read(topic).await? else { return Ok(None) };
-        text.trim().parse().map(Some).map_err(|_| Error::malformed(&path, "a txid"))
+        text.trim().parse().map(Some).map_err(|_| Error::malformed(&path, PAID_CONTENT))
     }
 
     /// Returns the refunds of a topic. Versions up to 0.2.0 kept only the last, without its amount.
