@@ -5,6 +5,7 @@ use crate::process_support;
 use crate::support::{COIN_UNITS, COINS, address, call, http};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
+use std::path::Path;
 use std::process::{Command, Output};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -39,7 +40,13 @@ async fn lie(mut stream: TcpStream, node: SocketAddr, units: u64) {
         }
     };
     let mut answer = http::post(node, &request.to_string()).await.json();
-    if request["method"] == "listunspent" {
+    let answers = match &mut answer {
+        Value::Array(batch) => batch.as_mut_slice(),
+        single => std::slice::from_mut(single),
+    };
+    let calls = request.as_array().map_or(std::slice::from_ref(&request), Vec::as_slice);
+    for call in calls.iter().filter(|call| call["method"] == "listunspent") {
+        let answer = answers.iter_mut().find(|answer| answer["id"] == call["id"]).unwrap();
         for output in answer["result"].as_array_mut().unwrap() {
             output["amount"] = json!(units);
         }
@@ -50,12 +57,12 @@ async fn lie(mut stream: TcpStream, node: SocketAddr, units: u64) {
 }
 
 /// `time-cli send` of 0.001 TIME from key 2 to key 3.
-async fn send(rpc: SocketAddr) -> Output {
-    let (url, key) = (format!("http://{rpc}"), "02".repeat(32));
+async fn send(rpc: SocketAddr, state: &Path) -> Output {
+    let (url, key, state) = (format!("http://{rpc}"), "02".repeat(32), state.to_owned());
     let run = move || {
         let mut command = Command::new(env!("CARGO_BIN_EXE_time-cli"));
         command.args(["--rpc", &url, "--from-key", &key, "send", &address(3), "0.001"]);
-        command.env("TIME_CLI_STATE_DIR", env!("CARGO_TARGET_TMPDIR"));
+        command.env("TIME_CLI_STATE_DIR", state);
         process_support::output(&mut command)
     };
     tokio::task::spawn_blocking(run).await.unwrap()
@@ -67,16 +74,16 @@ async fn send(rpc: SocketAddr) -> Output {
 async fn a_node_that_lies_about_amounts_cannot_make_a_wallet_burn_its_money_l_10() {
     let dir = tempfile::tempdir().unwrap();
     let node = Box::pin(start(options(dir.path(), false))).await;
-    let rpc = node.rpc.unwrap();
+    let (rpc, state) = (node.rpc.unwrap(), tempfile::tempdir().unwrap());
     let whole = u64::from(COINS) * COIN_UNITS;
     for units in [150_000, 2 * COIN_UNITS] {
-        let sent = send(liar(rpc, units).await).await;
+        let sent = send(liar(rpc, units).await, state.path()).await;
         let said = String::from_utf8(sent.stderr).unwrap();
         assert!(!sent.status.success() && said.contains("is said to hold"), "{said}");
         let balance = call(&rpc, "getbalance", json!([address(2)])).await.unwrap();
         assert_eq!((&balance["spendable"], &balance["pending"]), (&json!(whole), &json!(0)), "{balance}");
     }
-    let sent = send(rpc).await;
+    let sent = send(rpc, state.path()).await;
     assert!(
         sent.status.success(),
         "the same payment through an honest node: {}",

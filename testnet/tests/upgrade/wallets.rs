@@ -1,4 +1,5 @@
-//! The `time-cli` of a release works against the public endpoint of the new node.
+//! The `time-cli` of a release works against the public endpoint of the new node, and the new
+//! `time-cli` against the nodes of a release.
 
 use crate::support::{self, PATIENCE, Process, output};
 use serde_json::{Value, json};
@@ -12,8 +13,12 @@ use timecoin_testnet::rpc::NodeClient;
 const PAYEE: &str = "dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3";
 const EPOCH_BLOCKS: u64 = 5;
 
+fn program(variable: &str, name: &str) -> PathBuf {
+    PathBuf::from(std::env::var_os(variable).expect(variable)).join(name)
+}
+
 /// Runs the everyday commands of `wallet` against a network of `timed`.
-async fn use_wallet(wallet: &Path, timed: &Path) {
+async fn use_wallet(wallet: &Path, timed: &Path, is_public: bool) {
     let home = tempfile::tempdir().unwrap();
     let options = ClusterOptions {
         nodes: 2,
@@ -23,12 +28,14 @@ async fn use_wallet(wallet: &Path, timed: &Path) {
         block_time_ms: 300,
         epoch_blocks: EPOCH_BLOCKS,
         log_level: "info".into(),
-        settings: vec!["rpc.public_listen=127.0.0.1:0".into()],
+        settings: Vec::from_iter(is_public.then(|| "rpc.public_listen=127.0.0.1:0".into())),
     };
     let cluster = Cluster::start(&options).await.unwrap();
-    let public = cluster.public_rpc().unwrap();
+    let own = || cluster.endpoints().nodes[0].rpc.clone().unwrap();
+    let url = cluster.public_rpc().map_or_else(own, |public| format!("http://{public}"));
+    assert_eq!(cluster.public_rpc().is_some(), is_public);
     // Proofs then have to cross epochs.
-    let client = NodeClient::connect(&format!("ws://{public}")).await.unwrap();
+    let client = NodeClient::connect(&url.replacen("http", "ws", 1)).await.unwrap();
     let deadline = Instant::now() + PATIENCE;
     while client.call::<u64>("getblockcount", json!([])).await.unwrap() <= 3 * EPOCH_BLOCKS {
         assert!(Instant::now() < deadline, "the chain stands still");
@@ -38,7 +45,7 @@ async fn use_wallet(wallet: &Path, timed: &Path) {
     let command = |arguments: &[&str]| {
         let mut command = Command::new(wallet);
         command.env_clear().env("HOME", home.path()).env("PATH", std::env::var_os("PATH").unwrap()).current_dir(&home);
-        command.args(["--rpc", &format!("http://{public}"), "--mnemonic-file", "net/mnemonic.txt"]).args(arguments);
+        command.args(["--rpc", &url, "--mnemonic-file", "net/mnemonic.txt"]).args(arguments);
         command
     };
     let run = |arguments: &[&str]| {
@@ -71,19 +78,43 @@ async fn use_wallet(wallet: &Path, timed: &Path) {
     await_report(&first);
     await_report(&pay());
     drop(watcher);
+
+    // Released wallets have no ids.
+    if !is_public {
+        let link = run(&["request", PAYEE, "--amount", "2", "--reference", "order-17"]);
+        let link = link.lines().last().unwrap();
+        assert!(run(&["status", link]).starts_with("open"));
+        let [paid, repeated] = [(); 2].map(|()| run(&["pay", link, "--id", "a"]));
+        assert_eq!(paid.lines().next(), repeated.lines().next());
+        assert!(run(&["status", link]).starts_with("paid: 2 of 2"));
+    }
     assert!(cluster.stop().await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_wallet_works_against_the_public_endpoint() {
     let timed = support::timed();
-    Box::pin(use_wallet(&timed.with_file_name("time-cli"), timed)).await;
+    Box::pin(use_wallet(&timed.with_file_name("time-cli"), timed, true)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the programs of a release: testnet/upgrade-test"]
 async fn the_wallet_of_a_release_works_against_the_public_endpoint() {
-    let program = |variable, name| PathBuf::from(std::env::var_os(variable).expect(variable)).join(name);
-    Box::pin(use_wallet(&program("TIMECOIN_OLD_PROGRAMS", "time-cli"), &program("TIMECOIN_NEW_PROGRAMS", "timed")))
-        .await;
+    Box::pin(use_wallet(
+        &program("TIMECOIN_OLD_PROGRAMS", "time-cli"),
+        &program("TIMECOIN_NEW_PROGRAMS", "timed"),
+        true,
+    ))
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the programs of a release: testnet/upgrade-test"]
+async fn the_wallet_works_against_the_nodes_of_a_release() {
+    Box::pin(use_wallet(
+        &program("TIMECOIN_NEW_PROGRAMS", "time-cli"),
+        &program("TIMECOIN_OLD_PROGRAMS", "timed"),
+        false,
+    ))
+    .await;
 }
