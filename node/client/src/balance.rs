@@ -201,6 +201,8 @@ impl Chain {
 
 /// The file that counts the addresses which a wallet has handed out or found in use. Without it,
 /// the wallet may be a restored one.
+///
+/// Counts are appended as lines that end with `;`, so that a torn one is not read as a smaller one.
 #[derive(Clone, Debug)]
 pub(crate) struct Counter(Option<PathBuf>);
 
@@ -213,7 +215,8 @@ impl Counter {
     pub(crate) async fn read(&self, host: &dyn Host) -> Result<Option<usize>, Error> {
         let Some(file) = self.0.clone() else { return Ok(None) };
         let text = host.read(file).await?.unwrap_or_default();
-        Ok(text.lines().filter_map(|line| line.parse().ok()).max().map(|count: usize| count.min(ADDRESSES_MAX)))
+        let counts = text.lines().filter_map(|line| line.trim().strip_suffix(';')?.parse().ok());
+        Ok(counts.max().map(|count: usize| count.min(ADDRESSES_MAX)))
     }
 
     /// Raises the count to what `next` makes of the present one, and returns that.
@@ -221,7 +224,28 @@ impl Counter {
         let Some(file) = self.0.clone() else { return Ok(next(0)) };
         let claim = lock(host, file).await?;
         let count = next(self.read(host).await?.unwrap_or_default());
-        claim.append(format!("\n{count}")).await?;
+        claim.append(format!("\n{count};")).await?;
         Ok(count)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::System;
+
+    /// Regression test: the beginning of 126 was read as 12, and a restored wallet missed its money.
+    #[tokio::test]
+    async fn a_torn_count_is_no_count() {
+        let (state, host) = (tempfile::tempdir().unwrap(), &System::without_nodes());
+        let counter = Counter::new(Some(state.path()), Owner([1; 20]));
+        counter.raise(host, |_| 126).await.unwrap();
+        let file = counter.0.as_ref().unwrap();
+        let text = std::fs::read_to_string(file).unwrap();
+        assert_eq!((text.as_str(), counter.read(host).await.unwrap()), ("\n126;", Some(126)));
+        for length in (0..text.len()).rev() {
+            std::fs::write(file, &text[..length]).unwrap();
+            assert_eq!(counter.read(host).await.unwrap(), None);
+        }
     }
 }
