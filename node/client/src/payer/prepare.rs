@@ -20,7 +20,7 @@ const RETRY_AGE_MS_MAX: u64 = 3_600_000;
 const TIDIED_MAX: usize = 8;
 
 /// The next thing to do for an order.
-#[expect(clippy::large_enum_variant, reason = "only one exists at a time")]
+#[cfg_attr(not(target_family = "wasm"), expect(clippy::large_enum_variant, reason = "only one exists at a time"))]
 pub(super) enum Step {
     /// The order's id has been paid and reported.
     Paid(Paid),
