@@ -34,7 +34,7 @@ struct Stored {
 }
 
 impl Stored {
-    /// Starts the network, waits for a new block, and checks the stored receipts.
+    /// Starts the network, waits for two new blocks, and checks the stored receipts.
     fn start(archive: &[u8]) -> Self {
         let home = tempfile::tempdir().unwrap();
         tar::Archive::new(ruzstd::decoding::StreamingDecoder::new(archive).unwrap()).unpack(&home).unwrap();

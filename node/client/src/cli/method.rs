@@ -15,7 +15,7 @@ const WAIT_MAX: Duration = Duration::from_secs(600);
 /// A parameter with at least this many digits is treated as hexadecimal, even if all digits are
 /// decimal.
 const HEX_DIGITS_MIN: usize = 40;
-/// Most wrong letters in a word that is taken for a misspelled command.
+/// Maximum edit distance between a typed word and the command that is suggested for it.
 const TYPOS_MAX: usize = 2;
 
 /// Arguments of `rpc`.
