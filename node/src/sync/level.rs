@@ -1,6 +1,5 @@
 //! Tracks whether this node is in sync with its peers.
 
-use crate::quorum::is_alone;
 use crate::view::View;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -43,7 +42,7 @@ pub struct Level {
 impl Level {
     /// Compares `state` with the heights of the peers, shows the result to readers, and returns it.
     pub(crate) fn publish(&self, view: &View, state: &ChainState, date_ms: u64) -> Lag {
-        let alone = is_alone(&state.validators, view.validator);
+        let alone = view.validator.is_some_and(|key| state.validators.is_quorum(state.validators.weight_of(&key)));
         let is_level = view.is_block_new(state, date_ms) || self.is_level(state.height, alone);
         let is_synced = is_level && view.hold.load().is_none();
         let peers_height = self.height().unwrap_or_default();
@@ -116,7 +115,7 @@ impl Level {
     }
 
     /// Returns whether `own` is at most one block behind the peers. Without any claims, only a
-    /// single-node network (`alone`) is in sync.
+    /// validator that is a quorum by itself (`alone`) is in sync: no block is decided without it.
     #[must_use]
     pub fn is_level(&self, own: Height, alone: bool) -> bool {
         self.height().map_or(alone, |peers| own.next() >= peers)
@@ -126,6 +125,29 @@ impl Level {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::standing::tests::key;
+    use crate::store::Store;
+    use libp2p::PeerId;
+    use std::sync::Arc;
+    use timecoin_protocol::amount::UNITS_PER_TIME;
+    use timecoin_protocol::engine::Time;
+    use timecoin_protocol::ledger::genesis_state;
+    use timecoin_testkit::{bond, devnet};
+
+    /// Regression test: such a validator said that it was behind whenever its own block was late.
+    #[test]
+    fn a_validator_that_is_a_quorum_is_in_sync_without_peers() {
+        let bonds = [(1, 1_000_000), (2, 1_000)].map(|(number, time)| bond(key(number), time * UNITS_PER_TIME));
+        let genesis = Arc::new(devnet("level", 10, bonds));
+        let (state, directory) = (genesis_state(&genesis).unwrap(), tempfile::tempdir().unwrap());
+        let reader = Store::open(directory.path(), &genesis).unwrap().reader;
+        let is_synced = |own| {
+            let (genesis, calls) = (Arc::clone(&genesis), tokio::sync::mpsc::channel(1).0);
+            let view = View::new(genesis, own, PeerId::random(), state.clone(), reader.clone(), Time(0), calls);
+            Level::default().publish(&view, &state, state.time_ms + 60_000).is_synced
+        };
+        assert_eq!([Some(key(1)), Some(key(2)), None].map(is_synced), [true, false, false]);
+    }
 
     #[test]
     fn nobody_is_level_before_a_peer_has_answered_unless_alone() {
