@@ -155,7 +155,7 @@ macro_rules! input_errors {
 input_errors!(AddressError, AmountError, PhraseError, RequestError);
 
 /// Names the blocks that a node lacks.
-fn missing(below: u64, gap: Option<&Gap>) -> String {
+pub(crate) fn missing(below: u64, gap: Option<&Gap>) -> String {
     gap.map_or_else(|| format!("the blocks below {below}"), |gap| format!("blocks {} to {}", gap.first, gap.last))
 }
 

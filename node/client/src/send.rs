@@ -4,6 +4,7 @@
 //! ends the doubt: that of the transaction, or that of another one that spent its coins.
 
 use crate::account::{raised_ceiling, submit_with};
+use crate::error::missing;
 use crate::history::{Extent, Query, payers};
 use crate::host::Stopwatch;
 use crate::text::printable;
@@ -41,7 +42,7 @@ pub struct Paid {
     pub proven: Option<Proven>,
     /// Time from admission to finality as the node reports it, in milliseconds.
     pub finality_ms: Option<u64>,
-    /// Whether an earlier call made the payment, so that this one sent nothing.
+    /// Whether an earlier call made the payment. This one has at most sent it again.
     pub earlier: bool,
 }
 
@@ -121,8 +122,8 @@ impl Chain {
                 Err(RpcFailure::Refused(rejection)) => {
                     let is_temporary = was_accepted || TEMPORARY.contains(&rejection.reason());
                     refusals += usize::from(!is_temporary);
-                    let below = rejection.missing_below();
-                    let lack = below.map(|below| format!(", and the node lacks the blocks below {below}"));
+                    let blocks = rejection.missing_below().map(|below| missing(below, rejection.last_gap().as_ref()));
+                    let lack = blocks.map(|blocks| format!(", and the node lacks {blocks}"));
                     (format!("{rejection}{}", lack.unwrap_or_default()), rejection.data)
                 }
                 Err(failure) => (failure.to_string(), Value::Null),

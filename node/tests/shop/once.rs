@@ -100,6 +100,20 @@ fn a_request_that_was_only_sent_and_then_forgotten_is_sent_again() {
     net.cli(&line).fails_with("already paid");
 }
 
+/// Regression test: the payment of an earlier command passed for a new one.
+#[test]
+fn a_payment_that_is_sent_again_is_called_earlier() {
+    let net = Net::new();
+    let line = format!("{} send {} 5", by(ANN), net.address(SHOP));
+    for (options, sign) in [("", "of an earlier try, sent again"), ("--json", r#""earlier":true"#)] {
+        net.cli(&format!("{line} --wait 0 --rpc {}", hoarder(&net).0)).fails_with("may still become final");
+        let out = net.cli(&format!("{options} {line}")).ok().out;
+        assert!(out.replace("\": ", "\":").contains(sign), "{out}");
+    }
+    assert_eq!(net.cli(&format!("--json {line}")).json()["earlier"], false);
+    assert_eq!(net.money(&net.address(SHOP)), 15 * TIME);
+}
+
 #[test]
 fn an_interrupted_refund_does_not_pass_for_another_amount() {
     let net = Net::new();

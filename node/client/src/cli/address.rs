@@ -53,9 +53,8 @@ async fn search(
     let risk = "if this wallet was restored, the address may have been used before";
     match found.await.and_then(|found| found.chain.ensure_recent(&found.survey.view).map(|()| found)) {
         Ok(found) => {
-            let first_block = found.survey.view.info.first_block.0;
-            if first_block > 1 {
-                output.warn(&format!("this node lacks the blocks below {first_block}; {risk}"));
+            if let Some(blocks) = found.survey.view.missing_blocks() {
+                output.warn(&format!("this node lacks {blocks}; {risk}"));
             }
             Some(found.owners.len())
         }

@@ -109,8 +109,8 @@ pub struct Printer {
     /// Whether the order pays only a remainder.
     pub is_rest: bool,
     id: Option<String>,
-    /// The time of sending.
-    sent: Option<Instant>,
+    /// The last transaction that was sent, and when.
+    sent: Option<(Txid, Instant)>,
     /// The earlier payments of the request or refund.
     pub earlier: Option<Earlier>,
 }
@@ -160,12 +160,12 @@ impl Observer for Printer {
             body.fee().unwrap_or_default()
         ));
         self.output.announce(&json!({"sending": txid}), &format!("sending {txid}"));
-        self.sent = Some(Instant::now());
+        self.sent = Some((txid, Instant::now()));
     }
 
     fn paid(&mut self, paid: &Paid) {
         let (txid, fee) = (paid.txid, paid.body.fee().unwrap_or_default());
-        let sent = self.sent.take().filter(|_| !paid.earlier);
+        let sent = self.sent.take().and_then(|(sent, at)| (sent == txid).then_some(at));
         let waited_ms = sent.map_or(0, |sent| sent.elapsed().as_millis());
         let status = paid.proven.map_or("sent", |proven| if proven.height.is_some() { "committed" } else { "final" });
         let value = json!({
@@ -173,12 +173,13 @@ impl Observer for Printer {
             "final_in_ms": paid.proven.map(|_| waited_ms), "finality_ms": paid.finality_ms,
         });
         let fee = format_time(fee);
+        let again = if paid.earlier { "; this is the payment of an earlier try, sent again" } else { "" };
         let text = match paid.proven {
-            None => format!("sent, fee {fee} TIME; `time-cli receipt {txid}` succeeds once it is final"),
-            Some(_) if paid.earlier => {
+            None => format!("sent, fee {fee} TIME{again}; `time-cli receipt {txid}` succeeds once it is final"),
+            Some(_) if paid.earlier && sent.is_none() => {
                 format!("{}, fee {fee} TIME; an earlier try paid this, so nothing new was sent", styled(GOOD, "final"))
             }
-            Some(_) => format!("{}, fee {fee} TIME", styled(GOOD, &format!("final in {waited_ms} ms"))),
+            Some(_) => format!("{}, fee {fee} TIME{again}", styled(GOOD, &format!("final in {waited_ms} ms"))),
         };
         self.output.payment(&value, &format!("{txid}\n{text}"));
     }

@@ -102,11 +102,13 @@ impl WalletSource {
         if is_first && survey.used == 0 && extent < ADDRESSES_MAX && matches!(file, WalletFile::Keystore(_)) {
             (owners, survey) = chain.search(&counter, file.count(), ADDRESSES_MAX, &mut derive).await?;
         }
-        let first_block = survey.view.info.first_block.0;
-        if survey.balance.is_empty() && first_block > 1 && survey.spendable.len() < ADDRESSES_MAX {
+        if let Some(blocks) = survey.view.missing_blocks()
+            && survey.balance.is_empty()
+            && survey.spendable.len() < ADDRESSES_MAX
+        {
             output.warn(&format!(
-                "this node lacks the blocks below {first_block}, so it cannot show which addresses were used. The first \
-                 {} have no money; `time-cli balance --search` tries all",
+                "this node lacks {blocks}, so it cannot show which addresses were used. The first {} have no money; \
+                 `time-cli balance --search` tries all",
                 survey.spendable.len()
             ));
         }

@@ -51,6 +51,13 @@ pub(crate) struct View {
 }
 
 impl View {
+    /// Names the old blocks that the node lacks, if there are any.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) fn missing_blocks(&self) -> Option<String> {
+        let below = self.info.first_block.0;
+        (below > 1).then(|| crate::error::missing(below, self.info.gaps.last()))
+    }
+
     pub(crate) fn merge(self, other: Self) -> Self {
         let first_block = self.info.first_block.max(other.info.first_block);
         let initialblockdownload = self.info.initialblockdownload || other.info.initialblockdownload;

@@ -26,8 +26,14 @@ pub(super) enum Step {
     Paid(Paid),
     /// An attempt of this record is final.
     Proved(Record, Paid),
-    /// Send the record's latest attempt. The flag is set if it might defeat other records.
-    Send(Record, bool),
+    /// Send the record's latest attempt.
+    Send {
+        record: Record,
+        /// Whether an earlier call signed this attempt, and may have shown its txid.
+        is_repeated: bool,
+        /// Whether the attempt might defeat other records.
+        has_others: bool,
+    },
     /// Look for earlier payments on the chain.
     Look,
     /// Search for further addresses.
@@ -104,11 +110,12 @@ impl Wallet {
             Some(record) => record,
             None => open.begin(&key),
         };
+        let is_repeated = attempt.as_ref().is_none_or(|attempt| record.has(attempt.txid()));
         record.assign(order);
         record.facts.tried_ms = self.chain.now_ms();
         record.facts.stage = if run.is_draft { Stage::Reserved } else { Stage::Signed };
         open.save(&mut record, attempt).await?;
-        Ok(Step::Send(record, !open.records.is_empty()))
+        Ok(Step::Send { record, is_repeated, has_others: !open.records.is_empty() })
     }
 
     /// Takes the record that the order repeats out of the journal, unless it is paid.

@@ -219,13 +219,15 @@ impl Wallet {
                     Some(paid) => return Ok(End::Paid(paid)),
                     None => continue,
                 },
-                Step::Send(record, _) if run.is_draft => {
+                Step::Send { record, .. } if run.is_draft => {
                     return record.latest().cloned().map(End::Draft).ok_or(Error::Busy);
                 }
-                Step::Send(record, has_others) => match Box::pin(self.send(run, record, has_others, observer)).await? {
-                    Ok(paid) => return Ok(End::Paid(paid)),
-                    Err(obstacle) => obstacle,
-                },
+                Step::Send { record, is_repeated, has_others } => {
+                    match Box::pin(self.send(run, record, is_repeated, has_others, observer)).await? {
+                        Ok(paid) => return Ok(End::Paid(paid)),
+                        Err(obstacle) => obstacle,
+                    }
+                }
                 Step::Look => {
                     run.sightings = Some(Box::pin(self.look_up(run)).await?);
                     continue;
@@ -256,6 +258,7 @@ impl Wallet {
         &self,
         run: &mut Run<'_>,
         mut record: Record,
+        is_repeated: bool,
         has_others: bool,
         observer: &mut impl Observer,
     ) -> Result<Result<Paid, Error>, Error> {
@@ -265,7 +268,8 @@ impl Wallet {
         let wait = if record.is_stale(transaction.txid()) { order.wait.max(COINS_WAIT) } else { order.wait };
         observer.sending(&transaction);
         match self.chain.settle(&transaction, record.live(), order.max_fee, wait).await {
-            Ok(Settled::Paid(paid)) => {
+            Ok(Settled::Paid(mut paid)) => {
+                paid.earlier |= is_repeated;
                 if has_others && paid.proven.is_some() {
                     // The payment is made, whether or not this succeeds.
                     let _ = self.end_defeated(&paid.body).await;

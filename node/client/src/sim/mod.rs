@@ -67,6 +67,13 @@ fn seeds() {
     }
 }
 
+/// Regression test: these seeds found a torn address counter, and a resent payment that passed for a
+/// new one.
+#[test]
+fn known_faults_stay_mended() {
+    assert_eq!([63_656, 96_737].map(|seed| scenario::run(seed).violation), [None, None]);
+}
+
 #[test]
 fn each_removed_rule_is_noticed() {
     for mend in ALL {
