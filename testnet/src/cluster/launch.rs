@@ -10,7 +10,7 @@ use timecoin_node::wallet::{Phrase, read_private_text};
 use tokio::process::Command;
 
 /// Maximum number of nodes in a cluster.
-pub const NODES_MAX: u8 = 32;
+pub const NODES_MAX: u8 = 64;
 
 /// Returns the node executable: the named one, or the one beside this program.
 ///
