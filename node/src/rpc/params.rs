@@ -1,5 +1,6 @@
 //! The types that parameters can have.
 
+use data_encoding::HEXLOWER_PERMISSIVE;
 use serde_json::Value;
 use timecoin_api::Position;
 use timecoin_protocol::amount::Amount;
@@ -118,7 +119,7 @@ pub struct HexBytes(pub Vec<u8>);
 impl FromParam for HexBytes {
     const EXPECTED: &'static str = "bytes in hexadecimal";
     fn from_param(value: &Value) -> Option<Self> {
-        hex::decode(value.as_str()?).ok().map(Self)
+        HEXLOWER_PERMISSIVE.decode(value.as_str()?.as_bytes()).ok().map(Self)
     }
 }
 

@@ -1,6 +1,8 @@
 //! Recent final payments and their finality times, for the overview page.
 
-use super::bounds::{BEAT_MS, BEAT_MS_PER_BROWSER, RECALLED_BLOCKS_MAX, RECENT_PAYMENTS_MAX, SPAN_SAMPLES_MAX};
+use super::bounds::{
+    BEAT_MS, BEAT_MS_PER_BROWSER, GATHER_MS, RECALLED_BLOCKS_MAX, RECENT_PAYMENTS_MAX, SPAN_SAMPLES_MAX,
+};
 use crate::view::{News, Outcome, View};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -11,9 +13,8 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::Height;
 use tokio::sync::broadcast::Receiver;
-use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 /// Length of a span of the plot, in microseconds.
@@ -158,33 +159,39 @@ impl Activity {
         }
         let (mut has_changed, mut next) = (true, Instant::now());
         loop {
-            let item = tokio::select! {
-                () = stop.cancelled() => return,
-                () = sleep_until(next), if has_changed => {
-                    self.beats.send_modify(|beats| *beats = beats.wrapping_add(1));
-                    (has_changed, next) = (false, Instant::now() + self.pause());
-                    continue;
-                }
-                item = news.recv() => item,
-            };
-            match item {
-                Ok(News::Status {
-                    txid,
-                    outcome: Outcome { status: Status::Final(_), final_at: Some(at), admitted_at, .. },
-                    ..
-                }) => {
-                    let Some(view) = view.upgrade() else { return };
-                    let transaction = view.pool.get(&txid).map(|entry| Arc::clone(&entry.transaction));
-                    self.memory().note(txid, transaction, at, admitted_at);
-                }
-                Ok(News::Block(block, delta)) => self.memory().complete(&delta.txids, &block.block.transactions),
-                // Missed events affect only the overview.
-                Err(RecvError::Lagged(_)) => {}
-                Ok(_) => continue,
-                Err(RecvError::Closed) => return,
+            if has_changed && Instant::now() >= next {
+                self.beats.send_modify(|beats| *beats = beats.wrapping_add(1));
+                (has_changed, next) = (false, Instant::now() + self.pause());
             }
-            has_changed = true;
+            // Events gather for a moment, so that they share a wake-up.
+            let gather = async {
+                let first = if has_changed { None } else { Some(news.recv().await) };
+                sleep(Duration::from_millis(GATHER_MS)).await;
+                first
+            };
+            let (Some(first), Some(view)) = (stop.run_until_cancelled(gather).await, view.upgrade()) else { return };
+            // Missed events affect only the overview.
+            has_changed |= first.is_some_and(|first| first.map_or(true, |news| self.apply(&view, &news)));
+            let lost = News::drain(&mut news, |news| has_changed |= self.apply(&view, news));
+            has_changed |= lost > 0;
         }
+    }
+
+    /// Applies an event. Returns whether pages show it.
+    fn apply(&self, view: &View, news: &News) -> bool {
+        match news {
+            News::Status {
+                txid,
+                outcome: Outcome { status: Status::Final(_), final_at: Some(at), admitted_at, .. },
+                ..
+            } => {
+                let transaction = view.pool.get(txid).map(|entry| Arc::clone(&entry.transaction));
+                self.memory().note(*txid, transaction, *at, *admitted_at);
+            }
+            News::Block(block, delta) => self.memory().complete(&delta.txids, &block.block.transactions),
+            _ => return false,
+        }
+        true
     }
 }
 

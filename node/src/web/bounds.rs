@@ -8,6 +8,8 @@ pub const STORAGE_READS_MAX: usize = 4;
 pub const WAITING_MAX: usize = 512;
 /// Timeout of a long poll, in milliseconds. Proxies close connections that are silent for a minute.
 pub const WAIT_MS_MAX: u64 = 25_000;
+/// Time for which events gather before pages learn of them, in milliseconds.
+pub const GATHER_MS: u64 = 10;
 /// Minimum interval between page updates, in milliseconds.
 pub const BEAT_MS: u64 = 50;
 /// Extra interval per waiting browser, in milliseconds. Limits updates to 500 pages per second in

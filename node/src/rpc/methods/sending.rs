@@ -6,7 +6,7 @@ use crate::query::{RpcError, Shortfall, code, current_finality, submit_reason, w
 use crate::rpc::bounds::{SENT_AT_ONCE_MAX, SENT_TRANSACTIONS_MAX, TESTED_TRANSACTIONS_MAX};
 use crate::rpc::context::Context;
 use crate::rpc::method::Args;
-use crate::rpc::params::{HexBytes, describe};
+use crate::rpc::params::{FromParam, HexBytes, describe};
 use crate::view::SubmitError;
 use futures::future::join_all;
 use serde_json::Value;
@@ -133,7 +133,7 @@ fn several(args: &Args, max: usize) -> Result<Vec<Transaction>, RpcError> {
         return Err(RpcError::out_of_range("rawtxs", &format!("up to {max} transactions")));
     }
     let transaction = |item: &Value| {
-        let bytes = item.as_str().and_then(|text| hex::decode(text).ok()).map(HexBytes);
+        let bytes = HexBytes::from_param(item);
         decoded(
             &bytes.ok_or_else(|| RpcError::bad_parameter("rawtxs", "a list of hexadecimal texts", &describe(item)))?,
         )

@@ -12,6 +12,7 @@ use crate::rpc::methods::define::{answer, cost};
 use crate::rpc::methods::subscriptions::filter;
 use crate::rpc::table::SCHEMAS;
 use crate::view::News;
+use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;
 use timecoin_api::ResumeHeight;
@@ -198,24 +199,31 @@ impl Subscriber {
 
     async fn send(&self, notifications: Vec<Notification>) -> Result<(), RpcError> {
         for notification in notifications {
-            let mut message = match notification {
-                Notification::Block(block) => answer(block)?,
+            let text = match notification {
+                Notification::Block(block) => self.text(&block)?,
                 Notification::Movement(mut movement) => {
                     trace_ancestor(&self.context.view, &mut movement.status);
-                    answer(movement)?
+                    self.text(&movement)?
                 }
                 Notification::Finality(mut finality) => {
                     trace_ancestor(&self.context.view, &mut finality.status);
                     let wants_receipt = matches!(self.filter, Filter::Finality { receipts: true, .. });
-                    answer(with_receipt(&self.context, finality, wants_receipt).await?)?
+                    self.text(&with_receipt(&self.context, finality, wants_receipt).await?)?
                 }
             };
-            if let Some(schema) = self.sink.text_schema {
-                SCHEMAS.add_amount_texts(schema, &mut message);
-            }
-            self.notify(&message.to_string()).await?;
+            self.notify(&text).await?;
         }
         Ok(())
+    }
+
+    /// Returns a notification as JSON. Only amounts as text need a tree of values, which is slow.
+    fn text(&self, notification: &impl Serialize) -> Result<String, RpcError> {
+        let Some(schema) = self.sink.text_schema else {
+            return serde_json::to_string(notification).map_err(|error| RpcError::internal(error.to_string()));
+        };
+        let mut tree = answer(notification)?;
+        SCHEMAS.add_amount_texts(schema, &mut tree);
+        Ok(tree.to_string())
     }
 
     async fn notify(&self, notification: &str) -> Result<(), RpcError> {
