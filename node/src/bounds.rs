@@ -418,6 +418,9 @@ pub const KNOWN_NODES_MAX: usize = 512;
 /// Initial interval between this node's announcements, in milliseconds. Doubles each time, and
 /// resets when a peer becomes ready.
 pub const ANNOUNCE_FIRST_MS: u64 = 250;
+/// Minimum interval between this node's announcements for each validator, in milliseconds. All nodes
+/// check and forward each one, so a set that starts at once would otherwise flood itself.
+pub(crate) const ANNOUNCE_MS_PER_VALIDATOR: u64 = 50;
 /// Maximum interval between this node's announcements, in milliseconds.
 pub const ANNOUNCE_MAX_MS: u64 = 30_000;
 /// Initial delay between dials of a validator, in milliseconds. Doubles each time.

@@ -4,8 +4,8 @@
 use super::directory::Directory;
 use super::known_peers::{KnownPeer, KnownPeers};
 use crate::bounds::{
-    ANNOUNCE_FIRST_MS, ANNOUNCE_MAX_MS, DIAL_FIRST_MS, DIAL_MAX_MS, DIAL_WITHOUT_QUORUM_MAX_MS, FOLLOWER_PATIENCE_MS,
-    REDIAL_MAX_MS, VISIT_MS,
+    ANNOUNCE_FIRST_MS, ANNOUNCE_MAX_MS, ANNOUNCE_MS_PER_VALIDATOR, DIAL_FIRST_MS, DIAL_MAX_MS,
+    DIAL_WITHOUT_QUORUM_MAX_MS, FOLLOWER_PATIENCE_MS, REDIAL_MAX_MS, VISIT_MS,
 };
 use crate::clock::{self, Clock, ValidatorDates, date};
 use crate::network::{Command, GossipId, Surroundings};
@@ -80,6 +80,7 @@ pub struct ValidatorDiscovery {
     external: Vec<Multiaddr>,
     file: KnownPeers,
     announcing: Pauses,
+    announced_at: Time,
     /// This node's addresses at the last refresh.
     addresses: Vec<Multiaddr>,
     dialling: HashMap<PeerId, Pauses>,
@@ -121,6 +122,7 @@ impl ValidatorDiscovery {
             external,
             file: KnownPeers::new(data_dir),
             announcing: Pauses::new(ANNOUNCE_FIRST_MS, ANNOUNCE_MAX_MS),
+            announced_at: Time(0),
             addresses: Vec::new(),
             dialling: HashMap::new(),
             seeking: DIALLING,
@@ -214,9 +216,12 @@ impl ValidatorDiscovery {
     /// connect (N-34).
     fn announce(&mut self, now: Time) {
         let Some(key) = &self.key else { return };
-        if !self.announcing.is_due(now, ANNOUNCE_MAX_MS) {
+        let validators = self.view.state.load().validators.len() as u64;
+        let distance_ms = validators.saturating_mul(ANNOUNCE_MS_PER_VALIDATOR).min(ANNOUNCE_MAX_MS);
+        if now < self.announced_at.plus_ms(distance_ms) || !self.announcing.is_due(now, ANNOUNCE_MAX_MS) {
             return;
         }
+        self.announced_at = now;
         let addresses = self.own_addresses();
         let bytes = addresses.iter().map(Multiaddr::to_vec).collect();
         let now_ms = date().millis();
@@ -335,6 +340,33 @@ impl ValidatorDiscovery {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::store::Store;
+    use timecoin_protocol::amount::UNITS_PER_TIME;
+    use timecoin_protocol::ledger::genesis_state;
+    use timecoin_testkit::{bond, devnet, key};
+
+    /// Returns the number of announcements in ten seconds, during which peers keep arriving.
+    fn announcements(validators: usize) -> usize {
+        let bonds = (0..validators).map(|number| bond(key(1, number).public(), 10_000 * UNITS_PER_TIME));
+        let genesis = Arc::new(devnet("discovery", 10, bonds));
+        let (state, files) = (genesis_state(&genesis).unwrap(), tempfile::tempdir().unwrap());
+        let reader = Store::open(files.path(), &genesis).unwrap().reader;
+        let view = View::new(genesis, None, PeerId::random(), state, reader, Time(0), mpsc::channel(1).0);
+        let (directory, (commands, sent)) = (Arc::new(Directory::new(Arc::new(view))), mpsc::channel(100));
+        let mut discovery =
+            ValidatorDiscovery::new(directory, commands, Clock::start(), Some(key(1, 0)), Vec::new(), files.path());
+        for now in (0..40).map(|tick| Time(0).plus_ms(ANNOUNCE_MAX_MS + tick * ANNOUNCE_FIRST_MS)) {
+            discovery.announce(now);
+            discovery.announcing.restart(now);
+        }
+        sent.len()
+    }
+
+    /// Regression test: fifty validators that started at once were too busy to connect.
+    #[test]
+    fn n_34_validators_of_a_large_set_announce_less_often() {
+        assert_eq!([4, 50].map(announcements), [40, 4]);
+    }
 
     #[test]
     fn n_34_n_35_pauses_double_up_to_their_limit_and_begin_anew() {

@@ -64,8 +64,7 @@ impl KnownPeers {
             .collect();
         let new = self.dir.join(NEW_FILE);
         let mut file = File::create(&new)?;
-        serde_json::to_writer_pretty(&mut file, &entries)?;
-        file.write_all(b"\n")?;
+        file.write_all((serde_json::to_string_pretty(&entries)? + "\n").as_bytes())?;
         file.sync_data()?;
         fs::rename(&new, self.dir.join(FILE))
     }

@@ -6,7 +6,7 @@
 use crate::bounds::CONNECT_TIMEOUT_MS;
 use crate::network::address_book::is_quic;
 use crate::network::config::NetworkError;
-use crate::network::transport::transport;
+use crate::network::transport::for_probes;
 use futures::future::{poll_fn, ready};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
@@ -35,7 +35,7 @@ pub(in crate::network) struct Probes {
 impl Probes {
     pub(super) fn new() -> Result<Self, NetworkError> {
         let key = Keypair::ed25519_from_bytes(SEED).map_err(|error| NetworkError::Setup(error.to_string()))?;
-        Ok(Self { id: key.public().to_peer_id(), transport: transport(&key)?, running: HashMap::new() })
+        Ok(Self { id: key.public().to_peer_id(), transport: for_probes(&key)?, running: HashMap::new() })
     }
 
     /// Dials the `addresses` of a peer until one answers. Returns `false` if its last probe began too recently.

@@ -41,9 +41,18 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// # Errors
 /// The key cannot sign a Noise handshake.
 pub fn transport(keypair: &Keypair) -> Result<Boxed<(PeerId, StreamMuxerBox)>, NetworkError> {
+    direct(keypair, Quic::new(keypair))
+}
+
+/// Returns [`transport`] for probes, which must not pass a firewall as part of an earlier flow (N-40).
+pub(super) fn for_probes(keypair: &Keypair) -> Result<Boxed<(PeerId, StreamMuxerBox)>, NetworkError> {
+    direct(keypair, Quic::new(keypair).with_new_ports())
+}
+
+fn direct(keypair: &Keypair, quic: Quic) -> Result<Boxed<(PeerId, StreamMuxerBox)>, NetworkError> {
     let tcp = tcp::tokio::Transport::new(tcp::Config::default().nodelay(true));
     let tcp = tcp.upgrade(Version::V1Lazy).authenticate(noise(keypair)?).multiplex(Yamux::default());
-    let by_ip = tcp.or_transport(Quic::new(keypair)).map(|connection, _| match connection {
+    let by_ip = tcp.or_transport(quic).map(|connection, _| match connection {
         Either::Left((peer, muxer)) => (peer, StreamMuxerBox::new(muxer)),
         Either::Right((peer, muxer)) => (peer, StreamMuxerBox::new(muxer)),
     });
