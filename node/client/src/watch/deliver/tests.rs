@@ -157,6 +157,12 @@ async fn no_request_is_sent_before_the_time_of_retry_after() {
     assert!(started.elapsed() >= Duration::from_secs(1));
 }
 
+/// Regression test: in its last millisecond, a pause "ends in 0 s".
+#[test]
+fn a_pause_is_rounded_up() {
+    assert_eq!([1, 1_000_000, 1_000_001].map(|micros| webhook::seconds(Duration::from_micros(micros))), [1, 1, 2]);
+}
+
 #[test]
 fn retry_after_is_seconds_or_a_date_and_at_most_ten_minutes() {
     let date = |seconds| httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_secs(seconds));

@@ -108,8 +108,8 @@ impl Webhook {
 }
 
 /// Returns a duration in seconds, rounded up.
-fn seconds(duration: Duration) -> u128 {
-    duration.as_millis().div_ceil(1_000)
+pub(super) const fn seconds(duration: Duration) -> u128 {
+    duration.as_nanos().div_ceil(1_000_000_000)
 }
 
 /// Returns the pause that a `Retry-After` header asks for, in seconds or as a date.
