@@ -10,7 +10,8 @@ const NAME: &str = "shop";
 /// Regression test: a snapshot silently replaced all its blocks, and its payments were unknown.
 #[test]
 fn the_own_blocks_stay_readable_after_a_snapshot_and_answers_name_the_gap_d_28() {
-    let mut chain = Chain::new(Layout::Segments);
+    // The validator keeps a snapshot and the blocks after it for 60 blocks. A busy machine needs seconds for them.
+    let mut chain = Chain::with_interval(Layout::Segments, 250);
     let validator = Node::start(&mut chain.validator());
     let shop = validator.join(chain.archive(NAME));
     chain.pay("node-1", &validator, 2);

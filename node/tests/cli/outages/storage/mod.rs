@@ -45,11 +45,15 @@ struct Chain {
 
 impl Chain {
     fn new(layout: Layout) -> Self {
+        Self::with_interval(layout, 20)
+    }
+
+    fn with_interval(layout: Layout, block_interval_ms: u64) -> Self {
         let (network, user) = (NetworkDirectory::new(1), key(9, 0));
         let mut file = GenesisFile::read(&network.path("genesis.toml")).unwrap();
         let first_coin = file.genesis.outputs.len();
         file.genesis.outputs.extend(std::iter::repeat_n(coin(&user.public(), COIN), COINS));
-        file.genesis.params.block_interval_ms = 20;
+        file.genesis.params.block_interval_ms = block_interval_ms;
         std::fs::write(network.path("genesis.toml"), file.to_toml().unwrap()).unwrap();
         Self { network, layout, user, first_coin, paid: Vec::new() }
     }
