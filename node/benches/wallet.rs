@@ -6,10 +6,8 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic, dead_code)]
 
 #[cfg(unix)]
-#[path = "../tests/shop/net.rs"]
+#[path = "../tests/cli/shop/net.rs"]
 mod net;
-#[path = "../tests/cli/support.rs"]
-mod support;
 
 #[cfg(unix)]
 fn main() {

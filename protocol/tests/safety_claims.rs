@@ -1,5 +1,4 @@
 //! The claims of the safety argument (`SPEC.md`, "Safety argument") name checks that exist.
-#![allow(clippy::unwrap_used)]
 
 use std::fs;
 use std::path::{Path, PathBuf};

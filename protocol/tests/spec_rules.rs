@@ -1,6 +1,5 @@
 //! Every rule of the specification is cited by code and by a test, and nothing cites a rule that
 //! does not exist.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

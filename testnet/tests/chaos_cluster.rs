@@ -1,16 +1,13 @@
 //! A short version of `testnet chaos`, which kills, pauses and disconnects real processes.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 #![cfg(unix)]
 
-mod support;
-
+use crate::support::{all_gone, timed};
 use std::time::Duration;
-use support::{all_gone, timed};
 use timecoin_testnet::chaos::{Options, run};
 use timecoin_testnet::cluster::ClusterOptions;
 
 /// Timeout of the whole test.
-const PATIENCE: Duration = Duration::from_secs(400);
+const TEST_MAX: Duration = Duration::from_secs(400);
 
 fn cluster(directory: &std::path::Path) -> ClusterOptions {
     ClusterOptions {
@@ -31,7 +28,7 @@ async fn nothing_is_lost_when_nodes_are_killed_paused_and_cut_off_under_load() {
     let cluster = cluster(directory.path());
     let settle = Duration::from_secs(120);
     let options = Options { seconds: 25, kills: 6, rate: 15.0, double_spends: 0.1, seed: 5, settle };
-    let run = tokio::time::timeout(PATIENCE, Box::pin(run(&cluster, &options)));
+    let run = tokio::time::timeout(TEST_MAX, Box::pin(run(&cluster, &options)));
     let report = run.await.expect("the run ends in time").unwrap();
 
     assert_eq!(report.violations, [] as [String; 0], "{report}");
@@ -58,7 +55,7 @@ async fn nothing_is_lost_with_unwritable_logs_wrong_dates_and_joining_nodes() {
     let settle = Duration::from_secs(120);
     let options = Options { seconds: 30, kills: 1, rate: 10.0, double_spends: 0.1, seed: 5, settle };
     let run = Box::pin(run_with_drills(&cluster, &options, &[Drill::Logs, Drill::Dates, Drill::Joins]));
-    let report = tokio::time::timeout(PATIENCE, run).await.expect("the run ends in time").unwrap();
+    let report = tokio::time::timeout(TEST_MAX, run).await.expect("the run ends in time").unwrap();
 
     assert_eq!(report.violations, [] as [String; 0], "{report}");
     let (harm, payments) = (&report.harm, &report.payments);
@@ -79,7 +76,7 @@ async fn blocks_go_on_after_two_validators_lose_their_data_and_after_a_date_a_ye
     let options = Options { seconds: 15, kills: 0, rate: 10.0, double_spends: 0.1, seed: 5, settle };
     let drills = [Accident::LostData, Accident::FutureDate].map(AnyDrill::Accident);
     let run = Box::pin(run_with_any_drills(&cluster, &options, &drills));
-    let report = tokio::time::timeout(PATIENCE, run).await.expect("the run ends in time").unwrap();
+    let report = tokio::time::timeout(TEST_MAX, run).await.expect("the run ends in time").unwrap();
 
     assert_eq!(report.violations, [] as [String; 0], "{report}");
     assert_eq!(report.payments.committed, report.payments.planned - report.payments.pairs, "{report}");
@@ -96,7 +93,7 @@ async fn blocks_go_on_after_a_bond_without_a_node_and_after_strangers_vanish_and
     let options = Options { seconds: 20, kills: 0, rate: 5.0, double_spends: 0.1, seed: 5, settle };
     let drills = [Accident::BondWithoutNode, Accident::Strangers].map(AnyDrill::Accident);
     let run = Box::pin(run_with_any_drills(&cluster, &options, &drills));
-    let report = tokio::time::timeout(PATIENCE, run).await.expect("the run ends in time").unwrap();
+    let report = tokio::time::timeout(TEST_MAX, run).await.expect("the run ends in time").unwrap();
 
     assert_eq!(report.violations, [] as [String; 0], "{report}");
     assert_eq!(report.payments.committed, report.payments.planned - report.payments.pairs, "{report}");

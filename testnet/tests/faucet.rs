@@ -1,27 +1,19 @@
 //! Tests `testnet faucet` with a program, a browser and a repeated claim.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 #![cfg(unix)]
 
-mod support;
-
+use crate::support::{TESTNET, testnet, timed};
 use serde_json::Value;
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
-use support::{PATIENCE, Process, TESTNET, testnet, timed};
+use timecoin_harness::{Process, http};
 
 const FIRST: &str = "dtime1qr8fs9lhha2wensjh2fs6shayhssfm70kc9c8vla";
 
 /// Sends one request, and returns the status and the body of the answer.
 fn request(host: &str, request: &str, headers: &str, body: &str) -> (u16, String) {
-    let mut stream = TcpStream::connect(host).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
     let length = body.len();
     let head = format!("{request} HTTP/1.0\r\nHost: {host}\r\n{headers}Content-Length: {length}\r\n\r\n");
-    stream.write_all(format!("{head}{body}").as_bytes()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
+    let answer = http::ask(host, &format!("{head}{body}")).unwrap();
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
     (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
 }

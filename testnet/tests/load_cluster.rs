@@ -1,18 +1,16 @@
 //! Starts, loads, checks and stops a cluster of real processes, and tests the program's exit codes.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
-mod support;
-
+use crate::support::{TESTNET, is_running, testnet, timed};
 use std::net::TcpListener;
 use std::process::Command;
 use std::time::Duration;
-use support::{Process, TESTNET, is_running, testnet, timed};
+use timecoin_harness::Process;
 use timecoin_testnet::cluster::{Cluster, ClusterOptions};
 use timecoin_testnet::endpoints::Endpoints;
 use timecoin_testnet::load::{Connections, Shape, run};
 
 /// Time allowed for the load to settle.
-const PATIENCE: Duration = Duration::from_secs(60);
+const SETTLE: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_under_load_finishes_every_payment_and_settles_every_double_spend() {
@@ -31,7 +29,7 @@ async fn a_cluster_under_load_finishes_every_payment_and_settles_every_double_sp
     let endpoints = cluster.endpoints().clone();
     let connections = Connections::open(&endpoints).await.unwrap();
     let shape = Shape { rate: 50.0, seconds: 3, nodes: 4, accounts: 20, double_spends: 0.1, chains: 0.3, seed: 11 };
-    let report = run(&connections, &endpoints, &shape, PATIENCE).await.unwrap();
+    let report = run(&connections, &endpoints, &shape, SETTLE).await.unwrap();
 
     assert_eq!(report.violations, [] as [String; 0], "{report}");
     let (counts, pairs) = (&report.counts, &report.double_spends);

@@ -1,26 +1,20 @@
 //! `testnet` stops on request at any moment, and its nodes always exit with it.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 #![cfg(unix)]
 
-mod support;
-
+use crate::support::{TESTNET, all_gone, processes_in, timed};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha12Rng;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
-use support::{PATIENCE, Process, TESTNET, all_gone, processes_in, timed};
+use std::time::Duration;
+use timecoin_harness::{Process, let_children_hang_up, until};
 
 /// Starts `testnet up`. Once it has created its directory, it is listening for signals.
 fn up(directory: &Path, nodes: &str) -> Process {
     let mut command = Command::new(TESTNET);
     command.args(["up", "--nodes", nodes, "--block-time", "200", "--dir"]).arg(directory);
     let up = Process::start(command.arg("--timed").arg(timed()).stderr(std::process::Stdio::null()));
-    let deadline = Instant::now() + PATIENCE;
-    while !directory.exists() {
-        assert!(Instant::now() < deadline, "up has not begun");
-        std::thread::sleep(Duration::from_millis(1));
-    }
+    until("the directory", || directory.exists());
     up
 }
 
@@ -46,7 +40,7 @@ fn up_ends_well_at_whatever_moment_it_is_asked_to() {
 
 #[test]
 fn up_ends_well_on_a_hangup_or_other_signal_right_after_its_last_line() {
-    support::let_children_hang_up();
+    let_children_hang_up();
     let home = tempfile::tempdir().unwrap();
     for (round, signal) in ["-TERM", "-INT", "-HUP"].into_iter().enumerate() {
         let directory = home.path().join(round.to_string());

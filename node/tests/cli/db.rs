@@ -1,19 +1,18 @@
 //! `timed db`: detecting and repairing a damaged database (`SPEC.md` D-22).
 #![cfg(unix)]
 
-use crate::support::{Process, Ran, command, run, text};
 use serde_json::Value;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 use tempfile::TempDir;
+use timecoin_harness::{Node, Ran, command, run, text, until};
 
 /// A network of one validator.
-struct Node {
+struct Solo {
     directory: PathBuf,
     _parent: TempDir,
 }
 
-impl Node {
+impl Solo {
     fn new() -> Self {
         let parent = tempfile::tempdir().unwrap();
         let output = parent.path().join("devnet");
@@ -30,18 +29,9 @@ impl Node {
 
     /// Runs the node until `is_done` returns true for its RPC URL, then stops it.
     fn run_until(&self, is_done: impl Fn(&str) -> bool) {
-        let mut timed = command(env!("CARGO_BIN_EXE_timed"));
-        timed.args(["--json", "run", "--config", text(&self.file("config.toml")), "--log-level", "error"]);
-        timed.args(["--listen", "/ip4/127.0.0.1/tcp/0", "--rpc-listen", "127.0.0.1:0", "--no-metrics", "--no-web"]);
-        let mut process = Process::start(&mut timed);
-        let ready: Value = serde_json::from_str(&process.line().expect("timed ended early")).unwrap();
-        let deadline = Instant::now() + Duration::from_secs(60);
-        while !is_done(ready["rpc"].as_str().unwrap()) {
-            assert!(Instant::now() < deadline, "this took more than a minute");
-            std::thread::sleep(Duration::from_millis(50));
-        }
-        process.signal("-TERM");
-        assert_eq!(process.wait().code(), Some(0));
+        let node = Node::start(&mut Node::command(&self.directory));
+        until("the node's state", || is_done(node.rpc()));
+        node.stop("-TERM");
     }
 
     /// Runs until the tip is above `height`, and returns the tip.
@@ -87,7 +77,7 @@ fn tables(stats: &Value) -> Vec<&String> {
 
 #[test]
 fn a_damaged_database_is_repaired_and_the_vote_history_stays_d_22() {
-    let node = Node::new();
+    let node = Solo::new();
     let height = node.run_beyond(3);
     node.run_until(|_| {
         assert_eq!(node.db(&["stats"]).code, 3, "it refuses while the node runs");
@@ -126,7 +116,7 @@ fn a_damaged_database_is_repaired_and_the_vote_history_stays_d_22() {
 
 #[test]
 fn a_directory_without_a_node_is_refused_and_not_made() {
-    let node = Node::new();
+    let node = Solo::new();
     let refused = node.db(&["verify"]);
     assert!(refused.code == 2 && refused.err.contains("has no files of a node"), "{}", refused.err);
     assert!(!node.file("data").exists());

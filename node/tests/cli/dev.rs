@@ -1,50 +1,14 @@
 //! `timed dev`: starts a whole network, and every example command that it prints works.
 #![cfg(unix)]
 
-use crate::operating::http;
-use crate::support::{Port, Process, command, let_children_hang_up, run, text};
 use serde_json::Value;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use timecoin_harness::http::fetch;
+use timecoin_harness::{Dev, Port, command, let_children_hang_up, run, text};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 
-/// Keeps tests off the default ports.
-const ANY_PORTS: [&str; 3] = ["--rpc-port=0", "--metrics-port=0", "--web-port=0"];
-
-/// A `timed dev` with JSON output.
-pub struct Dev(Process);
-
-impl Dev {
-    pub fn start(arguments: &[&str]) -> Self {
-        Self::on_preferred_ports(&[&ANY_PORTS, arguments].concat())
-    }
-
-    fn on_preferred_ports(arguments: &[&str]) -> Self {
-        let mut timed = command(env!("CARGO_BIN_EXE_timed"));
-        Self(Process::start(timed.args(["--json", "dev", "--block-time", "200"]).args(arguments)))
-    }
-
-    /// Returns the next event of this name.
-    pub fn event(&mut self, name: &str) -> Value {
-        loop {
-            let line = self.0.line().expect("timed ended early");
-            let event: Value = serde_json::from_str(&line).unwrap();
-            if event["event"] == name {
-                return event;
-            }
-        }
-    }
-
-    /// Sends SIGTERM. Returns the exit code and the time taken to stop.
-    pub fn stop(mut self) -> (i32, Duration) {
-        let asked = Instant::now();
-        self.0.signal("-TERM");
-        (self.0.wait().code().unwrap(), asked.elapsed())
-    }
-}
-
 /// Runs a printed `time-cli` command.
-fn printed(line: &str, more: &[&str]) -> crate::support::Ran {
+fn printed(line: &str, more: &[&str]) -> timecoin_harness::Ran {
     let words: Vec<&str> = line.split(' ').map(|word| word.trim_matches('\'')).collect();
     assert!(words[0].ends_with("time-cli"), "{line}");
     run(command(words[0]).args(&words[1..]).args(more))
@@ -75,9 +39,7 @@ fn a_network_pays_stops_cleanly_and_leaves_nothing_behind() {
     let metrics = endpoints["nodes"][0]["ready"].as_str().unwrap();
     assert_eq!(run(command(env!("CARGO_BIN_EXE_timed")).args(["healthcheck", "--url", metrics])).code, 0);
     let home = endpoints["data_dir"].as_str().unwrap().to_owned();
-    let (code, took) = dev.stop();
-    assert_eq!(code, 0);
-    assert!(took < Duration::from_secs(3), "{took:?}");
+    dev.stop("-TERM");
     assert!(!Path::new(&home).exists(), "the temporary directory is gone");
 }
 
@@ -88,7 +50,7 @@ fn a_kept_network_continues_its_chain_with_the_same_keys() {
     let mut dev = Dev::start(&["--data-dir", text(&home), "--validators", "1"]);
     let first = dev.event("ready")["endpoints"].clone();
     let height = dev.event("payment")["block"].as_u64().unwrap();
-    assert_eq!(dev.stop().0, 0);
+    dev.stop("-TERM");
 
     let changed = ["dev", "--data-dir", text(&home), "--validators", "2"];
     let refused = run(command(env!("CARGO_BIN_EXE_timed")).args(changed));
@@ -109,10 +71,10 @@ fn a_kept_network_continues_its_chain_with_the_same_keys() {
     let port = second["nodes"][0]["rpc"].as_str().unwrap().rsplit(':').next().unwrap();
     let taken = run(command(env!("CARGO_BIN_EXE_timed"))
         .args(["dev", "--validators", "1", "--rpc-port", port])
-        .args(&ANY_PORTS[1..]));
+        .args(&Dev::ANY_PORTS[1..]));
     assert_eq!(taken.code, 3);
     assert!(taken.err.contains("--rpc-port"), "{}", taken.err);
-    assert_eq!(dev.stop().0, 0);
+    dev.stop("-TERM");
 }
 
 #[test]
@@ -132,7 +94,7 @@ fn a_kept_network_keeps_its_ports_while_they_are_free() {
     let urls = |flags: &[&str]| {
         let mut dev = Dev::on_preferred_ports(&[&kept, flags].concat());
         let node = dev.event("ready")["endpoints"]["nodes"][0].clone();
-        assert_eq!(dev.stop().0, 0);
+        dev.stop("-TERM");
         ["rpc", "metrics", "web"].map(|server| node[server].clone())
     };
     let ports = [Port::reserve(), Port::reserve(), Port::reserve()];
@@ -150,10 +112,10 @@ fn other_containers_and_web_pages_can_be_let_in() {
     let mut dev = Dev::start(&[&["--validators=1"], &flags[..]].concat());
     let rpc = dev.event("ready")["endpoints"]["nodes"][0]["rpc"].clone();
     assert!(rpc.as_str().unwrap().starts_with("http://127.0.0.1:"), "{rpc}");
-    let preflight = |origin| http(&rpc, &format!("OPTIONS / HTTP/1.0\r\nHost: timed\r\nOrigin: {origin}"));
+    let preflight = |origin| fetch(&rpc, &format!("OPTIONS / HTTP/1.0\r\nHost: timed\r\nOrigin: {origin}"));
     assert!(preflight("http://localhost:5173").contains("allow-origin: http://localhost:5173"));
     assert!(preflight("https://other.example").contains(" 403 "));
-    assert_eq!(dev.stop().0, 0);
+    dev.stop("-TERM");
 }
 
 #[test]
@@ -161,8 +123,7 @@ fn a_hangup_leaves_no_directory_behind() {
     let_children_hang_up();
     let mut dev = Dev::start(&["--validators=1"]);
     let home = dev.event("ready")["endpoints"]["data_dir"].clone();
-    dev.0.signal("-HUP");
-    assert_eq!(dev.0.wait().code(), Some(0));
+    dev.stop("-HUP");
     assert!(!Path::new(home.as_str().unwrap()).exists());
 }
 
@@ -175,11 +136,11 @@ fn a_network_runs_on_when_the_money_for_its_demonstration_is_spent() {
     let stranger = address_text(&Owner([7; 20]), NetworkKind::Devnet);
     let send = ["--rpc", rpc.as_str().unwrap(), "--dev", "send", &stranger, "9999999.5"];
     dev.event("payment");
-    let sent = run(command(env!("CARGO_BIN_EXE_time-cli")).args(send));
-    assert_eq!((sent.code, dev.stop().0), (0, 0), "{}", sent.err);
+    run(command(env!("CARGO_BIN_EXE_time-cli")).args(send)).ok();
+    dev.stop("-TERM");
 
     let mut dev = Dev::start(&kept);
     dev.event("payment_failed");
     dev.event("status");
-    assert_eq!(dev.stop().0, 0);
+    dev.stop("-TERM");
 }

@@ -1,13 +1,10 @@
 //! Runs `examples/embedded.rs`.
 
-use crate::operating::{NetworkDirectory, Node};
-use crate::support::{Process, build_beside, command, run};
-use std::path::Path;
+use timecoin_harness::{NetworkDirectory, Node, Process, build, command, run};
 
 #[test]
 fn a_program_with_a_swarm_of_its_own_joins_and_prints_a_final_payment() {
-    let example =
-        build_beside(Path::new(env!("CARGO_BIN_EXE_timed")), &["build", "--example", "embedded"], "examples/embedded");
+    let example = build(&["build", "--example", "embedded"], "examples/embedded");
     let network = NetworkDirectory::new(1);
     let validator = Node::start(&mut network.timed("node-1"));
     let config = format!(
@@ -16,7 +13,7 @@ fn a_program_with_a_swarm_of_its_own_joins_and_prints_a_final_payment() {
         validator.ready["peers"][0]
     );
     std::fs::write(network.path("example.toml"), config).unwrap();
-    let mut example = Process::start(command(example.to_str().unwrap()).arg(network.path("example.toml")));
+    let mut example = Process::start(command(example).arg(network.path("example.toml")));
     while !example.line().unwrap().starts_with("PeerReady") {}
 
     let mut send = command(env!("CARGO_BIN_EXE_time-cli"));

@@ -2,10 +2,8 @@
 //! alone.
 #![cfg(unix)]
 
-use crate::support::{Port, Process, Ran, command, run, text};
-use serde_json::Value;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use timecoin_harness::{Node, Port, Ran, command, run, text};
 
 struct Operator {
     directory: PathBuf,
@@ -33,37 +31,8 @@ impl Operator {
     fn start(&self) -> Node {
         let mut timed = command(env!("CARGO_BIN_EXE_timed"));
         timed.args(["--json", "run", "--config"]).arg(self.config()).args(["--log-level", "error"]);
-        timed.args(["--listen", &self.port.listen(), "--rpc-listen", "127.0.0.1:0", "--no-metrics", "--no-web"]);
-        let mut process = Process::start(&mut timed);
-        let ready = serde_json::from_str(&process.line().expect("timed ended early")).unwrap();
-        Node { _process: process, ready, cookie: self.directory.join("data/rpc.cookie") }
-    }
-}
-
-struct Node {
-    _process: Process,
-    ready: Value,
-    cookie: PathBuf,
-}
-
-impl Node {
-    fn wait_for_height(&self, height: u64) {
-        let deadline = Instant::now() + Duration::from_secs(60);
-        let ask = || {
-            let mut client = command(env!("CARGO_BIN_EXE_time-cli"));
-            client.args([
-                "--rpc",
-                self.ready["rpc"].as_str().unwrap(),
-                "--cookie",
-                text(&self.cookie),
-                "getblockcount",
-            ]);
-            run(&mut client).out.trim().parse::<u64>().unwrap()
-        };
-        while ask() < height {
-            assert!(Instant::now() < deadline, "no blocks");
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        timed.args(["--listen", &self.port.listen(), "--rpc-listen", "127.0.0.1:0", "--no-web"]);
+        Node::start(timed.args(["--metrics-listen", "127.0.0.1:0"]))
     }
 }
 
@@ -104,7 +73,7 @@ fn operators_launch_a_network_from_their_declarations_and_another_node_joins_it(
         })
         .collect();
     // No node is a quorum alone, so they must find each other through the genesis file.
-    nodes[0].wait_for_height(2);
+    nodes[0].await_height(2);
 
     let follower = path("follower");
     let made =
@@ -112,7 +81,7 @@ fn operators_launch_a_network_from_their_declarations_and_another_node_joins_it(
     assert_eq!(made.code, 0, "{}", made.err);
     let follower = Operator { directory: follower, port: Port::reserve() }.start();
     assert_eq!(follower.ready["network"], "riverside");
-    follower.wait_for_height(2);
+    follower.await_height(2);
 }
 
 #[test]

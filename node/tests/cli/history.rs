@@ -1,8 +1,8 @@
 //! `timed history`: output, refusals and exit codes (`SPEC.md` D-14, D-16, D-19).
 
-use crate::support::{Ran, command, run, text};
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
+use timecoin_harness::{Ran, command, run, text};
 
 fn timed(arguments: &[&str]) -> Ran {
     run(command(env!("CARGO_BIN_EXE_timed")).args(arguments))

@@ -1,9 +1,9 @@
 //! `timed init`: the files it creates, and that it never overwrites any.
 
-use crate::support::{Process, command, text};
 use crate::timed::{private, timed};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use timecoin_harness::{Process, command, text};
 use timecoin_node::config::{GenesisFile, Sources, load, parse};
 
 /// Returns the content of all files in a directory.

@@ -1,12 +1,12 @@
 //! With `log.format = json`, all output of a node is JSON, and each field has one type.
 #![cfg(unix)]
 
-use crate::operating::{NetworkDirectory, http, until};
-use crate::support::{Process, command};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::mem::discriminant;
 use std::path::PathBuf;
+use timecoin_harness::http::fetch;
+use timecoin_harness::{NetworkDirectory, Process, command, until};
 
 type Line = Map<String, Value>;
 
@@ -85,7 +85,7 @@ fn all_lines_of_a_node_s_life_are_json_with_one_type_per_field() {
     let mut lines = fourth.stop();
     assert_eq!(first.await_message("one more failure stops the network")["level"], "WARN");
     // The warning may date from a slow start, and a weight that has hardly faded is back between two checks.
-    until("a faded weight", || http(&banner["metrics"], "GET /healthz?verbose HTTP/1.0").contains("without weight"));
+    until("a faded weight", || fetch(&banner["metrics"], "GET /healthz?verbose HTTP/1.0").contains("without weight"));
     let fourth = Node::start(&network, "node-4", &[bootstrap[0], bootstrap[1], "--set=node.archive=true"]);
     assert_eq!(fourth.await_message("this validator gains weight")["vote"], "gaining");
     until("a full vote", || fourth.text().split_once("gains weight").unwrap().1.contains("has its full vote"));

@@ -1,9 +1,8 @@
 //! Paths and files as shells, editors and container engines leave them.
 #![cfg(unix)]
 
-use crate::operating::{NetworkDirectory, Node};
-use crate::support::{command, run, text};
 use std::fs;
+use timecoin_harness::{NetworkDirectory, Node, command, run, text};
 
 const TIMED: &str = env!("CARGO_BIN_EXE_timed");
 

@@ -1,128 +1,18 @@
 //! Nodes join, survive their surroundings, and say what is wrong.
 #![cfg(unix)]
 
-use crate::support::{Port, Process, command, let_children_hang_up, run, skip, text};
 use serde_json::Value;
-use std::fs::{File, read_to_string};
 use std::io::Write;
 use std::net::{TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
-use std::process::Command;
-use std::time::{Duration, Instant};
-use timecoin_node::config::GenesisFile;
+use std::time::Instant;
+use timecoin_harness::http::fetch;
+use timecoin_harness::{
+    EPOCH_BLOCKS, NetworkDirectory, Node, Port, Process, command, let_children_hang_up, run, skip, until,
+};
 
 const TIMED: &str = env!("CARGO_BIN_EXE_timed");
-const PATIENCE: Duration = Duration::from_secs(240);
-pub const EPOCH_BLOCKS: u64 = 5;
-
-/// The directories of a network, with short epochs by default.
-pub struct NetworkDirectory(tempfile::TempDir);
-
-impl NetworkDirectory {
-    pub fn new(validators: u8) -> Self {
-        Self::with_epochs(validators, EPOCH_BLOCKS)
-    }
-
-    pub fn with_epochs(validators: u8, epoch_blocks: u64) -> Self {
-        let network = Self(tempfile::tempdir().unwrap());
-        let init =
-            format!("init --output net --block-time 200 --epoch-blocks {epoch_blocks} --validators {validators}");
-        assert_eq!(run(command(TIMED).args(init.split(' ')).current_dir(&network.0)).code, 0);
-        // The genesis file names fixed ports, which tests must not dial.
-        let path = network.path("genesis.toml");
-        let file = GenesisFile { bootstrap: Vec::new(), ..GenesisFile::read(&path).unwrap() };
-        std::fs::write(path, file.to_toml().unwrap()).unwrap();
-        network
-    }
-
-    pub fn path(&self, name: &str) -> PathBuf {
-        self.0.path().join("net").join(name)
-    }
-
-    /// Returns the command for a validator `node-K`, or for a follower with any other name.
-    pub fn timed(&self, name: &str) -> Command {
-        self.wrapped(&["env"], name)
-    }
-
-    pub fn wrapped(&self, wrapper: &[&str], name: &str) -> Command {
-        let directory = self.path(name);
-        std::fs::create_dir_all(&directory).unwrap();
-        let mut timed = command(wrapper[0]);
-        timed.args(&wrapper[1..]).args([TIMED, "--json", "run"]).current_dir(&directory);
-        timed.env("TIMED_NODE__GENESIS", text(&self.path("genesis.toml")));
-        timed.env("TIMED_NETWORK__LISTEN", "/ip4/127.0.0.1/udp/0/quic-v1");
-        timed.envs(["RPC", "METRICS", "WEB"].map(|server| (format!("TIMED_{server}__LISTEN"), "127.0.0.1:0")));
-        timed.envs(name.starts_with("node-").then_some(("TIMED_VALIDATOR__KEY_FILE", "validator.key")));
-        timed.stderr(File::create(directory.join("node.log")).unwrap());
-        timed
-    }
-
-    pub fn log(&self, name: &str) -> String {
-        read_to_string(self.path(name).join("node.log")).unwrap()
-    }
-
-    pub fn await_log(&self, name: &str, line: &str) {
-        until(line, || self.log(name).contains(line));
-    }
-}
-
-/// A running node.
-pub struct Node {
-    pub process: Process,
-    pub ready: Value,
-}
-
-impl Node {
-    pub fn start(timed: &mut Command) -> Self {
-        let mut process = Process::start(timed);
-        let line = process.line().expect("timed ended early");
-        Self { process, ready: serde_json::from_str(&line).unwrap() }
-    }
-
-    pub fn join(&self, mut timed: Command) -> Self {
-        Self::start(timed.args(["--bootstrap", self.ready["peers"][0].as_str().unwrap()]))
-    }
-
-    pub fn get(&self, path: &str) -> String {
-        http(&self.ready["metrics"], &format!("GET {path} HTTP/1.0"))
-    }
-
-    pub fn metric(&self, name: &str) -> u64 {
-        let all = self.get("/metrics");
-        all.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap_or(0)
-    }
-
-    pub fn await_blocks(&self, count: u64) {
-        let target = self.metric("timecoin_block_height") + count;
-        until("new blocks", || self.metric("timecoin_block_height") >= target);
-    }
-
-    pub fn stop(mut self, signal: &str) {
-        self.process.signal(signal);
-        assert_eq!(self.process.wait().code(), Some(0), "{signal}");
-    }
-}
-
-/// Sends a request without a body to the server of `url`. Returns the answer, or an empty string.
-pub fn http(url: &Value, head: &str) -> String {
-    let ask = || {
-        let mut stream = TcpStream::connect(url.as_str().unwrap().split('/').nth(2).unwrap())?;
-        stream.set_read_timeout(Some(PATIENCE))?;
-        stream.write_all(format!("{head}\r\n\r\n").as_bytes())?;
-        std::io::read_to_string(stream)
-    };
-    ask().unwrap_or_default()
-}
-
-pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !holds() {
-        assert!(Instant::now() < deadline, "timed out waiting for: {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
 
 /// A node restarts in its process after fetching a snapshot, and its QUIC port was still bound.
 fn join_over_quic(validators: u8, epochs: u64, starts: usize) {
@@ -140,8 +30,8 @@ fn join_over_quic(validators: u8, epochs: u64, starts: usize) {
         println!("start {start}: ready after {:?}", begin.elapsed());
         // It keeps the blocks that it may have fetched while it waited for an offer.
         let lacks =
-            |height| http(&late.ready["web"], &format!("GET /block/{height} HTTP/1.0")).contains("Others may have");
-        assert!((1..=late.metric("timecoin_block_height ")).any(lacks), "no snapshot was used: {}", network.log(&name));
+            |height| fetch(&late.ready["web"], &format!("GET /block/{height} HTTP/1.0")).contains("Others may have");
+        assert!((1..=late.height()).any(lacks), "no snapshot was used: {}", network.log(&name));
         late.stop("-TERM");
     }
 }

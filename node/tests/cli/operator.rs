@@ -1,11 +1,10 @@
 //! The operator changes the log filter and the peers of a running `timed` over RPC.
 #![cfg(unix)]
 
-use crate::operating::{EPOCH_BLOCKS, NetworkDirectory, Node, until};
-use crate::support::{Process, Ran, command, run};
 use serde_json::{Value, json};
 use std::fs::{File, read_to_string};
 use std::process::Command;
+use timecoin_harness::{EPOCH_BLOCKS, NetworkDirectory, Node, Process, Ran, command, run, until};
 
 /// A line that the node logs at debug level for each block.
 const DEBUG_LINE: &str = "block committed";

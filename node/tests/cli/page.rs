@@ -10,13 +10,10 @@
 //! of the command before it.
 #![cfg(unix)]
 
-use crate::support::{Port, Process, Ran, command, run, text};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use timecoin_harness::{Port, Process, Ran, command, poll, run, text};
 
-/// Time allowed for the expected output to appear: two epochs, or the unbonding time.
-const PATIENCE: Duration = Duration::from_secs(120);
 /// Commands that change nothing, and may be repeated.
 const SHOWING: [&str; 3] = ["timed validator status", "timed healthcheck", "time-cli balance"];
 
@@ -155,14 +152,17 @@ impl Reader {
 
     /// Checks the output of the last script. A read-only last command is repeated until it matches.
     pub fn expect(&mut self, pattern: &str) {
-        let deadline = Instant::now() + PATIENCE;
         let last = self.last_script.lines().last().unwrap().to_owned();
-        while !matches(pattern, self.ran.out.trim_end()) {
+        poll(|| {
             let Ran { out, err, .. } = &self.ran;
-            assert!(is_showing(&last) && Instant::now() < deadline, "{last}\nprints: {out}{err}\nand not: {pattern}");
-            std::thread::sleep(Duration::from_millis(50));
+            if matches(pattern, out.trim_end()) {
+                return Ok(());
+            }
+            let difference = format!("{last}\nprints: {out}{err}\nand not: {pattern}");
+            assert!(is_showing(&last), "{difference}");
             self.ran = run(&mut self.shell(&last));
-        }
+            Err(difference)
+        });
     }
 
     /// Starts the node in `directory`, with the reader's other nodes as further bootstrap peers.
@@ -190,9 +190,7 @@ impl Reader {
 
     /// Stops the node in `directory` with Ctrl-C.
     pub fn stop(&mut self, directory: &str) {
-        let mut process = self.terminals.remove(directory).unwrap().process;
-        process.signal("-INT");
-        assert_eq!(process.wait().code(), Some(0));
+        self.terminals.remove(directory).unwrap().process.stop("-INT");
     }
 
     /// Kills the node in `directory`, as a power cut does.

@@ -1,9 +1,8 @@
 //! Receipts, verified offline and by a client in another language.
 #![cfg(unix)]
 
-use crate::dev::Dev;
-use crate::support::{Ran, command, is_installed, run, text};
 use std::path::Path;
+use timecoin_harness::{Dev, Ran, command, is_installed, run, text};
 
 /// Runs `time-cli`.
 fn time_cli(arguments: &[&str]) -> Ran {
@@ -46,7 +45,7 @@ fn a_receipt_is_checked_without_a_node_and_by_a_client_written_from_the_document
             followed.out
         );
     }
-    assert_eq!(dev.stop().0, 0);
+    dev.stop("-TERM");
 
     let unknown = time_cli(&["verify", text(&file)]);
     assert_eq!(unknown.code, 2, "{}", unknown.out);

@@ -1,9 +1,9 @@
 //! `node/release` gives mainnets two weeks' notice of new rules (`SPEC.md` U-1).
 #![cfg(target_os = "linux")]
 
-use crate::support::{command, is_installed, run};
 use serde_json::{Map, json};
 use std::fs;
+use timecoin_harness::{command, is_installed, run};
 
 const DAY_MS: u64 = 86_400_000;
 /// The complaint of the first check after that of the dates.
@@ -28,8 +28,8 @@ fn refusal(released: &[u64], present: &[u64]) -> String {
     shell("git init -q && mkdir -p .ci node protocol/tests/vectors && touch key Cargo.toml CHANGELOG.md");
     fs::write(home.path().join("node/release"), include_str!("../../release")).unwrap();
     let compatibility = include_str!("../../../.ci/compatibility");
-    let (before, after) = compatibility.split_once("release=${1:-").unwrap();
-    let named = format!("{before}release=${{1:-{}}}{}", commit(released), after.split_once('}').unwrap().1);
+    let (before, after) = compatibility.split_once("\nrelease=").unwrap();
+    let named = format!("{before}\nrelease={}\n{}", commit(released), after.split_once('\n').unwrap().1);
     fs::write(home.path().join(".ci/compatibility"), named).unwrap();
     commit(present);
     let ran = shell("bash node/release key output");

@@ -1,8 +1,8 @@
 //! Commands on the files of a stopped node, for operators who have no configuration file.
 
-use crate::support::{command, is_installed, run};
 use std::path::Path;
 use tempfile::TempDir;
+use timecoin_harness::{command, is_installed, run};
 
 const TIMED: &str = env!("CARGO_BIN_EXE_timed");
 

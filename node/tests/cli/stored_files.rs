@@ -3,10 +3,10 @@
 
 use crate::relaunch::stopped::Stopped;
 use crate::remedies::site::command_in;
-use crate::support::run;
 use ruzstd::decoding::StreamingDecoder;
 use serde_json::json;
 use std::fs::File;
+use timecoin_harness::run;
 
 /// Two payments that the first node accepted without a quorum. The file is never rewritten.
 const LOCAL_PAYMENTS: &[u8] = include_bytes!("../data/local-1.payments");

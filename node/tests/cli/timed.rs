@@ -1,11 +1,11 @@
 //! The output and exit codes of `timed`.
 
-use crate::support::{command, run, text};
 use std::io::{Read, Write};
 use std::path::Path;
+use timecoin_harness::{command, run, text};
 
 /// Runs `timed` to completion.
-pub fn timed(arguments: &[&str]) -> crate::support::Ran {
+pub fn timed(arguments: &[&str]) -> timecoin_harness::Ran {
     run(command(env!("CARGO_BIN_EXE_timed")).args(arguments))
 }
 

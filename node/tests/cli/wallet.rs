@@ -1,8 +1,8 @@
 //! The `time-cli` commands that need no node.
 
-use crate::support::{command, run, text};
+use timecoin_harness::{command, run, text};
 
-fn time_cli(arguments: &[&str]) -> crate::support::Ran {
+fn time_cli(arguments: &[&str]) -> timecoin_harness::Ran {
     run(command(env!("CARGO_BIN_EXE_time-cli")).args(arguments))
 }
 
@@ -16,7 +16,7 @@ fn wallet() -> (tempfile::TempDir, Vec<String>) {
     (directory, arguments)
 }
 
-fn with(arguments: &[String], more: &[&str]) -> crate::support::Ran {
+fn with(arguments: &[String], more: &[&str]) -> timecoin_harness::Ran {
     let all: Vec<&str> = arguments.iter().map(String::as_str).chain(more.iter().copied()).collect();
     time_cli(&all)
 }

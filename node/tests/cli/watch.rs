@@ -1,12 +1,11 @@
 //! `time-cli watch` books each payment once, even when it is killed repeatedly.
 #![cfg(unix)]
 
-use crate::dev::Dev;
-use crate::support::{Process, command, run};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
+use timecoin_harness::{Dev, Process, command, heavy, run};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::SecretKey;
@@ -87,6 +86,7 @@ fn booked(directory: &Path) -> (BTreeSet<String>, usize) {
 }
 
 fn each_payment_is_booked_once(batches: u32, kills: u32) {
+    let _turn = heavy();
     let mut dev = Dev::start(&["--epoch-blocks", "20"]);
     let endpoints = dev.event("ready")["endpoints"].clone();
     let url = endpoints["nodes"][0]["rpc"].as_str().unwrap();
@@ -112,7 +112,7 @@ fn each_payment_is_booked_once(batches: u32, kills: u32) {
     }
     watching.signal("-KILL");
     eprintln!("{} payments, {} notifications, {kills} kills", sent.len(), booked(directory.path()).1);
-    assert_eq!(dev.stop().0, 0);
+    dev.stop("-TERM");
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn a_watcher_that_is_killed_reports_every_payment() {
     each_payment_is_booked_once(1, 8);
 }
 
-/// The long form: `cargo test --workspace --test cli watch -- --ignored --nocapture`.
+/// The long form: `cargo test --workspace --test cli a_watcher_that_is_killed_200 -- --ignored --nocapture`.
 #[test]
 #[ignore = "takes minutes"]
 fn a_watcher_that_is_killed_200_times_reports_each_of_5000_payments() {

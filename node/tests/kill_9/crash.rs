@@ -1,11 +1,11 @@
 //! Repeatedly kills a process with SIGKILL at random moments, and checks its storage
 //! (`SPEC.md` D-1, D-5).
 
-use crate::process_support::Process;
 use crate::support::{Chain, Choices};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use timecoin_harness::Process;
 use timecoin_node::store::{Opened, Store};
 use timecoin_protocol::engine::{Journal, Ledger, Record};
 use timecoin_protocol::validator::{Height, Round};

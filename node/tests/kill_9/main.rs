@@ -3,7 +3,5 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod crash;
-#[path = "../process_support/mod.rs"]
-mod process_support;
-#[path = "../store/support/mod.rs"]
+#[path = "../node/store/support/mod.rs"]
 mod support;

@@ -3,8 +3,8 @@
 use libp2p::Multiaddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 use tempfile::TempDir;
+use timecoin_harness::{PATIENCE, within};
 use timecoin_node::node::{Node, NodeOptions, StartError};
 use timecoin_node::store::{HistoryAt, StoreError, create_history};
 use timecoin_node::view::Outcome;
@@ -18,8 +18,6 @@ use timecoin_protocol::trust::Checkpoint;
 use timecoin_protocol::validator::Height;
 use timecoin_testkit::{bond, coin, devnet, spend};
 
-/// Timeout for every wait, generous enough for a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
 /// Value of each of the user's coins, in units.
 pub const COIN: u64 = 1_000_000;
 
@@ -302,21 +300,4 @@ impl Cluster {
 pub async fn outcome(node: &Node, txid: Txid) -> Option<Outcome> {
     let view = Arc::clone(&node.view);
     tokio::task::spawn_blocking(move || view.outcome(&txid)).await.unwrap()
-}
-
-/// Polls `holds` until it returns a value.
-pub async fn within<T>(what: &str, mut holds: impl AsyncFnMut() -> Option<T>) -> T {
-    let wait = async {
-        let mut again = tokio::time::interval(Duration::from_millis(5));
-        loop {
-            again.tick().await;
-            if let Some(value) = holds().await {
-                return value;
-            }
-        }
-    };
-    match tokio::time::timeout(PATIENCE, wait).await {
-        Ok(value) => value,
-        Err(_) => panic!("waited in vain for {what}"),
-    }
 }

@@ -1,10 +1,10 @@
 //! Tests of the directory: accepting announcements, and routing to validators
 //! (`SPEC.md` N-30…N-33).
 
-use crate::cluster::PATIENCE;
 use crate::support::{Fixture, fixture, validator};
 use libp2p::PeerId;
 use std::sync::Arc;
+use timecoin_harness::PATIENCE;
 use timecoin_node::bounds::{ANNOUNCED_STRANGERS_MAX, ANNOUNCEMENT_AHEAD_MS_MAX, ANNOUNCEMENT_DISTANCE_MS_MIN};
 use timecoin_node::clock::Clock;
 use timecoin_node::masternodes::{Directory, DiscoveryEvents, ValidatorDiscovery};

@@ -1,11 +1,12 @@
 //! Tests the driver with a real engine and storage on a failing disk. Nothing is sent before it is
 //! durable, and readers see events in order.
 
-use crate::disk::Disk;
+use crate::store::support::disk::Disk;
 use libp2p::PeerId;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Instant;
+use timecoin_harness::{block_on, soon, until};
 use timecoin_node::clock::Clock;
 use timecoin_node::driver::consensus::{Consensus, TurnError};
 use timecoin_node::driver::effects::{Callers, EffectHandler};
@@ -31,8 +32,6 @@ use timecoin_protocol::wire::Topic;
 use timecoin_testkit::{bond, coin, devnet, genesis_output, spend};
 use tokio::sync::{broadcast, mpsc, oneshot};
 
-/// Timeout for every wait, generous enough for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(120);
 const COIN: u64 = 1_000_000;
 
 /// A network of one validator, which decides alone; its driver is not yet running.
@@ -129,29 +128,19 @@ impl Solo {
 
 /// Waits for the driver to exit.
 fn ended(running: Running) -> Result<(), DriverError> {
-    let deadline = Instant::now() + PATIENCE;
-    while !running.is_finished() {
-        assert!(Instant::now() < deadline, "the driver has not ended within {PATIENCE:?}");
-        std::thread::sleep(Duration::from_millis(1));
-    }
+    until("the end of the driver", || running.is_finished());
     running.join().unwrap()
 }
 
 /// Waits for an answer. Returns `None` if the sender was dropped.
 fn answer<T>(answer: oneshot::Receiver<T>) -> Option<T> {
-    soon("answer", answer).ok()
-}
-
-fn soon<T>(what: &str, wait: impl Future<Output = T>) -> T {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
-    let waited = runtime.block_on(async { tokio::time::timeout(PATIENCE, wait).await });
-    waited.unwrap_or_else(|_| panic!("no {what} within {PATIENCE:?}"))
+    block_on(soon("answer", answer)).ok()
 }
 
 /// Waits for the driver to exit, and returns the topics it published to.
 fn published(mut commands: mpsc::Receiver<Command>) -> Vec<Topic> {
     let mut topics = Vec::new();
-    while let Some(command) = soon("command", commands.recv()) {
+    while let Some(command) = block_on(soon("command", commands.recv())) {
         if let Command::Publish(topic, _) = command {
             topics.push(topic);
         }
@@ -227,7 +216,7 @@ fn readers_hear_of_a_payments_life_in_order_and_find_it_at_each_station() {
 }
 
 fn next(news: &mut broadcast::Receiver<News>) -> News {
-    soon("news", news.recv()).unwrap()
+    block_on(soon("news", news.recv())).unwrap()
 }
 
 #[test]

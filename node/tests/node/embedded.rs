@@ -1,6 +1,6 @@
 //! A node in the swarm of another program.
 
-use crate::cluster::{Cluster, PATIENCE, within};
+use crate::cluster::Cluster;
 use futures::StreamExt;
 use libp2p::identity::Keypair;
 use libp2p::kad::{self, store::MemoryStore};
@@ -8,6 +8,7 @@ use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, StreamProtocol, Swarm, identify};
 use std::sync::Arc;
 use tempfile::TempDir;
+use timecoin_harness::{PATIENCE, within};
 use timecoin_node::network::{self, swarm_config, transport};
 use timecoin_node::node::{Node, NodeBuilder, NodeEvent, NodeHandle, NodeOptions};
 use timecoin_node::view::News;

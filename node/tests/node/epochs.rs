@@ -1,9 +1,10 @@
 //! Validators join and leave while the network runs (E-1, E-5…E-7), and lose their vote (X-3…X-7).
 
-use crate::cluster::{Cluster, FORTUNE, PATIENCE, validator_key, within};
+use crate::cluster::{Cluster, FORTUNE, validator_key};
 use libp2p::identity::Keypair;
 use prometheus_client::registry::Registry;
 use std::sync::Arc;
+use timecoin_harness::{PATIENCE, within};
 use timecoin_node::network::{self, Command, NetworkConfig};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;

@@ -1,11 +1,11 @@
 //! `explaintransaction` names the cause of a delay while validators are offline or not signing.
 
-use crate::cluster::{Cluster, FORTUNE, validator_key, within};
-use crate::http;
+use crate::cluster::{Cluster, FORTUNE, validator_key};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use timecoin_harness::{http, within};
 use timecoin_node::node::Node;
 use timecoin_node::rpc::{Calls, Pages, RpcOptions, RpcServer, serve};
 use timecoin_protocol::codec::encode;

@@ -1,6 +1,7 @@
 //! Tests of checkpoints (T-2) and fork detection (T-4) in whole nodes.
 
-use crate::cluster::{Cluster, PATIENCE};
+use crate::cluster::Cluster;
+use timecoin_harness::PATIENCE;
 use timecoin_node::exit::Exit;
 use timecoin_node::node::StartError;
 use timecoin_protocol::hash::BlockHash;

@@ -1,9 +1,9 @@
 //! A payment that a node refuses gets through by following the hint of the RPC error.
 
-use crate::cluster::{COIN, Cluster, within};
+use crate::cluster::{COIN, Cluster};
 use crate::explain::server_of;
-use crate::http;
 use serde_json::{Value, json};
+use timecoin_harness::{http, within};
 use timecoin_node::rpc::RpcServer;
 use timecoin_protocol::bounds::ANCESTORS_MAX;
 use timecoin_protocol::codec::encode;

@@ -1,8 +1,9 @@
 //! Validators that lose their data or vote history stop signing until it is safe again
 //! (`SPEC.md` D-15, D-16).
 
-use crate::cluster::{Cluster, within};
+use crate::cluster::Cluster;
 use std::collections::BTreeSet;
+use timecoin_harness::within;
 use timecoin_protocol::engine::{Cause, Signing, Suspension};
 use timecoin_protocol::validator::{Epoch, Height};
 

@@ -3,7 +3,8 @@
 use crate::support::{Fixture, fixture};
 use libp2p::PeerId;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
+use timecoin_harness::PATIENCE;
 use timecoin_node::bounds::{LONE_BYTES_MAX, VOTER_REQUESTS_PER_SECOND_MAX};
 use timecoin_node::driver::Listeners;
 use timecoin_node::driver::blocks::BlockServer;
@@ -25,7 +26,6 @@ use timecoin_protocol::wire::{Answer, BlocksRequest, Opinion, Query, Request, Re
 use tokio::sync::{mpsc, watch};
 use tokio_util::task::TaskTracker;
 
-const PATIENCE: Duration = Duration::from_secs(120);
 const PEERS_REQUEST: InboundId = InboundId(5);
 
 struct Desk {

@@ -1,11 +1,12 @@
 //! Nodes that join with a snapshot from their peers (`SPEC.md` D-21).
 
-use crate::cluster::{Cluster, within};
+use crate::cluster::Cluster;
 use crate::support::{Fixture, fixture, fixture_of};
 use libp2p::PeerId;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use timecoin_harness::within;
 use timecoin_node::clock::Clock;
 use timecoin_node::driver::tags::request;
 use timecoin_node::masternodes::Directory;
@@ -41,7 +42,7 @@ async fn cluster() -> Cluster {
 async fn a_new_node_goes_on_from_a_snapshot_of_its_peers_d_21() {
     let mut cluster = cluster().await;
     let follower = cluster.add_follower().await;
-    let fetched = tokio::time::timeout(crate::cluster::PATIENCE, cluster.node(follower).snapshot_fetched());
+    let fetched = tokio::time::timeout(timecoin_harness::PATIENCE, cluster.node(follower).snapshot_fetched());
     fetched.await.expect("a snapshot is fetched");
     cluster.stop(follower).await;
     cluster.restart(follower).await;
@@ -78,7 +79,7 @@ async fn a_validator_that_was_off_goes_on_from_a_snapshot_and_votes_d_21() {
     cluster.reaches(0, Height(height.0 + KeptSnapshots::distance(&cluster.genesis) + 1)).await;
 
     cluster.restart(3).await;
-    let fetched = tokio::time::timeout(crate::cluster::PATIENCE, cluster.node(3).snapshot_fetched());
+    let fetched = tokio::time::timeout(timecoin_harness::PATIENCE, cluster.node(3).snapshot_fetched());
     fetched.await.expect("a snapshot is fetched");
     cluster.stop(3).await;
     cluster.restart(3).await;

@@ -1,6 +1,5 @@
 //! Nodes that meet rules which they do not know (`SPEC.md` N-24, N-25), and forged snapshot paths.
 
-use crate::cluster::{PATIENCE, within};
 use crate::support::{own, validator};
 use libp2p::Multiaddr;
 use libp2p::identity::Keypair;
@@ -8,6 +7,7 @@ use redb::ReadableTable;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::sync::Arc;
+use timecoin_harness::{PATIENCE, within};
 use timecoin_node::network::{Command, Event, NetworkConfig, RequestKind, listen};
 use timecoin_node::node::{Node, NodeOptions};
 use timecoin_node::rpc::{Pages, RpcOptions};
@@ -100,7 +100,7 @@ async fn start(home: &Path, bootstrap: Vec<Multiaddr>) -> Node {
 
 async fn ask(node: &Node, method: &str, params: Value) -> String {
     let call = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
-    crate::http::post(node.rpc.unwrap(), &call.to_string()).await.json().to_string()
+    timecoin_harness::http::post(node.rpc.unwrap(), &call.to_string()).await.json().to_string()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,8 +1,9 @@
 //! An accepted payment that no peer has heard of outlives a restart (`SPEC.md` P-7).
 
-use crate::cluster::{COIN, Cluster, within};
+use crate::cluster::{COIN, Cluster};
 use std::fs;
 use std::path::PathBuf;
+use timecoin_harness::within;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::{Path, Status};
 use timecoin_protocol::hash::GenesisHash;

@@ -1,11 +1,12 @@
 //! The operator adds, drops and bans peers over RPC while the node runs (N-17).
 
-use crate::cluster::{Cluster, within};
-use crate::http::post;
+use crate::cluster::Cluster;
 use libp2p::identity::Keypair;
 use libp2p::{Multiaddr, PeerId};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use timecoin_harness::http::post;
+use timecoin_harness::within;
 use timecoin_node::config::{GenesisFile, Sources, load};
 use timecoin_node::network::PeerInfo;
 use timecoin_node::node::{Node, NodeBuilder};

@@ -1,10 +1,11 @@
 //! A payment that one node dropped can still become final; the loser of a conflict cannot.
 
-use crate::cluster::{COIN, Cluster, PATIENCE, within};
+use crate::cluster::{COIN, Cluster};
 use crate::explain::server_of;
 use serde_json::json;
 use timecoin_client::account::{finality, submit, wait_final};
 use timecoin_client::{Client, Error};
+use timecoin_harness::{PATIENCE, within};
 use timecoin_protocol::engine::{Refusal, Status};
 use timecoin_protocol::transaction::Transaction;
 use timecoin_testkit::{coin, spend};

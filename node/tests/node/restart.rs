@@ -1,7 +1,8 @@
 //! Nodes resume after a stop or crash, and find one another again (N-34, N-35).
 
-use crate::cluster::{Cluster, PATIENCE, within};
+use crate::cluster::Cluster;
 use std::sync::atomic::Ordering;
+use timecoin_harness::{PATIENCE, within};
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::validator::Height;
 

@@ -4,7 +4,8 @@
 use crate::support::{Fixture, fixture, forged, own, stranger, transaction, validator};
 use libp2p::PeerId;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
+use timecoin_harness::{PATIENCE, within};
 use timecoin_node::failure::Failure;
 use timecoin_node::network::{Command, GossipId, Load, RequestKind};
 use timecoin_node::verify::cache::CheckedSignatures;
@@ -24,7 +25,6 @@ use timecoin_protocol::validator::{Epoch, Height, Round};
 use timecoin_protocol::wire::{Announcement, Response, Topic, TransactionBatch, Vote, VoteBundle};
 use tokio::sync::{mpsc, oneshot};
 
-const PATIENCE: Duration = Duration::from_secs(120);
 /// Capacity of the driver's transaction lane.
 const BULK_MAX: usize = 2;
 
@@ -134,12 +134,7 @@ impl Pool {
 
     /// Waits until all votes are verified, and asserts that `count` were relayed.
     async fn passes_on(&mut self, count: usize) {
-        let checked = async {
-            while self.waiting.amount() > 0 {
-                tokio::time::sleep(Duration::from_millis(1)).await
-            }
-        };
-        tokio::time::timeout(PATIENCE, checked).await.expect("the votes are checked");
+        within("checked votes", async || (self.waiting.amount() == 0).then_some(())).await;
         if count == 0 {
             return assert!(self.commands.try_recv().is_err());
         }

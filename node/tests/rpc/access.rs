@@ -1,10 +1,10 @@
 //! The operator's port: passwords, refusals, and callers without the password.
 
-use crate::support::http::{exchange, post, post_with, request};
-use crate::support::socket::{Socket, body};
 use crate::support::{Node, call};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::json;
+use timecoin_harness::http::{exchange, post, post_with, request};
+use timecoin_harness::socket::{Socket, body};
 use timecoin_node::rpc::{Pages, RpcOptions, RpcServer};
 use tokio::net::TcpStream;
 

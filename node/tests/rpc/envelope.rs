@@ -1,11 +1,12 @@
 //! Tests of the JSON-RPC envelope, which is the same over HTTP and WebSocket.
 
-use crate::support::http::{PATIENCE, post, request, send};
 use crate::support::{Node, address};
 use jsonrpsee::client_transport::ws::WsTransportClientBuilder;
 use jsonrpsee::core::client::{ReceivedMessage, TransportReceiverT, TransportSenderT};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
+use timecoin_harness::PATIENCE;
+use timecoin_harness::http::{post, request, send};
 use timecoin_node::rpc::bounds::{BATCH_REQUESTS_MAX, REQUEST_BYTES_MAX, SUBSCRIPTIONS_PER_CONNECTION_MAX};
 
 const COUNT: &str = r#"{"jsonrpc":"2.0","id":7,"method":"getblockcount"}"#;

@@ -1,6 +1,5 @@
 //! Waiting for finality, and subscriptions.
 
-use crate::support::http::PATIENCE;
 use crate::support::{COIN_UNITS, FEE_UNITS, Node, address, call, certificate, genesis, key};
 use jsonrpsee::client_transport::ws::WsTransportClientBuilder;
 use jsonrpsee::core::client::{
@@ -11,6 +10,7 @@ use jsonrpsee::rpc_params;
 use jsonrpsee::ws_client::{WsClient, WsClientBuilder};
 use serde_json::{Value, json};
 use std::sync::Arc;
+use timecoin_harness::soon;
 use timecoin_node::rpc::RpcServer;
 use timecoin_node::view::{Call, Outcome, Question};
 use timecoin_protocol::address::NetworkKind;
@@ -33,11 +33,6 @@ async fn connect(server: &RpcServer) -> WsClient {
 
 async fn subscribe(client: &WsClient, subject: &str, params: ArrayParams) -> Subscription<Value> {
     client.subscribe(&format!("subscribe{subject}"), params, &format!("unsubscribe{subject}")).await.unwrap()
-}
-
-/// Awaits a future, panicking on timeout.
-async fn soon<T>(what: &str, wait: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, wait).await.unwrap_or_else(|_| panic!("no {what} within {PATIENCE:?}"))
 }
 
 async fn next(subscription: &mut Subscription<Value>) -> Value {

@@ -1,10 +1,11 @@
 //! Tests of the HTTP layer: JSON-RPC dialects, access control and shutdown.
 
 use crate::support::Node;
-use crate::support::http::{PATIENCE, Response, exchange, get, post, post_with, request, send};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::json;
 use std::sync::Arc;
+use timecoin_harness::PATIENCE;
+use timecoin_harness::http::{Response, exchange, get, post, post_with, request, send};
 use timecoin_node::rpc::{Calls, Pages, RpcOptions, serve};
 use tokio::net::TcpStream;
 

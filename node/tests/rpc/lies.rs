@@ -1,18 +1,14 @@
 //! A wallet loses no money if its node lies about amounts (`SPEC.md` L-10).
 
 use crate::node::{options, start};
-use crate::process_support;
-use crate::support::{COIN_UNITS, COINS, address, call, http};
+use crate::support::{COIN_UNITS, COINS, address, call};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Output};
-use std::time::Duration;
+use timecoin_harness::{PATIENCE, http, output};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-
-/// Time allowed for the node to stop.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Starts a proxy for `node` whose `listunspent` claims that each output holds `units`.
 async fn liar(node: SocketAddr, units: u64) -> SocketAddr {
@@ -63,7 +59,7 @@ async fn send(rpc: SocketAddr, state: &Path) -> Output {
         let mut command = Command::new(env!("CARGO_BIN_EXE_time-cli"));
         command.args(["--rpc", &url, "--from-key", &key, "send", &address(3), "0.001"]);
         command.env("TIME_CLI_STATE_DIR", state);
-        process_support::output(&mut command)
+        output(&mut command)
     };
     tokio::task::spawn_blocking(run).await.unwrap()
 }

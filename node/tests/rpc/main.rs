@@ -1,4 +1,4 @@
-//! Tests of the RPC and metrics servers.
+//! Tests of the HTTP servers: RPC, metrics and pages.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod access;
@@ -13,8 +13,6 @@ mod memos;
 mod methods;
 mod metrics;
 mod node;
-#[path = "../process_support/mod.rs"]
-mod process_support;
 mod public;
 mod reference;
 mod replay;
@@ -22,4 +20,5 @@ mod schemas;
 mod sums;
 mod support;
 mod wallets;
+mod web;
 mod websocket;

@@ -1,10 +1,10 @@
 //! Tests of the RPC methods against real storage and a pool.
 
-use crate::support::http::PATIENCE;
 use crate::support::{COIN_UNITS, COINS, FEE_UNITS, Node, address, call, key};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use timecoin_harness::PATIENCE;
 use timecoin_node::view::{Call, SubmitError};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::EvidenceKind;

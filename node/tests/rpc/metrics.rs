@@ -1,6 +1,5 @@
 //! Metrics and health over HTTP.
 
-use crate::support::http::{get, get_as};
 use crate::support::{COIN_UNITS, FEE_UNITS, Node, call, key};
 use prometheus_client::registry::Registry;
 use serde_json::json;
@@ -8,6 +7,8 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use timecoin_harness::http::{get, get_as};
+use timecoin_harness::within;
 use timecoin_node::config::WatchedValidator;
 use timecoin_node::metrics::{self, Databases};
 use timecoin_node::network::{Counters, PeerInfo};
@@ -36,17 +37,6 @@ fn add_absent_validator(node: &Node, weight: Weight) -> Validator {
     let validators = Arc::new(ValidatorSet::new(vec![own, absent]));
     node.view.state.store(Arc::new(ChainState { validators, ..ChainState::clone(&state) }));
     absent
-}
-
-/// Reads the metrics until they contain `line`.
-async fn until(address: SocketAddr, line: &str) {
-    loop {
-        let response = get(address, "/metrics").await;
-        if response.body.lines().any(|found| found == line) {
-            return;
-        }
-        tokio::task::yield_now().await;
-    }
 }
 
 #[tokio::test]
@@ -188,7 +178,8 @@ async fn what_happens_is_counted() {
         "timecoin_own_proposals_total{result=\"made\"} 2",
         "timecoin_own_rewards_units_total 211000",
     ] {
-        tokio::time::timeout(std::time::Duration::from_secs(120), until(address, line)).await.expect(line);
+        within(line, async || get(address, "/metrics").await.body.lines().any(|found| found == line).then_some(()))
+            .await;
     }
 }
 

@@ -1,11 +1,11 @@
 //! Drives a whole node over RPC: pay, wait, query and stop.
 
-use crate::support::{COIN_UNITS, FEE_UNITS, address, call, genesis, http, key};
-use serde_json::{Value, json};
-use std::net::SocketAddr;
+use crate::support::{COIN_UNITS, FEE_UNITS, address, call, genesis, key};
+use serde_json::json;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
+use timecoin_harness::{PATIENCE, http, within};
 use timecoin_node::node::{Node, NodeOptions};
 use timecoin_node::rpc::{Pages, RpcOptions};
 use timecoin_node::store::{HistoryAt, create_history};
@@ -13,8 +13,6 @@ use timecoin_protocol::codec::encode;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_testkit::{coin, genesis_output, spend};
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 pub fn options(dir: &Path, cookie: bool) -> NodeOptions {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
@@ -49,16 +47,6 @@ fn payment(genesis: &Genesis) -> Transaction {
     spend([(genesis_output(&hash, 1), COIN_UNITS)], [output], "rent", &[&key(2)], &hash)
 }
 
-/// Repeats a call until its result satisfies `wanted`.
-async fn until(address: SocketAddr, method: &str, params: Value, wanted: impl Fn(&Value) -> bool) {
-    let asked = async {
-        while !call(&address, method, params.clone()).await.is_ok_and(|answer| wanted(&answer)) {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, asked).await.unwrap_or_else(|_| panic!("{method} never answered as wanted"));
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_payment_sent_over_rpc_becomes_final_and_then_part_of_a_block() {
     let dir = tempfile::tempdir().unwrap();
@@ -77,7 +65,8 @@ async fn a_payment_sent_over_rpc_becomes_final_and_then_part_of_a_block() {
 
     let balance = call(&rpc, "getbalance", json!([address(3)])).await.unwrap();
     assert_eq!(balance["spendable"], COIN_UNITS - FEE_UNITS, "final money can be spent before its block: {balance}");
-    until(rpc, "gettransaction", json!([txid]), |found| found["status"] == "committed").await;
+    let status = async || call(&rpc, "gettransaction", json!([txid])).await.ok();
+    within("a block", async || status().await.filter(|found| found["status"] == "committed")).await;
     let balance = call(&rpc, "getbalance", json!([address(3)])).await.unwrap();
     assert_eq!((&balance["committed"], &balance["spendable"]), (&balance["final"], &json!(COIN_UNITS - FEE_UNITS)));
 

@@ -1,12 +1,12 @@
 //! The public endpoint: its methods, and its limits per client.
 
-use crate::support::http::{Response, post_with, request, send};
 use crate::support::schema::methods;
-use crate::support::socket::{CONTINUATION, FIN, Socket, TEXT, body};
 use crate::support::{Node, address, call, key};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use timecoin_harness::http::{Response, post_with, request, send};
+use timecoin_harness::socket::{CONTINUATION, FIN, Socket, TEXT, body};
 use timecoin_node::network::BootstrapInfo;
 use timecoin_node::rpc::{Calls, PublicOptions, serve_public};
 use timecoin_node::view::MasternodeEntry;

@@ -1,12 +1,12 @@
 //! Rates count new blocks, and not the history that a node replays. The blocks are dated 1970 unless
 //! a test says otherwise, so the node's date is far off.
 
-use crate::support::http::get;
 use crate::support::{COIN_UNITS, FEE_UNITS, Node, genesis};
 use prometheus_client::registry::Registry;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use timecoin_harness::http::get;
 use timecoin_node::metrics::{self, Databases};
 use timecoin_node::network::Counters;
 use timecoin_node::view::{News, Outcome};

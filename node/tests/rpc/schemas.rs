@@ -1,12 +1,13 @@
 //! Tests of result schemas and of amounts as text.
 
-use crate::support::http::{PATIENCE, Response, request, send};
 use crate::support::schema::{DOCUMENT, assert_result, check, described, methods};
 use crate::support::{COIN_UNITS, COINS, FEE_UNITS, Node, address, call, genesis, key};
 use jsonrpsee::core::client::{ClientT, SubscriptionClientT};
 use jsonrpsee::rpc_params;
 use jsonrpsee::ws_client::WsClientBuilder;
 use serde_json::{Value, json};
+use timecoin_harness::PATIENCE;
+use timecoin_harness::http::{Response, request, send};
 use timecoin_node::rpc::{RpcOptions, RpcServer};
 use timecoin_node::view::Call;
 use timecoin_protocol::codec::encode;

@@ -1,12 +1,12 @@
 //! WebSocket framing, closing and back pressure.
 
 use crate::support::Node;
-use crate::support::http::get;
-use crate::support::socket::{CLOSE, CONTINUATION, FIN, PING, PONG, Socket, TEXT, body};
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use serde_json::json;
 use std::sync::Arc;
+use timecoin_harness::http::get;
+use timecoin_harness::socket::{CLOSE, CONTINUATION, FIN, PING, PONG, Socket, TEXT, body};
 use timecoin_node::rpc::bounds::REQUEST_BYTES_MAX;
 use timecoin_node::rpc::{Calls, serve};
 

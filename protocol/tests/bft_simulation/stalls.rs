@@ -2,10 +2,10 @@
 //! real agreement in virtual time with worldwide delays. Propose timeouts and the spread of proofs
 //! match the engine (R-16, R-17, N-22).
 //!
-//! `TIMECOIN_STALL_HEIGHTS=1000 cargo test -p timecoin-protocol --test bft_simulation
+//! `TIMECOIN_STALL_HEIGHTS=1000 cargo test --workspace --test protocol
 //! stops_blocks -- --nocapture` measures many heights.
 
-use crate::attacks::{Attack, AttackedNetwork};
+use crate::bft_simulation::attacks::{Attack, AttackedNetwork};
 
 /// Number of heights in a default run.
 const HEIGHTS: u64 = 12;

@@ -1,6 +1,6 @@
 //! Tests of proposing, validating and committing blocks (`SPEC.md` B-10…B-14, D-13, N-22, N-23).
 
-use crate::support::{
+use crate::engine::support::{
     COIN, FEE, Node, block_vote, block_votes_of, coin, commit, genesis, keys, node_that, payment, proposals_of,
     requests, turn_in, voted, wallet,
 };
@@ -357,7 +357,7 @@ fn strangers_take_no_room_of_proposals_for_the_next_height() {
     other.pass_ms(1_000);
     let real = other.proposal(0, &[], Some(parent));
     for n in 0..4 {
-        let stranger = crate::support::wallet(n);
+        let stranger = crate::engine::support::wallet(n);
         let fake = Proposal::sign(Round(0), None, real.block.clone(), &stranger, &genesis().hash());
         node.propose(fake);
     }

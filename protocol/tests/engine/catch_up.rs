@@ -1,6 +1,6 @@
 //! Tests of catching up from several peers, some of them slow or lying (N-21, N-22, B-3).
 
-use crate::support::{EPOCH_BLOCKS, Node, genesis, keys};
+use crate::engine::support::{EPOCH_BLOCKS, Node, genesis, keys};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
 use timecoin_protocol::block::{BlockPhase, BlockVote, Commit, CommitSignature, CommittedBlock, Header};

@@ -1,6 +1,6 @@
 //! Tests of dates that jump far ahead (`SPEC.md` B-12).
 
-use crate::support::{Node, block_votes_of, node_that, proposals_of, turn};
+use crate::engine::support::{Node, block_votes_of, node_that, proposals_of, turn};
 use timecoin_protocol::block::BlockPhase;
 
 const YEAR_MS: u64 = 365 * 86_400_000;

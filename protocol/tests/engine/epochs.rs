@@ -1,6 +1,6 @@
 //! Tests of the end of an epoch, as seen by one of four validators (E-2…E-8, F-7).
 
-use crate::support::{
+use crate::engine::support::{
     COIN, EPOCH_BLOCKS, EPOCH_BYTES, Node, block_votes_of, child, coin, commit, genesis, keys, node_that, payment,
     proposals_of, requests, seals_of, spend, turn, voted,
 };

@@ -1,7 +1,7 @@
 //! Equivocation is detected and reported to all, and honest validators are never
 //! accused (X-2…X-7, B-14).
 
-use crate::support::{
+use crate::engine::support::{
     EPOCH_BLOCKS, Node, block_vote, block_votes_of, evidence_of, genesis, keys, node_that, payment, proposals_of,
     requests, seals_of, turn, voted,
 };

@@ -1,6 +1,6 @@
 //! Tests of fork detection (T-4), checkpoints (T-2) and ledger damage (D-11).
 
-use crate::support::{Node, coin, commit, node_that, payment, requests, turn};
+use crate::engine::support::{Node, coin, commit, node_that, payment, requests, turn};
 use std::sync::Arc;
 use timecoin_protocol::bitmap::Bitmap;
 use timecoin_protocol::block::{Block, CommittedBlock};

@@ -1,7 +1,7 @@
 //! Tests of double-sign protection (`SPEC.md` D-15…D-18).
 
-use crate::recovery::{answer_question, questions};
-use crate::support::{
+use crate::engine::recovery::{answer_question, questions};
+use crate::engine::support::{
     EPOCH_BLOCKS, Node, block_vote_in, block_votes_of, commit_in, genesis, keys, payment, proposals_of, requests, voted,
 };
 use std::sync::Arc;

@@ -1,8 +1,10 @@
 //! Tests of a vote history that is ahead of the chain (`SPEC.md` D-16).
 
-use crate::history::{ME, decide_by_others, empty_status, end_epoch_by_others, missing, prepare, short_epochs, signed};
-use crate::recovery::{answer_question, questions};
-use crate::support::{Node, block_votes_of, payment, requests, seals_of, voted};
+use crate::engine::history::{
+    ME, decide_by_others, empty_status, end_epoch_by_others, missing, prepare, short_epochs, signed,
+};
+use crate::engine::recovery::{answer_question, questions};
+use crate::engine::support::{Node, block_votes_of, payment, requests, seals_of, voted};
 use std::sync::Arc;
 use timecoin_protocol::block::{BlockPhase, CommittedBlock};
 use timecoin_protocol::engine::{Cause, Effect, Input, PeerTag, Record, Refusal, Signing};
@@ -151,10 +153,10 @@ fn a_node_that_waits_for_its_blocks_does_not_vouch_for_the_history_of_another_d_
     let mut node = Node::new(ME);
     node.grow_to(1);
     node.restart_without_blocks();
-    let question = Request::Status(crate::history::asks_about(1, Height(1)));
+    let question = Request::Status(crate::engine::history::asks_about(1, Height(1)));
     let Some(Response::Status(answer)) = node.ask(question).0 else { panic!("no status") };
     let mut asker = Node::new(1);
-    for id in questions(&asker.restart_with(crate::history::recovering())) {
+    for id in questions(&asker.restart_with(crate::engine::history::recovering())) {
         answer_question(&mut asker, id, answer.clone());
     }
     assert!(matches!(asker.engine.signing(), Signing::Recovering { .. }));

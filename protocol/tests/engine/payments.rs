@@ -4,8 +4,8 @@ mod capacity;
 mod local;
 mod room;
 
-use crate::epochs;
-use crate::support::{COIN, FEE, Node, child, coin, genesis, keys, payment, requests, spend, voted};
+use crate::engine::epochs;
+use crate::engine::support::{COIN, FEE, Node, child, coin, genesis, keys, payment, requests, spend, voted};
 use std::sync::Arc;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::{MEMO_BYTES_MAX, ORPHANS_MAX, QUERY_TXIDS_MAX, WANTED_MAX};

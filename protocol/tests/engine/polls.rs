@@ -1,6 +1,6 @@
 //! Polls about contested payments (`SPEC.md` S-10…S-14).
 
-use crate::support::{Node, payment, requests, voted};
+use crate::engine::support::{Node, payment, requests, voted};
 use timecoin_protocol::engine::{Effect, Input, PeerTag, Tuning};
 use timecoin_protocol::finality::Phase;
 use timecoin_protocol::hash::Txid;

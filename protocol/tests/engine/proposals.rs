@@ -1,7 +1,9 @@
 //! Late and lost proposals, and the date. Rules: B-12, B-13, B-14, R-17.
 
-use crate::rounds::wait_ms;
-use crate::support::{COIN, Node, block_votes_of, coin, commit, keys, node_that, payment, proposals_of, spend, turn};
+use crate::engine::rounds::wait_ms;
+use crate::engine::support::{
+    COIN, Node, block_votes_of, coin, commit, keys, node_that, payment, proposals_of, spend, turn,
+};
 use std::sync::Arc;
 use timecoin_protocol::block::BlockPhase;
 use timecoin_protocol::engine::{Destination, Effect, Tuning};
@@ -77,7 +79,7 @@ fn a_validators_own_turn_does_not_shorten_its_timeout_r_17() {
     node.propose(proposal);
     node.block_votes(0, BlockPhase::Precommit, Some(hash), &others);
     node.grow_to(2);
-    let due_ms = node.engine.chain_state().next_due_ms(&crate::support::genesis().params);
+    let due_ms = node.engine.chain_state().next_due_ms(&crate::engine::support::genesis().params);
     node.pass_ms(due_ms.saturating_sub(node.now.millis()));
     assert_eq!(wait_ms(&mut node, 0), 1_200, "1,800 ms, shortened once");
 }

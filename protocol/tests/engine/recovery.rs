@@ -1,10 +1,10 @@
 //! Tests of signature recovery after a restart (`SPEC.md` D-18) and of log compaction (D-13).
 
-use crate::history::{
+use crate::engine::history::{
     ME, asks_about, decide_by_others, empty_status, end_epoch_by_others, missing, own_batch, prepare, recovering,
     short_epochs, signed, suspension,
 };
-use crate::support::{
+use crate::engine::support::{
     Node, block_vote_in, block_votes_of, evidence_of, genesis, keys, payment, proposals_of, requests, seals_of, voted,
 };
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! Restart bugs found by fuzzing the engine (`SPEC.md` F-4, D-12, D-13).
 
-use crate::support::{COIN, FEE, Node, block_votes_of, child, coin, node_that, payment, spend, turn, voted};
+use crate::engine::support::{COIN, FEE, Node, block_votes_of, child, coin, node_that, payment, spend, turn, voted};
 use timecoin_protocol::block::BlockPhase;
 use timecoin_protocol::engine::{Effect, Event, Past, Path, Record, Status, Tuning};
 use timecoin_protocol::finality::Phase;

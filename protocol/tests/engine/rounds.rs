@@ -1,6 +1,6 @@
 //! Tests of proposer turns, timeouts and lone locks in the engine (V-3, N-6, R-2, R-16, R-17).
 
-use crate::support::{
+use crate::engine::support::{
     EPOCH_BLOCKS, Node, block_vote, block_votes_of, genesis, keys, node_that, payment, proposals_of, requests, turn,
     turn_in,
 };
@@ -68,7 +68,7 @@ fn a_proposal_for_the_first_height_of_the_next_epoch_is_kept_if_its_parent_is_kn
         ahead.pass_ms(1_000);
         let round = (0..2).find(|round| ahead.proposer(*round) != ahead.me);
         let Some(round) = round else { continue };
-        let commit = crate::support::commit(Height(CLOSING), 0, hash, &others);
+        let commit = crate::engine::support::commit(Height(CLOSING), 0, hash, &others);
         let next = ahead.proposal(round, &[], Some(commit));
         if is_known {
             node.propose(closing.clone());

@@ -1,6 +1,6 @@
 //! A validator's vote on a change of the rules (U-5). The model in `MODEL.md` covers the boundary.
 
-use crate::support::{EPOCH_BLOCKS, Node, commit, keys, node_that, proposals_of, turn};
+use crate::engine::support::{EPOCH_BLOCKS, Node, commit, keys, node_that, proposals_of, turn};
 use timecoin_protocol::rules::RuleSet;
 
 /// Returns whether the proposer of a closing block changes the rules. Of the three others, the

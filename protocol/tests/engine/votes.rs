@@ -1,7 +1,7 @@
 //! Locks, votes and certificates of the engine, and what a restart keeps of them
 //! (`SPEC.md` F-1…F-7, D-1, D-4, D-5, D-12, D-13, E-2).
 
-use crate::support::{Node, genesis, keys, payment, requests, voted};
+use crate::engine::support::{Node, genesis, keys, payment, requests, voted};
 use std::sync::Arc;
 use timecoin_protocol::engine::{Effect, Event, Input, Journal, PeerTag, Record, Status};
 use timecoin_protocol::finality::{Phase, VoteBatch};
@@ -113,7 +113,7 @@ fn a_validator_counts_once_and_votes_of_others_or_other_epochs_not_at_all() {
     node.gossip(std::slice::from_ref(&payment));
     let txid = payment.txid();
     node.votes(Phase::Commit, &[txid], &[1, 1, 1]);
-    let stranger = crate::support::wallet(5);
+    let stranger = crate::engine::support::wallet(5);
     let foreign = [(Epoch(0), &stranger), (Epoch(1), &keys()[2]), (Epoch(1), &keys()[3])].map(|(epoch, key)| {
         let batch = VoteBatch::sign(epoch, Phase::Commit.votes(&[txid]), key, &genesis().hash());
         Verified::by_own_hand(Vote::Finality(Arc::new(batch)))

@@ -1,8 +1,8 @@
 //! Valid and invalid certificates (F-5) in `tests/vectors/certificates.json`, for testing wallets
 //! and explorers in other languages.
 
-use crate::golden_vectors::check_against;
-use crate::samples::{BYTES_MAX, GENESIS, payment, validator_keys, validators};
+use crate::formats::golden_vectors::check_against;
+use crate::formats::samples::{BYTES_MAX, GENESIS, payment, validator_keys, validators};
 use serde_json::{Map, Value, json};
 use timecoin_protocol::codec::{decode, encode};
 use timecoin_protocol::finality::{Certificate, Phase, VoteBatch};

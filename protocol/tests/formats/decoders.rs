@@ -1,7 +1,7 @@
 //! Tests every decoder with malformed input (W-2, W-3). It must never panic, accept only canonical
 //! bytes, and enforce the limits of N-2 and N-8.
 
-use crate::samples::{BYTES_MAX, Sample, samples};
+use crate::formats::samples::{BYTES_MAX, Sample, samples};
 use proptest::prelude::*;
 use std::sync::OnceLock;
 use timecoin_protocol::block::CommittedBlock;
@@ -129,7 +129,7 @@ fn lengthened(bytes: &[u8]) -> Vec<u8> {
 
 #[test]
 fn a_length_that_is_longer_than_need_be_is_refused_w_2() {
-    let transaction = encode(&crate::samples::payment());
+    let transaction = encode(&crate::formats::samples::payment());
     assert!(decode::<Transaction>(&transaction, BYTES_MAX).is_ok());
     assert_eq!(decode::<Transaction>(&lengthened(&transaction), BYTES_MAX), Err(DecodeError::NotCanonical));
 }
@@ -146,7 +146,7 @@ fn absurd_lengths_are_refused_w_3() {
 
 #[test]
 fn a_message_above_its_limit_is_refused_w_3() {
-    let bytes = encode(&crate::samples::payment());
+    let bytes = encode(&crate::formats::samples::payment());
     let max = bytes.len() - 1;
     assert_eq!(decode::<Transaction>(&bytes, max), Err(DecodeError::TooLong { len: bytes.len(), max }));
 }

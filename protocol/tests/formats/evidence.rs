@@ -1,6 +1,6 @@
 //! Tests of valid and invalid evidence.
 
-use crate::samples::{GENESIS, compact_block, double_spend, evidence, key, payment, vote_batch};
+use crate::formats::samples::{GENESIS, compact_block, double_spend, evidence, key, payment, vote_batch};
 use proptest::prelude::*;
 use timecoin_protocol::block::evidence::{PaymentSide, TwoBlockVotes, TwoPayments, TwoProposals, TwoSeals};
 use timecoin_protocol::block::{
@@ -42,7 +42,7 @@ fn two_messages_that_contradict_each_other_are_evidence_x_1() {
 fn a_pair_has_one_encoding_x_1() {
     let (one, other) = (vote(1, 2, 0, BlockPhase::Prevote, BLOCK, 1), vote(1, 2, 0, BlockPhase::Prevote, None, 1));
     assert_eq!(TwoBlockVotes::of(&one, &other), TwoBlockVotes::of(&other, &one));
-    let (one, other) = (Seal::sign(Epoch(1), vec![], &key(1), &GENESIS), crate::samples::seal(&key(1)));
+    let (one, other) = (Seal::sign(Epoch(1), vec![], &key(1), &GENESIS), crate::formats::samples::seal(&key(1)));
     assert_eq!(TwoSeals::of(&one, &other), TwoSeals::of(&other, &one));
     for mut piece in evidence() {
         match &mut piece {
@@ -59,7 +59,7 @@ fn a_pair_has_one_encoding_x_1() {
 fn the_same_message_again_is_no_evidence_x_2() {
     let once = vote(1, 2, 0, BlockPhase::Prevote, BLOCK, 1);
     assert_eq!(TwoBlockVotes::of(&once, &once), None);
-    let seal = crate::samples::seal(&key(1));
+    let seal = crate::formats::samples::seal(&key(1));
     assert_eq!(TwoSeals::of(&seal, &seal), None);
     let batch = vote_batch(Phase::Prepare, &key(1));
     assert_eq!(TwoPayments::of(Phase::Prepare, (&batch, &payment().body), (&batch, &payment().body)), None);
@@ -100,7 +100,7 @@ fn votes_about_different_things_are_no_evidence_x_2() {
     for other in others {
         assert_eq!(TwoPayments::of(Phase::Prepare, (&prepare, &payment().body), (&other, &double_spend().body)), None);
     }
-    let seals = [crate::samples::seal(&key(1)), Seal::sign(Epoch(2), vec![], &key(1), &GENESIS)];
+    let seals = [crate::formats::samples::seal(&key(1)), Seal::sign(Epoch(2), vec![], &key(1), &GENESIS)];
     assert_eq!(TwoSeals::of(&seals[0], &seals[1]), None);
 }
 

@@ -5,10 +5,10 @@
 //! new ones:
 //!
 //! ```text
-//! TIMECOIN_WRITE_VECTORS=1 cargo test -p timecoin-protocol --test formats
+//! TIMECOIN_WRITE_VECTORS=1 cargo test -p timecoin-protocol --test protocol formats::
 //! ```
 
-use crate::samples::{GENESIS, block, bonding, commit, key, owner, payment, samples, validators, vote_batch};
+use crate::formats::samples::{GENESIS, block, bonding, commit, key, owner, payment, samples, validators, vote_batch};
 use serde_json::{Map, Value, json};
 use std::path::PathBuf;
 use timecoin_protocol::address::{NetworkKind, address_text, parse_address};
@@ -58,10 +58,10 @@ fn hashes_are_those_of_the_vectors_h_1() {
     put("spend digest: payment", hex::encode(spend_digest(&body.txid(), &GENESIS)));
     put("block hash", hash.to_string());
     put("commit hash", commit(hash).hash().to_string());
-    put("closing hash", crate::samples::closing().0.hash().to_string());
-    put("seal list hash", crate::samples::seal(&key(11)).list().to_string());
+    put("closing hash", crate::formats::samples::closing().0.hash().to_string());
+    put("seal list hash", crate::formats::samples::seal(&key(11)).list().to_string());
     put("validator set hash", validators().hash().to_string());
-    put("state hash", crate::samples::carried_state().hash().to_string());
+    put("state hash", crate::formats::samples::carried_state().hash().to_string());
     put(
         "signing digest of the number 1 as a proposal",
         hex::encode(signing_digest(Domain::Proposal, &GENESIS, &1_u64)),
@@ -117,19 +117,19 @@ fn signed_digests_are_those_of_the_vectors_k_1() {
     put("Transaction: payment", &payment());
     put("VoteBatch: prepare", &vote_batch(Phase::Prepare, &key(11)));
     put("VoteBatch: commit", &vote_batch(Phase::Commit, &key(12)));
-    put("VoteBatch: both phases", &crate::samples::mixed_vote_batch());
-    put("Announcement", &crate::samples::announcement());
-    put("BlockVote: prevote nil", &crate::samples::nil_prevote());
-    put("BlockVote: precommit", &crate::samples::precommit());
-    put("Seal", &crate::samples::seal(&key(11)));
+    put("VoteBatch: both phases", &crate::formats::samples::mixed_vote_batch());
+    put("Announcement", &crate::formats::samples::announcement());
+    put("BlockVote: prevote nil", &crate::formats::samples::nil_prevote());
+    put("BlockVote: precommit", &crate::formats::samples::precommit());
+    put("Seal", &crate::formats::samples::seal(&key(11)));
     for (name, evidence) in ["prevotes", "precommits", "proposals", "prepare votes", "commit votes", "seals"]
         .iter()
-        .zip(crate::samples::evidence())
+        .zip(crate::formats::samples::evidence())
     {
         put(&format!("Evidence: {name}"), &evidence);
     }
-    put("Proposal: first", &crate::samples::proposal(0, None));
-    put("Proposal: again", &crate::samples::proposal(3, Some(Round(1))));
+    put("Proposal: first", &crate::formats::samples::proposal(0, None));
+    put("Proposal: again", &crate::formats::samples::proposal(3, Some(Round(1))));
     check_against("signatures.json", &found);
 }
 
@@ -150,12 +150,12 @@ fn proposers_are_those_of_the_vectors_v_3() {
 #[test]
 fn the_samples_are_valid_proofs() {
     let validators = validators();
-    let block = crate::samples::block();
+    let block = crate::formats::samples::block();
     let commit = block.parent_commit.as_ref().unwrap();
     assert_eq!(commit.verify(block.header.epoch, &validators, &GENESIS), Ok(()));
-    assert_eq!(crate::samples::certificate().verify(&validators, &GENESIS), Ok(()));
-    assert!(crate::samples::compact_block().matches_header());
-    let closing = crate::samples::closing().0;
+    assert_eq!(crate::formats::samples::certificate().verify(&validators, &GENESIS), Ok(()));
+    assert!(crate::formats::samples::compact_block().matches_header());
+    let closing = crate::formats::samples::closing().0;
     assert_eq!(closing.verify_except(block.header.epoch, &validators, &GENESIS, |_| false), Ok(()));
 }
 

@@ -1,6 +1,6 @@
 //! The largest value that the rules allow fits its message, and decodes there (N-8, W-3).
 
-use crate::samples::{GENESIS, key, owner, validators};
+use crate::formats::samples::{GENESIS, key, owner, validators};
 use std::sync::Arc;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::evidence::TwoPayments;
@@ -38,7 +38,7 @@ fn commit_of_all() -> Commit {
 
 fn closing_of_all() -> Closing {
     let seal = |validator| SealSignature { validator, list: Hash([9; 32]), signature: Signature([9; 64]) };
-    let small = crate::samples::evidence()[0].clone();
+    let small = crate::formats::samples::evidence()[0].clone();
     let mut evidence = vec![largest_evidence()];
     while evidence.iter().map(Evidence::bytes).sum::<usize>() + small.bytes() <= CLOSING_EVIDENCE_BYTES_MAX {
         evidence.push(small.clone());
@@ -74,14 +74,19 @@ fn largest_evidence() -> Evidence {
 }
 
 fn header() -> Header {
-    Header { height: Height(u64::MAX), epoch: Epoch(u64::MAX), time_ms: u64::MAX, ..crate::samples::block().header }
+    Header {
+        height: Height(u64::MAX),
+        epoch: Epoch(u64::MAX),
+        time_ms: u64::MAX,
+        ..crate::formats::samples::block().header
+    }
 }
 
 /// Returns the largest coinbase: one maximum output per validator of this epoch and the previous
 /// one (B-6).
 fn coinbase() -> TransactionBody {
     let output = Output { amount: Amount(u64::MAX), lock: Lock::Address(owner(1)) };
-    TransactionBody { outputs: vec![output; 2 * VALIDATORS_MAX], ..crate::samples::block().coinbase }
+    TransactionBody { outputs: vec![output; 2 * VALIDATORS_MAX], ..crate::formats::samples::block().coinbase }
 }
 
 /// Returns a transaction with the maximum number of outputs, of the kind with the most memory per

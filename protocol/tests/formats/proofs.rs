@@ -1,6 +1,6 @@
 //! Tests of the proof of lock in a re-proposal (R-16, B-2).
 
-use crate::samples::{GENESIS, compact_block, key, validator_keys, validators};
+use crate::formats::samples::{GENESIS, compact_block, key, validator_keys, validators};
 use timecoin_protocol::block::{BlockPhase, BlockVote, CommitSignature, Proposal};
 use timecoin_protocol::keys::verify;
 use timecoin_protocol::validator::{Round, ValidatorIndex};

@@ -1,7 +1,7 @@
 //! Checks signed bytes and message layouts against values written out from the specification, to
 //! catch errors in derived encodings.
 
-use crate::samples::{GENESIS, key, payment, vote_batch};
+use crate::formats::samples::{GENESIS, key, payment, vote_batch};
 use std::sync::Arc;
 use timecoin_protocol::bitmap::Bitmap;
 use timecoin_protocol::block::{CommittedBlock, Evidence};
@@ -64,19 +64,22 @@ fn a_batch_has_one_to_512_votes_and_none_twice_f_2() {
 
 #[test]
 fn a_block_vote_signs_epoch_height_round_phase_and_block_b_3() {
-    assert_eq!(signature(&crate::samples::nil_prevote()).digest, digest(Domain::BlockVote, &[&[1, 5, 2, 0, 0]]));
     assert_eq!(
-        signature(&crate::samples::precommit()).digest,
+        signature(&crate::formats::samples::nil_prevote()).digest,
+        digest(Domain::BlockVote, &[&[1, 5, 2, 0, 0]])
+    );
+    assert_eq!(
+        signature(&crate::formats::samples::precommit()).digest,
         digest(Domain::BlockVote, &[&[1, 5, 2, 1, 1], &[0xb5; 32]])
     );
 }
 
 #[test]
 fn a_proposal_signs_epoch_height_rounds_and_block_b_2() {
-    let hash = crate::samples::block().header.hash().0;
-    let first = signature(&crate::samples::proposal(0, None));
+    let hash = crate::formats::samples::block().header.hash().0;
+    let first = signature(&crate::formats::samples::proposal(0, None));
     assert_eq!(first.digest, digest(Domain::Proposal, &[&[1, 5, 0, 0], &hash]));
-    let again = signature(&crate::samples::proposal(3, Some(Round(1))));
+    let again = signature(&crate::formats::samples::proposal(3, Some(Round(1))));
     assert_eq!(again.digest, digest(Domain::Proposal, &[&[1, 5, 3, 1, 1], &hash]));
 }
 
@@ -85,7 +88,7 @@ fn an_announcement_signs_peer_addresses_and_time_n_4() {
     let addresses = [2, 8, 4, 127, 0, 0, 1, 6, 0x1f, 0x90, 0];
     let time = [&[0xfd][..], &1_767_225_600_000_u64.to_le_bytes()].concat();
     let payload: [&[u8]; 3] = [&[4, 0x00, 0x24, 8, 1], &addresses, &time];
-    assert_eq!(signature(&crate::samples::announcement()).digest, digest(Domain::Announcement, &payload));
+    assert_eq!(signature(&crate::formats::samples::announcement()).digest, digest(Domain::Announcement, &payload));
 }
 
 #[test]
@@ -120,12 +123,12 @@ fn gossip_is_laid_out_as_in_n_2_and_n_3() {
     let batch = vote_batch(Phase::Commit, &key(11));
     assert_eq!(encode(&Vote::Finality(Arc::new(batch.clone()))), [vec![0], encode(&batch)].concat());
     assert_eq!(
-        encode(&Vote::Block(crate::samples::precommit())),
-        [vec![1], encode(&crate::samples::precommit())].concat()
+        encode(&Vote::Block(crate::formats::samples::precommit())),
+        [vec![1], encode(&crate::formats::samples::precommit())].concat()
     );
-    let seal = crate::samples::seal(&key(11));
+    let seal = crate::formats::samples::seal(&key(11));
     assert_eq!(encode(&Vote::Seal(seal.clone())), [vec![2], encode(&seal)].concat());
-    let evidence = crate::samples::evidence()[0].clone();
+    let evidence = crate::formats::samples::evidence()[0].clone();
     assert_eq!(encode(&Vote::Evidence(Arc::new(evidence.clone()))), [vec![3], encode(&evidence)].concat());
     let transactions = vec![payment(), payment()];
     let expected = [vec![2], encode(&payment()), encode(&payment()), vec![7]].concat();
@@ -137,13 +140,16 @@ fn gossip_is_laid_out_as_in_n_2_and_n_3() {
 fn a_status_response_stands_for_all_its_signatures_n_7() {
     let response = timecoin_protocol::wire::StatusResponse {
         tip: Height(4),
-        hash: crate::samples::block().header.parent,
+        hash: crate::formats::samples::block().header.parent,
         epoch: Epoch(1),
-        proposals: vec![crate::samples::proposal(0, None), crate::samples::proposal(3, Some(Round(1)))],
-        votes: vec![crate::samples::nil_prevote(), crate::samples::precommit()],
-        seals: vec![crate::samples::seal(&key(11))],
-        evidence: vec![crate::samples::evidence()[5].clone()],
-        batches: vec![crate::samples::vote_batch(Phase::Commit, &key(11)).into()],
+        proposals: vec![
+            crate::formats::samples::proposal(0, None),
+            crate::formats::samples::proposal(3, Some(Round(1))),
+        ],
+        votes: vec![crate::formats::samples::nil_prevote(), crate::formats::samples::precommit()],
+        seals: vec![crate::formats::samples::seal(&key(11))],
+        evidence: vec![crate::formats::samples::evidence()[5].clone()],
+        batches: vec![crate::formats::samples::vote_batch(Phase::Commit, &key(11)).into()],
     };
     let mut checks = Vec::new();
     Response::Status(response.clone()).signature_checks(&GENESIS, &mut checks);
@@ -163,9 +169,9 @@ fn a_status_response_stands_for_all_its_signatures_n_7() {
 /// A node that fetches a block verifies its evidence.
 #[test]
 fn a_block_stands_for_the_signatures_of_its_evidence_x_6() {
-    let block = crate::samples::closing_block();
+    let block = crate::formats::samples::closing_block();
     let (evidence, transactions) = (block.closing.evidence[0].clone(), block.transactions.clone());
-    let commit = crate::samples::commit(block.header.hash());
+    let commit = crate::formats::samples::commit(block.header.hash());
     let mut checks = Vec::new();
     CommittedBlock { block, commit }.signature_checks(&GENESIS, &mut checks);
     let mut expected = Vec::new();
@@ -176,7 +182,7 @@ fn a_block_stands_for_the_signatures_of_its_evidence_x_6() {
 
 #[test]
 fn evidence_is_laid_out_as_in_x_1() {
-    let all = crate::samples::evidence();
+    let all = crate::formats::samples::evidence();
     let voter = key(13).public().0.to_vec();
     let Evidence::BlockVotes(votes) = &all[0] else { panic!("two prevotes") };
     let [left, right] = votes.sides.map(|side| side.signature.0.to_vec());
@@ -186,7 +192,7 @@ fn evidence_is_laid_out_as_in_x_1() {
 
     let Evidence::Proposals(proposals) = &all[2] else { panic!("two proposals") };
     let [left, right] = proposals.sides.map(|side| side.signature.0.to_vec());
-    let block = crate::samples::block().header.hash().0.to_vec();
+    let block = crate::formats::samples::block().header.hash().0.to_vec();
     let head = [vec![1], voter.clone(), vec![1, 5, 3]].concat();
     let sides = [vec![0], block.clone(), left, vec![1, 1], block, right].concat();
     assert_eq!(encode(&all[2]), [head, sides].concat());

@@ -1,6 +1,8 @@
 //! One test for each rule of a block (`SPEC.md` B-4, B-6, B-7, B-9) and each way to break it.
 
-use crate::support::{COIN, Chain, FEE, first_output, key, pay, refusal_of_third, rewards, sealing, seals, third};
+use crate::ledger::support::{
+    COIN, Chain, FEE, first_output, key, pay, refusal_of_third, rewards, sealing, seals, third,
+};
 use std::sync::Arc;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -24,11 +26,14 @@ fn a_block_moves_money_and_rewards_the_validators() {
     assert_eq!(delta.fees.units(), FEE);
     assert_eq!(delta.spent.len(), 1);
     assert_eq!(delta.created.len(), 1);
-    assert_eq!((delta.state.rewards.len(), delta.state.rewards_due().units()), (3, crate::support::REWARD + FEE));
+    assert_eq!(
+        (delta.state.rewards.len(), delta.state.rewards_due().units()),
+        (3, crate::ledger::support::REWARD + FEE)
+    );
     let paid = OutPoint { txid: payment.txid(), index: 0 };
     assert_eq!(chain.utxos[&paid], Utxo { output: pay(1, COIN - FEE), height: 1, coinbase: false });
     assert_eq!(chain.state.utxo_count, count);
-    assert_eq!(chain.state.supply.units(), before.units() + crate::support::REWARD);
+    assert_eq!(chain.state.supply.units(), before.units() + crate::ledger::support::REWARD);
     assert_eq!(chain.state.supply, chain.total());
     assert_eq!(chain.state.utxo_set, chain.utxo_set_from_scratch());
 }
@@ -91,7 +96,7 @@ fn an_invalid_transaction_makes_a_block_invalid() {
     let (mut block, _) = chain.build(&[]);
     let theft = chain.sign(&[chain.coin(0)], &[pay(1, COIN - FEE)], &[&key(1)]);
     block.transactions.push(theft.clone());
-    let error = TransactionError::SignerMissing { input: 0, owner: crate::support::owner(0) };
+    let error = TransactionError::SignerMissing { input: 0, owner: crate::ledger::support::owner(0) };
     assert_eq!(chain.judge(&block), Err(BlockError::Transaction { txid: theft.txid(), error }));
 }
 

@@ -1,6 +1,6 @@
 //! Tests of bonding and unbonding (`SPEC.md` L-7…L-9).
 
-use crate::support::{
+use crate::ledger::support::{
     BOND, COIN, Chain, FEE, UNBONDING_BLOCKS, bond, first_output, key, pay, unbonding, validator_key,
 };
 use timecoin_protocol::bounds::{BOND_UNITS_MIN, UNBONDING_UNITS_MIN};

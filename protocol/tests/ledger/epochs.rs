@@ -1,6 +1,6 @@
 //! Tests of closing an epoch and choosing the next validator sets (B-5, B-6, E-1, E-5, E-6).
 
-use crate::support::{
+use crate::ledger::support::{
     BOND, Chain, FEE, VALIDATORS, bond, genesis, key, next_epoch, sealing, seals, short_epochs, unbonding,
     validator_key,
 };

@@ -1,6 +1,6 @@
 //! Tests of evidence in closing blocks, and of the removal of offenders (X-6, X-7, E-6).
 
-use crate::support::{
+use crate::ledger::support::{
     BOND, Chain, FEE, REWARD, UNBONDING_BLOCKS, VALIDATORS, first_output, genesis, key, pay, unbonding, validator_key,
 };
 use std::sync::Arc;

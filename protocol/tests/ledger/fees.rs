@@ -1,6 +1,6 @@
 //! Tests of the minimum fee rate, which tracks block usage (`SPEC.md` L-5, L-11).
 
-use crate::support::{COIN, Chain, key, next_epoch, pay, seals, short_epochs};
+use crate::ledger::support::{COIN, Chain, key, next_epoch, pay, seals, short_epochs};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::{BLOCK_TRANSACTIONS_MAX, BUSY_BLOCK_BYTES, CALM_BLOCK_BYTES};
 use timecoin_protocol::codec::encode;

@@ -1,6 +1,6 @@
 //! Tests of the genesis description (`SPEC.md` G-1…G-3).
 
-use crate::support::{BOND, Chain, bond, genesis, pay, unbonding, validator_key};
+use crate::ledger::support::{BOND, Chain, bond, genesis, pay, unbonding, validator_key};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::bounds::{BOND_UNITS_MIN, DUST_UNITS};
 use timecoin_protocol::codec::{decode, encode};

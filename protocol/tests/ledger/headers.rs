@@ -1,6 +1,6 @@
 //! Rules for the header of a block (`SPEC.md` B-5 to B-8), and each way to break them.
 
-use crate::support::{Chain, key, refusal_of_third, sealing, seals, third};
+use crate::ledger::support::{Chain, key, refusal_of_third, sealing, seals, third};
 use timecoin_protocol::block::Block;
 use timecoin_protocol::hash::{BlockHash, Hash, MerkleRoot};
 use timecoin_protocol::ledger::BlockError;

@@ -1,6 +1,6 @@
 //! Tests of verifying a UTXO set part by part, from untrusted peers (`SPEC.md` H-4).
 
-use crate::support::{COINS, Chain, pay, utxo_set_of};
+use crate::ledger::support::{COINS, Chain, pay, utxo_set_of};
 use timecoin_protocol::hash::{Domain, Hash, Txid, hash_of};
 use timecoin_protocol::transaction::{OutPoint, Utxo};
 

@@ -1,7 +1,7 @@
 //! Property tests with random blocks of valid and invalid transactions
 //! (`SPEC.md` H-4, L-3, L-9, B-6, B-7, B-9).
 
-use crate::support::{
+use crate::ledger::support::{
     COINS, Chain, FEE, REWARD, UNBONDING_BLOCKS, VALIDATORS, bond, key, owner, pay, rewards, seals, short_epochs,
     unbonding, utxo_set_of, validator_key,
 };
@@ -89,7 +89,7 @@ fn follow(plan: &Plan, chain: &Chain, purse: &Purse) -> Option<Transaction> {
     let each = (sum - FEE) / payees.len() as u64;
     let make = |n: &u8| leaving.map_or_else(|| pay(*n, each), |validator| unbonding(*n, validator, each));
     let mut outputs: Vec<Output> = payees.iter().map(make).collect();
-    if !plan.bonds && each > crate::support::BOND {
+    if !plan.bonds && each > crate::ledger::support::BOND {
         let validator = validator_key(plan.outputs[0]);
         outputs[0] = bond(plan.outputs[0], validator.public(), each);
         keys.push(validator);
@@ -212,11 +212,11 @@ proptest! {
         later in 0..1_000_u64,
     ) {
         let mut chain = Chain::new();
-        let (input, to) = (chain.bond(0), pay(1, crate::support::BOND - FEE));
+        let (input, to) = (chain.bond(0), pay(1, crate::ledger::support::BOND - FEE));
         let (lock, to) = match kind {
             0 => (Lock::Address(owner(100)), to),
             1 => (unbonding(100, 0, 0).lock, to),
-            _ => (chain.utxos[&input].output.lock, unbonding(1, 0, crate::support::BOND - FEE)),
+            _ => (chain.utxos[&input].output.lock, unbonding(1, 0, crate::ledger::support::BOND - FEE)),
         };
         let transaction = chain.sign(&[input], &[to], &[&key(100)]);
         let entry = chain.utxos.get_mut(&input).unwrap();

@@ -1,8 +1,8 @@
 //! Tests of receipts on a chain with changing validators (T-7, T-8), also exported as
 //! `tests/vectors/receipts.json`.
 
-use crate::support::{COIN, FEE, validator_key};
-use crate::trust::{History, changing};
+use crate::ledger::support::{COIN, FEE, validator_key};
+use crate::ledger::trust::{History, changing};
 use serde_json::{Map, Value};
 use std::path::Path;
 use timecoin_protocol::address::NetworkKind;

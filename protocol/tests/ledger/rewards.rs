@@ -1,6 +1,6 @@
 //! Tests of rewards (`SPEC.md` B-6) and of deriving validators from bonds (V-5).
 
-use crate::support::{
+use crate::ledger::support::{
     BOND, Chain, FEE, REWARD, bond, key, next_epoch, owner, pay, rewards, sealing, seals, short_epochs, validator_key,
 };
 use std::sync::Arc;
@@ -75,7 +75,7 @@ fn a_commit_in_any_order_or_with_strangers_rewards_each_sharer_once() {
 /// Covers block rewards (B-6).
 #[test]
 fn parts_are_rounded_down_and_the_rest_is_not_minted() {
-    let mut genesis = crate::support::genesis();
+    let mut genesis = crate::ledger::support::genesis();
     genesis.params.block_reward_units = 10_001;
     genesis.outputs.retain(|output| !matches!(output.lock, Lock::Bond { .. }));
     genesis.outputs.extend((0..3).map(|n| bond(100 + n, validator_key(n).public(), BOND)));
@@ -119,7 +119,7 @@ fn dust_stays_due_until_a_later_epoch() {
 /// Covers block rewards (B-6).
 #[test]
 fn a_block_with_nothing_to_share_rewards_nobody() {
-    let mut genesis = crate::support::genesis();
+    let mut genesis = crate::ledger::support::genesis();
     genesis.params.block_reward_units = 0;
     let mut chain = Chain::of(genesis);
     let before = chain.state.supply;
@@ -132,7 +132,7 @@ fn a_block_with_nothing_to_share_rewards_nobody() {
 /// Covers block rewards (B-6).
 #[test]
 fn the_supply_never_overflows() {
-    let mut genesis = crate::support::genesis();
+    let mut genesis = crate::ledger::support::genesis();
     let room = 600;
     let rest = u64::MAX - room - genesis.supply().unwrap().units();
     genesis.outputs.push(pay(0, rest));
@@ -212,7 +212,7 @@ fn unbonding_collateral_has_no_vote() {
     let validator = key(0).public();
     let set = validators_from_bonds([
         entry(0, bond(0, validator, BOND)),
-        entry(1, crate::support::unbonding(0, 0, 5 * BOND)),
+        entry(1, crate::ledger::support::unbonding(0, 0, 5 * BOND)),
     ]);
     assert_eq!(set.total(), Weight(BOND));
 }

@@ -1,6 +1,6 @@
 //! Blocks that change the rules (`SPEC.md` U-2, U-3, U-6).
 
-use crate::support::{Chain, genesis, key, sealing, seals, short_epochs};
+use crate::ledger::support::{Chain, genesis, key, sealing, seals, short_epochs};
 use timecoin_protocol::block::Block;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::ledger::{BlockDelta, BlockError, ChainState};

@@ -1,6 +1,6 @@
 //! One test for each rule of a single transaction (`SPEC.md` L-1…L-6) and each way to break it.
 
-use crate::support::{COIN, Chain, FEE, key, owner, pay};
+use crate::ledger::support::{COIN, Chain, FEE, key, owner, pay};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::{
     DUST_UNITS, INPUTS_MAX, MEMO_BYTES_MAX, OUTPUTS_MAX, PRICED_BYTES_MIN, TRANSACTION_BYTES_MAX,

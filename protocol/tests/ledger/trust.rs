@@ -1,6 +1,6 @@
 //! Tests of light clients on a chain with changing validators (T-1, T-5, T-6).
 
-use crate::support::{BOND, Chain, FEE, VALIDATORS, bond, key, seals, short_epochs, unbonding, validator_key};
+use crate::ledger::support::{BOND, Chain, FEE, VALIDATORS, bond, key, seals, short_epochs, unbonding, validator_key};
 use std::sync::Arc;
 use timecoin_protocol::block::{BlockPhase, BlockVote, Commit, CommitError, CommitSignature, Header};
 use timecoin_protocol::finality::{Certificate, CertificateError};

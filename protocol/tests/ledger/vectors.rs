@@ -1,7 +1,7 @@
 //! Golden vectors for the ledger (`SPEC.md` H-4, G-1, L-1, B-6 to B-8). Other implementations and
 //! later versions must reproduce them, as one in another language has.
 
-use crate::support::{BOND, COIN, Chain, FEE, key, pay, seals, short_epochs, unbonding};
+use crate::ledger::support::{BOND, COIN, Chain, FEE, key, pay, seals, short_epochs, unbonding};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;

@@ -1,6 +1,6 @@
 //! Voting weight that follows presence, and seats (`SPEC.md` V-6 to V-8, E-6).
 
-use crate::support::{BOND, Chain, FEE, bond, key, pay};
+use crate::ledger::support::{BOND, Chain, FEE, bond, key, pay};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
@@ -307,5 +307,5 @@ fn the_golden_vectors_of_rule_set_3_hold() {
             lines.push(format!("block {} state {}", state.height, hex::encode(encode(&state.carried()))));
         }
     }
-    crate::vectors::check_against("weights.txt", &lines);
+    crate::ledger::vectors::check_against("weights.txt", &lines);
 }

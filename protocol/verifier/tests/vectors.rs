@@ -1,9 +1,6 @@
 //! Tests the verifier against `protocol/tests/vectors/receipts.json`.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic)]
 
-#[path = "../../../node/tests/process_support/skipping.rs"]
-mod skipping;
-
 use serde_json::{Map, Value};
 use timecoin_verifier::answer;
 
@@ -37,7 +34,7 @@ fn a_receipt_of_a_network_that_the_reader_does_not_know_proves_nothing() {
 #[test]
 fn the_module_in_the_repository_gives_the_same_answers_in_javascript() {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors.mjs");
-    if !skipping::is_installed("node") {
+    if !timecoin_harness::is_installed("node") {
         return;
     }
     let ran = std::process::Command::new("node").arg(script).output().unwrap();

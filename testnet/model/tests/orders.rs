@@ -2,6 +2,7 @@
 //! differ, the first one found stands for both, and the count depends on the order.
 
 use std::time::Duration;
+use timecoin_harness::heavy;
 use timecoin_model::agreement::{self, Agreeing};
 use timecoin_model::check::{Limits, Order, Outcome, check_in};
 use timecoin_model::losing::Losing;
@@ -13,8 +14,11 @@ use timecoin_model::weights::Weighing;
 const LIMITS: Limits = Limits { threads: 1, time: Duration::from_secs(600), until_broken: false };
 
 /// Asserts that both orders find the same, and returns the outcome.
-fn same_in_both_orders(check: impl Fn(Order) -> Outcome) -> Outcome {
-    let (wide, deep) = (check(Order::BreadthFirst), check(Order::DepthFirst));
+fn same_in_both_orders(check: impl Fn(Order) -> Outcome + Sync) -> Outcome {
+    let (wide, deep) = std::thread::scope(|scope| {
+        let deep = scope.spawn(|| check(Order::DepthFirst));
+        (check(Order::BreadthFirst), deep.join().unwrap())
+    });
     assert!(wide.exhaustive && deep.exhaustive && wide.broken.is_empty() && deep.broken.is_empty(), "{wide}{deep}");
     assert_eq!((wide.states, wide.local_states), (deep.states, deep.local_states), "{wide}{deep}");
     wide
@@ -22,6 +26,7 @@ fn same_in_both_orders(check: impl Fn(Order) -> Outcome) -> Outcome {
 
 #[test]
 fn agreement_has_the_same_states_in_both_orders() {
+    let _turn = heavy();
     let bounds = agreement::Bounds { weights: [1; 4], byzantine_turn: 0, rounds: 0, crashes: 1, noise: false };
     same_in_both_orders(|order| check_in(order, Agreeing::new(bounds), LIMITS));
 }
@@ -29,6 +34,7 @@ fn agreement_has_the_same_states_in_both_orders() {
 /// The composed search fixes its local states beforehand, so only the plain one can differ.
 #[test]
 fn payments_have_the_same_states_in_both_orders() {
+    let _turn = heavy();
     let bounds = paying::Bounds {
         begin: Begin::Genesis,
         payments: 2,
@@ -46,18 +52,21 @@ fn payments_have_the_same_states_in_both_orders() {
 /// Regression test: the fingerprint lacked the clock, the votes and the journal.
 #[test]
 fn old_and_new_programs_agree_across_a_change_of_the_rules_u_3_u_5() {
+    let _turn = heavy();
     let outcome = same_in_both_orders(|order| check_in(order, Upgrading::new(false), LIMITS));
     assert!(outcome.is_proof(), "{outcome}");
 }
 
 #[test]
 fn lost_blocks_and_stale_exports_never_make_a_validator_contradict_itself_d_16() {
+    let _turn = heavy();
     let outcome = same_in_both_orders(|order| check_in(order, Losing::default(), LIMITS));
     assert!(outcome.is_proof(), "{outcome}");
 }
 
 #[test]
 fn weight_follows_presence_in_steps_and_no_set_is_left_to_seats_v_6_v_7() {
+    let _turn = heavy();
     let outcome = same_in_both_orders(|order| check_in(order, Weighing::new(1), LIMITS));
     assert!(outcome.is_proof(), "{outcome}");
 }

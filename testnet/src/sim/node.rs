@@ -141,7 +141,7 @@ impl Node {
         let disk = Disk::default();
         // A new key comes with a complete history (D-16).
         let founded = create_history_on(disk.files().journal, key.public()).is_ok();
-        debug_assert!(founded, "the disk is new");
+        assert!(founded, "the disk is new");
         let config = Config { genesis, key: Some(key), tuning: Tuning::default(), past: Past::default(), seed };
         Self {
             config,

@@ -1,12 +1,12 @@
 //! The cluster of `docker/cluster.yaml`, with a unique name and address.
 
-use crate::engine::{build, copy_files, run, unique_name_and_address};
-use crate::support::PATIENCE;
+use crate::containers::engine::{build, copy_files, run, unique_name_and_address};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use timecoin_harness::PATIENCE;
 use timecoin_node::wallet::Phrase;
 use timecoin_testnet::chaos::{Doors, complaints, greatest_height};
 use timecoin_testnet::endpoints::{Account, Endpoints};

@@ -1,8 +1,8 @@
 //! Command-line access to the local container engine.
 
-use crate::support::output;
 use std::path::Path;
 use std::process::Command;
+use timecoin_harness::output;
 
 /// Packs the programs in `programs` into an image, with the builder that needs no plugin.
 pub fn build(programs: &Path, tag: &str) {

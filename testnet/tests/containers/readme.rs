@@ -4,12 +4,13 @@
 //! this machine's own containers alone. The image exists beforehand; `.ci/long image` builds it from
 //! source.
 
-use crate::engine::{build, copy_files, edit, run, unique_name_and_address};
-use crate::stand_ins::StandIns;
-use crate::support::{output, timed};
-use crate::terminal::{at_terminal, attend};
+use crate::containers::engine::{build, copy_files, edit, run, unique_name_and_address};
+use crate::containers::stand_ins::StandIns;
+use crate::containers::terminal::{at_terminal, attend};
+use crate::support::timed;
 use std::path::Path;
 use std::process::Command;
+use timecoin_harness::output;
 
 const PAGE: &str = include_str!("../../../docker/README.md");
 

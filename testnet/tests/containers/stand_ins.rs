@@ -3,10 +3,10 @@
 //! Prometheus and Alertmanager are the real programs, from Debian's packages, with the user and the
 //! directories of the official images. The stand-in for Grafana only sleeps.
 
-use crate::engine::{edit, run};
-use crate::support::output;
+use crate::containers::engine::{edit, run};
 use std::path::Path;
 use std::process::Command;
+use timecoin_harness::output;
 
 /// Imports the program `$2` as the image `$1`, with the volume `$3` and the Dockerfile line `$4`.
 const IMPORT: &str = r#"

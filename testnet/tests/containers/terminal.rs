@@ -1,10 +1,10 @@
 //! A shell script at a terminal, whose user types passphrases and Ctrl-C.
 
-use crate::support::PATIENCE;
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Instant;
+use timecoin_harness::PATIENCE;
 
 /// Text that a command shows, and the user's answer.
 const ANSWERS: [(&str, &str); 3] =

@@ -1,10 +1,10 @@
 //! Alerts, their explanations and their tests.
 
-use crate::dashboards::directory;
-use crate::prometheus::has_prometheus;
-use crate::support::output;
+use crate::monitoring::dashboards::directory;
+use crate::monitoring::prometheus::has_prometheus;
 use std::fs::read_to_string;
 use std::process::Command;
+use timecoin_harness::output;
 
 fn read(name: &str) -> String {
     read_to_string(directory().join(name)).unwrap()

@@ -1,10 +1,10 @@
 //! Panels in situations that take hours or older releases, from made-up series.
 
-use crate::dashboards::{as_sent, queries_of};
-use crate::prometheus::has_prometheus;
-use crate::support::output;
+use crate::monitoring::dashboards::{as_sent, queries_of};
+use crate::monitoring::prometheus::has_prometheus;
 use serde_json::{Value, json};
 use std::process::Command;
+use timecoin_harness::output;
 
 /// The values of a series, one a minute, for ten hours.
 const ALWAYS_0: &str = "0x600";

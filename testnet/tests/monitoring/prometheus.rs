@@ -1,14 +1,11 @@
 //! A real Prometheus that watches a cluster.
 
-use crate::dashboards::directory;
-use crate::support::skipping::is_installed;
-use crate::support::{PATIENCE, Process};
+use crate::monitoring::dashboards::directory;
 use serde_json::Value;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
+use timecoin_harness::{Process, http, is_installed, poll};
 use timecoin_testnet::endpoints::Endpoints;
 
 /// Returns whether Prometheus and `promtool` are installed, and skips the test if not.
@@ -93,16 +90,11 @@ impl Prometheus {
 
     /// Waits until a query has a value.
     pub fn await_value(&self, query: &str, expected: f64) {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
+        poll(|| {
             let value =
                 if get(&self.address, "/-/ready").contains("is Ready") { self.value(query, now()) } else { None };
-            if value == Some(expected) {
-                return;
-            }
-            assert!(Instant::now() < deadline, "{query}: {value:?}, not {expected}");
-            std::thread::sleep(Duration::from_millis(200));
-        }
+            (value == Some(expected)).then_some(()).ok_or(format!("{query}: {value:?}, not {expected}"))
+        });
     }
 }
 
@@ -118,11 +110,7 @@ pub fn metrics(url: &str) -> String {
 
 /// Sends one HTTP/1.0 request and reads until the connection closes.
 fn get(host: &str, path: &str) -> String {
-    let mut stream = TcpStream::connect(host).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    write!(stream, "GET {path} HTTP/1.0\r\nHost: {host}\r\n\r\n").unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
+    let answer = http::ask(host, &format!("GET {path} HTTP/1.0\r\nHost: {host}\r\n\r\n")).unwrap();
     answer.split_once("\r\n\r\n").unwrap().1.to_owned()
 }
 

@@ -1,6 +1,7 @@
 //! An archive node among peers that have removed their old blocks.
 
-use crate::operating::{NetworkDirectory, Node, http, until};
+use timecoin_harness::http::fetch;
+use timecoin_harness::{NetworkDirectory, Node, until};
 
 /// Regression test: the node stayed at block 0 and said that it was catching up.
 #[test]
@@ -15,7 +16,7 @@ fn an_archive_node_with_only_pruned_peers_says_why_and_both_remedies_work() {
     let mut timed = network.timed("pruned");
     timed.arg("--set=node.keep_epochs=12");
     let pruned = validator.join(timed);
-    let first_block = |node: &Node| http(&node.ready["web"], "GET /block/1 HTTP/1.0");
+    let first_block = |node: &Node| fetch(&node.ready["web"], "GET /block/1 HTTP/1.0");
     until("pruning", || first_block(&pruned).contains("only later blocks"));
     validator.stop("-TERM");
 

@@ -1,10 +1,10 @@
 //! The age of the last block, across restarts and changes of the date.
 #![cfg(target_os = "linux")]
 
-use crate::operating::{NetworkDirectory, Node, until};
-use crate::support::{command, run};
+use super::{key_of, missing};
 use std::io::Write;
 use std::process::Command;
+use timecoin_harness::{NetworkDirectory, Node, command, run, until};
 
 const HOUR_SECONDS: i64 = 3_600;
 
@@ -41,11 +41,11 @@ fn block_age(node: &Node) -> f64 {
 
 /// Asserts that the tip passes at every look during the next ten blocks.
 fn stays_fresh(node: &Node) {
-    let target = node.metric("timecoin_block_height") + 10;
+    let target = node.height() + 10;
     until("ten blocks", || {
         let health = node.get("/healthz?verbose");
         assert!(health.contains("[+] tip: ") && block_age(node) < 60.0, "{health}");
-        node.metric("timecoin_block_height") >= target
+        node.height() >= target
     });
 }
 
@@ -53,13 +53,13 @@ fn stays_fresh(node: &Node) {
 #[test]
 fn a_restart_hides_no_halt_and_the_validator_that_does_not_vote_is_named() {
     let network = NetworkDirectory::new(2);
-    let (date, key) = (Date::of(&network), network.key("node-2"));
+    let (date, key) = (Date::of(&network), key_of(&network, "node-2"));
     let first = Node::start(&mut date.timed("node-1"));
     let second = first.join(date.timed("node-2"));
     first.await_blocks(2);
     second.stop("-TERM");
-    until("a missing validator", || !first.missing().is_empty());
-    assert_eq!(first.missing(), [(key.clone(), key[..12].to_owned())]);
+    until("a missing validator", || !missing(&first).is_empty());
+    assert_eq!(missing(&first), [(key.clone(), key[..12].to_owned())]);
     assert!(!first.await_health("[!] quorum").contains("margin"));
     first.stop("-TERM");
 
@@ -73,7 +73,7 @@ fn a_restart_hides_no_halt_and_the_validator_that_does_not_vote_is_named() {
     let health =
         first.await_health(&format!("too few validators sign (RECOVERY.md); online, but not voting: {}\n", &key[..12]));
     assert!(health.contains("[+] quorum: 100 %") && !first.is_ready(), "{health}");
-    assert_eq!(first.missing(), [(key.clone(), key[..12].to_owned())]);
+    assert_eq!(missing(&first), [(key.clone(), key[..12].to_owned())]);
 
     // The first blocks continue the old dates (B-12), and are new all the same.
     second.stop("-TERM");

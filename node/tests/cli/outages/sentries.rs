@@ -1,8 +1,8 @@
 //! A validator that is hidden behind its sentries (`SPEC.md` N-41), and reached through circuits (N-39).
 
-use crate::operating::{NetworkDirectory, Node, until};
-use crate::support::{command, run};
+use super::key_of;
 use serde_json::Value;
+use timecoin_harness::{NetworkDirectory, Node, command, run, until};
 
 /// Returns the result of an RPC method.
 fn call(network: &NetworkDirectory, name: &str, node: &Node, method: &str) -> Vec<Value> {
@@ -24,7 +24,7 @@ fn a_hidden_validator_votes_through_either_sentry_and_its_address_stays_unknown_
     let mut healthcheck = command(env!("CARGO_BIN_EXE_timed"));
     let metrics = public.ready["metrics"].as_str().unwrap().split('/').nth(2).unwrap();
     healthcheck.args(["healthcheck", "--verbose"]).env("TIMED_METRICS__LISTEN", metrics);
-    let missing = format!("; not connected: validators {}\n", &network.key("node-2")[..12]);
+    let missing = format!("; not connected: validators {}\n", &key_of(&network, "node-2")[..12]);
     until("the missing validator", || run(healthcheck.current_dir(network.path("node-1"))).out.contains(&missing));
     let mut sentries = Vec::from(["sentry-1", "sentry-2"].map(|name| public.join(network.timed(name))));
     let mut timed = network.timed("node-2");
@@ -54,7 +54,7 @@ fn a_hidden_validator_votes_through_either_sentry_and_its_address_stays_unknown_
     // A stranger that knows the address is refused.
     let stranger = hidden.join(network.timed("stranger"));
     stranger.await_health("hangs up; it may be full, or accept only its reserved peers");
-    assert_eq!(stranger.metric("timecoin_block_height"), 0);
+    assert_eq!(stranger.height(), 0);
 
     let used = sentries.iter().position(|sentry| first_route.contains(sentry.ready["peer_id"].as_str().unwrap()));
     sentries.remove(used.unwrap()).stop("-TERM");

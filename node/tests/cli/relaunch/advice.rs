@@ -3,7 +3,7 @@
 use super::stopped::Stopped;
 use crate::page::section;
 use crate::remedies::site::command_in;
-use crate::support::Process;
+use timecoin_harness::Process;
 use timecoin_node::config::read_genesis;
 
 /// The address of the stored wallet, which the stored watcher follows.

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
+use timecoin_harness::heavy;
 use timecoin_node::config::GenesisFile;
 use timecoin_node::store::{HistoryAt, Opened, Store};
 use timecoin_node::wallet::read_key;
@@ -80,6 +81,7 @@ fn fill(directory: &Path, outputs: usize, owners: usize) -> ChainState {
 /// Relaunches a network with `outputs` outputs of `owners` owners, one of them its validator.
 /// Returns the warnings of the build.
 fn relaunch(outputs: usize, owners: usize) -> String {
+    let _turn = heavy();
     let directory = tempfile::tempdir().unwrap();
     let mut reader = Reader::new(directory.path().to_owned());
     reader.run("timed init --dir my-node");

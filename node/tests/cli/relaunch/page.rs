@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 use timecoin_client::Client;
+use timecoin_harness::heavy;
 use timecoin_node::config::read_genesis;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::genesis::Genesis;
@@ -122,6 +123,7 @@ fn follow(operators: &mut [Reader], text: &str) {
 
 #[test]
 fn after_two_of_four_validators_are_destroyed_under_load_every_receipt_is_in_the_new_balances() {
+    let _turn = heavy();
     let (directory, runtime) = (tempfile::tempdir().unwrap(), Runtime::new().unwrap());
     let mut operators = launch(directory.path());
     let node = operators[0].home.join("my-node");

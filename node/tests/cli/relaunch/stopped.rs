@@ -2,9 +2,9 @@
 
 use super::coins;
 use crate::page::Reader;
-use crate::support::run;
 use std::path::PathBuf;
 use tempfile::TempDir;
+use timecoin_harness::run;
 use timecoin_node::config::{GenesisFile, read_genesis};
 use timecoin_node::wallet::read_key;
 use timecoin_protocol::address::{Owner, address_text};

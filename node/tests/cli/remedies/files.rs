@@ -1,7 +1,7 @@
 //! Files and directories that keep a node from starting.
 
 use super::site::{START, Site, command_in, word_after};
-use crate::support::{Process, is_installed, skip};
+use timecoin_harness::{Process, is_installed, skip};
 
 #[test]
 fn a_node_starts_once_its_files_are_as_the_message_says() {

@@ -3,6 +3,7 @@
 use super::site::{FUNDS, SHORT, Site, time};
 use crate::page::{Reader, section};
 use serde_json::Value;
+use timecoin_harness::poll;
 
 const PAGE: &str = include_str!("../../../KEYS.md");
 
@@ -18,15 +19,11 @@ fn no_step(_: &mut Reader, step: &str) {
 }
 
 /// Repeats a command of `time-cli` until `holds` accepts its result.
-fn until(reader: &mut Reader, words: &str, holds: impl Fn(&Value) -> bool) {
-    for _ in 0..1_200 {
+fn await_result(reader: &mut Reader, words: &str, holds: impl Fn(&Value) -> bool) {
+    poll(|| {
         reader.run(&format!("time-cli --json {words}"));
-        if holds(&reader.ran.json()) {
-            return;
-        }
-        std::thread::sleep(std::time::Duration::from_millis(100));
-    }
-    panic!("{words} still prints {}", reader.ran.out);
+        holds(&reader.ran.json()).then_some(()).ok_or(format!("{words} still prints {}", reader.ran.out))
+    });
 }
 
 #[test]
@@ -43,7 +40,7 @@ fn no_money_depends_on_a_leaked_validator_key_in_the_end() {
     let mut site = site();
     site.follow(section(PAGE, "A leaked validator key"), |reader, step| {
         assert_eq!(step, "unbonding time");
-        until(reader, "balance", |balance| balance["unbonding"] == 0);
+        await_result(reader, "balance", |balance| balance["unbonding"] == 0);
     });
     let outputs = site.ask("my-node", "listunspent \"$(time-cli address)\"");
     assert!(outputs.as_array().unwrap().iter().all(|output| output["lock"]["type"] == "address"), "{outputs}");
@@ -68,7 +65,7 @@ fn a_leaked_phrase_owns_nothing_in_the_end() {
         assert_eq!(step, "two epochs");
         reader.run("time-cli --keystore new-wallet.json address");
         let safe = reader.ran.out.trim().to_owned();
-        until(reader, "masternodestatus", |status| status["payout"] == safe);
+        await_result(reader, "masternodestatus", |status| status["payout"] == safe);
         // Epochs are so short here that the page's first payment may have taken all rewards.
         reader.run("time-cli --keystore new-wallet.json send \"$(time-cli address)\" 1");
     });

@@ -1,7 +1,7 @@
 //! Read-only mounts and mount points, as containers have them.
 
 use super::site::{LONG, START, Site, time, word_after};
-use crate::support::{Process, skip};
+use timecoin_harness::{Process, skip};
 use timecoin_testkit::{bond, devnet};
 
 /// Returns a site with the new validator `my-node`, unless this machine cannot mount.

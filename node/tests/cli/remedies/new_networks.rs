@@ -1,9 +1,9 @@
 //! Refusals of `timed init` and `timed dev`.
 
 use super::site::{Site, word_after};
-use crate::support::{Port, Process};
 use serde_json::Value;
 use std::net::TcpListener;
+use timecoin_harness::{Port, Process};
 
 const DEV: &str = "timed --json dev --metrics-port 0 --web-port 0 --block-time 200";
 const PHRASE: &str = "legal winner thank year wave sausage worth useful legal winner thank yellow";

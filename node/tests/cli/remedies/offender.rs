@@ -4,7 +4,7 @@ use super::site::{SHORT, Site, command_in, time, word_after};
 use libp2p::identity::Keypair;
 use prometheus_client::registry::Registry;
 use std::sync::Arc;
-use std::time::Duration;
+use timecoin_harness::soon;
 use timecoin_node::config::read_genesis;
 use timecoin_node::network::{self, Command, Event, NetworkConfig};
 use timecoin_node::wallet::read_key;
@@ -32,7 +32,7 @@ async fn accuse(site: &Site) {
     let commands = network.commands.clone();
     drop(network.run(move |event| drop(sender.send(event)), CancellationToken::new()));
     let ready = async { while !matches!(events.recv().await.unwrap(), Event::PeerReady(_)) {} };
-    tokio::time::timeout(Duration::from_secs(120), ready).await.unwrap();
+    soon("a ready peer", ready).await;
     let bundle = encode(&VoteBundle { votes: vec![Vote::Evidence(Arc::new(evidence))] });
     commands.send(Command::Publish(Topic::Votes, bundle)).await.unwrap();
     tokio::spawn(async move {

@@ -1,7 +1,7 @@
 //! Wallets that are missing, and payments that do not finish.
 
 use super::site::{LONG, Site, command_in, time, word_after};
-use crate::support::Process;
+use timecoin_harness::Process;
 
 const PAYEE: &str = "dtime1qr8fs9lhha2wensjh2fs6shayhssfm70kc9c8vla";
 

@@ -2,12 +2,10 @@
 
 use super::site::{Site, command_in, word_after};
 use crate::page::section;
-use crate::support::Port;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
-use std::io::Write;
-use std::net::TcpStream;
-use std::time::Duration;
+use timecoin_harness::socket::body as request;
+use timecoin_harness::{Port, block_on, http};
 
 const REFERENCE: &str = include_str!("../../../RPC.md");
 const CLI: &str = "time-cli --cookie my-node/data/rpc.cookie";
@@ -18,15 +16,9 @@ const PAGE: &str = "Host: localhost\r\nOrigin: https://wallet.example";
 fn post(site: &mut Site, headers: &str, body: &str) -> Value {
     let url = site.output("echo $TIME_CLI_RPC # my-node/config.toml");
     let password = BASE64_STANDARD.encode(site.output("cat my-node/data/rpc.cookie"));
-    let mut stream = TcpStream::connect(url.trim_start_matches("http://")).unwrap();
-    stream.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
     let rest = format!("Authorization: Basic {password}\r\nConnection: close\r\nContent-Length: {}", body.len());
-    stream.write_all(format!("POST / HTTP/1.1\r\n{headers}\r\n{rest}\r\n\r\n{body}").as_bytes()).unwrap();
-    serde_json::from_str(std::io::read_to_string(stream).unwrap().split_once("\r\n\r\n").unwrap().1).unwrap()
-}
-
-fn request(method: &str, params: Value) -> String {
-    json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string()
+    let request = format!("POST / HTTP/1.1\r\n{headers}\r\n{rest}\r\n\r\n{body}");
+    block_on(http::send(url.trim_start_matches("http://").parse().unwrap(), &request)).json()
 }
 
 fn hint(answer: &Value) -> &str {

@@ -70,7 +70,7 @@ fn the_example_for_watched_validators_can_be_pasted() {
 fn the_commands_for_a_release_accept_only_its_signed_files() {
     let mut site = Site::of(&[]);
     if site.attempt("command -v ssh-keygen sha256sum").out.lines().count() < 2 {
-        return crate::support::skip("ssh-keygen or sha256sum is not installed");
+        return timecoin_harness::skip("ssh-keygen or sha256sum is not installed");
     }
     let page = section(include_str!("../../../UPGRADES.md"), "Rolling upgrade");
     let script = page.split_once("```sh\n").unwrap().1.split_once("\n```").unwrap().0;

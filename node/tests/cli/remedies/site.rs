@@ -1,11 +1,10 @@
 //! A small network in one directory, and an operator who works on it.
 
 use crate::page::Reader;
-use crate::support::{Ran, run};
 use serde_json::Value;
 use std::ops::{Deref, DerefMut};
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use timecoin_harness::{Ran, poll, run};
 use timecoin_node::config::GenesisFile;
 use timecoin_node::wallet::{read_address, read_key};
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
@@ -14,7 +13,6 @@ use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::transaction::{Lock, Output};
 use timecoin_testkit::{bond, devnet};
 
-const PATIENCE: Duration = Duration::from_secs(120);
 /// Length of an epoch for tests that wait for its end.
 pub const SHORT: u64 = 10;
 /// Length of an epoch that outlasts a test.
@@ -187,15 +185,10 @@ impl Site {
 
     /// Repeats a script until `holds` accepts its output.
     pub fn until(&mut self, script: &str, holds: impl Fn(&str) -> bool) {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
+        poll(|| {
             let Ran { out, err, .. } = self.attempt(script);
-            if holds(out.trim_end()) {
-                return;
-            }
-            assert!(Instant::now() < deadline, "{script} still prints: {out}{err}");
-            std::thread::sleep(Duration::from_millis(100));
-        }
+            holds(out.trim_end()).then_some(()).ok_or(format!("{script} still prints: {out}{err}"))
+        });
     }
 
     /// Runs `time-cli` against a node, and returns its JSON result.

@@ -5,15 +5,16 @@
 
 use super::compare::differences;
 use crate::relaunch::stopped::Stopped;
-use crate::support::{PATIENCE, Process, command, text};
-use crate::wire::{Socket, exchange};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use timecoin_harness::socket::{FIN, Socket, TEXT};
+use timecoin_harness::{Node, PATIENCE, block_on, command, http, text};
 use timecoin_node::wallet::Phrase;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 /// Stands for the header with the cookie's password.
 pub const PASSWORD: &str = "$password";
@@ -61,16 +62,10 @@ impl Step {
     }
 }
 
-/// A running `timed`.
-struct Node {
-    process: Process,
-    ready: Value,
-}
-
 pub struct Player {
     program: PathBuf,
     nodes: Vec<Node>,
-    socket: Option<Socket<TcpStream>>,
+    socket: Option<Socket>,
     subscription: Value,
     /// Time to wait for a recorded answer. It is short after the first timeout, since the test has
     /// failed by then and only collects further differences.
@@ -117,11 +112,12 @@ impl Player {
                 return self.request(start, &headers.iter().map(String::as_str).collect::<Vec<_>>(), body);
             }
             Step::Connect(path) => {
-                self.socket = Some(Socket::open(self.connect(), path, &["Host: localhost", &self.password()]));
+                let stream = Box::new(self.connect());
+                self.socket = Some(block_on(Socket::upgrade(stream, path, "localhost", &[&self.password()])).unwrap());
             }
             Step::Send(body) => {
                 let body = body.replace(&format!("\"{SUBSCRIPTION}\""), &self.subscription.to_string());
-                self.socket.as_mut().unwrap().send(&body).unwrap();
+                block_on(self.socket.as_mut().unwrap().send(FIN | TEXT, body.as_bytes()));
                 return self.listen(step, recorded);
             }
             Step::Listen => return self.listen(step, recorded),
@@ -136,16 +132,11 @@ impl Player {
         timed.args(["--listen", "/ip4/127.0.0.1/tcp/0", "--rpc-listen", "127.0.0.1:0"]);
         // The release knows no later rule set, and would not announce one.
         timed.args(["--set", "consensus.rules_max=2"]);
-        let mut process = Process::start(timed.args(arguments));
-        let ready = serde_json::from_str(&process.line().expect("timed ended early")).unwrap();
-        self.nodes.push(Node { process, ready });
+        self.nodes.push(Node::start(timed.args(arguments)));
     }
 
     fn connect(&self) -> TcpStream {
-        let url = self.nodes[0].ready["rpc"].as_str().unwrap();
-        let stream = TcpStream::connect(url.trim_start_matches("http://")).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        stream
+        block_on(TcpStream::connect(self.nodes[0].rpc().trim_start_matches("http://"))).unwrap()
     }
 
     fn password(&self) -> String {
@@ -156,10 +147,11 @@ impl Player {
     fn request(&self, start: &str, headers: &[&str], body: &str) -> Value {
         let password = self.password();
         let headers: Vec<&str> = headers.iter().map(|line| if *line == PASSWORD { &password } else { *line }).collect();
-        let reply = exchange(self.connect(), start, &headers, body).unwrap();
+        let head = format!("{start} HTTP/1.1\r\n{}\r\nContent-Length: {}", headers.join("\r\n"), body.len());
+        let reply = block_on(http::exchange(&mut self.connect(), &format!("{head}\r\n\r\n{body}")));
         let kept = HEADERS.iter().filter_map(|name| Some(((*name).to_owned(), json!(reply.header(name)?))));
         // A body that is not JSON is prose or empty.
-        let body: Value = serde_json::from_slice(&reply.body).unwrap_or_default();
+        let body: Value = serde_json::from_str(&reply.body).unwrap_or_default();
         json!({"status": reply.status, "headers": kept.collect::<Map<_, _>>(), "body": body})
     }
 
@@ -193,9 +185,10 @@ impl Player {
     /// Reads as many messages as were recorded. The random id of a subscription is replaced.
     fn listen(&mut self, step: &Step, recorded: Option<&Value>) -> Value {
         let socket = self.socket.as_mut().unwrap();
-        socket.stream().set_read_timeout(Some(recorded.map_or(QUIET, |_| self.patience))).unwrap();
+        let limit = recorded.map_or(QUIET, |_| self.patience);
+        let mut receive = async || serde_json::from_slice(&timeout(limit, socket.receive(TEXT)).await.ok()?.ok()?).ok();
         let count = recorded.map_or(usize::MAX, |messages| messages.as_array().unwrap().len());
-        let mut messages: Vec<Value> = std::iter::from_fn(|| socket.receive().ok()).take(count).collect();
+        let mut messages: Vec<Value> = std::iter::from_fn(|| block_on(receive())).take(count).collect();
         if recorded.is_some() && messages.len() < count {
             self.patience = SETTLED;
         }

@@ -1,15 +1,13 @@
 //! A node without a network: real storage, a view and an RPC server. The test plays the driver.
-#![allow(dead_code, clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
-pub mod http;
 pub mod schema;
-pub mod socket;
 
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tempfile::TempDir;
+use timecoin_harness::http;
 use timecoin_node::rpc::{Calls, Pages, RpcOptions, RpcServer, serve};
 use timecoin_node::store::{JournalFile, LedgerStore, Store, SyncTimes};
 use timecoin_node::view::{Call, News, Outcome, PoolEntry, View};

@@ -1,6 +1,6 @@
 //! Tests that the payments of a node's users reach the network (`SPEC.md` P-7).
 
-use crate::support::{Node, child, genesis, keys, payment};
+use crate::engine::support::{Node, child, genesis, keys, payment};
 use timecoin_protocol::engine::{Effect, Past, Record, Tuning};
 use timecoin_protocol::finality::Phase;
 use timecoin_protocol::hash::Txid;

@@ -1,7 +1,7 @@
 //! Tests of final payments in a full pool, and of the pool's reported bounds (`SPEC.md` P-5, P-6).
 
 use super::{CHEAP, refusal};
-use crate::support::{COIN, FEE, Node, child, coin, genesis, payment, spend, voted, wallet};
+use crate::engine::support::{COIN, FEE, Node, child, coin, genesis, payment, spend, voted, wallet};
 use timecoin_protocol::engine::{Effect, Event, Kept, Past, Refusal, RejectReason, Status, Tuning};
 use timecoin_protocol::finality::Phase;
 use timecoin_protocol::transaction::Transaction;

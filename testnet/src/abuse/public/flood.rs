@@ -132,7 +132,7 @@ impl Flood {
             }
             Self::WaitingCalls if number == 0 => {
                 visitor.upgrade().await?;
-                visitor.stream.write_all(&wire::frame(&wait())?.repeat(WAITS_PER_SOCKET)).await?;
+                visitor.stream.write_all(&wire::frame(&wait()).repeat(WAITS_PER_SOCKET)).await?;
                 Err(visitor.closed().await)
             }
             Self::WaitingCalls => visitor.post(&wait()).await,
@@ -152,9 +152,9 @@ impl Flood {
                 for subscription in
                     [call("subscribeblocks", &json!([1])), call("subscribeaddress", &json!([endpoint.busy, 1]))]
                 {
-                    visitor.stream.write_all(&wire::frame(&subscription.to_string())?).await?;
+                    visitor.stream.write_all(&wire::frame(&subscription.to_string())).await?;
                 }
-                let calls = wire::frame(&endpoint.costly_call(number).to_string())?.repeat(BATCH_CALLS);
+                let calls = wire::frame(&endpoint.costly_call(number).to_string()).repeat(BATCH_CALLS);
                 loop {
                     visitor.stream.write_all(&calls).await?;
                 }

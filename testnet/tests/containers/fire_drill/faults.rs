@@ -1,11 +1,11 @@
 //! Faults of a node's machine. Each affects only a container or a file of the test.
 
-use crate::cluster::Cluster;
-use crate::engine::run;
-use crate::support::{Process, output};
+use crate::containers::cluster::Cluster;
+use crate::containers::engine::run;
 use std::net::UdpSocket;
 use std::path::PathBuf;
 use std::process::Command;
+use timecoin_harness::{Process, output};
 
 /// A small file system of its own for the data of node 4. Unmounted when this is dropped.
 pub struct Disk {

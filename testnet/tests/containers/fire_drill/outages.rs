@@ -2,11 +2,11 @@
 
 use super::faults::{Disk, Upload, close_firewall, open_firewall};
 use super::site::Site;
-use crate::cluster::PERIOD;
-use crate::engine::{edit, run};
-use crate::support::{PATIENCE, output};
+use crate::containers::cluster::PERIOD;
+use crate::containers::engine::{edit, run};
 use std::process::Command;
 use std::time::{Duration, Instant};
+use timecoin_harness::{PATIENCE, output};
 
 const VALIDATORS: [&str; 4] = ["node-1", "node-2", "node-3", "node-4"];
 

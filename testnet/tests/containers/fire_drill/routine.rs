@@ -1,13 +1,13 @@
 //! Everyday operations, which must page no one and lose nothing.
 
 use super::site::Site;
-use crate::cluster::{PERIOD, SERVICES};
-use crate::engine::run;
-use crate::support::{PATIENCE, output};
+use crate::containers::cluster::{PERIOD, SERVICES};
+use crate::containers::engine::run;
 use serde_json::Value;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use timecoin_harness::{PATIENCE, output};
 use timecoin_testnet::chaos::Traffic;
 use timecoin_testnet::load::Shape;
 

@@ -2,12 +2,13 @@
 
 use super::guide;
 use super::pager::{Page, Pager};
-use crate::cluster::{Cluster, PERIOD};
-use crate::engine::{edit, run};
-use crate::stand_ins::StandIns;
-use crate::support::{PATIENCE, output, timed};
+use crate::containers::cluster::{Cluster, PERIOD};
+use crate::containers::engine::{edit, run};
+use crate::containers::stand_ins::StandIns;
+use crate::support::timed;
 use std::process::Command;
 use std::time::{Duration, Instant};
+use timecoin_harness::{PATIENCE, output};
 
 /// Interval between queries to Prometheus.
 const QUERY_PERIOD: Duration = Duration::from_secs(1);

@@ -1,14 +1,14 @@
 //! Flipped bits, unreadable sectors and torn copies (D-22, D-25, D-27).
 
 use super::{Chain, Layout, flip, offsets_of, said};
-use crate::operating::{Node, until};
 use crate::page::section;
-use crate::support::{Process, run, skip};
 use serde_json::json;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::path::PathBuf;
 use std::process::Command;
+use timecoin_harness::{Node, PATIENCE, Process, run, skip, until};
 use timecoin_node::bounds::CHECKPOINT_LAYERS;
 
 const NAME: &str = "follower";
@@ -20,13 +20,23 @@ fn stopped(layout: Layout) -> (Chain, u64) {
     let mut chain = Chain::new(layout);
     let validator = Node::start(&mut chain.validator());
     let follower = validator.join(chain.archive(NAME));
-    validator.await_layout(layout);
+    layout.await_at(&validator);
+    // A damaged page takes up to ten blocks with it, and some must remain below.
+    validator.await_height(20);
     chain.pay("node-1", &validator, 5);
     let height = chain.height_of("node-1", &validator, OLD);
     follower.await_height(validator.height() + 70);
+    // Snapshots are written at a low priority, and skipped if the chain outruns them.
+    until("two snapshots", || snapshots(&chain, "node-1").len() >= 2);
     follower.stop("-TERM");
     validator.stop("-TERM");
     (chain, height)
+}
+
+/// Returns the complete snapshots of a node.
+fn snapshots(chain: &Chain, name: &str) -> Vec<PathBuf> {
+    let files = std::fs::read_dir(chain.data(name).join("snapshots")).into_iter().flatten();
+    files.map(|file| file.unwrap().path()).filter(|file| file.extension() == Some("snapshot".as_ref())).collect()
 }
 
 /// Regression test: the node reported another amount, stayed healthy, and was banned by a peer.
@@ -41,7 +51,7 @@ fn a_flipped_bit_in_a_block_is_never_served_and_a_peer_mends_it_d_27() {
         let payment = || chain.ask(NAME, &follower, "getrawtransaction", json!([chain.paid[OLD].txid()]));
         assert_eq!(payment()["error"]["data"]["reason"], "storage", "{}", payment());
         let health = follower.await_health("[-] blocks: damaged on the disk: block");
-        assert!(health.contains("[+] database: ") && follower.metric("timecoin_damaged_blocks ") > 0, "{health}");
+        assert!(health.contains("[+] database: ") && follower.metric("timecoin_damaged_blocks") > 0, "{health}");
         chain.network.await_log(NAME, &format!("block {height} is damaged (wrong checksum"));
 
         // A new node gets the blocks below the damage, and has no reason to penalize its peer.
@@ -53,7 +63,7 @@ fn a_flipped_bit_in_a_block_is_never_served_and_a_peer_mends_it_d_27() {
         let validator = follower.join(chain.validator());
         newcomer.await_height(validator.height());
         until("the mended block", || {
-            payment()["error"].is_null() && follower.metric("timecoin_mended_blocks_total ") > 0
+            payment()["error"].is_null() && follower.metric("timecoin_mended_blocks_total") > 0
         });
         assert_eq!(payment()["result"], hex::encode(timecoin_protocol::codec::encode(&chain.paid[OLD])));
     }
@@ -162,23 +172,20 @@ fn a_flipped_bit_in_the_ledger_gives_no_answer_no_snapshot_and_no_vote_d_25() {
 #[test]
 fn a_damaged_snapshot_is_removed_instead_of_sent() {
     let (chain, _) = stopped(Layout::Segments);
-    let snapshots =
-        || std::fs::read_dir(chain.data("node-1").join("snapshots")).unwrap().map(|file| file.unwrap().path());
-    let damage = |file: std::path::PathBuf| flip(&file, [file.metadata().unwrap().len() as usize / 2]);
+    let damage = |file: &PathBuf| flip(file, [file.metadata().unwrap().len() as usize / 2]);
     let _ = std::fs::remove_dir_all(chain.data(NAME));
     chain.script("", "cp -r node-1/data follower/", 0);
-    let name = snapshots().next().unwrap().file_name().unwrap().to_owned();
-    damage(chain.data(NAME).join("snapshots").join(&name));
+    let [early, left] = snapshots(&chain, NAME).try_into().unwrap();
+    damage(&early);
     let follower = Node::start(&mut chain.network.timed(NAME));
-    until("the removal at the start", || !chain.data(NAME).join("snapshots").join(&name).exists());
-    assert!(chain.network.log(NAME).contains("removing a damaged snapshot"));
+    until("the removal at the start", || !early.exists());
+    chain.network.await_log(NAME, "removing a damaged snapshot");
 
     // The other one is damaged while the node runs.
     let first = follower.join(chain.network.timed("first"));
     until("a join by snapshot", || chain.network.log("first").contains("the snapshot is complete"));
     drop(first);
-    let left = std::fs::read_dir(chain.data(NAME).join("snapshots")).unwrap().next().unwrap().unwrap().path();
-    damage(left.clone());
+    damage(&left);
     let _second = follower.join(chain.network.timed("second"));
     until("the removal at a request", || !left.exists());
     assert!(!chain.network.log("second").contains("invalid part"), "{}", chain.network.log("second"));
@@ -267,7 +274,7 @@ fn a_service_manager_is_notified_through_an_abstract_socket() {
     let chain = Chain::new(Layout::Segments);
     let name = format!("timecoin-test-{}", chain.network.path("").display());
     let socket = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
-    socket.set_read_timeout(Some(std::time::Duration::from_secs(60))).unwrap();
+    socket.set_read_timeout(Some(PATIENCE)).unwrap();
     Node::start(chain.validator().env("NOTIFY_SOCKET", format!("@{name}"))).stop("-TERM");
     for expected in ["READY=1\n", "STOPPING=1\n"] {
         let mut message = [0; 64];

@@ -1,17 +1,16 @@
 //! A node that keeps all blocks, and was off for longer than its peers keep theirs (D-28).
 
 use super::{Chain, Layout};
-use crate::operating::{EPOCH_BLOCKS, Node, http, until};
-use crate::support::Process;
 use serde_json::{Value, json};
+use timecoin_harness::http::fetch;
+use timecoin_harness::{EPOCH_BLOCKS, Node, Process, until};
 
 const NAME: &str = "shop";
 
 /// Regression test: a snapshot silently replaced all its blocks, and its payments were unknown.
 #[test]
 fn the_own_blocks_stay_readable_after_a_snapshot_and_answers_name_the_gap_d_28() {
-    // The validator keeps a snapshot and the blocks after it for 60 blocks. A busy machine needs seconds for them.
-    let mut chain = Chain::with_interval(Layout::Segments, 250);
+    let mut chain = Chain::new(Layout::Segments);
     let validator = Node::start(&mut chain.validator());
     let shop = validator.join(chain.archive(NAME));
     chain.pay("node-1", &validator, 2);
@@ -27,9 +26,14 @@ fn the_own_blocks_stay_readable_after_a_snapshot_and_answers_name_the_gap_d_28()
     };
     until("pruning", || info("node-1", &validator).unwrap()["first_block"].as_u64() > Some(missed));
 
+    // Without its key, the validator holds the chain, so that no pruning overtakes the download.
+    validator.stop("-TERM");
+    let held = Node::start(chain.validator().env_remove("TIMED_VALIDATOR__KEY_FILE"));
+    let shop = held.join(chain.network.timed(NAME));
     // The node does not answer while it restarts within its process.
-    let shop = validator.join(chain.network.timed(NAME));
     until("a gap", || info(NAME, &shop).is_some_and(|info| info["gaps"][0].is_object()));
+    held.stop("-TERM");
+    let validator = shop.join(chain.validator());
     chain.pay("node-1", &validator, 1);
     shop.await_height(validator.height());
     let ask = |method, params| chain.ask(NAME, &shop, method, params);
@@ -81,7 +85,7 @@ fn the_own_blocks_stay_readable_after_a_snapshot_and_answers_name_the_gap_d_28()
     let above = search(0, &Value::Null);
     assert_eq!((txids(&above), &above["next"], &above["earlier"]), (json!([]), &Value::Null, &newer["earlier"]));
     for page in [format!("/block/{missed}"), format!("/payment/{}", txid(2)), format!("/address/{}", chain.address())] {
-        let page = http(&shop.ready["web"], &format!("GET {page} HTTP/1.0"));
+        let page = fetch(&shop.ready["web"], &format!("GET {page} HTTP/1.0"));
         assert!(page.contains(&format!("lacks blocks {first} to {last}")), "{page}");
     }
 

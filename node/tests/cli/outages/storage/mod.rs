@@ -6,14 +6,11 @@ mod gaps;
 mod seeds;
 mod space;
 
-use crate::operating::{NetworkDirectory, Node, until};
-use crate::support::{Ran, command, run};
 use base64::Engine;
 use serde_json::{Value, json};
-use std::io::Write;
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use timecoin_harness::{NetworkDirectory, Node, Ran, command, http, run, until};
 use timecoin_node::config::GenesisFile;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::codec::encode;
@@ -34,6 +31,14 @@ enum Layout {
     Segments,
 }
 
+impl Layout {
+    /// Waits until a node stores new blocks in this layout.
+    fn await_at(self, node: &Node) {
+        let set = if self == Self::Table { 2 } else { 3 };
+        until("the rules", || node.metric("timecoin_rule_set") >= set);
+    }
+}
+
 /// A network of one validator with fast blocks, and a user with coins.
 struct Chain {
     network: NetworkDirectory,
@@ -45,15 +50,11 @@ struct Chain {
 
 impl Chain {
     fn new(layout: Layout) -> Self {
-        Self::with_interval(layout, 20)
-    }
-
-    fn with_interval(layout: Layout, block_interval_ms: u64) -> Self {
         let (network, user) = (NetworkDirectory::new(1), key(9, 0));
         let mut file = GenesisFile::read(&network.path("genesis.toml")).unwrap();
         let first_coin = file.genesis.outputs.len();
         file.genesis.outputs.extend(std::iter::repeat_n(coin(&user.public(), COIN), COINS));
-        file.genesis.params.block_interval_ms = block_interval_ms;
+        file.genesis.params.block_interval_ms = 20;
         std::fs::write(network.path("genesis.toml"), file.to_toml().unwrap()).unwrap();
         Self { network, layout, user, first_coin, paid: Vec::new() }
     }
@@ -100,10 +101,9 @@ impl Chain {
         let cookie = std::fs::read_to_string(self.data(name).join("rpc.cookie")).ok()?;
         let login = base64::engine::general_purpose::STANDARD.encode(cookie.trim());
         let host = node.ready["rpc"].as_str()?.split('/').nth(2)?;
-        let mut stream = TcpStream::connect(host).ok()?;
         let head = format!("Host: {host}\r\nAuthorization: Basic {login}\r\nContent-Length: {}", body.len());
-        write!(stream, "POST / HTTP/1.0\r\nContent-Type: application/json\r\n{head}\r\n\r\n{body}").ok()?;
-        serde_json::from_str(std::io::read_to_string(stream).ok()?.split_once("\r\n\r\n")?.1).ok()
+        let request = format!("POST / HTTP/1.0\r\nContent-Type: application/json\r\n{head}\r\n\r\n{body}");
+        serde_json::from_str(http::ask(host, &request).ok()?.split_once("\r\n\r\n")?.1).ok()
     }
 
     fn ask(&self, name: &str, node: &Node, method: &str, params: Value) -> Value {
@@ -160,20 +160,4 @@ fn flip(file: &Path, offsets: impl IntoIterator<Item = usize>) {
     let mut bytes = std::fs::read(file).unwrap();
     offsets.into_iter().for_each(|at| bytes[at] ^= 16);
     std::fs::write(file, bytes).unwrap();
-}
-
-impl Node {
-    fn height(&self) -> u64 {
-        self.metric("timecoin_block_height ")
-    }
-
-    fn await_height(&self, height: u64) {
-        until("blocks", || self.height() >= height);
-    }
-
-    /// Waits until new blocks are stored in their final layout.
-    fn await_layout(&self, layout: Layout) {
-        let set = if layout == Layout::Table { 2 } else { 3 };
-        until("the rules", || self.metric("timecoin_rule_set ") >= set);
-    }
 }

@@ -1,18 +1,15 @@
 //! Damages a random byte or sector of a stopped follower, and applies the remedy of OPERATIONS.md.
 
 use super::{Chain, Layout};
-use crate::operating::Node;
-use crate::support::{Process, run};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use timecoin_harness::{Node, Process, heavy, poll, run};
 use timecoin_node::bounds::CHECKPOINT_LAYERS;
 use timecoin_testkit::draw;
 
 const NAME: &str = "follower";
-const PATIENCE: Duration = Duration::from_secs(120);
 
 /// A chain that has stopped, a peer with all of it, and two followers that lack its last blocks.
 struct Stage {
@@ -29,7 +26,7 @@ impl Stage {
         let validator = Node::start(&mut chain.validator());
         let [peer, stopped, mut killed] = ["peer", "stopped", "killed"].map(|name| validator.join(chain.archive(name)));
         chain.pay("node-1", &validator, 30);
-        validator.await_layout(layout);
+        layout.await_at(&validator);
         chain.pay("node-1", &validator, 30);
         // The killed one has a checkpoint, and blocks above it.
         let height = validator.height().next_multiple_of(CHECKPOINT_LAYERS as u64) + 10;
@@ -85,14 +82,14 @@ impl Stage {
     }
 
     fn failures(&self, node: &Node, what: &str) -> Option<usize> {
-        let deadline = Instant::now() + PATIENCE;
-        let is_level = |info: &Value| info["result"] == self.answers[0]["result"];
-        while !is_level(&self.chain.ask_all(NAME, node, &self.calls[..1])?[0])
-            || node.metric("timecoin_damaged_blocks ") > 0
-        {
-            assert!(Instant::now() < deadline, "{what}: {}", self.chain.network.log(NAME));
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        let is_whole = || {
+            let info = self.chain.ask_all(NAME, node, &self.calls[..1])?;
+            Some(info[0]["result"] == self.answers[0]["result"] && node.try_metric("timecoin_damaged_blocks")? == 0)
+        };
+        poll(|| match is_whole() {
+            Some(false) => Err(format!("{what}: {}", self.chain.network.log(NAME))),
+            whole_or_ended => Ok(whole_or_ended),
+        })?;
         let mut failures = 0;
         for ((found, right), call) in self.ask(NAME, node)?.iter().zip(&self.answers).zip(&self.calls) {
             let has_failed = ["storage", "stopping"].iter().any(|reason| found["error"]["data"]["reason"] == *reason);
@@ -160,6 +157,7 @@ fn damage(dir: &Path, seed: u64) -> (PathBuf, String) {
 
 /// Plays seeds in four networks at once, two of each layout.
 fn play(seeds: Range<u64>) {
+    let _turn = heavy();
     let outcomes: Vec<_> = std::thread::scope(|scope| {
         let threads = [Layout::Table, Layout::Segments, Layout::Table, Layout::Segments].into_iter().zip(0..);
         let threads: Vec<_> = threads

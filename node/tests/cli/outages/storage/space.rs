@@ -1,11 +1,10 @@
 //! Chains of several segments: pruning returns their space (D-24), and a lost one returns (D-27).
 
 use super::{Chain, Layout};
-use crate::operating::{EPOCH_BLOCKS, Node, until};
 use crate::remedies::site::command_in;
-use crate::support::{run, skip};
 use serde_json::json;
 use std::sync::OnceLock;
+use timecoin_harness::{EPOCH_BLOCKS, Node, run, skip, until};
 
 const NAME: &str = "follower";
 /// Length of the chains: more than two segments.
@@ -63,7 +62,7 @@ fn a_node_prunes_while_it_catches_up_and_its_files_shrink_by_themselves_d_24() {
         let whole = block_bytes(&chain, "node-1");
         let validator = Node::start(chain.validator().arg("--set=node.keep_epochs=12"));
         until("smaller files", || block_bytes(&chain, "node-1") < whole * 2 / 3);
-        until("a smaller metric", || validator.metric("timecoin_database_bytes{database=\"blocks\"} ") < whole * 2 / 3);
+        until("a smaller metric", || validator.metric("timecoin_database_bytes{database=\"blocks\"}") < whole * 2 / 3);
         validator.await_blocks(7 * EPOCH_BLOCKS);
         validator.stop("-TERM");
         let validator = Node::start(&mut chain.validator());
@@ -105,7 +104,7 @@ fn a_deleted_segment_is_noticed_at_the_start_and_fetched_whole_d_27() {
     let follower = Node::start(&mut chain.archive(NAME));
     follower.await_health("[-] blocks: damaged on the disk: blocks 1024 to 2047;");
     let _validator = follower.join(chain.validator());
-    until("the blocks", || follower.metric("timecoin_mended_blocks_total ") == 1_024);
+    until("the blocks", || follower.metric("timecoin_mended_blocks_total") == 1_024);
     follower.stop("-TERM");
     chain.script(NAME, "timed db verify", 0);
 }

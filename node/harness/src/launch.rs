@@ -1,0 +1,232 @@
+//! Launches `timed` on ports that the system chooses, and reads its state.
+
+use crate::http::fetch;
+use crate::programs::timed;
+use crate::{Process, command, poll, run, text, until};
+use serde_json::Value;
+use std::fs::{File, read_to_string};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// Default length of an epoch in a [`NetworkDirectory`].
+pub const EPOCH_BLOCKS: u64 = 5;
+
+/// Removes the addresses from a genesis file. They have fixed ports, which tests must not dial.
+pub fn remove_bootstrap(genesis: &Path) {
+    let mut file: toml::Table = read_to_string(genesis).unwrap().parse().unwrap();
+    file.remove("bootstrap").expect("the file has addresses");
+    std::fs::write(genesis, file.to_string()).unwrap();
+}
+
+/// The directories of a network with blocks of 200 ms.
+pub struct NetworkDirectory(tempfile::TempDir);
+
+impl NetworkDirectory {
+    /// Creates a network with short epochs.
+    pub fn new(validators: u8) -> Self {
+        Self::with_epochs(validators, EPOCH_BLOCKS)
+    }
+
+    /// Creates a network with epochs of the given length.
+    pub fn with_epochs(validators: u8, epoch_blocks: u64) -> Self {
+        let network = Self(tempfile::tempdir().unwrap());
+        let init =
+            format!("init --output net --block-time 200 --epoch-blocks {epoch_blocks} --validators {validators}");
+        run(command(timed()).args(init.split(' ')).current_dir(&network.0)).ok();
+        remove_bootstrap(&network.path("genesis.toml"));
+        network
+    }
+
+    /// Returns a path within the network's directory.
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join("net").join(name)
+    }
+
+    /// Returns the command for a validator `node-K`, or for a follower with any other name.
+    pub fn timed(&self, name: &str) -> Command {
+        self.wrapped(&["env"], name)
+    }
+
+    /// Returns the command for a node that runs under another program, such as `nohup`.
+    pub fn wrapped(&self, wrapper: &[&str], name: &str) -> Command {
+        let directory = self.path(name);
+        std::fs::create_dir_all(&directory).unwrap();
+        let mut node = command(wrapper[0]);
+        node.args(&wrapper[1..]).arg(timed()).args(["--json", "run"]).current_dir(&directory);
+        node.env("TIMED_NODE__GENESIS", text(&self.path("genesis.toml")));
+        node.env("TIMED_NETWORK__LISTEN", "/ip4/127.0.0.1/udp/0/quic-v1");
+        node.envs(["RPC", "METRICS", "WEB"].map(|server| (format!("TIMED_{server}__LISTEN"), "127.0.0.1:0")));
+        node.envs(name.starts_with("node-").then_some(("TIMED_VALIDATOR__KEY_FILE", "validator.key")));
+        node.stderr(File::create(directory.join("node.log")).unwrap());
+        node
+    }
+
+    /// Returns the log of a node's last start.
+    pub fn log(&self, name: &str) -> String {
+        read_to_string(self.path(name).join("node.log")).unwrap()
+    }
+
+    /// Waits until the log of a node contains `line`.
+    #[track_caller]
+    pub fn await_log(&self, name: &str, line: &str) {
+        await_text(line, || self.log(name));
+    }
+
+    /// Returns the output of `timed validator status` for the node `name`.
+    pub fn status(&self, name: &str, node: &Node) -> String {
+        let mut status = command(timed());
+        status.args(["validator", "status"]).env("TIMED_RPC__LISTEN", node.rpc().trim_start_matches("http://"));
+        run(status.current_dir(self.path(name))).ok().out
+    }
+}
+
+/// Waits until the result of `read` contains `part`, and returns it.
+#[track_caller]
+fn await_text(part: &str, read: impl Fn() -> String) -> String {
+    poll(|| {
+        let text = read();
+        if text.contains(part) { Ok(text) } else { Err(format!("no {part:?} in:\n{text}")) }
+    })
+}
+
+/// A running `timed --json run`.
+pub struct Node {
+    /// The process, which is killed on drop.
+    pub process: Process,
+    /// The event `ready`, with the node's addresses.
+    pub ready: Value,
+}
+
+impl Node {
+    /// Returns the command for the node that `timed init` has prepared in `directory`.
+    pub fn command(directory: &Path) -> Command {
+        let mut node = command(timed());
+        node.args(["--json", "run", "--log-level", "error", "--config"]).arg(directory.join("config.toml"));
+        node.args(["rpc", "metrics", "web"].map(|server| format!("--{server}-listen=127.0.0.1:0")));
+        node.args(["--listen", "/ip4/127.0.0.1/tcp/0"]);
+        node
+    }
+
+    /// Starts a node, and waits until it listens.
+    #[track_caller]
+    pub fn start(timed: &mut Command) -> Self {
+        let mut process = Process::start(timed);
+        let line = process.line().expect("timed ended early");
+        Self { process, ready: serde_json::from_str(&line).unwrap() }
+    }
+
+    /// Starts another node, which dials this one.
+    #[track_caller]
+    pub fn join(&self, mut timed: Command) -> Self {
+        Self::start(timed.args(["--bootstrap", self.address()]))
+    }
+
+    /// Returns the multiaddr for peers.
+    pub fn address(&self) -> &str {
+        self.ready["peers"][0].as_str().unwrap()
+    }
+
+    /// Returns the URL of the RPC server.
+    pub fn rpc(&self) -> &str {
+        self.ready["rpc"].as_str().unwrap()
+    }
+
+    /// Returns a response of the metrics server, or an empty string if it does not answer.
+    pub fn get(&self, path: &str) -> String {
+        fetch(&self.ready["metrics"], &format!("GET {path} HTTP/1.0"))
+    }
+
+    /// Returns a metric, or `None` if the node does not answer. Fails if the answer lacks the metric.
+    #[track_caller]
+    pub fn try_metric(&self, name: &str) -> Option<u64> {
+        let all = Some(self.get("/metrics")).filter(|all| all.contains(" 200 OK\r\n"))?;
+        let value = all.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        Some(value.unwrap_or_else(|| panic!("no metric {name} in:\n{all}")).parse().unwrap())
+    }
+
+    /// Returns a metric. Waits while the node restarts within its process, as it does after a snapshot.
+    #[track_caller]
+    pub fn metric(&self, name: &str) -> u64 {
+        poll(|| self.try_metric(name).ok_or_else(|| format!("an answer about {name}")))
+    }
+
+    /// Returns the height of the last block.
+    #[track_caller]
+    pub fn height(&self) -> u64 {
+        self.metric("timecoin_block_height")
+    }
+
+    /// Waits for a block. Fails if the chain halts, but not if it is slow.
+    #[track_caller]
+    pub fn await_height(&self, height: u64) {
+        let mut reached = self.height();
+        while reached < height {
+            let next = height.min(reached + 100);
+            reached = poll(|| match self.height() {
+                now if now >= next => Ok(now),
+                now => Err(format!("block {next}; the last is {now}")),
+            });
+        }
+    }
+
+    /// Waits for `count` more blocks.
+    #[track_caller]
+    pub fn await_blocks(&self, count: u64) {
+        self.await_height(self.height() + count);
+    }
+
+    /// Waits until the line of a health check contains `text`, and returns all lines.
+    #[track_caller]
+    pub fn await_health(&self, text: &str) -> String {
+        await_text(text, || self.get("/healthz?verbose").split_once("\r\n\r\n").unwrap_or_default().1.to_owned())
+    }
+
+    /// Returns whether `/readyz` passes.
+    pub fn is_ready(&self) -> bool {
+        self.get("/readyz").starts_with("HTTP/1.0 200 ")
+    }
+
+    /// Waits until `/readyz` passes.
+    #[track_caller]
+    pub fn await_ready(&self) {
+        until("a ready node", || self.is_ready());
+    }
+
+    /// Sends a signal, and expects a clean stop.
+    #[track_caller]
+    pub fn stop(mut self, signal: &str) {
+        self.process.stop(signal);
+    }
+}
+
+/// A running `timed --json dev` with blocks of 200 ms.
+pub struct Dev(Process);
+
+impl Dev {
+    /// Flags that keep a network off the default ports.
+    pub const ANY_PORTS: [&str; 3] = ["--rpc-port=0", "--metrics-port=0", "--web-port=0"];
+
+    /// Starts a network on free ports.
+    pub fn start(arguments: &[&str]) -> Self {
+        Self::on_preferred_ports(&[&Self::ANY_PORTS, arguments].concat())
+    }
+
+    /// Starts a network on the ports of its arguments, or of its last start.
+    pub fn on_preferred_ports(arguments: &[&str]) -> Self {
+        Self(Process::start(command(timed()).args(["--json", "dev", "--block-time", "200"]).args(arguments)))
+    }
+
+    /// Returns the next event of this name.
+    pub fn event(&mut self, name: &str) -> Value {
+        poll(|| {
+            let event: Value = serde_json::from_str(&self.0.line().expect("timed ended early")).unwrap();
+            if event["event"] == name { Ok(event) } else { Err(format!("the event {name}; the last is {event}")) }
+        })
+    }
+
+    /// Sends a signal, and expects a clean stop.
+    #[track_caller]
+    pub fn stop(mut self, signal: &str) {
+        self.0.stop(signal);
+    }
+}

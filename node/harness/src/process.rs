@@ -1,0 +1,130 @@
+//! Child processes for tests. No child outlives its test, and every wait has a timeout that reports
+//! what it was waiting for.
+
+use crate::wait::{PATIENCE, pause};
+use std::io::{BufRead, BufReader, Read};
+use std::process::{Child, Command, ExitStatus, Output, Stdio};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::time::{Duration, Instant};
+
+/// A running child, killed when this is dropped.
+pub struct Process {
+    child: Child,
+    lines: Receiver<String>,
+    what: String,
+}
+
+impl Process {
+    /// Starts a command; its standard output is read line by line.
+    pub fn start(command: &mut Command) -> Self {
+        let what = format!("{command:?}");
+        let mut child = command.stdout(Stdio::piped()).spawn().unwrap_or_else(|error| panic!("{what}: {error}"));
+        let stdout = BufReader::new(child.stdout.take().unwrap());
+        let (sender, lines) = channel();
+        std::thread::spawn(move || {
+            for line in stdout.lines().map_while(Result::ok) {
+                if sender.send(line).is_err() {
+                    return;
+                }
+            }
+        });
+        Self { child, lines, what }
+    }
+
+    /// Returns the process id.
+    pub fn id(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// Returns the next line of standard output, or `None` once it is closed.
+    pub fn line(&mut self) -> Option<String> {
+        match self.lines.recv_timeout(PATIENCE) {
+            Ok(line) => Some(line),
+            Err(RecvTimeoutError::Disconnected) => None,
+            Err(RecvTimeoutError::Timeout) => panic!("no line within {PATIENCE:?} from {}", self.what),
+        }
+    }
+
+    /// Sends a signal, named as `kill` names it.
+    pub fn signal(&self, signal: &str) {
+        // The shell has `kill` built in; minimal systems lack the program.
+        assert!(Command::new("sh").args(["-c", &format!("kill {signal} {}", self.id())]).status().unwrap().success());
+    }
+
+    /// Waits for the process to exit.
+    pub fn wait(&mut self) -> ExitStatus {
+        let what = &self.what;
+        wait(&mut self.child, PATIENCE).unwrap_or_else(|| panic!("not ended within {PATIENCE:?}: {what}"))
+    }
+
+    /// Sends a signal, and expects exit code 0.
+    #[track_caller]
+    pub fn stop(&mut self, signal: &str) {
+        self.signal(signal);
+        assert_eq!(self.wait().code(), Some(0), "{signal}");
+    }
+
+    /// Kills the process and reaps it.
+    pub fn kill(&mut self) {
+        self.child.kill().unwrap();
+        self.wait();
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // It may have exited already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+/// Lets later children receive SIGHUP, even if the tests run under `nohup`. A child inherits an
+/// ignored signal, but gets the default action for one that its parent handles.
+#[cfg(unix)]
+pub fn let_children_hang_up() {
+    use tokio::signal::unix::{SignalKind, signal};
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap();
+    // The handler outlives the runtime.
+    drop(runtime.block_on(async { signal(SignalKind::hangup()) }).unwrap());
+}
+
+/// Waits for a child, killing it on timeout.
+pub(crate) fn wait(child: &mut Child, limit: Duration) -> Option<ExitStatus> {
+    let begin = Instant::now();
+    loop {
+        if let Some(status) = child.try_wait().unwrap() {
+            return Some(status);
+        }
+        if begin.elapsed() > limit {
+            child.kill().unwrap();
+            child.wait().unwrap();
+            return None;
+        }
+        std::thread::sleep(pause(begin));
+    }
+}
+
+/// Runs a command to completion and returns its output.
+pub fn output(command: &mut Command) -> Output {
+    let what = format!("{command:?}");
+    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let (stdout, stderr) = (read(child.stdout.take().unwrap()), read(child.stderr.take().unwrap()));
+    let status = wait(&mut child, PATIENCE);
+    let said = |pipe: Receiver<Vec<u8>>| pipe.recv_timeout(PATIENCE).expect("its output is closed");
+    let (stdout, stderr) = (said(stdout), said(stderr));
+    let status = status.unwrap_or_else(|| panic!("not ended within {PATIENCE:?}: {what}"));
+    Output { status, stdout, stderr }
+}
+
+/// Drains a pipe on its own thread, so that neither pipe blocks the other.
+fn read(mut pipe: impl Read + Send + 'static) -> Receiver<Vec<u8>> {
+    let (sender, receiver) = channel();
+    std::thread::spawn(move || {
+        let mut bytes = Vec::new();
+        // On error, keep what was read so far.
+        let _ = pipe.read_to_end(&mut bytes);
+        let _ = sender.send(bytes);
+    });
+    receiver
+}

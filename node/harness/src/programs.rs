@@ -1,0 +1,113 @@
+//! Finds and runs the programs under test.
+
+use crate::process::{output, wait};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+use std::time::Duration;
+
+/// Time after which a build counts as a hang.
+const BUILD_MAX: Duration = Duration::from_secs(3_600);
+
+thread_local! {
+    /// The wallet's state directory. Each test has a thread of its own.
+    static STATE: tempfile::TempDir = tempfile::tempdir().unwrap();
+}
+
+/// Returns the directory of Cargo's profile, such as `target/debug`. Tests are in its `deps`.
+fn profile_directory() -> PathBuf {
+    std::env::current_exe().unwrap().ancestors().nth(2).unwrap().to_owned()
+}
+
+fn program(name: &str) -> PathBuf {
+    profile_directory().join(format!("{name}{}", std::env::consts::EXE_SUFFIX))
+}
+
+/// Returns the path of `timed`, which Cargo builds for the tests of its package.
+pub(crate) fn timed() -> PathBuf {
+    std::env::var_os("CARGO_BIN_EXE_timed").map_or_else(|| program("timed"), PathBuf::from)
+}
+
+/// Runs Cargo on the workspace, in the profile of this test. Returns the path of the program `name`.
+pub fn build(arguments: &[&str], name: &str) -> PathBuf {
+    let directory = profile_directory();
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or("cargo".into()));
+    cargo.args(arguments).args(["--quiet", "--workspace", "--target-dir"]).arg(directory.parent().unwrap());
+    // Build scripts such as ring's watch the variables that Cargo sets for tests, and would run again.
+    remove_variables(&mut cargo, ["CARGO_PKG_", "CARGO_MANIFEST_"]);
+    if !directory.ends_with("debug") {
+        cargo.arg("--profile").arg(directory.file_name().unwrap());
+    }
+    let status = wait(&mut cargo.spawn().unwrap(), BUILD_MAX);
+    assert!(status.is_some_and(|status| status.success()), "{name} is not built");
+    program(name)
+}
+
+fn remove_variables(command: &mut Command, prefixes: [&str; 2]) {
+    for (name, _) in std::env::vars_os() {
+        if prefixes.iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+            command.env_remove(name);
+        }
+    }
+}
+
+/// The result of running a program.
+pub struct Ran {
+    /// Exit code.
+    pub code: i32,
+    /// Standard output.
+    pub out: String,
+    /// Standard error.
+    pub err: String,
+}
+
+impl Ran {
+    /// Expects exit code 0.
+    #[track_caller]
+    pub fn ok(self) -> Self {
+        assert_eq!(self.code, 0, "{}", self.err);
+        self
+    }
+
+    /// Expects a failure whose message contains `reason`.
+    #[track_caller]
+    pub fn fails_with(self, reason: &str) {
+        assert!(self.code != 0 && self.err.contains(reason), "exit {}: {}{}", self.code, self.out, self.err);
+    }
+
+    /// Expects exit code 0, and returns the first line of standard output.
+    #[track_caller]
+    pub fn first_line(self) -> String {
+        self.ok().out.lines().next().unwrap().to_owned()
+    }
+
+    /// Returns standard output as JSON.
+    pub fn json(&self) -> serde_json::Value {
+        serde_json::from_str(&self.out).unwrap_or_else(|error| panic!("{error}: {} {}", self.out, self.err))
+    }
+}
+
+/// Returns a command with no terminal and no configuration in its environment.
+pub fn command(program: impl AsRef<Path>) -> Command {
+    // With a bare name and a changed PATH, `Command` would fork, which is slow in a large process.
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let found = std::env::split_paths(&path).map(|directory| directory.join(&program)).find(|file| file.is_file());
+    let mut command = Command::new(found.as_deref().unwrap_or(program.as_ref()));
+    remove_variables(&mut command, ["TIMED_", "TIME_CLI_"]);
+    STATE.with(|state| command.stdin(Stdio::null()).env("TIME_CLI_STATE_DIR", state.path()));
+    command
+}
+
+/// Runs a command to completion.
+pub fn run(command: &mut Command) -> Ran {
+    let Output { status, stdout, stderr } = output(command);
+    Ran {
+        code: status.code().unwrap(),
+        out: String::from_utf8(stdout).unwrap(),
+        err: String::from_utf8(stderr).unwrap(),
+    }
+}
+
+/// Returns a path as an argument.
+pub fn text(path: &Path) -> &str {
+    path.to_str().unwrap()
+}

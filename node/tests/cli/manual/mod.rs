@@ -1,0 +1,5 @@
+//! Follows whole pages of the manual verbatim.
+
+mod first_hour;
+mod recovery;
+mod validators;

@@ -1,0 +1,19 @@
+//! Wallets and shops against real nodes, honest and lying.
+//!
+//! `TIMECOIN_TEST_TIMED` and `TIMECOIN_TEST_TIME_CLI` name programs of another version to test.
+#![cfg(unix)]
+
+mod accounts;
+mod connection;
+mod input;
+mod kills;
+mod lies;
+mod net;
+mod offline;
+mod once;
+mod paying;
+mod proxy;
+mod released;
+mod trust;
+mod unknown;
+mod watching;

@@ -1,0 +1,207 @@
+//! A network that one node process keeps going, and wallets on it.
+
+use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use timecoin_client::wallet::read_key;
+use timecoin_client::{Chain, Client, Error, Trust, Wallet};
+use timecoin_harness::{Node, Port, Process, Ran, block_on, command, run, until};
+use timecoin_node::config::GenesisFile;
+use timecoin_protocol::address::{NetworkKind, Owner, address_text};
+use timecoin_protocol::genesis::Genesis;
+use timecoin_protocol::keys::SecretKey;
+use timecoin_testkit::{bond, coin};
+
+pub const TIME: u64 = 100_000_000;
+/// Keys with three coins of 100 TIME each, and one with a billion TIME. Other keys have nothing.
+pub const ANN: u16 = 1;
+pub const BOB: u16 = 2;
+pub const RICH: u16 = 3;
+pub const SHOP: u16 = 4;
+
+pub fn key(number: u16) -> SecretKey {
+    timecoin_testkit::key(21, number.into())
+}
+
+pub fn owner(number: u16) -> Owner {
+    Owner::from(&key(number).public())
+}
+
+/// Returns the option that pays with a key.
+pub fn by(number: u16) -> String {
+    format!("--from-key {}", hex::encode(key(number).seed()))
+}
+
+fn timed() -> Command {
+    command(std::env::var("TIMECOIN_TEST_TIMED").unwrap_or(env!("CARGO_BIN_EXE_timed").into()))
+}
+
+/// Returns `time-cli` in a home directory, with the words of `line` as arguments.
+pub fn time_cli(home: &Path, line: &str) -> Command {
+    let mut cli = command(std::env::var("TIMECOIN_TEST_TIME_CLI").unwrap_or(env!("CARGO_BIN_EXE_time-cli").into()));
+    cli.current_dir(home).env("HOME", home).env_remove("TIME_CLI_STATE_DIR").args(line.split_whitespace());
+    cli
+}
+
+pub struct Net {
+    pub node: Option<Process>,
+    pub genesis: Genesis,
+    pub port: Port,
+    pub peer: String,
+    pub home: tempfile::TempDir,
+}
+
+impl Net {
+    pub fn new() -> Self {
+        Self::with(|_| {})
+    }
+
+    pub fn with(change: impl FnOnce(&mut Genesis)) -> Self {
+        let home = tempfile::tempdir().unwrap();
+        let init = "init --output net --block-time 100 --epoch-blocks 10 --validators 3";
+        run(timed().args(init.split(' ')).current_dir(&home)).ok();
+        let path = home.path().join("net/genesis.toml");
+        let mut genesis = GenesisFile::read(&path).unwrap().genesis;
+        let validator = |node| read_key(&home.path().join(format!("net/node-{node}/validator.key"))).unwrap().public();
+        genesis.outputs =
+            [(1, 1_000_000), (2, 1_000), (3, 1_000)].map(|(node, time)| bond(validator(node), time * TIME)).into();
+        genesis.outputs.extend([ANN, BOB].repeat(3).into_iter().map(|number| coin(&key(number).public(), 100 * TIME)));
+        genesis.outputs.push(coin(&key(RICH).public(), 1_000_000_000 * TIME));
+        let now_ms = genesis.time_ms;
+        change(&mut genesis);
+        // This lets the nodes of a mainnet start however old its genesis is (T-3).
+        let checkpoints = vec![format!("0:{}:{now_ms}", genesis.hash()).parse().unwrap()];
+        let file = GenesisFile { genesis, bootstrap: Vec::new(), checkpoints };
+        std::fs::write(path, file.to_toml().unwrap()).unwrap();
+        std::fs::write(home.path().join("passphrase"), "correct horse\n").unwrap();
+        let mut net = Self { node: None, genesis: file.genesis, port: Port::reserve(), peer: String::new(), home };
+        net.restart();
+        net.await_blocks(1);
+        net
+    }
+
+    pub fn timed(&self, node: u8) -> Command {
+        let mut timed = timed();
+        timed.args(["--json", "run"]).current_dir(self.path(&format!("net/node-{node}"))).stderr(Stdio::null());
+        timed.envs(["RPC", "METRICS", "WEB"].map(|server| (format!("TIMED_{server}__LISTEN"), "127.0.0.1:0")));
+        timed.env("TIMED_NODE__GENESIS", "../genesis.toml").env("TIMED_NODE__DATA_DIR", "data");
+        timed.env("TIMED_NETWORK__LISTEN", "/ip4/127.0.0.1/tcp/0").env("TIMED_VALIDATOR__KEY_FILE", "validator.key");
+        timed
+    }
+
+    /// Kills the node and starts it again on the same port, with a new cookie.
+    pub fn restart(&mut self) {
+        self.node = None;
+        let node = Node::start(self.timed(1).env("TIMED_RPC__LISTEN", self.port.address().to_string()));
+        self.peer = node.address().to_owned();
+        self.node = Some(node.process);
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.home.path().join(name)
+    }
+
+    pub fn url(&self) -> String {
+        format!("http://{}", self.port.address())
+    }
+
+    pub fn cookie(&self) -> PathBuf {
+        self.path("net/node-1/data/rpc.cookie")
+    }
+
+    pub fn address(&self, number: u16) -> String {
+        address_text(&owner(number), self.genesis.network)
+    }
+
+    pub fn command(&self, line: &str) -> Command {
+        let mut cli = time_cli(self.home.path(), line);
+        cli.env("TIME_CLI_RPC", self.url())
+            .env("TIME_CLI_COOKIE", self.cookie())
+            .env("TIME_CLI_PASSPHRASE_FILE", "passphrase");
+        cli
+    }
+
+    pub fn cli(&self, line: &str) -> Ran {
+        run(&mut self.command(line))
+    }
+
+    /// Pays, and returns the txid. `rest` begins with the amount.
+    #[track_caller]
+    pub fn send(&self, from: u16, to: &str, rest: &str) -> String {
+        self.cli(&format!("{} send {to} {rest}", by(from))).first_line()
+    }
+
+    /// Creates the default wallet, and returns its first address.
+    pub fn create_wallet(&self) -> String {
+        let kind = if self.genesis.network == NetworkKind::Mainnet { "mainnet" } else { "devnet" };
+        self.cli(&format!("wallet create --network {kind}")).ok();
+        self.cli("address").first_line()
+    }
+
+    pub fn client(&self, url: &str) -> Client {
+        Client::new(url, Some(&self.cookie())).unwrap()
+    }
+
+    pub async fn wallet(&self, url: &str, number: u16) -> Result<Wallet, Error> {
+        let trust = Trust { genesis: Some(self.genesis.hash()), ..Trust::default() };
+        Wallet::new(Chain::connect(self.client(url), trust).await?, vec![key(number)], Some(&self.path("state")))
+    }
+
+    pub fn call(&self, method: &str, params: Value) -> Value {
+        block_on(self.client(&self.url()).call(method, params)).unwrap()
+    }
+
+    /// Returns the units that an address has or is about to get.
+    pub fn money(&self, address: &str) -> u64 {
+        let balance = self.call("getbalance", json!([address]));
+        balance["spendable"].as_u64().unwrap() + balance["pending"].as_u64().unwrap()
+    }
+
+    pub fn await_blocks(&self, count: u64) {
+        let height = || self.call("getblockcount", json!([])).as_u64().unwrap();
+        let wanted = height() + count;
+        until("new blocks", || height() >= wanted);
+    }
+
+    pub fn await_empty_pool(&self) {
+        until("an empty pool", || self.call("getrawmempool", json!([])) == json!([]));
+    }
+
+    /// Starts a node that joins by snapshot. Returns it with the options that name it.
+    pub fn join_late(&self) -> (Process, Port, String) {
+        let port = Port::reserve();
+        self.await_blocks(50);
+        let node = Process::start(
+            self.timed(2).args(["--bootstrap", &self.peer]).env("TIMED_RPC__LISTEN", port.address().to_string()),
+        );
+        let options = format!("--rpc http://{} --cookie net/node-2/data/rpc.cookie", port.address());
+        until("it has joined", || {
+            let info = self.cli(&format!("--json {options} getblockchaininfo"));
+            info.code == 0
+                && info.json()["first_block"].as_u64() > Some(1)
+                && info.json()["initialblockdownload"] == false
+        });
+        (node, port, options)
+    }
+
+    /// Returns the records of unfinished payments in all state directories.
+    pub fn records(&self) -> Vec<PathBuf> {
+        let (mut records, mut places) = (Vec::new(), vec![self.home.path().to_owned()]);
+        while let Some(place) = places.pop() {
+            let inside = place.read_dir().into_iter().flatten().map(|entry| entry.unwrap().path());
+            if place.ends_with("open") { &mut records } else { &mut places }
+                .extend(inside.filter(|path| !path.ends_with("net")));
+        }
+        records
+    }
+
+    /// Moves the last try of each unfinished payment into the past.
+    pub fn age_payments(&self, days: u64) {
+        for record in self.records() {
+            let text = std::fs::read_to_string(&record).unwrap();
+            let mut facts: Value = text.lines().rev().find_map(|line| serde_json::from_str(line).ok()).unwrap();
+            facts["tried_ms"] = json!(facts["tried_ms"].as_u64().unwrap() - days * 86_400_000);
+            std::fs::write(record, format!("{text}\n{facts}")).unwrap();
+        }
+    }
+}

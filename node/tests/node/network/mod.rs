@@ -1,0 +1,9 @@
+//! Tests of the swarm, with nodes on loopback.
+
+mod cluster;
+mod gossip;
+mod peers;
+mod reconnection;
+mod requests;
+mod short_votes;
+mod strangers;

@@ -1,0 +1,19 @@
+//! Tests of storage durability on failing disks.
+
+mod damage;
+mod directory;
+mod history;
+mod journal;
+mod memos;
+mod mending;
+mod model;
+mod moved;
+mod power_loss;
+mod pruning;
+mod rebuild;
+mod released;
+mod segments;
+pub mod support;
+mod upkeep;
+mod versions;
+mod write_errors;

@@ -1,0 +1,88 @@
+//! A vote history meets blocks that are older or newer than itself (`SPEC.md` D-16, D-19, D-21).
+
+use crate::store::support::solo::{Running, Stopped};
+use std::fs;
+use timecoin_node::store::{HistoryAt, Store, Trust, export_history, export_snapshot, import_history, import_snapshot};
+use timecoin_protocol::engine::{Cause, Signing};
+use timecoin_protocol::validator::Height;
+
+fn start(stopped: &Stopped) -> Running {
+    stopped.solo.start(stopped.open().unwrap()).unwrap()
+}
+
+fn run_to(stopped: &Stopped, height: u64) {
+    let mut running = start(stopped);
+    running.run_to(height).unwrap();
+    running.consensus.close().unwrap();
+}
+
+/// Regression test: one start without the data directory erased the records.
+#[test]
+fn a_history_stays_untouched_while_its_blocks_are_missing_d_16() {
+    let stopped = Stopped::at(6);
+    let mut running = start(&stopped);
+    let paid = running.pay(50).unwrap();
+    drop(running);
+    let (history, unmounted) = (fs::read(&stopped.history.path).unwrap(), stopped.data.with_extension("unmounted"));
+    fs::rename(&stopped.data, &unmounted).unwrap();
+    for stops_cleanly in [false, true] {
+        let running = start(&stopped);
+        assert_eq!((running.consensus.engine().awaited_tip().is_some(), running.told.votes.len()), (true, 0));
+        if stops_cleanly {
+            running.consensus.close().unwrap();
+        }
+    }
+    assert!(fs::read(&stopped.history.path).unwrap() == history);
+
+    fs::remove_dir_all(&stopped.data).unwrap();
+    fs::rename(&unmounted, &stopped.data).unwrap();
+    let mut running = start(&stopped);
+    running.run_to(9).unwrap();
+    assert!(running.reader.transaction(&paid).unwrap().is_some());
+}
+
+#[test]
+fn a_history_stays_untouched_by_a_snapshot_below_its_tip_d_16_d_21() {
+    let stopped = Stopped::at(7);
+    let (genesis, file) = (&stopped.solo.genesis, stopped.data.with_extension("snapshot"));
+    export_snapshot(&stopped.data, genesis, &file).unwrap();
+    run_to(&stopped, 12);
+    let history = fs::read(&stopped.history.path).unwrap();
+    fs::remove_dir_all(&stopped.data).unwrap();
+    import_snapshot(&stopped.data, genesis, &file, Trust { block: None, checkpoints: &[], known: None, now_ms: 0 })
+        .unwrap();
+    let running = start(&stopped);
+    let engine = running.consensus.engine();
+    assert_eq!((engine.chain_state().height, engine.awaited_tip()), (Height(7), Some(Height(12))));
+    running.consensus.close().unwrap();
+    assert!(fs::read(&stopped.history.path).unwrap() == history);
+}
+
+#[test]
+fn an_export_is_stale_if_a_later_block_has_a_precommit_of_its_key_d_16() {
+    let stopped = Stopped::at(3);
+    let copy = HistoryAt { path: stopped.data.with_extension("history"), ..stopped.history.clone() };
+    fs::copy(&stopped.history.path, &copy.path).unwrap();
+    let file = stopped.data.with_extension("export");
+    export_history(&copy, &file).unwrap();
+    run_to(&stopped, 6);
+    fs::remove_file(&stopped.history.path).unwrap();
+    import_history(&stopped.history, stopped.solo.genesis.hash(), &file).unwrap();
+    let signing = start(&stopped).consensus.engine().signing();
+    assert!(matches!(signing, Signing::Disabled(found) if found.cause == Cause::OlderThanBlocks), "{signing:?}");
+}
+
+/// The key has no vote here, so no block could show that the backup is stale.
+#[test]
+fn only_the_first_start_after_an_import_accepts_newer_blocks_d_19() {
+    let stopped = Stopped::at(3);
+    let (genesis, file) = (&stopped.solo.genesis, stopped.data.with_extension("export"));
+    let standby = HistoryAt { path: stopped.data.with_extension("history"), key: timecoin_testkit::key(1, 1).public() };
+    let doubt = || Store::open_with(&stopped.data, genesis, Some(&standby)).unwrap().past.doubt;
+    timecoin_node::store::create_history(&standby).unwrap();
+    export_history(&standby, &file).unwrap();
+    import_history(&standby, genesis.hash(), &file).unwrap();
+    assert_eq!((doubt(), doubt()), (None, None));
+    run_to(&stopped, 6);
+    assert_eq!(doubt(), Some(Cause::OlderThanBlocks));
+}

@@ -1,0 +1,187 @@
+//! Files that released programs wrote open in every later program. The archives are never rewritten.
+
+use serde_json::{Value, json};
+use std::path::Path;
+use std::sync::Arc;
+use timecoin_node::config::GenesisFile;
+use timecoin_node::driver::consensus::Consensus;
+use timecoin_node::store::{HistoryAt, Store, StoreFile, Trust, Upkeep, import_snapshot};
+use timecoin_node::wallet::read_key;
+use timecoin_protocol::engine::{Config, Engine, Tuning};
+use timecoin_protocol::genesis::Genesis;
+use timecoin_protocol::validator::Height;
+
+/// Four validators at height 40 (blocks 9, ledger 10, journal 9). Node 4 was killed.
+const NETWORK_0_1_0: &[u8] = include_bytes!("../../data/network-0.1.0.tar.zst");
+/// One killed validator at height 27, with a memo of 200 bytes (blocks 10, ledger 10, journal 9).
+const NETWORK_0_2_0: &[u8] = include_bytes!("../../data/network-0.2.0.tar.zst");
+
+/// Four validators of dd84637 at height 43, under rule set 2. Node 4 was killed.
+const NETWORK_DD84637: &[u8] = include_bytes!("../../data/network-dd84637.tar.zst");
+
+/// Two of four validators at height 45, under rule set 3 (blocks 11). Node 2 was killed. The weight of
+/// a third validator has faded by two steps.
+const NETWORK_RULES_3: &[u8] = include_bytes!("../../data/network-rules-3.tar.zst");
+
+/// A killed validator that has pruned, at height 203, and a follower with a gap and two listed blocks
+/// (blocks 12).
+const NETWORK_BLOCKS_12: &[u8] = include_bytes!("../../data/network-blocks-12.tar.zst");
+
+fn unpack(archive: &[u8], dir: &Path) {
+    tar::Archive::new(ruzstd::decoding::StreamingDecoder::new(archive).unwrap()).unpack(dir).unwrap();
+}
+
+/// Opens the files of a validator, whose history must be complete.
+fn restore(home: &Path, genesis: &Arc<Genesis>) -> Consensus {
+    let key = read_key(&home.join("validator.key")).unwrap();
+    let history = HistoryAt { path: home.join("validator.key.history"), key: key.public() };
+    let opened = Store::open_with(&home.join("data"), genesis, Some(&history)).unwrap();
+    assert!(opened.past.doubt.is_none() && opened.past.voted.is_some(), "{home:?}: {:?}", opened.past);
+    let config = Config {
+        genesis: genesis.clone(),
+        key: Some(key),
+        tuning: Tuning::default(),
+        past: opened.past,
+        seed: [0; 32],
+    };
+    let engine = Engine::new(config, opened.state, opened.last_commit, opened.ledger);
+    Consensus::restore(engine, opened.journal, opened.records).unwrap()
+}
+
+/// Opens the four validators and the snapshot of an archive, and compares them with what the released
+/// node reported.
+fn network_opens_whole(archive: &[u8], snapshot_height: u64) {
+    let dir = tempfile::tempdir().unwrap();
+    unpack(archive, dir.path());
+    let genesis = Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
+    let expected: Value =
+        serde_json::from_slice(&std::fs::read(dir.path().join("expected-utxo.json")).unwrap()).unwrap();
+    for number in 1..=4 {
+        let consensus = restore(&dir.path().join(format!("net/node-{number}")), &genesis);
+        let state = consensus.engine().chain_state();
+        assert_eq!(
+            json!([
+                state.hash,
+                state.height,
+                state.utxo_count,
+                state.supply.0 - expected["rewards_due"].as_u64().unwrap()
+            ]),
+            json!(["bestblock", "height", "txouts", "total_amount"].map(|field| &expected[field]))
+        );
+    }
+    let trust = Trust { block: None, checkpoints: &[], known: None, now_ms: 0 };
+    let snapshot = dir.path().join(format!("chain-{snapshot_height}.snapshot"));
+    let imported = import_snapshot(&dir.path().join("new"), &genesis, &snapshot, trust);
+    assert_eq!(imported.unwrap().block.height.0, snapshot_height);
+}
+
+#[test]
+fn histories_databases_and_snapshots_of_0_1_0_open_whole() {
+    network_opens_whole(NETWORK_0_1_0, 37);
+}
+
+#[test]
+fn histories_databases_and_snapshots_of_dd84637_open_whole() {
+    network_opens_whole(NETWORK_DD84637, 43);
+}
+
+#[test]
+fn files_of_0_2_0_open_across_their_change_of_rules_u_7() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack(NETWORK_0_2_0, dir.path());
+    let genesis = Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
+    let consensus = restore(&dir.path().join("net/node-1"), &genesis);
+    let state = consensus.engine().chain_state();
+    assert_eq!(state.hash.to_string(), "a3a5a2e0b4b69ce9fa2909e6b30b7d53a9f0ef6d54da279d169e2fca9a088049");
+    assert_eq!((state.utxo_count, state.rules.limits().memo_bytes_max), (17, 256));
+    let trust = Trust { block: None, checkpoints: &[], known: None, now_ms: 0 };
+    let imported = import_snapshot(&dir.path().join("new"), &genesis, &dir.path().join("chain-27.snapshot"), trust);
+    assert_eq!(imported.unwrap().block.height.0, 27);
+}
+
+#[test]
+fn files_of_rule_set_3_open_with_their_weights_and_signers_v_6() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack(NETWORK_RULES_3, dir.path());
+    let genesis = Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
+    let trust = Trust { block: None, checkpoints: &[], known: None, now_ms: 0 };
+    import_snapshot(&dir.path().join("new"), &genesis, &dir.path().join("chain-45.snapshot"), trust).unwrap();
+    let imported = Store::open(&dir.path().join("new"), &genesis).unwrap().state;
+    assert_eq!(imported.hash.to_string(), "54eb7ab5f61e1736218f88ab43c1964fd96fa752e1f56dfbe02b61c05bc385cc");
+    let members = imported.validators.members().iter();
+    let mut members: Vec<_> = members.map(|member| (member.weight.0, imported.has_signed(&member.key))).collect();
+    members.sort_unstable();
+    let present = (1_000_000_000_000, true);
+    assert_eq!(members, [(666_666_666_666, false), present, present, present]);
+    for node in ["net/node-1", "net/node-2"] {
+        assert_eq!(restore(&dir.path().join(node), &genesis).engine().chain_state(), &imported, "{node}");
+    }
+}
+
+#[test]
+fn segments_gaps_and_the_list_of_damaged_blocks_open_whole_d_26() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack(NETWORK_BLOCKS_12, dir.path());
+    let genesis = Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
+    let validator = restore(&dir.path().join("net/node-1"), &genesis);
+    let state = validator.engine().chain_state();
+    assert_eq!(state.hash.to_string(), "8ca5710b6252254d0d9d6e8a7685e9b286ba6f6db5e38871c815769f6bd14403");
+
+    let follower = dir.path().join("net/follower");
+    let report = Upkeep::of(&follower, None).unwrap().verify(&genesis, true, &|_| {});
+    assert!(report.faults.is_empty(), "{:?}", report.faults);
+    let opened = Store::open(&follower, &genesis).unwrap();
+    assert_eq!(&opened.state, state);
+    assert_eq!(opened.reader.kept().to_string(), "blocks 1 to 23, 151 to 203");
+    assert_eq!(opened.reader.damaged_blocks().to_string(), "blocks 7 to 8");
+}
+
+/// A directory of a release goes on in segments, and keeps every block that it had.
+#[test]
+fn files_of_both_releases_migrate_on_request_and_stay_whole_d_26() {
+    for archive in [NETWORK_0_1_0, NETWORK_DD84637] {
+        let dir = tempfile::tempdir().unwrap();
+        unpack(archive, dir.path());
+        let genesis = Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
+        for home in (1..=4).map(|number| dir.path().join(format!("net/node-{number}"))) {
+            let upkeep = Upkeep::of(&home.join("data"), Some(home.join("validator.key.history"))).unwrap();
+            let before = upkeep.verify(&genesis, true, &|_| {});
+            assert!(upkeep.migrate(&genesis).unwrap());
+            let after = upkeep.verify(&genesis, true, &|_| {});
+            assert!(after.faults.is_empty() && after.sound == before.sound, "{after:?}");
+            drop(upkeep);
+            assert!(restore(&home, &genesis).engine().chain_state().height.0 >= 40);
+        }
+    }
+}
+
+#[test]
+fn the_memos_of_released_files_are_indexed_without_a_new_version_d_29() {
+    let mut searches = 0;
+    for archive in [NETWORK_0_1_0, NETWORK_0_2_0, NETWORK_DD84637, NETWORK_RULES_3, NETWORK_BLOCKS_12] {
+        let dir = tempfile::tempdir().unwrap();
+        unpack(archive, dir.path());
+        let genesis = Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
+        let data = dir.path().join("net/node-1/data");
+        let chain = Store::open(&data, &genesis).unwrap().reader;
+        while chain.index_memos().unwrap() {}
+        for height in chain.first_block().0..=chain.tip().0 {
+            let block = &chain.block(Height(height)).unwrap().unwrap().block;
+            let bodies = block.transactions.iter().map(|transfer| &transfer.body).chain([&block.coinbase]);
+            for body in bodies.filter(|body| !body.memo.is_empty()) {
+                for output in &body.outputs {
+                    let found = chain.history_with_memo(output.lock.owner(), &body.memo, None, 1_000).unwrap();
+                    assert!(found.unwrap().iter().any(|(.., txid)| *txid == body.txid()));
+                    searches += 1;
+                }
+            }
+        }
+        drop(chain);
+        let upkeep = Upkeep::of(&data, None).unwrap();
+        let report = upkeep.verify(&genesis, true, &|_| {});
+        assert!(report.faults.is_empty(), "{:?}", report.faults);
+        let files = upkeep.statistics().unwrap().files;
+        assert!(files.iter().any(|file| (file.file, file.version) == (StoreFile::Ledger, Some(10))));
+    }
+    assert!(searches > 10, "{searches}");
+}

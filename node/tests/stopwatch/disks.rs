@@ -1,0 +1,68 @@
+//! Disks that hang.
+#![cfg(target_os = "linux")]
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+use timecoin_harness::{NetworkDirectory, Node, command, run, text};
+
+/// Lets the directory `disk` of a validator hang, and expects a report about the path `named`.
+fn hang(network: &NetworkDirectory, disk: &Path, named: &Path) {
+    std::fs::write(network.path("hang.c"), include_str!("hang.c")).unwrap();
+    let arguments = ["-shared", "-fPIC", "-o", "hang.so", "hang.c", "-ldl"];
+    assert_eq!(run(command("cc").args(arguments).current_dir(network.path(""))).code, 0);
+    let (switch, mut timed) = (network.path("hang"), network.timed("node-1"));
+    timed.env("LD_PRELOAD", network.path("hang.so")).env("HANG_DISK", disk).env("HANG_SWITCH", &switch);
+    let node = Node::start(timed.env("TIMED_VALIDATOR__HISTORY_FILE", network.path("votes/history")));
+    node.await_ready();
+    node.await_blocks(2);
+
+    std::fs::write(&switch, "").unwrap();
+    let begin = Instant::now();
+    let health = node.await_health(&format!("[!] database: the disk with {} hangs;", text(named)));
+    assert!(begin.elapsed() < Duration::from_secs(15), "{:?}", begin.elapsed());
+    assert!(health.contains("[!] sync: stuck: its disk hangs"), "{health}");
+    assert!(network.status("node-1", &node).starts_with("This node does not vote. It is stuck: its disk hangs"));
+
+    let threads = || std::fs::read_dir(format!("/proc/{}/task", node.process.id())).unwrap().count();
+    let before = threads();
+    for _ in 0..30 {
+        let metrics = node.get("/metrics");
+        for line in ["timecoin_health{check=\"database\"} 0\n", "timecoin_ready 0\n", "timecoin_database_bytes{"] {
+            assert!(metrics.contains(line), "{line} is missing in {metrics}");
+        }
+        assert!(node.get("/readyz").starts_with("HTTP/1.0 503 "));
+    }
+    assert!(threads() < before + 10, "{} threads after {before}", threads());
+
+    std::fs::remove_file(&switch).unwrap();
+    node.await_ready();
+    node.await_blocks(2);
+    network.await_log("node-1", "the disk answers again");
+    let log = network.log("node-1");
+    for line in ["the disk hangs", "the disk answers again"] {
+        let found: Vec<&str> = log.lines().filter(|found| found.contains(line)).collect();
+        assert!(matches!(found[..], [only] if only.contains(text(named))), "{log}");
+    }
+}
+
+/// Returns a network whose only validator has its vote history in the directory `votes`.
+fn network() -> NetworkDirectory {
+    let network = NetworkDirectory::new(1);
+    std::fs::create_dir(network.path("votes")).unwrap();
+    std::fs::rename(network.path("node-1/validator.key.history"), network.path("votes/history")).unwrap();
+    network
+}
+
+/// Regression test: 40 blocks behind, the node said that it was level with the network.
+#[test]
+fn a_hung_data_directory_is_named_within_15_s() {
+    let network = network();
+    let data = network.path("node-1/data");
+    hang(&network, &data, &data);
+}
+
+#[test]
+fn a_hung_vote_history_is_named_within_15_s() {
+    let network = network();
+    hang(&network, &network.path("votes"), &network.path("votes/history"));
+}

@@ -1,0 +1,19 @@
+//! Tests of the engine through its inputs and effects.
+
+mod blocks;
+mod catch_up;
+mod dates;
+mod epochs;
+mod evidence;
+mod forks;
+mod history;
+mod lost_blocks;
+mod payments;
+mod polls;
+mod proposals;
+mod recovery;
+mod restart;
+mod rounds;
+mod support;
+mod upgrades;
+mod votes;

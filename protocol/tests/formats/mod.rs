@@ -1,0 +1,11 @@
+//! Tests of encodings, hashes and signatures.
+
+mod certificates;
+mod decoders;
+mod evidence;
+mod golden_vectors;
+mod largest_messages;
+mod proofs;
+mod samples;
+mod signed_bytes;
+mod zip215;

@@ -1,0 +1,13 @@
+//! Tests of simulated networks, and of clusters in processes and containers.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
+
+mod chaos_cluster;
+mod containers;
+mod faucet;
+mod load_cluster;
+mod monitoring;
+mod rolling_upgrade;
+mod scale;
+mod simulation;
+mod stop;
+mod support;

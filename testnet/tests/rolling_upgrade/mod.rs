@@ -1,0 +1,174 @@
+//! A cluster under load is upgraded node by node, and then changes its rules by itself (U-3
+//! to U-7).
+//!
+//! By default the "old" program is this one with `consensus.rules_max = 2`. `testnet/upgrade-test`
+//! runs the long test with the programs of a release.
+#![cfg(unix)]
+
+mod wallets;
+
+use crate::support;
+use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+use timecoin_harness::{PATIENCE, within};
+use timecoin_testnet::chaos::{Fleet, Traffic, complaints};
+use timecoin_testnet::cluster::{Cluster, ClusterOptions};
+use timecoin_testnet::load::{Latency, Shape};
+
+/// Payments sent within this time of the end of an epoch count for it, in microseconds.
+const WINDOW_US: u64 = 1_000_000;
+
+async fn ask(fleet: &Fleet, node: usize, method: &'static str, params: Value) -> Value {
+    let client = fleet.doors()[node].borrow().clone().unwrap();
+    client.call(method, params).await.unwrap()
+}
+
+/// Waits until a node's `getblockchaininfo` is as wanted, and returns it.
+async fn await_info(fleet: &Fleet, node: usize, what: &str, wanted: impl Fn(&Value) -> bool) -> Value {
+    let info = async || ask(fleet, node, "getblockchaininfo", json!([])).await;
+    within(&format!("node {node}, {what}"), async || Some(info().await).filter(&wanted)).await
+}
+
+async fn next_epoch(fleet: &Fleet) -> Value {
+    let epoch = ask(fleet, 0, "getblockchaininfo", json!([])).await["epoch"].as_u64();
+    await_info(fleet, 0, "the next epoch", |info| info["epoch"].as_u64() > epoch).await
+}
+
+/// Returns the receipt of a payment in a new block.
+async fn receipt(fleet: &Fleet) -> String {
+    loop {
+        fleet.next_block("a block with a payment").await.unwrap();
+        let hash = ask(fleet, 0, "getbestblockhash", json!([])).await;
+        if let Some(txid) = ask(fleet, 0, "getblock", json!([hash])).await["tx"].get(1) {
+            return ask(fleet, 0, "getreceipt", json!([txid])).await["receipt"].as_str().unwrap().to_owned();
+        }
+    }
+}
+
+fn run(program: &Path, arguments: &[&str]) -> Output {
+    Command::new(program).args(arguments).output().unwrap()
+}
+
+/// Upgrades `nodes` validators, of which the last sixth is late.
+async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate: f64) {
+    let directory = tempfile::tempdir().unwrap();
+    let new = ClusterOptions {
+        nodes,
+        directory: directory.path().to_owned(),
+        base_port: None,
+        program,
+        block_time_ms: 300,
+        epoch_blocks: 12,
+        log_level: "info".into(),
+        settings: vec!["node.archive=true".into()],
+    };
+    let is_0_1_0 = released.as_ref().is_some_and(|program| run(program, &["-V"]).stdout.starts_with(b"timed 0.1."));
+    let rules_before: u64 = if is_0_1_0 { 1 } else { 2 };
+    let mut pinned = new.clone();
+    pinned.settings.push(format!("consensus.rules_max={rules_before}"));
+    let old = released.clone().map_or(pinned.clone(), |program| ClusterOptions { program, ..new.clone() });
+    let cluster = Cluster::start(&old).await.unwrap();
+    let endpoints = cluster.endpoints().clone();
+    let mut fleet = Fleet::new(cluster, &old).await.unwrap();
+    let shape = Shape { rate, seconds: 300, nodes, accounts: 20, double_spends: 0.05, chains: 0.1, seed: 1 };
+    let traffic = Traffic::start(fleet.doors(), &endpoints, &shape).await.unwrap();
+    let board = traffic.board();
+    await_info(&fleet, 0, "the old program's rules", |info| is_0_1_0 || info["rules"]["set"] == rules_before).await;
+    let receipt_before = receipt(&fleet).await;
+
+    // One node goes back after it has written files with the new program.
+    fleet.install(0, &new).await.unwrap();
+    next_epoch(&fleet).await;
+    fleet.install(0, &old).await.unwrap();
+
+    let (first_late, last) = (nodes - nodes / 6, nodes - 1);
+    if is_0_1_0 {
+        // That version neither warns nor holds.
+        fleet.install(last, &pinned).await.unwrap();
+    }
+    for node in 0..first_late - 1 {
+        fleet.install(node, &new).await.unwrap();
+    }
+    let warned = await_info(&fleet, last, "a warning", |info| info["upgrade"]["known"] == false).await;
+    let warning = format!("ready for rule set {}, and this node is not", rules_before + 1);
+    assert!(warned["warnings"].to_string().contains(&warning), "{warned}");
+    let mut ordinary_us = Vec::new();
+    for _ in 0..3 {
+        assert_eq!(next_epoch(&fleet).await["rules"]["set"], rules_before, "less than five sixths are ready");
+        ordinary_us.push(board.now_us());
+    }
+
+    fleet.install(first_late - 1, &new).await.unwrap();
+    await_info(&fleet, 0, "the next rule set", |info| info["rules"]["set"].as_u64() > Some(rules_before)).await;
+    let change_us = board.now_us();
+    let held = await_info(&fleet, last, "the hold", |info| info["sync"] == "holding").await;
+    // The late nodes are absent, so the next receipt crosses sets in which their weight fades (V-6).
+    for epochs in 0.. {
+        let members = ask(&fleet, 0, "masternodelist", json!([])).await;
+        let is_faded = |member: &&Value| member["weight"].as_u64() < member["bond"].as_u64();
+        if members.as_array().unwrap().iter().filter(is_faded).count() >= nodes - first_late {
+            break;
+        }
+        assert!(epochs < 8, "{members}");
+        next_epoch(&fleet).await;
+    }
+    for node in first_late..nodes {
+        assert_eq!(ask(&fleet, node, "getblockcount", json!([])).await, held["blocks"]);
+        fleet.install(node, &new).await.unwrap();
+    }
+    let receipt_after = receipt(&fleet).await;
+
+    traffic.stop();
+    let outcome = traffic.finish(PATIENCE).await.unwrap();
+    assert_eq!(outcome.violations, [] as [&str; 0]);
+    for (node, log) in fleet.logs().iter().enumerate() {
+        let lines = complaints(node, log).unwrap();
+        let may_hold = if is_0_1_0 { node == last } else { node >= first_late };
+        assert!(lines.iter().all(|line| may_hold && line.contains("holding")), "{lines:?}");
+    }
+    assert!(fleet.stop().await);
+
+    for (receipt, checker) in [(receipt_before, &new), (receipt_after, &old)] {
+        let genesis = endpoints.genesis_hash.to_string();
+        let checked = run(&checker.program.with_file_name("time-cli"), &["verify", &receipt, "--genesis", &genesis]);
+        assert!(checked.status.success(), "{checked:?}");
+    }
+    let config = directory.path().join("node-1/config.toml");
+    let verify = |program| run(program, &["db", "verify", "--config", config.to_str().unwrap()]);
+    assert!(verify(&new.program).status.success(), "{:?}", verify(&new.program));
+    if released.is_some() {
+        let refused = format!("{:?}", verify(&old.program));
+        assert!(refused.contains("layout version 12"), "there is no way back after the change: {refused}");
+    }
+
+    // Times are printed and not asserted: they depend on the machine.
+    let around = |at_us: u64| {
+        let records = board.plan.payments.iter().zip(&board.records);
+        let lone = records.filter(|(payment, _)| payment.pair.is_none() && payment.node < first_late - 1);
+        let times = lone.filter_map(|(_, record)| record.sent.at_us().zip(record.finished.at_us()));
+        Latency::of(
+            times.filter(|(sent, _)| sent.abs_diff(at_us) <= WINDOW_US).map(|(sent, end)| end.saturating_sub(sent)),
+        )
+        .p99_ms
+    };
+    let ordinary: Vec<f64> = ordinary_us.into_iter().map(around).collect();
+    println!(
+        "{:?}\nfinality p99 in ms: {ordinary:?} at ordinary ends of epochs, {} at the change",
+        outcome.payments,
+        around(change_us)
+    );
+}
+
+/// The late node learns of the change from the rule sets that its peers list (U-4).
+#[tokio::test(flavor = "multi_thread")]
+async fn a_late_node_is_warned_holds_and_goes_on_after_its_upgrade_u_4() {
+    Box::pin(upgrade(None, support::timed().to_owned(), 6, 4.0)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the programs of a release: testnet/upgrade-test"]
+async fn a_cluster_of_a_release_is_upgraded_without_losing_a_payment_u_7() {
+    let timed = |variable| PathBuf::from(std::env::var_os(variable).expect(variable)).join("timed");
+    Box::pin(upgrade(Some(timed("TIMECOIN_OLD_PROGRAMS")), timed("TIMECOIN_NEW_PROGRAMS"), 12, 25.0)).await;
+}
