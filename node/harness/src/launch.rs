@@ -156,7 +156,7 @@ impl Node {
         self.metric("timecoin_block_height")
     }
 
-    /// Waits for a block. Fails if the chain halts, but not if it is slow.
+    /// Waits for a block. The timeout starts again after every 100 blocks.
     #[track_caller]
     pub fn await_height(&self, height: u64) {
         let mut reached = self.height();
@@ -199,14 +199,14 @@ impl Node {
     }
 }
 
-/// A running `timed --json dev` with blocks of 200 ms.
-pub struct Dev(Process);
+/// A running `timed --json dev`.
+pub struct Dev(pub Process);
 
 impl Dev {
     /// Flags that keep a network off the default ports.
     pub const ANY_PORTS: [&str; 3] = ["--rpc-port=0", "--metrics-port=0", "--web-port=0"];
 
-    /// Starts a network on free ports.
+    /// Starts a network on free ports, with blocks of 200 ms.
     pub fn start(arguments: &[&str]) -> Self {
         Self::on_preferred_ports(&[&Self::ANY_PORTS, arguments].concat())
     }

@@ -31,6 +31,6 @@ pub use port::Port;
 pub use process::let_children_hang_up;
 pub use process::{Process, output};
 pub use processor::{Heavy, heavy};
-pub use programs::{Ran, build, command, run, text};
+pub use programs::{Ran, STOP_SECONDS, build, command, run, text};
 pub use skipping::{is_installed, skip};
 pub use wait::{PATIENCE, RUNTIME, block_on, poll, soon, until, within};

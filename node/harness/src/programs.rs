@@ -5,6 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
+/// The variable that replaces the deadline of a node's stop. [`command`] sets it, since a busy machine
+/// may need more than two seconds. Tests of that deadline remove it.
+pub const STOP_SECONDS: &str = "TIMECOIN_TEST_STOP_SECONDS";
 /// Time after which a build counts as a hang.
 const BUILD_MAX: Duration = Duration::from_secs(3_600);
 
@@ -94,6 +97,7 @@ pub fn command(program: impl AsRef<Path>) -> Command {
     let mut command = Command::new(found.as_deref().unwrap_or(program.as_ref()));
     remove_variables(&mut command, ["TIMED_", "TIME_CLI_"]);
     STATE.with(|state| command.stdin(Stdio::null()).env("TIME_CLI_STATE_DIR", state.path()));
+    command.env(STOP_SECONDS, "60");
     command
 }
 

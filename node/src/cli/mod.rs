@@ -21,6 +21,7 @@ use crate::exit::Exit;
 use crate::store::is_panic_caught;
 use output::Output;
 use std::process::ExitCode;
+use std::time::Duration;
 use timecoin_client::cli::{completions, output, program};
 
 /// Runs a command on a new runtime, prints any error, and returns the exit code.
@@ -37,6 +38,12 @@ fn run_to_exit(output: Output, command: impl Future<Output = Result<Exit, Failur
         Ok(exit) => output::checked(exit).into(),
         Err(failure) => fail(output, &failure),
     }
+}
+
+/// Returns the time allowed for a stop. Tests that share a busy machine replace the `usual` one.
+fn stop_grace(usual: Duration) -> Duration {
+    let seconds = std::env::var("TIMECOIN_TEST_STOP_SECONDS").ok().and_then(|text| text.parse::<u16>().ok());
+    seconds.map_or(usual, |seconds| Duration::from_secs(seconds.into()))
 }
 
 /// Silences database panics about damaged pages. They are caught and reported as errors instead.

@@ -70,8 +70,7 @@ fn the_filter_of_a_development_network_changes_while_it_runs() {
     let changed = rpc(&ready["endpoints"]["nodes"][0]["rpc"], &["setloglevel", "debug"]);
     assert_eq!(changed.json()["previous"], "error");
     until(DEBUG_LINE, || read_to_string(&log).unwrap().contains(DEBUG_LINE));
-    dev.signal("-TERM");
-    assert_eq!(dev.wait().code(), Some(0));
+    dev.stop("-TERM");
 }
 
 /// A new node restarts within its process once it has a snapshot, which the operator does not see.
@@ -82,14 +81,14 @@ fn added_peers_and_bans_outlast_the_restart_from_a_snapshot_n_17() {
     first.await_blocks(14 * EPOCH_BLOCKS);
     let late = Node::start(without_password(network.timed("late")).env("TIMED_RPC__UNSAFE_METHODS", "true"));
     let call = |call: &[&str]| rpc(&late.ready["rpc"], call).json();
-    let (banned, address) = (libp2p::PeerId::random().to_string(), first.ready["peers"][0].as_str().unwrap());
+    let (banned, address) = (libp2p::PeerId::random().to_string(), first.address());
     assert_eq!(call(&["banpeer", &banned, "3600"])["seconds"], 3_600);
     call(&["addpeer", address]);
     until("a ready node", || late.get("/readyz").contains(" 200 ") && late.metric("timecoin_epoch") > 6);
 
-    let log = network.log("late");
-    assert!(log.contains("the snapshot is complete"), "no snapshot was used: {log}");
-    assert!(log.contains("the operator banned a peer") && log.contains("the operator added a peer"), "{log}");
+    for line in ["the snapshot is complete", "the operator banned a peer", "the operator added a peer"] {
+        network.await_log("late", line);
+    }
     assert_eq!(call(&["listbanned"])[0]["peer_id"], banned);
     assert_eq!(call(&["getnetworkinfo"])["bootstrap"][0]["address"], address);
 }

@@ -102,11 +102,12 @@ impl DevArgs {
             () = signals.requested() => Ok(()),
         };
         end_line();
+        let grace = crate::cli::stop_grace(STOP_GRACE);
         tokio::select! {
-            clean = network.stop(STOP_GRACE) => match outcome {
+            clean = network.stop(grace) => match outcome {
                 Err(failure) => Err(failure),
                 Ok(()) if clean => Ok(Exit::Ok),
-                Ok(()) => Err(Failure::Unclean { seconds: STOP_GRACE.as_secs() }),
+                Ok(()) => Err(Failure::Unclean { seconds: grace.as_secs() }),
             },
             () = signals.requested() => Ok(Exit::Runtime),
         }

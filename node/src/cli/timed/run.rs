@@ -93,11 +93,12 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
     end_line();
     tracing::info!("stopping");
     notify_service(ServiceState::Stopping);
+    let grace = crate::cli::stop_grace(STOP_GRACE);
     tokio::select! {
-        clean = node.stop(STOP_GRACE) => match failure {
+        clean = node.stop(grace) => match failure {
             Some(failure) => Err(failure),
             None if clean => Ok(Exit::Ok),
-            None => Err(Failure::Unclean { seconds: STOP_GRACE.as_secs() }),
+            None => Err(Failure::Unclean { seconds: grace.as_secs() }),
         },
         // A second signal exits at once. Committed data is safe.
         () = signals.requested() => Ok(Exit::Runtime),

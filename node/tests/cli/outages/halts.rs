@@ -1,7 +1,8 @@
 //! The age of the last block, across restarts and changes of the date.
 #![cfg(target_os = "linux")]
 
-use super::{key_of, missing};
+use super::{LONG_EPOCH, key_of, missing};
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::process::Command;
 use timecoin_harness::{NetworkDirectory, Node, command, run, until};
@@ -52,37 +53,39 @@ fn stays_fresh(node: &Node) {
 /// Regression test: after a restart, `/readyz` said ok beside "block 91 is 334 s old".
 #[test]
 fn a_restart_hides_no_halt_and_the_validator_that_does_not_vote_is_named() {
-    let network = NetworkDirectory::new(2);
+    let network = NetworkDirectory::with_epochs(4, LONG_EPOCH);
     let (date, key) = (Date::of(&network), key_of(&network, "node-2"));
+    let absent =
+        BTreeSet::from([key.clone(), key_of(&network, "node-3")].map(|key| (key.clone(), key[..12].to_owned())));
     let first = Node::start(&mut date.timed("node-1"));
-    let second = first.join(date.timed("node-2"));
-    first.await_blocks(2);
+    let [second, third, fourth] = ["node-2", "node-3", "node-4"].map(|name| first.join(date.timed(name)));
+    second.await_blocks(2);
     second.stop("-TERM");
-    until("a missing validator", || !missing(&first).is_empty());
-    assert_eq!(missing(&first), [(key.clone(), key[..12].to_owned())]);
+    // The chain goes on, so it halts at a height for which the second has not voted.
+    [&third, &fourth, &first].iter().for_each(|node| node.await_blocks(2));
+    third.stop("-TERM");
+    until("two missing validators", || BTreeSet::from_iter(missing(&first)) == absent);
     assert!(!first.await_health("[!] quorum").contains("margin"));
-    first.stop("-TERM");
+    until("equal heights", || first.height() == fourth.height());
+    [first, fourth].into_iter().for_each(|node| node.stop("-TERM"));
 
     // An hour later a quorum is online, but one validator has lost its vote history.
     date.shift(HOUR_SECONDS);
-    let (history, backup) = (network.path("node-2/validator.key.history"), network.path("history"));
-    std::fs::rename(&history, &backup).unwrap();
+    std::fs::remove_file(network.path("node-2/validator.key.history")).unwrap();
     let first = Node::start(&mut date.timed("node-1"));
     assert!(first.get("/healthz?verbose").contains("[!] tip: ") && block_age(&first) >= 3_600.0);
-    let second = first.join(date.timed("node-2"));
+    let _others = ["node-2", "node-4"].map(|name| first.join(date.timed(name)));
     let health =
         first.await_health(&format!("too few validators sign (RECOVERY.md); online, but not voting: {}\n", &key[..12]));
-    assert!(health.contains("[+] quorum: 100 %") && !first.is_ready(), "{health}");
-    assert_eq!(missing(&first), [(key.clone(), key[..12].to_owned())]);
+    assert!(health.contains("[+] quorum: 75 %") && !first.is_ready(), "{health}");
+    assert_eq!(BTreeSet::from_iter(missing(&first)), absent);
 
     // The first blocks continue the old dates (B-12), and are new all the same.
-    second.stop("-TERM");
-    std::fs::rename(&backup, &history).unwrap();
-    let second = first.join(date.timed("node-2"));
-    second.await_blocks(10);
+    let third = first.join(date.timed("node-3"));
+    third.await_blocks(10);
     stays_fresh(&first);
-    stays_fresh(&second);
-    assert!(first.is_ready() && second.is_ready());
+    stays_fresh(&third);
+    assert!(first.is_ready() && third.is_ready());
 }
 
 #[test]

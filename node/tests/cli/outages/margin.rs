@@ -1,13 +1,10 @@
 //! Four validators, of which one is missing.
 
-use super::{key_of, missing};
+use super::{LONG_EPOCH, key_of, missing};
 use timecoin_harness::http::fetch;
 use timecoin_harness::{EPOCH_BLOCKS, NetworkDirectory, Node, until};
 
 const THIN: &str = "one more failure stops the network: ";
-
-/// An epoch that outlasts a test, so that no weight fades.
-const LONG_EPOCH: u64 = 100_000;
 
 /// Starts four validators. The first knows the fourth as `berlin`.
 fn start(network: &NetworkDirectory) -> [Node; 4] {

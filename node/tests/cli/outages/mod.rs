@@ -10,6 +10,9 @@ mod storage;
 use timecoin_harness::{NetworkDirectory, Node};
 use timecoin_node::wallet::read_key;
 
+/// An epoch that outlasts a test, so that no weight fades.
+const LONG_EPOCH: u64 = 100_000;
+
 /// Returns the key of a validator in hex.
 fn key_of(network: &NetworkDirectory, name: &str) -> String {
     read_key(&network.path(name).join("validator.key")).unwrap().public().to_string()

@@ -26,9 +26,10 @@ fn the_own_blocks_stay_readable_after_a_snapshot_and_answers_name_the_gap_d_28()
     };
     until("pruning", || info("node-1", &validator).unwrap()["first_block"].as_u64() > Some(missed));
 
-    // Without its key, the validator holds the chain, so that no pruning overtakes the download.
+    // A follower with a copy of its data holds the chain, so that no pruning overtakes the download.
     validator.stop("-TERM");
-    let held = Node::start(chain.validator().env_remove("TIMED_VALIDATOR__KEY_FILE"));
+    chain.script("", "mkdir held; cp -r node-1/data held/", 0);
+    let held = Node::start(&mut chain.archive("held"));
     let shop = held.join(chain.network.timed(NAME));
     // The node does not answer while it restarts within its process.
     until("a gap", || info(NAME, &shop).is_some_and(|info| info["gaps"][0].is_object()));
