@@ -1,7 +1,7 @@
 //! A short version of `testnet chaos`, which kills, pauses and disconnects real processes.
 #![cfg(unix)]
 
-use crate::support::{all_gone, timed};
+use crate::support::{all_gone, options};
 use std::time::Duration;
 use timecoin_testnet::chaos::{Options, run};
 use timecoin_testnet::cluster::ClusterOptions;
@@ -10,16 +10,7 @@ use timecoin_testnet::cluster::ClusterOptions;
 const TEST_MAX: Duration = Duration::from_secs(400);
 
 fn cluster(directory: &std::path::Path) -> ClusterOptions {
-    ClusterOptions {
-        nodes: 4,
-        directory: directory.to_owned(),
-        base_port: None,
-        program: timed().to_owned(),
-        block_time_ms: 300,
-        epoch_blocks: 20,
-        log_level: "info".into(),
-        settings: vec!["rpc.unsafe_methods=true".into()],
-    }
+    options(4, directory, 20, Some("rpc.unsafe_methods=true"))
 }
 
 #[tokio::test(flavor = "multi_thread")]

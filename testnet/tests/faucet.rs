@@ -75,8 +75,7 @@ fn a_faucet_pays_everybody_once() {
     let browser = "Accept: text/html,*/*\r\nX-Forwarded-For: 192.0.2.3\r\n";
     let (status, page) = request(&faucet.host, "POST /", browser, &format!("address={}", accounts[2]));
     assert!(status == 200 && page.contains("<form") && page.contains("sent to"), "{page}");
-    faucet.process.signal("-TERM");
-    assert_eq!(faucet.process.wait().code(), Some(0));
+    faucet.process.stop("-TERM");
 
     let greedy = Faucet::start(rpc, &mnemonic, &["--amount", "100000000"]);
     for _ in 0..2 {

@@ -1,6 +1,6 @@
 //! Starts, loads, checks and stops a cluster of real processes, and tests the program's exit codes.
 
-use crate::support::{TESTNET, is_running, testnet, timed};
+use crate::support::{TESTNET, is_running, options, testnet, timed};
 use std::net::TcpListener;
 use std::process::Command;
 use std::time::Duration;
@@ -15,16 +15,7 @@ const SETTLE: Duration = Duration::from_secs(60);
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_under_load_finishes_every_payment_and_settles_every_double_spend() {
     let directory = tempfile::tempdir().unwrap();
-    let options = ClusterOptions {
-        nodes: 4,
-        directory: directory.path().to_owned(),
-        base_port: None,
-        program: timed().to_owned(),
-        block_time_ms: 500,
-        epoch_blocks: 10,
-        log_level: "info".into(),
-        settings: Vec::new(),
-    };
+    let options = ClusterOptions { block_time_ms: 500, ..options(4, directory.path(), 10, None) };
     let cluster = Cluster::start(&options).await.unwrap();
     let endpoints = cluster.endpoints().clone();
     let connections = Connections::open(&endpoints).await.unwrap();
@@ -60,8 +51,7 @@ fn up_writes_its_endpoints_and_stops_every_node_when_it_is_told_to() {
     let pids: Vec<u32> = endpoints.nodes.iter().map(|node| node.pid.unwrap()).collect();
     assert!(pids.len() == 3 && pids.iter().all(|pid| is_running(*pid)));
 
-    up.signal("-TERM");
-    assert_eq!(up.wait().code(), Some(0));
+    up.stop("-TERM");
     assert!(!pids.iter().any(|pid| is_running(*pid)));
     assert!(directory.path().join("node-3/node.log").exists());
 

@@ -46,8 +46,7 @@ fn up_ends_well_on_a_hangup_or_other_signal_right_after_its_last_line() {
         let directory = home.path().join(round.to_string());
         let mut up = up(&directory, "1");
         ready(&mut up);
-        up.signal(signal);
-        assert_eq!(up.wait().code(), Some(0), "{signal}");
+        up.stop(signal);
         all_gone(&directory);
     }
 }

@@ -5,6 +5,7 @@ use std::process::{Command, Output};
 use std::sync::OnceLock;
 use sysinfo::{Pid, ProcessRefreshKind, ProcessesToUpdate, System, UpdateKind};
 use timecoin_harness::{build, output, poll};
+use timecoin_testnet::cluster::ClusterOptions;
 
 pub const TESTNET: &str = env!("CARGO_BIN_EXE_testnet");
 
@@ -15,6 +16,20 @@ pub fn timed() -> &'static Path {
     // Build it as `cargo test --workspace` does. `cargo build` uses different features, and would
     // rebuild hundreds of dependencies.
     PROGRAM.get_or_init(|| build(&["test", "--no-run", "--test", "cli"], "timed"))
+}
+
+/// Returns the options of a cluster on free ports, with blocks of 300 ms.
+pub fn options(nodes: usize, directory: &Path, epoch_blocks: u64, setting: Option<&str>) -> ClusterOptions {
+    ClusterOptions {
+        nodes,
+        directory: directory.to_owned(),
+        base_port: None,
+        program: timed().to_owned(),
+        block_time_ms: 300,
+        epoch_blocks,
+        log_level: "info".into(),
+        settings: Vec::from_iter(setting.map(str::to_owned)),
+    }
 }
 
 /// Runs `testnet` to completion.

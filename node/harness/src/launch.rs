@@ -1,7 +1,7 @@
 //! Launches `timed` on ports that the system chooses, and reads its state.
 
 use crate::http::fetch;
-use crate::programs::timed;
+use crate::programs::{SCRATCH, timed};
 use crate::{Process, command, poll, run, text, until};
 use serde_json::Value;
 use std::fs::{File, read_to_string};
@@ -80,6 +80,17 @@ impl NetworkDirectory {
     }
 }
 
+impl Drop for NetworkDirectory {
+    /// Prints the end of each log if the test has failed.
+    fn drop(&mut self) {
+        for node in self.path("").read_dir().into_iter().flatten().flatten().filter(|_| std::thread::panicking()) {
+            let log = read_to_string(node.path().join("node.log")).unwrap_or_default();
+            let last = log.lines().skip(log.lines().count().saturating_sub(15));
+            last.for_each(|line| eprintln!("{}: {line}", node.file_name().display()));
+        }
+    }
+}
+
 /// Waits until the result of `read` contains `part`, and returns it.
 #[track_caller]
 fn await_text(part: &str, read: impl Fn() -> String) -> String {
@@ -141,13 +152,13 @@ impl Node {
     pub fn try_metric(&self, name: &str) -> Option<u64> {
         let all = Some(self.get("/metrics")).filter(|all| all.contains(" 200 OK\r\n"))?;
         let value = all.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-        Some(value.unwrap_or_else(|| panic!("no metric {name} in:\n{all}")).parse().unwrap())
+        Some(value.unwrap_or_else(|| panic!("the node has no metric {name}")).parse().unwrap())
     }
 
     /// Returns a metric. Waits while the node restarts within its process, as it does after a snapshot.
     #[track_caller]
     pub fn metric(&self, name: &str) -> u64 {
-        poll(|| self.try_metric(name).ok_or_else(|| format!("an answer about {name}")))
+        poll(|| self.try_metric(name).ok_or_else(|| format!("an answer about {name}; the node may have ended")))
     }
 
     /// Returns the height of the last block.
@@ -213,7 +224,10 @@ impl Dev {
 
     /// Starts a network on the ports of its arguments, or of its last start.
     pub fn on_preferred_ports(arguments: &[&str]) -> Self {
-        Self(Process::start(command(timed()).args(["--json", "dev", "--block-time", "200"]).args(arguments)))
+        let mut dev = command(timed());
+        // A network that is killed leaves its directory behind.
+        SCRATCH.with(|scratch| dev.env("TMPDIR", scratch.path()));
+        Self(Process::start(dev.args(["--json", "dev", "--block-time", "200"]).args(arguments)))
     }
 
     /// Returns the next event of this name.

@@ -1,7 +1,7 @@
 //! Support for tests that use processes, sockets or real time. `timecoin-testkit` has the pure fixtures.
 //!
 //! - [`until`], [`poll`], [`within`] and [`soon`] wait. Each fails after [`PATIENCE`], and says for what.
-//! - [`Process`] and [`run`] start programs, which never outlive their test.
+//! - [`Process`] and [`run`] start programs, and kill them when the test passes or fails.
 //! - [`NetworkDirectory`], [`Node`] and [`Dev`] launch `timed` on free ports.
 //! - [`http`] and [`socket`] are clients that send exactly the given bytes.
 //! - [`heavy`] limits the number of tests that need the processor.

@@ -1,5 +1,4 @@
-//! Child processes for tests. No child outlives its test, and every wait has a timeout that reports
-//! what it was waiting for.
+//! Child processes, which are killed when their test passes or fails.
 
 use crate::wait::{PATIENCE, pause};
 use std::io::{BufRead, BufReader, Read};
@@ -108,7 +107,7 @@ pub(crate) fn wait(child: &mut Child, limit: Duration) -> Option<ExitStatus> {
 /// Runs a command to completion and returns its output.
 pub fn output(command: &mut Command) -> Output {
     let what = format!("{command:?}");
-    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect(&what);
     let (stdout, stderr) = (read(child.stdout.take().unwrap()), read(child.stderr.take().unwrap()));
     let status = wait(&mut child, PATIENCE);
     let said = |pipe: Receiver<Vec<u8>>| pipe.recv_timeout(PATIENCE).expect("its output is closed");

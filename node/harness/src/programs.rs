@@ -12,8 +12,8 @@ pub const STOP_SECONDS: &str = "TIMECOIN_TEST_STOP_SECONDS";
 const BUILD_MAX: Duration = Duration::from_secs(3_600);
 
 thread_local! {
-    /// The wallet's state directory. Each test has a thread of its own.
-    static STATE: tempfile::TempDir = tempfile::tempdir().unwrap();
+    /// A directory that ends with the test, since each test has a thread of its own.
+    pub(crate) static SCRATCH: tempfile::TempDir = tempfile::tempdir().unwrap();
 }
 
 /// Returns the directory of Cargo's profile, such as `target/debug`. Tests are in its `deps`.
@@ -89,14 +89,15 @@ impl Ran {
     }
 }
 
-/// Returns a command with no terminal and no configuration in its environment.
+/// Returns a command with no terminal and no configuration in its environment. Tests of the node name
+/// its programs as `env!("CARGO_BIN_EXE_time-cli")`.
 pub fn command(program: impl AsRef<Path>) -> Command {
     // With a bare name and a changed PATH, `Command` would fork, which is slow in a large process.
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path).map(|directory| directory.join(&program)).find(|file| file.is_file());
     let mut command = Command::new(found.as_deref().unwrap_or(program.as_ref()));
     remove_variables(&mut command, ["TIMED_", "TIME_CLI_"]);
-    STATE.with(|state| command.stdin(Stdio::null()).env("TIME_CLI_STATE_DIR", state.path()));
+    SCRATCH.with(|scratch| command.stdin(Stdio::null()).env("TIME_CLI_STATE_DIR", scratch.path()));
     command.env(STOP_SECONDS, "60");
     command
 }

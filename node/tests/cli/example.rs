@@ -17,10 +17,9 @@ fn a_program_with_a_swarm_of_its_own_joins_and_prints_a_final_payment() {
     while !example.line().unwrap().starts_with("PeerReady") {}
 
     let mut send = command(env!("CARGO_BIN_EXE_time-cli"));
-    send.args(["--rpc", validator.ready["rpc"].as_str().unwrap(), "--cookie", "node-1/data/rpc.cookie"]);
+    send.args(["--rpc", validator.rpc(), "--cookie", "node-1/data/rpc.cookie"]);
     send.args(["--mnemonic-file", "mnemonic.txt", "send", "dtime1qr8fs9lhha2wensjh2fs6shayhssfm70kc9c8vla", "1"]);
-    let sent = run(send.current_dir(network.path("")));
-    assert_eq!(sent.code, 0, "{}", sent.err);
+    let sent = run(send.current_dir(network.path(""))).ok();
     let expected = format!("final {}", sent.out.lines().next().unwrap());
     while example.line().unwrap() != expected {}
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::mem::discriminant;
 use std::path::PathBuf;
 use timecoin_harness::http::fetch;
-use timecoin_harness::{NetworkDirectory, Process, command, until};
+use timecoin_harness::{NetworkDirectory, Process, command, poll, until};
 
 type Line = Map<String, Value>;
 
@@ -42,18 +42,13 @@ impl Node {
 
     /// Waits for a message that begins with `start`, and returns its line.
     fn await_message(&self, start: &str) -> Line {
-        let (quoted, mut found) = (format!(r#""message":"{start}"#), None);
-        until(start, || {
-            let text = self.text();
-            found = text.lines().find(|line| line.contains(&quoted)).and_then(|line| serde_json::from_str(line).ok());
-            found.is_some()
-        });
-        found.unwrap()
+        let quoted = format!(r#""message":"{start}"#);
+        let find = || serde_json::from_str(self.text().lines().find(|line| line.contains(&quoted))?).ok();
+        poll(|| find().ok_or(start.to_owned()))
     }
 
     fn stop(mut self) -> Vec<Line> {
-        self.process.signal("-TERM");
-        assert_eq!(self.process.wait().code(), Some(0));
+        self.process.stop("-TERM");
         self.lines()
     }
 }

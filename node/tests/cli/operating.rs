@@ -108,7 +108,7 @@ fn version_log_and_rpc_name_the_same_commit() {
     let network = NetworkDirectory::new(1);
     let node = Node::start(network.timed("node-1").arg("--set=rpc.cookie_file="));
     network.await_log("node-1", &format!("commit=\"{commit}\""));
-    let ask = ["--json", "--rpc", node.ready["rpc"].as_str().unwrap(), "getnetworkinfo"];
+    let ask = ["--json", "--rpc", node.rpc(), "getnetworkinfo"];
     assert_eq!(run(command(env!("CARGO_BIN_EXE_time-cli")).args(ask)).json()["commit"], commit);
 }
 

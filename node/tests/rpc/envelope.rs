@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use std::net::SocketAddr;
 use timecoin_harness::PATIENCE;
 use timecoin_harness::http::{post, request, send};
+use timecoin_harness::socket::UPGRADE;
 use timecoin_node::rpc::bounds::{BATCH_REQUESTS_MAX, REQUEST_BYTES_MAX, SUBSCRIPTIONS_PER_CONNECTION_MAX};
 
 const COUNT: &str = r#"{"jsonrpc":"2.0","id":7,"method":"getblockcount"}"#;
@@ -110,13 +111,8 @@ async fn the_subprotocol_of_a_browser_is_echoed() {
     let node = Node::new();
     let server = node.serve().await;
     for (offered, chosen) in [("jsonrpc", Some("jsonrpc")), ("chat, JSON-RPC", Some("JSON-RPC")), ("chat", None)] {
-        let headers = [
-            "Connection: Upgrade",
-            "Upgrade: websocket",
-            "Sec-WebSocket-Version: 13",
-            "Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==",
-            &format!("Sec-WebSocket-Protocol: {offered}"),
-        ];
+        let protocol = format!("Sec-WebSocket-Protocol: {offered}");
+        let headers = [&UPGRADE[..], &[&protocol]].concat();
         let response = send(server.address, &request("GET", "/", "localhost", &headers, "")).await;
         assert_eq!((response.status, response.header("sec-websocket-protocol")), (101, chosen));
     }

@@ -5,7 +5,7 @@
 //! new ones:
 //!
 //! ```text
-//! TIMECOIN_WRITE_VECTORS=1 cargo test -p timecoin-protocol --test protocol formats::
+//! TIMECOIN_WRITE_VECTORS=1 cargo test --workspace --test protocol formats::
 //! ```
 
 use crate::formats::samples::{GENESIS, block, bonding, commit, key, owner, payment, samples, validators, vote_batch};

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use timecoin_harness::PATIENCE;
+use timecoin_harness::{PATIENCE, within};
 use timecoin_node::wallet::Phrase;
 use timecoin_testnet::chaos::{Doors, complaints, greatest_height};
 use timecoin_testnet::endpoints::{Account, Endpoints};
@@ -184,14 +184,9 @@ impl Cluster {
     pub async fn level(&self, service: &str) -> Duration {
         let (begin, target) = (Instant::now(), greatest_height(&self.doors).await);
         let client = self.client(service);
-        loop {
-            let height: u64 = client.call("getblockcount", json!([])).await.unwrap();
-            if height >= target {
-                return begin.elapsed();
-            }
-            assert!(begin.elapsed() < PATIENCE, "{service} is at height {height}, others at {target}");
-            tokio::time::sleep(PERIOD).await;
-        }
+        let height = async || client.call::<u64>("getblockcount", json!([])).await.unwrap();
+        within(&format!("block {target} at {service}"), async || (height().await >= target).then(|| begin.elapsed()))
+            .await
     }
 
     /// Returns the network and funded accounts for the load.

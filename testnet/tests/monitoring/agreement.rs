@@ -5,7 +5,7 @@
 
 use crate::monitoring::dashboards::{as_sent, queries_of};
 use crate::monitoring::prometheus::{Prometheus, has_prometheus, metrics, now, targets};
-use crate::support::timed;
+use crate::support::{options, timed};
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -144,14 +144,8 @@ impl Network {
         let genesis = GenesisFile { bootstrap: Vec::new(), ..GenesisFile::read(&path).unwrap() };
         std::fs::write(path, genesis.to_toml().unwrap()).unwrap();
         let options = ClusterOptions {
-            nodes,
-            directory,
-            base_port: None,
-            program: timed().to_owned(),
             block_time_ms: 1_000,
-            epoch_blocks,
-            log_level: "info".into(),
-            settings: vec!["log.format=json".into()],
+            ..options(nodes, &directory, epoch_blocks, Some("log.format=json"))
         };
         let (nodes, endpoints) = Cluster::start(&options).await.unwrap().into_nodes();
         let connections = Connections::open(&endpoints).await.unwrap();

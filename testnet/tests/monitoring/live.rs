@@ -3,7 +3,7 @@
 
 use crate::monitoring::dashboards::{NAMES, SELECTORS, as_sent, queries_of, read};
 use crate::monitoring::prometheus::{Prometheus, has_prometheus, metrics, now, targets};
-use crate::support::timed;
+use crate::support::{options, timed};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -85,17 +85,8 @@ async fn start_cluster(nodes: usize, directory: &Path) -> Cluster {
     let init = format!("init --validators {nodes} --block-time 500 --epoch-blocks 10 --output");
     assert!(output(Command::new(timed()).args(init.split(' ')).arg(&directory)).status.success());
     let key = timecoin_node::wallet::read_key(&directory.join("node-1/validator.key")).unwrap();
-    let options = ClusterOptions {
-        nodes,
-        directory,
-        base_port: None,
-        program: timed().to_owned(),
-        block_time_ms: 500,
-        epoch_blocks: 10,
-        log_level: "info".into(),
-        settings: vec![format!("metrics.watch=first={}", key.public())],
-    };
-    Cluster::start(&options).await.unwrap()
+    let options = options(nodes, &directory, 10, Some(&format!("metrics.watch=first={}", key.public())));
+    Cluster::start(&ClusterOptions { block_time_ms: 500, ..options }).await.unwrap()
 }
 
 /// The source of a query, and its text.

@@ -7,7 +7,7 @@
 
 mod wallets;
 
-use crate::support;
+use crate::support::{self, options};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -53,16 +53,7 @@ fn run(program: &Path, arguments: &[&str]) -> Output {
 /// Upgrades `nodes` validators, of which the last sixth is late.
 async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate: f64) {
     let directory = tempfile::tempdir().unwrap();
-    let new = ClusterOptions {
-        nodes,
-        directory: directory.path().to_owned(),
-        base_port: None,
-        program,
-        block_time_ms: 300,
-        epoch_blocks: 12,
-        log_level: "info".into(),
-        settings: vec!["node.archive=true".into()],
-    };
+    let new = ClusterOptions { program, ..options(nodes, directory.path(), 12, Some("node.archive=true")) };
     let is_0_1_0 = released.as_ref().is_some_and(|program| run(program, &["-V"]).stdout.starts_with(b"timed 0.1."));
     let rules_before: u64 = if is_0_1_0 { 1 } else { 2 };
     let mut pinned = new.clone();

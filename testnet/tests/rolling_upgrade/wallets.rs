@@ -1,7 +1,7 @@
 //! The `time-cli` of a release works against the public endpoint of the new node, and the new
 //! `time-cli` against the nodes of a release.
 
-use crate::support::{self};
+use crate::support::{self, options};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -20,17 +20,9 @@ fn program(variable: &str, name: &str) -> PathBuf {
 /// Runs the everyday commands of `wallet` against a network of `timed`.
 async fn use_wallet(wallet: &Path, timed: &Path, is_public: bool) {
     let home = tempfile::tempdir().unwrap();
-    let options = ClusterOptions {
-        nodes: 2,
-        directory: home.path().join("net"),
-        base_port: None,
-        program: timed.to_owned(),
-        block_time_ms: 300,
-        epoch_blocks: EPOCH_BLOCKS,
-        log_level: "info".into(),
-        settings: Vec::from_iter(is_public.then(|| "rpc.public_listen=127.0.0.1:0".into())),
-    };
-    let cluster = Cluster::start(&options).await.unwrap();
+    let options =
+        options(2, &home.path().join("net"), EPOCH_BLOCKS, is_public.then_some("rpc.public_listen=127.0.0.1:0"));
+    let cluster = Cluster::start(&ClusterOptions { program: timed.to_owned(), ..options }).await.unwrap();
     let own = || cluster.endpoints().nodes[0].rpc.clone().unwrap();
     let url = cluster.public_rpc().map_or_else(own, |public| format!("http://{public}"));
     assert_eq!(cluster.public_rpc().is_some(), is_public);

@@ -7,13 +7,13 @@ use timecoin_harness::{NetworkDirectory, Node, command, run, until};
 /// Returns the result of an RPC method.
 fn call(network: &NetworkDirectory, name: &str, node: &Node, method: &str) -> Vec<Value> {
     let mut cli = command(env!("CARGO_BIN_EXE_time-cli"));
-    cli.args(["--json", "--rpc", node.ready["rpc"].as_str().unwrap(), "--cookie"]);
+    cli.args(["--json", "--rpc", node.rpc(), "--cookie"]);
     let ran = run(cli.arg(network.path(name).join("data/rpc.cookie")).arg(method));
     serde_json::from_str(&ran.out).unwrap_or_else(|error| panic!("{error}: {}{}", ran.out, ran.err))
 }
 
 fn address(node: &Node) -> &str {
-    node.ready["peers"][0].as_str().unwrap()
+    node.address()
 }
 
 /// Both validators are needed for a block, and neither signs before it has asked the other (D-18).

@@ -103,7 +103,7 @@ impl Player {
                 self.start(&settings.iter().flat_map(|setting| ["--set", setting]).collect::<Vec<_>>());
             }
             Step::StartPeer => {
-                let first = self.nodes[0].ready["peers"][0].as_str().unwrap().to_owned();
+                let first = self.nodes[0].address().to_owned();
                 self.start(&["--bootstrap", &first]);
             }
             Step::Post(body) => return self.post(step, body),

@@ -44,7 +44,7 @@ impl Stored {
 
     fn cli(&self, line: &str) -> Command {
         let mut cli = time_cli(self.home.path(), line);
-        cli.env("TIME_CLI_RPC", self.first.ready["rpc"].as_str().unwrap());
+        cli.env("TIME_CLI_RPC", self.first.rpc());
         cli.env("TIME_CLI_COOKIE", "net/node-1/data/rpc.cookie").env("TIME_CLI_PASSPHRASE_FILE", "passphrase.txt");
         cli
     }

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tempfile::TempDir;
-use timecoin_harness::http;
+use timecoin_harness::{http, socket};
 use timecoin_node::rpc::{Calls, Pages, RpcOptions, RpcServer, serve};
 use timecoin_node::store::{JournalFile, LedgerStore, Store, SyncTimes};
 use timecoin_node::view::{Call, News, Outcome, PoolEntry, View};
@@ -229,8 +229,7 @@ impl Reachable for SocketAddr {
 
 /// Returns the result of a call over HTTP, checked against its schema, or its error.
 pub async fn call(server: &impl Reachable, method: &str, params: Value) -> Result<Value, Value> {
-    let body = serde_json::json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
-    let answer = http::post(server.address(), &body.to_string()).await.json();
+    let answer = http::post(server.address(), &socket::body(method, params)).await.json();
     if let Some(error) = answer.get("error") {
         return Err(error.clone());
     }

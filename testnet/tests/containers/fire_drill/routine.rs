@@ -1,13 +1,13 @@
 //! Everyday operations, which must page no one and lose nothing.
 
 use super::site::Site;
-use crate::containers::cluster::{PERIOD, SERVICES};
+use crate::containers::cluster::SERVICES;
 use crate::containers::engine::run;
 use serde_json::Value;
 use std::process::Command;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-use timecoin_harness::{PATIENCE, output};
+use std::time::Duration;
+use timecoin_harness::{PATIENCE, output, until};
 use timecoin_testnet::chaos::Traffic;
 use timecoin_testnet::load::Shape;
 
@@ -75,14 +75,14 @@ async fn settings_reach_the_nodes_and_followers_and_silences_stay() {
 
     site.up().await;
     assert_ne!(cluster.container("follower"), "");
-    let silence = amtool(&site, &["silence", "add", "alertname=NodeDown", "--author=test", "--comment=planned"]).await;
+    let silence = amtool(&site, &["silence", "add", "alertname=NodeDown", "--author=test", "--comment=planned"]);
     site.compose("down");
     let project = format!("--filter=label=com.docker.compose.project={}", cluster.project);
     assert_eq!(run(Command::new("docker").args(["ps", "--all", "--quiet", &project])), "");
     std::fs::write(cluster.path("docker/.env"), "COMPOSE_PROFILES=monitoring").unwrap();
     site.compose("up -d --wait");
     site.compose("restart alertmanager");
-    assert_eq!(amtool(&site, &["silence", "query", "--quiet"]).await, silence);
+    assert_eq!(amtool(&site, &["silence", "query", "--quiet"]), silence);
 
     // Regression test: `renew` waited five minutes for a node that refused a setting, and could not repair it.
     let refused = output(cluster.script("cluster").arg("renew").env("TIMED_NODE__KEEP_EPOCHS", "twelve"));
@@ -92,11 +92,8 @@ async fn settings_reach_the_nodes_and_followers_and_silences_stay() {
 }
 
 /// Runs a command of `amtool` as soon as Alertmanager answers.
-async fn amtool(site: &Site, arguments: &[&str]) -> String {
-    let (url, begin) = (format!("--alertmanager.url=http://{}:9093", site.cluster.address), Instant::now());
-    while !output(Command::new("amtool").args([&url, "config", "show"])).status.success() {
-        assert!(begin.elapsed() < PATIENCE, "Alertmanager does not answer");
-        tokio::time::sleep(PERIOD).await;
-    }
+fn amtool(site: &Site, arguments: &[&str]) -> String {
+    let url = format!("--alertmanager.url=http://{}:9093", site.cluster.address);
+    until("Alertmanager", || output(Command::new("amtool").args([&url, "config", "show"])).status.success());
     run(Command::new("amtool").arg(url).args(arguments))
 }

@@ -91,7 +91,7 @@ fn the_own_blocks_stay_readable_after_a_snapshot_and_answers_name_the_gap_d_28()
     }
 
     // The wallet lists both sides, and knows the balance only above the gap.
-    let rpc = shop.ready["rpc"].as_str().unwrap();
+    let rpc = shop.rpc();
     let history = format!(
         "HOME=$PWD time-cli --rpc {rpc} --cookie data/rpc.cookie --json history {} 2> warning",
         chain.address()

@@ -68,7 +68,7 @@ impl Stage {
     /// of failed requests, or `None` if the node ended with exit code 4.
     fn live(&self, what: &str) -> Option<usize> {
         let mut timed = self.chain.archive(NAME);
-        let mut process = Process::start(timed.args(["--bootstrap", self.peer.ready["peers"][0].as_str().unwrap()]));
+        let mut process = Process::start(timed.args(["--bootstrap", self.peer.address()]));
         let ready = process.line().and_then(|line| serde_json::from_str::<Value>(&line).ok()).unwrap_or_default();
         let mut node = Node { process, ready };
         let failures = self.failures(&node, what);
