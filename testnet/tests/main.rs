@@ -5,7 +5,6 @@ mod chaos_cluster;
 mod containers;
 mod faucet;
 mod load_cluster;
-mod monitoring;
 mod rolling_upgrade;
 mod scale;
 mod simulation;

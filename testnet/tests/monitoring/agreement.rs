@@ -3,15 +3,15 @@
 //! Two networks run under different loads, an archive node joins the first, and then the second
 //! halts. For each scrape interval, one Prometheus watches the first network and one watches both.
 
-use crate::monitoring::dashboards::{as_sent, queries_of};
-use crate::monitoring::prometheus::{Prometheus, has_prometheus, metrics, now, targets};
+use crate::dashboards::{as_sent, queries_of};
+use crate::prometheus::{Prometheus, has_prometheus, metrics, now, targets};
 use crate::support::{options, timed};
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
-use timecoin_harness::{heavy, output};
+use timecoin_harness::output;
 use timecoin_node::config::GenesisFile;
 use timecoin_testnet::cluster::{Cluster, ClusterOptions, NodeProcess, node_arguments};
 use timecoin_testnet::endpoints::Endpoints;
@@ -58,7 +58,7 @@ async fn compare(plan: &Plan) {
     if !has_prometheus() {
         return;
     }
-    let _turn = heavy();
+    let _alone = crate::LOAD.lock().await;
     let home = tempfile::tempdir().unwrap();
     let (a, mut b) = tokio::join!(Network::start(home.path(), "a", 4, plan), Network::start(home.path(), "b", 2, plan));
     let mut archive = Archive::start(&a).await;

@@ -1,7 +1,7 @@
 //! Alerts, their explanations and their tests.
 
-use crate::monitoring::dashboards::directory;
-use crate::monitoring::prometheus::has_prometheus;
+use crate::dashboards::directory;
+use crate::prometheus::has_prometheus;
 use std::fs::read_to_string;
 use std::process::Command;
 use timecoin_harness::output;

@@ -1,8 +1,8 @@
 //! Guards against empty panels: Prometheus scrapes a cluster under load, and every panel's queries
 //! must return data.
 
-use crate::monitoring::dashboards::{NAMES, SELECTORS, as_sent, queries_of, read};
-use crate::monitoring::prometheus::{Prometheus, has_prometheus, metrics, now, targets};
+use crate::dashboards::{NAMES, SELECTORS, as_sent, queries_of, read};
+use crate::prometheus::{Prometheus, has_prometheus, metrics, now, targets};
 use crate::support::{options, timed};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -10,7 +10,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
-use timecoin_harness::{heavy, output};
+use timecoin_harness::output;
 use timecoin_testnet::cluster::{Cluster, ClusterOptions};
 use timecoin_testnet::load::{Connections, Shape, run};
 
@@ -22,7 +22,7 @@ async fn no_panel_is_empty_and_no_alert_is_about_a_metric_that_does_not_exist() 
     if !has_prometheus() {
         return;
     }
-    let _turn = heavy();
+    let _alone = crate::LOAD.lock().await;
     let directory = tempfile::tempdir().unwrap();
     let cluster = start_cluster(4, directory.path()).await;
     let endpoints = cluster.endpoints().clone();
@@ -67,7 +67,7 @@ async fn every_metric_is_shown_by_a_panel_or_read_by_an_alert() {
     let directory = tempfile::tempdir().unwrap();
     let cluster = start_cluster(1, directory.path()).await;
     let shown = metrics(cluster.endpoints().nodes[0].metrics.as_ref().unwrap());
-    let mut read = names(&crate::monitoring::alerts::rules());
+    let mut read = names(&crate::alerts::rules());
     read.extend(dashboard_queries(&NAMES, "").iter().flat_map(|(_, query)| names(query)));
     let is_read = |family: &str| read.iter().any(|name| name.starts_with(family));
     let unread: Vec<&str> = families(&shown).filter(|family| !is_read(family)).collect();
@@ -107,10 +107,7 @@ fn dashboard_queries(dashboards: &[&str], genesis: &str) -> Vec<Query> {
 fn alert_queries(prometheus: &Prometheus) -> Vec<Query> {
     let groups = prometheus.ask("rules", &[]);
     let rules = groups["groups"].as_array().unwrap().iter().flat_map(|group| group["rules"].as_array().unwrap());
-    assert_eq!(
-        rules.clone().filter(|rule| rule["type"] == "alerting").count(),
-        crate::monitoring::alerts::alerts().len()
-    );
+    assert_eq!(rules.clone().filter(|rule| rule["type"] == "alerting").count(), crate::alerts::alerts().len());
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     let query = |rule: &Value| {
         assert_eq!(rule["health"], "ok", "{rule}");

@@ -1,7 +1,7 @@
 //! Panels in situations that take hours or older releases, from made-up series.
 
-use crate::monitoring::dashboards::{as_sent, queries_of};
-use crate::monitoring::prometheus::has_prometheus;
+use crate::dashboards::{as_sent, queries_of};
+use crate::prometheus::has_prometheus;
 use serde_json::{Value, json};
 use std::process::Command;
 use timecoin_harness::output;

@@ -1,6 +1,6 @@
 //! A real Prometheus that watches a cluster.
 
-use crate::monitoring::dashboards::directory;
+use crate::dashboards::directory;
 use serde_json::Value;
 use std::path::Path;
 use std::process::Command;

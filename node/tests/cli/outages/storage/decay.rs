@@ -172,7 +172,9 @@ fn a_flipped_bit_in_the_ledger_gives_no_answer_no_snapshot_and_no_vote_d_25() {
 #[test]
 fn a_damaged_snapshot_is_removed_instead_of_sent() {
     let (chain, _) = stopped(Layout::Segments);
-    let damage = |file: &PathBuf| flip(file, [file.metadata().unwrap().len() as usize / 2]);
+    // The damage hits an output. The middle of the file may be an empty part, which no peer requests.
+    let owner = timecoin_protocol::address::Owner::from(&chain.user.public());
+    let damage = |file: &PathBuf| flip(file, [offsets_of(file, &owner.0).pop().unwrap()]);
     let _ = std::fs::remove_dir_all(chain.data(NAME));
     chain.script("", "cp -r node-1/data follower/", 0);
     let [early, left] = snapshots(&chain, NAME).try_into().unwrap();
