@@ -1,6 +1,6 @@
 //! Tests of storage, the swarm, other components and whole networks, all within this process.
 //!
-//! None starts a child, which would briefly inherit locks and ports that other tests expect to be free.
+//! No test here starts a child, which would briefly inherit locks and ports that other tests expect to be free.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod builder;
