@@ -136,7 +136,7 @@ pub(crate) const BLOCK_NEWS_MAX: usize = 64;
 pub(crate) const SEGMENT_BLOCKS: u64 = 1_024;
 /// Step by which the last segment grows, in bytes.
 pub(crate) const SEGMENT_GROWTH_BYTES: u64 = 256 * 1024;
-/// Size of the blocks that a repair copies in one batch, in bytes.
+/// Size of the blocks that a repair or a backup copies in one batch, in bytes.
 pub(crate) const SALVAGED_BYTES: usize = 8 * 1024 * 1024;
 /// Maximum number of blocks pruned in one batch. New blocks cannot be written meanwhile.
 pub const PRUNED_BLOCKS: usize = 256;
@@ -395,6 +395,8 @@ pub const COMPACT_BLOCKS: u64 = 64;
 pub const COMPACT_BYTES: u64 = 64 * 1024 * 1024;
 /// Free disk space below which the node stops, in bytes. Leaves enough for a clean shutdown.
 pub const DISK_FREE_BYTES_MIN: u64 = 256 * 1024 * 1024;
+/// Smallest and largest size of the file whose space lets a full disk be pruned, in bytes.
+pub(crate) const RESERVE_BYTES: (u64, u64) = (1024 * 1024, 64 * 1024 * 1024);
 /// Free disk space below which the operator is warned, in bytes.
 pub const DISK_FREE_BYTES_WARNED: u64 = 2_000_000_000;
 /// Free space on the vote history's disk below which the node stops, in bytes.

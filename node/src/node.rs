@@ -10,7 +10,7 @@ mod wiring;
 mod workers;
 
 pub use builder::{NodeBuilder, NodeError};
-pub(crate) use builder::{keypair, random_key, read_credentials};
+pub(crate) use builder::{credentials_warning, keypair, random_key, read_credentials};
 pub use embedded::{NodeEvent, NodeHandle};
 
 use crate::driver::consensus::TurnError;

@@ -32,6 +32,9 @@ pub(super) fn advice(failure: &Failure) -> Option<String> {
         Failure::File(PrivateFileError::Missing(path)) | Failure::Config(ConfigError::NoGenesis(path)) => {
             (path, ErrorKind::NotFound)
         }
+        Failure::Store(StoreError::InUse { dir }) | Failure::Start(StartError::Store(StoreError::InUse { dir })) => {
+            return link_note(dir);
+        }
         _ => return None,
     };
     let path = std::path::absolute(path).ok()?;
@@ -55,6 +58,11 @@ fn missing_validator_key(path: &Path) -> String {
          or empty validator.key_file to follow without voting",
         quoted(&path.to_string_lossy())
     )
+}
+
+/// Returns a remark if `path` is a link, which may have been taken for a copy.
+pub(super) fn link_note(path: &Path) -> Option<String> {
+    Some(format!("{} is a link to {}, not a copy", path.display(), path.read_link().ok()?.display()))
 }
 
 fn dangling_link(path: &Path) -> Option<String> {

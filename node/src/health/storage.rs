@@ -1,11 +1,11 @@
 //! The checks `database`, `blocks` and `disk`. They answer even while a disk hangs.
 
 use super::{Check, CheckStatus};
-use crate::bounds::DISK_FREE_BYTES_MIN;
-use crate::platform::{DiskSpace, free_bytes};
-use crate::store::ChainReader;
+use crate::bounds::{DISK_FREE_BYTES_MIN, HISTORY_FREE_BYTES_MIN, HISTORY_FREE_BYTES_WARNED};
+use crate::platform::DiskSpace;
+use crate::store::{ChainReader, fullest_disk};
 use crate::view::{DataRead, View};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::validator::Height;
@@ -16,9 +16,12 @@ pub(super) fn checks(view: &View) -> Vec<Check> {
     let height = view.state.load().height;
     let read = view.disks.data.get(move || DataRead {
         error: read_error(&chain, &genesis, height),
-        free_bytes: chain.dir().and_then(free_bytes),
+        fullest: chain.dir().and_then(fullest_disk),
     });
-    let space = read.as_ref().and_then(|read| read.free_bytes).map(disk);
+    let space = history_disk(view).or_else(|| {
+        let (free_bytes, path) = read.as_ref()?.fullest.as_ref()?;
+        Some(disk(*free_bytes, Some(path.as_path()).filter(|path| Some(*path) != view.chain.dir())))
+    });
     let damage = view.chain.ledger_damage().map(|error| format!("{error}; stop the node first"));
     let database = match (hang(view).or(damage), read) {
         (Some(text), _) | (None, Some(DataRead { error: Some(text), .. })) => Check::new("database", false, text),
@@ -66,15 +69,23 @@ fn hang(view: &View) -> Option<String> {
     })
 }
 
-/// Checks the free space on the data directory's disk.
-pub(super) fn disk(free_bytes: u64) -> Check {
-    let left = format!("{} MB are left", free_bytes / 1_000_000);
-    let (outcome, text) = match DiskSpace::of(free_bytes) {
-        DiskSpace::Enough => (CheckStatus::Passed, left),
-        DiskSpace::Low | DiskSpace::Exhausted => {
-            let needed = DISK_FREE_BYTES_MIN / 1_000_000;
-            (CheckStatus::Degraded, format!("{left}; free some space, since the node stops below {needed} MB"))
-        }
-    };
-    Check { name: "disk", outcome, text }
+/// Checks the free space for the data directory, or for its `part` on another disk.
+pub(super) fn disk(free_bytes: u64, part: Option<&Path>) -> Check {
+    let part = part.map(|part| format!(" for {}", part.display())).unwrap_or_default();
+    let left = format!("{} MB are left{part}", free_bytes / 1_000_000);
+    match DiskSpace::of(free_bytes) {
+        DiskSpace::Enough => Check::new("disk", true, left),
+        DiskSpace::Low | DiskSpace::Exhausted => low(&left, DISK_FREE_BYTES_MIN),
+    }
+}
+
+/// Returns a warning if the disk of the vote history is nearly full.
+fn history_disk(view: &View) -> Option<Check> {
+    let free_bytes = *view.disks.history_free_bytes.load_full().filter(|free| **free < HISTORY_FREE_BYTES_WARNED)?;
+    Some(low(&format!("{} MB are left for the vote history", free_bytes / 1_000_000), HISTORY_FREE_BYTES_MIN))
+}
+
+fn low(left: &str, needed_bytes: u64) -> Check {
+    let text = format!("{left}; free some space, since the node stops below {} MB", needed_bytes / 1_000_000);
+    Check { name: "disk", outcome: CheckStatus::Degraded, text }
 }

@@ -150,8 +150,8 @@ fn without_a_quorum_a_node_is_not_ready_and_says_who_is_missing() {
 
 #[test]
 fn an_operator_is_told_to_make_room_while_the_node_still_serves() {
-    assert_eq!(disk(3_000_000_000), Check::new("disk", true, "3000 MB are left"));
-    let report = Report(vec![disk(300_000_000)]);
+    assert_eq!(disk(3_000_000_000, None), Check::new("disk", true, "3000 MB are left"));
+    let report = Report(vec![disk(300_000_000, None)]);
     assert_eq!(report.status(), StatusCode::OK);
     assert_eq!(report.lines(), "[-] disk: 300 MB are left; free some space, since the node stops below 268 MB\n");
 }

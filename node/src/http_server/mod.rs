@@ -7,7 +7,7 @@ pub(crate) use hosts::{Foreign, Hosts};
 use crate::bounds::{
     HTTP_CONNECTION_MS_MAX, HTTP_CONNECTIONS_MAX, HTTP_HEADERS_BYTES_MAX, HTTP_HEADERS_MS_MAX, HTTP_LAST_ANSWER_MS_MAX,
 };
-use crate::platform::has_free_descriptors;
+use crate::platform::{has_free_descriptors, open_files_max};
 use axum::serve::Listener;
 use axum::{BoxError, Router};
 use hyper::body::{Body, Incoming};
@@ -32,7 +32,8 @@ pub async fn run(listener: TcpListener, router: Router, stop: CancellationToken)
             connection(stream, router, life).await;
         }
     };
-    accept(listener, HTTP_CONNECTIONS_MAX, connect, &stop).await;
+    // Visitors must leave file descriptors for the other servers and for peers.
+    accept(listener, HTTP_CONNECTIONS_MAX.min(open_files_max() / 8), connect, &stop).await;
 }
 
 /// Serves up to `most` concurrent connections with `connect` until `stop`. Closes new connections

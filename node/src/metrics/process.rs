@@ -2,7 +2,7 @@
 
 use super::families::{Families, Family};
 use crate::platform::free_bytes;
-use crate::store::{ChainReader, SyncTimes};
+use crate::store::{ChainReader, SyncTimes, fullest_disk};
 use crate::view::DiskRead;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
@@ -62,7 +62,8 @@ pub struct Databases {
 }
 
 const DATABASE: Family = Family::with_unit("database", "Size of each database file", Unit::Bytes);
-const DISK_FREE: Family = Family::with_unit("disk_free", "Free space on the disk of the data directory", Unit::Bytes);
+const DISK_FREE: Family =
+    Family::with_unit("disk_free", "Free space on the fullest disk of the data directory", Unit::Bytes);
 
 /// The size of each database file, and the free space on the first one's disk, in bytes.
 #[derive(Clone, Debug, Default)]
@@ -92,6 +93,7 @@ impl Collector for DatabaseFigures {
             let mut sizes = databases.sizes();
             let blocks = sizes.files.iter_mut().filter(|(name, _)| name == "blocks");
             blocks.for_each(|(_, bytes)| *bytes += chain.segment_bytes());
+            sizes.free = chain.dir().and_then(fullest_disk).map(|(free_bytes, _)| free_bytes).or(sizes.free);
             sizes
         });
         self.databases.encode_with(sizes.unwrap_or_default(), encoder)

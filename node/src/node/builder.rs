@@ -7,7 +7,7 @@ use crate::config::{
     WatchedValidator, WebConfig, implied_ipv6, parse, peer_policy, rpc_access,
 };
 use crate::rpc::{Credentials, Pages, Passwords, PublicOptions, RpcOptions};
-use crate::wallet::{PrivateFileError, create_key, read_key};
+use crate::wallet::{PrivateFileError, create_key, read_key, read_private};
 use crate::web::WebOptions;
 use libp2p::Multiaddr;
 use libp2p::identity::Keypair;
@@ -89,7 +89,10 @@ impl NodeBuilder {
         let config = parse(effective)?;
         let optional_listen = implied_ipv6(&config);
         let RpcAccess { credentials_file, public } = rpc_access(effective);
-        let fixed = credentials_file.map(|file| read_credentials(effective, &file)).transpose()?;
+        let fixed = credentials_file.as_ref().map(|file| read_credentials(effective, file)).transpose()?;
+        if let Some(warning) = credentials_file.as_deref().and_then(credentials_warning) {
+            tracing::warn!("{warning}");
+        }
         let options = NodeOptions {
             genesis: Arc::new(network.genesis),
             data_dir: config.data_dir,
@@ -185,6 +188,14 @@ pub(crate) fn read_credentials(effective: &Effective, file: &Path) -> Result<Cre
         let why = Fault::Path { text: file.display().to_string(), why: error.to_string() };
         ConfigError::Problems(vec![Problem::Unusable { origin: effective.origin(key), key, why }])
     })
+}
+
+/// Returns a warning if other users can read the passwords. Releases have accepted such a file, so it
+/// is not refused.
+pub(crate) fn credentials_warning(file: &Path) -> Option<String> {
+    // A pipe can be read only once.
+    let error = file.is_file().then(|| read_private(file))?.err()?;
+    Some(format!("rpc.credentials_file is accepted, but is not private: {error}"))
 }
 
 /// Reads the node key, creating it if needed. This is safe because it holds no money and no vote.

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 /// A path that the node writes to.
 #[derive(Debug)]
 pub(super) enum Place {
-    /// The data directory.
+    /// The data directory, or a part of it on another disk.
     Data(PathBuf),
     /// The vote history. It is compacted in place, so its disk needs a smaller reserve.
     History(PathBuf),
@@ -37,10 +37,15 @@ pub(super) fn check(places: &[Place]) -> Result<(), StoreError> {
 /// it is nearly full, so that the node stops cleanly.
 pub(super) async fn watch(place: Place, view: Arc<View>, failure: Failure, stop: CancellationToken) {
     let shown = std::path::absolute(place.path()).unwrap_or_else(|_| place.path().to_owned());
+    let watcher = Arc::clone(&view);
     let probe = move || {
         // Only the duration matters. The node's own writes report errors.
         let _ = write_beside(place.path());
-        look(&place, free_bytes(place.path()))
+        let free_bytes = free_bytes(place.path());
+        if matches!(place, Place::History(_)) {
+            watcher.disks.history_free_bytes.store(free_bytes.map(Arc::new));
+        }
+        look(&place, free_bytes)
     };
     let set_hung = |is_hung| {
         view.disks.set_hung(&shown, is_hung);

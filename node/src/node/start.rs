@@ -15,7 +15,9 @@ use crate::masternodes::{Directory, DiscoveryEvents, ValidatorDiscovery};
 use crate::metrics::{self, Databases};
 use crate::network::{self, Control, Counters, Network, Port};
 use crate::rpc::{self, Calls, Passwords, PublicOptions};
-use crate::store::{ChainReader, HistoryAt, Opened, Store, StoreFile, SyncTimes, remove_unfinished, suspect_ledger};
+use crate::store::{
+    ChainReader, HistoryAt, Opened, Store, StoreFile, SyncTimes, disks_of, remove_unfinished, suspect_ledger,
+};
 use crate::sync::SnapshotRequests;
 use crate::sync::fetch::{BLOCKLESS_MAX, Fetcher};
 use crate::sync::keep::keep;
@@ -178,7 +180,7 @@ async fn open(options: &NodeOptions, now: Time) -> Result<(Consensus, Arc<ChainR
 /// Returns the paths that a node writes to.
 fn places(options: &NodeOptions) -> Vec<disk::Place> {
     let history = options.validator_key.as_ref().map(|_| disk::Place::History(options.history_file.clone()));
-    std::iter::once(disk::Place::Data(options.data_dir.clone())).chain(history).collect()
+    disks_of(&options.data_dir).into_iter().map(disk::Place::Data).chain(history).collect()
 }
 
 /// Returns the databases of a node: a validator's journal is its vote history, beside its key.
@@ -297,7 +299,7 @@ impl Core {
             }
             return;
         }
-        self.view.prefers_snapshot.store(true, Ordering::Relaxed);
+        self.view.prefers_snapshot.store(self.view.chain.is_new(), Ordering::Relaxed);
         let fetcher = Fetcher {
             directory: Arc::clone(&self.directory),
             requests,

@@ -11,7 +11,8 @@ mod system;
 pub use disk_space::{DiskSpace, free_bytes};
 pub use signals::StopSignals;
 pub(crate) use system::{
-    create_private_file, disable_huge_pages, make_public, notify_service, open_files_max, ownership, reuse_address,
+    create_link, create_private_file, disable_huge_pages, is_same_disk, make_public, notify_service, open_files_max,
+    ownership, reuse_address,
 };
 
 use std::fmt;

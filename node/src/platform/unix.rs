@@ -22,6 +22,11 @@ pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
     File::options().write(true).create_new(true).mode(0o600).open(path)
 }
 
+/// Creates a symbolic link to an existing file or directory.
+pub(crate) fn create_link(target: &Path, link: &Path) -> io::Result<()> {
+    std::os::unix::fs::symlink(target, link)
+}
+
 /// Lets every user read a file.
 pub(crate) fn make_public(path: &Path) -> io::Result<()> {
     std::fs::set_permissions(path, Permissions::from_mode(0o644))
@@ -36,6 +41,12 @@ fn user(uid: u32) -> User {
     let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
     let line = users.lines().find(|line| line.split(':').nth(2) == Some(&uid.to_string()));
     User { uid, name: line.and_then(|line| line.split(':').next()).map(str::to_owned) }
+}
+
+/// Returns whether two existing paths are on the same file system.
+pub(crate) fn is_same_disk(a: &Path, b: &Path) -> bool {
+    let device = |path: &Path| path.metadata().ok().map(|file| file.dev());
+    device(a) == device(b)
 }
 
 /// Returns the limit on open files.

@@ -3,6 +3,7 @@
 use super::{Ownership, ServiceState};
 use std::fs::{File, Metadata};
 use std::io;
+use std::os::windows::fs::{symlink_dir, symlink_file};
 use std::path::Path;
 use std::sync::Arc;
 use tokio::net::TcpSocket;
@@ -12,6 +13,11 @@ use tokio::sync::Notify;
 /// Creates a file. Fails if the path exists, even as a link.
 pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
     File::create_new(path)
+}
+
+/// Creates a symbolic link to an existing file or directory.
+pub(crate) fn create_link(target: &Path, link: &Path) -> io::Result<()> {
+    if target.is_dir() { symlink_dir(target, link) } else { symlink_file(target, link) }
 }
 
 /// Does nothing, since the directory decides who can read a file.
@@ -26,6 +32,12 @@ pub(crate) fn ownership(_file: &Metadata) -> Option<Ownership> {
 
 pub(super) fn has_free_descriptors() -> bool {
     true
+}
+
+/// Returns whether two existing paths are on the same drive.
+pub(crate) fn is_same_disk(a: &Path, b: &Path) -> bool {
+    let drive = |path: &Path| Some(path.canonicalize().ok()?.components().next()?.as_os_str().to_owned());
+    drive(a) == drive(b)
 }
 
 /// Returns the limit on open files, which sockets do not have here.

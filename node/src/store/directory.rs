@@ -2,14 +2,18 @@
 
 use super::file_lock::FileLock;
 use super::{StoreError, StoreFile};
-use crate::wallet::create_private_directory;
+use crate::wallet::{create_private_directory, directory_of, sync_directory};
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 /// The file that marks a data directory of TimeCoin and is locked while a node uses it.
 pub const LOCK_FILE: &str = "LOCK";
 const LOCK_TEXT: &[u8] = b"A running TimeCoin node locks this file. It marks the directory: leave it here.\n";
+
+/// The files of the store that are in the data directory. Each may be a link to another disk.
+pub(super) const STORE_FILES: [StoreFile; 3] = [StoreFile::Blocks, StoreFile::Ledger, StoreFile::Journal];
 
 /// A directory found on freshly formatted disks.
 const NEW_DISK: &str = "lost+found";
@@ -23,6 +27,8 @@ const EARLY_SUFFIXES: [&str; 7] = ["key", "history", "toml", "json", "cookie", "
 pub struct DirectoryLock {
     dir: PathBuf,
     _file: FileLock,
+    /// The lock of `blocks/`, to which another directory may have a link.
+    folder: OnceLock<FileLock>,
 }
 
 impl DirectoryLock {
@@ -31,11 +37,10 @@ impl DirectoryLock {
     /// # Errors
     /// [`StoreError::InUse`], [`StoreError::Foreign`], or [`StoreError::Io`].
     pub fn acquire(dir: &Path) -> Result<Self, StoreError> {
-        create_private_directory(dir).map_err(failed("create the directory", dir))?;
+        create_durably(dir).map_err(failed("create the directory", dir))?;
         let path = dir.join(LOCK_FILE);
-        if !path.exists()
-            && let Some(found) = foreign_file(dir).map_err(failed("read the directory", dir))?
-        {
+        let is_new = !path.exists();
+        if is_new && let Some(found) = foreign_file(dir).map_err(failed("read the directory", dir))? {
             return Err(StoreError::Foreign { dir: dir.to_owned(), found });
         }
         let mut file = OpenOptions::new()
@@ -47,8 +52,10 @@ impl DirectoryLock {
             .map_err(failed("open the lock file", &path))?;
         lock(&file, dir)?;
         file.write_all(LOCK_TEXT).map_err(failed("write the lock file", &path))?;
-        check_access(dir)?;
-        Ok(Self { dir: dir.to_owned(), _file: FileLock(file) })
+        if is_new {
+            sync_directory(dir).map_err(failed("sync the directory", dir))?;
+        }
+        Self::holding(file, dir)
     }
 
     /// Takes the lock of a directory with data. Writes nothing, so it works on a read-only mount.
@@ -61,8 +68,28 @@ impl DirectoryLock {
         let file = File::options().read(true).write(true).open(&path).or_else(|_| File::open(&path));
         let file = file.map_err(failed("open the lock file", &path))?;
         lock(&file, dir)?;
+        Self::holding(file, dir)
+    }
+
+    fn holding(file: File, dir: &Path) -> Result<Self, StoreError> {
+        let lock = Self { dir: dir.to_owned(), _file: FileLock(file), folder: OnceLock::new() };
         check_access(dir)?;
-        Ok(Self { dir: dir.to_owned(), _file: FileLock(file) })
+        lock.lock_folder()?;
+        Ok(lock)
+    }
+
+    /// Locks `blocks/`, if it exists and the system can lock a directory.
+    pub(super) fn lock_folder(&self) -> Result<(), StoreError> {
+        let dir = self.dir.join(super::SEGMENT_FOLDER);
+        if self.folder.get().is_none()
+            && let Ok(folder) = File::open(&dir)
+        {
+            if matches!(folder.try_lock(), Err(TryLockError::WouldBlock)) {
+                return Err(StoreError::InUse { dir });
+            }
+            self.folder.get_or_init(|| FileLock(folder));
+        }
+        Ok(())
     }
 
     /// Returns an error unless this process may change the files.
@@ -78,6 +105,13 @@ impl DirectoryLock {
     }
 }
 
+/// Creates a private directory with its parents, whose names survive a power failure.
+fn create_durably(dir: &Path) -> std::io::Result<()> {
+    let new: Vec<_> = dir.ancestors().take_while(|part| part.file_name().is_some() && !part.exists()).collect();
+    create_private_directory(dir)?;
+    new.into_iter().try_for_each(|part| sync_directory(directory_of(part)))
+}
+
 fn lock(file: &File, dir: &Path) -> Result<(), StoreError> {
     file.try_lock().map_err(|error| match error {
         TryLockError::WouldBlock => StoreError::InUse { dir: dir.to_owned() },
@@ -88,6 +122,11 @@ fn lock(file: &File, dir: &Path) -> Result<(), StoreError> {
 /// Returns whether a file is known not to exist. One in a forbidden directory may exist.
 pub(super) fn is_missing(path: &Path) -> bool {
     path.metadata().is_err_and(|error| error.kind() != ErrorKind::PermissionDenied)
+}
+
+/// Returns the file to which `path` is a link, or `path`. Renaming onto a link would replace the link.
+pub(super) fn link_target(path: &Path) -> PathBuf {
+    path.canonicalize().ok().filter(|_| path.is_symlink()).unwrap_or_else(|| path.to_owned())
 }
 
 /// Removes a file, or a directory with its content, if it exists.
@@ -105,7 +144,14 @@ fn check_access(dir: &Path) -> Result<(), StoreError> {
             return Err(failed("open", &path)(error));
         }
     }
-    // A link to a disk that is not mounted does not mean that the blocks are lost.
+    check_links(dir)
+}
+
+/// Refuses dangling links. A disk that is not mounted does not mean that its files are lost.
+pub(super) fn check_links(dir: &Path) -> Result<(), StoreError> {
+    for path in STORE_FILES.map(|file| dir.join(file.name())).into_iter().filter(|path| path.is_symlink()) {
+        path.metadata().map_err(failed("open", &path))?;
+    }
     let folder = dir.join(super::SEGMENT_FOLDER);
     match folder.symlink_metadata() {
         Ok(_) => std::fs::read_dir(&folder).map(drop).map_err(failed("read the directory", &folder)),

@@ -15,6 +15,7 @@
 mod blocks;
 mod database;
 mod directory;
+mod disks;
 #[cfg(test)]
 mod document;
 mod error;
@@ -32,9 +33,10 @@ mod upkeep;
 
 pub use blocks::Heights;
 pub use blocks::folder::SegmentFolder;
-pub(crate) use blocks::{damage::DAMAGE_FILE, folder::FOLDER as SEGMENT_FOLDER};
+pub(crate) use blocks::{damage::DAMAGE_FILE, folder::FOLDER as SEGMENT_FOLDER, folder::segment_files};
 pub use database::guard::is_panic_caught;
 pub use directory::{DirectoryLock, LOCK_FILE};
+pub(crate) use disks::{disks_of, fullest_disk};
 pub use error::{StoreError, StoreFile};
 pub use journal::JournalFile;
 pub use journal::history::{HistoryAt, HistoryHead, Voted};
@@ -55,4 +57,5 @@ pub use snapshots::adoption::{import_snapshot, remove_unfinished};
 pub use snapshots::file::{SnapshotError, Summary as SnapshotSummary};
 pub use snapshots::kept::{KeptSnapshots, export_snapshot};
 pub use snapshots::trust::Trust;
+pub(crate) use upkeep::{Backup, BackupError, back_up};
 pub use upkeep::{FileUse, Remedy, Repair, Statistics, TableUse, Upkeep, UpkeepReport};

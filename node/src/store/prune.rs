@@ -80,11 +80,12 @@ fn remove_hidden(published: &Published, blocks: &BlockStore, stopped: &AtomicBoo
     let mut segments = files.segments().map_or(Ok(Vec::new()), |segments| segments.numbers())?.into_iter().peekable();
     let mut pruned = StoreFile::Ledger.read(|| published.overlay().base().pruned())?.max(Height(1));
     let mut removed = 0;
+    let mut from_table = Ok(());
     loop {
         let old = std::iter::from_fn(|| segments.next_if(|number| *number < number_of(pruned)));
         files.segments().map_or(Ok(()), |segments| segments.remove(old))?;
         // A damaged table waits for its repair, and must not hold up the segments.
-        let from_table = files.remove_from_table(pruned);
+        from_table = from_table.and_then(|()| files.remove_from_table(pruned));
         if pruned >= blocks.first() || stopped.load(Ordering::Relaxed) {
             return from_table.map(|()| removed);
         }

@@ -99,6 +99,11 @@ impl ChainReader {
         self.blocks.kept()
     }
 
+    /// Returns whether no block is stored, not even one that waits for a damaged block below it.
+    pub(crate) fn is_new(&self) -> bool {
+        self.tip().0 == 0 && self.blocks.files().last_named().is_ok_and(|last| last.is_none())
+    }
+
     /// Returns the blocks that are missing between kept ones, since snapshots took their place (D-28).
     #[must_use]
     pub fn gaps(&self) -> Heights {

@@ -89,10 +89,11 @@ impl Fetcher {
     /// done or stopped.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let view = self.view();
-        view.prefers_snapshot.store(self.has_few_blocks(), Ordering::Relaxed);
+        let is_new = view.chain.is_new();
+        view.prefers_snapshot.store(is_new, Ordering::Relaxed);
         let work = async {
             tokio::select! {
-                () = self.fetch_when_needed() => {}
+                () = self.fetch_when_needed(is_new) => {}
                 never = self.limit_offer_time() => match never {},
             }
         };
@@ -114,11 +115,10 @@ impl Fetcher {
     }
 
     /// Returns once a snapshot is complete, or the node holds.
-    async fn fetch_when_needed(self: &Arc<Self>) {
+    async fn fetch_when_needed(self: &Arc<Self>, mut is_new: bool) {
         let view = self.view();
         let (mut attempts, mut peers_max) = (0, SNAPSHOT_PEERS_MAX);
         let mut last = (Height(0), Instant::now());
-        let mut is_new = self.has_few_blocks();
         while view.hold.load().is_none() {
             let height = view.state.load().height;
             is_new &= attempts < SNAPSHOT_ATTEMPTS_MAX && (self.has_few_blocks() || view.is_far_behind());

@@ -14,10 +14,10 @@ use tokio_util::sync::CancellationToken;
 /// the start. Indexes the memos of old blocks at the same times. Runs until stopped.
 pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationToken) {
     let mut news = view.subscribe_blocks();
-    let prune = move |view: &View| {
-        if let Some(Err(error)) = keep_epochs.map(|epochs| view.snapshots.prune(epochs)) {
-            tracing::warn!(%error, "old blocks were not removed");
-        }
+    let prune = move |view: &View| match keep_epochs.map(|epochs| view.snapshots.prune(epochs)) {
+        Some(Ok(())) => tracing::debug!(first = %view.chain.first_block(), "old blocks were removed"),
+        Some(Err(error)) => tracing::warn!(%error, "old blocks were not removed"),
+        None => {}
     };
     let stopped = stop.clone();
     in_background(&view, move |view| {

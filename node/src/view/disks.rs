@@ -1,6 +1,7 @@
 //! The state of the node's disks, which readers get even while a disk hangs.
 
 use crate::bounds::{DISK_HANG_MS_MIN, DISK_READ_WAIT_MS_MAX};
+use arc_swap::ArcSwapOption;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -11,7 +12,8 @@ use std::time::{Duration, Instant};
 pub(crate) struct DataRead {
     /// The reason why the database cannot be read, if it cannot.
     pub(crate) error: Option<String>,
-    pub(crate) free_bytes: Option<u64>,
+    /// The free bytes on its fullest disk, and a path on that disk.
+    pub(crate) fullest: Option<(u64, PathBuf)>,
 }
 
 /// The disks of the data directory and the vote history.
@@ -20,6 +22,8 @@ pub(crate) struct Disks {
     /// Paths whose disks do not complete a write.
     hung: Mutex<BTreeSet<PathBuf>>,
     pub(crate) data: DiskRead<DataRead>,
+    /// Free space on the disk of the vote history at the last check.
+    pub(crate) history_free_bytes: ArcSwapOption<u64>,
 }
 
 impl Disks {

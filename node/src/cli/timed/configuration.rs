@@ -5,7 +5,7 @@ use crate::cli::failure::Failure;
 use crate::cli::output::{DIM, GOOD, Output, print, styled, table};
 use crate::config::{ConfigError, DEFAULT_FILE, NodeConfig, Origin, Sources, load, parse, read_genesis, rpc_access};
 use crate::exit::Exit;
-use crate::node::{StartError, read_credentials};
+use crate::node::{StartError, credentials_warning, read_credentials};
 use crate::wallet::{PrivateFileError, read_key};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -69,6 +69,7 @@ impl CheckArgs {
                 Err(error) if !self.files && !file.exists() => notes.push(error.to_string()),
                 result => drop(result?),
             }
+            notes.extend(credentials_warning(&file));
         }
         notes.iter().for_each(|note| output.note(note));
         let value = json!({"file": self.file, "valid": true, "notes": notes});

@@ -1,25 +1,29 @@
-//! `timed db`: maintenance of a stopped node's files (`SPEC.md` D-22).
+//! `timed db`: maintenance of a node's files (`SPEC.md` D-22).
 
 use crate::bounds::EPOCHS_KEPT_MIN;
 use crate::cli::failure::{Failure, Misuse};
+use crate::cli::file_advice::link_note;
 use crate::cli::output::{BAD, GOOD, Output, styled, table};
 use crate::cli::remedy::completed;
 use crate::cli::timed::flags::FileFlags;
 use crate::config::{NodeConfig, read_genesis};
 use crate::exit::Exit;
-use crate::platform::free_bytes;
-use crate::store::{FileUse, Heights, Remedy, Statistics, StoreError, StoreFile, Upkeep, UpkeepReport};
+use crate::store::{
+    Backup, BackupError, FileUse, Heights, Remedy, SEGMENT_FOLDER, Statistics, StoreError, StoreFile, Upkeep,
+    UpkeepReport, back_up, fullest_disk,
+};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use timecoin_protocol::hash::GenesisHash;
 
-/// Database commands. Stop the node first, since it locks its directory.
+/// Database commands. Stop the node first, except for `backup`.
 #[derive(Clone, Debug, Subcommand)]
 #[command(after_help = "Examples:\n  \
     timed db stats --config my-node/config.toml\n  \
     timed db verify --config my-node/config.toml\n  \
     timed db repair --config my-node/config.toml\n  \
+    timed db backup /mnt/backup --config my-node/config.toml\n  \
     timed db prune --keep-epochs 12 --config my-node/config.toml\n\n\
     None of these commands changes the vote history of a validator.")]
 pub enum DbCommand {
@@ -29,12 +33,24 @@ pub enum DbCommand {
     Verify(Verify),
     /// Check all files, rebuild damaged ones, and list damaged blocks for the node to fetch.
     Repair(Repair),
+    /// Copy new blocks into a backup directory, and check it. The node may be running.
+    Backup(BackupArgs),
     /// Return unused disk space to the system.
     Compact(FileFlags),
     /// Remove old blocks, also on a full disk. They are gone for good.
     Prune(Prune),
     /// Store new blocks in blocks/ before rule set 3 does so. Older programs then refuse the directory.
     Migrate(FileFlags),
+}
+
+/// Arguments of `backup`.
+#[derive(Clone, Debug, Args)]
+pub struct BackupArgs {
+    #[command(flatten)]
+    files: FileFlags,
+    /// A new or empty directory, or an earlier backup. It gets no keys and no vote history.
+    #[arg(value_name = "DIR")]
+    directory: PathBuf,
 }
 
 /// Arguments of `prune`.
@@ -83,6 +99,7 @@ impl DbCommand {
             Self::Stats(flags) => stats(flags, output),
             Self::Verify(arguments) => verify(arguments, output),
             Self::Repair(arguments) => repair(arguments, output),
+            Self::Backup(arguments) => backup(arguments, output),
             Self::Compact(flags) => compact(flags, output),
             Self::Prune(arguments) => prune(arguments, output),
             Self::Migrate(flags) => migrate(flags, output),
@@ -149,6 +166,8 @@ fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
     let (config, upkeep) = open(&arguments.files)?;
     let genesis = read_genesis(&config.genesis)?;
     let UpkeepReport { sound, faults } = upkeep.verify(&genesis, arguments.signatures, &|text| output.detail(text));
+    let parts = [SEGMENT_FOLDER, StoreFile::Blocks.name()].map(|name| config.data_dir.join(name));
+    parts.iter().filter_map(|part| link_note(part)).for_each(|note| output.note(&note));
     let exit = faults.first().map_or(Exit::Ok, StoreError::exit);
     let texts = texts(&faults);
     let (of_blocks, others) = faults.into_iter().partition::<Vec<_>, _>(StoreError::is_of_blocks);
@@ -186,7 +205,7 @@ fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
     };
     let (remedies, left) = upkeep.remedies(faults);
     if remedies.contains(&Remedy::DeleteBlocks) && !arguments.delete_blocks {
-        done.iter().for_each(|text| output.note(text));
+        done.iter().chain(&saved_text(&upkeep)).for_each(|text| output.note(text));
         return Err(Misuse::BlocksDamaged.into());
     }
     if !to_fetch.is_empty() {
@@ -195,18 +214,35 @@ fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
     for remedy in remedies {
         let (doing, text) = described(remedy);
         output.detail(&doing);
-        upkeep.apply(remedy, &genesis)?;
+        upkeep
+            .apply(remedy, &genesis)
+            .inspect_err(|_| saved_text(&upkeep).iter().for_each(|text| output.note(text)))?;
         done.push(text);
     }
-    output.result(&json!({"event": "repaired", "done": done, "to_fetch": to_fetch, "faults": texts(&left)}), || {
+    let saved: Vec<_> = upkeep.saved_files().iter().map(|file| file.display().to_string()).collect();
+    let value =
+        json!({"event": "repaired", "done": done, "to_fetch": to_fetch, "saved": saved, "faults": texts(&left)});
+    output.result(&value, || {
         let end = match (done.is_empty(), left.is_empty()) {
             (true, true) => styled(GOOD, "all files are in order; nothing was changed"),
             (false, true) => styled(GOOD, "the node can start"),
             (_, false) => "manual action is needed".to_owned(),
         };
-        done.iter().cloned().chain(fault_lines(&texts(&left))).chain([end]).collect::<Vec<_>>().join("\n")
+        let done = done.iter().cloned().chain(saved_text(&upkeep));
+        done.chain(fault_lines(&texts(&left))).chain([end]).collect::<Vec<_>>().join("\n")
     });
     Ok(left.first().map_or(Exit::Ok, StoreError::exit))
+}
+
+/// Returns the message about the files that repairs have replaced, if there are any.
+fn saved_text(upkeep: &Upkeep) -> Option<String> {
+    let files: Vec<_> = upkeep.saved_files().iter().map(|file| file.display().to_string()).collect();
+    (!files.is_empty()).then(|| {
+        format!(
+            "old files are kept as {}; the node does not use them, and deleting them frees their space",
+            files.join(", ")
+        )
+    })
 }
 
 /// Returns the messages to print before and after a repair.
@@ -215,7 +251,9 @@ fn described(remedy: Remedy) -> (String, String) {
         Remedy::FindFreePages(file) => {
             return (format!("{file}: looking for free pages"), format!("{file}: its list of free pages was rebuilt"));
         }
-        Remedy::DeleteJournal => ["deleting journal.log", "journal.log was deleted; the next start begins a new one"],
+        Remedy::DeleteJournal => {
+            ["setting journal.log aside", "journal.log was set aside; the next start begins a new one"]
+        }
         Remedy::RebuildLedger => ["rebuilding ledger.redb", "ledger.redb was rebuilt from the blocks"],
         Remedy::DeleteBlocks => [
             "deleting the ledger and all blocks",
@@ -223,6 +261,30 @@ fn described(remedy: Remedy) -> (String, String) {
         ],
     };
     (doing.to_owned(), done.to_owned())
+}
+
+fn backup(arguments: &BackupArgs, output: Output) -> Result<Exit, Failure> {
+    let config = arguments.files.read()?;
+    let genesis = read_genesis(&config.genesis)?;
+    let result = back_up(&config.data_dir, &arguments.directory, &genesis, &|text| output.detail(text));
+    let Backup { blocks, copied, missing } = result.map_err(|error| match error {
+        BackupError::Refused(text) => Failure::from(Misuse::Other(text)),
+        BackupError::Store(error) => error.into(),
+    })?;
+    let event = if missing.is_empty() { "backed_up" } else { "incomplete" };
+    output.result(&json!({"event": event, "blocks": blocks, "copied": copied, "missing": missing}), || {
+        let named = |heights: &Heights| if heights.is_empty() { "no blocks".to_owned() } else { heights.to_string() };
+        let has = format!("copied {}; {} has {}", named(&copied), arguments.directory.display(), named(&blocks));
+        if missing.is_empty() {
+            return styled(GOOD, &format!("{has}, and is checked"));
+        }
+        let advice = completed(
+            &"If the node still keeps that height, stop it, run `timed db repair`, start it, and back up again once it has \
+              fetched a copy. Otherwise back up to a new directory",
+        );
+        format!("{has}\n{} the backup lacks {missing}: the node has no intact copy. {advice}", styled(BAD, "error:"))
+    });
+    Ok(if missing.is_empty() { Exit::Ok } else { Exit::Database })
 }
 
 fn compact(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
@@ -249,12 +311,18 @@ fn prune(arguments: &Prune, output: Output) -> Result<Exit, Failure> {
     ))?;
     let genesis = read_genesis(&config.genesis)?;
     output.detail(&format!("removing the blocks from before the last {epochs} epochs"));
-    let removed = upkeep.prune(&genesis, epochs)?;
-    let free = free_bytes(&config.data_dir);
+    let removed = upkeep.prune(&genesis, epochs).inspect_err(|error| {
+        if error.is_out_of_space() {
+            output.note(
+                "pruning needs a little room, and the node has no reserve left: free a few MB, and repeat the command",
+            );
+        }
+    })?;
+    let free = fullest_disk(&config.data_dir).map(|(free_bytes, _)| free_bytes);
     output.result(&json!({"event": "pruned", "removed": removed, "free_bytes": free}), || {
         let free = free.map(|free| format!("; {} are free on the disk", size(free))).unwrap_or_default();
         match removed.is_empty() {
-            true => format!("no block can be removed while the last {epochs} epochs stay{free}"),
+            true => format!("no further block can be removed while the last {epochs} epochs stay{free}"),
             false => format!("removed {removed}{free}"),
         }
     });

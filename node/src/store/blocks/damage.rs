@@ -3,6 +3,9 @@
 use super::Heights;
 use crate::store::StoreError;
 use crate::store::directory::{failed, remove};
+use crate::wallet::sync_directory;
+use std::fs::File;
+use std::io::Write;
 use std::path::Path;
 
 /// File in the data directory that keeps the list over restarts. Without it, damage is found again
@@ -20,5 +23,11 @@ pub fn save(dir: &Path, heights: &Heights) -> Result<(), StoreError> {
     if heights.is_empty() {
         return remove(&path);
     }
-    std::fs::write(&path, heights.lines()).map_err(failed("write", &path))
+    let write = || {
+        let mut file = File::create(&path)?;
+        file.write_all(heights.lines().as_bytes())?;
+        file.sync_all()?;
+        sync_directory(dir)
+    };
+    write().map_err(failed("write", &path))
 }

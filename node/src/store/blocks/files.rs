@@ -61,7 +61,7 @@ impl BlockFiles {
 
     /// Opens the blocks of a data directory, given its `blocks.redb`.
     pub fn in_directory(database: DatabaseFile, dir: &Path, network: GenesisHash) -> Result<Self, StoreError> {
-        Self::new(database, Some(Box::new(InDirectory(dir.to_owned()))), network)
+        Self::new(database, Some(Box::new(InDirectory::new(dir))), network)
     }
 
     /// Opens or creates the blocks of a data directory.
@@ -111,6 +111,11 @@ impl BlockFiles {
     pub fn read(&self, height: Height) -> Result<Option<CommittedBlock>, StoreError> {
         let block = self.stored(height)?.map(|stored| decode(&stored.bytes));
         block.transpose().map_err(|_| self.fault(height, "it does not decode"))
+    }
+
+    /// Returns whether a block is stored with the right checksum.
+    pub fn is_intact(&self, height: Height) -> bool {
+        matches!(self.stored(height), Ok(Some(_)))
     }
 
     /// Returns the error about a block that is missing or wrong.

@@ -1,6 +1,8 @@
 //! The place of the segment files: `blocks/`, or a simulated disk.
 
 use crate::bounds::SEGMENT_BLOCKS;
+use crate::store::directory::failed;
+use crate::store::{DirectoryLock, StoreError};
 use crate::wallet::{create_private_directory, directory_of, sync_directory};
 use redb::StorageBackend;
 use redb::backends::FileBackend;
@@ -8,6 +10,7 @@ use std::fmt::Debug;
 use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// Subdirectory of the data directory with the segments.
 pub const FOLDER: &str = "blocks";
@@ -51,9 +54,32 @@ pub fn name_of(number: u64) -> PathBuf {
     Path::new(FOLDER).join(format!("{:010}{SUFFIX}", number.saturating_mul(SEGMENT_BLOCKS)))
 }
 
+/// Returns the paths of the segments of a data directory, in ascending order. Their folder may be a
+/// disk with other files.
+pub(crate) fn segment_files(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
+    let mut numbers = InDirectory::new(dir).numbers().map_err(failed("list", &dir.join(FOLDER)))?;
+    numbers.sort_unstable();
+    Ok(numbers.into_iter().map(|number| dir.join(name_of(number))).collect())
+}
+
 /// The segments of a data directory.
 #[derive(Debug)]
-pub struct InDirectory(pub PathBuf);
+pub struct InDirectory {
+    dir: PathBuf,
+    /// The lock of a running node, which takes in the folder once that exists.
+    lock: Option<Arc<DirectoryLock>>,
+}
+
+impl InDirectory {
+    pub fn new(dir: &Path) -> Self {
+        Self { dir: dir.to_owned(), lock: None }
+    }
+
+    /// Returns the folder of a running node.
+    pub fn locked(lock: &Arc<DirectoryLock>) -> Self {
+        Self { dir: lock.dir().to_owned(), lock: Some(Arc::clone(lock)) }
+    }
+}
 
 fn backend(file: File) -> io::Result<Box<dyn StorageBackend>> {
     Ok(Box::new(FileBackend::new(file).map_err(io::Error::other)?))
@@ -65,29 +91,30 @@ fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 
 impl SegmentFolder for InDirectory {
     fn dir(&self) -> &Path {
-        &self.0
+        &self.dir
     }
 
     fn open(&self, number: u64) -> io::Result<Option<Box<dyn StorageBackend>>> {
-        if_exists(File::open(self.0.join(name_of(number))))?.map(backend).transpose()
+        if_exists(File::open(self.dir.join(name_of(number))))?.map(backend).transpose()
     }
 
     fn create(&self, number: u64) -> io::Result<Box<dyn StorageBackend>> {
-        let path = self.0.join(name_of(number));
+        let path = self.dir.join(name_of(number));
         create_private_directory(directory_of(&path))?;
+        self.lock.as_deref().map_or(Ok(()), DirectoryLock::lock_folder).map_err(io::Error::other)?;
         let file = File::options().read(true).write(true).create(true).truncate(false).open(&path)?;
         sync_directory(directory_of(&path))?;
-        sync_directory(&self.0)?;
+        sync_directory(&self.dir)?;
         backend(file)
     }
 
     fn remove(&self, number: u64) -> io::Result<()> {
-        if_exists(std::fs::remove_file(self.0.join(name_of(number)))).map(drop)
+        if_exists(std::fs::remove_file(self.dir.join(name_of(number)))).map(drop)
     }
 
     fn numbers(&self) -> io::Result<Vec<u64>> {
         let mut numbers = Vec::new();
-        for entry in if_exists(std::fs::read_dir(self.0.join(FOLDER)))?.into_iter().flatten() {
+        for entry in if_exists(std::fs::read_dir(self.dir.join(FOLDER)))?.into_iter().flatten() {
             let name = entry?.file_name();
             let first = name.to_str().and_then(|name| name.strip_suffix(SUFFIX)?.parse::<u64>().ok());
             let number = first.map(|first| first / SEGMENT_BLOCKS);

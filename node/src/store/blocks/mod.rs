@@ -9,7 +9,7 @@ mod files;
 pub(super) mod folder;
 mod heights;
 pub(super) mod segment;
-mod segments;
+pub(super) mod segments;
 pub(super) mod table;
 
 pub use files::{BlockFiles, Written};

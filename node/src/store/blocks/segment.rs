@@ -9,7 +9,7 @@ use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::validator::Height;
 
 /// Unit of all writes, in bytes. Writing a whole page never needs to read it.
-const PAGE_BYTES: usize = 4_096;
+pub const PAGE_BYTES: usize = 4_096;
 const SLOT_BYTES: usize = 32;
 const INDEX_BYTES: usize = SLOT_BYTES * SEGMENT_BLOCKS as usize;
 const _: () = assert!(INDEX_BYTES.is_multiple_of(PAGE_BYTES) && SEGMENT_GROWTH_BYTES.is_multiple_of(PAGE_BYTES as u64));
@@ -135,21 +135,23 @@ impl Writer {
     pub fn at(file: Box<dyn StorageBackend>, next: Height) -> io::Result<Self> {
         let mut slots = index_pages(&*file)?.into_iter().collect::<io::Result<Vec<_>>>()?.concat();
         slots.iter_mut().skip(slot_of(next)).for_each(|slot| *slot = Slot::default());
-        Self::with(file, slots)
+        Self::with(file, slots, 0)
     }
 
-    /// Opens a segment to replace damaged blocks. Unreadable parts of its index are given up.
+    /// Opens a segment to replace damaged blocks. Unreadable parts of its index are given up. No block
+    /// is overwritten, even if the index has lost it.
     pub fn for_repair(file: Box<dyn StorageBackend>) -> io::Result<Self> {
         let pages = index_pages(&*file)?.into_iter();
         let slots = pages.flat_map(|page| page.unwrap_or_else(|_| slots_of(&[0; PAGE_BYTES]))).collect();
-        Self::with(file, slots)
+        let kept_bytes = file.len()?;
+        Self::with(file, slots, kept_bytes)
     }
 
-    fn with(file: Box<dyn StorageBackend>, mut slots: Vec<Slot>) -> io::Result<Self> {
+    fn with(file: Box<dyn StorageBackend>, mut slots: Vec<Slot>, kept_bytes: u64) -> io::Result<Self> {
         slots.resize(SEGMENT_BLOCKS as usize, Slot::default());
         let file_bytes = file.len()?;
         let end = slots.iter().filter_map(|slot| slot.end(file_bytes)).max().unwrap_or(INDEX_BYTES as u64);
-        let page = end.next_multiple_of(PAGE_BYTES as u64);
+        let page = end.max(kept_bytes).next_multiple_of(PAGE_BYTES as u64);
         Ok(Self { file, slots, page, tail: Vec::new(), file_bytes, is_index_stale: true })
     }
 
@@ -201,6 +203,11 @@ impl Writer {
     pub fn close(self) -> io::Result<()> {
         self.file.set_len(self.page + self.tail.len() as u64)
     }
+}
+
+/// Returns whether the disk can read the whole index.
+pub fn is_index_readable(file: &dyn StorageBackend) -> bool {
+    index_pages(file).is_ok_and(|pages| pages.iter().all(Result::is_ok))
 }
 
 /// Reads the slots of each page of the index that the file has.

@@ -99,7 +99,7 @@ impl Segments {
     }
 
     /// Rewrites the index of a segment, which gives up its unreadable parts, and adds `blocks`.
-    pub fn repair(&self, number: u64, blocks: &[Stored]) -> Result<(), StoreError> {
+    fn repair(&self, number: u64, blocks: &[Stored]) -> Result<(), StoreError> {
         let mut writing = self.writing();
         // The chain's writer reads the index again.
         writing.open.take_if(|(open, _)| *open == number);

@@ -5,6 +5,7 @@
 //! backend, which therefore knows the right checksum without a change to the file's format.
 
 use super::guard::{fail_read, is_reading, unreadable};
+use super::header::Header;
 use super::page::{self, PAGE_BYTES, Page, Pointer, Shape};
 use crate::store::StoreFile;
 use hashbrown::HashMap;
@@ -84,7 +85,7 @@ impl<B: StorageBackend> Checked<B> {
         self.disk.read(offset, out).map_err(|error| unreadable(offset, error))?;
         if offset < PAGE_BYTES {
             // redb checks the header itself.
-            Pointer::of_header(out).into_iter().flatten().for_each(|root| self.expected().learn(root));
+            Header::of(out).iter().flat_map(Header::roots).flatten().for_each(|root| self.expected().learn(root));
             return Ok(());
         }
         let mut expected = self.expected();

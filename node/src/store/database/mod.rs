@@ -2,14 +2,18 @@
 
 mod checked;
 pub(super) mod guard;
+mod header;
+mod live;
 mod page;
-pub(super) mod salvage;
+pub(super) mod raw;
 pub(super) mod schema;
 mod scratch;
 
+pub(super) use live::LiveFile;
 pub(super) use page::checksum;
 pub(super) use scratch::Scratch;
 
+use super::directory::link_target;
 use super::file_lock::FileLock;
 use super::rename::rename_durably;
 use super::{StoreError, StoreFile};
@@ -69,7 +73,8 @@ impl DatabaseFile {
     /// # Errors
     /// The file is damaged, or the disk failed.
     pub fn create(file: StoreFile, path: &Path) -> Result<Self, StoreError> {
-        if !path.exists() {
+        if !path.metadata().is_ok_and(|file| file.len() > 0) {
+            let path = &link_target(path);
             let part = path.with_extension("part");
             let failed = |source| StoreError::Io { what: "create", path: path.to_owned(), source };
             if part.exists() {
@@ -101,6 +106,7 @@ impl DatabaseFile {
     pub fn on(file: StoreFile, disk: impl StorageBackend) -> Result<Self, StoreError> {
         let mut builder = Builder::new();
         builder.set_cache_size(if file == StoreFile::Ledger { LEDGER_CACHE_BYTES } else { BLOCKS_CACHE_BYTES });
+        file.tried(|| raw::recover(&disk))?;
         let damage = Arc::default();
         let database = file.tried(|| builder.create_with_backend(Checked::new(file, disk, Arc::clone(&damage))))?;
         Ok(Self { file, database: Some(database), damage, lock: None })

@@ -3,6 +3,7 @@
 //! Every page is named by a pointer with its checksum: in the file's header, in the list of tables,
 //! or in the branch page above it.
 
+use redb::StorageBackend;
 use std::ops::Range;
 use twox_hash::XxHash3_128;
 
@@ -10,8 +11,8 @@ use twox_hash::XxHash3_128;
 pub const PAGE_BYTES: u64 = 4_096;
 /// Size of a region, the unit in which pages are numbered, in bytes.
 const REGION_BYTES: u64 = PAGE_BYTES << 20;
-/// Size of the used part of the file's header, in bytes.
-pub const HEADER_BYTES: usize = 320;
+/// Size of the largest page that is read, in bytes. A damaged header can name any size.
+const PAGE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 const LEAF: u8 = 1;
 const BRANCH: u8 = 2;
@@ -50,12 +51,17 @@ impl Pointer {
         Some(Self::new(u64::from_le_bytes(field(bytes, at)?), u128::from_le_bytes(field(bytes, at + 8)?), shape))
     }
 
-    /// Returns the list of the application's tables and that of redb's own, as of the last commit.
-    pub fn of_header(header: &[u8]) -> [Option<Self>; 2] {
+    /// Returns the two lists of tables that a slot of the header names.
+    pub fn of_slot(slot: &[u8]) -> [Option<Self>; 2] {
         let shape = Shape { key: None, value: None, lists_tables: true };
-        let slot = if header.get(9).is_some_and(|flags| flags & 1 == 1) { 192 } else { 64 };
-        [(slot + 1, slot + 8), (slot + 2, slot + 40)]
-            .map(|(flag, root)| Self::root(header, root, shape).filter(|_| is_set(header, flag)))
+        [(1, 8), (2, 40)].map(|(flag, root)| Self::root(slot, root, shape).filter(|_| is_set(slot, flag)))
+    }
+
+    /// Reads the page into `buffer`. Returns `None` if it is unreadable or has other content.
+    pub fn read<'a>(self, disk: &dyn StorageBackend, buffer: &'a mut Vec<u8>) -> Option<Page<'a>> {
+        buffer.resize(self.bytes.min(PAGE_BYTES_MAX) as usize, 0);
+        disk.read(self.offset, buffer).ok()?;
+        Some(Page { bytes: buffer, shape: self.shape }).filter(|page| page.checksum() == Some(self.checksum))
     }
 
     /// Returns the root of the table that a row of a list of tables describes, unless it is empty.
@@ -96,6 +102,13 @@ impl<'a> Page<'a> {
             let checksum = u128::from_le_bytes(field(self.bytes, 8 + 16 * at)?);
             Some(Pointer::new(u64::from_le_bytes(field(self.bytes, 8 + 16 * count + 8 * at)?), checksum, self.shape))
         })
+    }
+
+    /// Returns the page below a branch that would hold `key`. The table's keys must be `u64`.
+    pub fn child_for(self, key: u64) -> Option<Pointer> {
+        let keys = 8 + 24 * (self.count() + 1);
+        let is_below = |at: &usize| field(self.bytes, keys + 8 * at).map(u64::from_le_bytes) < Some(key);
+        self.children().nth((0..self.count()).take_while(is_below).count())
     }
 
     /// Returns all pages that this one names: those below a branch, or the roots of tables.
@@ -145,7 +158,8 @@ pub fn checksum(bytes: &[u8]) -> u128 {
     XxHash3_128::oneshot(bytes)
 }
 
-fn field<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
+/// Returns the `N` bytes at an offset.
+pub fn field<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..)?.first_chunk().copied()
 }
 

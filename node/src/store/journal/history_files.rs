@@ -136,6 +136,7 @@ pub fn import_history(at: &HistoryAt, genesis: GenesisHash, from: &Path) -> Resu
     history.import(exported)?;
     sync_parent(&at.path)?;
     std::fs::remove_file(from).map_err(|source| failed("remove, after it was imported,", from, source))?;
+    sync_parent(from)?;
     Ok(head)
 }
 

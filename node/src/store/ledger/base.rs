@@ -49,7 +49,7 @@ pub struct EarlierRun {
 }
 
 /// Returns the height of the block to which a stored path leads.
-fn first_of(path: &[SignedHeader]) -> Height {
+pub fn first_of(path: &[SignedHeader]) -> Height {
     path.last().map_or(Height(1), |last| last.header.height)
 }
 
@@ -171,15 +171,37 @@ impl Base {
         Ok(self.meta.get(META_SPARSE)?.is_some())
     }
 
-    /// Returns the heights of the [earlier](Self::earlier) runs.
-    pub fn earlier_blocks(&self) -> Result<Heights, StoreError> {
-        Ok(StoreFile::Ledger.read(|| self.earlier())?.iter().map(|run| first_of(&run.path)..=run.last).collect())
+    /// Returns the heights of the [earlier](Self::earlier) runs. Version 0.2.0 prunes a run, but leaves
+    /// it in that list. Unlike a damaged block, a pruned one has also lost its index row.
+    pub fn earlier_blocks(&self, files: &BlockFiles) -> Result<Heights, StoreError> {
+        let mut heights = Heights::default();
+        for run in StoreFile::Ledger.read(|| self.earlier())? {
+            let first = first_of(&run.path);
+            // The block of a snapshot is not indexed, so the second block decides.
+            let is_pruned = matches!(files.read(first), Ok(None))
+                && !StoreFile::Ledger.read(|| self.is_indexed(first.next().min(run.last)))?;
+            if !is_pruned {
+                heights.insert(first..=run.last);
+            }
+        }
+        Ok(heights)
+    }
+
+    /// Returns whether the hash of a block is known. May read the whole table.
+    fn is_indexed(&self, height: Height) -> Result<bool, redb::Error> {
+        for row in self.block_hashes.range::<&[u8; 32]>(..)? {
+            if row?.1.value() == height.0 {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Returns the blocks that belong to this ledger, up to `tip`.
     pub fn blocks(&self, files: BlockFiles, tip: Height) -> Result<Arc<BlockStore>, StoreError> {
         let first = StoreFile::Ledger.read(|| self.first_block())?;
-        Ok(Arc::new(BlockStore::new(files, self.earlier_blocks()?, first, tip)))
+        let earlier = self.earlier_blocks(&files)?;
+        Ok(Arc::new(BlockStore::new(files, earlier, first, tip)))
     }
 
     /// Returns the state at the checkpoint with its rules, and the commit of its block. Both come

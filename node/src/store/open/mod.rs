@@ -9,6 +9,7 @@ use super::blocks::{BlockFiles, BlockStore, damage};
 use super::database::schema::{self, Layout, META};
 use super::database::{DatabaseFile, durable_write};
 use super::directory::{DirectoryLock, remove};
+use super::disks::fill_reserve;
 use super::journal::history::{HistoryAt, HistoryHead};
 use super::journal::{JournalFile, Origin, Owner, StoredJournal, history_files, replay};
 use super::ledger::base::Base;
@@ -104,15 +105,19 @@ impl Store {
             journal,
             owner: history.cloned(),
             blocks: create(StoreFile::Blocks)?,
-            folder: Some(Box::new(InDirectory(dir.to_owned()))),
+            folder: Some(Box::new(InDirectory::locked(&lock))),
             ledger: create(StoreFile::Ledger)?,
             lock: Some(lock),
         };
-        files.open(genesis, |published| {
+        let opened = files.open(genesis, |published| {
             let failed =
                 |source| StoreError::Io { what: "start a checkpoint thread for", path: dir.to_owned(), source };
             CheckpointThread::start(published).map(Checkpoints::Background).map_err(failed)
-        })
+        })?;
+        if let Err(error) = fill_reserve(dir) {
+            tracing::warn!(%error, "no space was reserved for pruning on a full disk");
+        }
+        Ok(opened)
     }
 
     /// Opens storage on custom backends, such as simulated disks. Checkpoints run inside `publish`,
@@ -308,11 +313,16 @@ fn begin_ledger(ledger: &DatabaseFile, files: &BlockFiles, genesis: &Genesis, fo
 }
 
 /// Compacts a ledger that pruning has left mostly unused. That needs a file without readers.
-pub(super) fn shrink_if_sparse(ledger: &mut DatabaseFile) -> Result<(), StoreError> {
+fn shrink_if_sparse(ledger: &mut DatabaseFile) -> Result<(), StoreError> {
     if !StoreFile::Ledger.read(|| Base::open(ledger)?.is_sparse())? {
         return Ok(());
     }
     tracing::info!("compacting the ledger, since many blocks were removed");
+    shrink_ledger(ledger)
+}
+
+/// Compacts the ledger. An interrupted compaction does not delay the next start again.
+pub(super) fn shrink_ledger(ledger: &mut DatabaseFile) -> Result<(), StoreError> {
     StoreFile::Ledger.tried(|| {
         let transaction = durable_write(ledger)?;
         transaction.open_table(META)?.remove(META_SPARSE)?;

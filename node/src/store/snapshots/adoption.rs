@@ -3,7 +3,7 @@
 //! The running node builds databases from the snapshot beside its own. The next start adopts them.
 
 use super::file::{SnapshotError, SnapshotFile, Summary};
-use super::kept::{FOLDER, SUFFIX_UNFINISHED};
+use super::kept::{SUFFIX_UNFINISHED, files_in};
 use super::trust::Trust;
 use crate::store::blocks::BlockFiles;
 use crate::store::database::schema::{Layout, META, layout_of, write_network};
@@ -38,7 +38,18 @@ pub fn import_snapshot(dir: &Path, genesis: &Genesis, file: &Path, trust: Trust<
     let handover = snapshot.handover()?;
     trust.check(&handover, genesis)?;
     let _lock = DirectoryLock::acquire(dir)?;
-    if [StoreFile::Ledger, StoreFile::Blocks].iter().any(|file| dir.join(file.name()).exists()) {
+    let has = |file: StoreFile| dir.join(file.name()).exists();
+    // Complete an interrupted import.
+    if !has(StoreFile::Ledger) {
+        finish(dir, genesis)?;
+        if let Some(ledger) = DatabaseFile::look_at(StoreFile::Ledger, dir)? {
+            let state = Base::of(&ledger)?.state().clone();
+            if state.hash == handover.block.commit.block {
+                return Ok(Summary { block: Checkpoint::of(&state), outputs: state.utxo_count });
+            }
+        }
+    }
+    if has(StoreFile::Ledger) || has(StoreFile::Blocks) {
         return Err(SnapshotError::NotNew(dir.to_owned()));
     }
     let mut parts = (0..=u8::MAX).map(|first| Ok(handover.check_part(first, snapshot.part(first)?)?));
@@ -78,8 +89,7 @@ pub fn remove_unfinished(dir: &Path) -> Result<(), StoreError> {
 /// Removes partial snapshots from a locked directory.
 pub(in crate::store) fn remove_parts(dir: &Path) -> Result<(), StoreError> {
     remove(&dir.join(UNFINISHED))?;
-    let paths = std::fs::read_dir(dir.join(FOLDER)).into_iter().flatten().flatten().map(|entry| entry.path());
-    paths
+    files_in(dir)
         .filter(|path| path.extension().is_some_and(|suffix| suffix == SUFFIX_UNFINISHED))
         .try_for_each(|path| remove(&path))
 }

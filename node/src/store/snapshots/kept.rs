@@ -26,7 +26,7 @@ use timecoin_protocol::validator::{Epoch, Height};
 use timecoin_protocol::wire::SnapshotRequest;
 
 /// Subdirectory of the data directory for snapshots served to peers.
-pub(in crate::store) const FOLDER: &str = "snapshots";
+const FOLDER: &str = "snapshots";
 /// File extension of snapshots.
 const SUFFIX: &str = "snapshot";
 /// File extension of snapshots being written.
@@ -53,8 +53,7 @@ impl KeptSnapshots {
 
     /// Checks the snapshots written before the node started, and loads the intact ones.
     pub fn find(&self) {
-        let entries = self.chain.dir().and_then(|dir| std::fs::read_dir(dir.join(FOLDER)).ok());
-        let paths = entries.into_iter().flatten().flatten().map(|entry| entry.path());
+        let paths = self.chain.dir().into_iter().flat_map(files_in);
         let files = paths.filter_map(|path| match SnapshotFile::open(&path).and_then(|file| self.checked(file)) {
             Ok(file) => Some(Arc::new(file)),
             Err(SnapshotError::Stopped) => None,
@@ -208,6 +207,18 @@ impl KeptSnapshots {
         rename_durably(&part, &file).map_err(SnapshotError::of_file("give its name to", &part))?;
         Ok((file, summary))
     }
+}
+
+/// Returns the complete and partial snapshots that the node in `dir` wrote for its peers. Their folder
+/// may be a link to a disk with other files.
+pub(in crate::store) fn files_in(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let is_own = |path: &PathBuf| {
+        let parts = path.file_name().and_then(|name| name.to_str()?.strip_prefix("chain-")?.split_once('.'));
+        parts.is_some_and(|(height, suffix)| {
+            height.parse::<u64>().is_ok() && [SUFFIX, SUFFIX_UNFINISHED].contains(&suffix)
+        })
+    };
+    dir.join(FOLDER).read_dir().into_iter().flatten().flatten().map(|entry| entry.path()).filter(is_own)
 }
 
 /// Exports the ledger of the stopped node in `dir` to a file.

@@ -1,19 +1,23 @@
-//! Maintenance of a stopped node's files, for `timed db` (`SPEC.md` D-22).
+//! Maintenance of a node's files, for `timed db` (`SPEC.md` D-22).
 
+mod backup;
 mod chain_check;
 mod ledger_check;
 mod repair;
 mod salvage;
+mod saved;
 mod space;
 mod statistics;
 mod verify;
 
+pub(crate) use backup::{Backup, BackupError, back_up};
 pub(super) use ledger_check::check_ledger;
 pub use repair::{Remedy, Repair};
 pub use statistics::{FileUse, Statistics, TableUse};
 pub use verify::UpkeepReport;
 
 use super::blocks::BlockFiles;
+use super::database::schema::network_of;
 use super::database::{DatabaseFile, Scratch};
 use super::directory::DirectoryLock;
 use super::journal::StoredJournal;
@@ -83,6 +87,13 @@ impl Upkeep {
     /// Opens a database without modifying it. Returns `None` if there is no file.
     fn look_at(&self, file: StoreFile) -> Result<Option<DatabaseFile>, StoreError> {
         DatabaseFile::look_at(file, self.lock.dir())
+    }
+
+    /// Opens the blocks of any network without modifying them, if there are any.
+    fn look_at_blocks(&self) -> Result<Option<BlockFiles>, StoreError> {
+        let Some(database) = self.look_at(StoreFile::Blocks)? else { return Ok(None) };
+        let Some((_, network)) = network_of(StoreFile::Blocks, &database)? else { return Ok(None) };
+        BlockFiles::in_directory(database, self.lock.dir(), network).map(Some)
     }
 
     /// Reads the journal without modifying it. Returns `None` if there is no file.

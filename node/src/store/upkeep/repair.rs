@@ -1,11 +1,11 @@
 //! Repairs files that can be rebuilt. A vote history cannot be, and is never touched.
 
 use super::Upkeep;
+use super::saved::{delete, save};
 use super::verify::Progress;
-use crate::store::blocks::folder::FOLDER;
+use crate::store::blocks::folder::{FOLDER, segment_files};
 use crate::store::blocks::{BlockFiles, damage};
 use crate::store::database::DatabaseFile;
-use crate::store::database::schema::network_of;
 use crate::store::directory::remove;
 use crate::store::ledger::base::Base;
 use crate::store::ledger::checkpoint;
@@ -21,9 +21,9 @@ use timecoin_protocol::validator::Height;
 pub enum Remedy {
     /// Rebuilds a database's list of free pages.
     FindFreePages(StoreFile),
-    /// Deletes the journal of a node without a validator key; the next start begins a new one.
+    /// Sets aside the journal of a node without a validator key; the next start begins a new one.
     DeleteJournal,
-    /// Rebuilds the ledger from the blocks.
+    /// Sets the ledger aside, and rebuilds it from the blocks.
     RebuildLedger,
     /// Deletes blocks and ledger, so that the node fetches them again from its peers.
     DeleteBlocks,
@@ -59,14 +59,7 @@ impl Upkeep {
             self.salvage_blocks(genesis.hash())?;
             found = self.examine(genesis, false, progress);
         }
-        if !found.damaged.is_empty() {
-            let files = self.open_blocks(genesis)?;
-            let damaged = found.damaged.segments();
-            if let Some(segments) = files.segments() {
-                let mut numbers = segments.numbers()?.into_iter().filter(|number| damaged.contains(number));
-                numbers.try_for_each(|number| segments.repair(number, &[]))?;
-            }
-        }
+        found.damaged.segments().into_iter().try_for_each(|number| self.salvage_segment(number))?;
         damage::save(self.lock.dir(), &found.damaged)?;
         Ok(Repair { is_salvaged, to_fetch: found.damaged, faults: found.report.faults })
     }
@@ -104,12 +97,8 @@ impl Upkeep {
 
     /// Returns whether block 1 is stored, so that the ledger can be rebuilt.
     pub(super) fn has_first_block(&self) -> bool {
-        let first = || {
-            let Some(database) = self.look_at(StoreFile::Blocks)? else { return Ok(None) };
-            let Some((_, network)) = network_of(StoreFile::Blocks, &database)? else { return Ok(None) };
-            BlockFiles::in_directory(database, self.lock.dir(), network)?.first_from(Height(1))
-        };
-        first().is_ok_and(|first| first == Some(Height(1)))
+        let files = self.look_at_blocks().ok().flatten();
+        files.is_some_and(|files| files.first_from(Height(1)).is_ok_and(|first| first == Some(Height(1))))
     }
 
     /// Applies one of the [`remedies`](Self::remedies). If interrupted, the next start resumes it
@@ -119,27 +108,27 @@ impl Upkeep {
     /// The disk failed, or a block does not fit the ledger.
     pub fn apply(&self, remedy: Remedy, genesis: &Genesis) -> Result<(), StoreError> {
         self.lock.check_writable()?;
-        let delete = |name: &str| remove(&self.lock.dir().join(name));
+        let set_aside = |file| save(&self.path(file)).and_then(|()| delete(&self.path(file)));
         match remedy {
             Remedy::FindFreePages(file) => {
                 let mut database = self.open(file)?;
                 file.tried(|| database.check_integrity()).map(drop)
             }
-            Remedy::DeleteJournal => delete(StoreFile::Journal.name()),
-            Remedy::RebuildLedger => {
-                delete(StoreFile::Ledger.name())?;
-                self.rebuild_ledger(genesis)
-            }
-            // Delete the ledger first: leftover blocks without a ledger are harmless.
-            Remedy::DeleteBlocks => {
-                delete(StoreFile::Ledger.name())?;
-                // The folder may be a mount point or a link, which stays.
-                let folder = self.lock.dir().join(FOLDER);
-                std::fs::read_dir(&folder).into_iter().flatten().flatten().try_for_each(|file| remove(&file.path()))?;
-                let _ = std::fs::remove_dir(folder);
-                [DAMAGE_FILE, StoreFile::Blocks.name()].into_iter().try_for_each(delete)
-            }
+            Remedy::DeleteJournal => set_aside(StoreFile::Journal),
+            Remedy::RebuildLedger => set_aside(StoreFile::Ledger).and_then(|()| self.rebuild_ledger(genesis)),
+            Remedy::DeleteBlocks => self.delete_blocks(),
         }
+    }
+
+    fn delete_blocks(&self) -> Result<(), StoreError> {
+        let dir = self.lock.dir();
+        // Delete the ledger first: leftover blocks without a ledger are harmless.
+        delete(&self.path(StoreFile::Ledger))?;
+        segment_files(dir)?.iter().try_for_each(|file| delete(file))?;
+        // The folder stays if it is a mount point or a link, or has other files.
+        let _ = std::fs::remove_dir(dir.join(FOLDER));
+        remove(&dir.join(DAMAGE_FILE))?;
+        delete(&self.path(StoreFile::Blocks))
     }
 
     fn rebuild_ledger(&self, genesis: &Genesis) -> Result<(), StoreError> {

@@ -1,23 +1,28 @@
-//! Replaces a damaged `blocks.redb` with a file that has its intact blocks (`STORE.md` D-22).
+//! Replaces a damaged file of blocks with one that has its intact parts (`STORE.md` D-22).
 
 use super::Upkeep;
+use super::saved::save;
 use crate::bounds::SALVAGED_BYTES;
+use crate::store::blocks::folder::name_of;
+use crate::store::blocks::segment::{PAGE_BYTES, is_index_readable};
 use crate::store::blocks::{BlockFiles, table};
 use crate::store::database::schema::{BLOCKS_VERSION, META, META_GENESIS, META_SCHEMA};
-use crate::store::database::{DatabaseFile, Scratch, salvage};
-use crate::store::directory::{failed, remove};
+use crate::store::database::{DatabaseFile, Scratch, raw};
+use crate::store::directory::{failed, link_target, remove};
 use crate::store::ledger::tables::decode;
 use crate::store::rename::rename_durably;
 use crate::store::{StoreError, StoreFile};
-use redb::TableHandle;
+use redb::{StorageBackend, TableHandle};
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::Path;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::hash::GenesisHash;
 
 impl Upkeep {
-    /// Copies the intact blocks, to the segments if the directory has migrated. The old file stays
-    /// until the new one is complete.
+    /// Copies the intact blocks, to the segments if the directory has migrated. The old file is saved.
     pub(super) fn salvage_blocks(&self, network: GenesisHash) -> Result<(), StoreError> {
-        let path = self.path(StoreFile::Blocks);
+        let path = link_target(&self.path(StoreFile::Blocks));
         let (old, part) = (Scratch::open(&path)?, path.with_extension("salvage"));
         let is_migrated = old.as_ref().map_or(Ok(false), |old| is_migrated(old, network))?;
         remove(&part)?;
@@ -29,14 +34,42 @@ impl Upkeep {
         let copied = old.map_or(Ok(()), |old| copy_blocks(&old, &files));
         drop(files);
         copied.inspect_err(|_| _ = remove(&part))?;
-        rename_durably(&part, &path).map_err(failed("replace", &path))
+        replace(&path, &part)
     }
+
+    /// Replaces a segment whose index has an unreadable sector, since no block could be appended to it.
+    pub(super) fn salvage_segment(&self, number: u64) -> Result<(), StoreError> {
+        let path = link_target(&self.lock.dir().join(name_of(number)));
+        let Some(old) = Scratch::open(&path)?.filter(|old| !is_index_readable(old)) else { return Ok(()) };
+        let part = path.with_extension("salvage");
+        copy_readable(old, &part).inspect_err(|_| _ = remove(&part)).map_err(failed("write", &part))?;
+        replace(&path, &part)
+    }
+}
+
+fn replace(path: &Path, new: &Path) -> Result<(), StoreError> {
+    save(path)?;
+    rename_durably(new, path).map_err(failed("replace", path))
+}
+
+/// Copies a file, with zeros in place of its unreadable pages.
+fn copy_readable(old: Scratch, path: &Path) -> io::Result<()> {
+    let mut new = File::create(path)?;
+    let bytes = old.len()?;
+    for offset in (0..bytes).step_by(PAGE_BYTES) {
+        let mut page = vec![0; (bytes - offset).min(PAGE_BYTES as u64) as usize];
+        if old.read(offset, &mut page).is_err() {
+            page.fill(0);
+        }
+        new.write_all(&page)?;
+    }
+    new.sync_all()
 }
 
 /// Returns whether the file says that it has migrated. Refuses another network or a later version.
 fn is_migrated(old: &Scratch, network: GenesisHash) -> Result<bool, StoreError> {
     let (file, mut version) = (StoreFile::Blocks, 0);
-    salvage::rows(old, META.name(), &mut |key, value| {
+    raw::salvage(old, META.name(), &mut |key, value| {
         if key == META_SCHEMA.as_bytes() {
             version = value.try_into().map_or(0, u32::from_le_bytes);
         }
@@ -54,7 +87,7 @@ fn is_migrated(old: &Scratch, network: GenesisHash) -> Result<bool, StoreError> 
 fn copy_blocks(old: &Scratch, files: &BlockFiles) -> Result<(), StoreError> {
     let (mut batch, mut bytes) = (Vec::<CommittedBlock>::new(), 0);
     let store = |batch: Vec<CommittedBlock>| files.restore(&batch.iter().collect::<Vec<_>>());
-    salvage::rows(old, table::BLOCKS.name(), &mut |_, row| {
+    raw::salvage(old, table::BLOCKS.name(), &mut |_, row| {
         batch.extend(decode(row).ok());
         bytes += row.len();
         if bytes < SALVAGED_BYTES {

@@ -3,11 +3,13 @@
 use super::Upkeep;
 use crate::bounds::DISK_FREE_BYTES_MIN;
 use crate::platform::free_bytes;
+use crate::store::blocks::BlockFiles;
 use crate::store::database::schema::{Layout, layout_of};
 use crate::store::directory::remove;
+use crate::store::disks::reserve_of;
 use crate::store::ledger::base::Base;
 use crate::store::ledger::published::Published;
-use crate::store::open::shrink_if_sparse;
+use crate::store::open::shrink_ledger;
 use crate::store::snapshots::{adoption, kept};
 use crate::store::{ChainReader, Heights, KeptSnapshots, StoreError, StoreFile};
 use std::sync::Arc;
@@ -30,8 +32,8 @@ impl Upkeep {
         Ok(Some((before, size()?)))
     }
 
-    /// Removes the blocks from before the last `epochs` epochs, and returns them. On a full disk,
-    /// the snapshots for other nodes go first.
+    /// Removes the blocks from before the last `epochs` epochs, compacts both databases, and returns the
+    /// removed heights. On a full disk, the reserve and the snapshots for other nodes go first.
     ///
     /// # Errors
     /// The files are of another network or damaged, or the disk failed.
@@ -39,21 +41,25 @@ impl Upkeep {
         let dir = self.lock.dir();
         self.lock.check_writable()?;
         adoption::remove_parts(dir)?;
+        // Even opening a database needs space.
+        if free_bytes(&self.path(StoreFile::Ledger)).is_some_and(|free| free < DISK_FREE_BYTES_MIN) {
+            BlockFiles::look_at(dir, genesis.hash())?; // refuses another network
+            kept::files_in(dir).chain([reserve_of(dir)]).try_for_each(|file| remove(&file))?;
+        }
         let (files, database) = (self.open_blocks(genesis)?, self.open(StoreFile::Ledger)?);
         match layout_of(StoreFile::Ledger, &database, genesis.hash())? {
             Layout::Current => {}
             Layout::None => return Err(StoreError::NoData { dir: dir.to_owned() }),
             Layout::Earlier(version) => return Err(StoreFile::Ledger.other_version(version)),
         }
-        if free_bytes(dir).is_some_and(|free| free < DISK_FREE_BYTES_MIN) {
-            remove(&dir.join(kept::FOLDER))?;
-        }
         let base = Base::of(&database)?;
         let blocks = base.blocks(files, base.height())?;
         let before = blocks.kept();
         let chain = ChainReader::new(Arc::new(Published::new(database, base)), Arc::clone(&blocks), None)?;
         KeptSnapshots::new(Arc::new(chain), Arc::new(genesis.clone())).prune(epochs)?;
-        shrink_if_sparse(&mut self.open(StoreFile::Ledger)?)?;
+        // An interrupted run may have removed the blocks, without returning their space.
+        blocks.files().shrink_table()?;
+        shrink_ledger(&mut self.open(StoreFile::Ledger)?)?;
         Ok(before.without(&blocks.kept()))
     }
 }

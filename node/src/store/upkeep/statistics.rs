@@ -72,7 +72,8 @@ impl Upkeep {
 
     /// Returns the blocks that lie before a gap (D-28).
     pub(crate) fn earlier_blocks(&self) -> Result<Heights, StoreError> {
-        self.look_at(StoreFile::Ledger)?.map_or(Ok(Heights::default()), |ledger| Base::of(&ledger)?.earlier_blocks())
+        let both = self.look_at(StoreFile::Ledger)?.zip(self.look_at_blocks().ok().flatten());
+        both.map_or(Ok(Heights::default()), |(ledger, files)| Base::of(&ledger)?.earlier_blocks(&files))
     }
 
     fn log(&self) -> Result<(Option<u32>, Vec<TableUse>), StoreError> {

@@ -3,7 +3,7 @@
 use super::Upkeep;
 use super::chain_check::{ChainCheck, KnownSets};
 use super::ledger_check::{check_indexes, check_ledger};
-use crate::store::blocks::folder::{InDirectory, SegmentFolder};
+use crate::store::blocks::folder::segment_files;
 use crate::store::blocks::{BlockFiles, BlockStore, damage};
 use crate::store::database::DatabaseFile;
 use crate::store::database::schema::{Layout, can_update, layout_of};
@@ -18,7 +18,7 @@ use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::validator::Height;
 
 /// Number of blocks between progress reports.
-const REPORT_BLOCKS: u64 = 20_000;
+pub(super) const REPORT_BLOCKS: u64 = 20_000;
 
 /// A progress callback, called with a description of each step.
 pub type Progress<'a> = &'a dyn Fn(&str);
@@ -85,8 +85,7 @@ impl Upkeep {
         let ledger = check.database(StoreFile::Ledger);
         let is_ledger_absent = check.found.report.faults.len() == faults_before && ledger.is_none();
         let ledger = ledger.and_then(|ledger| Some((check.found.report.take(Base::of(&ledger))?, ledger)));
-        let has_segments =
-            || InDirectory(self.lock.dir().to_owned()).numbers().is_ok_and(|numbers| !numbers.is_empty());
+        let has_segments = || segment_files(self.lock.dir()).is_ok_and(|files| !files.is_empty());
         match blocks {
             Some(blocks) => {
                 let checked = check.chain(blocks, ledger, is_ledger_absent, head);

@@ -2,6 +2,7 @@
 #![cfg(unix)]
 
 mod archive;
+mod descriptors;
 mod halts;
 mod margin;
 mod sentries;

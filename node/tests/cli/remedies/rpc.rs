@@ -5,7 +5,7 @@ use crate::page::section;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 use timecoin_harness::socket::body as request;
-use timecoin_harness::{Port, block_on, http};
+use timecoin_harness::{Port, Process, block_on, http};
 
 const REFERENCE: &str = include_str!("../../../RPC.md");
 const CLI: &str = "time-cli --cookie my-node/data/rpc.cookie";
@@ -105,6 +105,15 @@ fn fixed_credentials_outlast_restarts_beside_the_cookie() {
     site.run("time-cli --cookie rpc.credentials uptime");
     site.refused("time-cli uptime", 2, &["refuses access"]);
     site.stop("my-node");
+
+    let check = "timed config check my-node/config.toml 2>&1";
+    site.run("chmod 644 rpc.credentials");
+    let said = site.output(check);
+    let mut node = Process::start(&mut site.shell("exec timed --config my-node/config.toml --log-level warn 2> log"));
+    site.until("time-cli --cookie rpc.credentials uptime && cat log", |log| log.contains("by others (mode 644)"));
+    node.stop("-TERM");
+    site.run(&command_in(&said, "chmod"));
+    assert!(!site.output(check).contains("readable"));
 
     site.run("echo 'bank = secret' >> rpc.credentials");
     for command in ["timed config check my-node/config.toml", "timed --config my-node/config.toml"] {

@@ -10,11 +10,13 @@ use crate::cli::output::Output;
 use crate::cli::timed::flags::FileFlags;
 use crate::config::{GenesisFile, NodeConfig};
 use crate::exit::Exit;
+use crate::platform::{create_link, is_same_disk};
 use crate::relaunch::{Carried, RelaunchError};
 use crate::store::{
-    DAMAGE_FILE, DirectoryLock, HistoryAt, OldHistory, SEGMENT_FOLDER, StoreError, last_block, show_history,
+    DAMAGE_FILE, DirectoryLock, HistoryAt, OldHistory, SEGMENT_FOLDER, StoreError, last_block, segment_files,
+    show_history,
 };
-use crate::wallet::sync_directory;
+use crate::wallet::{create_private_directory, sync_directory};
 use clap::Args;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -89,7 +91,7 @@ impl SwitchArgs {
         let archive = lock.dir().join(ARCHIVE);
         if unfinished.exists() {
             old_history(history.as_ref(), &carried, network)?.map(|old| old.renew(network)).transpose()?;
-            move_chain(lock.dir(), &unfinished.join("data"))?;
+            move_chain(lock.dir(), &unfinished.join("data"), carried.old_genesis)?;
             rename(&unfinished, &archive)?;
         } else if has_old_files(&lock, &new, history.as_ref(), &carried)? {
             return Err(Misuse::Other(
@@ -162,9 +164,35 @@ fn begin_archive(archive: &Path, node: &NodeConfig, old: GenesisFile, last: Opti
 }
 
 /// Moves the files of the old network. A file that is in both places is one of the new network.
-fn move_chain(from: &Path, to: &Path) -> Result<(), Failure> {
-    let mut left = CHAIN_FILES.into_iter().filter(|name| from.join(name).exists() && !to.join(name).exists());
-    left.try_for_each(|name| rename(&from.join(name), &to.join(name)))
+fn move_chain(from: &Path, to: &Path, old: GenesisHash) -> Result<(), Failure> {
+    for name in CHAIN_FILES.into_iter().filter(|name| from.join(name).exists() && !to.join(name).exists()) {
+        let (path, moved) = (from.join(name), to.join(name));
+        if name == SEGMENT_FOLDER && (path.is_symlink() || !is_same_disk(from, &path)) {
+            // Both chains keep their blocks on that disk.
+            let folder = path.join(format!("{ARCHIVE}-{old}"));
+            create_private_directory(&folder)
+                .and_then(|()| sync_directory(&path))
+                .map_err(failed("create", &folder))?;
+            for file in segment_files(from)? {
+                rename(&file, &folder.join(file.file_name().unwrap_or_default()))?;
+            }
+            link(&folder, &moved)?;
+            continue;
+        }
+        if path.is_symlink() {
+            link(&path, &path)?; // a relative link would dangle in its new place
+        }
+        rename(&path, &moved)?;
+    }
+    Ok(())
+}
+
+/// Atomically makes `path` an absolute link to `target`.
+fn link(target: &Path, path: &Path) -> Result<(), Failure> {
+    let part = path.with_extension("link");
+    let _ = std::fs::remove_file(&part); // left by an interrupted switch
+    target.canonicalize().and_then(|target| create_link(&target, &part)).map_err(failed("link to", target))?;
+    rename(&part, path)
 }
 
 fn rename(from: &Path, to: &Path) -> Result<(), Failure> {

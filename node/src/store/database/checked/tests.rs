@@ -1,7 +1,7 @@
 //! Tests of checked reads (D-25), against redb's own file format.
 
 use crate::store::StoreFile;
-use crate::store::database::{DatabaseFile, durable_write, salvage};
+use crate::store::database::{DatabaseFile, durable_write, raw};
 use redb::backends::FileBackend;
 use redb::{ReadableDatabase, TableDefinition};
 use std::fs::File;
@@ -71,7 +71,7 @@ fn salvage_returns_the_rows_of_all_intact_pages() {
     let salvaged = || {
         let mut rows = Vec::new();
         let disk = FileBackend::new(File::open(&path).unwrap()).unwrap();
-        let Ok(()) = salvage::rows(&disk, "variable", &mut |key, found| {
+        let Ok(()) = raw::salvage(&disk, "variable", &mut |key, found| {
             rows.push(str::from_utf8(key).unwrap().parse::<u64>().unwrap());
             assert_eq!(found, value(*rows.last().unwrap()));
             Ok::<_, std::convert::Infallible>(())

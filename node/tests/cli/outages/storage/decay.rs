@@ -1,7 +1,6 @@
 //! Flipped bits, unreadable sectors and torn copies (D-22, D-25, D-27).
 
 use super::{Chain, Layout, flip, offsets_of, said};
-use crate::page::section;
 use serde_json::json;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::fs::MetadataExt;
@@ -223,36 +222,17 @@ fn a_copy_with_pages_of_two_moments_is_damage_with_a_cause() {
 }
 
 #[test]
-fn an_archive_is_backed_up_while_it_runs_and_restored_as_the_page_says() {
-    let mut chain = Chain::new(Layout::Table);
-    let validator = Node::start(&mut chain.validator());
-    let follow = |chain: &Chain, part: usize| {
-        let page = section(include_str!("../../../../OPERATIONS.md"), "Back up an archive");
-        let script = page.split("```sh\n").nth(part).unwrap().split("```").next().unwrap();
-        chain.script("", script, 0)
-    };
-    chain.script("", "timed init --dir my-node --genesis genesis.toml", 0);
-    let archive = validator.join(chain.archive("my-node"));
-    chain.pay("node-1", &validator, 3);
-    archive.await_height(validator.height());
-    archive.stop("-TERM");
-    assert!(follow(&chain, 1).contains("older programs now refuse this directory"));
-    assert!(follow(&chain, 1).contains("nothing was changed"));
-
-    let archive = validator.join(chain.archive("my-node"));
-    for _ in 0..5 {
-        chain.pay("node-1", &validator, 1);
-        let height = validator.height();
-        archive.await_height(height);
-        follow(&chain, 2);
-        chain.script("", "rm -rf new-node", 0);
-        follow(&chain, 3);
-        let restored = Node::start(&mut chain.archive("new-node"));
-        assert!(restored.height() >= height);
-        assert!((0..chain.paid.len()).all(|payment| chain.height_of("new-node", &restored, payment) > 0));
-        restored.stop("-TERM");
-        chain.script("new-node", "timed db verify --signatures", 0);
-    }
+fn a_repair_keeps_the_blocks_of_a_segment_whose_index_is_lost_d_22() {
+    let chain = Chain::stopped(Layout::Segments);
+    let segment = "data/blocks/0000000000.blocks";
+    std::fs::write(chain.network.path("node-1/bad.c"), include_str!("bad_sector.c")).unwrap();
+    chain.script("node-1", &format!("cc -shared -fPIC -o bad.so bad.c -ldl; cp {segment} before"), 0);
+    let bad_disk = format!("LD_PRELOAD=./bad.so BAD_OFFSET=4096 BAD_INODE=$(stat -c %i {segment})");
+    let said = chain.script("node-1", &format!("{bad_disk} timed db repair; cmp before {segment}.saved-1"), 0);
+    assert!(said.contains(&format!("kept as {segment}.saved-1")), "{said}");
+    // Regression test: the repair cut off the blocks that a page of zeros no longer named.
+    chain.script("node-1", &format!("timed db repair; cmp --ignore-initial 8192 before {segment}"), 0);
+    Node::start(&mut chain.validator()).await_blocks(2);
 }
 
 #[test]

@@ -1,8 +1,12 @@
 //! Disks that age and decay under real nodes (`STORE.md`).
 #![cfg(target_os = "linux")]
 
+mod backups;
 mod decay;
 mod gaps;
+mod interruptions;
+mod links;
+mod released;
 mod seeds;
 mod space;
 
@@ -19,6 +23,10 @@ use timecoin_protocol::transaction::Transaction;
 use timecoin_testkit::{coin, genesis_output, key, spend};
 
 const TIMED: &str = env!("CARGO_BIN_EXE_timed");
+/// Length of a short chain, most of which can be pruned.
+const SHORT: u64 = 150;
+/// A start in a script, on free ports.
+const START: &str = "timed run --set=network.listen=/ip4/127.0.0.1/tcp/0 --set={rpc,metrics,web}.listen=127.0.0.1:0";
 const COINS: usize = 200;
 const COIN: u64 = 1_000_000;
 
@@ -57,6 +65,39 @@ impl Chain {
         file.genesis.params.block_interval_ms = 20;
         std::fs::write(network.path("genesis.toml"), file.to_toml().unwrap()).unwrap();
         Self { network, layout, user, first_coin, paid: Vec::new() }
+    }
+
+    /// Returns a chain with payments whose validator has stopped after [`SHORT`] blocks or a few more.
+    fn stopped(layout: Layout) -> Self {
+        let mut chain = Self::new(layout);
+        let validator = Node::start(&mut chain.validator());
+        layout.await_at(&validator);
+        validator.await_height(15);
+        chain.pay("node-1", &validator, 3);
+        validator.await_height(SHORT.max(validator.height() + 30));
+        validator.stop("-TERM");
+        chain
+    }
+
+    /// Adds blocks, and exports the validator's file `snapshot`. The last block of an epoch has none.
+    fn export_later(&self) {
+        loop {
+            let validator = Node::start(&mut self.validator());
+            validator.await_blocks(3);
+            validator.stop("-TERM");
+            let export = run(&mut self.shell("node-1", "timed snapshot export snapshot"));
+            if export.code == 0 {
+                return;
+            }
+            export.fails_with("the block closes an epoch");
+        }
+    }
+
+    /// Makes the stopped validator adopt a later snapshot at its next start, which leaves a gap.
+    fn prepare_gap(&self) {
+        self.script("node-1", "cp -r data early", 0);
+        self.export_later();
+        self.script("node-1", "timed snapshot import --data-dir early/next snapshot; rm -r data; mv early data", 0);
     }
 
     fn validator(&self) -> Command {

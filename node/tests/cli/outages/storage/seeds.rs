@@ -127,7 +127,7 @@ fn damage(dir: &Path, seed: u64) -> (PathBuf, String) {
     let list = |dir: PathBuf| std::fs::read_dir(dir).into_iter().flatten().map(|file| file.unwrap().path());
     let mut files: Vec<PathBuf> =
         ["", "blocks", "snapshots"].iter().flat_map(|folder| list(dir.join(folder))).collect();
-    files.retain(|file| file.is_file() && file.metadata().unwrap().len() > 0);
+    files.retain(|file| file.is_file() && file.metadata().unwrap().len() > 0 && !file.ends_with("ledger.reserve"));
     files.sort();
     // Blocks and ledger get at least four seeds in five.
     let is_main = |file: &PathBuf| file.extension().is_some_and(|suffix| suffix == "redb" || suffix == "blocks");

@@ -1,6 +1,6 @@
 //! Chains of several segments: pruning returns their space (D-24), and a lost one returns (D-27).
 
-use super::{Chain, Layout};
+use super::{Chain, Layout, START};
 use crate::remedies::site::command_in;
 use serde_json::json;
 use std::sync::OnceLock;
@@ -11,7 +11,7 @@ const NAME: &str = "follower";
 const BLOCKS: u64 = 2_200;
 
 /// Returns a chain whose validator has stopped. All tests use the same ones, which take a while.
-fn long_chain(layout: Layout) -> Chain {
+pub fn long_chain(layout: Layout) -> Chain {
     static MADE: [OnceLock<Vec<u8>>; 2] = [const { OnceLock::new() }; 2];
     let made = MADE[usize::from(layout == Layout::Table)].get_or_init(|| {
         let chain = Chain::new(layout);
@@ -77,6 +77,8 @@ fn a_node_prunes_while_it_catches_up_and_its_files_shrink_by_themselves_d_24() {
 fn the_command_in_the_message_prunes_a_node_whose_disk_is_full_d_24() {
     for layout in [Layout::Table, Layout::Segments] {
         let chain = long_chain(layout);
+        // Regression test: without snapshots and free pages, pruning failed and freed nothing.
+        chain.script("node-1", "rm -rf data/snapshots; timed db compact", 0);
         let on_full_disk = |script: &str| {
             let fill = "mkdir -p data; mount -t tmpfs -o size=32m disk data; cp -r ../node-1/data/. data; \
                         cat /dev/zero > data/.other 2> /dev/null || true";
@@ -85,14 +87,19 @@ fn the_command_in_the_message_prunes_a_node_whose_disk_is_full_d_24() {
         if run(&mut chain.shell(NAME, &on_full_disk("true"))).code != 0 {
             return skip("a directory cannot be mounted");
         }
-        let start = "timed run --set=network.listen=/ip4/127.0.0.1/tcp/0 --set={rpc,metrics,web}.listen=127.0.0.1:0";
-        let said = chain.script(NAME, &on_full_disk(start), 4);
+        let said = chain.script(NAME, &on_full_disk(START), 4);
         let said = chain.script(NAME, &on_full_disk(&command_in(&said, "timed db prune")), 2);
         let prune = command_in(&said, "timed db prune");
         let said = chain.script(NAME, &on_full_disk(&format!("{prune} --json; timed db verify")), 0);
         let result: serde_json::Value = serde_json::Deserializer::from_str(&said).into_iter().next().unwrap().unwrap();
         assert!(result["removed"][0]["last"].as_u64() > Some(BLOCKS - 14 * EPOCH_BLOCKS), "{said}");
         assert!(result["free_bytes"].as_u64() > Some(block_bytes(&chain, "node-1") / 2), "{said}");
+
+        // Earlier releases kept no reserve.
+        chain.script("node-1", "rm data/ledger.reserve", 0);
+        let script = format!("{prune} || truncate --size=-2M data/.other; {prune}; timed db verify");
+        let said = chain.script(NAME, &on_full_disk(&script), 0);
+        assert!(said.contains("free a few MB") && said.contains("ok: blocks.redb: blocks 2"), "{said}");
     }
 }
 
