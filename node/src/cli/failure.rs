@@ -190,7 +190,8 @@ pub enum Misuse {
     NotVouched,
     /// The damage can be repaired only by fetching the chain again.
     #[error(
-        "the damaged files cannot be rebuilt from the others, and nothing was deleted. With --delete-blocks, the ledger and all blocks are deleted and the \
+        "the damaged files cannot be rebuilt from the others, and nothing was deleted. Bring back missing files or restore a \
+         backup if you can. With --delete-blocks, the ledger and all blocks are deleted and the \
          node syncs again from its peers, with a recent snapshot unless node.archive is set; keys and the vote history stay as they are. `timed db verify` says what is damaged"
     )]
     BlocksDamaged,

@@ -268,12 +268,6 @@ impl StoreError {
         Self::Io { what, path, source: io::Error::new(source.kind(), text) }
     }
 
-    /// Returns whether a database could not be written for lack of space.
-    pub(crate) fn is_out_of_space(&self) -> bool {
-        let Self::Database { source, .. } = self else { return false };
-        matches!(&**source, redb::Error::Io(error) if error.kind() == ErrorKind::StorageFull)
-    }
-
     /// Returns whether this is damage that a repair of the blocks mends (D-27).
     pub(crate) fn is_of_blocks(&self) -> bool {
         self.damaged() == Some(StoreFile::Blocks) && !matches!(self, Self::OtherVersion { .. })

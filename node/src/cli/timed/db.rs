@@ -1,6 +1,6 @@
 //! `timed db`: maintenance of a node's files (`SPEC.md` D-22).
 
-use crate::bounds::EPOCHS_KEPT_MIN;
+use crate::bounds::{DISK_FREE_BYTES_MIN, EPOCHS_KEPT_MIN};
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::file_advice::link_note;
 use crate::cli::output::{BAD, GOOD, Output, styled, table};
@@ -181,7 +181,8 @@ fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
             [] if texts.is_empty() => styled(GOOD, "all files are in order"),
             [] if !can_repair_blocks => "nothing was changed".to_owned(),
             all if all.contains(&Remedy::DeleteBlocks) => {
-                completed(&"nothing was changed; run `timed db repair --delete-blocks`")
+                completed(&"nothing was changed; bring back missing files or restore a backup if you can. Otherwise, to delete all \
+                 blocks and sync again, run `timed db repair --delete-blocks`")
             }
             _ => completed(&"nothing was changed; run `timed db repair`"),
         };
@@ -312,10 +313,9 @@ fn prune(arguments: &Prune, output: Output) -> Result<Exit, Failure> {
     let genesis = read_genesis(&config.genesis)?;
     output.detail(&format!("removing the blocks from before the last {epochs} epochs"));
     let removed = upkeep.prune(&genesis, epochs).inspect_err(|error| {
-        if error.is_out_of_space() {
-            output.note(
-                "pruning needs a little room, and the node has no reserve left: free a few MB, and repeat the command",
-            );
+        let is_full = fullest_disk(&config.data_dir).is_some_and(|(free_bytes, _)| free_bytes < DISK_FREE_BYTES_MIN);
+        if is_full && matches!(error, StoreError::Database { .. }) {
+            output.note("the disk is full, and pruning needs a little room: free a few MB, and repeat the command");
         }
     })?;
     let free = fullest_disk(&config.data_dir).map(|(free_bytes, _)| free_bytes);

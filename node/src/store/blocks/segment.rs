@@ -130,11 +130,10 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Opens a segment to continue the chain at `next`. Blocks from there on are leftovers, and are
-    /// dropped (D-3).
-    pub fn at(file: Box<dyn StorageBackend>, next: Height) -> io::Result<Self> {
-        let mut slots = index_pages(&*file)?.into_iter().collect::<io::Result<Vec<_>>>()?.concat();
-        slots.iter_mut().skip(slot_of(next)).for_each(|slot| *slot = Slot::default());
+    /// Opens a segment to continue the chain. Later blocks stay until they are overwritten, since they
+    /// may be waiting for a damaged one (D-27).
+    pub fn for_chain(file: Box<dyn StorageBackend>) -> io::Result<Self> {
+        let slots = index_pages(&*file)?.into_iter().collect::<io::Result<Vec<_>>>()?.concat();
         Self::with(file, slots, 0)
     }
 

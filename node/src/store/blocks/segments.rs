@@ -81,7 +81,7 @@ impl Segments {
                     other => {
                         writing.note_change();
                         other.map_or(Ok(()), |(_, full)| full.close())?;
-                        Writer::at(self.folder.create(number)?, first)?
+                        Writer::for_chain(self.folder.create(number)?)?
                     }
                 };
                 writer.append(blocks, self.network)?;

@@ -4,11 +4,11 @@ mod fit;
 
 pub(super) use fit::{last_durable, mismatch};
 
-use super::blocks::folder::{InDirectory, SegmentFolder};
+use super::blocks::folder::{FOLDER, InDirectory, SegmentFolder, segment_files};
 use super::blocks::{BlockFiles, BlockStore, damage};
 use super::database::schema::{self, Layout, META};
 use super::database::{DatabaseFile, durable_write};
-use super::directory::{DirectoryLock, remove};
+use super::directory::{DirectoryLock, failed, remove};
 use super::disks::fill_reserve;
 use super::journal::history::{HistoryAt, HistoryHead};
 use super::journal::{JournalFile, Origin, Owner, StoredJournal, history_files, replay};
@@ -239,6 +239,7 @@ impl Files {
         shrink_if_sparse(&mut database)?;
 
         let base = Base::of(&database)?;
+        dir.map_or(Ok(()), |dir| check_mounted(dir, &files, base.height()))?;
         let begin = StoreFile::Ledger.read(|| base.begin())?;
         let written = files.written(base.height())?;
         // Looking for later blocks lists the folder, which a usual start need not do.
@@ -247,7 +248,8 @@ impl Files {
         {
             let missing = written.last.next();
             tracing::warn!(
-                "block {missing} is damaged or missing; the stored blocks up to {last} wait until a peer sends it"
+                "block {missing} is damaged or missing; the stored blocks up to {last} wait until a peer sends it. If no \
+                 peer has the later ones, restart the node then"
             );
         }
         let (fit, tip) = fit::fit(&mut journal, written, base.state(), begin)?;
@@ -310,6 +312,23 @@ fn begin_ledger(ledger: &DatabaseFile, files: &BlockFiles, genesis: &Genesis, fo
     }
     let state = genesis_state(genesis)?;
     StoreFile::Ledger.tried(|| checkpoint::write_genesis(ledger, genesis, &state))
+}
+
+/// Refuses an empty `blocks/` that should have the checkpoint's block, unless a repair has accepted
+/// the loss. New blocks in a bare mount point would vanish when the disk is mounted (D-8).
+fn check_mounted(dir: &Path, files: &BlockFiles, checkpoint: Height) -> Result<(), StoreError> {
+    let folder = dir.join(FOLDER);
+    let is_lost = files.is_migrated() && checkpoint.0 > 0 && !files.has_place(checkpoint);
+    if is_lost
+        && folder.exists()
+        && segment_files(dir)?.is_empty()
+        && damage::load(dir).range_with(checkpoint).is_none()
+    {
+        let cause =
+            "it has none; is its disk mounted? If they are lost, run `timed db repair`, and the node fetches them";
+        return Err(failed("find the blocks in", &folder)(std::io::Error::other(cause)));
+    }
+    Ok(())
 }
 
 /// Compacts a ledger that pruning has left mostly unused. That needs a file without readers.

@@ -15,6 +15,7 @@ use crate::store::ledger::rebuild::bring_up;
 use crate::store::ledger::tables::{META_BEGIN, META_EARLIER, META_PATH, OWNER_UTXOS, UTXOS};
 use crate::store::rename::rename_durably;
 use crate::store::{StoreError, StoreFile};
+use crate::wallet::sync_directory;
 use redb::{Key, ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
 use std::path::Path;
 use timecoin_protocol::block::Commit;
@@ -107,8 +108,12 @@ pub(in crate::store) fn finish(dir: &Path, genesis: &Genesis) -> Result<(), Stor
         rename_durably(&next.join(file.name()), &dir.join(file.name())).map_err(failed("adopt the snapshot in", &next))
     };
     match own_ledger(dir, genesis)? {
-        // An earlier release, too, moves the blocks first.
-        Some(own) if new_blocks.exists() => join(dir, own, &next, genesis)?,
+        // An earlier release, too, moves the blocks first. It may also have deleted them after joining.
+        Some(own) if new_blocks.exists() || is_as_new(&own, &new_ledger)? => {
+            join(dir, own, &next, genesis)?;
+            remove(&new_ledger)?;
+            sync_directory(&next).map_err(failed("sync the directory", &next))?;
+        }
         own => {
             drop(own);
             if new_blocks.exists() {
@@ -122,6 +127,12 @@ pub(in crate::store) fn finish(dir: &Path, genesis: &Genesis) -> Result<(), Stor
         }
     }
     remove(&next)
+}
+
+/// Returns whether a ledger has reached the snapshot in the file `new`.
+fn is_as_new(own: &DatabaseFile, new: &Path) -> Result<bool, StoreError> {
+    let new = DatabaseFile::open(StoreFile::Ledger, new)?;
+    Ok(Base::of(own)?.height() >= Base::of(&new)?.height())
 }
 
 /// Returns the ledger in `dir`, if the node has blocks of its own.

@@ -138,11 +138,11 @@ impl Check<'_> {
     /// Opens a database and verifies its checksums. Returns `None` if it is damaged, missing, new
     /// or outdated.
     fn database(&mut self, file: StoreFile) -> Option<DatabaseFile> {
-        (self.progress)(&format!("{file}: reading all pages"));
         let Some(mut database) = self.found.report.take(self.upkeep.look_at(file))? else {
             self.found.report.note(file, "missing; the next start creates it");
             return None;
         };
+        (self.progress)(&format!("{file}: reading all pages"));
         self.found.report.take(database.check())?;
         match self.found.report.take(layout_of(file, &database, self.genesis.hash()))? {
             Layout::Current => return Some(database),

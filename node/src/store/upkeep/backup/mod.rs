@@ -55,7 +55,13 @@ pub(crate) fn back_up(
 ) -> Result<Backup, BackupError> {
     let source = Source::open(from, genesis.hash())?;
     check_place(from, to)?;
-    let target = Upkeep { lock: DirectoryLock::acquire(to)?, history: None };
+    let lock = DirectoryLock::acquire(to).map_err(|error| match error {
+        StoreError::InUse { .. } => {
+            BackupError::Refused("another command is using the backup; wait until it has ended")
+        }
+        error => error.into(),
+    })?;
+    let target = Upkeep { lock, history: None };
     let shares_disk = disks_of(from).iter().any(|disk| is_same_disk(disk, to));
     let mut run = Run { source, target, genesis, progress, shares_disk, copied: Heights::default() };
 
@@ -80,7 +86,8 @@ pub(crate) fn back_up(
 
     progress("checking the backup");
     let found = run.target.examine(genesis, false, progress);
-    if let Some(fault) = found.report.faults.into_iter().next() {
+    // Missing blocks cause further faults, for which the backup's disk is not to blame.
+    if let Some(fault) = found.report.faults.into_iter().next().filter(|_| missing.is_empty()) {
         return Err(run.unusable(fault).into());
     }
     let missing = missing.ranges().chain(found.damaged.ranges()).collect();

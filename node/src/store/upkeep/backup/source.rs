@@ -22,7 +22,7 @@ use timecoin_protocol::validator::Height;
 pub struct Source {
     table: LiveFile,
     segments: Segments,
-    /// `None` if the directory has no ledger, or a damaged one that its blocks can rebuild.
+    /// `None` if the ledger is missing or damaged. The blocks are then worth all the more.
     pub ledger: Option<LiveFile>,
 }
 
@@ -33,13 +33,8 @@ impl Source {
         }
         check_links(dir)?;
         let table = open(StoreFile::Blocks, dir, network)?;
-        let mut source =
-            Self { table, segments: Segments::new(Box::new(InDirectory::new(dir)), network), ledger: None };
-        match open(StoreFile::Ledger, dir, network) {
-            Err(error) if source.block(Height(1))?.is_none() => return Err(error),
-            ledger => source.ledger = ledger.ok(),
-        }
-        Ok(source)
+        let segments = Segments::new(Box::new(InDirectory::new(dir)), network);
+        Ok(Self { table, segments, ledger: open(StoreFile::Ledger, dir, network).ok() })
     }
 
     /// Returns the height from which on the node keeps all blocks.

@@ -112,6 +112,34 @@ fn a_node_with_a_damaged_backup_fetches_blocks_instead_of_a_snapshot_d_21() {
     }
 }
 
+/// Regression test: storing the fetched block dropped the later ones of its segment.
+#[test]
+fn a_peer_that_is_behind_mends_a_restored_backup_without_loss() {
+    let chain = Chain::stopped(Layout::Segments);
+    chain.script(NAME, "mkdir ../peer; cp -r data ../peer/", 0);
+    chain.export_later();
+    let last = back_up(&chain, 0)["blocks"][0]["last"].as_u64().unwrap();
+    chain.script("", page(2), 0);
+    flip(&chain.data("new-node").join("blocks/0000000000.blocks"), [32 * 40 + 20]);
+    let peer = Node::start(&mut chain.archive("peer"));
+    let restored = peer.join(chain.archive("new-node"));
+    chain.network.await_log("new-node", "restart the node then");
+    restored.await_height(peer.height());
+    restored.stop("-TERM");
+    Node::start(&mut chain.archive("new-node")).await_height(last);
+}
+
+#[test]
+fn a_pruned_node_without_its_ledger_still_adds_to_its_backup() {
+    let chain = Chain::stopped(Layout::Table);
+    back_up(&chain, 0);
+    chain.export_later();
+    chain.script(NAME, "timed db prune --keep-epochs 12; rm data/ledger.redb", 0);
+    assert!(chain.script(NAME, "timed db verify", 4).contains("restore a backup"));
+    assert!(chain.script(NAME, "timed db backup new", 4).contains("the backup lacks blocks 1 to"));
+    restore(&chain, back_up(&chain, 0)["copied"][0]["last"].as_u64().unwrap());
+}
+
 #[test]
 fn a_wrong_place_is_refused_with_its_cause() {
     let chain = Chain::new(Layout::Segments);

@@ -2,6 +2,7 @@
 
 use super::{Chain, Layout, START, flip};
 use crate::relaunch::stopped::Stopped;
+use crate::remedies::site::command_in;
 use timecoin_harness::{Node, run, skip, until};
 
 const NAME: &str = "node-1";
@@ -44,6 +45,16 @@ fn a_link_to_a_disk_that_is_not_mounted_is_refused() {
         }
         chain.script(NAME, &format!("mv away {name}; timed db verify"), 0);
     }
+}
+
+/// Regression test: the validator wrote its next blocks under the mount point.
+#[test]
+fn a_bare_mount_point_is_refused_until_a_repair_accepts_the_loss() {
+    let chain = Chain::stopped(Layout::Segments);
+    let said = chain.script(NAME, &format!("rm data/blocks/*; exec {START}"), 4);
+    assert!(said.contains("is its disk mounted?"), "{said}");
+    chain.script(NAME, &command_in(&said, "timed db repair"), 0);
+    Node::start(&mut chain.validator()).await_blocks(2);
 }
 
 /// Regression test: a copied link passed as a backup, and two nodes wrote to the same segments.

@@ -60,3 +60,15 @@ fn lost_blocks_before_a_gap_are_not_taken_for_pruned_ones() {
     let said = chain.script("node-1", "rm data/blocks.redb; timed db repair", 0);
     assert!(said.contains("lost on this disk: blocks 1 to"), "{said}");
 }
+
+/// Regression test: the ledger of the snapshot replaced the node's, which hid the earlier blocks.
+#[test]
+fn a_half_deleted_snapshot_is_not_adopted_again() {
+    let chain = Chain::stopped(Layout::Segments);
+    chain.prepare_gap();
+    chain.script("node-1", "mkdir next; cp data/next/ledger.redb next/", 0);
+    Node::start(&mut chain.validator()).stop("-TERM");
+    chain.script("node-1", "mv next data/", 0);
+    Node::start(&mut chain.validator()).stop("-TERM");
+    assert!(chain.script("node-1", "timed db verify", 0).contains("blocks 1 to"));
+}

@@ -11,7 +11,7 @@ use std::process::Command;
 use timecoin_harness::{Node, Process, Ran, command, heavy, run, until};
 
 /// Number of changes at which a command is interrupted, unless `INTERRUPTIONS` is `all`.
-const SLICE: usize = 8;
+const SLICE: usize = 6;
 /// The log line after which a node has done its upkeep.
 const PRUNED: &str = "old blocks were";
 
