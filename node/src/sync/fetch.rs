@@ -89,7 +89,7 @@ impl Fetcher {
     /// done or stopped.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let view = self.view();
-        let is_new = view.chain.is_new();
+        let is_new = self.has_few_blocks() && view.chain.is_new();
         view.prefers_snapshot.store(is_new, Ordering::Relaxed);
         let work = async {
             tokio::select! {

@@ -78,6 +78,8 @@ async fn a_validator_that_was_off_goes_on_from_a_snapshot_and_votes_d_21() {
     // Add one block, since the node may have received another before it stopped.
     cluster.reaches(0, Height(height.0 + KeptSnapshots::distance(&cluster.genesis) + 1)).await;
 
+    // With stored blocks it would first wait a minute for more.
+    std::fs::remove_dir_all(cluster.dir(3)).unwrap();
     cluster.restart(3).await;
     let fetched = tokio::time::timeout(timecoin_harness::PATIENCE, cluster.node(3).snapshot_fetched());
     fetched.await.expect("a snapshot is fetched");
