@@ -16,7 +16,6 @@ mod monitor;
 mod new_config;
 mod progress;
 mod relaunch;
-mod role;
 mod run;
 mod snapshot;
 mod validator;
