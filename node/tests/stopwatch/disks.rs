@@ -34,6 +34,8 @@ fn hang(network: &NetworkDirectory, disk: &Path, named: &Path) {
     }
     assert!(threads() < before + 10, "{} threads after {before}", threads());
 
+    // The read of a health check can notice the hang before the monitor, which logs it.
+    network.await_log("node-1", "the disk hangs");
     std::fs::remove_file(&switch).unwrap();
     node.await_ready();
     node.await_blocks(2);
