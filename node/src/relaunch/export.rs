@@ -119,14 +119,15 @@ impl Export {
     }
 
     /// Returns whether quorums, beginning with one of `trusted`, vouch for the last block (T-5).
-    pub(crate) fn follows_from(&self, mut trusted: TrustedSet) -> bool {
+    pub(crate) fn follows_from(&self, first: TrustedSet) -> bool {
         let (network, params) = (self.genesis.hash(), &self.genesis.params);
         let mut is_proven = false;
-        // The headers serve several starting points, so not each one fits.
+        let mut trusted = vec![first];
+        // The headers serve several starting points. One before a gap can be a dead end (D-28).
         for signed in &self.headers {
-            let next = trusted.follow(signed, &network, params, None);
-            is_proven = next.is_ok();
-            trusted = next.unwrap_or(trusted);
+            let next = trusted.iter().rev().find_map(|set| set.follow(signed, &network, params, None).ok());
+            is_proven = next.is_some();
+            trusted.extend(next);
         }
         is_proven
     }

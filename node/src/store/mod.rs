@@ -40,6 +40,7 @@ pub(crate) use disks::{disks_of, fullest_disk};
 pub use error::{StoreError, StoreFile};
 pub use journal::JournalFile;
 pub use journal::history::{HistoryAt, HistoryHead, Voted};
+pub(crate) use journal::history_files::peek_history;
 pub use journal::history_files::{
     HistorySummary, create_history, create_history_on, export_history, import_history, show_history, vouch,
 };

@@ -44,7 +44,8 @@ impl Level {
     pub(crate) fn publish(&self, view: &View, state: &ChainState, date_ms: u64) -> Lag {
         let alone = view.validator.is_some_and(|key| state.validators.is_quorum(state.validators.weight_of(&key)));
         let is_level = view.is_block_new(state, date_ms) || self.is_level(state.height, alone);
-        let is_synced = is_level && view.hold.load().is_none();
+        // A vote history that is ahead proves that later blocks exist (D-16).
+        let is_synced = is_level && view.awaited_tip.load(Ordering::Relaxed) == 0 && view.hold.load().is_none();
         let peers_height = self.height().unwrap_or_default();
         view.peers_height.store(peers_height.0, Ordering::Relaxed);
         view.synced.store(is_synced, Ordering::Relaxed);

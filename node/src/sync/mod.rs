@@ -50,7 +50,7 @@ impl SyncState {
             Self::Stuck(Arc::new("its disk hangs; `timed healthcheck` names it".to_owned()))
         } else if view.synced.load(Ordering::Relaxed) {
             Self::Following
-        } else if let Some(reason) = missing_source(view) {
+        } else if let Some(reason) = missing_source(view).or_else(|| lost_blocks(view)) {
             Self::Stuck(Arc::new(reason))
         } else {
             view.fetching.load().as_deref().copied().map_or(Self::FetchingBlocks, Self::FetchingSnapshot)
@@ -90,6 +90,17 @@ pub(crate) fn missing_source(view: &View) -> Option<String> {
             "no peer has block {}, since they keep only later blocks; name an archive peer in network.bootstrap, or \
              set node.archive = false to start from a snapshot",
             view.state.load().height.next()
+        )
+    })
+}
+
+/// Returns the reason and the remedy if the vote history knows blocks that the peers do not claim (D-16).
+fn lost_blocks(view: &View) -> Option<String> {
+    let tip = view.awaited_tip.load(Ordering::Relaxed);
+    (view.peers_height.load(Ordering::Relaxed) < tip).then(|| {
+        format!(
+            "its data directory is empty or old, and no peer offers block {tip}, which its vote history knows; if this \
+             stays, stop the node and put the directory back (RECOVERY.md)"
         )
     })
 }

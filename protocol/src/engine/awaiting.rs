@@ -5,7 +5,10 @@
 //! after a restart from a checkpoint at the tip (D-5).
 
 use super::api::{Effect, Input, Refusal, Source, Time, Verdict};
+use super::blocks::is_for_commit;
 use super::{Engine, Ledger, Record, Turn};
+use crate::block::BlockVote;
+use crate::bounds::STATUS_VOTES_MAX;
 use crate::ledger::TransactionError;
 use crate::mutation::AddedMutation;
 use crate::transaction::TransactionBody;
@@ -19,6 +22,18 @@ pub(super) struct AwaitedHistory {
     pub tip: Height,
     /// Its records, without blocks.
     pub records: Vec<Record>,
+}
+
+impl AwaitedHistory {
+    /// Returns the recorded precommits for a block at `height`, the latest first. If this validator
+    /// alone had stored that block, the others need them to decide it again (D-16).
+    pub fn precommits(&self, height: Height) -> Vec<BlockVote> {
+        let votes = self.records.iter().rev().filter_map(|record| match record {
+            Record::BlockVote(vote, _) if vote.height == height && is_for_commit(vote) => Some(*vote),
+            _ => None,
+        });
+        votes.take(STATUS_VOTES_MAX).collect()
+    }
 }
 
 impl<L: Ledger> Engine<L> {

@@ -33,8 +33,8 @@ impl Dates {
         self.jumped_at = now;
         self.note_block(state, now);
         if state.height.0 == 0 {
-            // A network may be launched long after the date of its genesis.
-            self.chain_offset_ms = self.chain_offset_ms.max(self.system_offset_ms);
+            // A network may be launched long after the date of its genesis, or wait for that date.
+            self.chain_offset_ms = self.system_offset_ms;
         }
     }
 
@@ -54,6 +54,13 @@ impl Dates {
     /// Returns the system's date, in milliseconds since 1970 UTC.
     pub const fn system_ms(&self, now: Time) -> u64 {
         now.millis().saturating_add_signed(self.system_offset_ms)
+    }
+
+    /// Returns the time at which the date for blocks reaches `date_ms`. It may be in the past.
+    pub fn time_of(&self, date_ms: u64, now: Time) -> Time {
+        let by = |offset_ms| Time(0).plus_ms(date_ms.saturating_sub_signed(offset_ms));
+        let once_lasted = by(self.system_offset_ms).max(self.jumped_at.plus_ms(DATE_PATIENCE_MS));
+        by(self.offset_ms(now)).min(once_lasted)
     }
 
     /// Returns the date for blocks minus `now`, in milliseconds.

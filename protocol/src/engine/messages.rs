@@ -196,9 +196,14 @@ fn status_for(request: &StatusRequest, payments: &Payments, blocks: &Blocks, cx:
         evidence: Vec::new(),
         batches: Vec::new(),
     };
-    if request.voter.is_some() && cx.signer.awaited().is_some() {
-        // The records that are set aside may hold the voter's signatures, so this must not count.
-        status.epoch = Epoch(u64::MAX);
+    if let Some(history) = cx.signer.awaited() {
+        if history.tip.0.checked_sub(1) == Some(request.tip.0) {
+            status.votes = history.precommits(history.tip);
+        }
+        if request.voter.is_some() {
+            // The records that are set aside may hold the voter's signatures, so this must not count.
+            status.epoch = Epoch(u64::MAX);
+        }
     } else if let Some(voter) = &request.voter {
         (status.proposals, status.votes) = blocks.signed_by(voter, cx);
         if let Some(index) = cx.chain.validators().index_of(voter) {

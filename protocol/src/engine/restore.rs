@@ -95,7 +95,8 @@ impl<L: Ledger> Engine<L> {
         records.extend(self.blocks.live_seals());
         // Pending evidence must survive a restart.
         records.extend(self.detector.held().cloned().map(Record::Evidence));
-        records.extend(self.signer.live_record());
+        // A history that is in doubt must not gain a vote from a fetched block (D-19).
+        records.extend(self.signer.live_record().or_else(|| self.blocks.last_precommit(own?, state)));
         records.extend(own.map(|own| self.blocks.live_records(height, &own, &self.payments)).unwrap_or_default());
         records
     }

@@ -1,6 +1,6 @@
 //! Tests of dates that jump far ahead (`SPEC.md` B-12).
 
-use crate::engine::support::{Node, block_votes_of, node_that, proposals_of, turn};
+use crate::engine::support::{Node, block_votes_of, genesis, node_that, proposals_of, turn};
 use timecoin_protocol::block::BlockPhase;
 
 const YEAR_MS: u64 = 365 * 86_400_000;
@@ -77,4 +77,33 @@ fn a_jump_to_the_date_of_the_chain_counts_at_once_b_12() {
     set_date(&mut node, -YEAR_MS.cast_signed());
     set_date(&mut node, 30_000);
     assert!(lead_ms(&mut node) > 28_000);
+}
+
+/// Returns the first proposer, started an hour before the launch.
+fn waiting() -> Node {
+    let mut node = node_that(|me| turn(1) == me);
+    node.journal.clear();
+    node.now.0 = (genesis().time_ms - 3_600_000) * 1_000;
+    node.restart();
+    node
+}
+
+/// Regression test: three seconds of a wrong date launched the network, which then paused.
+#[test]
+fn a_jump_of_the_date_neither_advances_nor_delays_the_launch_b_12() {
+    let mut node = waiting();
+    node.pass_ms(35_000);
+    set_date(&mut node, YEAR_MS.cast_signed());
+    assert!(proposals_of(&node.pass_ms(3_000)).is_empty());
+    set_date(&mut node, 0);
+    node.now.0 = genesis().time_ms * 1_000;
+    assert_eq!(lead_ms(&mut node), 0);
+}
+
+#[test]
+fn a_date_that_was_behind_at_the_start_delays_the_launch_by_only_a_minute_b_12() {
+    let mut node = waiting();
+    set_date(&mut node, 7_200_000);
+    assert!(proposals_of(&node.pass_ms(59_000)).is_empty());
+    assert!(lead_ms(&mut node) > 7_000_000);
 }

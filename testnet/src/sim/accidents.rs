@@ -16,6 +16,12 @@ pub struct Accidents {
     pub histories_left_behind: u32,
     /// Number of times that the date of several validators is wrong for a few seconds.
     pub date_steps: u32,
+    /// Whether the power fails just after a heaviest validator alone has stored a block, and its data
+    /// is gone for good. Runs with liars, strangers or other lost files skip this.
+    pub lost_tip: bool,
+    /// Time for which the validators wait for the launch, in milliseconds. Halfway, their date is a
+    /// year ahead for a few seconds.
+    pub launch_wait_ms: u64,
     /// Largest pool, in transactions; each node draws its own limit. `None` is the default pool.
     pub pool_transactions_max: Option<u64>,
     /// Number of payments whose memo only rule set 2 allows.
@@ -41,6 +47,8 @@ impl Accidents {
             lost_data: count(200, 3),
             histories_left_behind: count(201, 6),
             date_steps: count(202, 3),
+            lost_tip: true,
+            launch_wait_ms: u64::from(count(205, 8)) * 12_000,
             pool_transactions_max: (count(203, 4) > 0).then_some(12),
             long_memos: if count(204, 2) > 0 { 3 } else { 0 },
             strangers: strangers::draw(seed),

@@ -136,6 +136,28 @@ fn blocks_resume_when_any_number_of_validators_lose_their_data_d_16() {
     assert!(report.count(Fault::OldImage) > 15 && report.count(Fault::SigningDisabled) == 0, "{report}");
 }
 
+/// Regression test: the validator waited for the block, and the two others for its precommit.
+#[test]
+fn blocks_resume_when_the_only_copy_of_the_last_block_is_lost_d_16() {
+    let _turn = heavy();
+    let mut accidents = Accidents::default();
+    accidents.lost_tip = true;
+    let scenario = |seed| {
+        let mut scenario = Scenario { weights: vec![1; 3], ..Scenario::calm(seed) };
+        scenario.disks.tidy_blocks = if seed < 6 { 1 } else { 1_000 };
+        scenario
+    };
+    let outcome = run_each(0..12, 2, |seed| run_with(&scenario(seed), &accidents, None), |_| {});
+    assert!(outcome.violations.is_empty(), "{:#?}", outcome.violations);
+    assert_eq!(outcome.report.count(Fault::OldImage), 12);
+}
+
+#[test]
+fn no_block_precedes_the_launch_when_all_dates_jump_b_12() {
+    let _turn = heavy();
+    assert!(survives(|accidents| accidents.launch_wait_ms = 20_000).blocks > 0);
+}
+
 #[test]
 fn blocks_resume_when_validators_import_the_histories_that_they_left_behind_d_19() {
     let _turn = heavy();

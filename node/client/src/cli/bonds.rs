@@ -23,7 +23,7 @@ use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::transaction::{Input, Lock, TransactionBody};
 use timecoin_protocol::validator::Weight;
-use weight::Terms;
+use weight::{Remaining, Terms};
 
 /// Bytes before the ed25519 key in a libp2p peer id.
 const PEER_ID_PREFIX: [u8; 6] = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20];
@@ -41,12 +41,22 @@ struct Listed {
     /// Sum of all bonds. Nodes without rule set 3 lack this field and `vote`.
     bond: Option<Amount>,
     vote: Option<String>,
+    /// Whether its node seems to be off.
+    is_absent: bool,
 }
 
 impl Listed {
     async fn all(chain: &Chain) -> Result<Vec<Self>, Error> {
         let list: Vec<Masternode> = chain.client().ask("masternodelist", json!([])).await?;
+        // Only a validator connects to all others. The public endpoint names no peer ids.
+        let own = chain.client().ask::<NetworkInfo>("getnetworkinfo", json!([])).await.ok().map(|info| info.peer_id);
+        let sees_all = own.is_some() && list.iter().any(|entry| entry.index.is_some() && entry.peer_id == own);
         let listed = |entry: Masternode| Self {
+            is_absent: match (&entry.participation, entry.connected) {
+                (Some(seen), true) => seen.blocks > 0 && seen.signed == 0 && entry.vote.as_deref() == Some("fading"),
+                (None, true) => false,
+                (seen, false) => sees_all || seen.as_ref().is_none_or(|seen| seen.signed < seen.blocks / 2),
+            },
             key: entry.validator.key,
             payout: entry.validator.payout,
             status: entry.status,
@@ -155,6 +165,9 @@ pub struct UnbondArgs {
     /// Give the withdrawn money to this address, instead of the one that owns the bond.
     #[arg(long, value_name = "ADDRESS")]
     to: Option<String>,
+    /// Withdraw even if absent validators would then hold a third of the weight, which halts the chain.
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     fee: FeeArgs,
 }
@@ -167,6 +180,23 @@ struct Holding {
 }
 
 impl UnbondArgs {
+    /// Warns of the weights after the withdrawal, and refuses one that would halt the chain (V-8).
+    fn forecast(&self, list: &[Listed], withdrawn: &BTreeMap<PublicKey, Amount>, output: Output) -> Result<(), Error> {
+        let remaining = Remaining::after(list, withdrawn);
+        match remaining.halt() {
+            Some(text) if self.force => output.warn(&text),
+            Some(text) => {
+                return Err(Error::input(format!(
+                    "{text}. Nothing was sent. Wait until they return or their weight has faded, or first let a new key \
+                     gain weight (KEYS.md); --force withdraws anyway"
+                )));
+            }
+            None => remaining.concentration().iter().for_each(|text| output.warn(text)),
+        }
+        weight::last_validator(list, withdrawn).into_iter().for_each(|text| output.warn(text));
+        Ok(())
+    }
+
     /// Runs the command. Names all bonds first, then sends one transaction per address and
     /// validator, or more if the bonds do not fit.
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
@@ -191,11 +221,11 @@ impl UnbondArgs {
             holdings.extend(found.into_iter().map(|(validator, bonds)| Holding { key, validator, bonds }));
         }
         let holdings = select(holdings, only)?;
-        holdings.iter().for_each(|holding| holding.announce(to, chain, output));
         match Listed::all(chain).await {
-            Ok(list) => weight::last_validator(&list, &sums(&holdings)).into_iter().for_each(|text| output.warn(text)),
+            Ok(list) => self.forecast(&list, &sums(&holdings), output)?,
             Err(error) => output.warn(&format!("whether another key has voting weight is unknown: {error}")),
         }
+        holdings.iter().for_each(|holding| holding.announce(to, chain, output));
         let mut transactions = Vec::new();
         for &Holding { key, validator, ref bonds } in &holdings {
             let lock = Lock::Unbonding { validator, owner: to.unwrap_or(Owner::from(&key)) };

@@ -16,6 +16,7 @@ mod monitor;
 mod new_config;
 mod progress;
 mod relaunch;
+mod role;
 mod run;
 mod snapshot;
 mod validator;

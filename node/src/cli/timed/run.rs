@@ -2,7 +2,7 @@
 
 use super::console::{self, end_line};
 use super::flags::NodeFlags;
-use super::{json_log, logging, monitor, progress};
+use super::{json_log, logging, monitor, progress, role};
 use crate::cli::failure::Failure;
 use crate::cli::output::{GOOD, Output, styled};
 use crate::config::{GenesisFile, parse, public_network};
@@ -54,6 +54,7 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
         Some(name) => public_network(name)?,
         None => GenesisFile::read(&config.genesis)?,
     };
+    role::check(&effective, &config.data_dir, &network.genesis)?;
     allow_many_files();
     // Installed before the start, so that a signal during the start is not lost.
     let mut signals = StopSignals::listen().map_err(Failure::Runtime)?;
@@ -61,7 +62,7 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
         signals.watch_stdin().map_err(Failure::Runtime)?;
     }
     let mut builder = NodeBuilder::from_config_on(&effective, network)?;
-    let data_dir = std::path::absolute(&config.data_dir).unwrap_or(config.data_dir);
+    let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
         commit = crate::version::commit(),
@@ -72,6 +73,9 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
         node = Box::pin(builder.start()) => node?,
         () = signals.requested() => return Ok(Exit::Ok),
     };
+    if let Err(error) = role::record(&config) {
+        tracing::warn!(%error, "cannot note whether the data directory belongs to a validator");
+    }
     announce(&node, &data_dir, output);
     notify_service(ServiceState::Ready);
     let failure = loop {

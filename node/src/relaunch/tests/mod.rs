@@ -13,8 +13,8 @@ use timecoin_protocol::bounds::BOND_UNITS_MIN;
 use timecoin_protocol::finality::Phase::{Commit, Prepare};
 use timecoin_protocol::hash::{Txid, merkle_path};
 use timecoin_protocol::receipt::ReceiptProof;
-use timecoin_protocol::transaction::{Lock, Output, Transaction};
-use timecoin_testkit::{bond, coin};
+use timecoin_protocol::transaction::{Lock, OutPoint, Output, Transaction};
+use timecoin_testkit::{bond, coin, spend};
 
 const QUORUM: &[usize] = &[0, 2, 3];
 
@@ -249,4 +249,22 @@ fn the_name_of_the_new_network_covers_the_old_block_and_the_carried_txids() {
     let txid = carried.txids.first().unwrap();
     let bytes = [&carried.old_genesis.0[..], &[0], &carried.old_block.0, &[1], &txid.0].concat();
     assert_eq!(genesis.name, format!("new+{}", hex::encode(&blake3::derive_key("timecoin 1 relaunch", &bytes)[..16])));
+}
+
+/// Regression test: the headers before a gap led to validators that had left, and the export failed.
+#[test]
+fn a_survivor_with_a_gap_exports_after_its_earlier_validators_have_left_d_28() {
+    let mut chain = OldChain::new();
+    let bond = chain.newcomer();
+    chain.add_block(&[&bond], false);
+    chain.grow_to(9);
+    let input = (OutPoint { txid: bond.txid(), index: 0 }, COIN - FEE);
+    let lock = Lock::Unbonding { validator: validator(4).public(), owner: *bond.body.outputs[0].lock.owner() };
+    let output = Output { amount: Amount(COIN - 2 * FEE), lock };
+    chain.add_block(&[&spend([input], [output], "", &[&validator(4)], &chain.genesis.hash())], false);
+    chain.grow_to(21);
+    assert_eq!(chain.state.validators.len(), 4);
+    let mut survivor = chain.export(0);
+    survivor.export.headers.drain(9..20);
+    settle(&[survivor], &[]).unwrap();
 }

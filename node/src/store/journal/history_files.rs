@@ -2,6 +2,7 @@
 
 use super::history::{HistoryAt, HistoryHead};
 use super::{Exported, JournalHead, Origin, Owner, StoredJournal};
+use crate::store::database::Scratch;
 use crate::store::rename::rename_durably;
 use crate::store::{StoreError, StoreFile};
 use crate::wallet::{PrivateFileError, directory_of, read_private};
@@ -66,6 +67,12 @@ pub fn show_history(at: &HistoryAt) -> Result<Option<HistorySummary>, StoreError
     let history = open_file(&at.path)?;
     let head = head_of(&history, at)?;
     Ok(head.map(|head| HistorySummary { head, suspension: history.suspension() }))
+}
+
+/// Returns the head of any key's history without changing the file, if it can be read.
+pub(crate) fn peek_history(path: &Path) -> Option<HistoryHead> {
+    let history = StoredJournal::read(StoreFile::History, Scratch::open(path).ok()??).ok()?;
+    history.head?.history().cloned()
 }
 
 /// Exports a history to a new file and retires the original permanently.

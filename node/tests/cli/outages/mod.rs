@@ -7,6 +7,7 @@ mod halts;
 mod margin;
 mod sentries;
 mod storage;
+mod wrong_starts;
 
 use timecoin_harness::{NetworkDirectory, Node};
 use timecoin_node::wallet::read_key;

@@ -4,6 +4,10 @@ use super::site::{FUNDS, SHORT, Site, time};
 use crate::page::{Reader, section};
 use serde_json::Value;
 use timecoin_harness::poll;
+use timecoin_node::wallet::read_address;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::transaction::{Lock, Output};
+use timecoin_testkit::{bond, devnet};
 
 const PAGE: &str = include_str!("../../../KEYS.md");
 
@@ -45,6 +49,34 @@ fn no_money_depends_on_a_leaked_validator_key_in_the_end() {
     let outputs = site.ask("my-node", "listunspent \"$(time-cli address)\"");
     assert!(outputs.as_array().unwrap().iter().all(|output| output["lock"]["type"] == "address"), "{outputs}");
     assert!(site.ask("my-node", "balance")["spendable"].as_u64().unwrap() > FUNDS + time(999));
+}
+
+/// Regression test: the founder withdrew at once, and an absent stranger got the whole vote.
+#[test]
+fn a_founder_with_a_leaked_key_does_not_leave_the_vote_to_an_absent_stranger_v_8() {
+    let mut site = Site::of(&["my-node", "stranger"]);
+    site.run("time-cli wallet create --network devnet");
+    let (owner, _) = read_address(&site.output("time-cli address")).unwrap();
+    let own = Output { amount: Amount(time(10_000)), lock: Lock::Bond { validator: site.key("my-node"), owner } };
+    let funds = Output { amount: Amount(FUNDS), lock: Lock::Address(owner) };
+    site.launch(&["my-node", "stranger"], devnet("leak", 5, [own, funds, bond(site.key("stranger"), time(1_000))]));
+    // No weight fades under this rule set, however slow the test is.
+    site.environment.insert("TIMED_CONSENSUS__RULES_MAX".into(), "2".into());
+    site.start("my-node");
+    site.follow(section(PAGE, "Leaked, lost and old keys"), no_step);
+    site.await_height("my-node", 5);
+    site.refused("time-cli unbond", 2, &["have 100 % of the voting weight", "Nothing was sent", "--force"]);
+    assert!(site.output("time-cli unbond --force --unsigned forced 2>&1").contains("the chain halts"));
+    site.start("stranger");
+    site.until("rm -f draft; time-cli unbond --unsigned draft 2>&1", |said| said.contains("has 100 % of the voting"));
+    site.stop("stranger");
+
+    site.stop("my-node");
+    site.environment.remove("TIMED_CONSENSUS__RULES_MAX");
+    site.start("my-node");
+    site.await_presence("my-node");
+    site.follow(&section(PAGE, "Change the validator key").replace("bond 1000", "bond 10000"), no_step);
+    site.await_blocks("new-node");
 }
 
 #[test]

@@ -50,6 +50,11 @@ const DECIDED_RETRY_MS: u64 = 250;
 /// A decided block, with its effect on the chain.
 pub(super) type Decided = (Arc<CommittedBlock>, Arc<BlockDelta>);
 
+/// Returns whether a vote can be part of a commit.
+pub(super) fn is_for_commit(vote: &BlockVote) -> bool {
+    vote.phase == BlockPhase::Precommit && vote.block.is_some()
+}
+
 /// Agreement on the next height, with the state it needs from earlier heights.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Blocks {
@@ -240,7 +245,6 @@ impl Blocks {
 
     /// Schedules the start of the height for the date at which its block is due (B-14).
     pub fn schedule_start(&mut self, chain: &Chain, now: Time) {
-        let due_ms = chain.state.next_due_ms(&chain.params).saturating_sub_signed(chain.dates.offset_ms(now));
-        self.rounds.start_at = now.max(Time(0).plus_ms(due_ms));
+        self.rounds.start_at = now.max(chain.dates.time_of(chain.state.next_due_ms(&chain.params), now));
     }
 }

@@ -1,15 +1,16 @@
 //! Restores the current height after a restart (`SPEC.md` R-9, D-13), so that a validator resumes
 //! without contradicting anything it signed.
 
-use super::Blocks;
+use super::{Blocks, is_for_commit};
 use crate::bft::{Agreement, Event as RoundEvent, Locks};
-use crate::block::{BlockVote, CommitSignature, Proposal};
+use crate::block::{BlockPhase, BlockVote, CommitSignature, Proposal};
 use crate::engine::Record;
 use crate::engine::api::Effect;
 use crate::engine::context::StepContext;
 use crate::engine::payments::Payments;
 use crate::hash::{BlockHash, Txid};
 use crate::keys::PublicKey;
+use crate::ledger::ChainState;
 use crate::transaction::Transaction;
 use crate::validator::{Height, Round};
 use crate::wire::Vote;
@@ -66,13 +67,45 @@ impl Blocks {
     /// has recovered its own signatures (D-18).
     pub fn start(&mut self, cx: &mut StepContext<'_>) {
         self.schedule_start(cx.chain, cx.now);
-        if !cx.signer.is_recovering() {
+        if cx.signer.is_recovering() {
+            self.count_own_precommits(cx);
+        } else {
             self.rejoin(Vec::new(), cx);
         }
         if let Some(seal) = &self.sealing.own {
             cx.effect(Effect::PublishVote(Vote::Seal(seal.as_ref().clone())));
         }
         self.sealing.wake();
+    }
+
+    /// Counts our recorded precommits, and offers them to peers. Recovery may need the answer of a
+    /// validator that waits for the block which they decide (D-16).
+    fn count_own_precommits(&mut self, cx: &StepContext<'_>) {
+        let votes: Vec<BlockVote> = self.rounds.restored.votes.iter().copied().filter(is_for_commit).collect();
+        let Some((own, round)) = cx.own_index().zip(votes.iter().map(|vote| vote.round).max()) else { return };
+        let turns = cx.chain.state.turns(cx.chain.next_height());
+        self.rounds.agreement =
+            Agreement::resume(turns, Arc::clone(cx.chain.validators()), None, round, Locks::default());
+        for vote in votes {
+            self.rounds.keep_vote(own, vote);
+            self.rounds.advance_vote(own, &vote);
+        }
+    }
+
+    /// Returns the precommit of `own` for the last block, which no peer may have stored yet (D-16).
+    pub fn last_precommit(&self, own: PublicKey, state: &ChainState) -> Option<Record> {
+        let commit = self.last_commit.as_ref()?;
+        let index = state.signers.validators.index_of(&own)?;
+        let vote = BlockVote {
+            epoch: state.signers.epoch,
+            height: commit.height,
+            round: commit.round,
+            phase: BlockPhase::Precommit,
+            block: Some(commit.block),
+            voter: own,
+            signature: commit.signatures.iter().find(|entry| entry.validator == index)?.signature,
+        };
+        Some(Record::BlockVote(vote, Locks::default()))
     }
 
     /// Joins the agreement after recovery (D-18), restarting it from the journal and the messages

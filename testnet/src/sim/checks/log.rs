@@ -9,6 +9,7 @@ use super::{Checked, Checks};
 use crate::sim::node::Node;
 use crate::sim::report::Invariant;
 use std::collections::{BTreeMap, BTreeSet};
+use timecoin_protocol::block::BlockPhase;
 use timecoin_protocol::bounds::ROUNDS_AHEAD_MAX;
 use timecoin_protocol::engine::{Engine, Ledger, Record};
 use timecoin_protocol::hash::Txid;
@@ -47,7 +48,10 @@ fn is_live<L: Ledger>(engine: &Engine<L>, own: Option<PublicKey>, record: &Recor
         Record::Sealed(seal) => seal.epoch == now,
         Record::Evidence(evidence) => state.is_accusable(&evidence.offender()),
         Record::Proposal(proposal) => proposal.block.header.height == height,
-        Record::BlockVote(vote, _) => vote.height == height && Some(vote.voter) == own,
+        Record::BlockVote(vote, _) => {
+            let is_of_last = vote.phase == BlockPhase::Precommit && vote.block == Some(state.hash); // kept for peers (D-16)
+            (vote.height == height || is_of_last) && Some(vote.voter) == own
+        }
         Record::Prevotes(of, ..) | Record::Round(of, _) | Record::Promised(of, _) => *of == height,
         Record::Suspension(suspension) => suspension.is_some(),
         Record::Block(_) => false, // blocks have their own file (D-3)

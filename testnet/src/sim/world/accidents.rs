@@ -14,6 +14,8 @@ const DATA: [FileName; 2] = [FileName::Ledger, FileName::Blocks];
 const STEPS_MS: [i64; 3] = [365 * 86_400_000, 7_200_000, -7_200_000];
 /// Maximum duration of a wrong date, in milliseconds.
 const WRONG_DATE_MS_MAX: u64 = 4_000;
+/// Time before the launch at which no clock has reached it, in milliseconds.
+const LAUNCH_MARGIN_MS: u64 = 2_000;
 /// Time without a block after which operators apply remedies, in milliseconds.
 const OPERATOR_PATIENCE_MS: u64 = 10_000;
 /// Smallest pool, in transactions.
@@ -28,6 +30,8 @@ pub(super) enum Accident {
     HistoryLeftBehind(usize),
     /// The node's date is wrong by this many milliseconds from now on.
     DateSet(usize, i64),
+    /// The launch is near, so there must be no block yet.
+    BeforeLaunch,
     /// The operators look whether the chain has passed this height.
     Watched(Height),
 }
@@ -64,6 +68,38 @@ impl World {
         }
     }
 
+    /// Plans the time from now to the launch.
+    pub(super) fn plan_wait(&mut self, wait_ms: u64) {
+        let Some(end_ms) = wait_ms.checked_sub(LAUNCH_MARGIN_MS) else { return };
+        for node in 0..self.nodes.len() {
+            self.plan_accident(end_ms / 2, Accident::DateSet(node, STEPS_MS[0]));
+            self.plan_accident(end_ms.min(end_ms / 2 + WRONG_DATE_MS_MAX), Accident::DateSet(node, 0));
+        }
+        self.plan_accident(end_ms, Accident::BeforeLaunch);
+    }
+
+    /// Cuts the power of all nodes if it is time, and `index` alone has the last block. No remedy
+    /// brings its data back.
+    pub(super) fn lose_tip_if_due(&mut self, index: usize) {
+        let (accidents, scenario) = (&self.accidents, &self.scenario);
+        let has_other_losses = accidents.lost_data + accidents.histories_left_behind + scenario.disks.set_backs > 0;
+        if !accidents.lost_tip || has_other_losses || scenario.byzantine > 0 || !accidents.strangers.is_empty() {
+            return;
+        }
+        let height = self.nodes[index].height();
+        let is_alone = self.nodes.iter().filter(|node| !node.is_up() || node.height() >= height).count() == 1;
+        let is_heaviest = scenario.weights.get(index) == scenario.weights.iter().max();
+        if !is_alone || !is_heaviest || height.0 <= scenario.seed % scenario.epoch_blocks {
+            return;
+        }
+        self.accidents.lost_tip = false;
+        self.trace.note(self.now, index, || format!("the power fails, and n{index} loses block {height} for good"));
+        (0..self.nodes.len()).filter(|other| *other != index).for_each(|other| self.crash(other, Loss::Everything));
+        self.lose_data(index);
+        self.nodes[index].unmounted_data = None;
+        self.remedied = self.now;
+    }
+
     fn plan_accident(&mut self, after_ms: u64, accident: Accident) {
         self.after_ms(after_ms, Happening::Accident(accident));
     }
@@ -85,6 +121,10 @@ impl World {
                 self.nodes[index].set_date_offset(self.now, offset_ms);
                 self.receive(index, timecoin_protocol::engine::Input::Wake);
             }
+            Accident::BeforeLaunch if self.checks.report.blocks > 0 => {
+                return Err("a block precedes the launch".to_owned());
+            }
+            Accident::BeforeLaunch => {}
             Accident::Watched(height) => return self.watch(height),
         }
         Ok(())

@@ -116,7 +116,7 @@ pub(super) struct World {
 impl World {
     pub fn new(scenario: Scenario, accidents: Accidents, print: Option<Print>) -> Result<Self, Violation> {
         let mut chance = Chance::new(scenario.seed);
-        let mut genesis = workload::genesis(&scenario, START_MS);
+        let mut genesis = workload::genesis(&scenario, START_MS + accidents.launch_wait_ms);
         let purse = (!accidents.strangers.is_empty()).then(|| Purse::add_to(&mut genesis));
         let genesis = Arc::new(genesis);
         let workload = Workload::draw(&genesis, &scenario, accidents.long_memos, &mut chance);
@@ -169,6 +169,10 @@ impl World {
         for (node, habits) in &self.habits {
             self.trace.note(self.now, node, || format!("n{node} lies: {habits:?}"));
         }
+        let start = self.now;
+        self.plan_wait(self.accidents.launch_wait_ms);
+        // Payments and faults count from the launch.
+        self.now = start.plus_ms(self.accidents.launch_wait_ms);
         for index in 0..self.workload.submissions.len() {
             let at_ms = self.workload.submissions[index].at_ms;
             self.after_ms(WARM_UP_MS + at_ms, Happening::Submit(index));
@@ -177,6 +181,7 @@ impl World {
         self.plan_upgrades();
         self.plan_accidents();
         self.after_ms(WARM_UP_MS + self.scenario.faulty_ms, Happening::HealAll);
+        self.now = start;
         let late = self.scenario.spare().first().copied();
         for node in 0..self.nodes.len() - self.scenario.network.absent {
             self.launch(node, if late == Some(node) { self.scenario.late_start_ms } else { 0 });
@@ -208,7 +213,8 @@ impl World {
 
     fn run_checked(&mut self) -> Result<(), String> {
         let settle_ms = self.scenario.settle_ms + self.accidents.pool_transactions_max.map_or(0, |_| SMALL_POOLS_MS);
-        let mut end = self.now.plus_ms(WARM_UP_MS + self.scenario.faulty_ms + settle_ms);
+        let mut end =
+            self.now.plus_ms(self.accidents.launch_wait_ms + WARM_UP_MS + self.scenario.faulty_ms + settle_ms);
         let mut epoch = Epoch(0);
         while let Some(((at, _), happening)) = self.queue.pop_first() {
             self.now = at;

@@ -65,7 +65,9 @@ impl World {
                 if let Some(engine) = node.engine().filter(|_| has_replayed) {
                     self.checks.remembers(index, &History::of(engine))?;
                 }
-                self.checks.stands(index, &self.nodes[index])
+                self.checks.stands(index, &self.nodes[index])?;
+                self.lose_tip_if_due(index);
+                Ok(())
             }
             Err(error) => self.stopped(index, &error),
         }

@@ -104,6 +104,48 @@ fn others(list: &[Listed], own: PublicKey) -> BTreeMap<PublicKey, u128> {
     signing.map(|listed| (listed.key, weight(listed).units().into())).collect()
 }
 
+/// The weights in the first epoch in which a withdrawal counts. Empty if it removes no weight.
+pub(super) struct Remaining<'a>(Vec<(&'a Listed, u128)>);
+
+impl<'a> Remaining<'a> {
+    pub(super) fn after(list: &'a [Listed], withdrawn: &BTreeMap<PublicKey, Amount>) -> Self {
+        let weight = |listed: &Listed| {
+            let bond = listed.bond().0.saturating_sub(withdrawn.get(&listed.key).map_or(0, |amount| amount.0));
+            listed.bonded.0.min(bond)
+        };
+        let voting = list.iter().filter(|listed| listed.will_vote());
+        let has_effect = voting.clone().any(|listed| weight(listed) < listed.bonded.0);
+        Self(voting.filter(|_| has_effect).map(|listed| (listed, weight(listed).into())).collect())
+    }
+
+    /// Returns a warning if absent keys hold a third.
+    pub(super) fn halt(&self) -> Option<String> {
+        let absent = self.0.iter().filter(|(listed, _)| listed.is_absent);
+        let percent = self.blocking_percent(absent.clone().map(|(_, weight)| weight).sum())?;
+        let key = absent.max_by_key(|(_, weight)| weight)?.0.key;
+        Some(format!(
+            "after this withdrawal, absent validators such as {key} have {percent} % of the voting weight, and the chain \
+             halts until they return"
+        ))
+    }
+
+    /// Returns a warning if one key holds a third.
+    pub(super) fn concentration(&self) -> Option<String> {
+        let (Listed { key, .. }, weight) = self.0.iter().max_by_key(|(_, weight)| weight)?;
+        let percent = self.blocking_percent(*weight)?;
+        Some(format!(
+            "after this withdrawal, key {key} has {percent} % of the voting weight: a third can stop the network, and more \
+             than two thirds decide alone"
+        ))
+    }
+
+    /// Returns the share of `weight`, if it can block a quorum.
+    fn blocking_percent(&self, weight: u128) -> Option<u128> {
+        let total: u128 = self.0.iter().map(|(_, weight)| weight).sum();
+        (weight * 100).checked_div(total).filter(|_| weight * 3 >= total)
+    }
+}
+
 /// Returns a warning if no key has both weight and a bond after these withdrawals (E-6).
 pub(super) fn last_validator(list: &[Listed], withdrawn: &BTreeMap<PublicKey, Amount>) -> Option<&'static str> {
     let stays = |listed: &Listed| listed.bond() > withdrawn.get(&listed.key).copied().unwrap_or_default();
@@ -136,6 +178,7 @@ mod tests {
             bonded: Amount(6_000),
             bond: None,
             vote: None,
+            is_absent: false,
         };
         (1..=4).map(founder).collect()
     }
@@ -164,6 +207,16 @@ mod tests {
         assert!(PRESENCE.warnings(&list, key(9), Amount(12_000))[0].contains("this key has 33 %"));
         assert!(PRESENCE.warnings(&list, key(1), Amount(3_000))[0].contains("this key has 33 %"));
         assert!(PRESENCE.warnings(&list[..2], key(9), Amount(3_000))[0].contains(&format!("key {} has 40 %", key(2))));
+    }
+
+    #[test]
+    fn a_withdrawal_that_leaves_a_third_to_absent_keys_is_foreseen_v_8() {
+        let mut list = founders();
+        list[3].is_absent = true;
+        list.push(seat(5, 60_000));
+        let halt = |byte, units| Remaining::after(&list, &[(key(byte), Amount(units))].into()).halt();
+        assert!(halt(1, 6_000).unwrap().contains(&format!("{} have 33 %", key(4))));
+        assert_eq!([halt(1, 5_999), halt(4, 6_000), halt(5, 60_000)], [None, None, None]);
     }
 
     #[test]

@@ -1,0 +1,70 @@
+//! Keeps a validator from running without its key by accident. Its blocks would outrun its vote
+//! history, which disables signing until a later epoch (`SPEC.md` D-16).
+
+use crate::cli::failure::Misuse;
+use crate::config::{Effective, NodeConfig, Origin};
+use crate::store::{HistoryHead, StoreFile, peek_history};
+use crate::wallet::replace_private;
+use serde::{Deserialize, Serialize};
+use std::path::{Path, PathBuf};
+use timecoin_protocol::genesis::Genesis;
+use timecoin_protocol::transaction::Lock;
+
+/// File in the data directory that describes the last start.
+const FILE: &str = "role.json";
+
+/// The role of a node at its last start.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Role {
+    /// The data directory. A copy in another place has no role yet.
+    dir: PathBuf,
+    /// The vote history, if the node had a validator key.
+    history: Option<PathBuf>,
+}
+
+impl Role {
+    fn of(dir: &Path) -> Option<Self> {
+        let role: Self = serde_json::from_slice(&std::fs::read(dir.join(FILE)).ok()?).ok()?;
+        (role.dir == dir.canonicalize().ok()?).then_some(role)
+    }
+}
+
+/// Refuses a validator's data directory if the configuration says nothing about a validator.
+pub(super) fn check(effective: &Effective, dir: &Path, genesis: &Genesis) -> Result<(), Misuse> {
+    if ["validator.key_file", "validator.history_file"].iter().any(|key| effective.origin(key) != Origin::Default) {
+        return Ok(());
+    }
+    let is_validator = match Role::of(dir) {
+        Some(role) => role.history.is_some_and(|path| peek_history(&path).is_none_or(|head| counts(&head, genesis))),
+        // Before the first start, and after earlier releases, the layout of `timed init` decides.
+        None => {
+            dir.ends_with("data")
+                && !dir.join(StoreFile::Journal.name()).exists()
+                && peek_history(&dir.with_file_name("validator.key.history")).is_some_and(|head| counts(&head, genesis))
+        }
+    };
+    if is_validator {
+        return Err(Misuse::Other(
+            "this data directory belongs to a validator, but no validator key is configured. Name its configuration \
+             with --config, or its key with --validator-key. To follow without voting, pass --validator-key= instead: \
+             the key then cannot sign again before a later epoch",
+        ));
+    }
+    Ok(())
+}
+
+/// Returns whether the network may count on the key of a vote history.
+fn counts(head: &HistoryHead, genesis: &Genesis) -> bool {
+    let is_its_bond = |lock: &Lock| matches!(lock, Lock::Bond { validator, .. } if *validator == head.key);
+    !head.is_retired && (head.voted.is_some() || genesis.outputs.iter().any(|output| is_its_bond(&output.lock)))
+}
+
+/// Records the role of a node that has started.
+pub(super) fn record(config: &NodeConfig) -> Result<(), Box<dyn std::error::Error>> {
+    let history = config.validator_key_file.as_ref().and(config.history_file.as_ref());
+    let role = Role { dir: config.data_dir.canonicalize()?, history: history.map(std::path::absolute).transpose()? };
+    if Role::of(&role.dir).as_ref() != Some(&role) {
+        replace_private(&role.dir.join(FILE), &serde_json::to_vec(&role)?)?;
+    }
+    Ok(())
+}
