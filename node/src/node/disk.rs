@@ -37,13 +37,14 @@ pub(super) fn check(places: &[Place]) -> Result<(), StoreError> {
 /// it is nearly full, so that the node stops cleanly.
 pub(super) async fn watch(place: Place, view: Arc<View>, failure: Failure, stop: CancellationToken) {
     let shown = std::path::absolute(place.path()).unwrap_or_else(|_| place.path().to_owned());
-    let watcher = Arc::clone(&view);
+    // A probe that hangs must not keep the databases open.
+    let watcher = Arc::downgrade(&view);
     let probe = move || {
         // Only the duration matters. The node's own writes report errors.
         let _ = write_beside(place.path());
         let free_bytes = free_bytes(place.path());
-        if matches!(place, Place::History(_)) {
-            watcher.disks.history_free_bytes.store(free_bytes.map(Arc::new));
+        if let (Place::History(_), Some(view)) = (&place, watcher.upgrade()) {
+            view.disks.history_free_bytes.store(free_bytes.map(Arc::new));
         }
         look(&place, free_bytes)
     };

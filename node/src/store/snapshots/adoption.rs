@@ -8,14 +8,14 @@ use super::trust::Trust;
 use crate::store::blocks::BlockFiles;
 use crate::store::database::schema::{Layout, META, layout_of, write_network};
 use crate::store::database::{DatabaseFile, durable_write};
-use crate::store::directory::{DirectoryLock, failed, remove};
+use crate::store::directory::{DirectoryLock, failed, link_target, remove};
 use crate::store::ledger::base::{Base, EarlierRun};
 use crate::store::ledger::checkpoint;
 use crate::store::ledger::rebuild::bring_up;
 use crate::store::ledger::tables::{META_BEGIN, META_EARLIER, META_PATH, OWNER_UTXOS, UTXOS};
 use crate::store::rename::rename_durably;
 use crate::store::{StoreError, StoreFile};
-use crate::wallet::sync_directory;
+use crate::wallet::{directory_of, sync_directory};
 use redb::{Key, ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
 use std::path::Path;
 use timecoin_protocol::block::Commit;
@@ -104,9 +104,6 @@ pub(in crate::store) fn finish(dir: &Path, genesis: &Genesis) -> Result<(), Stor
     if !new_ledger.exists() {
         return remove(&next);
     }
-    let put_in_place = |file: StoreFile| {
-        rename_durably(&next.join(file.name()), &dir.join(file.name())).map_err(failed("adopt the snapshot in", &next))
-    };
     match own_ledger(dir, genesis)? {
         // An earlier release, too, moves the blocks first. It may also have deleted them after joining.
         Some(own) if new_blocks.exists() || is_as_new(&own, &new_ledger)? => {
@@ -116,17 +113,36 @@ pub(in crate::store) fn finish(dir: &Path, genesis: &Genesis) -> Result<(), Stor
         }
         own => {
             drop(own);
-            if new_blocks.exists() {
-                // A migration on request stays in effect (D-26).
-                if BlockFiles::look_at(dir, genesis.hash()).is_ok_and(|own| own.is_some_and(|own| own.is_migrated())) {
-                    BlockFiles::open(&next, genesis.hash())?.migrate()?;
-                }
-                put_in_place(StoreFile::Blocks)?;
+            // A migration on request stays in effect (D-26).
+            if new_blocks.exists()
+                && BlockFiles::look_at(dir, genesis.hash()).is_ok_and(|own| own.is_some_and(|own| own.is_migrated()))
+            {
+                BlockFiles::open(&next, genesis.hash())?.migrate()?;
             }
-            put_in_place(StoreFile::Ledger)?;
+            for file in [StoreFile::Blocks, StoreFile::Ledger] {
+                put_in_place(file, &next, dir).map_err(failed("adopt the snapshot in", &next))?;
+            }
         }
     }
     remove(&next)
+}
+
+/// Moves a database from `next` to `dir`, unless that is done. A link stays, and may lead to another disk (D-8).
+fn put_in_place(file: StoreFile, next: &Path, dir: &Path) -> std::io::Result<()> {
+    let (source, name) = (next.join(file.name()), dir.join(file.name()));
+    let target = link_target(&name);
+    let staged = if name.is_symlink() { target.with_extension(FINISHED) } else { source.clone() };
+    if staged != source && source.exists() {
+        std::fs::copy(&source, &staged)?;
+        std::fs::File::options().write(true).open(&staged)?.sync_all()?;
+        sync_directory(directory_of(&staged))?;
+        // With both copies, the new block would pass for the node's own. The ledger marks unfinished work.
+        if file == StoreFile::Blocks {
+            std::fs::remove_file(&source)?;
+            sync_directory(next)?;
+        }
+    }
+    if staged.exists() { rename_durably(&staged, &target) } else { Ok(()) }
 }
 
 /// Returns whether a ledger has reached the snapshot in the file `new`.

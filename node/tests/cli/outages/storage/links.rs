@@ -1,6 +1,6 @@
 //! Parts of a data directory on other disks (D-8, D-23).
 
-use super::{Chain, Layout, START, flip};
+use super::{Chain, Layout, SHORT, START, flip};
 use crate::relaunch::stopped::Stopped;
 use crate::remedies::site::command_in;
 use timecoin_harness::{Node, run, skip, until};
@@ -31,6 +31,25 @@ fn upkeep_keeps_the_links_and_all_other_files_of_a_disk_d_8() {
     chain.script(NAME, "timed db repair --delete-blocks; test ! -e disk/0000000000.blocks", 0);
     assert_eq!(Node::start(&mut chain.validator()).height(), 0);
     chain.script(NAME, check, 0);
+}
+
+/// Regression test: the databases of the snapshot replaced the links.
+#[test]
+fn a_new_node_adopts_a_snapshot_into_its_linked_databases() {
+    let chain = Chain::stopped(Layout::Segments);
+    chain.export_later();
+    // The second run resumes after a kill between the copy of the blocks and its renaming.
+    for (name, progress) in [("new", ""), ("killed", "mv data/next/blocks.redb disk/blocks.next")] {
+        Node::start(&mut chain.network.timed(name)).stop("-TERM");
+        let link = "mkdir disk; mv data/*.redb disk/; ln -s ../disk/{blocks,ledger}.redb data/";
+        chain.script(
+            name,
+            &format!("{link}; timed snapshot import --data-dir data/next ../{NAME}/snapshot; {progress}"),
+            0,
+        );
+        assert!(Node::start(&mut chain.network.timed(name)).height() > SHORT);
+        chain.script(name, "test -L data/blocks.redb; test -L data/ledger.redb; timed db verify", 0);
+    }
 }
 
 /// Regression test: an empty database replaced the link.

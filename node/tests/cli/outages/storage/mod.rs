@@ -26,7 +26,8 @@ const TIMED: &str = env!("CARGO_BIN_EXE_timed");
 /// Length of a short chain, most of which can be pruned.
 const SHORT: u64 = 150;
 /// A start in a script, on free ports.
-const START: &str = "timed run --set=network.listen=/ip4/127.0.0.1/tcp/0 --set={rpc,metrics,web}.listen=127.0.0.1:0";
+const START: &str =
+    "timed run --validator-key= --set=network.listen=/ip4/127.0.0.1/tcp/0 --set={rpc,metrics,web}.listen=127.0.0.1:0";
 const COINS: usize = 200;
 const COIN: u64 = 1_000_000;
 
