@@ -48,7 +48,7 @@ impl Accidents {
             histories_left_behind: count(201, 6),
             date_steps: count(202, 3),
             lost_tip: true,
-            launch_wait_ms: u64::from(count(205, 8)) * 12_000,
+            launch_wait_ms: u64::from(count(207, 8)) * 12_000,
             pool_transactions_max: (count(203, 4) > 0).then_some(12),
             long_memos: if count(204, 2) > 0 { 3 } else { 0 },
             strangers: strangers::draw(seed),

@@ -20,6 +20,8 @@ pub struct SetFigures {
     pub seats: u64,
     /// Bonds that strangers sent.
     pub bonds: u64,
+    /// Founders that withdrew after a new key had its full vote.
+    pub keys_changed: u64,
     /// Nodes that were switched off.
     pub vanished: u64,
     /// Nodes that were switched on again.
@@ -40,6 +42,7 @@ impl SetFigures {
         self.steps_down += other.steps_down;
         self.seats += other.seats;
         self.bonds += other.bonds;
+        self.keys_changed += other.keys_changed;
         self.vanished += other.vanished;
         self.returned += other.returned;
         self.absent_permille = self.absent_permille.max(other.absent_permille);
@@ -55,13 +58,14 @@ impl SetFigures {
         self.lost_to_liars.len() + self.without_quorum.len()
     }
 
-    fn rows(&self) -> [(&'static str, u64); 10] {
+    fn rows(&self) -> [(&'static str, u64); 11] {
         [
             ("epochs under rule set 3", self.epochs),
             ("steps of weight gained", self.steps_up),
             ("steps of weight lost", self.steps_down),
             ("seats", self.seats),
             ("bonds of strangers", self.bonds),
+            ("keys that founders changed", self.keys_changed),
             ("nodes that vanished", self.vanished),
             ("nodes that returned", self.returned),
             ("most absent weight, per thousand", self.absent_permille),

@@ -26,6 +26,9 @@ pub enum Step {
     Sign,
     /// Waits this many epochs.
     Wait(u64),
+    /// Waits until the key has its full vote, and withdraws the bond of an honest founder, as KEYS.md
+    /// advises for a change of keys. Gives up after twelve epochs.
+    ReplaceFounder,
 }
 
 /// Returns three strangers who bond 7,000 TIME each, gain their whole weight, and vanish twelve
@@ -56,6 +59,15 @@ pub fn signing_rarely() -> Vec<Vec<Step>> {
     vec![vec![Start, Bond(7_000), Sign, Stop, Wait(35), Start, Sign, Stop, AFTERMATH]; 6]
 }
 
+/// Returns new keys for this many founders, and a stranger who gains weight and vanishes meanwhile.
+#[must_use]
+pub fn changing_keys(founders: usize) -> Vec<Vec<Step>> {
+    use Step::{Bond, ReplaceFounder, Start, Stop, Wait};
+    let mut all = vec![vec![Start, Bond(10_000), ReplaceFounder, AFTERMATH]; founders];
+    all.push(vec![Start, Bond(1_000), Wait(8), Stop]);
+    all
+}
+
 /// Returns whether a seed has strangers, as one in six does.
 pub(super) fn come_in(seed: u64) -> bool {
     mix(seed, 205).is_multiple_of(6)
@@ -70,6 +82,7 @@ pub(super) fn draw(seed: u64) -> Vec<Vec<Step>> {
     match chance.below(50) {
         0 => signing_rarely(),
         1..=8 => raising_when_absent(),
+        9..=12 => changing_keys(1 + chance.index(4)),
         _ => (0..=chance.below(3)).map(|_| draw_one(&mut chance)).collect(),
     }
 }

@@ -34,6 +34,14 @@ pub(super) fn genesis(scenario: &Scenario, start_ms: u64) -> Genesis {
     Genesis { time_ms: start_ms, ..devnet("simulation", scenario.epoch_blocks, outputs) }
 }
 
+/// Returns the withdrawal of a validator's bond in the genesis.
+pub(super) fn withdrawal(scenario: &Scenario, genesis: &GenesisHash, index: usize) -> Transaction {
+    let (validator, bond) = (key(1, index), bond(scenario, index));
+    let input = (genesis_output(genesis, index - scenario.joiners), bond.amount.0);
+    let lock = Lock::Unbonding { validator: validator.public(), owner: *bond.lock.owner() };
+    spend([input], [Output { amount: Amount(bond.amount.0 - FEE_UNITS), lock }], "", &[&validator], genesis)
+}
+
 /// A payment, with the time and node of its submission.
 #[derive(Clone, Debug)]
 pub(super) struct Submission {
@@ -150,9 +158,7 @@ impl Workload {
                 let input = coins.coin(scenario.payments + scenario.double_spends + index);
                 coins.sign(input, bond, 0, &validator)
             } else {
-                let input = genesis_output(&coins.genesis, index - scenario.joiners);
-                let lock = Lock::Unbonding { validator: validator.public(), owner };
-                coins.sign(input, Output { amount: Amount(bond.amount.0 - FEE_UNITS), lock }, 0, &validator)
+                withdrawal(scenario, &coins.genesis, index)
             };
             let txid = moved.txid();
             self.lone.push(txid);

@@ -38,6 +38,14 @@ fn the_weight_of_vanished_strangers_fades_before_the_next_one_vanishes_v_6() {
 }
 
 #[test]
+fn all_founders_change_their_keys_at_once_beside_an_absent_stranger_v_8() {
+    let _turn = heavy();
+    let (_, sets) = run(&strangers::changing_keys(4), 3).unwrap();
+    assert_eq!((sets.keys_changed, sets.vanished, sets.runs_outside()), (4, 1, 0), "{sets}");
+    assert!((1..25).contains(&sets.absent_permille), "at most 1,000 of 41,000: {sets}");
+}
+
+#[test]
 fn a_large_bond_without_a_node_is_harmless_v_7() {
     let _turn = heavy();
     let sets = halt_only_set_2(&strangers::bonding_without_a_node());

@@ -38,7 +38,7 @@ pub(in crate::sim) struct Opening {
 /// A bond, or all bonds of a key.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::sim) struct Bonded {
-    units: u64,
+    pub units: u64,
     /// Height of the newest bond.
     height: Height,
 }

@@ -5,6 +5,7 @@ use crate::sim::checks::Set;
 use crate::sim::disk::Loss;
 use crate::sim::node::Node;
 use crate::sim::strangers::Step;
+use crate::sim::workload::withdrawal;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
@@ -13,6 +14,8 @@ use timecoin_protocol::transaction::Transaction;
 
 /// Maximum number of epochs that [`Step::Sign`] takes. Short epochs may never record a slow node.
 const SIGN_EPOCHS_MAX: u64 = 8;
+/// Maximum number of epochs that [`Step::ReplaceFounder`] takes.
+const REPLACE_EPOCHS_MAX: u64 = 12;
 
 /// The rest of a stranger's steps.
 #[derive(Debug)]
@@ -42,10 +45,9 @@ impl World {
     /// Takes the strangers' steps that are due at the start of the newest epoch.
     pub(super) fn move_strangers(&mut self) -> Result<(), String> {
         for number in 0..self.scripts.len() {
-            let key = stranger_key(number);
             while let Some(step) = self.scripts[number].steps.front().copied() {
                 let waited = self.scripts[number].waited;
-                if !self.take_step(&key, step, waited)? {
+                if !self.take_step(number, step, waited)? {
                     self.scripts[number].waited += 1;
                     break;
                 }
@@ -57,13 +59,15 @@ impl World {
     }
 
     /// Returns whether the step is over.
-    fn take_step(&mut self, key: &SecretKey, step: Step, waited: u64) -> Result<bool, String> {
+    fn take_step(&mut self, number: usize, step: Step, waited: u64) -> Result<bool, String> {
+        let key = &stranger_key(number);
         let node = self.node_of(&key.public());
         match (step, node) {
             (Step::Wait(epochs), _) => return Ok(waited >= epochs),
             (Step::Sign, _) => {
                 return Ok(waited >= SIGN_EPOCHS_MAX || self.checks.sets.now.signed.contains(&key.public()));
             }
+            (Step::ReplaceFounder, _) => return Ok(waited >= REPLACE_EPOCHS_MAX || self.replace_founder(number)),
             (Step::Bond(time), _) => self.bond(key, time)?,
             (Step::Start, None) => _ = self.add_node(key.clone()),
             (Step::Start, Some(node)) => self.come_back(node),
@@ -71,6 +75,19 @@ impl World {
             (Step::Stop, _) => {}
         }
         Ok(true)
+    }
+
+    /// Withdraws a founder's bond if the key of this stranger has its full vote. Returns whether it did.
+    fn replace_founder(&mut self, number: usize) -> bool {
+        let (key, sets) = (stranger_key(number).public(), &self.checks.sets);
+        let has_full_vote = sets.bonded().get(&key).is_some_and(|bond| sets.now.set.get(&key) == Some(&bond.units));
+        let founder = self.scenario.joiners + self.scenario.leavers + number;
+        let is_due = has_full_vote && founder < self.scenario.honest();
+        if is_due {
+            self.send_now(withdrawal(&self.scenario, &self.genesis.hash(), founder));
+            self.checks.sets.figures.keys_changed += 1;
+        }
+        is_due
     }
 
     pub(super) fn bond(&mut self, key: &SecretKey, time: u64) -> Result<(), String> {
