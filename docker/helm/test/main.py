@@ -1,5 +1,6 @@
 """Tests the chart: `main.py PROGRAMS`, as root, where PROGRAMS has timed and time-cli."""
 
+import http.client
 import os
 import re
 import signal
@@ -7,7 +8,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 import control_plane
@@ -103,6 +104,25 @@ def each_pod_has_its_own_keys_and_serves_metrics() -> None:
     assert get(budget)["status"]["expectedPods"] == len(VALIDATORS)
 
 
+def status_under(host: str, address: str, port: int) -> int:
+    """Returns the HTTP status of a request without a password."""
+    with closing(http.client.HTTPConnection(address, port, timeout=5)) as connection:
+        connection.request("GET", "/", headers={"Host": f"{host}:{port}"})
+        return connection.getresponse().status
+
+
+def rpc_and_explorer_answer_under_the_names_of_the_service() -> None:
+    for node in [VALIDATORS[0], FOLLOWER]:
+        pod = get("pod", f"{node}-0")
+        address, service = pod["status"]["podIP"], f"{node}.{pod['metadata']['namespace']}"
+        for port in [24101, 24103]:
+            for host in [node, service, f"{service}.svc", f"{node}-0.{service}.svc.cluster.local"]:
+                assert status_under(host, address, port) == status_under(address, address, port) != 403, host
+            assert status_under("other.example", address, port) == 403
+    rendered = run("helm", "template", CHART, *VALUES, "--set=followers=1,settings.TIMED_WEB__ALLOWED_HOSTS=a.example")
+    assert rendered.count('.svc.cluster.local,a.example"') == 1, rendered
+
+
 def all_start_again_on_their_volumes(kubelet: Kubelet) -> None:
     follower = ["kubectl", "get", "pod", f"{FOLLOWER}-0", "--output=json"]
     until("the follower is replaced", lambda: "TIMED_LOG__FORMAT" in attempt(*follower).stdout)
@@ -170,6 +190,7 @@ def check(work: Path, stack: ExitStack) -> None:
     page.follow("A new network")
     each_pod_has_its_own_keys_and_serves_metrics()
     passed("four validators and a follower are ready, and know a payment")
+    rpc_and_explorer_answer_under_the_names_of_the_service()
     wrong_values_are_refused()
     page.follow("Upgrade or change settings")
     all_start_again_on_their_volumes(kubelet)

@@ -92,7 +92,17 @@ spec:
             {{- end }}
             - {name: TIMED_VALIDATOR__HISTORY_FILE, value: /history/validator.key.history}
             {{- end }}
-            {{- range $name, $value := $values.settings }}
+            {{- $hosts := list }}
+            {{- range $host := list .name (printf "$(POD_NAME).%s" .name) }}
+            {{- $inNamespace := printf "%s.%s" $host $.root.Release.Namespace }}
+            {{- $hosts = concat $hosts (list $host $inNamespace (printf "%s.svc" $inNamespace) (printf "%s.svc.cluster.local" $inNamespace)) }}
+            {{- end }}
+            {{- $settings := deepCopy $values.settings }}
+            {{- range $name := list "TIMED_RPC__ALLOWED_HOSTS" "TIMED_WEB__ALLOWED_HOSTS" }}
+            {{- $own := regexFindAll `[^\[\]"', \n]+` (get $settings $name | default "" | toString) -1 }}
+            {{- $_ := set $settings $name (concat $hosts $own | join ",") }}
+            {{- end }}
+            {{- range $name, $value := $settings }}
             {{- if regexMatch "^(POD_NAME|TIMED_VALIDATOR__.*|TIMED_NODE__(KEY_FILE|GENESIS|DATA_DIR))$" $name }}
             {{- fail (printf "settings.%s: the chart places each node's keys and files; remove this setting" $name) }}
             {{- end }}
