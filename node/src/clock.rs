@@ -15,6 +15,10 @@ use timecoin_protocol::validator::{ValidatorSet, Weight};
 const JUMP_MS_MIN: i64 = 100;
 /// Maximum lag of a correct clock, in milliseconds. Beyond it, new blocks are refused (B-12).
 pub(crate) const BEHIND_MS_MAX: u64 = 2_000;
+/// Minimum time between two announcements that show a lasting lag, in milliseconds.
+const LAG_DISTANCE_MS_MIN: u64 = 1_500;
+/// Maximum difference between two lags that count as equal, in milliseconds.
+const LAG_JITTER_MS_MAX: u64 = 250;
 /// The end of the year 9999, the last date that can be printed, in milliseconds since 1970 UTC.
 const DATE_MS_MAX: u64 = 253_402_300_799_000;
 
@@ -77,18 +81,32 @@ impl Clock {
 pub(crate) struct ValidatorDates {
     /// The date of each validator minus the monotonic clock, in milliseconds.
     offsets_ms: HashMap<PublicKey, i64>,
+    /// The offset and arrival of each validator's announcement that may merely have been late.
+    doubtful: HashMap<PublicKey, (i64, Time)>,
 }
 
 impl ValidatorDates {
-    /// Notes the date of an announcement that arrived at `now`.
-    pub(crate) fn note(&mut self, validator: PublicKey, date_ms: u64, now: Time) {
-        self.offsets_ms.insert(validator, difference_ms(date_ms, now.millis()));
+    /// Notes the date of an announcement that arrived at `now`. An old date counts only once a later
+    /// announcement lags as much: the delays of a busy node vary, and the error of a clock does not.
+    pub(crate) fn note(&mut self, validator: PublicKey, date_ms: u64, now: Time, own_offset_ms: i64) {
+        let offset_ms = difference_ms(date_ms, now.millis());
+        let earlier = self.doubtful.remove(&validator);
+        if offset_ms.saturating_add_unsigned(BEHIND_MS_MAX) < own_offset_ms {
+            let equal = earlier.filter(|(earlier_ms, _)| earlier_ms.abs_diff(offset_ms) <= LAG_JITTER_MS_MAX);
+            let (first_ms, since) = equal.unwrap_or((offset_ms, now));
+            self.doubtful.insert(validator, (first_ms, since));
+            if now < since.plus_ms(LAG_DISTANCE_MS_MIN) {
+                return;
+            }
+        }
+        self.offsets_ms.insert(validator, offset_ms);
     }
 
     /// Returns the milliseconds by which the own date is ahead of more than a third of the weight,
     /// or the negative number by which it is behind. Forgets former validators.
     pub(crate) fn ahead_ms(&mut self, own_offset_ms: i64, validators: &ValidatorSet) -> i64 {
         self.offsets_ms.retain(|key, _| validators.index_of(key).is_some());
+        self.doubtful.retain(|key, _| validators.index_of(key).is_some());
         let lead = |(key, offset_ms): (&PublicKey, &i64)| {
             (own_offset_ms.saturating_sub(*offset_ms), validators.weight_of(key))
         };
@@ -188,13 +206,28 @@ mod tests {
         let genesis = timecoin_testkit::devnet("dates", 2, keys.map(|key| timecoin_testkit::bond(key, 1)));
         let validators = timecoin_protocol::ledger::validators_from_bonds(genesis.utxos());
         let (mut dates, now) = (ValidatorDates::default(), Time(0).plus_ms(5_000_000));
-        dates.note(keys[0], u64::MAX, now);
-        dates.note(keys[1], 5_000_000, now);
+        dates.note(keys[0], u64::MAX, now, 0);
+        dates.note(keys[1], 5_000_000, now, 0);
         assert_eq!(dates.ahead_ms(0, &validators), 0, "one validator may lie");
-        dates.note(keys[2], 8_600_000, now);
+        dates.note(keys[2], 8_600_000, now, 0);
         assert_eq!(dates.ahead_ms(0, &validators), -3_600_000);
         assert_eq!(dates.ahead_ms(3_600_000, &validators), 0, "the own date was set");
         assert_eq!(dates.ahead_ms(7_200_000, &validators), 3_600_000);
+    }
+
+    /// Regression test: a starved node blamed its clock until the next announcement.
+    #[test]
+    fn old_dates_count_only_if_their_lag_lasts() {
+        let key = PublicKey([1; 32]);
+        let genesis = timecoin_testkit::devnet("dates", 2, [timecoin_testkit::bond(key, 1)]);
+        let validators = timecoin_protocol::ledger::validators_from_bonds(genesis.utxos());
+        let mut dates = ValidatorDates::default();
+        let mut ahead_ms = |(sent_ms, read_ms)| {
+            dates.note(key, sent_ms, Time(0).plus_ms(read_ms), 0);
+            dates.ahead_ms(0, &validators)
+        };
+        assert_eq!([(0, 14_000), (250, 14_010), (4_000, 16_000), (30_000, 41_000)].map(&mut ahead_ms), [0; 4]);
+        assert_eq!([(60_000, 71_050), (90_000, 90_010)].map(ahead_ms), [11_050, 10]);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use crate::bounds::{
     DIAL_WITHOUT_QUORUM_MAX_MS, FOLLOWER_PATIENCE_MS, REDIAL_MAX_MS, VISIT_MS,
 };
 use crate::clock::{self, Clock, ValidatorDates, date};
-use crate::network::{Command, GossipId, Surroundings};
+use crate::network::{Command, GossipId, Surroundings, is_circuit};
 use crate::view::{MasternodeEntry, View};
 use libp2p::{Multiaddr, PeerId};
 use rand::seq::IndexedRandom;
@@ -29,6 +29,9 @@ use tokio_util::sync::CancellationToken;
 const TICK: Duration = Duration::from_millis(250);
 /// Interval between refreshes of the peer list and the known peers file.
 const REFRESH_MS: u64 = 1_000;
+
+/// Number of a missing node's announcements of circuits that are answered at once (N-35).
+const PROMPT_ANSWERS_MAX: u8 = 3;
 
 /// Initial backoff for dials.
 const DIALLING: Pauses = Pauses::new(DIAL_FIRST_MS, DIAL_MAX_MS);
@@ -84,6 +87,8 @@ pub struct ValidatorDiscovery {
     /// This node's addresses at the last refresh.
     addresses: Vec<Multiaddr>,
     dialling: HashMap<PeerId, Pauses>,
+    /// Number of each missing node's announcements of circuits.
+    circuits_heard: HashMap<PeerId, u8>,
     /// Dial backoff for a node that does not vote.
     seeking: Pauses,
     refresh_at: Time,
@@ -125,6 +130,7 @@ impl ValidatorDiscovery {
             announced_at: Time(0),
             addresses: Vec::new(),
             dialling: HashMap::new(),
+            circuits_heard: HashMap::new(),
             seeking: DIALLING,
             refresh_at: Time(0),
             saved: Vec::new(),
@@ -161,15 +167,32 @@ impl ValidatorDiscovery {
         // One that waited behind a long answer would make this clock seem ahead.
         let may_be_late = time_ms < date().millis() && self.view.transfers.is_receiving(std::time::Instant::now());
         if is_new && !may_be_late && self.view.state.load().is_validator(&validator) {
-            self.dates.note(validator, time_ms, self.clock.now());
+            self.dates.note(validator, time_ms, self.clock.now(), self.clock.date_offset_ms());
         }
-        // The node is running, and may be at a new relay (N-35).
-        let peer =
-            PeerId::from_bytes(&announcement.peer_id).ok().filter(|_| verdict == Verdict::Accept && self.is_member());
-        if let Some(pauses) = peer.and_then(|peer| self.dialling.get_mut(&peer)) {
-            pauses.pause_ms = pauses.pause_ms.min(REDIAL_MAX_MS);
+        let entry = self.view.masternodes.get(&validator).map(|entry| entry.clone());
+        if let Some(entry) = entry.filter(|_| verdict == Verdict::Accept) {
+            self.on_running(&entry);
         }
         self.command(Command::Verdict(id, verdict));
+    }
+
+    /// Prepares to connect with a node that has just announced itself (N-35).
+    fn on_running(&mut self, MasternodeEntry { peer, addresses, .. }: &MasternodeEntry) {
+        if !self.directory.nodes().load().contains(peer) {
+            self.directory.renew_nodes(); // its reservation or circuit may come at any moment
+        }
+        if !self.is_member() || self.directory.is_ready(peer) {
+            return;
+        }
+        let pauses = self.dialling.entry(*peer).or_insert(DIALLING);
+        pauses.pause_ms = pauses.pause_ms.min(REDIAL_MAX_MS);
+        let heard = self.circuits_heard.entry(*peer).or_default();
+        // It may be unable to dial, and accepts circuits only from nodes whose announcements it has (N-39).
+        if addresses.iter().any(is_circuit) && *heard < PROMPT_ANSWERS_MAX {
+            *heard += 1;
+            *pauses = DIALLING;
+            self.announcing.pause_ms = 0;
+        }
     }
 
     /// Returns whether this node's key is a validator of this epoch or the next one.
@@ -187,11 +210,11 @@ impl ValidatorDiscovery {
         if self.clock.take_jump().is_some() {
             self.announcing.restart(now);
         }
+        self.follow_addresses(now);
         self.announce(now);
         self.dial_missing(now);
         if now >= self.refresh_at {
             self.refresh_at = now.plus_ms(REFRESH_MS);
-            self.follow_addresses(now);
             self.directory.renew_nodes();
             self.compare_dates();
             crate::upgrade::refresh(&self.view, date().millis());
@@ -221,7 +244,9 @@ impl ValidatorDiscovery {
         if now < self.announced_at.plus_ms(distance_ms) || !self.announcing.is_due(now, ANNOUNCE_MAX_MS) {
             return;
         }
-        self.announced_at = now;
+        if !self.directory.peers().is_empty() {
+            self.announced_at = now;
+        }
         let addresses = self.own_addresses();
         let bytes = addresses.iter().map(Multiaddr::to_vec).collect();
         let now_ms = date().millis();
@@ -272,6 +297,7 @@ impl ValidatorDiscovery {
         let is_member = self.is_member();
         let may_be_visit = |pauses: &Pauses| !is_member && now < pauses.since.plus_ms(2 * VISIT_MS);
         self.dialling.retain(|peer, pauses| may_be_visit(pauses) || missing.iter().any(|(other, _)| other == peer));
+        self.circuits_heard.retain(|peer, _| self.dialling.contains_key(peer));
         if missing.is_empty() {
             return;
         }
@@ -353,6 +379,7 @@ mod tests {
         let reader = Store::open(files.path(), &genesis).unwrap().reader;
         let view = View::new(genesis, None, PeerId::random(), state, reader, Time(0), mpsc::channel(1).0);
         let (directory, (commands, sent)) = (Arc::new(Directory::new(Arc::new(view))), mpsc::channel(100));
+        directory.peer_ready(PeerId::random());
         let mut discovery =
             ValidatorDiscovery::new(directory, commands, Clock::start(), Some(key(1, 0)), Vec::new(), files.path());
         for now in (0..40).map(|tick| Time(0).plus_ms(ANNOUNCE_MAX_MS + tick * ANNOUNCE_FIRST_MS)) {

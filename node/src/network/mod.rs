@@ -38,7 +38,7 @@ mod room;
 mod task;
 mod transport;
 
-pub(crate) use address_book::{Reach, Surroundings, is_loopback, split_peer, why_undialable};
+pub(crate) use address_book::{Reach, Surroundings, is_circuit, is_loopback, split_peer, why_undialable};
 pub use api::*;
 pub use behaviour::{Behaviour, Notice};
 pub(crate) use config::Extras;

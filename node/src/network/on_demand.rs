@@ -148,7 +148,11 @@ impl<H: ConnectionHandler> ConnectionHandler for OnDemand<H> {
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<ConnectionHandlerEvent<Self::OutboundProtocol, Self::OutboundOpenInfo, Self::ToBehaviour>> {
-        self.poll_with(cx, H::poll)
+        // The relay client passes on one new circuit per poll, and asks for a wake-up only in the next poll.
+        self.poll_with(cx, |handler, cx| match handler.poll(cx) {
+            Poll::Pending => handler.poll(cx),
+            event @ Poll::Ready(_) => event,
+        })
     }
 
     fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<Option<Self::ToBehaviour>> {

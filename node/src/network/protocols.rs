@@ -37,7 +37,7 @@ pub struct Upkeep {
     pub(super) kademlia: kad::Behaviour<MemoryStore>,
     pub(super) identify: Identify,
     pub(super) ping: ping::Behaviour,
-    pub(super) relay_server: libp2p_relay::Behaviour,
+    pub(super) relay_server: circuits::Server,
     /// Enabled once its half of the transport exists.
     pub(super) relay_client: Toggle<libp2p_relay::client::Behaviour>,
 }
@@ -53,7 +53,7 @@ impl Protocols {
                     .with_interval(Duration::from_millis(PING_INTERVAL_MS))
                     .with_timeout(Duration::from_millis(PING_TIMEOUT_MS)),
             ),
-            relay_server: circuits::server(config, !extras.is_reserved_only),
+            relay_server: circuits::Server::new(config, !extras.is_reserved_only),
             relay_client: None.into(),
         };
         Ok(Self {

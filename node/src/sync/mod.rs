@@ -95,7 +95,7 @@ pub(crate) fn missing_source(view: &View) -> Option<String> {
 }
 
 /// Returns the reason and the remedy if the vote history knows blocks that the peers do not claim (D-16).
-fn lost_blocks(view: &View) -> Option<String> {
+pub(crate) fn lost_blocks(view: &View) -> Option<String> {
     let tip = view.awaited_tip.load(Ordering::Relaxed);
     (view.peers_height.load(Ordering::Relaxed) < tip).then(|| {
         format!(

@@ -41,7 +41,7 @@ pub(super) fn is_dialable(address: &Multiaddr) -> bool {
 }
 
 /// Returns whether an address leads through a relay.
-pub(in crate::network) fn is_circuit(address: &Multiaddr) -> bool {
+pub(crate) fn is_circuit(address: &Multiaddr) -> bool {
     address.iter().any(|part| part == Protocol::P2pCircuit)
 }
 

@@ -7,8 +7,8 @@
 mod kinds;
 mod own;
 
-pub(super) use kinds::{is_circuit, is_link_local, is_private, is_quic, subnet};
-pub(crate) use kinds::{is_loopback, split_peer, why_undialable};
+pub(crate) use kinds::{is_circuit, is_loopback, split_peer, why_undialable};
+pub(super) use kinds::{is_link_local, is_private, is_quic, subnet};
 pub(crate) use own::{Reach, Surroundings};
 
 use super::BootstrapInfo;

@@ -6,10 +6,11 @@
 
 mod probe;
 mod reservations;
+mod server;
 mod setup;
 
 pub(super) use probe::Probes;
-pub(super) use setup::server;
+pub(super) use server::Server;
 
 use super::address_book::{Reach, is_circuit, is_loopback, is_private, split_peer};
 use super::config::NetworkError;
@@ -60,6 +61,8 @@ impl Circuits {
         match *event {
             client::Event::ReservationReqAccepted { relay_peer_id, renewal: false, .. } => {
                 self.reservations.accepted(&relay_peer_id, now);
+                manager.book.own.circuits = self.reservations.circuits();
+                manager.publish_surroundings();
             }
             // Reservations last a year. With short ones, a relay could fill the swarm's list of addresses.
             client::Event::ReservationReqAccepted { relay_peer_id, .. } => manager.drop_peer(relay_peer_id),

@@ -19,7 +19,7 @@ const REQUESTS_BURST: NonZeroU32 = NonZeroU32::new(128).unwrap();
 const REQUEST_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Sets up a relay that serves only the nodes of validators.
-pub(in crate::network) fn server(config: &NetworkConfig, is_enabled: bool) -> Behaviour {
+pub(super) fn server(config: &NetworkConfig, is_enabled: bool) -> Behaviour {
     let only_validators = || -> Vec<Box<dyn RateLimiter>> {
         let validators = Arc::clone(&config.validators);
         vec![Box::new(move |peer: PeerId, _: &Multiaddr, _: Instant| validators.load().contains(&peer))]

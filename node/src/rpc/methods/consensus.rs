@@ -10,7 +10,7 @@ use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args};
 use crate::signing::Outlook;
 use crate::standing::{Place, Standings};
-use crate::sync::SyncState;
+use crate::sync::{SyncState, lost_blocks};
 use crate::view::MasternodeEntry;
 use std::sync::atomic::Ordering;
 use timecoin_api::{self as api, ConsensusInfo, Masternode, MasternodeStatus, Offender};
@@ -173,8 +173,12 @@ fn status_sentence(
     let heard = Heard::of(&context.view);
     let has_peers = !context.view.peers.load().is_empty();
     let has_quorum = heard.is_quorum();
+    // The sentence about signing describes lost blocks in more detail.
+    let is_awaiting = |sync: &SyncState| matches!(sync, SyncState::Stuck(reason) if lost_blocks(&context.view).as_ref() == Some(reason));
     let mut status = match (SyncState::of(&context.view), launch(&context.view, &heard)) {
-        (sync @ (SyncState::Holding(_) | SyncState::Stuck(_)), _) => format!("This node does not vote. It is {sync}."),
+        (sync @ (SyncState::Holding(_) | SyncState::Stuck(_)), _) if !is_awaiting(&sync) => {
+            format!("This node does not vote. It is {sync}.")
+        }
         (_, Some(launch)) => format!("This node waits for the first block: {launch}."),
         _ => Facts { key, state, params, synced, has_peers, has_quorum, outlook, bond_free, bond_changes }.sentence(),
     };
