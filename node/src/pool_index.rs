@@ -5,9 +5,9 @@ use dashmap::DashMap;
 use std::collections::BTreeSet;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::transaction::Transaction;
+use timecoin_protocol::transaction::{Lock, Transaction};
 
-/// The pool's txids by payer and payee. Transactions with too many parties are under `None`.
+/// The pool's txids by payer and payee. Withdrawals, and transactions with too many parties, are under `None`.
 #[derive(Debug, Default)]
 pub(crate) struct PoolIndex(DashMap<Option<Owner>, BTreeSet<Txid>>);
 
@@ -22,6 +22,11 @@ impl PoolIndex {
         for key in keys(transaction) {
             self.0.remove_if_mut(&key, |_, txids| txids.remove(&transaction.txid()) && txids.is_empty());
         }
+    }
+
+    /// Returns the txids of all transactions that may withdraw a bond.
+    pub(crate) fn withdrawal_candidates(&self) -> Vec<Txid> {
+        self.candidates_of(&[])
     }
 
     /// Returns the txids of all transactions that may involve `owner`.
@@ -44,7 +49,8 @@ pub(crate) fn parties(transaction: &Transaction) -> impl Iterator<Item = Owner> 
 
 fn keys(transaction: &Transaction) -> Vec<Option<Owner>> {
     let count = transaction.body.outputs.len() + transaction.body.signers.len();
-    if count > INDEXED_PARTIES_MAX { vec![None] } else { parties(transaction).map(Some).collect() }
+    let is_withdrawal = transaction.body.outputs.iter().any(|output| matches!(output.lock, Lock::Unbonding { .. }));
+    if is_withdrawal || count > INDEXED_PARTIES_MAX { vec![None] } else { parties(transaction).map(Some).collect() }
 }
 
 #[cfg(test)]

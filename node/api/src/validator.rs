@@ -82,6 +82,12 @@ results! {
         pub announced_ms: Option<u64>,
         /// Whether it is this node, or connected to it.
         pub connected: bool,
+        /// Whether it is a current validator whose votes have stopped arriving.
+        #[schemars(with = "bool")]
+        pub silent: Option<bool>,
+        /// The part of `bond` that transactions in the pool withdraw.
+        #[schemars(with = "Weight")]
+        pub withdrawing: Option<Weight>,
     }
 
     /// A validator's offence.

@@ -41,6 +41,8 @@ struct Listed {
     /// Sum of all bonds. Nodes without rule set 3 lack this field and `vote`.
     bond: Option<Amount>,
     vote: Option<String>,
+    /// The part of the bonds whose withdrawal waits for a block.
+    withdrawing: Amount,
     /// Whether its node seems to be off.
     is_absent: bool,
 }
@@ -52,11 +54,15 @@ impl Listed {
         let own = chain.client().ask::<NetworkInfo>("getnetworkinfo", json!([])).await.ok().map(|info| info.peer_id);
         let sees_all = own.is_some() && list.iter().any(|entry| entry.index.is_some() && entry.peer_id == own);
         let listed = |entry: Masternode| Self {
-            is_absent: match (&entry.participation, entry.connected) {
-                (Some(seen), true) => seen.blocks > 0 && seen.signed == 0 && entry.vote.as_deref() == Some("fading"),
-                (None, true) => false,
-                (seen, false) => sees_all || seen.as_ref().is_none_or(|seen| seen.signed < seen.blocks / 2),
-            },
+            withdrawing: Amount(entry.withdrawing.unwrap_or_default().0),
+            is_absent: entry.silent == Some(true)
+                || match (&entry.participation, entry.connected) {
+                    (Some(seen), true) => {
+                        seen.blocks > 0 && seen.signed == 0 && entry.vote.as_deref() == Some("fading")
+                    }
+                    (None, true) => false,
+                    (seen, false) => sees_all || seen.as_ref().is_none_or(|seen| seen.signed < seen.blocks / 2),
+                },
             key: entry.validator.key,
             payout: entry.validator.payout,
             status: entry.status,

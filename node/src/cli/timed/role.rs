@@ -25,15 +25,17 @@ struct Role {
 impl Role {
     fn of(dir: &Path) -> Option<Self> {
         let role: Self = serde_json::from_slice(&std::fs::read(dir.join(FILE)).ok()?).ok()?;
-        (role.dir == dir.canonicalize().ok()?).then_some(role)
+        let was_moved = !role.dir.exists() && role.history.as_ref().is_some_and(|history| history.exists());
+        (was_moved || role.dir == dir.canonicalize().ok()?).then_some(role)
     }
 }
 
 /// Refuses a validator's data directory if the configuration says nothing about a validator.
-pub(super) fn check(effective: &Effective, dir: &Path, genesis: &Genesis) -> Result<(), Misuse> {
-    if ["validator.key_file", "validator.history_file"].iter().any(|key| effective.origin(key) != Origin::Default) {
+pub(super) fn check(effective: &Effective, config: &NodeConfig, genesis: &Genesis) -> Result<(), Misuse> {
+    if config.validator_key_file.is_some() {
         return Ok(());
     }
+    let dir = &config.data_dir;
     let is_validator = match Role::of(dir) {
         Some(role) => role.history.is_some_and(|path| peek_history(&path).is_none_or(|head| counts(&head, genesis))),
         // Before the first start, and after earlier releases, the layout of `timed init` decides.
@@ -43,11 +45,17 @@ pub(super) fn check(effective: &Effective, dir: &Path, genesis: &Genesis) -> Res
                 && peek_history(&dir.with_file_name("validator.key.history")).is_some_and(|head| counts(&head, genesis))
         }
     };
-    if is_validator {
+    let is_on_purpose =
+        ["validator.key_file", "validator.history_file"].iter().any(|key| effective.origin(key) != Origin::Default);
+    if is_validator && is_on_purpose {
+        tracing::warn!(
+            "validator.key_file is empty, so this validator only follows; its key cannot sign again before a later epoch"
+        );
+    } else if is_validator {
         return Err(Misuse::Other(
             "this data directory belongs to a validator, but no validator key is configured. Name its configuration \
-             with --config, or its key with --validator-key. To follow without voting, pass --validator-key= instead: \
-             the key then cannot sign again before a later epoch",
+             with --config, or its key with validator.key_file or --validator-key. To follow without voting, pass \
+             --validator-key= instead: the key then cannot sign again before a later epoch",
         ));
     }
     Ok(())

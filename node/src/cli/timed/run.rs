@@ -54,7 +54,7 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
         Some(name) => public_network(name)?,
         None => GenesisFile::read(&config.genesis)?,
     };
-    role::check(&effective, &config.data_dir, &network.genesis)?;
+    role::check(&effective, &config, &network.genesis)?;
     allow_many_files();
     // Installed before the start, so that a signal during the start is not lost.
     let mut signals = StopSignals::listen().map_err(Failure::Runtime)?;

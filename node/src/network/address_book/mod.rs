@@ -54,6 +54,8 @@ struct Known {
     mute_connections: u32,
     /// Address of a connection that stalled early. Its transport is avoided until a dial fails.
     stalled: Option<Multiaddr>,
+    /// Whether the peer ended the last direct connection at once, as a hidden node does (N-41).
+    hung_up: bool,
     /// Time of the next dial, or `None` while connected or dialling.
     next_dial: Option<Instant>,
 }
@@ -74,7 +76,9 @@ impl Known {
     }
 
     fn avoids(&self, address: &Multiaddr) -> bool {
-        self.stalled.as_ref().is_some_and(|stalled| is_quic(stalled) == is_quic(address) && !is_circuit(address))
+        let is_hidden = self.hung_up && !self.learned.is_empty() && self.learned.iter().all(is_circuit);
+        let may_stall = self.stalled.as_ref().is_some_and(|stalled| is_quic(stalled) == is_quic(address));
+        (is_hidden || may_stall) && !is_circuit(address)
     }
 
     fn is_given(&self, address: &Multiaddr) -> bool {
@@ -248,6 +252,14 @@ impl AddressBook {
         }
     }
 
+    /// Notes that a peer ended a direct connection at once. If it announces only circuits, the next
+    /// dial omits its old addresses, whose handshake would always win.
+    pub(super) fn hung_up(&mut self, peer: PeerId) {
+        if let Some(known) = self.known.get_mut(&Target::Peer(peer)) {
+            known.hung_up = true;
+        }
+    }
+
     /// Schedules a prompt redial of a disconnected peer.
     pub(super) fn lost(&mut self, peer: PeerId, now: Instant, chance: f64) {
         if let Some(known) = self.known.get_mut(&Target::Peer(peer)) {
@@ -268,6 +280,7 @@ impl AddressBook {
         known.failures = known.failures.saturating_add(1);
         known.mute_connections = 0;
         known.stalled = None;
+        known.hung_up = false;
         if !is_alone && !known.is_bootstrap() && known.failures >= REDIALS_MAX {
             self.known.remove(target);
             return;

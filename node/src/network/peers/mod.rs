@@ -278,6 +278,9 @@ impl PeerManager {
             // dials by coming and going (N-18).
             self.book.lost(peer, now, rand::random());
         }
+        if !gone.inbound && !gone.identified && !gone.is_relayed() {
+            self.book.hung_up(peer);
+        }
         if gone.has_stalled_early(now) {
             self.book.stalled(peer, gone.address);
         }

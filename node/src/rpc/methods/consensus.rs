@@ -4,6 +4,7 @@ use super::define::{cost, methods};
 use super::headers::validator;
 use super::own_status::Facts;
 use crate::clock;
+use crate::health::Margin;
 use crate::query::{RpcError, balance_at};
 use crate::quorum::{Heard, launch};
 use crate::rpc::context::Context;
@@ -12,6 +13,7 @@ use crate::signing::Outlook;
 use crate::standing::{Place, Standings};
 use crate::sync::{SyncState, lost_blocks};
 use crate::view::MasternodeEntry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use timecoin_api::{self as api, ConsensusInfo, Masternode, MasternodeStatus, Offender};
 use timecoin_protocol::amount::Amount;
@@ -20,7 +22,7 @@ use timecoin_protocol::engine::{Participation, Signing};
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::{Lock, Output};
-use timecoin_protocol::validator::{Round, Tier, Validator};
+use timecoin_protocol::validator::{Height, Round, Tier, Validator, Weight};
 
 methods![
     Method {
@@ -70,13 +72,46 @@ fn tier(member: &Validator, all: &Standings<'_>) -> Tier {
     all.bond(&member.key).max(member.weight).tier()
 }
 
+/// The changes of validators that no block shows yet.
+struct Changes {
+    withdrawing: BTreeMap<PublicKey, Weight>,
+    missing: BTreeSet<PublicKey>,
+}
+
+impl Changes {
+    fn of(context: &Context, state: &ChainState) -> Self {
+        let view = &context.view;
+        let mut bonds = BTreeMap::new();
+        for entry in view.pool_index.withdrawal_candidates().iter().filter_map(|txid| view.pool.get(txid)) {
+            bonds.extend(
+                entry.transaction.body.outpoints().filter_map(|input| Some((*input, state.bonds.get(input)?.output))),
+            );
+        }
+        let mut withdrawing: BTreeMap<PublicKey, Weight> = BTreeMap::new();
+        for Output { amount, lock } in bonds.into_values() {
+            if let Lock::Bond { validator, .. } = lock {
+                let sum = withdrawing.entry(validator).or_default();
+                sum.0 = sum.0.saturating_add(amount.0);
+            }
+        }
+        Self { withdrawing, missing: Margin::of(view).missing().collect() }
+    }
+}
+
 fn masternode_list(context: &Context, _: &Args) -> Result<Vec<Masternode>, RpcError> {
     let state = context.view.state.load_full();
     let all = Standings::of(&state, &context.view.genesis.params);
-    Ok(all.validators().iter().map(|member| masternode(context, &state, &all, member)).collect())
+    let changes = Changes::of(context, &state);
+    Ok(all.validators().iter().map(|member| masternode(context, &state, &all, &changes, member)).collect())
 }
 
-fn masternode(context: &Context, state: &ChainState, all: &Standings<'_>, member: &Validator) -> Masternode {
+fn masternode(
+    context: &Context,
+    state: &ChainState,
+    all: &Standings<'_>,
+    changes: &Changes,
+    member: &Validator,
+) -> Masternode {
     let view = &context.view;
     let key = member.key;
     let standing = all.standing(&key);
@@ -85,6 +120,8 @@ fn masternode(context: &Context, state: &ChainState, all: &Standings<'_>, member
         let peer_id = entry.peer.to_string();
         view.peers.load().iter().any(|peer| peer.peer_id == peer_id)
     };
+    let connected = view.validator == Some(key) || announced.as_ref().is_some_and(is_connected);
+    let is_late = view.last_votes.is_below(&key, Height(state.height.0.saturating_sub(1)));
     let shown = announced.as_ref().filter(|_| !context.is_public());
     Masternode {
         validator: validator(context, member),
@@ -103,7 +140,9 @@ fn masternode(context: &Context, state: &ChainState, all: &Standings<'_>, member
         peer_id: shown.map(|entry| entry.peer.to_string()),
         addresses: shown.iter().flat_map(|entry| &entry.addresses).map(ToString::to_string).collect(),
         announced_ms: announced.as_ref().map(|entry| entry.announced_ms),
-        connected: view.validator == Some(key) || announced.as_ref().is_some_and(is_connected),
+        connected,
+        silent: Some(is_late && (!connected || changes.missing.contains(&key))),
+        withdrawing: Some(changes.withdrawing.get(&key).copied().unwrap_or_default()),
         _more: (),
     }
 }

@@ -67,6 +67,18 @@ fn a_hidden_validator_votes_through_either_sentry_and_its_address_stays_unknown_
     hidden.await_health("[-] reachable: through 0 of its 2 reserved peers");
 }
 
+/// Regression test: the dial of its old address always won against the circuit, and was then refused.
+#[test]
+fn a_hidden_validator_is_reached_by_a_node_that_still_knows_its_address_n_41() {
+    let network = NetworkDirectory::with_epochs(2, 10_000);
+    let sentry = Node::start(&mut network.timed("sentry"));
+    let mut timed = network.timed("node-2");
+    let hidden =
+        Node::start(timed.env("TIMED_NETWORK__RESERVED", address(&sentry)).env("TIMED_NETWORK__RESERVED_ONLY", "true"));
+    Node::start(network.timed("node-1").args(["--bootstrap", address(&hidden), "--bootstrap", address(&sentry)]))
+        .await_blocks(3);
+}
+
 #[test]
 fn a_node_that_reserves_itself_is_told() {
     let network = NetworkDirectory::new(1);

@@ -32,6 +32,9 @@ fn a_validator_runs_without_its_key_only_on_purpose() {
     let is_refused = || run(&mut keyless()).fails_with("belongs to a validator");
     is_refused();
     Node::start(&mut network.timed("node-1")).await_blocks(2);
+    std::fs::rename(network.path("node-1/data"), network.path("moved")).unwrap();
+    run(keyless().arg("--data-dir=../moved")).fails_with("belongs to a validator");
+    std::fs::rename(network.path("moved"), network.path("node-1/data")).unwrap();
     // Earlier releases did not write this file.
     std::fs::remove_file(network.path("node-1/data/role.json")).unwrap();
     is_refused();

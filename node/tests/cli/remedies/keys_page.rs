@@ -1,6 +1,6 @@
 //! Runs each section of `node/KEYS.md` verbatim, on a network of its own.
 
-use super::site::{FUNDS, SHORT, Site, time};
+use super::site::{FUNDS, LONG, SHORT, Site, time};
 use crate::page::{Reader, section};
 use serde_json::Value;
 use timecoin_harness::poll;
@@ -77,6 +77,38 @@ fn a_founder_with_a_leaked_key_does_not_leave_the_vote_to_an_absent_stranger_v_8
     site.await_presence("my-node");
     site.follow(&section(PAGE, "Change the validator key").replace("bond 1000", "bond 10000"), no_step);
     site.await_blocks("new-node");
+}
+
+/// Regression test: a withdrawal counted only once it was in a block.
+#[test]
+fn founders_that_withdraw_within_one_block_are_refused_too_v_8() {
+    let nodes = ["my-node", "second", "stranger"];
+    let mut site = Site::of(&nodes);
+    site.run("time-cli wallet create --network devnet");
+    let (owner, _) = read_address(&site.output("time-cli address")).unwrap();
+    let own = |node| Output { amount: Amount(time(10_000)), lock: Lock::Bond { validator: site.key(node), owner } };
+    site.launch(&nodes, devnet("leak", 5, [own("my-node"), own("second"), bond(site.key("stranger"), time(1_000))]));
+    site.run("sed -i.old 's/block_interval_ms = 200/block_interval_ms = 30000/' genesis.toml */genesis.toml; grep 30000 genesis.toml");
+    site.start("my-node");
+    site.start("second");
+    site.await_height("my-node", 1);
+    site.follow(section(PAGE, "Leaked, lost and old keys"), no_step);
+    site.run("time-cli unbond --validator-key second/validator.key");
+    site.refused("time-cli unbond --validator-key my-node/validator.key", 2, &["have 100 % of the voting weight"]);
+}
+
+/// Regression test: a follower judged by the last 128 blocks.
+#[test]
+fn a_follower_knows_of_a_validator_that_has_just_stopped() {
+    let mut site = Site::pair(LONG);
+    site.add_follower("follower");
+    site.start("follower");
+    let silent =
+        "time-cli --json --cookie follower/data/rpc.cookie masternodelist | grep -o '\"silent\":[a-z]*' | sort";
+    site.await_height("follower", 10);
+    site.until(silent, |all| all.matches("false").count() == 2);
+    site.stop("my-node");
+    site.until(silent, |all| all.contains("false") && all.contains("true"));
 }
 
 #[test]

@@ -111,7 +111,7 @@ impl<'a> Remaining<'a> {
     pub(super) fn after(list: &'a [Listed], withdrawn: &BTreeMap<PublicKey, Amount>) -> Self {
         let weight = |listed: &Listed| {
             let bond = listed.bond().0.saturating_sub(withdrawn.get(&listed.key).map_or(0, |amount| amount.0));
-            listed.bonded.0.min(bond)
+            listed.bonded.0.min(bond.saturating_sub(listed.withdrawing.0))
         };
         let voting = list.iter().filter(|listed| listed.will_vote());
         let has_effect = voting.clone().any(|listed| weight(listed) < listed.bonded.0);
@@ -148,7 +148,10 @@ impl<'a> Remaining<'a> {
 
 /// Returns a warning if no key has both weight and a bond after these withdrawals (E-6).
 pub(super) fn last_validator(list: &[Listed], withdrawn: &BTreeMap<PublicKey, Amount>) -> Option<&'static str> {
-    let stays = |listed: &Listed| listed.bond() > withdrawn.get(&listed.key).copied().unwrap_or_default();
+    let stays = |listed: &Listed| {
+        Amount(listed.bond().0.saturating_sub(listed.withdrawing.0))
+            > withdrawn.get(&listed.key).copied().unwrap_or_default()
+    };
     let is_needed = |listed: &Listed| withdrawn.contains_key(&listed.key) && listed.next_weight > Weight::SEAT;
     let is_last = list.iter().any(is_needed) && !list.iter().any(|listed| listed.will_vote() && stays(listed));
     is_last.then_some(
@@ -178,6 +181,7 @@ mod tests {
             bonded: Amount(6_000),
             bond: None,
             vote: None,
+            withdrawing: Amount::ZERO,
             is_absent: false,
         };
         (1..=4).map(founder).collect()
