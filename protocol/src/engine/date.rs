@@ -21,6 +21,8 @@ pub(super) struct Dates {
     chain_offset_ms: i64,
     /// Largest lead of the system's date over that of the chain that counts at once.
     lead_ms_max: u64,
+    /// The date of the last block, or of the genesis, in milliseconds since 1970 UTC.
+    block_ms: u64,
 }
 
 impl Dates {
@@ -40,6 +42,7 @@ impl Dates {
 
     /// Notes that the block of `state` was applied.
     pub const fn note_block(&mut self, state: &ChainState, now: Time) {
+        self.block_ms = state.time_ms;
         self.chain_offset_ms = state.time_ms.cast_signed().saturating_sub_unsigned(now.millis());
     }
 
@@ -66,7 +69,9 @@ impl Dates {
     /// Returns the date for blocks minus `now`, in milliseconds.
     pub fn offset_ms(&self, now: Time) -> i64 {
         let has_lasted = now >= self.jumped_at.plus_ms(DATE_PATIENCE_MS);
-        let is_near = self.system_offset_ms <= self.chain_offset_ms.saturating_add_unsigned(self.lead_ms_max);
+        // A date that was behind at the start may be corrected up to that of the genesis.
+        let chain_ms = now.millis().saturating_add_signed(self.chain_offset_ms).max(self.block_ms);
+        let is_near = self.system_ms(now) <= chain_ms.saturating_add(self.lead_ms_max);
         if has_lasted || is_near { self.system_offset_ms } else { self.chain_offset_ms }
     }
 }

@@ -107,3 +107,11 @@ fn a_date_that_was_behind_at_the_start_delays_the_launch_by_only_a_minute_b_12()
     assert!(proposals_of(&node.pass_ms(59_000)).is_empty());
     assert!(lead_ms(&mut node) > 7_000_000);
 }
+
+/// Regression test: a node that had started with a date in the past ignored the right one for a minute.
+#[test]
+fn a_correction_to_the_date_of_the_launch_counts_at_once_b_12() {
+    let mut node = waiting();
+    set_date(&mut node, 3_605_000);
+    assert!(!proposals_of(&node.pass_ms(2_000)).is_empty());
+}
