@@ -209,6 +209,14 @@ groups:
           summary: '{{ $labels.instance }} drops {{ $value | humanize }} messages a second because its queues are full'
           description: Give the machine more CPU cores. If they are idle, its disk is too slow (dashboard My node).
 
+      - alert: Overloaded
+        expr: sum by (instance) (rate(timecoin_busy_refusals_total[5m])) * on (instance) group_left (network, genesis_hash) timecoin:node > 1
+        for: 10m
+        labels: { severity: warning, cause: busy }
+        annotations:
+          summary: '{{ $labels.instance }} refuses {{ $value | humanize }} payments a second as busy'
+          description: If only this node refuses, give it more CPU cores. Otherwise the validators are at their limit.
+
   - name: validator
     rules:
       - alert: NotSigning

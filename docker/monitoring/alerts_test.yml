@@ -341,6 +341,18 @@ tests:
       - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [] }
       - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 25m, exp_samples: [{ labels: '{alertname="Overloaded", instance="bad"}', value: 1 }] }
 
+  - name: Overloaded by payments, but not after one burst
+    interval: 30s
+    input_series:
+      - *bad
+      - *good
+      - *target
+      - { series: 'timecoin_busy_refusals_total{instance="bad"}', values: '0x10 0+900x50' }
+      - { series: 'timecoin_busy_refusals_total{instance="good"}', values: '0x44 9000x16' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [] }
+      - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 25m, exp_samples: [{ labels: '{alertname="Overloaded", instance="bad"}', value: 1 }] }
+
   - name: NotSigning, but not for a validator that has no vote yet
     interval: 30s
     input_series:

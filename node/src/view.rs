@@ -7,6 +7,7 @@
 //! The driver keeps the pool, the chain state and the sync state that it works with, and only
 //! publishes them here. It reads them back only for the text of log lines.
 
+mod backlog;
 mod calls;
 mod counters;
 mod disks;
@@ -14,20 +15,25 @@ mod last_votes;
 mod news;
 mod omissions;
 mod payments;
+mod queued_gossip;
 mod signing;
 mod tip;
+mod work;
 
 pub use calls::{Call, Question, SubmitError};
 pub use counters::{Counter, Overload};
 pub(crate) use disks::{DataRead, DiskRead};
 pub use news::News;
 pub use payments::{Outcome, PoolEntry};
+pub(crate) use queued_gossip::QueuedGossip;
 pub(crate) use tip::{Arrival, TipAge};
 
 use crate::bounds::{BLOCK_NEWS_MAX, NEWS_MAX};
 use crate::clock::Clock;
 use crate::config::WatchedValidator;
-use crate::network::{BootstrapInfo, PeerControl, PeerInfo, PeerRules, RelayNeeds, Surroundings, Transfers};
+use crate::network::{
+    BootstrapInfo, GossipBytes, PeerControl, PeerInfo, PeerRules, RelayNeeds, Surroundings, Transfers,
+};
 use crate::pool_index::PoolIndex;
 use crate::store::{ChainReader, KeptSnapshots};
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -173,6 +179,8 @@ pub struct View {
     pub peer_rules: Arc<PeerRules>,
     /// Whether another node seems to use this node's peer id.
     pub peer_id_in_use: Arc<AtomicBool>,
+    /// The gossip that has arrived through the mesh.
+    pub(crate) gossip_bytes: GossipBytes,
 
     // Written by validator discovery and its directory (`masternodes/`).
     /// Validators' nodes.
@@ -233,6 +241,12 @@ pub struct View {
     /// Counts of messages dropped because a queue was full.
     /// Each sender counts its own; the metrics task counts the events that it missed.
     pub overload: Overload,
+    /// The payments in progress (P-8). RPC adds those of callers, and the driver those of the pool.
+    pub(crate) backlog: backlog::Backlog,
+    /// Gossip that waits in a queue. The intake adds it, and the driver or a verifier removes it.
+    pub(crate) queued_gossip: QueuedGossip,
+    /// Counts of work. The verifiers, the driver and RPC count their own.
+    pub(crate) work: work::Work,
 }
 
 impl View {
@@ -290,6 +304,10 @@ impl View {
             peers_height: AtomicU64::new(0),
             payment_votes: Counter::default(),
             overload: Overload::default(),
+            backlog: backlog::Backlog::default(),
+            queued_gossip: QueuedGossip::default(),
+            work: work::Work::default(),
+            gossip_bytes: GossipBytes::default(),
             network_active: watch::Sender::new(true),
             peer_id_in_use: Arc::default(),
             peer_control: PeerControl::default(),
@@ -326,6 +344,11 @@ impl View {
     /// Returns whether a snapshot must exist between the heights `own` and `peers`.
     pub(crate) fn is_far_below(&self, own: Height, peers: Height) -> bool {
         peers.0 >= own.0.saturating_add(KeptSnapshots::distance(&self.genesis))
+    }
+
+    /// Returns the time on a clock that never goes back.
+    pub(crate) fn now(&self) -> Time {
+        self.clock.now()
     }
 
     /// Returns the time since the start in milliseconds, even if the date was set since.

@@ -38,6 +38,36 @@ async fn a_cluster_under_load_finishes_every_payment_and_settles_every_double_sp
     assert!(cluster.stop().await, "every node ends as asked");
 }
 
+/// Runs `testnet load` on a new cluster, and returns its report.
+fn load(arguments: &str) -> serde_json::Value {
+    let mut command = Command::new(TESTNET);
+    command.args(["load", "--seed=1", "--json=-"]).args(arguments.split(' ')).arg("--timed").arg(timed());
+    timecoin_harness::run(&mut command).json()
+}
+
+/// Payments go one hop (N-43).
+#[test]
+fn connected_validators_forward_no_payments_n_43() {
+    let report = load("--rate=50 --seconds=20");
+    let work = &report["work"];
+    assert_eq!(report["counts"]["committed"], report["counts"]["sent"], "{}", report["counts"]);
+    // Nodes forward until they have left the relays of their start. With forwarding, the share is about 60 %.
+    assert!(work["duplicate_payments_percent"].as_f64().unwrap() < 25.0, "{work}");
+    for figure in ["signature_checks", "admissions", "bytes_received", "longest_turn_ms"] {
+        assert!(work[figure].as_f64().unwrap() >= 0.99, "{work}");
+    }
+}
+
+#[test]
+fn each_payment_of_a_flood_is_committed_or_refused_as_busy_p_8() {
+    let _turn = timecoin_harness::heavy();
+    let report = load("--rate=6000 --seconds=3");
+    let counts = &report["counts"];
+    assert_eq!(counts["committed"], counts["accepted"], "{counts}");
+    let busy = counts["rejected"]["busy"].as_u64().unwrap_or_default();
+    assert_eq!(counts["accepted"].as_u64().unwrap() + busy, counts["sent"], "{counts}");
+}
+
 #[test]
 fn up_writes_its_endpoints_and_stops_every_node_when_it_is_told_to() {
     let directory = tempfile::tempdir().unwrap();

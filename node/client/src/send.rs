@@ -24,6 +24,10 @@ const METHOD_NOT_FOUND: i32 = -32_601;
 const RESEND_INTERVAL: Duration = Duration::from_secs(3);
 /// Delay after a try that ended early.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Longest delay that a busy node can ask for.
+const BUSY_DELAY_MAX: Duration = Duration::from_secs(3);
+/// Time for which a caller that does not wait for finality still waits for busy nodes.
+const BUSY_PATIENCE: Duration = Duration::from_secs(30);
 /// Number of a payer's latest transactions that are searched for the spender of a coin.
 const SEARCHED_MAX: usize = 1_000;
 /// Reasons of refusals that time alone can cure.
@@ -106,6 +110,7 @@ impl Chain {
             Settled::Paid(Paid { txid, body: transaction.body.clone(), proven, finality_ms, earlier: false })
         };
         let (mut was_accepted, mut refusals) = (false, 0);
+        let mut busy_answers = 0_usize;
         loop {
             let slice = (!wait.is_zero()).then(|| wait.saturating_sub(watch.elapsed()).min(RESEND_INTERVAL));
             let answer = self.offer(transaction, max_fee, slice, &mut was_accepted).await;
@@ -134,11 +139,18 @@ impl Chain {
             if let Some(other) = self.other_spender(attempts, &details).await {
                 return Ok(Settled::Defeated(other));
             }
-            if refusals >= self.client().node_count() || watch.elapsed() >= wait {
+            let is_busy = details.get("reason").is_some_and(|reason| reason == "busy");
+            let patience = if is_busy && wait.is_zero() { BUSY_PATIENCE } else { wait };
+            if refusals >= self.client().node_count() || watch.elapsed() >= patience {
                 return Err(Error::NotFinal { txid, reason, was_accepted });
             }
             self.client().leave(turn);
-            self.host().sleep(RETRY_DELAY).await;
+            // The other nodes are tried before the pause that a busy one asks for (P-8).
+            busy_answers += usize::from(is_busy);
+            let has_tried_all = is_busy && busy_answers.is_multiple_of(self.client().node_count());
+            let asked = details.get("retry_after").and_then(Value::as_u64).filter(|_| has_tried_all);
+            let delay = Duration::from_secs(asked.unwrap_or_default()).min(patience.saturating_sub(watch.elapsed()));
+            self.host().sleep(delay.clamp(RETRY_DELAY, BUSY_DELAY_MAX)).await;
         }
     }
 

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Instant;
 use timecoin_protocol::engine::{Input, Offence, RequestId, Verdict};
 use timecoin_protocol::keys::Verified;
-use timecoin_protocol::wire::{Request, Response};
+use timecoin_protocol::wire::{Request, Response, Topic};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -59,7 +59,11 @@ impl Intake {
         match event {
             Event::Gossip { id, peer, topic, bytes } => {
                 let job = Job::Gossip { id, from: self.peers.of(peer), topic, bytes };
+                if topic == Topic::Transactions {
+                    self.view.queued_gossip.insert(id);
+                }
                 if self.verify(job).is_err() {
+                    self.view.queued_gossip.remove(id);
                     self.view.overload.gossip.count();
                     self.command(Command::Verdict(id, Verdict::Ignore));
                 }

@@ -19,6 +19,7 @@ pub mod intake;
 pub mod tags;
 
 pub mod blocks;
+mod body_requests;
 mod idle;
 mod local_payments;
 mod outbox;
@@ -38,14 +39,18 @@ pub use recovery_quota::RecoveryQuota;
 
 use crate::bounds::{
     DRIVER_BULK_BYTES_MAX, DRIVER_INPUTS_MAX, DRIVER_URGENT_BYTES_MAX, TURN_BULK_BYTES_MAX, TURN_INPUTS_MAX,
+    TURN_URGENT_BYTES_MAX,
 };
 use crate::clock::{Clock, date};
 use crate::exit::Exit;
+use crate::network::GossipId;
+use crate::platform::thread_cpu_time;
 use crate::store::StoreFile;
 use crate::sync::hold;
-use crate::verify::lanes::{Lanes, Limits, Portion, Taken};
+use crate::verify::lanes::{Lane, Lanes, Limits, Portion, Taken};
 use crate::verify::{DriverInput, Job, VerifierOutputs};
 use crate::view::Question;
+use body_requests::BodyRequests;
 use consensus::{Consensus, TurnError};
 use effects::EffectHandler;
 use idle::{Activity, periodic_request};
@@ -118,6 +123,7 @@ pub struct Driver {
     level: Level,
     pace: Pace,
     surplus: Surplus<Job>,
+    body_requests: BodyRequests,
     /// Whether the hold of the engine has been reported.
     is_holding: bool,
     /// Requests that could not be sent; the next turn tells the engine.
@@ -143,6 +149,7 @@ impl Driver {
             level: Level::default(),
             pace: Pace::default(),
             surplus: Surplus::new(),
+            body_requests: BodyRequests::default(),
             is_holding: false,
             failed: Vec::new(),
         }
@@ -170,8 +177,8 @@ impl Driver {
         }
         self.handle(now, effects)?;
         while let Some(items) = self.wait() {
-            let has_backlog = items.len() >= TURN_INPUTS_MAX;
-            self.turn(items)?;
+            let has_backlog = items.len() >= TURN_INPUTS_MAX || self.queue.bytes(Lane::Bulk) > TURN_BULK_BYTES_MAX / 2;
+            self.measured_turn(items)?;
             if !has_backlog {
                 std::thread::sleep(self.clock.instant(self.pace.next_turn()).saturating_duration_since(Instant::now()));
             }
@@ -182,8 +189,12 @@ impl Driver {
 
     /// Waits for inputs or a deadline. Returns `None` once the queue is closed.
     fn wait(&self) -> Option<Vec<DriverInput>> {
-        let all =
-            Portion { urgent: TURN_INPUTS_MAX, urgent_bytes: usize::MAX, bulk_bytes: TURN_BULK_BYTES_MAX, takers: 1 };
+        let all = Portion {
+            urgent: TURN_INPUTS_MAX,
+            urgent_bytes: TURN_URGENT_BYTES_MAX,
+            bulk_bytes: TURN_BULK_BYTES_MAX,
+            takers: 1,
+        };
         let until = match self.deadline() {
             _ if !self.failed.is_empty() => Some(self.clock.instant(Time(0))),
             deadline => deadline.map(|time| self.clock.instant(time)),
@@ -196,10 +207,26 @@ impl Driver {
     }
 
     fn deadline(&self) -> Option<Time> {
-        [self.consensus.engine().deadline(), self.handler.deadline(), self.surplus.deadline()]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            self.consensus.engine().deadline(),
+            self.handler.deadline(),
+            self.surplus.deadline(),
+            self.body_requests.deadline(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
+    }
+
+    fn measured_turn(&mut self, items: Vec<DriverInput>) -> Result<(), DriverError> {
+        let (begin, cpu_before) = (Instant::now(), thread_cpu_time());
+        self.turn(items)?;
+        let work = &self.handler.view.work;
+        work.turns.observe(begin.elapsed().as_secs_f64());
+        if let Some((before, after)) = cpu_before.zip(thread_cpu_time()) {
+            work.turns_cpu.observe(after.saturating_sub(before).as_secs_f64());
+        }
+        Ok(())
     }
 
     fn turn(&mut self, items: Vec<DriverInput>) -> Result<(), DriverError> {
@@ -215,6 +242,7 @@ impl Driver {
         if inputs.is_empty() && questions.is_empty() && !is_due {
             return Ok(()); // a small message yielded no input
         }
+        self.handler.view.work.admissions.inc_by(inputs.iter().map(payments_in).sum::<usize>() as u64);
         let effects = self.consensus.turn(now, inputs)?;
         let admitted = effects.iter().filter(|effect| matches!(effect, Effect::Event(Event::Admitted { .. })));
         self.pace.note(now, admitted.count());
@@ -289,10 +317,11 @@ impl Driver {
         }
     }
 
-    /// Notes what an input shows about the heights of peers and the votes of validators.
+    /// Notes what an input shows about the queue, the heights of peers and the votes of validators.
     fn observe(&mut self, input: &Input) {
         let height = self.consensus.engine().chain_state().height;
         match input {
+            Input::Transactions(Source::Gossip(_, tag), _) => self.handler.view.queued_gossip.remove(GossipId(tag.0)),
             Input::Votes(_, votes) => votes.iter().for_each(|vote| self.note_vote(vote)),
             Input::Answered(_, peer, response) => match &**response {
                 Response::Status(status) => {
@@ -338,7 +367,11 @@ impl Driver {
         }
         let is_spared = |effect: &mut Effect| periodic_request(effect).is_some() && self.activity().is_idle();
         let spared: Vec<Effect> = effects.extract_if(.., is_spared).collect();
+        let EffectHandler { readers, view, .. } = &self.handler;
+        let has_arrived = |txid: &_| readers.pooled(txid).is_some();
+        let needless = self.body_requests.exchange(&mut effects, &view.queued_gossip, has_arrived, now);
         self.failed = self.handler.perform(now, effects);
+        self.failed.extend(needless);
         self.failed.extend(spared.iter().filter_map(periodic_request));
         if let Some(held) = self.consensus.engine().hold().filter(|_| !self.is_holding) {
             self.is_holding = true;
@@ -369,6 +402,18 @@ impl Driver {
                 Question::Support(txid, reply) => drop(reply.send(engine.support(&txid))),
             }
         }
+    }
+}
+
+/// Returns the number of payments that an input offers to the pool.
+fn payments_in(input: &Input) -> usize {
+    match input {
+        Input::Transactions(_, payments) => payments.len(),
+        Input::Answered(_, _, response) => match &**response {
+            Response::Transactions(payments) => payments.len(),
+            _ => 0,
+        },
+        _ => 0,
     }
 }
 

@@ -205,6 +205,9 @@ impl Readers {
 
     fn admitted(&mut self, transaction: Arc<Transaction>, admitted: Admitted, at: Time) {
         let status = admitted.conflict.map_or(Status::Pending, Status::Contested);
+        let fee_rate =
+            self.state.rules.limits().fee_rate_milli(admitted.fee, admitted.bytes, transaction.body.new_outputs());
+        self.view.backlog.admitted(admitted.txid, fee_rate, self.view.now());
         let entry = PoolEntry {
             transaction: Arc::clone(&transaction),
             admitted: admitted.clone(),
@@ -232,8 +235,10 @@ impl Readers {
                 outcome.final_at.get_or_insert(at);
                 outcome.path.get_or_insert(path);
                 self.just_final = Some((txid, outcome.clone()));
+                self.view.backlog.finished(&txid, self.view.now());
             }
-            _ => {}
+            Status::Contested(_) | Status::Rejected(_) => self.view.backlog.forget(&txid),
+            Status::Pending | Status::Committed(_) => {}
         }
         match &outcome.status {
             Status::Committed(_) | Status::Rejected(_) => {

@@ -90,13 +90,14 @@ impl Behaviour {
             Some((is_enabled, active))
         });
         let requests = Requests::new(extras.transfers.clone(), counters.clone());
+        let gossip = Gossip::new(config, counters.clone(), extras.gossip_bytes.clone());
         let orders = extras.control.open();
         let behaviour = Self {
             keypair: config.keypair.clone(),
             protocols: Protocols::new(config, &extras)?,
             circuits: Circuits::new()?,
             manager: PeerManager::new(config, extras, counters.clone(), now),
-            gossip: Gossip::new(config, counters.clone()),
+            gossip,
             requests,
             commands: Some(commands),
             controls,
@@ -208,7 +209,7 @@ impl Behaviour {
             Command::Publish(Topic::Votes, bytes) => gossip.publish(&mut protocols.votes, manager, Topic::Votes, bytes),
             Command::Publish(topic, bytes) => gossip.publish(&mut protocols.gossip, manager, topic, bytes),
             Command::Relay(votes) => gossip.relay.add(&mut protocols.votes, votes, Instant::now()),
-            Command::Verdict(id, verdict) => gossip.on_verdict(&mut protocols.gossip, id, verdict),
+            Command::Verdict(id, verdict) => gossip.on_verdict(&mut protocols.gossip, manager, id, verdict),
             Command::Request { id, peer, kind, body } => {
                 if let Err(failure) = requests.send(&mut protocols.requests, manager, id, peer, (kind, body)) {
                     self.report(Event::RequestFailed { id, failure });

@@ -95,6 +95,8 @@ pub(crate) struct Extras {
     pub(crate) surroundings: Arc<ArcSwap<Surroundings>>,
     /// The progress of long answers (N-14).
     pub(crate) transfers: Arc<Transfers>,
+    /// The gossip that has arrived through the mesh.
+    pub(crate) gossip_bytes: super::GossipBytes,
     /// The operator's orders, which the behaviour takes.
     pub(crate) control: PeerControl,
 }

@@ -44,6 +44,7 @@ pub use behaviour::{Behaviour, Notice};
 pub(crate) use config::Extras;
 pub use config::{NetworkConfig, NetworkError};
 pub use counters::Counters;
+pub(crate) use gossip::GossipBytes;
 pub(crate) use gossip::lone_batch;
 pub use gossip::{Bundle, RelayNeeds, ShortIds};
 pub use names::network_name;

@@ -10,6 +10,8 @@ use timecoin_protocol::wire::{PROTOCOL_VERSION, Topic};
 pub(super) const SHORT_VOTES: StreamProtocol = StreamProtocol::new("/timecoin/short-votes/1");
 /// Name that a node lists in identify if it sends its empty proposals to all that list it (N-42).
 pub(super) const DIRECT_PROPOSALS: StreamProtocol = StreamProtocol::new("/timecoin/direct-proposals/1");
+/// Name that a node lists in identify if it sends payments to all that list it (N-43).
+pub(super) const DIRECT_PAYMENTS: StreamProtocol = StreamProtocol::new("/timecoin/direct-payments/1");
 
 /// Prefix of relay topics, followed by the relay's peer id.
 const RELAY_PREFIX: &str = "votes/";

@@ -59,8 +59,8 @@ impl Protocols {
         Ok(Self {
             gate: Gate::new(false),
             blocked: block_list::Behaviour::default(),
-            gossip: gossipsub(config, Channel::Main)?,
-            votes: gossipsub(config, Channel::Votes)?,
+            gossip: gossipsub(config, Channel::Main, extras.gossip_bytes.clone())?,
+            votes: gossipsub(config, Channel::Votes, extras.gossip_bytes.clone())?,
             requests: request_response(config),
             upkeep: OnDemand::new(upkeep),
         })

@@ -63,6 +63,7 @@ impl Wiring {
         view.peer_id_in_use = Arc::clone(&self.extras.is_id_in_use);
         view.surroundings = Arc::clone(&self.extras.surroundings);
         view.transfers = Arc::clone(&self.extras.transfers);
+        view.gossip_bytes = self.extras.gossip_bytes.clone();
         view.peer_control = self.extras.control.clone();
         view.network_active = self.active.clone();
         view

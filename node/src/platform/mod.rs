@@ -12,7 +12,7 @@ pub use disk_space::{DiskSpace, free_bytes};
 pub use signals::StopSignals;
 pub(crate) use system::{
     create_link, create_private_file, disable_huge_pages, is_same_disk, make_public, notify_service, open_files_max,
-    ownership, reuse_address,
+    ownership, reuse_address, thread_cpu_time,
 };
 
 use std::fmt;

@@ -137,3 +137,8 @@ fn is_hangup_ignored() -> bool {
         }
     }
 }
+
+/// Returns the CPU time that the current thread has used.
+pub(crate) fn thread_cpu_time() -> Option<std::time::Duration> {
+    rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime).try_into().ok()
+}

@@ -80,3 +80,8 @@ pub(super) fn forward_stop_signals(requests: &Arc<Notify>) -> io::Result<()> {
     });
     Ok(())
 }
+
+/// Returns `None`: Windows counts the CPU time of a thread too coarsely.
+pub(crate) const fn thread_cpu_time() -> Option<std::time::Duration> {
+    None
+}

@@ -178,7 +178,9 @@ impl RpcError {
         let plain = |code, hint| Self::new(code, message.clone(), submit_reason(error), hint);
         match error {
             SubmitError::Signature => plain(code::VERIFY_REJECTED, "sign it again, for this network and with the keys of its inputs"),
-            SubmitError::Busy => plain(code::MISC, "nothing is wrong with the transaction; try again in a moment"),
+            SubmitError::Busy => {
+                plain(code::MISC, "the transaction was not checked; send the same one again in a moment").with("retry_after", 1)
+            }
             SubmitError::Refused(refusal) => match refusal {
                 Refusal::Invalid(TransactionError::WrongAmount { .. }) => plain(
                     code::VERIFY_REJECTED,

@@ -16,7 +16,7 @@ use timecoin_protocol::block::Proposal;
 use timecoin_protocol::codec::{encode, encoded_len};
 use timecoin_protocol::engine::{GossipTag, Input, Offence, RequestId, Source, Status, Verdict};
 use timecoin_protocol::hash::GenesisHash;
-use timecoin_protocol::keys::{PublicKey, SignatureCheck, Signed, Verified, verify_all, verify_batch};
+use timecoin_protocol::keys::{PublicKey, SignatureCache, SignatureCheck, Signed, Verified, verify_all, verify_batch};
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::{Epoch, Round};
 use timecoin_protocol::wire::{Announcement, Response, Vote};
@@ -88,6 +88,19 @@ impl VerifierOutputs {
 struct Judge<'a> {
     outputs: &'a VerifierOutputs,
     hand_over: HandOver<'a>,
+}
+
+/// The cache of the verifiers, whose misses are counted as checks.
+impl SignatureCache for Judge<'_> {
+    fn contains(&self, check: &SignatureCheck) -> bool {
+        let is_cached = self.outputs.signatures.contains(check);
+        self.outputs.view.work.signature_checks.inc_by(u64::from(!is_cached));
+        is_cached
+    }
+
+    fn insert(&self, check: &SignatureCheck) {
+        self.outputs.signatures.insert(check);
+    }
 }
 
 /// The role of a message's signer, as far as this node knows.
@@ -171,7 +184,7 @@ impl Judge<'_> {
     fn judge(&self, messages: Vec<(Origin, Message)>) {
         let (origins, groups): (Vec<_>, Vec<_>) =
             messages.into_iter().map(|(origin, message)| (origin, vec![message])).unzip();
-        let judged = verify_all(groups, &self.outputs.view.genesis_hash, &self.outputs.signatures, &mut rand::rng());
+        let judged = verify_all(groups, &self.outputs.view.genesis_hash, self, &mut rand::rng());
         for (origin, group) in origins.into_iter().zip(judged) {
             match group.and_then(|mut group| group.pop()) {
                 Some(message) => self.deliver(origin, message),
@@ -335,6 +348,7 @@ impl Judge<'_> {
     }
 
     fn verdict(&self, id: GossipId, verdict: Verdict) {
+        self.outputs.view.queued_gossip.remove(id);
         self.command(Command::Verdict(id, verdict));
     }
 

@@ -166,6 +166,11 @@ impl<T> Lanes<T> {
         }
     }
 
+    /// Returns the size of the items in a lane, in bytes.
+    pub(crate) fn bytes(&self, lane: Lane) -> usize {
+        self.state().lane(lane).bytes
+    }
+
     /// Pushes an item without blocking.
     ///
     /// # Errors

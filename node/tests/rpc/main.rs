@@ -3,6 +3,7 @@
 
 mod access;
 mod balance;
+mod busy;
 mod envelope;
 mod fee_limit;
 mod finality;

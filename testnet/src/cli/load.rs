@@ -6,7 +6,9 @@ use super::write_report;
 use crate::cluster::Cluster;
 use crate::endpoints::Endpoints;
 use crate::failure::{Failure, Misuse};
-use crate::load::{Connections, Limits, PAYMENTS_MAX, RATE_MAX, Report, Search, Shape, Step, holds, run, svg};
+use crate::load::{
+    Connections, Limits, Measured, PAYMENTS_MAX, RATE_MAX, Report, Search, Shape, Step, holds, measure, svg,
+};
 use clap::Args;
 use serde_json::json;
 use std::path::PathBuf;
@@ -111,20 +113,37 @@ impl LoadArgs {
     async fn once(&self, connections: &Connections, endpoints: &Endpoints) -> Result<Exit, Failure> {
         let shape = self.shape(self.rate, endpoints);
         self.note(&format!("{} tx/s for {} s (seed {})", shape.rate, shape.seconds, shape.seed));
-        let report = self.one(connections, endpoints, &shape).await?;
-        write_report(self.json.as_deref(), &report, &report)?;
-        Ok(if report.violations.is_empty() { Exit::Ok } else { Exit::Runtime })
+        let measured = self.one(connections, endpoints, &shape).await?;
+        write_report(self.json.as_deref(), &measured, &measured)?;
+        Ok(if measured.report.violations.is_empty() { Exit::Ok } else { Exit::Runtime })
     }
 
     async fn search(&self, connections: &Connections, endpoints: &Endpoints) -> Result<Exit, Failure> {
         let limits = Limits { p99_ms_max: self.p99_ms };
         let mut search = Search::new(self.rate, self.rate_max());
         let mut steps: Vec<Step> = Vec::new();
+        let mut written = Vec::new();
         let mut violated = false;
+        // Whether the lowest rate that failed says nothing about the nodes.
+        let mut is_lower_bound = false;
         while let Some(rate) = search.next_rate().filter(|_| !violated) {
-            let report = self.one(connections, endpoints, &self.shape(rate, endpoints)).await?;
-            let failed = holds(&report, limits);
-            self.note(&describe(rate, &report, &failed));
+            let mut measured = self.one(connections, endpoints, &self.shape(rate, endpoints)).await?;
+            // One stall of the generator must not cap the search.
+            if !measured.unreliable.is_empty() && measured.report.broken == 0 {
+                self.note(&format!("{rate:>8.0} tx/s: trying again: {}", measured.unreliable.join("; ")));
+                measured = self.one(connections, endpoints, &self.shape(rate, endpoints)).await?;
+            }
+            let failed = holds(&measured.report, limits);
+            written.push(json!({"rate": rate, "failed": failed, "report": measured}));
+            let Measured { report, unreliable, .. } = measured;
+            if unreliable.is_empty() {
+                self.note(&describe(rate, &report, &failed));
+            } else {
+                self.note(&format!("{rate:>8.0} tx/s: not measured: {}", unreliable.join("; ")));
+            }
+            if !failed.is_empty() {
+                is_lower_bound = !unreliable.is_empty();
+            }
             search.tried(failed.is_empty());
             // A safety violation ends the search at any rate. Signs of overload do not.
             violated = report.broken > 0;
@@ -137,17 +156,20 @@ impl LoadArgs {
             std::fs::write(path, svg(&steps)).map_err(Failure::io("write", path))?;
         }
         let held = search.held();
-        let text = held.map_or_else(
+        let mut text = held.map_or_else(
             || "no rate holds".to_owned(),
             |rate| format!("highest rate that holds: {rate:.0} tx/s (finality p99 up to {} ms)", self.p99_ms),
         );
-        let found = json!({"rate": held, "limits": limits, "steps": steps});
+        if is_lower_bound {
+            text.push_str("; the generator could not measure the next higher rate, so the nodes may hold more");
+        }
+        let found = json!({"rate": held, "lower_bound": is_lower_bound, "limits": limits, "steps": written});
         write_report(self.json.as_deref(), &found, &text)?;
         Ok(if violated || held.is_none() { Exit::Runtime } else { Exit::Ok })
     }
 
-    async fn one(&self, connections: &Connections, endpoints: &Endpoints, shape: &Shape) -> Result<Report, Failure> {
-        Box::pin(run(connections, endpoints, shape, Duration::from_secs(self.settle))).await
+    async fn one(&self, connections: &Connections, endpoints: &Endpoints, shape: &Shape) -> Result<Measured, Failure> {
+        Box::pin(measure(connections, endpoints, shape, Duration::from_secs(self.settle))).await
     }
 
     fn shape(&self, rate: f64, endpoints: &Endpoints) -> Shape {

@@ -1,6 +1,6 @@
 //! Finds the highest sustainable rate by doubling until one fails, then bisecting.
 
-use super::report::Report;
+use super::report::{LATENESS_P99_MS_MAX, Report};
 use super::sample::PoolSample;
 use super::stats::Latency;
 use crate::plot::{self, Line, Panel};
@@ -12,9 +12,6 @@ const PRECISION: f64 = 1.1;
 pub const STEPS_MAX: usize = 20;
 /// Maximum pool growth, as a share of the payments sent meanwhile.
 const GROWTH_SHARE_MAX: f64 = 0.1;
-/// Maximum 99th percentile of the generator's lateness, in milliseconds. Beyond this, the generator
-/// is the bottleneck.
-const LATENESS_P99_MS_MAX: f64 = 250.0;
 
 /// The criteria for a sustainable rate.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
@@ -38,7 +35,7 @@ pub enum Hold {
     /// Payments without a conflict were refused.
     #[error("{0} payments without a conflict were refused")]
     Refused(u64),
-    /// Calls failed.
+    /// Calls or subscriptions failed.
     #[error("{0} calls failed")]
     Failed(u64),
     /// Accepted payments did not become final.
@@ -65,7 +62,7 @@ pub enum Hold {
 pub fn holds(report: &Report, limits: Limits) -> Vec<Hold> {
     let (counts, latencies) = (&report.counts, &report.latencies);
     let finality = latencies.finality;
-    let failed: u64 = counts.failed.values().sum();
+    let failed = counts.failed.values().sum::<u64>() + report.subscription_gaps;
     let lost = counts.accepted.saturating_sub(counts.finished + counts.rejected.values().sum::<u64>());
     let late = latencies.lateness.p99_ms;
     let slow = finality.p99_ms > limits.p99_ms_max || finality.count == 0;
@@ -112,10 +109,10 @@ pub struct Step {
     pub report: Report,
 }
 
-/// Returns the plot of a search: finality against rate.
+/// Returns the plot of a search: finality against rate, without unreliable steps.
 #[must_use]
 pub fn svg(steps: &[Step]) -> String {
-    let mut steps: Vec<&Step> = steps.iter().collect();
+    let mut steps: Vec<&Step> = steps.iter().filter(|step| step.report.unreliable().is_empty()).collect();
     steps.sort_by(|one, other| one.rate.total_cmp(&other.rate));
     let line = |name, color, value: fn(&Latency) -> f64| Line {
         name,

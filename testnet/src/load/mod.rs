@@ -2,8 +2,8 @@
 //!
 //! The stages are `plan` (drawn from a seed) → `funding` (one coin per payment) → `sign` → `send`
 //! (an open loop) → `gather` → `check` → `stats` and `report`. During sending, `watch` records
-//! notifications on the `board`, and `sample` measures pools and processes. [`Run`] ties the stages
-//! together, and [`find_max`] repeats runs at different rates.
+//! notifications on the `board`, `sample` measures pools and processes, and `work` reads metrics. [`Run`]
+//! ties the stages together, and [`find_max`] repeats runs at different rates.
 
 pub(crate) mod board;
 pub(crate) mod check;
@@ -19,11 +19,14 @@ pub(crate) mod sign;
 mod stats;
 mod usage;
 pub(crate) mod watch;
+mod work;
 
 pub use check::{SETTLE_MS_MAX, SETTLED_SHARE_MIN, Violation};
 pub use find_max::{Hold, Limits, Search, Step, holds, svg};
 pub use plan::{PAYMENTS_MAX, RATE_MAX, Shape};
+pub(crate) use report::Measured;
 pub use report::{Blocks, Pool, Report};
+pub(crate) use run::measure;
 pub use run::{Connections, Run, run};
 pub use sample::PoolSample;
 pub use stats::{Counts, DoubleSpends, Latencies, Latency};

@@ -5,9 +5,14 @@ use super::plan::Shape;
 use super::sample::{PoolSample, Samples};
 use super::stats::{Counts, DoubleSpends, Latencies, Latency};
 use super::usage::ProcessUsage;
+use super::work::Work;
 use comfy_table::{Table, presets::UTF8_BORDERS_ONLY};
 use serde::Serialize;
 use std::fmt;
+
+/// Maximum 99th percentile of the generator's lateness, in milliseconds. Beyond this, the generator
+/// is the bottleneck.
+pub(super) const LATENESS_P99_MS_MAX: f64 = 250.0;
 
 /// Blocks of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
@@ -97,6 +102,22 @@ pub struct Report {
     pub broken: usize,
 }
 
+/// A report with the fields that [`Report`] cannot gain.
+#[derive(Debug, Serialize)]
+pub(crate) struct Measured {
+    #[serde(flatten)]
+    pub(crate) report: Report,
+    pub(crate) work: Work,
+    /// Reasons for which the times and the rate do not describe the nodes.
+    pub(crate) unreliable: Vec<String>,
+}
+
+impl fmt::Display for Measured {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}\n{}", self.work, self.report)
+    }
+}
+
 /// The parts of a report that are not on the board.
 #[derive(Debug)]
 pub struct Surroundings {
@@ -109,6 +130,15 @@ pub struct Surroundings {
 }
 
 impl Report {
+    /// Returns the reasons for which the times and the rate do not describe the nodes.
+    pub(super) fn unreliable(&self) -> Vec<String> {
+        let (gaps, late_ms) = (self.subscription_gaps, self.latencies.lateness.p99_ms);
+        let missed = (gaps > 0).then(|| format!("{gaps} subscriptions were interrupted: some times are overstated"));
+        let late = (late_ms > LATENESS_P99_MS_MAX)
+            .then(|| format!("the generator sent up to {late_ms:.0} ms late (p99): the times include its own backlog"));
+        missed.into_iter().chain(late).collect()
+    }
+
     /// Assembles a report.
     #[must_use]
     pub fn new(shape: &Shape, board: &super::board::Board, around: Surroundings) -> Self {
@@ -142,8 +172,8 @@ impl fmt::Display for Report {
             reasons.iter().map(|(reason, count)| format!("{title}: {count} × {reason}\n")).collect()
         };
         write!(f, "{}{}", reasons("rejected", &self.counts.rejected), reasons("failed", &self.counts.failed))?;
-        if self.subscription_gaps > 0 {
-            writeln!(f, "{} subscriptions were interrupted: some times are overstated", self.subscription_gaps)?;
+        for reason in self.unreliable() {
+            writeln!(f, "UNRELIABLE: {reason}")?;
         }
         for violation in &self.violations {
             writeln!(f, "VIOLATION: {violation}")?;
@@ -152,7 +182,7 @@ impl fmt::Display for Report {
     }
 }
 
-fn table<const N: usize>(heading: [&str; N]) -> Table {
+pub(super) fn table<const N: usize>(heading: [&str; N]) -> Table {
     let mut table = Table::new();
     table.load_style(UTF8_BORDERS_ONLY).set_header(heading);
     table
@@ -175,6 +205,7 @@ fn counts_table(report: &Report) -> Table {
         "rejected",
         format!("{} ({} without a conflict)", counts.rejected.values().sum::<u64>(), counts.rejected_unopposed),
     );
+    row("  refused as busy", counts.rejected.get("busy").unwrap_or(&0).to_string());
     row("failed", counts.failed.values().sum::<u64>().to_string());
     row(
         "double spends",
@@ -253,6 +284,23 @@ mod tests {
         assert_eq!((&json["counts"]["final"], &json["blocks"]["transactions_max"]), (&1.into(), &3.into()));
         assert_eq!(json["violations"].as_array().unwrap().len(), 2);
         assert_eq!(json["broken"], 1, "the other one is only slow");
+    }
+
+    /// Regression test: such runs passed as measurements of the nodes.
+    #[test]
+    fn a_run_with_a_gap_or_a_late_generator_says_so_and_does_not_hold() {
+        let board = board(1, &[0], &[]);
+        board.note(0, &says(0, Word::Final), 9_000);
+        let around = Surroundings { samples: Samples::default(), blocks: Vec::new(), violations: Vec::new() };
+        let good = Report::new(&shape(), &board, around);
+        let mut late = good.clone();
+        late.latencies.lateness.p99_ms = 300.0;
+        for (report, is_reliable) in
+            [(Report { subscription_gaps: 1, ..good.clone() }, false), (late, false), (good, true)]
+        {
+            assert_eq!(report.to_string().contains("UNRELIABLE"), !is_reliable);
+            assert_eq!(crate::load::holds(&report, crate::load::Limits { p99_ms_max: 1e3 }).is_empty(), is_reliable);
+        }
     }
 
     #[test]

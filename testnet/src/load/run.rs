@@ -5,11 +5,12 @@ use super::check::{judge, unexplained};
 use super::funding;
 use super::gather::gather;
 use super::plan::{Plan, Shape};
-use super::report::{Report, Surroundings};
+use super::report::{Measured, Report, Surroundings};
 use super::sample::{Sampler, Samples};
 use super::send::Sender;
 use super::sign::{Signed, account_keys, sign};
 use super::watch;
+use super::work::{Scrape, Work};
 use crate::endpoints::Endpoints;
 use crate::failure::Failure;
 use crate::rpc::{ChainInfo, NodeClient};
@@ -66,6 +67,21 @@ pub async fn run(
     let mut run = Run::prepare(connections, endpoints, shape, 1).await?;
     run.send().await;
     run.finish(settle).await
+}
+
+/// Like [`run`], and counts the work of the nodes from the first payment until all are settled.
+pub(crate) async fn measure(
+    connections: &Connections,
+    endpoints: &Endpoints,
+    shape: &Shape,
+    settle: Duration,
+) -> Result<Measured, Failure> {
+    let mut run = Run::prepare(connections, endpoints, shape, 1).await?;
+    let before = Scrape::of(endpoints).await;
+    run.send().await;
+    let report = run.finish(settle).await?;
+    let work = Work::between(&before, &Scrape::of(endpoints).await, report.counts.accepted);
+    Ok(Measured { unreliable: report.unreliable(), report, work })
 }
 
 /// A run split into stages, so that the caller can act between them.

@@ -207,7 +207,7 @@ fn summary(transaction: &Transaction, draft: &Draft, own: &[Owner]) -> (Value, S
 pub struct SubmitArgs {
     /// The file that `time-cli sign` has completed.
     file: PathBuf,
-    /// Seconds to wait for finality; 0 does not wait.
+    /// Seconds to wait for finality; 0 waits only until a node accepts.
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(0..=600))]
     wait: u64,
 }

@@ -1,13 +1,16 @@
-//! Sends empty proposals in one hop, like votes (`SPEC.md` N-42).
+//! Sends empty proposals and payments in one hop, like votes (`SPEC.md` N-42, N-43).
 //!
-//! In a small network all nodes receive a proposal at the same moment, and each would forward it to
-//! all others. Those copies were almost half the traffic of an idle node.
+//! In a small network all nodes receive a message at the same moment, and each would forward it to
+//! all others. Those copies were almost half the traffic of a node.
 
 use crate::bounds::DIRECT_PROPOSAL_BYTES_MAX;
 use libp2p::PeerId;
 use std::collections::{HashMap, HashSet};
 use timecoin_protocol::block::Proposal;
 use timecoin_protocol::codec::decode;
+
+/// Maximum number of peers, or else of validators, that get a validator's payments directly.
+const RECIPIENTS_MAX: usize = 32;
 
 /// Returns whether a message is a proposal that goes one hop. Payments never wait for one, and the
 /// next round uses the mesh.
@@ -16,11 +19,13 @@ pub(super) fn is_direct(message: &[u8]) -> bool {
     proposal.is_ok_and(|proposal| proposal.round.0 == 0 && proposal.block.txids.is_empty())
 }
 
-/// The peers that get such proposals from their proposers.
+/// The peers that get proposals and payments from their first sender.
 #[derive(Debug, Default)]
 pub(super) struct DirectPeers {
     /// Peers that list the name of N-42.
     listing: HashSet<PeerId>,
+    /// Peers that list the name of N-43.
+    paying: HashSet<PeerId>,
     /// Number of relays of each peer. A peer has relays while it misses a validator (N-36).
     relays: HashMap<PeerId, usize>,
 }
@@ -28,6 +33,36 @@ pub(super) struct DirectPeers {
 impl DirectPeers {
     pub(super) fn add(&mut self, peer: PeerId) {
         self.listing.insert(peer);
+    }
+
+    pub(super) fn add_paying(&mut self, peer: PeerId) {
+        self.paying.insert(peer);
+    }
+
+    /// Returns whether a validator sends payments to a peer that is outside its mesh.
+    pub(super) fn gets_payments(&self, peer: &PeerId, validators: &HashSet<PeerId>) -> bool {
+        let count = if validators.contains(peer) { validators.len() } else { self.paying.len() };
+        count <= RECIPIENTS_MAX && self.paying.contains(peer)
+    }
+
+    /// Returns whether `from` has sent its payments to all `peers` too.
+    pub(super) fn have_payments<'a>(
+        &self,
+        from: &PeerId,
+        mut peers: impl Iterator<Item = &'a PeerId>,
+        validators: &HashSet<PeerId>,
+    ) -> bool {
+        self.sends_payments(from, validators)
+            && peers.all(|peer| self.gets_payments(peer, validators) && !self.has_relays(peer))
+    }
+
+    /// Returns whether a peer sends payments directly.
+    pub(super) fn sends_payments(&self, peer: &PeerId, validators: &HashSet<PeerId>) -> bool {
+        validators.contains(peer) && self.paying.contains(peer)
+    }
+
+    fn has_relays(&self, peer: &PeerId) -> bool {
+        self.relays.get(peer).is_some_and(|relays| *relays > 0)
     }
 
     pub(super) fn contains(&self, peer: &PeerId) -> bool {
@@ -42,6 +77,7 @@ impl DirectPeers {
 
     pub(super) fn forget(&mut self, peer: &PeerId) {
         self.listing.remove(peer);
+        self.paying.remove(peer);
         self.relays.remove(peer);
     }
 
@@ -51,8 +87,7 @@ impl DirectPeers {
         mut validators: impl Iterator<Item = &'a PeerId>,
         mut mesh: impl Iterator<Item = &'a PeerId>,
     ) -> bool {
-        let has_relays = |peer: &PeerId| self.relays.get(peer).is_some_and(|relays| *relays > 0);
-        validators.all(|peer| self.contains(peer)) && mesh.all(|peer| self.contains(peer) && !has_relays(peer))
+        validators.all(|peer| self.contains(peer)) && mesh.all(|peer| self.contains(peer) && !self.has_relays(peer))
     }
 }
 
@@ -67,6 +102,20 @@ mod tests {
         assert!(peers.are_all_reached([new].iter(), [new].iter()));
         assert!(!peers.are_all_reached([new, old].iter(), [new].iter()));
         assert!(!peers.are_all_reached([new].iter(), [new, old].iter()));
+    }
+
+    #[test]
+    fn payments_are_forwarded_unless_a_validator_has_sent_them_to_every_peer_n_43() {
+        let [validator, follower, distant, old] = [(); 4].map(|()| PeerId::random());
+        let (mut peers, validators) = (DirectPeers::default(), HashSet::from([validator, old]));
+        [validator, follower, distant].into_iter().for_each(|peer| peers.add_paying(peer));
+        peers.note_relay(distant, true);
+        assert!(peers.have_payments(&validator, [validator, follower].iter(), &validators));
+        for (from, to) in [(follower, validator), (old, validator), (validator, old), (validator, distant)] {
+            assert!(!peers.have_payments(&from, [to].iter(), &validators));
+        }
+        (0..RECIPIENTS_MAX).for_each(|_| peers.add_paying(PeerId::random()));
+        assert_eq!([validator, follower].map(|peer| peers.gets_payments(&peer, &validators)), [true, false]);
     }
 
     #[test]

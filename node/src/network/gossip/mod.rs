@@ -1,7 +1,8 @@
-//! Gossip: transactions, proposals and announcements through a mesh; votes and empty proposals in
-//! one hop.
+//! Gossip: transactions, proposals and announcements through a mesh; votes, empty proposals and the
+//! payments of a small network in one hop.
 
 mod bundle;
+mod bytes;
 mod direct;
 mod relay;
 mod setup;
@@ -11,20 +12,21 @@ mod verdicts;
 mod votes;
 
 pub use bundle::Bundle;
+pub(crate) use bytes::GossipBytes;
 pub use relay::RelayNeeds;
 pub(super) use setup::{Channel, Gossipsub, gossipsub};
 pub use short_ids::ShortIds;
 pub(crate) use short_ids::lone_batch;
 
 use super::config::NetworkConfig;
-use super::names::{DIRECT_PROPOSALS, SHORT_VOTES, is_relay_topic, topic_name};
+use super::names::{DIRECT_PAYMENTS, DIRECT_PROPOSALS, SHORT_VOTES, is_relay_topic, topic_name};
 use super::peers::PeerManager;
 use super::{Counters, Event, GossipId};
 use direct::{DirectPeers, is_direct};
 use libp2p::gossipsub::{self, Message, MessageAcceptance, MessageId, PublishError, TopicHash};
 use libp2p::{PeerId, StreamProtocol};
 use relay::Relay;
-use setup::publish_to;
+use setup::{publish_to, with_recipients};
 use std::sync::Arc;
 use std::time::Instant;
 use timecoin_protocol::bounds::GOSSIP_BYTES_MAX;
@@ -44,10 +46,11 @@ pub(super) struct Gossip {
     topics: [(TopicHash, Topic); Topic::ALL.len()],
     verdicts: Verdicts,
     counters: Counters,
+    bytes: GossipBytes,
 }
 
 impl Gossip {
-    pub(super) fn new(config: &NetworkConfig, counters: Counters) -> Self {
+    pub(super) fn new(config: &NetworkConfig, counters: Counters, bytes: GossipBytes) -> Self {
         Self {
             relay: Relay::new(&config.keypair.public().to_peer_id(), Arc::clone(&config.relay_needs)),
             short_votes: ShortVotes::default(),
@@ -56,6 +59,7 @@ impl Gossip {
             topics: Topic::ALL.map(|topic| (topic_name(&config.genesis_hash, topic).hash(), topic)),
             verdicts: Verdicts::default(),
             counters,
+            bytes,
         }
     }
 
@@ -66,6 +70,9 @@ impl Gossip {
         }
         if protocols.contains(&DIRECT_PROPOSALS) {
             self.direct.add(peer);
+        }
+        if protocols.contains(&DIRECT_PAYMENTS) {
+            self.direct.add_paying(peer);
         }
     }
 
@@ -82,6 +89,10 @@ impl Gossip {
             Topic::Blocks if is_direct(&bytes) => {
                 publish_to(gossipsub, &name, bytes, |peer| self.direct.contains(peer))
             }
+            Topic::Transactions if manager.is_validating() => {
+                let validators = manager.validators.load();
+                publish_to(gossipsub, &name, bytes, |peer| self.direct.gets_payments(peer, &validators))
+            }
             _ => gossipsub.publish(name, bytes),
         };
         match published {
@@ -95,11 +106,27 @@ impl Gossip {
     }
 
     /// Passes the verdict on a message to gossipsub.
-    pub(super) fn on_verdict(&mut self, main: &mut Gossipsub, id: GossipId, verdict: Verdict) {
-        if let Some(message) = self.verdicts.take(id) {
-            let is_needless = verdict == Verdict::Accept && self.delivered == Some(id);
-            judge(main, &message, if is_needless { Verdict::Ignore } else { verdict });
+    pub(super) fn on_verdict(&mut self, main: &mut Gossipsub, manager: &PeerManager, id: GossipId, verdict: Verdict) {
+        let has_payments = self.verdicts.has_payments(id);
+        let Some(message) = self.verdicts.take(id) else { return };
+        match verdict {
+            Verdict::Accept if has_payments => self.forward_payments(main, manager, &message),
+            Verdict::Accept if self.delivered == Some(id) => judge(main, &message, Verdict::Ignore),
+            verdict => judge(main, &message, verdict),
         }
+    }
+
+    /// Forwards valid payments, unless their sender has reached all peers (N-43).
+    fn forward_payments(&self, main: &mut Gossipsub, manager: &PeerManager, message: &Waiting) {
+        let (validators, from) = (manager.validators.load(), &message.1);
+        // Peers outside the mesh count too, since an ignored message is not advertised to them.
+        let is_delivered = self.direct.have_payments(from, main.peer_protocol().map(|(peer, _)| peer), &validators);
+        if is_delivered && !self.relay.is_needed() {
+            return judge(main, message, Verdict::Ignore);
+        }
+        let is_first = manager.is_validating() && !self.direct.sends_payments(from, &validators);
+        let is_recipient = |peer: &PeerId| is_first && self.direct.gets_payments(peer, &validators);
+        with_recipients(main, is_recipient, |main| judge(main, message, Verdict::Accept));
     }
 
     /// Handles an event of the main gossipsub, and returns the message to report.
@@ -115,6 +142,7 @@ impl Gossip {
         };
         // Other topics are not subscribed to.
         let &(_, topic) = self.topics.iter().find(|(name, _)| *name == message.topic)?;
+        self.bytes.count_new(topic, message.data.len());
         let (now, waiting) = (Instant::now(), (message_id, peer));
         let mut room = None;
         if topic == Topic::Transactions {

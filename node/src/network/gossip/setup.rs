@@ -1,6 +1,7 @@
 //! gossipsub setup: message ids, topics and peer scoring. A node runs two instances: one for votes,
 //! which travel one hop to all peers (N-36), and one for everything else.
 
+use super::GossipBytes;
 use crate::bounds::VOTES_UNREAD_MAX;
 use crate::network::config::{NetworkConfig, NetworkError};
 use crate::network::names::{is_relay_topic, network_name, topic_name, votes_protocol_prefix};
@@ -18,8 +19,7 @@ use timecoin_protocol::hash::{Domain, DomainHasher, GenesisHash};
 use timecoin_protocol::wire::Topic;
 
 /// gossipsub restricted to this network's topics.
-pub(in crate::network) type Gossipsub =
-    Behaviour<gossipsub::IdentityTransform, MaxCountSubscriptionFilter<KnownTopics>>;
+pub(in crate::network) type Gossipsub = Behaviour<GossipBytes, MaxCountSubscriptionFilter<KnownTopics>>;
 
 /// Maximum number of subscriptions tracked per peer: the network's topics and those of its relays.
 const PEER_TOPICS_MAX: usize = 16;
@@ -190,15 +190,28 @@ pub(super) fn publish_to(
     message: Vec<u8>,
     is_recipient: impl Fn(&PeerId) -> bool,
 ) -> Result<MessageId, PublishError> {
+    with_recipients(gossip, is_recipient, |gossip| gossip.publish(topic.clone(), message))
+}
+
+/// Publishes or forwards with `send`, to the mesh and to the subscribers that pass `is_recipient`.
+pub(super) fn with_recipients<R>(
+    gossip: &mut Gossipsub,
+    is_recipient: impl Fn(&PeerId) -> bool,
+    send: impl FnOnce(&mut Gossipsub) -> R,
+) -> R {
     let recipients: Vec<PeerId> = gossip.peer_protocol().map(|(peer, _)| *peer).filter(is_recipient).collect();
     recipients.iter().for_each(|peer| gossip.add_explicit_peer(peer));
-    let result = gossip.publish(topic.clone(), message);
+    let result = send(gossip);
     recipients.iter().for_each(|peer| gossip.remove_explicit_peer(peer));
     result
 }
 
 /// Returns gossipsub, subscribed to all topics of a channel.
-pub(in crate::network) fn gossipsub(node: &NetworkConfig, channel: Channel) -> Result<Gossipsub, NetworkError> {
+pub(in crate::network) fn gossipsub(
+    node: &NetworkConfig,
+    channel: Channel,
+    bytes: GossipBytes,
+) -> Result<Gossipsub, NetworkError> {
     let genesis = &node.genesis_hash;
     let topics = Topic::ALL.into_iter().filter(|topic| channel.has(*topic));
     let topics: Vec<_> = topics.map(|topic| topic_name(genesis, topic)).collect();
@@ -211,7 +224,8 @@ pub(in crate::network) fn gossipsub(node: &NetworkConfig, channel: Channel) -> R
     let setup = |error: &str| NetworkError::Setup(error.to_owned());
     let config = config(genesis, channel)?;
     let mut gossip =
-        Gossipsub::new_with_subscription_filter(MessageAuthenticity::Anonymous, config, filter).map_err(setup)?;
+        Gossipsub::new_with_subscription_filter_and_transform(MessageAuthenticity::Anonymous, config, filter, bytes)
+            .map_err(setup)?;
     if channel == Channel::Main {
         gossip.with_peer_score(score(&hashes), thresholds()).map_err(NetworkError::Setup)?;
     }
@@ -255,7 +269,7 @@ mod tests {
     #[test]
     fn all_settings_are_accepted_by_gossipsub() {
         for channel in [Channel::Main, Channel::Votes] {
-            assert!(gossipsub(&node(), channel).is_ok());
+            assert!(gossipsub(&node(), channel, GossipBytes::default()).is_ok());
         }
     }
 

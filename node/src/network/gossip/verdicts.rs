@@ -21,8 +21,8 @@ pub(super) struct Verdicts {
 struct Pending {
     message: Waiting,
     since: Instant,
-    /// The message's reservation in its peer's budget.
-    _room: Option<Room>,
+    /// The reservation in its peer's budget, which only payments need.
+    room: Option<Room>,
 }
 
 impl Verdicts {
@@ -30,8 +30,13 @@ impl Verdicts {
     pub(super) fn wait_for(&mut self, message: Waiting, room: Option<Room>, now: Instant) -> GossipId {
         let id = self.next;
         self.next = self.next.wrapping_add(1);
-        self.waiting.insert(id, Pending { message, since: now, _room: room });
+        self.waiting.insert(id, Pending { message, since: now, room });
         GossipId(id)
+    }
+
+    /// Returns whether a waiting message consists of payments.
+    pub(super) fn has_payments(&self, id: GossipId) -> bool {
+        self.waiting.get(&id.0).is_some_and(|pending| pending.room.is_some())
     }
 
     /// Removes the message that a verdict is for. Returns `None` for a duplicate or late verdict.

@@ -7,7 +7,7 @@ mod transfers;
 pub(crate) use transfers::Transfers;
 
 use super::config::NetworkConfig;
-use super::names::{DIRECT_PROPOSALS, SHORT_VOTES, network_name, request_protocol};
+use super::names::{DIRECT_PAYMENTS, DIRECT_PROPOSALS, SHORT_VOTES, network_name, request_protocol};
 use super::peers::PeerManager;
 use super::{Counters, Event, InboundId, OutboundId, RequestFailure, RequestKind};
 use crate::bounds::{REQUEST_DURATION_MS_MAX, REQUEST_STREAMS_MAX};
@@ -30,7 +30,11 @@ type Exchange = request_response::Event<Question, Answer>;
 pub(super) fn request_response(config: &NetworkConfig) -> RequestResponse {
     let genesis = &config.genesis_hash;
     // identify lists every inbound protocol, so capabilities are aliases here (U-4, N-37, N-42).
-    let names = config.peer_rules.protocols(&network_name(genesis)).into_iter().chain([SHORT_VOTES, DIRECT_PROPOSALS]);
+    let names = config.peer_rules.protocols(&network_name(genesis)).into_iter().chain([
+        SHORT_VOTES,
+        DIRECT_PROPOSALS,
+        DIRECT_PAYMENTS,
+    ]);
     let aliases = names.map(|name| (name, ProtocolSupport::Inbound));
     let config = request_response::Config::default()
         .with_request_timeout(Duration::from_millis(REQUEST_DURATION_MS_MAX)) // the codec ends stalled ones

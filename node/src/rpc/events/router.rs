@@ -50,6 +50,8 @@ struct Table {
     /// Queues by id. One that loses an event is removed, which closes it.
     queues: HashMap<u64, mpsc::Sender<Arc<Routed>>>,
     last_id: u64,
+    /// Number of events that wait to be routed.
+    lag: usize,
 }
 
 /// The receiving end of one subscription. Dropping it removes its routes.
@@ -86,6 +88,11 @@ impl Router {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Returns the number of events by which the threads of these clients lag behind the driver.
+    pub(in crate::rpc) fn lag(&self) -> usize {
+        self.table().lag
+    }
+
     /// Opens a queue for the events of `subjects`. It also gets the height of every block.
     pub(in crate::rpc) fn join(self: &Arc<Self>, subjects: Vec<Subject>) -> Inbox {
         let mut table = self.table();
@@ -106,12 +113,18 @@ impl Router {
         let mut bodies: Bodies = pool();
         while let Some(item) = stop.run_until_cancelled(news.recv()).await {
             match item {
-                Ok(news) => self.table().route(&news, &mut bodies),
+                Ok(event) => {
+                    let mut table = self.table();
+                    table.lag = news.len();
+                    table.route(&event, &mut bodies);
+                }
                 Err(RecvError::Lagged(_)) => {
                     // Skip the backlog, or the next event would cause another lag.
                     news = news.resubscribe();
                     bodies = pool();
-                    self.table().queues.clear();
+                    let mut table = self.table();
+                    table.queues.clear();
+                    table.lag = 0;
                 }
                 Err(RecvError::Closed) => return,
             }

@@ -80,9 +80,26 @@ impl Terms {
     }
 }
 
+/// Counts a refusal as busy, and returns its error.
+fn busy(context: &Context, txid: Txid) -> RpcError {
+    context.view.work.busy_refusals.inc();
+    RpcError::refused(&SubmitError::Busy, context.synced()).with("txid", txid.to_string())
+}
+
 async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Result<Txid, RpcError> {
     let txid = transaction.txid();
     context.check_not_holding()?;
+    let (view, body) = (&context.view, &transaction.body);
+    let fee_rate = view.state.load().rules.limits().fee_rate_milli(
+        body.fee().unwrap_or_default(),
+        transaction.encoded_len(),
+        body.new_outputs(),
+    );
+    // A payment that was accepted before gets the same answer under load (P-8).
+    let place = view.backlog.enter(fee_rate, context.router.lag(), view.now());
+    if place.is_none() && !view.pool.contains_key(&txid) && !view.outcomes.contains_key(&txid) {
+        return Err(busy(context, txid));
+    }
     let check = |fee| terms.check(context, &transaction, fee).map_err(|error| error.with("txid", txid.to_string()));
     let submitted = if transaction.body.fee().is_some_and(|surplus| check(surplus).is_err()) {
         // A trial detects a resent payment, and finds the fee without burned money (L-12).
@@ -102,6 +119,7 @@ async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Resu
         // Clients resend to be safe, so this is not an error (as in Bitcoin).
         Ok(_) | Err(SubmitError::Refused(Refusal::Known)) => Ok(txid),
         Err(_) if context.stop.is_cancelled() => Err(RpcError::stopping()),
+        Err(SubmitError::Busy) => Err(busy(context, txid)),
         Err(error) => Err(RpcError::refused(&error, context.synced()).with("txid", txid.to_string())),
     }
 }
@@ -110,20 +128,30 @@ pub(super) async fn send_raw_transactions(context: Arc<Context>, args: Args) -> 
     let transactions = several(&args, SENT_TRANSACTIONS_MAX)?;
     let terms = Terms::of(&args)?;
     let (mut answers, mut sending, mut parents) = (Vec::with_capacity(transactions.len()), Vec::new(), HashSet::new());
+    let mut postponed = HashSet::new();
     for transaction in transactions {
-        let waits = transaction.body.outpoints().any(|input| parents.contains(&input.txid));
-        if waits || sending.len() >= SENT_AT_ONCE_MAX {
-            answers.extend(join_all(std::mem::take(&mut sending)).await);
+        let spends = |txids: &HashSet<Txid>| transaction.body.outpoints().any(|input| txids.contains(&input.txid));
+        if spends(&parents) || sending.len() >= SENT_AT_ONCE_MAX {
+            let sent: Vec<(Txid, Result<Txid, RpcError>)> = join_all(std::mem::take(&mut sending)).await;
+            let refused =
+                sent.iter().filter(|(_, answer)| answer.as_ref().is_err_and(|error| error.reason() == "busy"));
+            postponed.extend(refused.map(|(txid, _)| *txid));
+            answers.extend(sent);
             parents.clear();
         }
-        parents.insert(transaction.txid());
-        sending.push(send(&context, transaction, terms));
+        // The child of a payment that must be sent again would fail as if its input did not exist.
+        let is_postponed = spends(&postponed);
+        let (context, txid) = (&context, transaction.txid());
+        parents.insert(txid);
+        sending.push(async move {
+            (txid, if is_postponed { Err(busy(context, txid)) } else { send(context, transaction, terms).await })
+        });
     }
     answers.extend(join_all(sending).await);
     let refused = |error: RpcError| {
         Submission::Refused(Failure { error: error.naming_blocks(&context.view.chain).to_api(), _more: () })
     };
-    Ok(answers.into_iter().map(|answer| answer.map_or_else(refused, Submission::Accepted)).collect())
+    Ok(answers.into_iter().map(|(_, answer)| answer.map_or_else(refused, Submission::Accepted)).collect())
 }
 
 /// Returns the transactions of the parameter `rawtxs`.

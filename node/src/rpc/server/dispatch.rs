@@ -61,7 +61,7 @@ impl Caller {
         let mut batch = Response { status: StatusCode::TOO_MANY_REQUESTS, retry_after: None, text: String::new() };
         for request in requests {
             let Some(response) = self.single(request, exchange).await else { continue };
-            if response.retry_after.is_none() {
+            if response.status != StatusCode::TOO_MANY_REQUESTS {
                 batch.status = StatusCode::OK;
             }
             batch.retry_after = batch.retry_after.max(response.retry_after);

@@ -117,3 +117,23 @@ fn a_password_in_the_url_is_never_shown() {
         assert!(!ran.out.contains("hunter2") && !ran.err.contains("hunter2"), "{}{}", ran.out, ran.err);
     }
 }
+
+#[test]
+fn a_busy_node_gets_the_same_payment_again_after_the_time_that_it_names_p_8() {
+    let net = Net::new();
+    for flags in ["", "--wait 0"] {
+        let tries = Arc::new(std::sync::Mutex::new(Vec::new()));
+        let noted = Arc::clone(&tries);
+        let busy = liar(&net, move |request, honest| {
+            let mut noted = noted.lock().unwrap();
+            noted.extend(is_sending(request).then(|| (std::time::Instant::now(), request["params"][0].clone())));
+            if !is_sending(request) || noted.len() > 1 {
+                return honest();
+            }
+            json!({"error": {"code": -1, "message": "busy", "data": {"reason": "busy", "retry_after": 1}}})
+        });
+        net.cli(&format!("{} --rpc {busy} send {} 1 {flags}", by(ANN), net.address(SHOP))).ok();
+        let tries = tries.lock().unwrap();
+        assert!(tries[0].1 == tries[1].1 && (tries[1].0 - tries[0].0).as_secs() >= 1, "{tries:?}");
+    }
+}

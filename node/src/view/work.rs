@@ -1,0 +1,42 @@
+//! Counts of the work that payments cause. Unlike times, they hardly depend on the machine.
+
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::registry::{Registry, Unit};
+
+/// The work since the start.
+#[derive(Debug)]
+pub(crate) struct Work {
+    pub(crate) signature_checks: Counter,
+    pub(crate) admissions: Counter,
+    pub(crate) busy_refusals: Counter,
+    pub(crate) turns: Histogram,
+    pub(crate) turns_cpu: Histogram,
+}
+
+impl Default for Work {
+    fn default() -> Self {
+        let seconds = || Histogram::new(exponential_buckets(0.001, 2.0, 12));
+        Self {
+            signature_checks: Counter::default(),
+            admissions: Counter::default(),
+            busy_refusals: Counter::default(),
+            turns: seconds(),
+            turns_cpu: seconds(),
+        }
+    }
+}
+
+impl Work {
+    pub(crate) fn register(&self, registry: &mut Registry) {
+        let about = "Signatures of incoming messages that were checked, without those in the cache";
+        registry.register("signature_checks", about, self.signature_checks.clone());
+        let about = "Payments from callers and peers that were offered to the pool, including copies";
+        registry.register("admission_attempts", about, self.admissions.clone());
+        registry.register("busy_refusals", "Payments of callers that were refused as busy", self.busy_refusals.clone());
+        let about = "Duration of the turns of the consensus thread, including its waits for the disk";
+        registry.register_with_unit("driver_turn", about, Unit::Seconds, self.turns.clone());
+        let about = "CPU time of the turns of the consensus thread, except on Windows";
+        registry.register_with_unit("driver_turn_cpu", about, Unit::Seconds, self.turns_cpu.clone());
+    }
+}
