@@ -6,7 +6,7 @@
 //! - Amounts and weights are in units, and times count from 1970 UTC.
 //! - An `Option` is `null` in JSON, or absent with `skip_serializing_if`. A nested `Option` can be either.
 //! - Answers of released nodes parse too: a field that they lack has a default, or is `None`.
-//! - Later versions add fields. Programs read these types and do not construct them, and their
+//! - Later versions add fields to answers. Programs read these types and do not construct them, and their
 //!   patterns end in `..`.
 
 /// Defines result structs. `#[non_exhaustive]` would keep the node from constructing them, so a

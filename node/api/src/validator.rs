@@ -82,6 +82,14 @@ results! {
         pub announced_ms: Option<u64>,
         /// Whether it is this node, or connected to it.
         pub connected: bool,
+    }
+
+    /// A current or upcoming validator.
+    #[schemars(rename = "Masternode")]
+    pub struct ListedMasternode {
+        /// Its place in the set, and its node.
+        #[serde(flatten)]
+        pub masternode: Masternode,
         /// Whether it is a current validator whose votes have stopped arriving.
         #[schemars(with = "bool")]
         pub silent: Option<bool>,

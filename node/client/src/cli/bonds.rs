@@ -17,7 +17,7 @@ use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
-use timecoin_api::{Masternode, NetworkInfo};
+use timecoin_api::{ListedMasternode, NetworkInfo};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
@@ -49,13 +49,13 @@ struct Listed {
 
 impl Listed {
     async fn all(chain: &Chain) -> Result<Vec<Self>, Error> {
-        let list: Vec<Masternode> = chain.client().ask("masternodelist", json!([])).await?;
+        let list: Vec<ListedMasternode> = chain.client().ask("masternodelist", json!([])).await?;
         // Only a validator connects to all others. The public endpoint names no peer ids.
         let own = chain.client().ask::<NetworkInfo>("getnetworkinfo", json!([])).await.ok().map(|info| info.peer_id);
-        let sees_all = own.is_some() && list.iter().any(|entry| entry.index.is_some() && entry.peer_id == own);
-        let listed = |entry: Masternode| Self {
-            withdrawing: Amount(entry.withdrawing.unwrap_or_default().0),
-            is_absent: entry.silent == Some(true)
+        let sees_all = own.is_some() && list.iter().map(|it| &it.masternode).any(|entry| entry.index.is_some() && entry.peer_id == own);
+        let listed = |ListedMasternode { masternode: entry, silent, withdrawing, .. }| Self {
+            withdrawing: Amount(withdrawing.unwrap_or_default().0),
+            is_absent: silent == Some(true)
                 || match (&entry.participation, entry.connected) {
                     (Some(seen), true) => {
                         seen.blocks > 0 && seen.signed == 0 && entry.vote.as_deref() == Some("fading")

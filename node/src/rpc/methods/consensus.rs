@@ -15,7 +15,7 @@ use crate::sync::{SyncState, lost_blocks};
 use crate::view::MasternodeEntry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
-use timecoin_api::{self as api, ConsensusInfo, Masternode, MasternodeStatus, Offender};
+use timecoin_api::{self as api, ConsensusInfo, ListedMasternode, Masternode, MasternodeStatus, Offender};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::engine::{Participation, Signing};
@@ -98,7 +98,7 @@ impl Changes {
     }
 }
 
-fn masternode_list(context: &Context, _: &Args) -> Result<Vec<Masternode>, RpcError> {
+fn masternode_list(context: &Context, _: &Args) -> Result<Vec<ListedMasternode>, RpcError> {
     let state = context.view.state.load_full();
     let all = Standings::of(&state, &context.view.genesis.params);
     let changes = Changes::of(context, &state);
@@ -111,7 +111,7 @@ fn masternode(
     all: &Standings<'_>,
     changes: &Changes,
     member: &Validator,
-) -> Masternode {
+) -> ListedMasternode {
     let view = &context.view;
     let key = member.key;
     let standing = all.standing(&key);
@@ -123,7 +123,7 @@ fn masternode(
     let connected = view.validator == Some(key) || announced.as_ref().is_some_and(is_connected);
     let is_late = view.last_votes.is_below(&key, Height(state.height.0.saturating_sub(1)));
     let shown = announced.as_ref().filter(|_| !context.is_public());
-    Masternode {
+    let masternode = Masternode {
         validator: validator(context, member),
         index: state.validators.index_of(&key),
         tier: tier(member, all),
@@ -141,6 +141,10 @@ fn masternode(
         addresses: shown.iter().flat_map(|entry| &entry.addresses).map(ToString::to_string).collect(),
         announced_ms: announced.as_ref().map(|entry| entry.announced_ms),
         connected,
+        _more: (),
+    };
+    ListedMasternode {
+        masternode,
         silent: Some(is_late && (!connected || changes.missing.contains(&key))),
         withdrawing: Some(changes.withdrawing.get(&key).copied().unwrap_or_default()),
         _more: (),

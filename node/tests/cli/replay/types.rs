@@ -36,7 +36,7 @@ fn parse_as_typed(name: &str, result: &Value) -> serde_json::Result<()> {
         "gettxoutsetinfo" => parse::<api::OutputSet>,
         "getvalidators" => parse::<api::Validators>,
         "listunspent" => parse::<Vec<api::Unspent>>,
-        "masternodelist" => parse::<Vec<api::Masternode>>,
+        "masternodelist" => parse::<Vec<api::ListedMasternode>>,
         "masternodestatus" => parse::<api::MasternodeStatus>,
         "sendrawtransactions" => parse::<Vec<api::Submission>>,
         "testmempoolaccept" => parse::<Vec<api::Verdict>>,
