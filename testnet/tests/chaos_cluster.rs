@@ -15,6 +15,8 @@ fn cluster(directory: &std::path::Path) -> ClusterOptions {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_lost_when_nodes_are_killed_paused_and_cut_off_under_load() {
+    // Beside a simulation, restarts take so long that the run ends within the first epoch.
+    let _turn = timecoin_harness::heavy();
     let directory = tempfile::tempdir().unwrap();
     let cluster = cluster(directory.path());
     let settle = Duration::from_secs(120);

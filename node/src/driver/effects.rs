@@ -42,6 +42,11 @@ impl Callers {
         Waiting::Local(number).tag()
     }
 
+    /// Registers a caller whose answer follows at once.
+    pub(super) fn insert(&mut self, number: u64, admission: Admission) {
+        self.waiting.insert(number, admission);
+    }
+
     fn answer(&mut self, tag: ReplyTag, result: Result<Admitted, Refusal>) {
         if let Waiting::Local(number) = Waiting::of(tag)
             && let Some(admission) = self.waiting.remove(&number)
@@ -97,6 +102,20 @@ impl EffectHandler {
         for_readers.into_iter().for_each(|effect| _ = self.carry_out(effect));
         self.readers.catch_up(now);
         failed
+    }
+
+    /// Performs the effects that precede their turn's sync (D-1). The pool does not show the turn
+    /// yet, so nothing is rebroadcast.
+    pub(super) fn perform_early(&mut self, now: Time, effects: Vec<Effect>) {
+        for effect in effects {
+            match effect {
+                Effect::PublishTransactions(transactions) => self.publish(now, transactions),
+                effect => _ = self.carry_out(effect),
+            }
+        }
+        for message in self.outbox.due(now) {
+            self.send(Command::Publish(Topic::Transactions, message));
+        }
     }
 
     /// Returns the time at which gossip or statuses are next due.

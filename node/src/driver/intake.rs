@@ -99,11 +99,12 @@ impl Intake {
         }
     }
 
-    /// Queues a message for verification. The driver checks small ones in one batch per turn, which
+    /// Queues a message for verification. Small ones are checked in one batch per turn, which
     /// costs less than waking verifiers. Large ones and any excess go to the verifiers.
     fn verify(&self, job: Job) -> Result<(), Box<Job>> {
         let (lane, bytes) = (job.lane(), job.bytes());
-        if bytes > LONE_BYTES_MAX {
+        let is_of_payments = matches!(job, Job::Votes { .. } | Job::Gossip { topic: Topic::Transactions, .. });
+        if bytes > if is_of_payments { DRIVER_VERIFY_BYTES_MAX } else { LONE_BYTES_MAX } {
             return self.jobs.try_push(lane, job, bytes).map_err(Box::new);
         }
         // Messages that peers wait to have relayed must not wait for a turn (N-36).

@@ -40,9 +40,8 @@ pub(super) fn restore(view: &View, consensus: &mut Consensus) -> Result<(), Turn
 }
 
 /// Saves the payments for the next run. A failure is logged, and does not spoil the stop.
-pub(super) fn save(view: &View, consensus: &Consensus) {
-    let payments = consensus.engine().local_payments();
-    if let Some(Err(error)) = view.chain.dir().map(|dir| write(dir, &payments)) {
+pub(super) fn save(view: &View, payments: &[Arc<Transaction>]) {
+    if let Some(Err(error)) = view.chain.dir().map(|dir| write(dir, payments)) {
         tracing::warn!(file = FILE, %error, "cannot save the unfinished payments; their wallets can send them again");
     }
 }

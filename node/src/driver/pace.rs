@@ -2,16 +2,18 @@
 //!
 //! Only admitted payments count as load, so junk cannot make a quiet node pause.
 
-use crate::bounds::{TURN_INTERVAL_US_MAX, TURN_INTERVAL_US_PER_PAYMENT, TURN_LOAD_FREE, TURN_LOAD_WINDOW_MS};
+use crate::bounds::{
+    TURN_INTERVAL_US_MAX, TURN_INTERVAL_US_MIN, TURN_INTERVAL_US_PER_PAYMENT, TURN_LOAD_FREE, TURN_LOAD_WINDOW_MS,
+};
+use std::time::Duration;
 use timecoin_protocol::engine::Time;
 
-/// The recent load, and the time at which it allows the next turn.
+/// The recent load, in admitted payments.
 #[derive(Debug, Default)]
 pub(super) struct Pace {
     window: u64,
     /// Payments admitted in the current window and in the one before.
     admitted: (u64, u64),
-    next_turn: Time,
 }
 
 impl Pace {
@@ -24,12 +26,12 @@ impl Pace {
             _ => (0, 0),
         };
         (self.window, self.admitted) = (window, (current + payments as u64, previous));
-        let interval_us = previous.saturating_sub(TURN_LOAD_FREE) * TURN_INTERVAL_US_PER_PAYMENT;
-        self.next_turn = Time(now.0.saturating_add(interval_us.min(TURN_INTERVAL_US_MAX)));
     }
 
-    pub const fn next_turn(&self) -> Time {
-        self.next_turn
+    /// Returns the interval between turns, or `None` if each input starts one at once.
+    pub fn interval(&self) -> Option<Duration> {
+        let micros = self.admitted.1.saturating_sub(TURN_LOAD_FREE) * TURN_INTERVAL_US_PER_PAYMENT;
+        (micros >= TURN_INTERVAL_US_MIN).then(|| Duration::from_micros(micros.min(TURN_INTERVAL_US_MAX)))
     }
 }
 
@@ -41,7 +43,7 @@ mod tests {
         let (mut pace, now) = (Pace::default(), Time(0).plus_ms(windows_later * TURN_LOAD_WINDOW_MS));
         (0..payments).for_each(|_| pace.note(Time(0), 1));
         pace.note(now, 0);
-        pace.next_turn().0 - now.0
+        pace.interval().unwrap_or_default().as_micros() as u64
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! Updates the view's pool, outcomes, gauges and events, in order and only after the changes are
-//! durable. It keeps its own record of what the driver needs again, so the data flows one way.
+//! durable. It keeps its own record of what the publisher needs again, so the data flows one way.
 
 use super::consensus::Consensus;
 use super::settled::{Report, Settled};
-use crate::bounds::{GAUGES_INTERVAL_MS, OUTCOMES_MAX};
+use super::summary::Summary;
+use crate::bounds::OUTCOMES_MAX;
 use crate::signing::Outlook;
 use crate::sync::{Lag, Level};
 use crate::view::{Arrival, News, Outcome, PoolEntry, View};
@@ -40,7 +41,6 @@ pub struct Readers {
     /// The transaction finalized by the last event.
     just_final: Option<(Txid, Outcome)>,
     settled: Settled,
-    gauges_at: Time,
     /// The validators that decided the last reported block.
     signers: Arc<ValidatorSet>,
     /// The date minus the time of the engine, in milliseconds.
@@ -61,14 +61,8 @@ impl Readers {
             finished: VecDeque::new(),
             just_final: None,
             settled: Settled::default(),
-            gauges_at: Time(0),
             date_offset_ms: 0,
         }
-    }
-
-    /// Returns the published chain state.
-    pub(super) fn state(&self) -> &ChainState {
-        &self.state
     }
 
     /// Returns a transaction of the published pool, and its status.
@@ -81,36 +75,33 @@ impl Readers {
         self.lag
     }
 
-    /// Publishes the height of the peers, and whether this node is in sync with them.
-    pub(super) fn publish_level(&mut self, level: &Level, date_ms: u64) {
-        self.lag = level.publish(&self.view, &self.state, date_ms);
-    }
-
     /// Publishes the consensus state. Called before the turn's events, so that a block is readable
     /// by the time it is announced.
     pub fn refresh(&mut self, now: Time, consensus: &Consensus, level: &Level) {
-        let state = consensus.engine().chain_state();
+        self.show(&Summary::of(now, consensus.engine(), Arc::new(level.clone())));
+    }
+
+    /// Like [`refresh`](Self::refresh), for an engine on another thread.
+    pub(super) fn show(&mut self, summary: &Summary) {
+        let Summary { state, level, gauges, .. } = summary;
         let moved = self.state.hash != state.hash;
         if self.state.rules != state.rules {
             tracing::info!(rule_set = %state.rules, height = %state.height, "the network changed its rules");
         }
-        let before = moved.then(|| std::mem::replace(&mut self.state, Arc::new(state.clone())));
+        let before = moved.then(|| std::mem::replace(&mut self.state, Arc::clone(state)));
         if moved {
             self.view.arrival.store(Arc::new(self.arrival(state, level)));
             self.view.last_votes.follow(state);
             self.view.state.store(Arc::clone(&self.state));
-            self.view.participation.store(Arc::new(consensus.engine().participation()));
+            self.view.participation.store(Arc::clone(&summary.participation));
             self.view.accused.retain(|validator, _| state.is_accusable(validator));
             self.view.heard.retain(|validator, _| state.is_validator(validator));
         }
-        self.view.awaited_tip.store(consensus.engine().awaited_tip().unwrap_or_default().0, Ordering::Relaxed);
-        if moved || now >= self.gauges_at {
-            self.gauges_at = now.plus_ms(GAUGES_INTERVAL_MS);
-            self.view.gauges.store(Arc::new(consensus.engine().gauges()));
-            self.publish_level(level, self.date(now).millis());
-        }
+        self.view.awaited_tip.store(summary.awaited_tip.unwrap_or_default().0, Ordering::Relaxed);
+        self.view.gauges.store(Arc::new(*gauges));
+        self.lag = level.publish(&self.view, state, self.date(summary.at).millis());
         if let Some(before) = before {
-            self.view.note_attendance(&before, state, self.lag.is_synced, consensus.engine().signing());
+            self.view.note_attendance(&before, state, self.lag.is_synced, gauges.signing);
         }
     }
 
@@ -192,7 +183,7 @@ impl Readers {
     }
 
     /// Reports a change of the signing state to the operator.
-    fn signing(&mut self, signing: &Signing) {
+    fn signing(&self, signing: &Signing) {
         match (Outlook { signing: *signing, ..self.view.outlook() }.reason(), signing) {
             (Some(reason), Signing::Disabled(_)) => {
                 tracing::warn!(reason, "signing disabled")
@@ -200,7 +191,6 @@ impl Readers {
             (Some(reason), _) => tracing::info!(reason, "signing not enabled yet"),
             (None, _) => tracing::info!("signing enabled"),
         }
-        self.gauges_at = Time(0);
     }
 
     fn admitted(&mut self, transaction: Arc<Transaction>, admitted: Admitted, at: Time) {

@@ -3,14 +3,12 @@
 //! They only serve as evidence (`SPEC.md` X-3) and for recovery (D-18), so they can wait for a
 //! common signature check instead of causing a turn each.
 
-use super::readers::Readers;
 use crate::bounds::{SURPLUS_VOTES_MAX, SURPLUS_VOTES_MS_MAX};
 use crate::network::lone_batch;
+use crate::store::LedgerStore;
 use crate::verify::Job;
 use crate::view::View;
-use timecoin_protocol::engine::{Status, Time};
-use timecoin_protocol::finality::Phase;
-use timecoin_protocol::hash::Txid;
+use timecoin_protocol::engine::{Engine, Time};
 
 /// Messages that were set aside.
 #[derive(Debug)]
@@ -43,34 +41,18 @@ impl<T> Surplus<T> {
 
 /// Returns whether a message holds only votes whose quorums this node has seen. Votes of our own
 /// key (D-17) and votes that a peer wants relayed (N-36) never wait.
-pub(super) fn is_surplus(job: &Job, readers: &Readers, view: &View) -> bool {
+pub(super) fn is_surplus(job: &Job, engine: &Engine<LedgerStore>, view: &View) -> bool {
     let Job::Votes { bytes, .. } = job else { return false };
     let Some(batch) = lone_batch(bytes) else { return false };
-    let is_late =
-        |(phase, txid): &(Phase, Txid)| readers.pooled(txid).is_some_and(|(_, status)| has_quorum(status, *phase));
-    batch.votes.iter().all(is_late)
-        && batch.epoch == readers.state().epoch
+    batch.votes.iter().all(|(phase, txid)| engine.has_quorum(txid, *phase))
+        && batch.epoch == engine.chain_state().epoch
         && view.validator != Some(batch.voter)
         && !view.relay_needs.has_takers()
-}
-
-const fn has_quorum(status: &Status, phase: Phase) -> bool {
-    matches!((status, phase), (Status::Final(_), _) | (Status::Prepared, Phase::Prepare))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use timecoin_protocol::engine::Path;
-
-    #[test]
-    fn votes_that_could_complete_a_quorum_never_wait() {
-        let waits = |status| [Phase::Prepare, Phase::Commit].map(|phase| has_quorum(&status, phase));
-        assert_eq!(waits(Status::Pending), [false, false]);
-        assert_eq!(waits(Status::Contested(Txid([1; 32]))), [false, false]);
-        assert_eq!(waits(Status::Prepared), [true, false]);
-        assert_eq!(waits(Status::Final(Path::Votes)), [true, true]);
-    }
 
     #[test]
     fn all_messages_come_back_in_time_or_when_there_are_enough() {

@@ -50,6 +50,7 @@ pub use ledger::LedgerStore;
 pub use ledger::base::StoredEpoch;
 pub use ledger::tables::Rank;
 pub(crate) use ledger::totals::Total;
+pub(crate) use ledger::{Changes, FrozenLedger, LedgerPublisher};
 pub(crate) use open::suspect_ledger;
 pub use open::{Disks, Opened, Store};
 pub use reader::{ChainReader, StoredTransaction};

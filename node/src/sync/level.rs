@@ -13,7 +13,7 @@ use timecoin_protocol::validator::Height;
 const SOURCE_PATIENCE: Duration = Duration::from_secs(5);
 
 /// The peers that answered a request for blocks with none.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Lacking {
     /// This node's height at the time of their answers.
     own: Height,
@@ -31,7 +31,7 @@ pub(crate) struct Lag {
 
 /// The latest height claimed by each connected peer. Claims are unsigned, so they affect only a
 /// status flag and this node's requests.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Level {
     tips: BTreeMap<PeerTag, Height>,
     /// Last time at which the peers had no block that this node lacked.

@@ -182,6 +182,10 @@ impl Judge<'_> {
 
     /// Verifies all messages in one batch (K-3). Delivers the valid ones and refuses the others.
     fn judge(&self, messages: Vec<(Origin, Message)>) {
+        if messages.is_empty() {
+            return;
+        }
+        self.outputs.view.work.signature_batches.inc();
         let (origins, groups): (Vec<_>, Vec<_>) =
             messages.into_iter().map(|(origin, message)| (origin, vec![message])).unzip();
         let judged = verify_all(groups, &self.outputs.view.genesis_hash, self, &mut rand::rng());

@@ -8,6 +8,7 @@ use prometheus_client::registry::{Registry, Unit};
 #[derive(Debug)]
 pub(crate) struct Work {
     pub(crate) signature_checks: Counter,
+    pub(crate) signature_batches: Counter,
     pub(crate) admissions: Counter,
     pub(crate) busy_refusals: Counter,
     pub(crate) turns: Histogram,
@@ -19,6 +20,7 @@ impl Default for Work {
         let seconds = || Histogram::new(exponential_buckets(0.001, 2.0, 12));
         Self {
             signature_checks: Counter::default(),
+            signature_batches: Counter::default(),
             admissions: Counter::default(),
             busy_refusals: Counter::default(),
             turns: seconds(),
@@ -31,10 +33,12 @@ impl Work {
     pub(crate) fn register(&self, registry: &mut Registry) {
         let about = "Signatures of incoming messages that were checked, without those in the cache";
         registry.register("signature_checks", about, self.signature_checks.clone());
+        let about = "Batches in which the signatures of incoming messages were checked";
+        registry.register("signature_batches", about, self.signature_batches.clone());
         let about = "Payments from callers and peers that were offered to the pool, including copies";
         registry.register("admission_attempts", about, self.admissions.clone());
         registry.register("busy_refusals", "Payments of callers that were refused as busy", self.busy_refusals.clone());
-        let about = "Duration of the turns of the consensus thread, including its waits for the disk";
+        let about = "Duration of the turns of the consensus thread, including its waits for a full queue of the writer";
         registry.register_with_unit("driver_turn", about, Unit::Seconds, self.turns.clone());
         let about = "CPU time of the turns of the consensus thread, except on Windows";
         registry.register_with_unit("driver_turn_cpu", about, Unit::Seconds, self.turns_cpu.clone());

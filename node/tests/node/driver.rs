@@ -1,4 +1,4 @@
-//! Tests the driver with a real engine and storage on a failing disk. Nothing is sent before it is
+//! Tests the driver with a real engine and storage on a failing disk. No vote is sent before it is
 //! durable, and readers see events in order.
 
 use crate::store::support::disk::Disk;
@@ -10,10 +10,10 @@ use timecoin_harness::{block_on, soon, until};
 use timecoin_node::clock::Clock;
 use timecoin_node::driver::consensus::{Consensus, TurnError};
 use timecoin_node::driver::effects::{Callers, EffectHandler};
-use timecoin_node::driver::tags::PeerTags;
+use timecoin_node::driver::tags::{PeerTags, Waiting};
 use timecoin_node::driver::{self, Driver, DriverError, Outbox, Readers, Rebroadcast};
 use timecoin_node::masternodes::Directory;
-use timecoin_node::network::Command;
+use timecoin_node::network::{Command, InboundId};
 use timecoin_node::store::{Disks, Opened, Store};
 use timecoin_node::verify::cache::CheckedSignatures;
 use timecoin_node::verify::lanes::{Lane, Lanes};
@@ -21,14 +21,16 @@ use timecoin_node::verify::seen::SeenVotes;
 use timecoin_node::verify::{DriverInput, VerifierOutputs};
 use timecoin_node::view::{News, Question, SubmitError, View};
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
-use timecoin_protocol::engine::{Admitted, Config, Engine, Event, Path, RejectReason, Status, Time, Tuning};
+use timecoin_protocol::engine::{
+    Admitted, Config, Engine, Event, Input, Path, PeerTag, RejectReason, Status, Time, Tuning,
+};
 use timecoin_protocol::finality::Certificate;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::{SecretKey, Verified};
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::Height;
-use timecoin_protocol::wire::Topic;
+use timecoin_protocol::wire::{Request, Topic};
 use timecoin_testkit::{bond, coin, devnet, genesis_output, spend};
 use tokio::sync::{broadcast, mpsc, oneshot};
 
@@ -168,7 +170,7 @@ fn a_payment_leaves_as_body_first_and_then_votes_and_has_a_certificate_once_it_i
 }
 
 #[test]
-fn d_1_a_turn_whose_commit_fails_lets_nothing_out_and_ends_the_driver() {
+fn d_1_a_turn_whose_commit_fails_lets_only_the_body_out_and_ends_the_driver() {
     let mut solo = Solo::new(NO_BLOCKS_MS);
     let (_, (admitted, certificate)) = solo.submit();
     solo.journal.fail_after(0);
@@ -177,8 +179,36 @@ fn d_1_a_turn_whose_commit_fails_lets_nothing_out_and_ends_the_driver() {
     assert!(error.to_string().contains("journal.log"), "{error}");
     assert!(answer(admitted).is_none(), "nobody is told that it was admitted");
     assert!(answer(certificate).is_none(), "nobody gets a vote that is not durable");
-    assert_eq!(published(solo.commands), []);
+    assert_eq!(published(solo.commands), [Topic::Transactions]);
     assert!(solo.view.pool.is_empty());
+}
+
+#[test]
+fn d_1_a_hung_sync_holds_back_votes_and_answers_but_neither_the_body_nor_later_turns() {
+    let mut solo = Solo::new(NO_BLOCKS_MS);
+    let (gate, syncs) = (solo.journal.gate(), solo.journal.syncs());
+    let hung = gate.lock().unwrap();
+    let (txid, (mut admitted, mut certificate)) = solo.submit();
+    let running = solo.run();
+    until("the sync", || solo.journal.syncs() > syncs);
+    // The driver takes each request only when idle, so the first ones have had their whole turns.
+    for number in 0..3 {
+        let tag = Waiting::Peer(InboundId(number)).tag();
+        let asked = || DriverInput::Input(Input::Asked(PeerTag(1), tag, Request::Certificates(vec![txid])));
+        until("an idle driver", || solo.queue.hand_over(Lane::Urgent, asked(), 0).is_ok());
+    }
+    let sent: Vec<Command> = std::iter::from_fn(|| solo.commands.try_recv().ok()).collect();
+    assert!(matches!(sent[..], [Command::Publish(Topic::Transactions, _)]), "{sent:?}");
+    assert!(admitted.try_recv().is_err() && certificate.try_recv().is_err());
+    assert!(solo.view.outcome(&txid).is_none());
+
+    drop(hung);
+    assert!(answer(certificate).unwrap().is_some());
+    let mut next = || block_on(soon("command", solo.commands.recv())).unwrap();
+    assert!(matches!(next(), Command::Publish(Topic::Votes, _)));
+    assert!((0..3).all(|number| matches!(next(), Command::Respond(id, _) if id == InboundId(number))));
+    solo.queue.close();
+    ended(running).unwrap();
 }
 
 #[test]

@@ -27,9 +27,6 @@ impl<L: Ledger> Engine<L> {
     /// Runs the current height's timers: proposal re-evaluation, the start of the height, and
     /// timeouts.
     pub(super) fn run_due(&mut self, now: Time, turn: &mut Turn) {
-        if self.blocks.resume_if_due(now) {
-            self.run(now, turn);
-        }
         if self.blocks.rejudge_if_due(now) {
             self.run(now, turn);
         }

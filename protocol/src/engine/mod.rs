@@ -36,6 +36,8 @@ mod turn;
 
 pub use api::*;
 pub use blocks::Participation;
+#[doc(hidden)]
+pub use blocks::{BlockJob, Executed};
 pub use config::{Config, Gauges, Tuning};
 pub use forks::Fork;
 pub use kept::Kept;
@@ -45,7 +47,7 @@ pub use turn::{Journal, Ledger, Record, Turn};
 
 use crate::block::Commit;
 use crate::codec::{Encode, encoded_len};
-use crate::finality::Certificate;
+use crate::finality::{Certificate, Phase};
 use crate::hash::Txid;
 use crate::keys::PublicKey;
 use crate::ledger::{ChainState, Unavailable};
@@ -57,7 +59,7 @@ use alloc::vec::Vec;
 use blocks::Blocks;
 use context::{Chain, StepContext};
 use detector::Detector;
-use payments::Payments;
+use payments::{Payments, Stage};
 use peers::Peers;
 use signer::Signer;
 
@@ -279,6 +281,14 @@ impl<L: Ledger> Engine<L> {
     #[must_use]
     pub fn certificate(&self, txid: &Txid) -> Option<Certificate> {
         self.payments.certificate(txid)
+    }
+
+    /// Returns whether a payment needs no more votes of a phase.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_quorum(&self, txid: &Txid, phase: Phase) -> bool {
+        let needed = if phase == Phase::Prepare { Stage::Prepared } else { Stage::Final };
+        self.payments.pool().get(txid).is_some_and(|entry| entry.stage >= needed)
     }
 
     /// Returns the votes counted for a transaction in this epoch. Empty once it is in a block.

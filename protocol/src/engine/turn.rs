@@ -1,7 +1,7 @@
 //! The result of a step: records to persist, and effects that stay sealed until then
 //! (`SPEC.md` D-1, D-12).
 
-use super::api::Effect;
+use super::api::{Effect, Event, Path, RejectReason, Status};
 use super::signer::Suspension;
 use crate::block::{BlockVote, CommittedBlock, Evidence, Proposal};
 use crate::codec::{Decode, Encode};
@@ -10,8 +10,10 @@ use crate::hash::{BlockHash, Txid};
 use crate::ledger::{BlockDelta, Unavailable, UtxoSet};
 use crate::transaction::{OutPoint, Transaction};
 use crate::validator::{Epoch, Height, Round};
+use crate::wire::Vote;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use hashbrown::HashSet;
 
 /// A record that must be durable before the effects of its turn are released (D-1). After a
 /// restart, [`Engine::restore`](super::Engine::restore) replays the records in order.
@@ -120,7 +122,64 @@ impl Turn {
         self.records.is_empty()
     }
 
-    /// Persists the records, then releases the effects (D-1). This is the only way to obtain them.
+    /// Returns whether the turn has neither records nor effects.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.records.is_empty() && self.effects.is_empty()
+    }
+
+    /// Returns the number of payments that entered the pool.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn admissions(&self) -> usize {
+        self.effects.iter().filter(|effect| matches!(effect, Effect::Event(Event::Admitted { .. }))).count()
+    }
+
+    /// Appends the next turn, so that both share a commit (D-2).
+    #[doc(hidden)]
+    pub fn append(&mut self, next: Self) {
+        self.records.extend(next.records);
+        self.effects.extend(next.effects);
+        self.has_failed |= next.has_failed;
+    }
+
+    /// Takes the effects that need not wait for this turn's records (D-1). All earlier turns must
+    /// be committed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn take_independent(&mut self) -> Vec<Effect> {
+        if self.has_failed || self.is_volatile() {
+            return Vec::new();
+        }
+        let mut finals: HashSet<Txid> = self.effects.iter().filter_map(finalized_by_votes).collect();
+        for effect in self.effects.iter().filter(|effect| finalized_by_votes(effect).is_none()) {
+            match effect {
+                Effect::Event(Event::Fork(_) | Event::Epoch { .. }) => return Vec::new(),
+                // The certificate may contain our own vote.
+                Effect::PublishVote(Vote::Finality(batch)) => {
+                    batch.votes.iter().for_each(|(_, txid)| _ = finals.remove(txid));
+                }
+                // The events of one payment stay together and in order.
+                Effect::Event(Event::Admitted { admitted, .. }) => _ = finals.remove(&admitted.txid),
+                Effect::Event(Event::Status { txid, status, .. }) => {
+                    finals.remove(txid);
+                    if let Status::Rejected(RejectReason::Conflict(other)) | Status::Contested(other) = status {
+                        finals.remove(other);
+                    }
+                }
+                _ => {}
+            }
+        }
+        let is_independent = |effect: &mut Effect| {
+            matches!(effect, Effect::PublishTransactions(_) | Effect::Verdict(..))
+                || finalized_by_votes(effect).is_some_and(|txid| finals.contains(&txid))
+        };
+        self.effects.extract_if(.., is_independent).collect()
+    }
+
+    /// Persists the records, then releases the effects (D-1). This is the only way to obtain a
+    /// message that the key has signed.
     ///
     /// # Errors
     /// Storage failed; the effects are gone, and the node must stop.
@@ -136,6 +195,14 @@ impl Turn {
     }
 }
 
+/// Returns the payment whose finality certificate an effect reports.
+const fn finalized_by_votes(effect: &Effect) -> Option<Txid> {
+    match effect {
+        Effect::Event(Event::Status { txid, status: Status::Final(Path::Votes), .. }) => Some(*txid),
+        _ => None,
+    }
+}
+
 /// A [`UtxoSet`] that applies decided blocks immediately, in memory.
 pub trait Ledger: UtxoSet {
     /// Applies the next block.
@@ -146,3 +213,6 @@ pub trait Ledger: UtxoSet {
     /// [`Unavailable`] if storage failed.
     fn committed_at(&self, txid: &Txid) -> Result<Option<Height>, Unavailable>;
 }
+
+#[cfg(test)]
+mod tests;

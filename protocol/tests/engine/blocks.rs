@@ -16,14 +16,14 @@ use timecoin_testkit::select;
 
 /// Returns a node at the start of height 1 that proposes neither in its first two rounds nor in
 /// round 0 of height 2.
-fn voter() -> Node {
+pub fn voter() -> Node {
     let turns = [(1, 0), (1, 1), (2, 0)].map(|(height, round)| turn_in(height, round));
     let mut node = node_that(|me| !turns.contains(&me));
     node.begin_height();
     node
 }
 
-fn prevotes(effects: &[Effect]) -> Vec<Option<timecoin_protocol::hash::BlockHash>> {
+pub fn prevotes(effects: &[Effect]) -> Vec<Option<timecoin_protocol::hash::BlockHash>> {
     block_votes_of(effects).iter().filter(|vote| vote.phase == BlockPhase::Prevote).map(|vote| vote.block).collect()
 }
 

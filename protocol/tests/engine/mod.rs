@@ -1,5 +1,6 @@
 //! Tests of the engine through its inputs and effects.
 
+mod block_jobs;
 mod blocks;
 mod catch_up;
 mod dates;

@@ -59,6 +59,7 @@ fn parse(text: &str) -> Samples {
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct Work {
     signature_checks: Option<f64>,
+    signatures_per_batch: Option<f64>,
     admissions: Option<f64>,
     syncs: Option<f64>,
     bytes_received: Option<f64>,
@@ -81,8 +82,10 @@ impl Work {
             let bytes = |kind: &str| mean.get(&format!("gossip_{kind}_bytes_total{{topic=\"{topic}\"}}"));
             Some(100.0 - 100.0 * bytes("new")? / bytes("received").filter(|all| **all > 0.0)?)
         };
+        let batches = each("signature_batches_total").filter(|batches| *batches > 0.0);
         Self {
             signature_checks: each("signature_checks_total"),
+            signatures_per_batch: each("signature_checks_total").zip(batches).map(|(checks, batches)| checks / batches),
             admissions: each("admission_attempts_total"),
             syncs: each("journal_sync_seconds_count"),
             bytes_received: each("received_bytes"),
@@ -109,6 +112,7 @@ impl fmt::Display for Work {
         let mut table = table(["work of a node", ""]);
         for (name, value, digits) in [
             ("signature checks per payment", self.signature_checks, 2),
+            ("signatures per batch", self.signatures_per_batch, 1),
             ("admissions per payment", self.admissions, 2),
             ("journal syncs per payment", self.syncs, 3),
             ("bytes received per payment", self.bytes_received, 0),

@@ -26,6 +26,8 @@ pub struct SetFigures {
     pub vanished: u64,
     /// Nodes that were switched on again.
     pub returned: u64,
+    /// Turns that were in flight behind another one when their node failed.
+    pub turns_lost: u64,
     /// Largest share of a set in force that had no node or had vanished, in parts per thousand.
     pub absent_permille: u64,
     /// Seeds in which liars came to hold a third of a set. Such a run ends when the set takes effect.
@@ -45,6 +47,7 @@ impl SetFigures {
         self.keys_changed += other.keys_changed;
         self.vanished += other.vanished;
         self.returned += other.returned;
+        self.turns_lost += other.turns_lost;
         self.absent_permille = self.absent_permille.max(other.absent_permille);
         self.lost_to_liars.extend(other.lost_to_liars);
         self.lost_to_liars.sort_unstable();
@@ -58,7 +61,7 @@ impl SetFigures {
         self.lost_to_liars.len() + self.without_quorum.len()
     }
 
-    fn rows(&self) -> [(&'static str, u64); 11] {
+    fn rows(&self) -> [(&'static str, u64); 12] {
         [
             ("epochs under rule set 3", self.epochs),
             ("steps of weight gained", self.steps_up),
@@ -68,6 +71,7 @@ impl SetFigures {
             ("keys that founders changed", self.keys_changed),
             ("nodes that vanished", self.vanished),
             ("nodes that returned", self.returned),
+            ("turns that nodes lost in flight", self.turns_lost),
             ("most absent weight, per thousand", self.absent_permille),
             ("runs ended: a third lies", self.lost_to_liars.len() as u64),
             ("runs halted: a third is faulty", self.without_quorum.len() as u64),

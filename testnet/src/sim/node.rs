@@ -4,6 +4,7 @@ use super::disk::{Backup, Disk};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use timecoin_node::driver::consensus::{Consensus, TurnError};
+use timecoin_node::driver::stages::{Decider, Execution, SEALED_TURNS_MAX, Sealed, Writer};
 use timecoin_node::store::{ChainReader, LedgerStore, Opened, Store, StoreError, create_history_on};
 use timecoin_protocol::block::{BlockPhase, CommittedBlock};
 use timecoin_protocol::bounds::REQUEST_BLOCKS_MAX;
@@ -81,7 +82,12 @@ impl History {
 /// A running process.
 #[derive(Debug)]
 struct Life {
-    consensus: Consensus,
+    decider: Decider,
+    /// The turns that wait for the writer.
+    sealed: VecDeque<Sealed>,
+    writer: Writer,
+    /// The blocks that wait for the executor.
+    executions: VecDeque<Execution>,
     reader: Arc<ChainReader>,
 }
 
@@ -100,8 +106,14 @@ pub(super) struct Node {
     pub inbox: VecDeque<Input>,
     /// Time of the next turn.
     pub turn_at: Option<Time>,
-    /// Time until which it is blocked on the disk.
+    /// End of its last turn.
     pub busy_until: Time,
+    /// Whether its writer waits for the disk.
+    pub is_writing: bool,
+    /// Whether the power fails when several turns wait for the writer.
+    pub fails_in_flight: bool,
+    /// Number of transactions from which the executor takes a block.
+    pub executor_transactions_min: usize,
     /// Number of effects that its next turn releases before it crashes.
     pub dies_after: Option<usize>,
     /// Whether its history was lost or rolled back, so that it may have forgotten votes.
@@ -153,6 +165,9 @@ impl Node {
             inbox: VecDeque::new(),
             turn_at: None,
             busy_until: Time(0),
+            is_writing: false,
+            fails_in_flight: false,
+            executor_transactions_min: usize::MAX,
             dies_after: None,
             is_set_back: false,
             has_lost_blocks: false,
@@ -188,7 +203,7 @@ impl Node {
     pub fn set_date_offset(&mut self, now: Time, offset_ms: i64) {
         self.date_offset_ms = offset_ms;
         if let Some(life) = &mut self.life {
-            life.consensus.set_date_offset(self.clock.shows(now), offset_ms);
+            life.decider.engine.set_date_offset(self.clock.shows(now), offset_ms);
         }
     }
 
@@ -200,7 +215,7 @@ impl Node {
     /// Passes on the rule sets that the validators list.
     pub fn set_ready(&mut self, ready: BTreeMap<PublicKey, RuleSet>) {
         if let Some(life) = &mut self.life {
-            life.consensus.set_ready(ready);
+            life.decider.engine.set_ready(ready);
         }
     }
 
@@ -214,7 +229,7 @@ impl Node {
 
     /// Returns the bytes and blocks added to the log since compaction.
     pub fn since_compaction(&self) -> (u64, u64) {
-        self.life.as_ref().map(|life| life.consensus.since_compaction()).unwrap_or_default()
+        self.life.as_ref().map(|life| life.decider.since_compaction()).unwrap_or_default()
     }
 
     /// Returns the number of cached blocks.
@@ -232,9 +247,10 @@ impl Node {
 
     /// Stops the process cleanly, as `timed` does.
     pub fn stop(&mut self) -> Result<(), StoreError> {
-        let Some(Life { consensus, reader }) = self.life.take() else { return Ok(()) };
-        let live = consensus.engine().awaited_tip().is_none().then(|| consensus.engine().live_records());
-        consensus.close()?;
+        let Some(Life { decider, sealed, mut writer, reader, .. }) = self.life.take() else { return Ok(()) };
+        let live = decider.engine.awaited_tip().is_none().then(|| decider.engine.live_records());
+        sealed.into_iter().try_for_each(|turn| writer.write(turn, drop).map(drop))?;
+        decider.close(writer)?;
         drop(reader);
         self.left = live;
         self.kill();
@@ -264,17 +280,50 @@ impl Node {
         self.tidied_at = state.height.0;
         consensus.set_date_offset(self.clock.shows(now), self.date_offset_ms);
         let effects = consensus.start(self.clock.shows(now))?;
-        self.life = Some(Life { consensus, reader });
+        let (mut decider, writer) = consensus.into_stages();
+        decider.engine.delegate_blocks(self.executor_transactions_min);
+        self.life = Some(Life { decider, sealed: VecDeque::new(), writer, executions: VecDeque::new(), reader });
         Ok((effects, history))
     }
 
-    /// Runs one turn, and returns the effects to release after the sync.
-    pub fn turn(&mut self, now: Time, inputs: Vec<Input>) -> Result<Vec<Effect>, TurnError> {
-        let now = self.clock.shows(now);
-        match &mut self.life {
-            Some(life) => life.consensus.turn(now, inputs),
-            None => Ok(Vec::new()),
+    /// Runs one turn and queues it for the writer. Returns whether it left a block to the executor.
+    pub fn turn(&mut self, now: Time, inputs: Vec<Input>) -> Result<bool, TurnError> {
+        let Some(life) = &mut self.life else { return Ok(false) };
+        let sealed = life.decider.turn(self.clock.shows(now), inputs)?;
+        if !sealed.is_empty() {
+            life.sealed.push_back(sealed);
         }
+        let Some(execution) = life.decider.take_execution() else { return Ok(false) };
+        life.executions.push_back(execution);
+        Ok(true)
+    }
+
+    /// Returns the number of turns that wait for the writer.
+    pub fn sealed_turns(&self) -> usize {
+        self.life.as_ref().map_or(0, |life| life.sealed.len())
+    }
+
+    /// Returns whether the next turn must wait for the writer.
+    pub fn is_blocked(&self) -> bool {
+        self.sealed_turns() >= SEALED_TURNS_MAX
+    }
+
+    /// Writes the next group of turns, and returns the effects to release after the sync.
+    pub fn write(&mut self, early: &mut Vec<Effect>) -> Result<Vec<Effect>, StoreError> {
+        let Some(life) = &mut self.life else { return Ok(Vec::new()) };
+        let Some(first) = life.sealed.pop_front() else { return Ok(Vec::new()) };
+        let group = first.grouped(std::iter::from_fn(|| life.sealed.pop_front()));
+        Ok(life.writer.write(group, |effects| *early = effects)?.0)
+    }
+
+    /// Executes the oldest waiting block. The next turn begins with its result.
+    pub fn execute(&mut self) -> Result<(), TurnError> {
+        if let Some(life) = &mut self.life
+            && let Some(execution) = life.executions.pop_front()
+        {
+            self.inbox.push_front(life.decider.finish(execution.run())?);
+        }
+        Ok(())
     }
 
     /// Alternates between compaction and a checkpoint every `blocks` blocks.
@@ -286,10 +335,10 @@ impl Node {
         }
         (self.tidied_at, self.tidied) = (height, self.tidied + 1);
         if self.tidied % 2 == 1 {
-            life.consensus.compact()?;
+            life.sealed.push_back(life.decider.compaction());
             return Ok(Tidied::Log);
         }
-        life.consensus.checkpoint()?;
+        life.decider.engine.ledger().checkpoint()?;
         Ok(Tidied::Ledger)
     }
 
@@ -300,7 +349,7 @@ impl Node {
 
     /// Returns the engine, or `None` if the node is down.
     pub fn engine(&self) -> Option<&Engine<LedgerStore>> {
-        Some(self.life.as_ref()?.consensus.engine())
+        Some(&self.life.as_ref()?.decider.engine)
     }
 
     /// Returns whether the node is running and may sign.
@@ -308,8 +357,9 @@ impl Node {
         self.engine().is_some_and(|engine| engine.signing() == Signing::Enabled)
     }
 
+    /// Returns the height of its last durable block.
     pub fn height(&self) -> Height {
-        self.engine().map_or(Height(0), |engine| engine.chain_state().height)
+        self.life.as_ref().map_or(Height(0), |life| life.reader.tip())
     }
 
     /// Returns a stored block.

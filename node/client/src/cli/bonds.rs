@@ -52,7 +52,8 @@ impl Listed {
         let list: Vec<ListedMasternode> = chain.client().ask("masternodelist", json!([])).await?;
         // Only a validator connects to all others. The public endpoint names no peer ids.
         let own = chain.client().ask::<NetworkInfo>("getnetworkinfo", json!([])).await.ok().map(|info| info.peer_id);
-        let sees_all = own.is_some() && list.iter().map(|it| &it.masternode).any(|entry| entry.index.is_some() && entry.peer_id == own);
+        let sees_all = own.is_some()
+            && list.iter().map(|it| &it.masternode).any(|entry| entry.index.is_some() && entry.peer_id == own);
         let listed = |ListedMasternode { masternode: entry, silent, withdrawing, .. }| Self {
             withdrawing: Amount(withdrawing.unwrap_or_default().0),
             is_absent: silent == Some(true)

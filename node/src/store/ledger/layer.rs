@@ -87,7 +87,7 @@ pub struct OwnerChanges {
 /// A durable block's effect, with the extra indexes that readers need.
 #[derive(Debug)]
 pub struct Layer {
-    changes: Changes,
+    changes: Arc<Changes>,
     owners: HashMap<Owner, OwnerChanges>,
     /// The block's keys of the table `memos`, in order.
     memo_keys: Vec<[u8; 32]>,
@@ -96,7 +96,7 @@ pub struct Layer {
 
 impl Layer {
     /// Builds the layer from a block and its `changes`.
-    pub fn new(changes: Changes, block: &CommittedBlock) -> Self {
+    pub fn new(changes: Arc<Changes>, block: &CommittedBlock) -> Self {
         let mut owners: HashMap<Owner, OwnerChanges> = HashMap::new();
         for (index, (_, utxo)) in (0_u32..).zip(&changes.delta.created) {
             let owner = owners.entry(*utxo.output.lock.owner()).or_default();

@@ -19,7 +19,8 @@ pub(super) mod totals;
 use crate::store::blocks::BlockStore;
 use crate::store::directory::DirectoryLock;
 use crate::store::{StoreError, StoreFile};
-use layer::{Changes, Layer};
+pub(crate) use layer::Changes;
+use layer::Layer;
 use overlay::Overlay;
 use published::{Checkpoints, Published};
 use std::sync::Arc;
@@ -32,12 +33,63 @@ use timecoin_protocol::validator::Height;
 /// The UTXO set and transaction index, owned by the driver.
 #[derive(Debug)]
 pub struct LedgerStore {
-    /// Blocks decided in this turn. Readers see them only after [`publish`](Self::publish).
-    pending: Vec<Changes>,
+    /// The latest decided blocks, including all that readers do not see yet.
+    pending: Vec<Arc<Changes>>,
+    /// The pending blocks that were not handed to the publisher.
+    new: Vec<Arc<Changes>>,
+    published: Arc<Published>,
+    publisher: Arc<LedgerPublisher>,
+}
+
+/// The part of the ledger that shows durable blocks to readers.
+#[derive(Debug)]
+pub(crate) struct LedgerPublisher {
     published: Arc<Published>,
     blocks: Arc<BlockStore>,
     checkpoints: Checkpoints,
     _lock: Option<Arc<DirectoryLock>>,
+}
+
+impl LedgerPublisher {
+    /// Publishes the next blocks; see [`LedgerStore::publish`].
+    pub(crate) fn publish(&self, blocks: Vec<Arc<Changes>>) -> Result<(), StoreError> {
+        if blocks.is_empty() {
+            return Ok(());
+        }
+        for changes in blocks {
+            let height = changes.height();
+            let block = self.blocks.block(height)?.ok_or(StoreError::NotDurable(height))?;
+            self.published.add(&Arc::new(Layer::new(changes, &block)));
+        }
+        self.checkpoints.run(&self.published)
+    }
+}
+
+/// The UTXO set after one decided block, for another thread.
+#[derive(Debug)]
+pub(crate) struct FrozenLedger {
+    pending: Vec<Arc<Changes>>,
+    overlay: Arc<Overlay>,
+    published: Arc<Published>,
+}
+
+impl UtxoSet for FrozenLedger {
+    fn utxo(&self, outpoint: &OutPoint) -> Result<Option<Utxo>, Unavailable> {
+        latest(&self.pending, outpoint).map_or_else(|| read(&self.published, || self.overlay.utxo(outpoint)), Ok)
+    }
+}
+
+/// Returns the last change that `blocks` make to an output.
+fn latest(blocks: &[Arc<Changes>], outpoint: &OutPoint) -> Option<Option<Utxo>> {
+    blocks.iter().rev().find_map(|changes| changes.output(outpoint))
+}
+
+/// Runs a lookup, and records its failure (D-11).
+fn read<T>(published: &Published, lookup: impl FnOnce() -> Result<T, redb::Error>) -> Result<T, Unavailable> {
+    StoreFile::Ledger.read(lookup).map_err(|error| {
+        published.fail(error);
+        Unavailable
+    })
 }
 
 impl LedgerStore {
@@ -47,7 +99,23 @@ impl LedgerStore {
         checkpoints: Checkpoints,
         lock: Option<Arc<DirectoryLock>>,
     ) -> Self {
-        Self { pending: Vec::new(), published, blocks, checkpoints, _lock: lock }
+        let publisher = LedgerPublisher { published: Arc::clone(&published), blocks, checkpoints, _lock: lock };
+        Self { pending: Vec::new(), new: Vec::new(), published, publisher: Arc::new(publisher) }
+    }
+
+    pub(crate) fn publisher(&self) -> Arc<LedgerPublisher> {
+        Arc::clone(&self.publisher)
+    }
+
+    /// Returns the blocks pushed since the last call, and forgets those that are published.
+    pub(crate) fn take_new(&mut self) -> Vec<Arc<Changes>> {
+        self.pending.retain(|changes| changes.height() > self.published.overlay().tip());
+        std::mem::take(&mut self.new)
+    }
+
+    pub(crate) fn frozen(&self) -> FrozenLedger {
+        let overlay = Arc::clone(&self.published.overlay());
+        FrozenLedger { pending: self.pending.clone(), overlay, published: Arc::clone(&self.published) }
     }
 
     /// Makes the pushed blocks visible to readers. Call it after each journal commit, and once
@@ -60,15 +128,8 @@ impl LedgerStore {
     /// A block is not in the journal (D-1), or storage failed, now or in the background; the node
     /// must stop.
     pub fn publish(&mut self) -> Result<(), StoreError> {
-        if self.pending.is_empty() {
-            return Ok(());
-        }
-        for changes in std::mem::take(&mut self.pending) {
-            let height = changes.height();
-            let block = self.blocks.block(height)?.ok_or(StoreError::NotDurable(height))?;
-            self.published.add(&Arc::new(Layer::new(changes, &block)));
-        }
-        self.checkpoints.run(&self.published)
+        let blocks = self.take_new();
+        self.publisher.publish(blocks)
     }
 
     /// Returns the number of layers above the checkpoint and their rows, excluding this
@@ -93,34 +154,26 @@ impl LedgerStore {
     pub fn failure(&self) -> Option<StoreError> {
         self.published.failure()
     }
-
-    fn read<T>(&self, work: impl FnOnce(&Overlay) -> Result<T, redb::Error>) -> Result<T, Unavailable> {
-        let overlay = self.published.overlay();
-        StoreFile::Ledger.read(|| work(&overlay)).map_err(|error| {
-            self.published.fail(error);
-            Unavailable
-        })
-    }
 }
 
 impl UtxoSet for LedgerStore {
     fn utxo(&self, outpoint: &OutPoint) -> Result<Option<Utxo>, Unavailable> {
-        match self.pending.iter().rev().find_map(|changes| changes.output(outpoint)) {
-            Some(output) => Ok(output),
-            None => self.read(|overlay| overlay.utxo(outpoint)),
-        }
+        let published = &self.published;
+        latest(&self.pending, outpoint).map_or_else(|| read(published, || published.overlay().utxo(outpoint)), Ok)
     }
 }
 
 impl Ledger for LedgerStore {
     fn push(&mut self, delta: &Arc<BlockDelta>) {
-        self.pending.push(Changes::new(delta));
+        let changes = Arc::new(Changes::new(delta));
+        self.pending.push(Arc::clone(&changes));
+        self.new.push(changes);
     }
 
     fn committed_at(&self, txid: &Txid) -> Result<Option<Height>, Unavailable> {
         match self.pending.iter().find(|changes| changes.position(txid).is_some()) {
             Some(changes) => Ok(Some(changes.height())),
-            None => Ok(self.read(|overlay| overlay.place_of(txid))?.map(|(height, _)| height)),
+            None => Ok(read(&self.published, || self.published.overlay().place_of(txid))?.map(|(height, _)| height)),
         }
     }
 }

@@ -2,7 +2,7 @@
 //! tracks its timeouts.
 
 use super::Blocks;
-use super::rounds::{Pause, Task};
+use super::rounds::Task;
 use crate::bft::{Action, Event as RoundEvent, Step, timeout_ms};
 use crate::block::{BlockPhase, Proposal};
 use crate::engine::api::{Effect, Event};
@@ -13,22 +13,11 @@ use crate::hash::BlockHash;
 use crate::validator::Round;
 use alloc::sync::Arc;
 
-/// Length of a [`Pause`], in milliseconds: time for the two votes of the waiting payments.
-const PAUSE_MS: u64 = 15;
-
 impl Blocks {
-    /// Advances the pause after a large proposal. Returns whether there is work to [run](Self::run).
-    pub fn resume_if_due(&mut self, now: Time) -> bool {
-        if matches!(self.rounds.pause, Some(Pause::After(built_at)) if built_at < now) {
-            self.rounds.pause = Some(Pause::Until(now.plus_ms(PAUSE_MS)));
-        }
-        self.rounds.pause.take_if(|pause| matches!(pause, Pause::Until(end) if *end <= now)).is_some()
-    }
-
     /// Re-evaluates candidates whose missing data may have arrived. Returns whether there is work
     /// to [run](Self::run).
     pub fn rejudge_if_due(&mut self, now: Time) -> bool {
-        let is_due = self.rounds.rejudge_at.take_if(|at| *at <= now).is_some();
+        let is_due = !self.rounds.is_paused && self.rounds.rejudge_at.take_if(|at| *at <= now).is_some();
         if is_due {
             self.rounds.judge_candidates();
             // Keep requesting a decided block until it arrives.
@@ -51,7 +40,7 @@ impl Blocks {
     /// Takes the next expired timeout. Returns whether there is work to [run](Self::run).
     pub fn take_timeout(&mut self, cx: &StepContext<'_>) -> bool {
         let rounds = &mut self.rounds;
-        if !rounds.started || rounds.decided.is_some() {
+        if !rounds.started || rounds.is_paused || rounds.decided.is_some() {
             return false;
         }
         let due = rounds.timeouts.iter().find(|(_, at)| **at <= cx.now).map(|(key, _)| *key);
@@ -132,7 +121,9 @@ impl Blocks {
         cx: &mut StepContext<'_>,
     ) {
         let Some(index) = cx.signing_index() else { return };
-        if let Some(candidate) = block.and_then(|hash| self.rounds.candidate_of(hash)) {
+        let prevote = self.rounds.votes.get(&(round, BlockPhase::Prevote, index));
+        let is_recorded = prevote.is_some_and(|prevote| prevote.block == block);
+        if !is_recorded && let Some(candidate) = block.and_then(|hash| self.rounds.candidate_of(hash)) {
             // Persist the block, so that it can be re-proposed or decided after a restart.
             let proposal = Arc::clone(&candidate.proposal);
             self.record_candidate(&proposal, payments, cx);

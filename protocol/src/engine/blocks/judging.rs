@@ -2,6 +2,7 @@
 //! validator may prevote it.
 
 use super::Blocks;
+use super::jobs::{BlockJob, Frame};
 use super::rounds::{Candidate, Task};
 use crate::bft::{Event as RoundEvent, Step};
 use crate::block::{Block, CommitSignature, CompactBlock, Proposal};
@@ -11,11 +12,11 @@ use crate::engine::context::StepContext;
 use crate::engine::payments::Payments;
 use crate::hash::Txid;
 use crate::keys::{PublicKey, Signature, SignatureCheck};
-use crate::ledger::apply_block;
 use crate::mutation::{Mutation, is_broken};
 use crate::rules::RuleSet;
 use crate::transaction::Transaction;
 use crate::validator::Round;
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -95,8 +96,11 @@ impl Blocks {
         }
     }
 
-    /// Returns whether the block is valid, or `None` while data is missing.
+    /// Returns whether the block is valid, or `None` while data is missing or a job runs.
     fn is_valid_block(&mut self, candidate: &Candidate, payments: &Payments, cx: &mut StepContext<'_>) -> Option<bool> {
+        if self.rounds.just_refused.take() == Some(candidate.hash) {
+            return Some(false);
+        }
         if self.rounds.checked.contains_key(&candidate.hash) {
             return Some(true);
         }
@@ -127,14 +131,12 @@ impl Blocks {
             }
         }
         let CompactBlock { header, parent_commit, coinbase, closing, .. } = compact.clone();
-        let block = Block { header, parent_commit, coinbase, transactions, closing, listed };
+        let block = Block { header, parent_commit, coinbase, transactions: Vec::new(), closing, listed };
         if !self.is_valid_parent_commit(&block, cx) {
             return Some(false);
         }
-        let judged = apply_block(&cx.chain.state, &cx.chain.params, &cx.ledger, &block);
-        let Ok(delta) = cx.read(judged)? else { return Some(false) };
-        self.rounds.checked.insert(candidate.hash, (Arc::new(block), Arc::new(delta)));
-        Some(true)
+        self.execute(BlockJob::new(candidate.proposal.round, Frame::Proposed(Box::new(block)), transactions, cx), cx)?;
+        Some(self.rounds.just_refused.take().is_none())
     }
 
     /// Returns the transactions of a proposed block, or asks for those that are missing.
@@ -143,7 +145,7 @@ impl Blocks {
         candidate: &Candidate,
         payments: &Payments,
         cx: &mut StepContext<'_>,
-    ) -> Option<Vec<Transaction>> {
+    ) -> Option<Vec<Arc<Transaction>>> {
         let txids = &candidate.proposal.block.txids;
         // Request a later round's transactions only when it starts: its proposer may have invented
         // them.
@@ -163,8 +165,7 @@ impl Blocks {
                 None => {}
             }
         }
-        let is_complete = transactions.len() == txids.len();
-        is_complete.then(|| transactions.iter().map(|body| body.as_ref().clone()).collect())
+        (transactions.len() == txids.len()).then_some(transactions)
     }
 
     /// Checks the signatures of the parent's commit, except those that are known (B-3).

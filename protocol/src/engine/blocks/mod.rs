@@ -4,6 +4,7 @@
 //! - [`agreement`] feeds them to the [agreement](crate::bft).
 //! - [`proposals`] makes and receives proposals.
 //! - [`judging`] decides which may be prevoted.
+//! - [`jobs`] executes blocks for both.
 //! - [`votes`] receives single block votes, and [`proofs`] whole quorums.
 //! - [`sealing`] closes the epoch.
 //! - [`restore`] resumes after a restart.
@@ -14,6 +15,7 @@
 mod agreement;
 mod ahead;
 mod attendance;
+mod jobs;
 mod judging;
 mod pacing;
 mod proofs;
@@ -25,6 +27,7 @@ mod upgrading;
 mod votes;
 
 pub use attendance::Participation;
+pub use jobs::{BlockJob, Executed};
 
 use super::Kept;
 use super::api::Time;
@@ -64,6 +67,8 @@ pub(super) struct Blocks {
     sealing: Sealing,
     attendance: Attendance,
     pacing: Pacing,
+    /// Number of transactions from which the engine's owner executes a block.
+    job_transactions_min: Option<usize>,
 }
 
 impl Blocks {
@@ -77,6 +82,7 @@ impl Blocks {
             sealing,
             attendance: Attendance::default(),
             pacing: Pacing::default(),
+            job_transactions_min: None,
         }
     }
 
@@ -147,12 +153,13 @@ impl Blocks {
     /// Runs queued tasks until a block is decided, and returns it for the engine to apply.
     /// Remaining tasks are dropped with the height.
     pub fn run(&mut self, payments: &mut Payments, cx: &mut StepContext<'_>) -> Option<Decided> {
-        while self.rounds.pause.is_none()
+        while !self.rounds.is_paused
             && let Some(task) = self.rounds.tasks.pop_front()
         {
             match task {
                 Task::Agree(event) => self.agree(event, payments, cx),
                 Task::Judge(round) => self.judge(round, payments, cx),
+                Task::Propose(round, hash) => self.propose_built(round, hash, cx),
                 Task::Commit => {
                     if let Some(decided) = self.take_decided(cx) {
                         return Some(decided);

@@ -1,7 +1,8 @@
 //! Makes and receives proposals (`SPEC.md` B-10).
 
 use super::Blocks;
-use super::rounds::{Candidate, Checked, Pause, Task};
+use super::jobs::{BlockJob, Frame};
+use super::rounds::{Candidate, Checked, Task};
 use crate::bft::{Event as RoundEvent, Step};
 use crate::block::{CompactBlock, Proposal};
 use crate::bounds::BLOCK_TRANSACTIONS_MAX;
@@ -12,7 +13,6 @@ use crate::engine::payments::{Entry, Payments, Stage};
 use crate::engine::peers::Purpose;
 use crate::hash::{BlockHash, Txid};
 use crate::keys::PublicKey;
-use crate::ledger::{BlockParts, build_block_with_rules};
 use crate::transaction::Transaction;
 use crate::validator::Round;
 use crate::wire::Request;
@@ -24,8 +24,6 @@ use core::cmp::Reverse;
 /// Time after which a block may settle a transaction that has no certificate, in
 /// milliseconds (B-10).
 const FALLBACK_MS: u64 = 1_500;
-/// Number of transactions from which building a block takes some 50 ms, and a [`Pause`] follows.
-const LARGE_BLOCK_TRANSACTIONS: usize = 4_000;
 
 impl Blocks {
     /// Re-proposes `valid`, or proposes a new block, on this validator's turn (B-10).
@@ -39,22 +37,16 @@ impl Blocks {
         if self.rounds.candidates.contains_key(&round) {
             return; // proposed before a crash, and its transactions are missing (D-13)
         }
-        let compact = match valid {
-            // If the block was lost in a crash, another proposer has it.
-            Some((_, hash)) => self.rounds.candidate_of(hash).map(|candidate| candidate.proposal.block.clone()),
-            None => self.build(round, payments, cx),
-        };
-        let Some(compact) = compact else { return };
-        let valid = valid.map(|(valid_round, hash)| (valid_round, self.rounds.proof_of(valid_round, hash)));
-        if let Some(proposal) = cx.propose(round, valid, compact) {
-            if proposal.block.txids.len() >= LARGE_BLOCK_TRANSACTIONS {
-                self.rounds.pause = Some(Pause::After(cx.now));
-            }
+        let Some((valid_round, hash)) = valid else { return self.build(round, payments, cx) };
+        // If the block was lost in a crash, another proposer has it.
+        let Some(candidate) = self.rounds.candidate_of(hash) else { return };
+        let valid = Some((valid_round, self.rounds.proof_of(valid_round, hash)));
+        if let Some(proposal) = cx.propose(round, valid, candidate.proposal.block.clone()) {
             self.take_candidate(None, proposal, cx);
         }
     }
 
-    fn build(&mut self, round: Round, payments: &Payments, cx: &mut StepContext<'_>) -> Option<CompactBlock> {
+    fn build(&mut self, round: Round, payments: &Payments, cx: &mut StepContext<'_>) {
         let mut seals = Vec::new();
         if cx.is_sealing() {
             seals = self.sealing.usable_seals(payments);
@@ -63,23 +55,24 @@ impl Blocks {
             let accused: BTreeSet<PublicKey> = cx.detector.held().map(|evidence| evidence.offender()).collect();
             seals.sort_by_key(|seal| accused.contains(&seal.voter));
         }
-        let transactions = block_candidates(round, payments, cx);
-        let built = build_block_with_rules(
-            &cx.chain.state,
-            &cx.chain.params,
-            &cx.ledger,
-            cx.date_ms(),
-            cx.signer.public().unwrap_or(PublicKey([0; 32])),
-            BlockParts {
-                parent_commit: self.last_commit.clone(),
-                transactions: &transactions,
-                seals: &seals,
-                evidence: &cx.detector.for_block(),
-            },
-            self.wanted_rules(round, cx),
-        );
-        let (block, delta) = cx.read(built)?;
-        self.keep_bodies(&delta.txids, payments);
+        let frame = Frame::Own {
+            time_ms: cx.date_ms(),
+            proposer: cx.signer.public().unwrap_or(PublicKey([0; 32])),
+            parent_commit: self.last_commit.clone(),
+            seals,
+            evidence: cx.detector.for_block(),
+            rules: self.wanted_rules(round, cx),
+        };
+        let job = BlockJob::new(round, frame, block_candidates(round, payments, cx), cx);
+        if let Some(Task::Propose(round, hash)) = self.execute(job, cx) {
+            self.propose_built(round, hash, cx);
+        }
+    }
+
+    /// Signs the new block with `hash`, unless the round has a proposal by now (D-13).
+    pub(super) fn propose_built(&mut self, round: Round, hash: BlockHash, cx: &mut StepContext<'_>) {
+        let is_first = !self.rounds.candidates.contains_key(&round);
+        let Some((block, delta)) = self.rounds.checked.get(&hash).filter(|_| is_first) else { return };
         let compact = CompactBlock {
             header: block.header.clone(),
             parent_commit: block.parent_commit.clone(),
@@ -87,8 +80,9 @@ impl Blocks {
             txids: delta.txids.clone(),
             closing: block.closing.clone(),
         };
-        self.rounds.checked.insert(block.header.hash(), (Arc::new(block), Arc::new(delta)));
-        Some(compact)
+        if let Some(proposal) = cx.propose(round, None, compact) {
+            self.take_candidate(None, proposal, cx);
+        }
     }
 
     /// Asks the proposer for its status while gossip does not deliver its proposal (B-13).

@@ -134,6 +134,7 @@ impl Blocks {
 
     /// Restarts agreement on the current height from the journal and the other validators' votes.
     fn rejoin(&mut self, others: Vec<BlockVote>, cx: &mut StepContext<'_>) {
+        assert!(!self.rounds.is_paused, "no job runs before the agreement is joined");
         let restored = core::mem::take(&mut self.rounds.restored);
         let (is_new, validators) = (restored.is_empty(), cx.chain.validators());
         let turns = cx.chain.state.turns(cx.chain.next_height());

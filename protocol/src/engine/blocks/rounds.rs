@@ -1,15 +1,18 @@
 //! The messages of the current height and their validation state (`SPEC.md` ).
 
 use super::ahead::Ahead;
+use super::jobs::BlockJob;
 use super::restore::RestoredRounds;
 use crate::bft::{Agreement, Event as RoundEvent, Step};
 use crate::block::{Block, BlockPhase, BlockVote, CommitSignature, Proposal};
 use crate::bounds::{BLOCK_TRANSACTIONS_MAX, ROUNDS_AHEAD_MAX};
+use crate::engine::comparing::Unhashed;
 use crate::engine::{Kept, PeerTag, Time, earlier};
 use crate::hash::{BlockHash, Txid};
 use crate::ledger::{BlockDelta, ChainState};
 use crate::transaction::Transaction;
 use crate::validator::{Round, ValidatorIndex};
+use alloc::boxed::Box;
 use alloc::collections::btree_map::Entry;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
@@ -34,18 +37,10 @@ pub(super) enum Task {
     Agree(RoundEvent),
     /// Evaluate or re-evaluate a round's proposal.
     Judge(Round),
+    /// Propose the block that was built for a round.
+    Propose(Round, BlockHash),
     /// Apply the decided block, if it is available.
     Commit,
-}
-
-/// A break in the tasks after a large block was built. Building and applying it each take long, and
-/// the payments that arrived during the first should not wait for the second.
-#[derive(Clone, Copy, Debug, Hash)]
-pub(super) enum Pause {
-    /// The block was built in the turn of this time. The break starts with the next turn.
-    After(Time),
-    /// The break ends at this time.
-    Until(Time),
 }
 
 /// A proposal and its validation state.
@@ -67,7 +62,12 @@ pub(super) struct Candidate {
 pub(super) struct Rounds {
     pub agreement: Agreement,
     pub tasks: VecDeque<Task>,
-    pub pause: Option<Pause>,
+    /// Whether tasks and timeouts wait for the result of a job.
+    pub is_paused: bool,
+    /// The job, until the engine's owner takes it.
+    pub job: Unhashed<Option<Box<BlockJob>>>,
+    /// The block that a job found invalid, until its proposal is judged.
+    pub just_refused: Option<BlockHash>,
     /// Earliest start of the height: one block interval after the last block.
     pub start_at: Time,
     pub started: bool,
@@ -99,7 +99,9 @@ impl Rounds {
         Self {
             agreement: Agreement::new(state.turns(state.height.next()), Arc::clone(&state.validators), own),
             tasks: VecDeque::new(),
-            pause: None,
+            is_paused: false,
+            job: Unhashed(None),
+            just_refused: None,
             start_at: Time(0),
             started: false,
             timeouts: BTreeMap::new(),
@@ -164,10 +166,8 @@ impl Rounds {
     }
 
     pub fn deadline(&self) -> Option<Time> {
-        match self.pause {
-            Some(Pause::After(built_at)) => return Some(built_at.plus_ms(1)),
-            Some(Pause::Until(end)) => return Some(end),
-            None => {}
+        if self.is_paused {
+            return None;
         }
         if self.decided.is_some() {
             return self.rejudge_at;

@@ -32,6 +32,9 @@ impl Blocks {
         if vote.height < height || vote.epoch != state.epoch {
             return;
         }
+        if self.rounds.is_paused && !self.rounds.is_near(vote.round) {
+            return; // only the agreement can bound such votes; a status repeats them (N-22)
+        }
         // Votes that the agreement counts must be kept: commits are made of them.
         match self.rounds.keep_vote(index, vote) {
             Some(first) => cx.compare_block_votes(&first, &vote),

@@ -155,8 +155,9 @@ fn payments_that_arrive_while_a_large_block_is_built_do_not_wait_until_it_is_app
     world.run(0..29, 0);
     let host = &mut world.hosts[0];
     host.now = Time(0).plus_ms(world.network.genesis.time_ms + 30_000);
-    assert!(host.turn([]).unwrap().iter().any(|effect| matches!(effect, Effect::PublishProposal(_))));
-    // The building took 300 ms.
+    host.engine.delegate_blocks(4_000);
+    host.turn([]).unwrap();
+    let job = host.engine.take_block_job().unwrap();
     world.now_ms = 30_200;
     world.pay(1, 1);
     let host = &mut world.hosts[0];
@@ -167,5 +168,7 @@ fn payments_that_arrive_while_a_large_block_is_built_do_not_wait_until_it_is_app
     };
     turn(0, std::mem::take(&mut world.inboxes[0]));
     assert_eq!(turn(5, Vec::new()), (0, 4_001));
-    assert_eq!(turn(15, Vec::new()), (1, 1));
+    host.engine.finish_block_job(job.run(host.engine.ledger()).unwrap());
+    assert!(host.turn([Input::Wake]).unwrap().iter().any(|effect| matches!(effect, Effect::PublishProposal(_))));
+    assert_eq!((host.engine.gauges().height, host.engine.gauges().pool_final), (1, 1));
 }

@@ -13,10 +13,11 @@ use timecoin_protocol::validator::{Epoch, Height};
 /// The high-water marks of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Marks {
+    /// Height and epoch of the durable chain.
     height: Height,
     epoch: Epoch,
-    /// Process number, and its round at the current height.
-    round: (u64, u32),
+    /// Process number, with the height and round of its engine, which may be ahead of the disk.
+    round: (u64, Height, u32),
 }
 
 impl Checks {
@@ -38,16 +39,17 @@ impl Checks {
         self.said.excuse(is_missed);
     }
 
-    /// Checks a node after each turn and each start.
+    /// Checks a node after each turn, write and start.
     pub fn stands(&mut self, index: usize, node: &Node) -> Checked {
         let Some(engine) = node.engine() else { return Ok(()) };
         self.report.check(Invariant::NeverBack);
         let state = engine.chain_state();
         let gauges = engine.gauges();
-        let now = Marks { height: state.height, epoch: state.epoch, round: (node.starts, gauges.round) };
-        let before = self.marks.insert(index, now).unwrap_or_default();
-        let round_back = before.height == now.height && before.round.0 == now.round.0 && before.round.1 > now.round.1;
-        if before.height > now.height || before.epoch > now.epoch || round_back {
+        let before = self.marks.get(&index).copied().unwrap_or_default();
+        let epoch = if node.height() == state.height { state.epoch } else { before.epoch };
+        let now = Marks { height: node.height(), epoch, round: (node.starts, state.height, gauges.round) };
+        self.marks.insert(index, now);
+        if before.height > now.height || before.epoch > state.epoch || before.round > now.round {
             return Err(format!("node {index} went back from {before:?} to {now:?}"));
         }
         if state.rules > node.program() {

@@ -31,7 +31,8 @@ const SILENT_STOP_MS_MAX: u64 = 3_000;
 /// A fault of a node.
 #[derive(Debug)]
 pub(super) enum NodeFault {
-    /// The power fails after this many writes and syncs.
+    /// The power fails: if the number is odd, after that many writes and syncs, and otherwise
+    /// when a slow disk keeps several turns in flight.
     Power(u64),
     /// The process is killed at once.
     Kill,
@@ -93,6 +94,11 @@ impl World {
             fault => format!("n{index} suffers {fault:?}"),
         });
         match fault {
+            NodeFault::Power(operations) if operations.is_multiple_of(2) => {
+                self.nodes[index].fails_in_flight = true;
+                self.nodes[index].sync_us = self.chance.below(SLOW_SYNC_US_MAX);
+                self.after_ms(DISK_MS_MAX, Happening::DiskAgain(index));
+            }
             NodeFault::Power(operations) => self.nodes[index].disk.fail_power_after(operations),
             NodeFault::Kill => {
                 self.checks.report.fault(Fault::Killed);
@@ -234,6 +240,7 @@ impl World {
             self.disk_again(node);
             self.nodes[node].disk.keep_power();
             self.nodes[node].dies_after = None;
+            self.nodes[node].fails_in_flight = false;
         }
     }
 
@@ -244,6 +251,7 @@ impl World {
     }
 
     fn crash_for(&mut self, index: usize, loss: Loss, down_ms: u64) {
+        self.checks.sets.figures.turns_lost += self.nodes[index].sealed_turns() as u64;
         self.nodes[index].kill();
         self.note_stop(index);
         self.open.retain(|(node, _), _| *node != index);
@@ -296,7 +304,8 @@ impl World {
         match outcome {
             Ok((effects, history)) => {
                 self.trace.note(self.now, (index, syncs), || format!("n{index} runs, at {}", history.height));
-                self.end_turn(index, syncs, effects);
+                self.await_sync(index, syncs, effects);
+                self.plan_next_turn(index);
                 self.identify();
                 self.plan_quick_stop(index);
                 if self.is_honest(index) {

@@ -64,7 +64,12 @@ enum Happening {
         serial: u64,
     },
     Turn(usize),
-    /// A turn's sync has finished.
+    /// A node's executor has finished a block.
+    Executed {
+        node: usize,
+        life: u64,
+    },
+    /// The sync of a group of turns has finished.
     Release {
         node: usize,
         life: u64,
@@ -194,6 +199,7 @@ impl World {
         let node = &mut self.nodes[index];
         node.peers = peers;
         node.sync_us = self.scenario.disks.sync_us;
+        node.executor_transactions_min = (self.scenario.seed % 3) as usize;
         node.believes_all = self.scenario.disks.believes_all;
         if self.scenario.disks.forgets_syncs {
             node.disk.forget_syncs();
@@ -278,6 +284,7 @@ impl World {
         match happening {
             Happening::Deliver { from, to, message } => return self.deliver(from, to, &message),
             Happening::Turn(node) => return self.turn(node),
+            Happening::Executed { node, life } => return self.executed(node, life),
             Happening::Release { node, life, effects } => return self.release(node, life, effects),
             Happening::Start(node) => return self.start(node),
             Happening::Strike(node, fault) => return self.strike(node, fault),

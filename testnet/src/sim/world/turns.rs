@@ -1,4 +1,5 @@
-//! Runs the nodes' turns: takes queued inputs, waits for the disk, then releases the effects.
+//! Runs the nodes' turns: the decider takes queued inputs, while the writer waits for the disk and
+//! the executor for a block.
 
 use super::{Happening, World};
 use crate::sim::disk::{FileName, Loss};
@@ -10,6 +11,8 @@ use timecoin_protocol::engine::{Effect, Event, Input, Signing, Status, Time};
 
 /// Duration of a turn without disk time, in microseconds.
 const TURN_US: u64 = 20;
+/// Maximum duration of a block's execution, in microseconds.
+const EXECUTION_US_MAX: u64 = 20_000;
 
 impl World {
     /// Puts an input into a node's queue; a full queue drops it, as the driver's does.
@@ -21,7 +24,7 @@ impl World {
         }
     }
 
-    /// Schedules the node's next turn for `wanted`, or for when its disk is free.
+    /// Schedules the node's next turn for `wanted`, or for the end of its last one.
     fn plan_turn(&mut self, node: usize, wanted: Time) {
         let at = &mut self.nodes[node];
         let time = wanted.max(at.busy_until);
@@ -38,39 +41,91 @@ impl World {
             return Ok(());
         }
         node.turn_at = None;
+        if node.is_blocked() {
+            return Ok(()); // until the sync has finished
+        }
+        node.busy_until = Time(now.0 + TURN_US);
         let count = node.inbox.len().min(TURN_INPUTS_MAX);
         let inputs: Vec<Input> = node.inbox.drain(..count).collect();
-        let syncs = node.disk.syncs();
         let was_awaiting = node.awaited_tip().is_some();
         let outcome = node.turn(now, inputs);
         if node.speaks() {
             node.real_history = None;
         }
-        let tidied = outcome.and_then(|effects| Ok((effects, node.tidy(self.scenario.disks.tidy_blocks)?)));
-        let syncs = node.disk.syncs() - syncs;
+        let life = node.starts;
+        let outcome = outcome.and_then(|has_block| Ok((has_block, node.tidy(self.scenario.disks.tidy_blocks)?)));
         self.checks.report.turns += 1;
-        self.trace.note(now, (index, count, syncs), || format!("n{index} turn of {count} inputs, {syncs} syncs"));
-        match tidied {
-            Ok((effects, tidied)) => {
-                self.note_tidied(tidied);
-                self.end_turn(index, syncs, effects);
-                if !self.is_honest(index) {
-                    return Ok(());
-                }
-                let node = &self.nodes[index];
-                if tidied == Tidied::Log {
-                    self.checks.compacted(index, node)?;
-                }
-                let has_replayed = was_awaiting && node.awaited_tip().is_none() && !node.is_set_back;
-                if let Some(engine) = node.engine().filter(|_| has_replayed) {
-                    self.checks.remembers(index, &History::of(engine))?;
-                }
-                self.checks.stands(index, &self.nodes[index])?;
-                self.lose_tip_if_due(index);
-                Ok(())
-            }
-            Err(error) => self.stopped(index, &error),
+        self.trace.note(now, (index, count), || format!("n{index} turn of {count} inputs"));
+        let (has_block, tidied) = match outcome {
+            Ok(outcome) => outcome,
+            Err(error) => return self.stopped(index, &error),
+        };
+        self.note_tidied(tidied);
+        if has_block {
+            let done = Time(now.0 + self.chance.below(EXECUTION_US_MAX));
+            self.at(done, Happening::Executed { node: index, life });
         }
+        if self.is_honest(index) {
+            let node = &self.nodes[index];
+            if tidied == Tidied::Log {
+                self.checks.compacted(index, node)?;
+            }
+            let has_replayed = was_awaiting && node.awaited_tip().is_none() && !node.is_set_back;
+            if let Some(engine) = node.engine().filter(|_| has_replayed) {
+                self.checks.remembers(index, &History::of(engine))?;
+            }
+            self.checks.stands(index, node)?;
+        }
+        self.plan_next_turn(index);
+        self.write(index)
+    }
+
+    pub(super) fn plan_next_turn(&mut self, index: usize) {
+        let node = &self.nodes[index];
+        if let Some(next) = if node.inbox.is_empty() { node.deadline() } else { Some(self.now) } {
+            self.plan_turn(index, next.max(self.now));
+        }
+    }
+
+    pub(super) fn executed(&mut self, index: usize, life: u64) -> Result<(), String> {
+        if self.nodes[index].starts != life {
+            return Ok(());
+        }
+        if let Err(error) = self.nodes[index].execute() {
+            return self.stopped(index, &error);
+        }
+        self.plan_next_turn(index);
+        Ok(())
+    }
+
+    /// Lets an idle writer take the waiting turns.
+    fn write(&mut self, index: usize) -> Result<(), String> {
+        let node = &mut self.nodes[index];
+        let (turns, syncs, height) = (node.sealed_turns(), node.disk.syncs(), node.height());
+        if node.is_writing || turns == 0 {
+            return Ok(());
+        }
+        if turns >= 3 && std::mem::take(&mut node.fails_in_flight) {
+            node.disk.fail_power_after(self.chance.below(3));
+        }
+        let mut early = Vec::new();
+        let written = node.write(&mut early);
+        let (turns, syncs) = (turns - node.sealed_turns(), node.disk.syncs() - syncs);
+        self.trace.note(self.now, (index, turns, syncs), || format!("n{index} writes {turns} turns, {syncs} syncs"));
+        // These effects have left even if the write fails.
+        early.into_iter().try_for_each(|effect| self.perform(index, effect))?;
+        match written {
+            Ok(effects) => self.await_sync(index, syncs, effects),
+            Err(error) => {
+                self.checks.sets.figures.turns_lost += turns as u64 - 1;
+                return self.stopped(index, &error.into());
+            }
+        }
+        if self.is_honest(index) && self.nodes[index].height() != height {
+            self.checks.stands(index, &self.nodes[index])?;
+            self.lose_tip_if_due(index);
+        }
+        Ok(())
     }
 
     fn note_tidied(&mut self, tidied: Tidied) {
@@ -81,22 +136,15 @@ impl World {
         }
     }
 
-    /// Schedules the release of a turn's effects after the sync, then the next turn.
-    pub(super) fn end_turn(&mut self, index: usize, syncs: u64, effects: Vec<Effect>) {
+    /// Schedules the release of effects after their syncs.
+    pub(super) fn await_sync(&mut self, index: usize, syncs: u64, effects: Vec<Effect>) {
         let node = &mut self.nodes[index];
-        let done = Time(self.now.0 + TURN_US + syncs * node.sync_us);
-        node.busy_until = done;
-        let life = node.starts;
-        let next = if node.inbox.is_empty() { node.deadline() } else { Some(done) };
-        if !effects.is_empty() {
-            self.at(done, Happening::Release { node: index, life, effects });
-        }
-        if let Some(next) = next {
-            self.plan_turn(index, next);
-        }
+        node.is_writing = true;
+        let (done, life) = (Time(self.now.0 + TURN_US + syncs * node.sync_us), node.starts);
+        self.at(done, Happening::Release { node: index, life, effects });
     }
 
-    /// Releases a turn's effects, unless the process has died.
+    /// Releases effects and writes the next turns, unless the process has died.
     pub(super) fn release(&mut self, index: usize, life: u64, effects: Vec<Effect>) -> Result<(), String> {
         let node = &mut self.nodes[index];
         if !node.is_up() || node.starts != life {
@@ -119,7 +167,11 @@ impl World {
             }
             self.perform(index, effect)?;
         }
-        Ok(())
+        self.nodes[index].is_writing = false;
+        if self.nodes[index].is_blocked() {
+            self.plan_next_turn(index);
+        }
+        self.write(index)
     }
 
     fn perform(&mut self, node: usize, effect: Effect) -> Result<(), String> {

@@ -25,6 +25,9 @@ struct State {
     /// Writes and syncs until a single one fails.
     left_once: Option<u64>,
     written_bytes: u64,
+    /// Number of syncs that have begun.
+    syncs: u64,
+    gate: Arc<Mutex<()>>,
 }
 
 /// A handle on the disk; clones share it.
@@ -45,6 +48,16 @@ impl Disk {
     /// Returns the sum of all writes, in bytes.
     pub fn written_bytes(&self) -> u64 {
         self.0.lock().unwrap().written_bytes
+    }
+
+    /// Returns the number of syncs that have begun.
+    pub fn syncs(&self) -> u64 {
+        self.0.lock().unwrap().syncs
+    }
+
+    /// Returns a lock that every sync waits for.
+    pub fn gate(&self) -> Arc<Mutex<()>> {
+        Arc::clone(&self.0.lock().unwrap().gate)
     }
 
     /// Lets `operations` more writes and syncs succeed, and no more.
@@ -137,6 +150,8 @@ impl StorageBackend for Disk {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        self.0.lock().unwrap().syncs += 1;
+        drop(self.gate().lock());
         let mut state = self.0.lock().unwrap();
         state.spend()?;
         let unsynced = std::mem::take(&mut state.unsynced);

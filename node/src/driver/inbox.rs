@@ -1,0 +1,69 @@
+//! Takes the inputs of a turn from the queue, and verifies the small messages among them as one batch.
+
+use crate::bounds::{TURN_BULK_BYTES_MAX, TURN_INPUTS_MAX, TURN_URGENT_BYTES_MAX};
+use crate::verify::lanes::{Lane, Lanes, Portion, Taken};
+use crate::verify::{DriverInput, VerifierOutputs};
+use std::cell::RefCell;
+use std::sync::mpsc::{Receiver, Sender};
+use std::time::{Duration, Instant};
+use timecoin_protocol::engine::Input;
+
+/// The driver's queue with its verifier.
+#[derive(Clone, Copy)]
+pub(super) struct Inbox<'a> {
+    pub queue: &'a Lanes<DriverInput>,
+    pub verifier: &'a VerifierOutputs,
+}
+
+impl Inbox<'_> {
+    /// Waits for inputs or a deadline. Returns `None` once the queue is closed.
+    pub fn take(self, until: Option<Instant>) -> Option<Vec<DriverInput>> {
+        let all = Portion {
+            urgent: TURN_INPUTS_MAX,
+            urgent_bytes: TURN_URGENT_BYTES_MAX,
+            bulk_bytes: TURN_BULK_BYTES_MAX,
+            takers: 1,
+        };
+        match self.queue.take(&[all], until) {
+            Taken::Items(items) => Some(items),
+            Taken::Nothing => Some(Vec::new()),
+            Taken::Closed => None,
+        }
+    }
+
+    /// Verifies the jobs among `items`, and puts transactions before the votes for them.
+    pub fn verified(self, items: Vec<DriverInput>) -> Vec<DriverInput> {
+        let mut jobs = Vec::new();
+        let checked = RefCell::new(Vec::with_capacity(items.len()));
+        for item in items {
+            match item {
+                DriverInput::Job(job) => jobs.push(*job),
+                item => checked.borrow_mut().push(item),
+            }
+        }
+        self.verifier.check(jobs, &|_, result, _| checked.borrow_mut().push(result));
+        let mut checked = checked.into_inner();
+        checked.sort_by_key(|item| {
+            !matches!(item, DriverInput::Local { .. } | DriverInput::Input(Input::Transactions(..)))
+        });
+        checked
+    }
+
+    /// Answers each order with a verified batch, while the driver works on the one before. An order
+    /// is the interval since that batch; a backlog does not wait for it.
+    pub fn serve(self, orders: Receiver<Duration>, batches: Sender<Vec<DriverInput>>) {
+        let mut taken_at = Instant::now();
+        let mut was_full = false;
+        for interval in orders {
+            if !was_full && self.queue.bytes(Lane::Bulk) <= TURN_BULK_BYTES_MAX / 2 {
+                std::thread::sleep(interval.saturating_sub(taken_at.elapsed()));
+            }
+            taken_at = Instant::now();
+            let Some(items) = self.take(Some(taken_at)) else { return };
+            was_full = items.len() >= TURN_INPUTS_MAX;
+            if batches.send(self.verified(items)).is_err() {
+                return;
+            }
+        }
+    }
+}

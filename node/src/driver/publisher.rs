@@ -1,0 +1,145 @@
+//! The writer's thread: makes sealed turns durable, then shows them to peers and readers
+//! (`SPEC.md` D-1). The turns that arrive during one sync share the next.
+
+use super::DriverError;
+use super::body_requests::BodyRequests;
+use super::consensus::TurnError;
+use super::effects::EffectHandler;
+use super::idle::{Activity, periodic_request};
+use super::stages::{Sealed, Writer};
+use super::summary::Summary;
+use crate::clock::{Clock, date};
+use crate::network::GossipId;
+use crate::sync::hold;
+use crate::verify::lanes::{Lane, Lanes};
+use crate::verify::{Admission, DriverInput};
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::{Duration, Instant};
+use timecoin_protocol::engine::{Effect, Event, Input, Support};
+use timecoin_protocol::finality::Certificate;
+use timecoin_protocol::wire::Vote;
+use tokio::sync::oneshot;
+
+/// A result of the driver that must wait for its turn's records, like an effect.
+#[derive(Debug)]
+pub(super) enum Note {
+    /// The turn is the first, which reports the restored pool.
+    Start,
+    State(Box<Summary>),
+    /// The date minus the time of the engine, in milliseconds.
+    DateOffset(i64),
+    /// The engine has judged a gossiped message.
+    Judged(GossipId),
+    /// A caller that an effect of the turn answers, with its number.
+    Caller(u64, Admission),
+    Certificate(Option<Certificate>, oneshot::Sender<Option<Certificate>>),
+    Support(Support, oneshot::Sender<Support>),
+}
+
+/// The stage behind the writer.
+pub(super) struct Publisher {
+    handler: EffectHandler,
+    /// The driver's queue, for requests that could not be sent.
+    queue: Arc<Lanes<DriverInput>>,
+    clock: Clock,
+    summary: Summary,
+    body_requests: BodyRequests,
+    /// Whether the hold of the engine has been reported.
+    is_holding: bool,
+}
+
+impl Publisher {
+    pub fn new(handler: EffectHandler, queue: Arc<Lanes<DriverInput>>, clock: Clock, summary: Summary) -> Self {
+        Self { handler, queue, clock, summary, body_requests: BodyRequests::default(), is_holding: false }
+    }
+
+    /// Writes and releases all turns, until their sender is gone.
+    pub fn run(mut self, writer: &mut Writer, turns: Receiver<Sealed<Note>>) -> Result<(), DriverError> {
+        loop {
+            match turns.recv_timeout(self.patience()) {
+                Ok(first) => self.write(writer, first.grouped(turns.try_iter()))?,
+                Err(RecvTimeoutError::Timeout) => self.perform(Vec::new()),
+                Err(RecvTimeoutError::Disconnected) => return Ok(()),
+            }
+        }
+    }
+
+    /// Returns the time until gossip, statuses or requests are due.
+    fn patience(&self) -> Duration {
+        let deadline = self.handler.deadline().into_iter().chain(self.body_requests.deadline()).min();
+        deadline.map_or(Duration::MAX, |at| self.clock.instant(at).saturating_duration_since(Instant::now()))
+    }
+
+    pub fn write(&mut self, writer: &mut Writer, sealed: Sealed<Note>) -> Result<(), DriverError> {
+        let early = |effects| self.handler.perform_early(self.clock.now(), effects);
+        let (effects, notes) = writer.write(sealed, early).map_err(TurnError::from)?;
+        for effect in &effects {
+            if let Effect::Event(Event::Fork(fork)) = effect {
+                return Err(DriverError::Fork(*fork));
+            }
+        }
+        let is_answer = |note: &Note| matches!(note, Note::Certificate(..) | Note::Support(..));
+        let (answers, changes): (Vec<_>, Vec<_>) = notes.into_iter().partition(is_answer);
+        changes.into_iter().for_each(|note| self.apply(note, &effects));
+        self.perform(effects);
+        answers.into_iter().for_each(|note| self.apply(note, &[]));
+        if let Some(held) = self.summary.hold.as_ref().filter(|_| !self.is_holding) {
+            self.is_holding = true;
+            hold::begin(&self.handler.view, held, self.summary.state.rules).map_err(TurnError::from)?;
+        }
+        Ok(())
+    }
+
+    fn apply(&mut self, note: Note, effects: &[Effect]) {
+        match note {
+            Note::Start => {
+                for effect in effects {
+                    if let Effect::Event(Event::Admitted { admitted, .. }) = effect {
+                        self.handler.view.restored.insert(admitted.txid);
+                    }
+                }
+            }
+            Note::State(summary) => {
+                self.handler.readers.show(&summary);
+                self.summary = *summary;
+            }
+            Note::DateOffset(offset_ms) => self.handler.readers.date_offset_ms = offset_ms,
+            Note::Judged(id) => self.handler.view.queued_gossip.remove(id),
+            Note::Caller(number, admission) => self.handler.callers.insert(number, admission),
+            // The callers may have given up by now.
+            Note::Certificate(certificate, reply) => drop(reply.send(certificate)),
+            Note::Support(support, reply) => drop(reply.send(support)),
+        }
+    }
+
+    fn perform(&mut self, mut effects: Vec<Effect>) {
+        let now = self.clock.now();
+        let EffectHandler { readers, view, .. } = &self.handler;
+        for effect in &effects {
+            if let Effect::PublishVote(Vote::Block(vote)) = effect {
+                view.last_votes.note(&vote.voter, vote.height);
+            }
+        }
+        let is_spared = |effect: &mut Effect| periodic_request(effect).is_some() && self.activity().is_idle();
+        let mut failed: Vec<_> = effects.extract_if(.., is_spared).filter_map(|it| periodic_request(&it)).collect();
+        let has_arrived = |txid: &_| readers.pooled(txid).is_some();
+        failed.extend(self.body_requests.exchange(&mut effects, &view.queued_gossip, has_arrived, now));
+        failed.extend(self.handler.perform(now, effects));
+        for id in failed {
+            // If the queue is full, the engine times the request out.
+            let _ = self.queue.try_push(Lane::Urgent, DriverInput::Input(Input::Failed(id)), 0);
+        }
+    }
+
+    fn activity(&self) -> Activity {
+        let Summary { state, gauges, level, .. } = &self.summary;
+        let params = &self.handler.view.genesis.params;
+        Activity {
+            gauges: *gauges,
+            is_sealing: state.is_sealing(params),
+            block_delay_ms: date().millis().saturating_sub(state.time_ms.saturating_add(params.block_interval_ms)),
+            level_since: level.none_ahead_at().map(|at| at.elapsed()),
+        }
+    }
+}

@@ -1,0 +1,248 @@
+//! The driver's own thread: passes inputs to the engine, and the sealed turns to the writer.
+
+use super::consensus::TurnError;
+use super::inbox::Inbox;
+use super::pace::Pace;
+use super::publisher::Note;
+use super::stages::{Decider, Execution, Sealed};
+use super::summary::Summary;
+use super::surplus::{Surplus, is_surplus};
+use super::tags::{self, PeerTags};
+use crate::clock::Clock;
+use crate::network::GossipId;
+use crate::platform::thread_cpu_time;
+use crate::sync::Level;
+use crate::verify::{DriverInput, Job};
+use crate::view::{Question, View};
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, Sender, SyncSender};
+use std::time::{Duration, Instant};
+use timecoin_protocol::block::BlockVote;
+use timecoin_protocol::engine::{Executed, Input, Source, Time};
+use timecoin_protocol::ledger::Unavailable;
+use timecoin_protocol::wire::{RequestKind, Response, Vote};
+
+/// The channels to the other threads. A thread that is gone has closed the queue, so a failed send
+/// needs no handling.
+pub(super) struct Links {
+    pub sealed: SyncSender<Sealed<Note>>,
+    /// At most one order is open.
+    pub orders: Sender<Duration>,
+    pub batches: Receiver<Vec<DriverInput>>,
+    pub executions: SyncSender<Execution>,
+    pub executed: Receiver<Result<Executed, Unavailable>>,
+}
+
+/// The engine, with the state that its turns need.
+pub(super) struct Turns<'a> {
+    pub decider: Decider,
+    pub summary: Summary,
+    inbox: Inbox<'a>,
+    view: &'a View,
+    peers: Arc<PeerTags>,
+    clock: Clock,
+    level: Arc<Level>,
+    pace: Pace,
+    surplus: Surplus<Box<Job>>,
+    /// Number of local callers so far.
+    callers: u64,
+    /// The notes of the current turn.
+    notes: Vec<Note>,
+}
+
+impl<'a> Turns<'a> {
+    pub fn new(decider: Decider, inbox: Inbox<'a>, view: &'a View, peers: Arc<PeerTags>, clock: Clock) -> Self {
+        Self {
+            // Another level than ours, so that the first turn has a summary.
+            summary: Summary::of(clock.now(), &decider.engine, Arc::default()),
+            decider,
+            inbox,
+            view,
+            peers,
+            clock,
+            level: Arc::default(),
+            pace: Pace::default(),
+            surplus: Surplus::new(),
+            callers: 0,
+            notes: Vec::new(),
+        }
+    }
+
+    /// Runs the first turn.
+    pub fn start(&mut self) -> Result<Sealed<Note>, TurnError> {
+        let now = self.clock.now();
+        self.follow_date(now);
+        self.notes.push(Note::Start);
+        let sealed = self.decider.start(now)?;
+        Ok(self.annotated(now, sealed))
+    }
+
+    /// Runs turns until the queue closes.
+    pub fn run(&mut self, links: Links) -> Result<(), TurnError> {
+        let mut has_ordered = false;
+        loop {
+            let until = self.deadline().map(|time| self.clock.instant(time));
+            let items = if has_ordered { links.batches.recv().ok() } else { self.inbox.take(until) };
+            let Some(items) = items else { return Ok(()) };
+            has_ordered = self.pace.interval().is_some_and(|interval| links.orders.send(interval).is_ok());
+            let (begin, cpu_before) = (Instant::now(), thread_cpu_time());
+            self.turn(items, &links)?;
+            self.view.work.turns.observe(begin.elapsed().as_secs_f64());
+            if let Some((before, after)) = cpu_before.zip(thread_cpu_time()) {
+                self.view.work.turns_cpu.observe(after.saturating_sub(before).as_secs_f64());
+            }
+        }
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        self.decider.engine.deadline().into_iter().chain(self.surplus.deadline()).min()
+    }
+
+    fn turn(&mut self, items: Vec<DriverInput>, links: &Links) -> Result<(), TurnError> {
+        let now = self.clock.now();
+        self.follow_date(now);
+        self.follow_transfers(now);
+        let mut inputs: Vec<Input> =
+            links.executed.try_iter().map(|result| self.decider.finish(result)).collect::<Result<_, _>>()?;
+        let mut questions = Vec::new();
+        for item in self.inbox.verified(self.without_surplus(now, items)) {
+            inputs.extend(self.input(item, &mut questions));
+        }
+        if inputs.is_empty() && questions.is_empty() && self.deadline().is_none_or(|at| at > now) {
+            self.pace.note(now, 0);
+            return Ok(()); // a small message yielded no input
+        }
+        self.view.work.admissions.inc_by(inputs.iter().map(payments_in).sum::<usize>() as u64);
+        let sealed = self.decider.turn(now, inputs)?;
+        self.pace.note(now, sealed.admissions());
+        let engine = &self.decider.engine;
+        self.notes.extend(questions.into_iter().map(|question| match question {
+            Question::Certificate(txid, reply) => Note::Certificate(engine.certificate(&txid), reply),
+            Question::Support(txid, reply) => Note::Support(engine.support(&txid), reply),
+        }));
+        let sealed = self.annotated(now, sealed);
+        if !sealed.is_empty() {
+            let _ = links.sealed.send(sealed);
+        }
+        if let Some(execution) = self.decider.take_execution() {
+            let _ = links.executions.send(execution);
+        }
+        Ok(())
+    }
+
+    /// Attaches the notes of a turn, and the engine's state if that is due.
+    fn annotated(&mut self, now: Time, mut sealed: Sealed<Note>) -> Sealed<Note> {
+        let engine = &mut self.decider.engine;
+        if engine.chain_state().hash != self.summary.state.hash {
+            engine.set_ready(crate::upgrade::ready(self.view, engine.chain_state()));
+        }
+        if self.summary.update(now, engine, &self.level) {
+            self.notes.push(Note::State(Box::new(self.summary.clone())));
+        }
+        sealed.attach(self.notes.drain(..));
+        sealed
+    }
+
+    /// Passes a jump of the system's date on to the engine and to readers.
+    fn follow_date(&mut self, now: Time) {
+        if let Some(jump_ms) = self.clock.take_jump() {
+            tracing::warn!(
+                jump_ms,
+                "the clock was set, or the machine slept; blocks follow the new date, after a minute if it is far ahead"
+            );
+            self.decider.engine.set_date_offset(now, self.clock.date_offset_ms());
+            self.notes.push(Note::DateOffset(self.clock.date_offset_ms()));
+        }
+    }
+
+    /// Tells the engine which answers are still arriving (N-14).
+    fn follow_transfers(&mut self, now: Time) {
+        for (id, kind) in self.view.transfers.take_advanced().into_iter().map(tags::request) {
+            // Requests for snapshots have ids of their own.
+            if kind != Some(RequestKind::Snapshot) {
+                self.decider.engine.note_progress(now, id);
+            }
+        }
+    }
+
+    /// Sets surplus votes aside, and adds those that have waited long enough.
+    fn without_surplus(&mut self, now: Time, items: Vec<DriverInput>) -> Vec<DriverInput> {
+        let mut kept = Vec::with_capacity(items.len());
+        for item in items {
+            match item {
+                DriverInput::Job(job) if is_surplus(&job, &self.decider.engine, self.view) => {
+                    self.surplus.add(job, now)
+                }
+                item => kept.push(item),
+            }
+        }
+        kept.extend(self.surplus.take_due(now).into_iter().map(DriverInput::Job));
+        kept
+    }
+
+    fn input(&mut self, item: DriverInput, questions: &mut Vec<Question>) -> Option<Input> {
+        match item {
+            DriverInput::Input(input) => {
+                self.observe(&input);
+                Some(input)
+            }
+            DriverInput::Local { .. } if self.summary.hold.is_some() => None,
+            DriverInput::Local { transaction, test_only, admission } => {
+                self.callers += 1;
+                let tag = tags::Waiting::Local(self.callers).tag();
+                self.notes.push(Note::Caller(self.callers, admission));
+                Some(if test_only {
+                    Input::Test(tag, transaction)
+                } else {
+                    Input::Transactions(Source::Local(tag), vec![transaction])
+                })
+            }
+            DriverInput::Job(_) => None, // already verified
+            DriverInput::Question(question) => {
+                questions.push(question);
+                None
+            }
+        }
+    }
+
+    /// Notes what an input shows about the queue, the heights of peers and the votes of validators.
+    fn observe(&mut self, input: &Input) {
+        let height = self.decider.engine.chain_state().height;
+        // A vote far ahead must not count for the heights in between.
+        let note_vote = |vote: &BlockVote| self.view.last_votes.note(&vote.voter, vote.height.min(height.next()));
+        match input {
+            Input::Transactions(Source::Gossip(_, tag), _) => self.notes.push(Note::Judged(GossipId(tag.0))),
+            Input::Votes(_, votes) => {
+                for vote in votes {
+                    if let Vote::Block(vote) = &**vote {
+                        note_vote(vote);
+                    }
+                }
+            }
+            Input::Answered(_, peer, response) => match &**response {
+                Response::Status(status) => {
+                    let is_connected = |peer| self.peers.peer(peer).is_some();
+                    Arc::make_mut(&mut self.level).note_status(*peer, status.tip, height, Instant::now(), is_connected);
+                    status.votes.iter().for_each(note_vote);
+                }
+                Response::Blocks(blocks) if blocks.is_empty() => {
+                    Arc::make_mut(&mut self.level).note_no_blocks(*peer, height, Instant::now());
+                }
+                _ => {}
+            },
+            _ => {}
+        }
+    }
+}
+
+/// Returns the number of payments that an input offers to the pool.
+fn payments_in(input: &Input) -> usize {
+    match input {
+        Input::Transactions(_, payments) => payments.len(),
+        Input::Answered(_, _, response) => match &**response {
+            Response::Transactions(payments) => payments.len(),
+            _ => 0,
+        },
+        _ => 0,
+    }
+}
