@@ -17,7 +17,7 @@ pub(crate) const TURN_INTERVAL_US_PER_PAYMENT: u64 = 75;
 pub(crate) const TURN_INTERVAL_US_MIN: u64 = 1_000;
 /// Number of transactions from which a block is executed beside the driver.
 pub(crate) const EXECUTOR_TRANSACTIONS_MIN: usize = 32;
-/// Maximum interval between the starts of two turns while inputs wait, in microseconds.
+/// Maximum interval between two turns while inputs wait, in microseconds.
 pub(crate) const TURN_INTERVAL_US_MAX: u64 = 16_000;
 /// Bytes in a lane of the driver's queue up to which the driver verifies small messages itself.
 pub(crate) const DRIVER_VERIFY_BYTES_MAX: usize = 16 * 1024;

@@ -50,16 +50,15 @@ impl Inbox<'_> {
     }
 
     /// Answers each order with a verified batch, while the driver works on the one before. An order
-    /// is the interval since that batch; a backlog does not wait for it.
+    /// is the pause before the batch, so batches grow on a machine that is slow to check them. A
+    /// backlog does not wait.
     pub fn serve(self, orders: Receiver<Duration>, batches: Sender<Vec<DriverInput>>) {
-        let mut taken_at = Instant::now();
         let mut was_full = false;
-        for interval in orders {
+        for pause in orders {
             if !was_full && self.queue.bytes(Lane::Bulk) <= TURN_BULK_BYTES_MAX / 2 {
-                std::thread::sleep(interval.saturating_sub(taken_at.elapsed()));
+                std::thread::sleep(pause);
             }
-            taken_at = Instant::now();
-            let Some(items) = self.take(Some(taken_at)) else { return };
+            let Some(items) = self.take(Some(Instant::now())) else { return };
             was_full = items.len() >= TURN_INPUTS_MAX;
             if batches.send(self.verified(items)).is_err() {
                 return;

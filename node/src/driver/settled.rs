@@ -1,4 +1,4 @@
-//! Spreads the statuses of a large block's payments over several turns, so that new payments do not
+//! Spreads the statuses of a large block's payments over time, so that new payments do not
 //! wait behind them.
 
 use std::collections::VecDeque;
@@ -6,11 +6,11 @@ use timecoin_protocol::engine::{Path, Status, Time};
 use timecoin_protocol::hash::Txid;
 
 /// Largest block whose payments are reported in its own turn.
-const AT_ONCE_MAX: usize = 2_000;
-/// Number of a larger block's payments that are reported together.
-const PORTION: usize = 250;
+const AT_ONCE_MAX: usize = 200;
+/// Number of portions in which a larger block's payments are reported.
+const PORTIONS: usize = 20;
 /// Interval between two portions, in milliseconds.
-const PORTION_INTERVAL_MS: u64 = 2;
+const PORTION_INTERVAL_MS: u64 = 5;
 
 /// A payment's new status, and its time.
 pub(super) type Report = (Txid, Status, Time);
@@ -19,8 +19,8 @@ pub(super) type Report = (Txid, Status, Time);
 /// a parent leaves the pool before its child. No later status of these payments exists.
 #[derive(Debug, Default)]
 pub(super) struct Settled {
-    /// Whether the last block has more than [`AT_ONCE_MAX`] payments.
-    is_large: bool,
+    /// Number of payments in the last block.
+    payments: usize,
     waiting: VecDeque<Report>,
     next_at: Time,
 }
@@ -28,14 +28,14 @@ pub(super) struct Settled {
 impl Settled {
     /// Begins a block of `payments`, and returns all statuses that still wait.
     pub fn next_block(&mut self, payments: usize) -> VecDeque<Report> {
-        self.is_large = payments > AT_ONCE_MAX;
+        self.payments = payments;
         std::mem::take(&mut self.waiting)
     }
 
     /// Returns a status that is to be reported now, or keeps it for later.
     pub fn pass(&mut self, report: Report) -> Option<Report> {
         let is_of_block = matches!(report.1, Status::Committed(_) | Status::Final(Path::Block(_)));
-        if is_of_block && self.is_large {
+        if is_of_block && self.payments > AT_ONCE_MAX {
             self.waiting.push_back(report);
             return None;
         }
@@ -49,7 +49,7 @@ impl Settled {
         }
         self.next_at = now.plus_ms(PORTION_INTERVAL_MS);
         let ends = (1..).zip(&self.waiting).filter(|(_, report)| matches!(report.1, Status::Committed(_)));
-        let end = ends.take(PORTION).last().map_or(self.waiting.len(), |(end, _)| end);
+        let end = ends.take(self.payments.div_ceil(PORTIONS)).last().map_or(self.waiting.len(), |(end, _)| end);
         self.waiting.drain(..end).collect()
     }
 

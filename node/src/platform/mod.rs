@@ -17,7 +17,7 @@ pub(crate) use system::{
 
 use std::fmt;
 
-/// Niceness of the threads that serve clients.
+/// Niceness of the threads that serve clients, execute blocks or write checkpoints.
 pub const BEHIND_CONSENSUS: i32 = 5;
 /// Niceness of threads that should run only when the CPU is otherwise idle.
 pub const BEHIND_EVERYBODY: i32 = 19;

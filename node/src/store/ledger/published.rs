@@ -5,6 +5,7 @@ use super::checkpoint;
 use super::layer::Layer;
 use super::overlay::Overlay;
 use crate::bounds::{CHECKPOINT_LAYERS, CHECKPOINT_ROWS, LAYERS_MAX, ROWS_MAX};
+use crate::platform::{BEHIND_CONSENSUS, stand_back};
 use crate::store::database::DatabaseFile;
 use crate::store::database::durable_write;
 use crate::store::{StoreError, StoreFile};
@@ -78,7 +79,7 @@ impl Published {
         overlay.layers().len() >= CHECKPOINT_LAYERS || overlay.rows() >= CHECKPOINT_ROWS
     }
 
-    /// Returns whether the driver must wait for the checkpoint (D-10).
+    /// Returns whether the writer must wait for the checkpoint (D-10).
     fn is_full(&self) -> bool {
         let overlay = self.overlay();
         overlay.layers().len() >= LAYERS_MAX || overlay.rows() >= ROWS_MAX
@@ -130,6 +131,7 @@ impl Published {
     /// The body of the checkpoint thread: ends when told to, or when a checkpoint fails.
     fn serve(&self) {
         let _ended = Ended(self);
+        stand_back(BEHIND_CONSENSUS);
         loop {
             let mut order = self.lock_order();
             while *order == Order::Idle {

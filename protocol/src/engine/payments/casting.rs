@@ -78,6 +78,9 @@ impl Paced {
 impl Payments {
     /// Records the body of a payment after those of its ancestors, so a restart can admit it.
     pub fn record_body(&mut self, txid: &Txid, cx: &mut StepContext<'_>) {
+        if self.pool.get(txid).is_none_or(|entry| entry.recorded) {
+            return;
+        }
         for member in self.pool.family(txid, |entry| (!entry.recorded).then_some(&entry.parents)) {
             self.pool.edit(&member, |entry| {
                 entry.recorded = true;
