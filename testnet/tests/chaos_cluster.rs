@@ -43,6 +43,8 @@ async fn nothing_is_lost_when_nodes_are_killed_paused_and_cut_off_under_load() {
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_lost_with_unwritable_logs_wrong_dates_and_joining_nodes() {
     use timecoin_testnet::chaos::{Drill, run_with_drills};
+    // Ten blocks a second keep a core busy, and each stop has only two seconds.
+    let _turn = timecoin_harness::heavy();
     let directory = tempfile::tempdir().unwrap();
     let cluster = ClusterOptions { block_time_ms: 100, epoch_blocks: 5, ..cluster(directory.path()) };
     let settle = Duration::from_secs(120);

@@ -101,10 +101,12 @@ async fn a_payment_names_validators_that_are_gone_then_those_that_are_silent_and
     let contested = causes(server.address, txids[2], &["conflict", "validators"]).await;
     assert_eq!(contested["conflict"]["txid"], json!(txids[0]));
 
-    // Without their vote histories, they are online but sign nothing.
+    // Without their vote histories, they are online but sign nothing. Their data stays aside too: a
+    // block that they fetched meanwhile would outdate the histories (D-16).
     let aside = tempfile::tempdir().unwrap();
     let kept = |index: usize| aside.path().join(index.to_string());
     for index in [2, 3] {
+        std::fs::rename(cluster.dir(index), kept(index).with_extension("data")).unwrap();
         std::fs::rename(cluster.history_file(index), kept(index)).unwrap();
         cluster.restart(index).await;
     }
@@ -118,6 +120,8 @@ async fn a_payment_names_validators_that_are_gone_then_those_that_are_silent_and
 
     for index in [2, 3] {
         cluster.stop(index).await;
+        std::fs::remove_dir_all(cluster.dir(index)).unwrap();
+        std::fs::rename(kept(index).with_extension("data"), cluster.dir(index)).unwrap();
         std::fs::rename(kept(index), cluster.history_file(index)).unwrap();
         cluster.restart(index).await;
     }
