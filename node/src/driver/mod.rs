@@ -53,6 +53,7 @@ use crate::store::StoreFile;
 use crate::sync::hold;
 use crate::verify::lanes::{Lane, Lanes, Limits};
 use crate::verify::{DriverInput, VerifierOutputs};
+use crate::view::Question;
 use consensus::{Consensus, TurnError};
 use effects::EffectHandler;
 use inbox::Inbox;
@@ -60,6 +61,7 @@ use publisher::Publisher;
 use stages::{Execution, SEALED_TURNS_MAX, Writer};
 use std::sync::{Arc, mpsc};
 use timecoin_protocol::engine::{Fork, Input};
+use timecoin_protocol::hash::Txid;
 use turns::{Links, Turns};
 
 /// Creates the driver's bounded queue.
@@ -69,6 +71,13 @@ pub fn queue() -> Arc<Lanes<DriverInput>> {
         Limits { items: DRIVER_INPUTS_MAX, bytes: DRIVER_URGENT_BYTES_MAX },
         Limits { items: DRIVER_INPUTS_MAX, bytes: DRIVER_BULK_BYTES_MAX },
     ))
+}
+
+/// Waits until readers see the restored pool, or the driver has ended. Any answer follows the first turn.
+pub(crate) async fn first_turn(queue: &Lanes<DriverInput>) {
+    let (reply, answer) = tokio::sync::oneshot::channel();
+    drop(queue.try_push(Lane::Urgent, DriverInput::Question(Question::Support(Txid([0; 32]), reply)), 0));
+    let _ = answer.await;
 }
 
 /// The reason the driver stopped.

@@ -120,6 +120,8 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
     let calls = Calls::registered(&mut registry);
     let servers = async {
         let metrics = core.serve_metrics(registry, counters, databases).await?;
+        // Until then, a payment that was final before a crash would be unknown to clients.
+        driver::first_turn(&core.running.inputs).await;
         let public_rpc = core.serve_public(public_rpc, calls.clone()).await?;
         let Some(clients) = &core.running.clients else { return Ok((metrics, public_rpc, None, None)) };
         let rpc = core.serve_rpc(clients, passwords, calls, stop_requests.clone()).await?;

@@ -91,8 +91,7 @@ async fn a_damaged_or_foreign_file_costs_only_its_own_payments() {
     let path = file(&cluster, follower);
     let mut restored = async || {
         cluster.restart(follower).await;
-        // The answer comes after the first turn.
-        cluster.node(follower).view.submit(cluster.payment(2, ""), true).await.unwrap();
+        // Regression test: a node served clients before they could see its restored payments.
         let txids = Vec::from_iter(cluster.node(follower).view.pool.iter().map(|entry| *entry.key()));
         cluster.stop(follower).await;
         txids
