@@ -112,7 +112,7 @@ impl World {
         let written = node.write(&mut early);
         let (turns, syncs) = (turns - node.sealed_turns(), node.disk.syncs() - syncs);
         self.trace.note(self.now, (index, turns, syncs), || format!("n{index} writes {turns} turns, {syncs} syncs"));
-        // These effects have left even if the write fails.
+        // Early effects have left the node even if the write fails.
         early.into_iter().try_for_each(|effect| self.perform(index, effect))?;
         match written {
             Ok(effects) => self.await_sync(index, syncs, effects),
