@@ -109,7 +109,9 @@ impl LedgerStore {
 
     /// Returns the blocks pushed since the last call, and forgets those that are published.
     pub(crate) fn take_new(&mut self) -> Vec<Arc<Changes>> {
-        self.pending.retain(|changes| changes.height() > self.published.overlay().tip());
+        // The writer moves the tip. A block that outlived its successor here would hide later spends.
+        let tip = self.published.overlay().tip();
+        self.pending.retain(|changes| changes.height() > tip);
         std::mem::take(&mut self.new)
     }
 
