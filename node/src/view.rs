@@ -243,7 +243,7 @@ pub struct View {
     pub overload: Overload,
     /// The payments in progress (P-8). RPC adds those of callers, and the driver those of the pool.
     pub(crate) backlog: backlog::Backlog,
-    /// Gossip that waits in a queue. The intake adds it, and the driver or a verifier removes it.
+    /// Gossip that waits in a queue. The intake adds it, and the publisher or a verifier removes it.
     pub(crate) queued_gossip: QueuedGossip,
     /// Counts of work. The verifiers, the driver and RPC count their own.
     pub(crate) work: work::Work,

@@ -34,17 +34,17 @@ impl Callers {
     pub fn add(&mut self, admission: Admission) -> ReplyTag {
         let number = self.next;
         self.next = self.next.wrapping_add(1);
+        self.insert(number, admission);
+        Waiting::Local(number).tag()
+    }
+
+    /// Registers a caller that the driver has numbered.
+    pub(super) fn insert(&mut self, number: u64, admission: Admission) {
         self.waiting.insert(number, admission);
         if self.waiting.len() > CALLS_WAITING_MAX {
             // Dropping the sender tells the caller that the node is busy.
             self.waiting.pop_first();
         }
-        Waiting::Local(number).tag()
-    }
-
-    /// Registers a caller whose answer follows at once.
-    pub(super) fn insert(&mut self, number: u64, admission: Admission) {
-        self.waiting.insert(number, admission);
     }
 
     fn answer(&mut self, tag: ReplyTag, result: Result<Admitted, Refusal>) {
@@ -113,9 +113,7 @@ impl EffectHandler {
                 effect => _ = self.carry_out(effect),
             }
         }
-        for message in self.outbox.due(now) {
-            self.send(Command::Publish(Topic::Transactions, message));
-        }
+        self.send_payments(now, Vec::new());
     }
 
     /// Returns the time at which gossip or statuses are next due.
@@ -144,6 +142,11 @@ impl EffectHandler {
         });
         let again: Vec<_> = unnoticed.iter().filter_map(|txid| Some(Arc::clone(pooled(txid)?.0))).collect();
         let repeated = if again.is_empty() { Vec::new() } else { pack(&again, now.0) };
+        self.send_payments(now, repeated);
+    }
+
+    /// Gossips the outbox's due messages, and then the `repeated` ones.
+    fn send_payments(&mut self, now: Time, repeated: Vec<Vec<u8>>) {
         for message in self.outbox.due(now).into_iter().chain(repeated) {
             self.send(Command::Publish(Topic::Transactions, message));
         }

@@ -84,6 +84,13 @@ fn latest(blocks: &[Arc<Changes>], outpoint: &OutPoint) -> Option<Option<Utxo>> 
     blocks.iter().rev().find_map(|changes| changes.output(outpoint))
 }
 
+/// Removes the published blocks from the front of `pending`. The writer publishes more meanwhile, and
+/// a block that outlived its successor would hide later spends.
+fn forget_published<T>(pending: &mut Vec<T>, is_published: impl FnMut(&&T) -> bool) {
+    let published = pending.iter().take_while(is_published).count();
+    pending.drain(..published);
+}
+
 /// Runs a lookup, and records its failure (D-11).
 fn read<T>(published: &Published, lookup: impl FnOnce() -> Result<T, redb::Error>) -> Result<T, Unavailable> {
     StoreFile::Ledger.read(lookup).map_err(|error| {
@@ -109,9 +116,7 @@ impl LedgerStore {
 
     /// Returns the blocks pushed since the last call, and forgets those that are published.
     pub(crate) fn take_new(&mut self) -> Vec<Arc<Changes>> {
-        // The writer moves the tip. A block that outlived its successor here would hide later spends.
-        let tip = self.published.overlay().tip();
-        self.pending.retain(|changes| changes.height() > tip);
+        forget_published(&mut self.pending, |changes| changes.height() <= self.published.overlay().tip());
         std::mem::take(&mut self.new)
     }
 
@@ -177,5 +182,16 @@ impl Ledger for LedgerStore {
             Some(changes) => Ok(Some(changes.height())),
             None => Ok(read(&self.published, || self.published.overlay().place_of(txid))?.map(|(height, _)| height)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_block_outlives_its_successor_while_the_tip_moves() {
+        let mut pending = vec![1, 2, 3, 4];
+        let mut tips = [1, 1, 3, 3].into_iter();
+        super::forget_published(&mut pending, |height| Some(**height) <= tips.next());
+        assert_eq!(pending, [2, 3, 4]);
     }
 }

@@ -31,9 +31,10 @@ const SILENT_STOP_MS_MAX: u64 = 3_000;
 /// A fault of a node.
 #[derive(Debug)]
 pub(super) enum NodeFault {
-    /// The power fails: if the number is odd, after that many writes and syncs, and otherwise
-    /// when a slow disk keeps several turns in flight.
+    /// The power fails after this many writes and syncs.
     Power(u64),
+    /// The power fails while a slow disk keeps several turns in flight.
+    PowerInFlight,
     /// The process is killed at once.
     Kill,
     /// The process stops cleanly.
@@ -94,7 +95,7 @@ impl World {
             fault => format!("n{index} suffers {fault:?}"),
         });
         match fault {
-            NodeFault::Power(operations) if operations.is_multiple_of(2) => {
+            NodeFault::PowerInFlight => {
                 self.nodes[index].fails_in_flight = true;
                 self.nodes[index].sync_us = self.chance.below(SLOW_SYNC_US_MAX);
                 self.after_ms(DISK_MS_MAX, Happening::DiskAgain(index));

@@ -14,6 +14,14 @@ impl World {
         WARM_UP_MS + self.chance.below(self.scenario.faulty_ms)
     }
 
+    /// Returns either kind of power failure, with equal chances.
+    fn power_failure(&mut self) -> NodeFault {
+        match self.chance.below(2 * POWER_OPERATIONS_MAX) {
+            operations @ ..POWER_OPERATIONS_MAX => NodeFault::Power(operations),
+            _ => NodeFault::PowerInFlight,
+        }
+    }
+
     pub(super) fn plan_faults(&mut self) {
         let honest = self.scenario.honest();
         for _ in 0..self.scenario.disks.crashes {
@@ -26,12 +34,12 @@ impl World {
                 }
                 2 => self.after_ms(at_ms, Happening::Strike(node, NodeFault::Backup(SetBack::Ledger))),
                 3 => (0..honest).for_each(|node| {
-                    let operations = self.chance.below(POWER_OPERATIONS_MAX);
-                    self.after_ms(at_ms, Happening::Strike(node, NodeFault::Power(operations)));
+                    let fault = self.power_failure();
+                    self.after_ms(at_ms, Happening::Strike(node, fault));
                 }),
                 _ => {
-                    let operations = self.chance.below(POWER_OPERATIONS_MAX);
-                    self.after_ms(at_ms, Happening::Strike(node, NodeFault::Power(operations)));
+                    let fault = self.power_failure();
+                    self.after_ms(at_ms, Happening::Strike(node, fault));
                 }
             }
         }
