@@ -16,10 +16,8 @@ impl World {
 
     /// Returns either kind of power failure, with equal chances.
     fn power_failure(&mut self) -> NodeFault {
-        match self.chance.below(2 * POWER_OPERATIONS_MAX) {
-            operations @ ..POWER_OPERATIONS_MAX => NodeFault::Power(operations),
-            _ => NodeFault::PowerInFlight,
-        }
+        let draw = self.chance.below(2 * POWER_OPERATIONS_MAX);
+        if draw.is_multiple_of(2) { NodeFault::PowerInFlight } else { NodeFault::Power(draw / 2) }
     }
 
     pub(super) fn plan_faults(&mut self) {
