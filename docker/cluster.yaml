@@ -21,6 +21,10 @@ x-program: &program
     - cluster-keys:/keys
     - cluster-data:/data
 
+# The faucet uses this endpoint. Its port is not published.
+x-public: &public
+  TIMED_RPC__PUBLIC_LISTEN: ${TIMED_RPC__PUBLIC_LISTEN-0.0.0.0:24104}
+
 x-node: &node
   <<: *program
   extends: {file: settings.yaml, service: node}
@@ -46,7 +50,7 @@ services:
   node-1:
     <<: *node
     command: run --config /keys/cluster/node-1/config.toml
-    environment: {TIMED_NODE__DATA_DIR: /data/node-1, TIME_CLI_COOKIE: /data/node-1/rpc.cookie}
+    environment: {<<: *public, TIMED_NODE__DATA_DIR: /data/node-1, TIME_CLI_COOKIE: /data/node-1/rpc.cookie}
     ports:
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_RPC_PORT_1:-24121}:24101
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_WEB_PORT_1:-24123}:24103
@@ -54,7 +58,7 @@ services:
   node-2:
     <<: *node
     command: run --config /keys/cluster/node-2/config.toml
-    environment: {TIMED_NODE__DATA_DIR: /data/node-2, TIME_CLI_COOKIE: /data/node-2/rpc.cookie}
+    environment: {<<: *public, TIMED_NODE__DATA_DIR: /data/node-2, TIME_CLI_COOKIE: /data/node-2/rpc.cookie}
     ports:
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_RPC_PORT_2:-24131}:24101
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_WEB_PORT_2:-24133}:24103
@@ -62,7 +66,7 @@ services:
   node-3:
     <<: *node
     command: run --config /keys/cluster/node-3/config.toml
-    environment: {TIMED_NODE__DATA_DIR: /data/node-3, TIME_CLI_COOKIE: /data/node-3/rpc.cookie}
+    environment: {<<: *public, TIMED_NODE__DATA_DIR: /data/node-3, TIME_CLI_COOKIE: /data/node-3/rpc.cookie}
     ports:
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_RPC_PORT_3:-24141}:24101
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_WEB_PORT_3:-24143}:24103
@@ -70,7 +74,7 @@ services:
   node-4:
     <<: *node
     command: run --config /keys/cluster/node-4/config.toml
-    environment: {TIMED_NODE__DATA_DIR: /data/node-4, TIME_CLI_COOKIE: /data/node-4/rpc.cookie}
+    environment: {<<: *public, TIMED_NODE__DATA_DIR: /data/node-4, TIME_CLI_COOKIE: /data/node-4/rpc.cookie}
     ports:
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_RPC_PORT_4:-24151}:24101
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_WEB_PORT_4:-24153}:24103
@@ -83,6 +87,18 @@ services:
     environment: {TIMED_NODE__GENESIS: /keys/cluster/genesis.toml}
     ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}::24101", "${TIMECOIN_ADDRESS:-127.0.0.1}::24103"]
     volumes: ["cluster-keys:/keys:ro"]
+
+  # Started by `up -d faucet`.
+  faucet:
+    <<: *program
+    profiles: [faucet]
+    pull_policy: ${TIMECOIN_PULL:-never}
+    restart: unless-stopped
+    depends_on:
+      node-1: {condition: service_healthy}
+    command: faucet --mnemonic-file /keys/cluster/mnemonic.txt --rpc http://node-1:24104 --listen 0.0.0.0:24180 --hours 1
+    healthcheck: {test: [CMD, timed, healthcheck, --url, "http://127.0.0.1:24180/"]}
+    ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_FAUCET_PORT:-24180}:24180"]
 
   prometheus:
     extends: {file: monitoring/services.yaml, service: prometheus}

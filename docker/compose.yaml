@@ -1,6 +1,6 @@
 # One node that joins a network and follows it. README.md explains how to make it a validator.
 #
-#   echo "TIMECOIN_GENESIS=/path/to/genesis.toml" >> docker/.env
+#   echo "TIMED_NETWORK__BOOTSTRAP=/dns4/seed.example.org/tcp/24100/p2p/12D3Koo…" >> docker/.env
 #   docker/compose node up -d
 #
 # Variables are taken from the shell, or from the file .env in this directory.
@@ -64,7 +64,7 @@ services:
 # The genesis file is public. Mounted as a volume, a missing file would become a directory.
 secrets:
   genesis:
-    file: ${TIMECOIN_GENESIS:?it must be the path of the network's genesis file}
+    file: ${TIMECOIN_GENESIS:?it must be the path of the network's genesis file, unless you set TIMED_NETWORK__BOOTSTRAP and use docker/compose}
 
 volumes:
   keys:

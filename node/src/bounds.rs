@@ -230,6 +230,16 @@ pub(crate) const TURNED_AWAY_PAUSE_MS: u64 = 60_000;
 pub(crate) const PEERS_SETTING_MAX: usize = 2_000;
 /// Number of failed dials after which a non-bootstrap peer is forgotten.
 pub const REDIALS_MAX: u32 = 10;
+/// Maximum size of a network's description, in bytes: about 140,000 genesis outputs (N-44).
+pub(crate) const DESCRIPTION_BYTES_MAX: usize = 4 << 20;
+/// Size of each piece of a description but the last, in bytes.
+pub(crate) const DESCRIPTION_PIECE_BYTES: usize = 64 << 10;
+/// Time limit for one piece of a description, in milliseconds.
+pub(crate) const DESCRIPTION_PIECE_MS_MAX: u64 = 5_000;
+/// Time limit for a whole description, in milliseconds.
+pub(crate) const DESCRIPTION_MS_MAX: u64 = 20_000;
+/// Maximum number of bootstrap addresses that are taken from a description.
+pub(crate) const DESCRIPTION_PEERS_MAX: usize = 16;
 /// Time a peer has to identify itself before it is disconnected, in milliseconds.
 pub const IDENTIFY_TIMEOUT_MS: u64 = 15_000;
 /// Time an identified peer has to subscribe to gossip, in milliseconds. After that it is used only

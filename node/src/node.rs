@@ -4,6 +4,7 @@
 mod builder;
 mod disk;
 mod embedded;
+mod first_start;
 mod start;
 mod trust;
 mod wiring;

@@ -90,6 +90,11 @@ pub(crate) fn is_alone(validators: &ValidatorSet, own: Option<PublicKey>) -> boo
     validators.weighted_len() == 1 && own.is_some_and(|key| real_weight(validators, &key).0 > 0)
 }
 
+/// Returns whether `own` is a quorum by itself.
+pub(crate) fn is_own_quorum(validators: &ValidatorSet, own: Option<PublicKey>) -> bool {
+    own.is_some_and(|key| validators.is_quorum(validators.weight_of(&key)))
+}
+
 /// Returns the operator's name for a key from `watched`, or else the start of the key.
 pub(crate) fn name(watched: &[WatchedValidator], key: &PublicKey) -> String {
     match watched.iter().find(|validator| validator.key == *key) {

@@ -57,6 +57,15 @@ use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 /// A node counts as in sync if its last block is at most this many block intervals old.
 const NEW_BLOCK_INTERVALS: u64 = 2;
+
+/// The instructions for newcomers on the network page.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Invitation {
+    /// The command that creates a node of this network.
+    pub(crate) command: String,
+    /// URL of the network's faucet.
+    pub(crate) faucet: Option<String>,
+}
 /// Timeout for a reader's query of a transaction's votes.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -179,6 +188,7 @@ pub struct View {
     pub peer_rules: Arc<PeerRules>,
     /// Whether another node seems to use this node's peer id.
     pub peer_id_in_use: Arc<AtomicBool>,
+    pub(crate) invitation: Invitation,
     /// The gossip that has arrived through the mesh.
     pub(crate) gossip_bytes: GossipBytes,
 
@@ -307,6 +317,7 @@ impl View {
             backlog: backlog::Backlog::default(),
             queued_gossip: QueuedGossip::default(),
             work: work::Work::default(),
+            invitation: Invitation::default(),
             gossip_bytes: GossipBytes::default(),
             network_active: watch::Sender::new(true),
             peer_id_in_use: Arc::default(),

@@ -2,7 +2,7 @@
 #![cfg(unix)]
 
 use crate::support::{TESTNET, testnet, timed};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
 use timecoin_harness::{Process, http};
@@ -75,13 +75,34 @@ fn a_faucet_pays_everybody_once() {
     let browser = "Accept: text/html,*/*\r\nX-Forwarded-For: 192.0.2.3\r\n";
     let (status, page) = request(&faucet.host, "POST /", browser, &format!("address={}", accounts[2]));
     assert!(status == 200 && page.contains("<form") && page.contains("sent to"), "{page}");
-    faucet.process.stop("-TERM");
+    for (account, visitor, status) in [(3, "192.0.2.4:1", 200), (4, "[2001:db8::1]:1", 200), (5, "192.0.2.4:2", 429)] {
+        assert_eq!(faucet.ask(accounts[account], visitor).0, status, "{visitor}");
+    }
+    faucet.process.kill();
 
-    let greedy = Faucet::start(rpc, &mnemonic, &["--amount", "100000000"]);
+    let mut greedy = Faucet::start(rpc, &mnemonic, &["--amount", "100000000"]);
+    assert_eq!([greedy.ask(FIRST, "192.0.2.9").0, greedy.ask(accounts[5], "192.0.2.1").0], [429; 2]);
     for _ in 0..2 {
-        let (status, answer) = greedy.ask(FIRST, "192.0.2.1");
+        let (status, answer) = greedy.ask(accounts[5], "192.0.2.9");
         assert!(status == 503 && answer.contains("the faucet is empty"), "a failed payment counts as none: {answer}");
     }
+    greedy.process.stop("-TERM");
+
+    // This is the first format of the file. Only the second claim is recent.
+    let claims = directory.join("mnemonic.txt.claims");
+    let stored = [("192.0.2.1", 1_700_000_000), ("192.0.2.2", u64::MAX)].map(|(ip, date)| json!([{"line": ip}, date]));
+    std::fs::write(&claims, json!({"genesis": endpoints["genesis_hash"], "claims": stored}).to_string()).unwrap();
+    let later = Faucet::start(rpc, &mnemonic, &[]);
+    assert_eq!(later.ask(FIRST, "192.0.2.2").0, 429);
+    assert!(later.ask(FIRST, "192.0.2.1").1.starts_with("10.00000000 TIME sent"));
+    drop(later);
+    std::fs::write(&claims, "{").unwrap();
+    let damaged =
+        testnet(&["faucet", "--listen=127.0.0.1:0", "--rpc", rpc, "--mnemonic-file", mnemonic.to_str().unwrap()]);
+    assert!(String::from_utf8_lossy(&damaged.stderr).contains("Move the file away"));
+    std::fs::remove_file(&claims).unwrap();
+    assert_eq!(Faucet::start(rpc, &mnemonic, &[]).ask(FIRST, "192.0.2.2").0, 200);
+
     let missing = testnet(&["faucet", "--mnemonic-file", "/nonexistent"]);
     assert_eq!(missing.status.code(), Some(2), "{}", String::from_utf8_lossy(&missing.stderr));
 }

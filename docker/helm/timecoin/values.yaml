@@ -9,6 +9,8 @@ validators: []
 voting: true
 # Number of nodes without a validator key.
 followers: 0
+# With true, followers serve wallets on port 24104 of their Service, and are ready by its /readyz.
+publicRpc: false
 
 # Settings of all nodes, as in `TIMED_LOG__FORMAT: json`. `$(POD_NAME)` stands for the pod's name.
 settings: {}

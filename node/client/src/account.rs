@@ -31,7 +31,7 @@ pub struct Network {
     pub genesis_hash: GenesisHash,
     /// Height of the last block.
     pub blocks: u64,
-    /// Whether the node is still catching up.
+    /// Whether the node is still catching up. In a [`Chain`](crate::Chain), also whether it is cut off.
     #[serde(rename = "initialblockdownload")]
     pub is_behind: bool,
 }

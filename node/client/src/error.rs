@@ -111,7 +111,7 @@ pub enum Error {
         gap: Option<Gap>,
     },
     /// The answer depends on the latest payments, and no node is up to date.
-    #[error("the answer is unknown: the node at {url} is behind the network, at block {height} of {}", date(*time_ms))]
+    #[error("the answer is unknown: the node at {url} is behind the network or cut off from it, at block {height} of {}", date(*time_ms))]
     Behind {
         /// URL of the last node that was asked.
         url: String,

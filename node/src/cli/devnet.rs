@@ -5,13 +5,12 @@
 //! `node.key`, `validator.key` and the database in `data/`.
 
 use super::failure::{Failure, Misuse};
-use crate::config::{GenesisFile, history_beside};
+use crate::config::{Description, GenesisFile, history_beside};
 use crate::node::random_key;
 use crate::platform::make_public;
 use crate::store::{HistoryAt, create_history};
-use crate::wallet::{Phrase, create_key, create_private, directory_of, read_key, read_private_text, sync_directory};
+use crate::wallet::{Phrase, create_key, create_private, read_key, read_private_text};
 use libp2p::Multiaddr;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 use timecoin_client::networks::{DEV_ENTROPY, FUNDED};
@@ -56,37 +55,6 @@ pub fn phrase_file(directory: &Path) -> PathBuf {
 /// Returns the directory of node `number`, from 1.
 pub fn node_directory(directory: &Path, number: usize) -> PathBuf {
     directory.join(format!("node-{number}"))
-}
-
-/// Creates `directory` with everything that `fill` writes, or leaves nothing behind: the files are
-/// written to a temporary directory beside it, which is then renamed.
-///
-/// # Errors
-/// `fill` fails, or `directory` exists and is not an empty directory that can be replaced.
-pub fn create_directory(directory: &Path, fill: impl FnOnce(&Path) -> Result<(), Failure>) -> Result<(), Failure> {
-    let failed = |source| Failure::Io { action: "create", path: directory.to_owned(), source };
-    let exists = match std::fs::read_dir(directory).map(Iterator::count) {
-        Ok(0) => true,
-        Ok(_) => return Err(Misuse::Incomplete(directory.to_owned()).into()),
-        Err(error) if error.kind() == ErrorKind::NotFound => false,
-        Err(error) => return Err(failed(error)),
-    };
-    // A mount point cannot be renamed, and its parent often cannot be written to.
-    let irreplaceable = |source: std::io::Error| match exists {
-        true => Misuse::Irreplaceable { directory: directory.to_owned(), reason: source.to_string() }.into(),
-        false => failed(source),
-    };
-    let parent = directory_of(directory);
-    std::fs::create_dir_all(parent).map_err(failed)?;
-    let unfinished = tempfile::Builder::new().prefix(".timed-init-").tempdir_in(parent).map_err(irreplaceable)?;
-    fill(unfinished.path())?;
-    if exists {
-        std::fs::remove_dir(directory).map_err(irreplaceable)?;
-    }
-    std::fs::rename(unfinished.path(), directory).map_err(failed)?;
-    // The temporary directory was renamed, so there is nothing to clean up.
-    let _ = unfinished.keep();
-    sync_directory(parent).map_err(failed)
 }
 
 /// The keys of one node.
@@ -168,8 +136,8 @@ impl Devnet {
     }
 
     /// Returns everything that a node needs to join the network.
-    pub fn genesis_file(&self) -> GenesisFile {
-        GenesisFile { genesis: self.genesis.clone(), bootstrap: self.bootstrap.clone(), checkpoints: Vec::new() }
+    pub fn genesis_file(&self) -> Description {
+        GenesisFile { genesis: self.genesis.clone(), bootstrap: self.bootstrap.clone(), checkpoints: Vec::new() }.into()
     }
 
     /// Writes genesis, phrase and keys into a directory.
@@ -224,7 +192,7 @@ impl Devnet {
 
 /// Writes a genesis file without overwriting an existing one. Unlike keys, it is world-readable,
 /// since it is meant to be shared.
-pub fn write_genesis(path: &Path, file: &GenesisFile) -> Result<(), Failure> {
+pub fn write_genesis(path: &Path, file: &Description) -> Result<(), Failure> {
     create_private(path, file.to_toml()?.as_bytes())?;
     make_public(path).map_err(|source| Failure::Io { action: "share", path: path.to_owned(), source })
 }

@@ -15,6 +15,9 @@ use timecoin_protocol::address::AddressError;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::receipt::ReceiptError;
 
+/// The `url` of [`Failure::Unreachable`] if no bootstrap peer answers.
+pub(super) const NETWORK: &str = "the network";
+
 /// An error from a command.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
@@ -97,7 +100,7 @@ pub enum Failure {
         /// The timeout, in seconds.
         seconds: u64,
     },
-    /// The health endpoint does not answer.
+    /// The health endpoint, or every bootstrap peer, does not answer.
     #[error("{url} does not answer: {source}")]
     Unreachable {
         /// URL of the endpoint.
@@ -141,15 +144,14 @@ pub enum Misuse {
     /// The recovery phrase differs from that of the existing network.
     #[error("--mnemonic differs from the recovery phrase of the network in {}; omit it", .0.display())]
     OtherPhrase(PathBuf),
-    /// The directory for `timed init` holds files, but no complete node or network.
+    /// The directory for `timed init` holds files. No longer returned.
     #[error(
         "{} is not empty, and holds no complete node or network; nothing was changed: choose a new directory, or delete \
          this one if its keys are not needed",
         .0.display()
     )]
     Incomplete(PathBuf),
-    /// An empty directory that `timed init` cannot replace by a complete one, such as a mount
-    /// point.
+    /// The directory for `timed init` is a mount point. No longer returned.
     #[error("{} cannot be replaced ({reason}); name a new directory in it: {}", directory.display(), directory.join("node").display())]
     Irreplaceable {
         /// The directory.
@@ -158,7 +160,7 @@ pub enum Misuse {
         reason: String,
     },
     /// The directory's node does not belong to the network of the given genesis file.
-    #[error("{} holds a node of a different network than --genesis; choose another directory", .0.display())]
+    #[error("{} holds a node of a different network; choose another directory, or follow \"A testnet is reset\" in RECOVERY.md", .0.display())]
     OtherGenesis(PathBuf),
     /// The directory contains unrelated files.
     #[error("{} holds files but no network of `timed dev`; choose a new or an empty directory", .0.display())]
@@ -252,6 +254,11 @@ macro_rules! client_errors {
 client_errors!(AddressError, AmountError, KeystoreError, PhraseError, ReceiptError, RequestError);
 
 impl Failure {
+    /// Returns a usage error that [`Misuse`] has no variant for, and cannot gain one.
+    pub(super) const fn input(text: String) -> Self {
+        Self::Client(ClientError::Input(text))
+    }
+
     /// Returns the exit code.
     #[must_use]
     pub fn exit(&self) -> Exit {
@@ -287,7 +294,9 @@ impl Failure {
             Self::Rpc(error) => error.hint(),
             Self::Client(error) => error.hint(),
             Self::Build(error) => ClientError::Build(*error).hint(),
-            Self::Unreachable { .. } => Some("is the node running, and are its metrics on?".to_owned()),
+            Self::Unreachable { url, .. } if url != NETWORK => {
+                Some("is the node running, and are its metrics on?".to_owned())
+            }
             _ => super::file_advice::advice(self),
         }
     }
@@ -297,6 +306,7 @@ impl Failure {
 fn knob(purpose: &str) -> &'static str {
     match purpose {
         "RPC" => "rpc.listen (--rpc-listen; with `timed dev`: --rpc-port)",
+        "the faucet" => "--listen",
         "public RPC" => "rpc.public_listen",
         "metrics" => "metrics.listen (--metrics-listen; with `timed dev`: --metrics-port)",
         "the block explorer" => "web.listen (--web-listen; with `timed dev`: --web-port), or --no-web",

@@ -6,6 +6,9 @@
 mod dev;
 mod devnet;
 mod failure;
+/// Public only for `testnet faucet`.
+#[doc(hidden)]
+pub mod faucet;
 mod file_advice;
 mod remedy;
 mod timed;

@@ -64,6 +64,16 @@ pub(crate) fn bootstrap_list(text: &str) -> Result<Vec<Multiaddr>, Fault> {
     split_list(text).into_iter().map(bootstrap_address).collect()
 }
 
+/// Parses the address of a peer that a stranger has sent. Its host is an IP address or a plain name.
+pub(super) fn fetched_address(text: &str) -> Option<Multiaddr> {
+    let address: Multiaddr = text.parse().ok()?;
+    let is_plain = match address.iter().next()? {
+        Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) => is_name(&name),
+        host => matches!(host, Protocol::Ip4(_) | Protocol::Ip6(_)),
+    };
+    (is_plain && has_transport(&address) && has_peer_id(&address)).then_some(address)
+}
+
 fn pasted(text: &str) -> Result<Multiaddr, Fault> {
     let parts = parts(text);
     let written: String = parts.iter().flat_map(|part| ["/", part]).collect();

@@ -2,6 +2,7 @@
 //! checkpoints. TOML, or JSON if the name ends in `.json`.
 
 use super::addresses::bootstrap_list;
+use super::description::{Description, faucet_url};
 use super::error::{ConfigError, Fault};
 use super::parse::checkpoint;
 use libp2p::Multiaddr;
@@ -36,6 +37,8 @@ struct Fields {
     bootstrap: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     checkpoints: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    faucet: Option<String>,
     params: Params,
     outputs: Vec<Output>,
 }
@@ -46,20 +49,38 @@ impl GenesisFile {
     /// # Errors
     /// The file is missing, cannot be read, or is not a genesis file.
     pub fn read(path: &Path) -> Result<Self, ConfigError> {
-        let text = read_text(path).map_err(|source| match source.kind() {
-            std::io::ErrorKind::NotFound => ConfigError::NoGenesis(path.to_owned()),
-            _ => ConfigError::GenesisUnreadable { path: path.to_owned(), source },
-        })?;
-        let is_json = path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"));
-        let parsed = if is_json { Self::from_json(&text) } else { Self::from_toml(&text) };
-        parsed.map_err(|message| ConfigError::GenesisMalformed { path: path.to_owned(), message })
+        Description::read(path).map(|description| description.file)
     }
 
     /// Parses the TOML text of a genesis file.
     ///
     /// # Errors
-    /// Invalid TOML, or an invalid bootstrap address or checkpoint.
+    /// Invalid TOML, or an invalid bootstrap address, checkpoint or faucet.
     pub fn from_toml(text: &str) -> Result<Self, String> {
+        Description::from_toml(text).map(|description| description.file)
+    }
+
+    /// Returns the TOML text of the file.
+    ///
+    /// # Errors
+    /// An amount or time is too large for TOML (above 2^63 - 1).
+    pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
+        Description::from(self.clone()).to_toml()
+    }
+}
+
+impl Description {
+    /// Reads a genesis file.
+    pub(crate) fn read(path: &Path) -> Result<Self, ConfigError> {
+        let text = read_text(path).map_err(|source| match source.kind() {
+            std::io::ErrorKind::NotFound => ConfigError::NoGenesis(path.to_owned()),
+            _ => ConfigError::GenesisUnreadable { path: path.to_owned(), source },
+        })?;
+        let parsed = if is_json(path) { Self::from_json(&text) } else { Self::from_toml(&text) };
+        parsed.map_err(|message| ConfigError::GenesisMalformed { path: path.to_owned(), message })
+    }
+
+    pub(super) fn from_toml(text: &str) -> Result<Self, String> {
         let fields = toml::from_str(text).map_err(|error| error.to_string().trim_end().to_owned())?;
         Self::from_fields(fields)
     }
@@ -70,24 +91,29 @@ impl GenesisFile {
     }
 
     fn from_fields(fields: Fields) -> Result<Self, String> {
-        let Fields { name, network, time_ms, bootstrap, checkpoints, params, outputs } = fields;
-        Ok(Self {
+        let Fields { name, network, time_ms, bootstrap, checkpoints, faucet, params, outputs } = fields;
+        let file = GenesisFile {
             genesis: Genesis { name, network, time_ms, params, outputs },
             bootstrap: parse_all("bootstrap", &bootstrap, bootstrap_list)?.concat(),
             checkpoints: parse_all("checkpoints", &checkpoints, checkpoint)?,
-        })
+        };
+        let faucet = faucet.as_deref().map(faucet_url).transpose().map_err(|why| format!("faucet: {why}"))?;
+        Ok(Self { file, faucet })
     }
 
-    /// Returns the TOML text of the file.
-    ///
-    /// # Errors
-    /// An amount or time is too large for TOML (above 2^63 - 1).
-    pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
-        let Genesis { name, network, time_ms, params, outputs } = self.genesis.clone();
-        let bootstrap = self.bootstrap.iter().map(ToString::to_string).collect();
-        let checkpoints = self.checkpoints.iter().map(ToString::to_string).collect();
-        toml::to_string(&Fields { name, network, time_ms, bootstrap, checkpoints, params, outputs })
+    /// Returns the text of the genesis file.
+    pub(crate) fn to_toml(&self) -> Result<String, toml::ser::Error> {
+        let Genesis { name, network, time_ms, params, outputs } = self.file.genesis.clone();
+        let bootstrap = self.file.bootstrap.iter().map(ToString::to_string).collect();
+        let checkpoints = self.file.checkpoints.iter().map(ToString::to_string).collect();
+        let faucet = self.faucet.clone();
+        toml::to_string(&Fields { name, network, time_ms, bootstrap, checkpoints, faucet, params, outputs })
     }
+}
+
+/// Returns whether a genesis file of this name is read as JSON.
+pub(crate) fn is_json(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"))
 }
 
 fn parse_all<T>(key: &str, texts: &[String], parse: fn(&str) -> Result<T, Fault>) -> Result<Vec<T>, String> {

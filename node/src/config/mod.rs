@@ -5,6 +5,7 @@
 //! cookies are referenced by file name.
 
 mod addresses;
+mod description;
 mod error;
 mod genesis;
 mod keys;
@@ -19,11 +20,14 @@ mod values;
 
 pub(crate) use addresses::bootstrap_list;
 pub use addresses::peer_address;
+pub(crate) use description::{Description, faucet_url};
 pub use error::{ConfigError, Fault, Origin, Problem};
+pub(crate) use genesis::is_json;
 pub use genesis::{GenesisFile, read_genesis};
 pub use keys::{ENVIRONMENT_PREFIX, KEYS, Key, Kind, nearest_of};
 pub use layers::{Override, Value};
 pub use load::{Effective, Sources, load, process_environment};
+pub(crate) use networks::public_description;
 pub use networks::{public_genesis, public_network};
 pub use parse::{LogConfig, NodeConfig, RpcConfig, WebConfig, history_beside, parse};
 pub(crate) use parse::{PeerPolicy, PublicRpcConfig, RpcAccess, peer_policy, rpc_access};

@@ -1,5 +1,6 @@
 //! Public networks, whose genesis files are part of this program.
 
+use super::description::Description;
 use super::error::ConfigError;
 use super::genesis::GenesisFile;
 use timecoin_client::networks::PUBLIC_NETWORKS;
@@ -11,6 +12,11 @@ use timecoin_protocol::hash::GenesisHash;
 /// # Errors
 /// [`ConfigError::UnknownNetwork`] if no public network has this name.
 pub fn public_network(name: &str) -> Result<GenesisFile, ConfigError> {
+    public_description(name).map(|description| description.file)
+}
+
+/// Like [`public_network`], with the faucet.
+pub(crate) fn public_description(name: &str) -> Result<Description, ConfigError> {
     find(PUBLIC_NETWORKS, name)
 }
 
@@ -21,13 +27,13 @@ pub fn public_genesis(hash: &GenesisHash) -> Option<Genesis> {
     networks.find(|file| file.genesis.hash() == *hash).map(|file| file.genesis)
 }
 
-fn find(networks: &[(&str, &str)], name: &str) -> Result<GenesisFile, ConfigError> {
+fn find(networks: &[(&str, &str)], name: &str) -> Result<Description, ConfigError> {
     let Some((_, text)) = networks.iter().find(|(known, _)| *known == name) else {
         let known = networks.iter().map(|(known, _)| (*known).to_owned()).collect();
         return Err(ConfigError::UnknownNetwork { name: name.to_owned(), known });
     };
     let path = format!("config/networks/{name}.toml").into();
-    GenesisFile::from_toml(text).map_err(|message| ConfigError::GenesisMalformed { path, message })
+    Description::from_toml(text).map_err(|message| ConfigError::GenesisMalformed { path, message })
 }
 
 #[cfg(test)]
@@ -41,7 +47,7 @@ mod tests {
     #[test]
     fn a_network_is_found_by_its_name() {
         let networks = [("other", ""), ("riverside", RIVERSIDE)];
-        let file = find(&networks, "riverside").unwrap();
+        let file = find(&networks, "riverside").unwrap().file;
         assert_eq!(file.genesis.name, "riverside");
         assert_eq!(file.bootstrap.len(), 4);
         timecoin_protocol::ledger::genesis_state(&file.genesis).unwrap();

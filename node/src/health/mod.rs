@@ -8,7 +8,7 @@ pub(crate) use margin::{Margin, margin_warning};
 use crate::bounds::RELAYS_WANTED;
 use crate::clock;
 use crate::network::Reach;
-use crate::quorum::{Heard, is_alone, names, unconnected};
+use crate::quorum::{Heard, is_alone, is_own_quorum, names, unconnected};
 use crate::sync::SyncState;
 use crate::view::{TipAge, View};
 use axum::http::StatusCode;
@@ -65,6 +65,8 @@ struct Facts {
     silent: String,
     /// Whether this node is the only validator with weight, and so needs no peers.
     alone: bool,
+    /// Whether this node is a quorum by itself, so that nothing is decided without it.
+    is_own_quorum: bool,
     clock_ahead_ms: i64,
 }
 
@@ -197,6 +199,14 @@ pub fn warnings(view: &View) -> Vec<String> {
     checks.map(|check| format!("{}: {}", check.name, check.text)).collect()
 }
 
+/// Returns the reason why this node may not know the latest payments, or `None` if it is current.
+///
+/// RPC, pages and the public `/readyz` show it, so it names no address or path. It rests on the checks of
+/// [`Report`]: a node that is ready is current.
+pub(crate) fn why_not_current(view: &View) -> Option<String> {
+    Facts::of(view).why_not_current()
+}
+
 /// Reports a network whose start time lies ahead.
 fn launch(view: &View) -> Option<Check> {
     let text = crate::quorum::launch(view, &Heard::of(view))?;
@@ -224,12 +234,30 @@ impl Facts {
             heard: Heard::of(view),
             silent: names(&view.watched.load(), &margin::silent(view)),
             alone: is_alone(&state.validators, view.validator),
+            is_own_quorum: is_own_quorum(&state.validators, view.validator),
             clock_ahead_ms: view.clock_ahead_ms.load(Ordering::Relaxed),
         }
     }
 
     fn checks(&self) -> [Check; 5] {
         [self.sync(), self.tip(), self.connected(), self.quorum(), self.clock()]
+    }
+
+    fn why_not_current(&self) -> Option<String> {
+        let fails = |check: Check| check.outcome == CheckStatus::Failed;
+        if self.is_cut_off() {
+            Some("it has no peers".to_owned())
+        } else if fails(self.sync()) {
+            Some(format!("it is {}", self.sync))
+        } else if fails(self.quorum()) {
+            Some(format!("it hears only {} % of the voting weight", self.heard.percent()))
+        } else {
+            fails(self.tip()).then(|| format!("no block has followed block {} in time", self.height))
+        }
+    }
+
+    const fn is_cut_off(&self) -> bool {
+        self.peers == 0 && !self.is_own_quorum
     }
 
     fn clock(&self) -> Check {
@@ -242,6 +270,8 @@ impl Facts {
     fn sync(&self) -> Check {
         let text = match &self.sync {
             SyncState::FetchingBlocks if self.peers == 0 => "unknown without a peer".to_owned(),
+            // The check `peers` fails for this.
+            SyncState::Following if self.is_cut_off() => "level until it lost its peers".to_owned(),
             state => state.to_string(),
         };
         Check::new("sync", self.sync == SyncState::Following, text)

@@ -31,6 +31,7 @@ fn well() -> Facts {
         heard: Heard { weight: Weight(4), total: Weight(4), quorum: Weight(3), missing: Vec::new() },
         silent: String::new(),
         alone: false,
+        is_own_quorum: false,
         clock_ahead_ms: 900,
     }
 }
@@ -48,6 +49,24 @@ fn a_node_that_is_well_passes_every_check() {
         "[+] sync: level with the network\n[+] tip: block 7 is 10 s old\n[+] peers: 3 connected\n\
          [+] quorum: 100 % of the voting weight is heard from\n[+] clock: agrees with those of the validators\n"
     );
+}
+
+#[test]
+fn a_node_that_is_not_current_says_why_and_is_not_ready() {
+    assert_eq!(well().why_not_current(), None);
+    assert_eq!(Facts { peers: 0, is_own_quorum: true, ..well() }.why_not_current(), None);
+    for (facts, reason) in [
+        (Facts { peers: 0, unreachable: vec!["/ip4/10.0.0.1".to_owned()], ..well() }, "it has no peers"),
+        (Facts { sync: SyncState::FetchingBlocks, ..well() }, "it is catching up with the network"),
+        (
+            Facts { heard: Heard { weight: Weight(2), ..well().heard }, ..well() },
+            "it hears only 50 % of the voting weight",
+        ),
+        (Facts { tip_age: stored(301_000), ..well() }, "no block has followed block 7 in time"),
+    ] {
+        assert_eq!(facts.why_not_current().as_deref(), Some(reason));
+        assert_eq!(report(facts).status(), StatusCode::SERVICE_UNAVAILABLE);
+    }
 }
 
 /// Regression test: the validator's blocks were refused without explanation.

@@ -1,8 +1,10 @@
 //! Serves HTTP connections, limiting their number and lifetime.
 
 mod hosts;
+mod proxies;
 
 pub(crate) use hosts::{Foreign, Hosts};
+pub(crate) use proxies::{FORWARDED_FOR, forwarded_for, is_proxy};
 
 use crate::bounds::{
     HTTP_CONNECTION_MS_MAX, HTTP_CONNECTIONS_MAX, HTTP_HEADERS_BYTES_MAX, HTTP_HEADERS_MS_MAX, HTTP_LAST_ANSWER_MS_MAX,

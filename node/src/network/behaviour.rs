@@ -3,12 +3,13 @@
 use super::address_book::{is_circuit, is_link_local};
 use super::circuits::Circuits;
 use super::config::{Extras, NetworkConfig, NetworkError};
+use super::description::Piece;
 use super::gossip::Gossip;
 use super::peers::{Action, Order, PeerManager};
 use super::port::{Control, Port, Sink};
 use super::protocols::{Protocols, ProtocolsEvent, UpkeepEvent};
 use super::requests::Requests;
-use super::{Command, Counters, Event, transport};
+use super::{Command, Counters, Event, RequestKind, transport};
 use crate::bounds::{NETWORK_BURST_MAX, NETWORK_COMMANDS_MAX};
 use futures::stream::{BoxStream, unfold};
 use futures::{FutureExt, StreamExt};
@@ -16,6 +17,7 @@ use libp2p::core::Endpoint;
 use libp2p::core::muxing::StreamMuxerBox;
 use libp2p::core::transport::{Boxed, PortUse};
 use libp2p::identity::Keypair;
+use libp2p::request_response::{self, Message};
 use libp2p::swarm::{
     CloseConnection, ConnectionDenied, ConnectionId, FromSwarm, ListenOpts, NetworkBehaviour, THandler,
     THandlerInEvent, THandlerOutEvent, ToSwarm,
@@ -23,6 +25,7 @@ use libp2p::swarm::{
 use libp2p::{Multiaddr, PeerId, identify};
 use std::collections::VecDeque;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 use timecoin_protocol::wire::Topic;
@@ -59,6 +62,8 @@ pub struct Behaviour {
     gossip: Gossip,
     requests: Requests,
     circuits: Circuits,
+    /// The encoded description for newcomers (N-44).
+    description: Arc<[u8]>,
     /// `None` once all senders are gone.
     commands: Option<mpsc::Receiver<Command>>,
     controls: mpsc::UnboundedReceiver<Control>,
@@ -96,6 +101,7 @@ impl Behaviour {
             keypair: config.keypair.clone(),
             protocols: Protocols::new(config, &extras)?,
             circuits: Circuits::new()?,
+            description: Arc::clone(&extras.description),
             manager: PeerManager::new(config, extras, counters.clone(), now),
             gossip,
             requests,
@@ -243,7 +249,7 @@ impl Behaviour {
         let now = Instant::now();
         match event {
             UpkeepEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
-                if manager.on_identified(peer_id, &info) {
+                if manager.on_identified(peer_id, &info, now) {
                     circuits.on_identified(manager, peer_id, &info);
                     gossip.on_identified(peer_id, &info.protocols);
                 }
@@ -252,7 +258,16 @@ impl Behaviour {
             UpkeepEvent::RelayServer(event) => circuits.on_server_event(&event, now),
             UpkeepEvent::Ping(event) if event.result.is_err() && requests.is_busy(&event.peer) => {}
             UpkeepEvent::Ping(event) => manager.on_ping(&event, now),
-            UpkeepEvent::Identify(_) | UpkeepEvent::Kademlia(_) => {}
+            UpkeepEvent::Descriptions(request_response::Event::Message {
+                peer,
+                message: Message::Request { request, channel, .. },
+                ..
+            }) if manager.peers.allow_request(&peer, RequestKind::Snapshot, 0, false, now) => {
+                let piece = Piece::at(request, &self.description);
+                // The newcomer may have gone.
+                let _ = self.protocols.upkeep.change().descriptions.send_response(channel, piece);
+            }
+            UpkeepEvent::Descriptions(_) | UpkeepEvent::Identify(_) | UpkeepEvent::Kademlia(_) => {}
         }
         self.act();
     }

@@ -97,6 +97,8 @@ pub(crate) struct Extras {
     pub(crate) transfers: Arc<Transfers>,
     /// The gossip that has arrived through the mesh.
     pub(crate) gossip_bytes: super::GossipBytes,
+    /// The encoded description for newcomers (N-44).
+    pub(crate) description: Arc<[u8]>,
     /// The operator's orders, which the behaviour takes.
     pub(crate) control: PeerControl,
 }

@@ -13,6 +13,7 @@
 //! | `circuits` | relays for validators that cannot be dialled, and the probes that show it |
 //! | `gossip` | Gossipsub: transactions, proposals, announcements and votes |
 //! | `requests` | request-response: sampling queries, blocks and snapshots |
+//! | `description` | the network's description for newcomers |
 //! | `identify`, `protocols`, `on_demand` | libp2p's behaviours, including Kademlia and ping |
 //! | `behaviour` | routes between all of these |
 //!
@@ -26,6 +27,7 @@ mod behaviour;
 mod circuits;
 mod config;
 mod counters;
+mod description;
 mod gossip;
 mod identify;
 mod names;
@@ -44,6 +46,7 @@ pub use behaviour::{Behaviour, Notice};
 pub(crate) use config::Extras;
 pub use config::{NetworkConfig, NetworkError};
 pub use counters::Counters;
+pub(crate) use description::{FetchError, fetch_description};
 pub(crate) use gossip::GossipBytes;
 pub(crate) use gossip::lone_batch;
 pub use gossip::{Bundle, RelayNeeds, ShortIds};
@@ -55,4 +58,5 @@ pub(crate) use requests::Transfers;
 pub use room::{Load, Room};
 pub(crate) use task::listen_with;
 pub use task::{Network, listen};
+pub(crate) use transport::check_free;
 pub use transport::{swarm_config, transport};

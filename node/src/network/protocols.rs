@@ -5,6 +5,7 @@
 
 use super::circuits;
 use super::config::{Extras, NetworkConfig, NetworkError};
+use super::description::{Descriptions, descriptions};
 use super::gossip::{Channel, Gossipsub, gossipsub};
 use super::identify::Identify;
 use super::names::kademlia_protocol;
@@ -13,6 +14,7 @@ use super::peers::Gate;
 use super::requests::{RequestResponse, request_response};
 use crate::bounds::{ADDRESSES_PER_PEER_MAX, PING_INTERVAL_MS, PING_TIMEOUT_MS};
 use libp2p::kad::store::MemoryStore;
+use libp2p::request_response::ProtocolSupport;
 use libp2p::swarm::NetworkBehaviour;
 use libp2p::swarm::behaviour::toggle::Toggle;
 use libp2p::{Multiaddr, PeerId, kad, ping};
@@ -37,6 +39,7 @@ pub struct Upkeep {
     pub(super) kademlia: kad::Behaviour<MemoryStore>,
     pub(super) identify: Identify,
     pub(super) ping: ping::Behaviour,
+    pub(super) descriptions: Descriptions,
     pub(super) relay_server: circuits::Server,
     /// Enabled once its half of the transport exists.
     pub(super) relay_client: Toggle<libp2p_relay::client::Behaviour>,
@@ -53,6 +56,7 @@ impl Protocols {
                     .with_interval(Duration::from_millis(PING_INTERVAL_MS))
                     .with_timeout(Duration::from_millis(PING_TIMEOUT_MS)),
             ),
+            descriptions: descriptions(ProtocolSupport::Inbound),
             relay_server: circuits::Server::new(config, !extras.is_reserved_only),
             relay_client: None.into(),
         };

@@ -3,8 +3,8 @@
 use super::wiring::Wiring;
 use super::{Node, NodeOptions, StartError, start};
 use crate::config::{
-    ConfigError, Effective, Fault, GenesisFile, PeerPolicy, Problem, PublicRpcConfig, RpcAccess, RpcConfig,
-    WatchedValidator, WebConfig, implied_ipv6, parse, peer_policy, rpc_access,
+    ConfigError, Description, Effective, Fault, GenesisFile, PeerPolicy, Problem, PublicRpcConfig, RpcAccess,
+    RpcConfig, WatchedValidator, WebConfig, implied_ipv6, parse, peer_policy, rpc_access,
 };
 use crate::rpc::{Credentials, Pages, Passwords, PublicOptions, RpcOptions};
 use crate::wallet::{PrivateFileError, create_key, read_key, read_private};
@@ -54,6 +54,9 @@ pub struct NodeBuilder {
     pub(super) keeps_other_peers: bool,
     pub(super) optional_listen: Vec<Multiaddr>,
     pub(super) peers: PeerPolicy,
+    /// The bootstrap peers of the genesis file. Unlike those of the configuration, they are public.
+    pub(super) public_peers: Vec<Multiaddr>,
+    pub(super) faucet: Option<String>,
 }
 
 impl Node {
@@ -67,6 +70,8 @@ impl Node {
             keeps_other_peers: false,
             optional_listen: Vec::new(),
             peers: PeerPolicy::default(),
+            public_peers: Vec::new(),
+            faucet: None,
         }
     }
 }
@@ -78,7 +83,7 @@ impl NodeBuilder {
     /// # Errors
     /// The configuration, the genesis file or a key file is unusable.
     pub fn from_config(effective: &Effective) -> Result<Self, NodeError> {
-        Self::from_config_on(effective, GenesisFile::read(&parse(effective)?.genesis)?)
+        Self::from_description(effective, Description::read(&parse(effective)?.genesis)?)
     }
 
     /// Like [`from_config`](Self::from_config), but ignores `node.genesis` and joins `network`.
@@ -86,6 +91,11 @@ impl NodeBuilder {
     /// # Errors
     /// The configuration or a key file is unusable.
     pub fn from_config_on(effective: &Effective, network: GenesisFile) -> Result<Self, NodeError> {
+        Self::from_description(effective, network.into())
+    }
+
+    pub(crate) fn from_description(effective: &Effective, description: Description) -> Result<Self, NodeError> {
+        let Description { file: network, faucet } = description;
         let config = parse(effective)?;
         let optional_listen = implied_ipv6(&config);
         let RpcAccess { credentials_file, public } = rpc_access(effective);
@@ -100,7 +110,7 @@ impl NodeBuilder {
             history_file: config.history_file.unwrap_or_default(),
             node_key: node_key(&config.node_key_file)?,
             listen: config.listen,
-            bootstrap: [config.bootstrap, network.bootstrap].concat(),
+            bootstrap: [config.bootstrap, network.bootstrap.clone()].concat(),
             external: config.external,
             checkpoints: [config.checkpoints, network.checkpoints].concat(),
             archive: config.archive,
@@ -113,6 +123,8 @@ impl NodeBuilder {
         let builder = Self {
             optional_listen,
             peers: peer_policy(effective),
+            public_peers: network.bootstrap,
+            faucet,
             passwords: Passwords { fixed, are_optional: false },
             public_rpc: public.map(public_options),
             ..Node::builder(options)

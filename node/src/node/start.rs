@@ -1,7 +1,7 @@
 //! Assembles and starts the components of a node.
 
 use super::wiring::Wiring;
-use super::{Node, NodeBuilder, NodeOptions, Running, StartError, Workers, disk, trust};
+use super::{Node, NodeBuilder, NodeOptions, Running, StartError, Workers, disk, first_start, trust};
 use crate::bounds::{ANNOUNCEMENTS_PENDING_MAX, CALLS_MAX};
 use crate::clock::Clock;
 use crate::driver::blocks::BlockServer;
@@ -65,8 +65,10 @@ enum Host {
 /// Starts a node, with a swarm of its own unless `port` leads to a behaviour that has `wiring`. If a
 /// part does not start, dropping `Running` ends those that did.
 pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Port>) -> Result<Node, StartError> {
-    let NodeBuilder { options, watched, passwords, public_rpc, .. } = builder;
     let clock = Clock::start();
+    let has_own_swarm = port.is_none();
+    let check = move || first_start::check(&builder, has_own_swarm, clock.now().millis()).map(|()| builder);
+    let NodeBuilder { options, watched, passwords, public_rpc, .. } = blocking(check).await?;
     let (consensus, chain) = open(&options, clock.now()).await?;
     let (calls_sender, calls) = mpsc::channel(CALLS_MAX);
     let view = Arc::new(wiring.connect(View::new(
@@ -161,7 +163,7 @@ async fn open(options: &NodeOptions, now: Time) -> Result<(Consensus, Arc<ChainR
     };
     let (dir, checkpoints) = (options.data_dir.clone(), options.checkpoints.clone());
     let places = places(options);
-    let opened = tokio::task::spawn_blocking(move || {
+    blocking(move || {
         disk::check(&places).or_else(|_| {
             remove_unfinished(&dir)?;
             disk::check(&places)
@@ -173,10 +175,15 @@ async fn open(options: &NodeOptions, now: Time) -> Result<(Consensus, Arc<ChainR
         let mut engine = Engine::new(config, state, last_commit, ledger);
         engine.set_checkpoints(checkpoints.clone());
         let consensus = Consensus::restore(engine, journal, records)?;
-        trust::check(&reader, consensus.engine().chain_state(), &genesis, &checkpoints, now.millis())?;
+        trust::check(Some(&reader), consensus.engine().chain_state(), &genesis, &checkpoints, now.millis())?;
         Ok((consensus, reader))
-    });
-    opened.await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+    })
+    .await
+}
+
+/// Runs `work` on a blocking thread, and passes its panic on.
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    tokio::task::spawn_blocking(work).await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
 }
 
 /// Returns the paths that a node writes to.

@@ -8,20 +8,21 @@ use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::trust::{Checkpoint, TrustedSet, trust_period_ms};
 use timecoin_protocol::validator::Height;
 
-/// Checks the chain against the checkpoints, and its age against the trust period.
+/// Checks the chain against the checkpoints, and its age against the trust period. Before the first
+/// start there is no `chain`.
 pub(super) fn check(
-    chain: &ChainReader,
+    chain: Option<&ChainReader>,
     state: &ChainState,
     genesis: &Genesis,
     checkpoints: &[Checkpoint],
     now_ms: u64,
 ) -> Result<(), StartError> {
     for checkpoint in checkpoints.iter().filter(|checkpoint| checkpoint.height <= state.height) {
-        let found = match checkpoint.height {
-            Height(0) => Some(genesis.hash().as_block()),
+        let found = match (checkpoint.height, chain) {
+            (Height(0), _) | (_, None) => Some(genesis.hash().as_block()),
             // The index also knows a block that is damaged.
-            height if chain.height_of(&checkpoint.hash)? == Some(height) => continue,
-            height => chain.block(height)?.map(|block| block.block.header.hash()),
+            (height, Some(chain)) if chain.height_of(&checkpoint.hash)? == Some(height) => continue,
+            (height, Some(chain)) => chain.block(height)?.map(|block| block.block.header.hash()),
         };
         if let Some(found) = found.filter(|found| *found != checkpoint.hash) {
             return Err(StartError::OtherHistory { checkpoint: *checkpoint, found });

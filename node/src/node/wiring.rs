@@ -1,9 +1,9 @@
 //! The state that a node shares with its behaviour. In another program's swarm, it outlives a restart.
 
 use super::NodeBuilder;
-use crate::config::PeerPolicy;
+use crate::config::{Description, GenesisFile, PeerPolicy};
 use crate::network::{Extras, NetworkConfig, split_peer};
-use crate::view::View;
+use crate::view::{Invitation, View};
 use libp2p::PeerId;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use tokio::sync::watch;
 pub(super) struct Wiring {
     pub(super) config: NetworkConfig,
     pub(super) extras: Extras,
+    invitation: Invitation,
     /// The sender of `config.active`.
     active: watch::Sender<bool>,
 }
@@ -44,14 +45,17 @@ impl Wiring {
                 "network.reserved has this node's own peer id, which is ignored; write the ids of the other nodes"
             );
         }
+        let description = description(builder, &reserved);
         let extras = Extras {
+            description: description.encode().into(),
             keeps_other_peers: builder.keeps_other_peers,
             optional_listen: builder.optional_listen.clone(),
             reserved,
             is_reserved_only,
             ..Extras::default()
         };
-        Self { config, extras, active }
+        let invitation = Invitation { command: description.join_command(), faucet: description.faucet };
+        Self { config, extras, invitation, active }
     }
 
     /// Returns a new view with the shared state in place of its own.
@@ -65,7 +69,16 @@ impl Wiring {
         view.transfers = Arc::clone(&self.extras.transfers);
         view.gossip_bytes = self.extras.gossip_bytes.clone();
         view.peer_control = self.extras.control.clone();
+        view.invitation = self.invitation.clone();
         view.network_active = self.active.clone();
         view
     }
+}
+
+/// Returns the description for newcomers. The addresses of reserved peers are not passed on (N-41).
+fn description(builder: &NodeBuilder, reserved: &HashSet<PeerId>) -> Description {
+    let mut bootstrap = builder.public_peers.clone();
+    bootstrap.retain(|address| split_peer(address.clone()).1.is_none_or(|peer| !reserved.contains(&peer)));
+    let file = GenesisFile { genesis: (*builder.options.genesis).clone(), bootstrap, checkpoints: Vec::new() };
+    Description { file, faucet: builder.faucet.clone() }
 }

@@ -145,7 +145,7 @@ pub enum RelaunchError {
     /// The node is not on the network that was relaunched.
     #[error(
         "this relaunch continues the network with genesis {expected}, but this node is on {found}; if that is a build \
-         which the operators have given up, follow \"A wrong genesis file\" in RECOVERY.md"
+         which the operators have given up, follow \"A testnet is reset\" in RECOVERY.md"
     )]
     NotOnOld {
         /// The node's network.

@@ -11,7 +11,7 @@
 //! | `shape`, `params` | conversions to results, and from parameters |
 //! | `events`, `context` | the delivery of events, and the state that calls share |
 //! | `method`, `methods` | the description of a method, and all methods by subject |
-//! | `schema`, [`table`] | the schemas of results, and the list of methods with `help` and `rpc.discover` |
+//! | `schema`, `param_schemas`, [`table`] | the schemas of results and parameters, and the list of methods with `help` and `rpc.discover` |
 //! | `server` | listeners, access control, transports |
 
 pub mod bounds;
@@ -21,6 +21,7 @@ mod events;
 mod limits;
 mod method;
 mod methods;
+mod param_schemas;
 mod params;
 mod schema;
 mod server;
@@ -29,5 +30,6 @@ pub mod table;
 
 pub use crate::query::{RpcError, code, fallback_name, path_name, reject_kind};
 pub use calls::Calls;
+pub(crate) use methods::own_status::bond_advice;
 pub use server::{COOKIE_USER, Pages, PublicOptions, RpcOptions, RpcServer, serve, serve_public};
 pub(crate) use server::{Credentials, Passwords, serve_with};

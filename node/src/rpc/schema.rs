@@ -16,6 +16,24 @@ const COMPONENTS: &str = "#/components/schemas/";
 /// Name of the component for amounts and weights.
 const UNITS: &str = "Units";
 
+/// The methods about money. Their objects and errors say whether the node is current.
+pub(super) const ABOUT_MONEY: [&str; 12] = [
+    "getaddresshistory",
+    "getbalance",
+    "getbalances",
+    "getblockchaininfo",
+    "getrawtransaction",
+    "getreceipt",
+    "gettransaction",
+    "gettransactionfinality",
+    "gettxout",
+    "listunspent",
+    "selectcoins",
+    "sumbalances",
+];
+/// Field that says whether the node is current. The server adds it, since the released types of `timecoin-api` cannot gain it.
+pub(super) const CURRENT: &str = "current";
+
 /// A function that returns the schema of a type.
 pub(super) type Describe = fn(&mut SchemaGenerator) -> Schema;
 
@@ -60,7 +78,30 @@ impl Schemas {
             RecursiveTransform(simplify).transform(schema);
             RecursiveTransform(complete_fields).transform(schema);
         }
-        Self { named, components }
+        let mut schemas = Self { named, components };
+        for method in ABOUT_MONEY {
+            if let Some(mut result) = schemas.named.remove(method) {
+                schemas.declare_current(&mut result);
+                schemas.named.insert(method, result);
+            }
+        }
+        schemas
+    }
+
+    /// Adds the field [`CURRENT`] to the objects that a result is, or lists.
+    fn declare_current(&mut self, schema: &mut Value) {
+        if let Some((name, mut component)) = component_name(schema).and_then(|name| self.components.remove_entry(name))
+        {
+            self.declare_current(&mut component);
+            self.components.insert(name, component);
+        } else if let Some(Value::Object(fields)) = schema.get_mut("properties") {
+            let about = "False if this node may not know the latest payments.";
+            fields.insert(CURRENT.to_owned(), json!({"type": "boolean", "description": about}));
+        } else if let Some(Value::Array(alternatives)) = schema.get_mut("anyOf") {
+            alternatives.iter_mut().for_each(|alternative| self.declare_current(alternative));
+        } else if let Some(item) = schema.get_mut("items") {
+            self.declare_current(item);
+        }
     }
 
     /// Returns the component that a schema refers to, or the schema itself.

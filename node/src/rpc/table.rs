@@ -9,6 +9,7 @@ use super::methods::{
     addresses, chain, consensus, finality, headers, network, operator, outputs, pool, receipts, subscriptions,
     transactions,
 };
+use super::param_schemas::schema_of;
 use super::schema::Schemas;
 use crate::query::{RpcError, code};
 use serde_json::{Value, json};
@@ -192,8 +193,7 @@ impl Method {
             .params
             .iter()
             .map(|param| {
-                let kinds: Vec<&str> = param.kind.split('|').collect();
-                let schema = if let [kind] = kinds.as_slice() { json!({"type": kind}) } else { json!({"type": kinds}) };
+                let schema = schema_of(param);
                 json!({"name": param.name, "description": param.about, "required": param.required, "schema": schema})
             })
             .collect();

@@ -49,10 +49,8 @@ pub enum StoreError {
     /// The data belongs to another network.
     #[error(
         "{file} belongs to the network with genesis {found}, this node is for {expected}; choose the right genesis \
-         file, or another {}",
-        if *file == StoreFile::History {
-            "validator.history_file; if the key only ran on that network by mistake, follow RECOVERY.md"
-        } else { "data directory" }
+         file{}. If that network was reset or given up, follow \"A testnet is reset\" in RECOVERY.md",
+        if *file == StoreFile::History { "" } else { ", or another data directory" }
     )]
     OtherGenesis {
         /// The file.

@@ -40,10 +40,10 @@ pub(crate) use disks::{disks_of, fullest_disk};
 pub use error::{StoreError, StoreFile};
 pub use journal::JournalFile;
 pub use journal::history::{HistoryAt, HistoryHead, Voted};
-pub(crate) use journal::history_files::peek_history;
 pub use journal::history_files::{
     HistorySummary, create_history, create_history_on, export_history, import_history, show_history, vouch,
 };
+pub(crate) use journal::history_files::{check_history, peek_history};
 pub(crate) use journal::retirement::OldHistory;
 pub use journal::sync_times::SyncTimes;
 pub use ledger::LedgerStore;
@@ -51,8 +51,8 @@ pub use ledger::base::StoredEpoch;
 pub use ledger::tables::Rank;
 pub(crate) use ledger::totals::Total;
 pub(crate) use ledger::{Changes, FrozenLedger, LedgerPublisher};
-pub(crate) use open::suspect_ledger;
 pub use open::{Disks, Opened, Store};
+pub(crate) use open::{is_unused, suspect_ledger};
 pub use reader::{ChainReader, StoredTransaction};
 pub(crate) use remains::{LINKED_EPOCHS, Remains, last_block};
 pub use snapshots::adoption::{import_snapshot, remove_unfinished};

@@ -1,5 +1,6 @@
 //! Tracks whether this node is in sync with its peers.
 
+use crate::quorum::is_own_quorum;
 use crate::view::View;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -42,7 +43,7 @@ pub struct Level {
 impl Level {
     /// Compares `state` with the heights of the peers, shows the result to readers, and returns it.
     pub(crate) fn publish(&self, view: &View, state: &ChainState, date_ms: u64) -> Lag {
-        let alone = view.validator.is_some_and(|key| state.validators.is_quorum(state.validators.weight_of(&key)));
+        let alone = is_own_quorum(&state.validators, view.validator);
         let is_level = view.is_block_new(state, date_ms) || self.is_level(state.height, alone);
         // A vote history that is ahead proves that later blocks exist (D-16).
         let is_synced = is_level && view.awaited_tip.load(Ordering::Relaxed) == 0 && view.hold.load().is_none();

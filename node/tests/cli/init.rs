@@ -92,12 +92,15 @@ fn a_directory_with_something_else_is_refused_with_the_difference() {
     }
     let genesis = [&network, &other].map(|output| output.join("genesis.toml"));
     assert_eq!(timed(&["init", "--dir", text(&node), "--genesis", text(&genesis[0])]).code, 0);
+    let stray = directory.path().join("stray");
+    std::fs::create_dir(&stray).unwrap();
+    std::fs::write(stray.join("mnemonic.txt"), "precious").unwrap();
     let before = files(directory.path());
     for (arguments, difference) in [
         (["--output", text(&network), "--validators", "4"], "--validators is 4, but the network in"),
         (["--output", text(&network), "--block-time", "500"], "--block-time is 500, but the network in"),
         (["--dir", text(&node), "--genesis", text(&genesis[1])], "holds a node of a different network"),
-        (["--output", text(directory.path()), "--validators", "2"], "is not empty"),
+        (["--output", text(&stray), "--validators", "2"], "would be overwritten: mnemonic.txt."),
     ] {
         let ran = timed(&[&["init"], arguments.as_slice()].concat());
         assert_eq!(ran.code, 2, "{arguments:?}");

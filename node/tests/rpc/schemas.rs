@@ -79,6 +79,25 @@ fn every_result_and_notification_has_a_schema() {
 }
 
 #[test]
+fn every_parameter_describes_its_contents_and_accepts_its_example() {
+    for method in methods() {
+        for (at, param) in method["params"].as_array().unwrap().iter().enumerate() {
+            let schema = &param["schema"];
+            let kinds = schema["type"].to_string();
+            assert_eq!(kinds.contains("array"), schema["items"].is_object(), "{param}");
+            let fields = schema.get("properties").or(schema.get("additionalProperties"));
+            assert_eq!(kinds.contains("object"), fields.is_some(), "{param}");
+            if let Some(example) = method["x-example-params"].get(at).filter(|example| !example.is_null()) {
+                assert_eq!(check(schema, example), Ok(()), "{param}");
+            }
+        }
+        if let Some(end) = method["x-unsubscribe"].as_str() {
+            assert_eq!(described(end)["result"]["schema"]["type"], "boolean");
+        }
+    }
+}
+
+#[test]
 fn undeclared_missing_and_mistyped_fields_are_noticed() {
     let schema = &described("subscribeaddress")["x-notification-schema"];
     assert_eq!(check(schema, &json!({"next": 1})), Ok(()));
@@ -94,7 +113,7 @@ async fn every_method_is_routed_and_conforms_with_large_amounts_as_text() {
     node.commit(std::slice::from_ref(&paid));
     let pooled = node.admit(&node.payment(2, &[node.coin(0)], &[(3, COIN_UNITS - FEE_UNITS)]), Status::Pending);
     let (bytes, mut large) = (hex::encode(encode(&paid)), 0);
-    for method in methods().filter(|method| method["x-notification"].is_null()) {
+    for method in methods().filter(|method| method["tags"][0]["name"] != "Subscriptions") {
         let name = method["name"].as_str().unwrap();
         let params = match (name, method["params"][0]["name"].as_str()) {
             ("addpeer", _) => method["x-example-params"].clone(),

@@ -91,10 +91,7 @@ class Lab:
         old_nodes = [node for node in self._nodes if node.bin_dir != self.bin_dir]
         timed = (old_nodes[0].bin_dir if old_nodes else self.bin_dir) / "timed"
         accounts = self.accounts()
-        declarations = [node.dir / "declaration.toml" for node in validators]
-        for node, declaration in zip(validators, declarations, strict=True):
-            declared = ["--network", "lab", "--payout", accounts[-1], "--host", node.host]
-            run(timed, "genesis", "join", "--config", node.config, *declared, "--output", declaration)
+        declarations = [node.declare(timed, accounts[-1]) for node in validators]
         rules = ["--epoch-blocks", epoch_blocks, "--block-time", block_ms]
         funds = [f"--fund={account}=1000000" for account in accounts]
         run(timed, "genesis", "build", "--output", GENESIS, *rules, *funds, *declarations)

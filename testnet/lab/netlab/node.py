@@ -57,6 +57,13 @@ class Node:
         """Returns the node's multiaddr at its site's public IPv4 address, or at a `host` such as "/dns4/seed.test"."""
         return f"{host or '/ip4/' + self.site.ip}/{transport}/p2p/{self.id}"
 
+    def declare(self, timed: Path, payout: str) -> Path:
+        """Declares the node a founder, and returns the file."""
+        file = self.dir / "declaration.toml"
+        declared = ["--network", "lab", "--payout", payout, "--host", self.host]
+        run(timed, "genesis", "join", "--config", self.config, *declared, "--output", file)
+        return file
+
     def start(self, through: Sequence[str] | None = None) -> Self:
         """Hands the node the genesis file and starts it. `through` replaces the file's bootstrap addresses."""
         genesis = GENESIS.read_text()

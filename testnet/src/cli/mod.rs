@@ -2,7 +2,6 @@
 
 mod abuse;
 mod chaos;
-mod faucet;
 mod load;
 mod scale;
 mod sim;
@@ -48,8 +47,9 @@ enum Command {
     Chaos(Box<chaos::ChaosArgs>),
     /// Attack real nodes, and check that payments, memory use and new peers do not suffer.
     Abuse(abuse::AbuseArgs),
-    /// Serve a web page that gives out test money.
-    Faucet(faucet::FaucetArgs),
+    /// Like `timed faucet`, with payments of 10 TIME by default.
+    #[command(mut_arg("amount", |amount| amount.default_value("10")))]
+    Faucet(timecoin_node::cli::faucet::FaucetArgs),
     /// Run simulated networks in virtual time, one run per seed.
     Sim(sim::SimArgs),
 }
@@ -67,7 +67,7 @@ pub fn main() -> ExitCode {
         Command::Load(args) => run_to_exit(args.run()),
         Command::Chaos(args) => run_to_exit(args.run()),
         Command::Abuse(args) => run_to_exit(args.run()),
-        Command::Faucet(args) => run_to_exit(args.run()),
+        Command::Faucet(args) => run_to_exit(async { Ok(args.run(false).await?) }),
         Command::Sim(args) => args.run(),
     }
 }

@@ -15,7 +15,8 @@ use timecoin_harness::output;
 const PAGE: &str = include_str!("../../../docker/README.md");
 
 /// Parts of commands, and what their blocks must show.
-const EXPECTED: [(&str, &str); 7] = [
+const EXPECTED: [(&str, &str); 8] = [
+    ("curl -d", "TIME sent to"),
     (" send ", "final"),
     ("time-cli bond", "final"),
     ("validator status", "epoch"),
@@ -27,6 +28,8 @@ const EXPECTED: [(&str, &str); 7] = [
 
 /// The command of the page's table that needs a registry's image.
 const NEEDS_IMAGE: &str = "build";
+/// Removes the node that runs without Compose.
+const REMOVE_SINGLE: &str = "docker rm --force timecoin-single; docker volume rm timecoin-single";
 
 /// A copy of the repository's `docker/`. Its containers and images are removed when it is dropped.
 struct Reader {
@@ -72,17 +75,29 @@ impl Reader {
             let status = status.replace("exec", "exec -T");
             return format!("{block}until {status} | grep 'epoch [0-9]'; do sleep 0.2; done");
         }
-        if !block.contains("/path/to/") {
+        if !block.contains("$MULTIADDR") {
             return block.to_owned();
         }
-        self.run("docker/compose cluster cp node-1:/keys/cluster/genesis.toml published.toml");
-        let block = block.replace("/path/to/genesis.toml", "$PWD/published.toml");
-        format!("export TIMECOIN_NETWORK=timecoin-cluster_default\n{block}\ndocker/compose node down --volumes")
+        let ask = "docker/compose cluster exec -T node-1 time-cli";
+        let published = format!(
+            "HASH=$({ask} getblockhash 0); MULTIADDR=/dns4/node-1/tcp/24100/p2p/$({ask} masternodestatus | grep -o '12D3[[:alnum:]]*')"
+        );
+        if block.starts_with("docker run") {
+            let block = block.replace("docker run", "docker run --network timecoin-cluster_default");
+            return format!(
+                "{published}\n{block}until docker exec timecoin-single timed healthcheck; do sleep 0.2; done\n{REMOVE_SINGLE}"
+            );
+        }
+        format!(
+            "{published}\nexport TIMECOIN_NETWORK=timecoin-cluster_default\n{block}\
+             docker/compose node logs | grep 'has the pinned hash'\ndocker/compose node down --volumes; rm docker/.env"
+        )
     }
 }
 
 impl Drop for Reader {
     fn drop(&mut self) {
+        output(&mut self.command(REMOVE_SINGLE));
         let remove = "for file in node seven cluster; do docker/compose $file down --volumes --timeout 1 || true; done
                       docker image rm timecoin timecoin:packed";
         output(&mut self.command(remove));

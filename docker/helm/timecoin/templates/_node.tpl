@@ -18,6 +18,7 @@ app.kubernetes.io/component: {{ .role }}
 {{- define "timecoin.nodes" -}}
 {{- $values := .root.Values }}
 {{- $isValidator := eq .role "validator" }}
+{{- $isPublic := and $values.publicRpc (not $isValidator) }}
 {{- $labels := printf "%s\ntimecoin/node: %q" (include "timecoin.labels" .) .name -}}
 apiVersion: v1
 kind: Service
@@ -35,6 +36,9 @@ spec:
     - {name: rpc, port: 24101}
     - {name: metrics, port: 24102}
     - {name: web, port: 24103}
+    {{- if $isPublic }}
+    - {name: public, port: 24104}
+    {{- end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -98,6 +102,9 @@ spec:
             {{- $hosts = concat $hosts (list $host $inNamespace (printf "%s.svc" $inNamespace) (printf "%s.svc.cluster.local" $inNamespace)) }}
             {{- end }}
             {{- $settings := deepCopy $values.settings }}
+            {{- if $isPublic }}
+            {{- $_ := set $settings "TIMED_RPC__PUBLIC_LISTEN" "0.0.0.0:24104" }}
+            {{- end }}
             {{- range $name := list "TIMED_RPC__ALLOWED_HOSTS" "TIMED_WEB__ALLOWED_HOSTS" }}
             {{- $own := regexFindAll `[^\[\]"', \n]+` (get $settings $name | default "" | toString) -1 }}
             {{- $_ := set $settings $name (concat $hosts $own | join ",") }}
@@ -115,10 +122,13 @@ spec:
             - {name: rpc, containerPort: 24101}
             - {name: metrics, containerPort: 24102}
             - {name: web, containerPort: 24103}
+            {{- if $isPublic }}
+            - {name: public, containerPort: 24104}
+            {{- end }}
           # A start may rebuild the ledger before it answers, so it gets an hour.
           startupProbe: {httpGet: {path: /livez, port: metrics}, periodSeconds: 2, failureThreshold: 1800}
           livenessProbe: {httpGet: {path: /livez, port: metrics}, timeoutSeconds: 5, failureThreshold: 12}
-          readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 2, timeoutSeconds: 5}
+          readinessProbe: {httpGet: {path: /readyz, port: {{ if $isPublic }}public{{ else }}metrics{{ end }}}, periodSeconds: 2, timeoutSeconds: 5}
           resources: {{- toYaml $values.resources | nindent 12 }}
           securityContext:
             readOnlyRootFilesystem: true

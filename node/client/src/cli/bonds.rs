@@ -1,7 +1,10 @@
 //! `time-cli bond` and `time-cli unbond`: joining and leaving the validator set.
 
+mod network_key;
 mod rewards;
 mod weight;
+
+pub(super) use network_key::read_validator_key;
 
 use super::NodeArgs;
 use super::offline::DraftFile;
@@ -24,9 +27,6 @@ use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::transaction::{Input, Lock, TransactionBody};
 use timecoin_protocol::validator::Weight;
 use weight::{Remaining, Terms};
-
-/// Bytes before the ed25519 key in a libp2p peer id.
-const PEER_ID_PREFIX: [u8; 6] = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20];
 
 /// The facts about a validator that decide what a bond does.
 struct Listed {
@@ -110,14 +110,15 @@ pub struct BondArgs {
 impl BondArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let amount = amount(&self.amount)?;
-        let secret = self.validator_key.as_deref().map(read_key).transpose()?;
+        let secret = self.validator_key.as_deref().map(read_validator_key).transpose()?;
         let key = secret
             .as_ref()
             .map(SecretKey::public)
             .or(self.validator)
             .ok_or_else(|| Error::input("name the validator"))?;
         let wallet = source.open_for(self.fee.id.as_deref(), node, output).await?;
-        self.check_key(key, wallet.chain()).await?;
+        let name = self.validator_key.as_ref().map_or_else(|| key.to_string(), |path| path.display().to_string());
+        network_key::check(key, &name, wallet.chain()).await?;
         output.detail(&format!("bonding for validator key {key}"));
         let list = warn(&wallet, key, amount, output).await;
         if let Err(error) = &list {
@@ -132,22 +133,6 @@ impl BondArgs {
             output.detail(&terms.prospect(&list, key, amount));
         }
         Ok(Exit::Ok)
-    }
-
-    /// Refuses the node's network key, whose file is easily mistaken for the validator key.
-    async fn check_key(&self, validator: PublicKey, chain: &Chain) -> Result<(), Error> {
-        let info: NetworkInfo = chain.client().ask("getnetworkinfo", json!([])).await?;
-        let peer_id = bs58::encode([&PEER_ID_PREFIX[..], &validator.0].concat()).into_string();
-        if info.peer_id == peer_id {
-            let path =
-                self.validator_key.as_ref().map_or_else(|| validator.to_string(), |path| path.display().to_string());
-            let url = chain.client().url();
-            return Err(Error::input(format!(
-                "{path} is the network key of the node at {url}, which never votes; the money would be locked for \
-                 nothing. Name its validator key (`timed keys` shows the file)"
-            )));
-        }
-        Ok(())
     }
 }
 

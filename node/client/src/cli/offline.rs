@@ -1,6 +1,7 @@
 //! `time-cli sign` and `time-cli submit`: payments that are signed on another machine.
 
 use super::NodeArgs;
+use super::bonds::read_validator_key;
 use super::output::{GOOD, Output, styled, table};
 use super::paying::{Printer, amount};
 use super::program::quoted;
@@ -11,7 +12,7 @@ use crate::balance::{ADDRESSES_MAX, GAP};
 use crate::exit::Exit;
 use crate::history::{memo_text, payers};
 use crate::text::{printable, read_text};
-use crate::wallet::{ACCOUNT, Draft, PrivateFileError, check_fee, fee_limit, format_time, read_key, replace_private};
+use crate::wallet::{ACCOUNT, Draft, PrivateFileError, check_fee, fee_limit, format_time, replace_private};
 use crate::{Error, Wallet};
 use clap::Args;
 use serde_json::{Value, json};
@@ -147,7 +148,7 @@ impl SignArgs {
     /// Returns the validator key, or the wallet's keys as far as the draft may need them.
     fn keys(&self, draft: &Draft, source: &WalletSource) -> Result<Vec<SecretKey>, Error> {
         if let Some(path) = &self.validator_key {
-            let key = read_key(path)?;
+            let key = read_validator_key(path)?;
             if !draft.transactions().iter().all(|transaction| is_bonded(transaction, &key.public())) {
                 return Err(Error::input(format!(
                     "the payment is no bond for the key {}; nothing was signed",

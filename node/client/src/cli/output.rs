@@ -100,7 +100,7 @@ impl Output {
     }
 
     /// Prints a remark on standard error that programs need too.
-    pub(crate) fn warn(self, text: &str) {
+    pub fn warn(self, text: &str) {
         if self.json { print_error(&json!({"warning": text}).to_string()) } else { self.note(text) }
     }
 
@@ -138,7 +138,7 @@ impl Network {
     pub fn warn_if_behind(&self, output: Output) {
         if self.is_behind {
             output.note(&format!(
-                "this node is still catching up with the network, at block {}: it does not know later payments",
+                "this node is still catching up with the network, or cut off from it, at block {}: it may not know later payments",
                 self.blocks
             ));
         }

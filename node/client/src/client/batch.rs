@@ -51,6 +51,14 @@ pub(crate) struct View {
 }
 
 impl View {
+    /// Parses the answer to `getblockchaininfo`. A node that is not current counts as catching up.
+    fn of(url: &str, answer: Value) -> Result<Self, RpcFailure> {
+        let lags = answer.get("current") == Some(&Value::Bool(false));
+        let mut info: ChainInfo = Answer { method: INFO, result: Ok(answer) }.parse()?;
+        info.initialblockdownload |= lags;
+        Ok(Self { url: url.to_owned(), info })
+    }
+
     /// Names the old blocks that the node lacks, if there are any.
     #[cfg(not(target_family = "wasm"))]
     pub(crate) fn missing_blocks(&self) -> Option<String> {
@@ -112,9 +120,7 @@ impl Client {
                 match (result, at.checked_sub(1).and_then(|at| left.get(at))) {
                     (Err(rejection), _) if rejection.code == RATE_LIMITED => limited = Some(rejection),
                     (result, Some((method, _))) => answers.push(Answer { method, result }),
-                    (result, None) => {
-                        views.push(View { url: self.url().to_owned(), info: Answer { method: INFO, result }.parse()? });
-                    }
+                    (result, None) => views.push(View::of(self.url(), result?)?),
                 }
                 if limited.is_some() {
                     break;

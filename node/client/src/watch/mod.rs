@@ -250,6 +250,7 @@ impl Watcher {
             note("the node is catching up with the network; waiting for it");
             // The node restarts after fetching a snapshot.
             while !network(&self.client).await.is_ok_and(|network| !network.is_behind) {
+                self.client.leave(self.client.turn());
                 self.client.host().sleep(RETRY_FIRST).await;
             }
         }

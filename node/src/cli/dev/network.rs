@@ -6,6 +6,7 @@ use crate::cli::failure::Failure;
 use crate::config::history_beside;
 use crate::masternodes::KnownPeers;
 use crate::node::{Node, NodeOptions, StartError, keypair};
+use crate::quorum::Heard;
 use futures::future::{join_all, select_all};
 use libp2p::Multiaddr;
 use std::path::Path;
@@ -59,7 +60,8 @@ impl RunningNetwork {
     pub async fn ready(&self) -> Result<(), Failure> {
         let others = self.nodes.len().saturating_sub(1);
         let is_ready = |node: &Node| {
-            node.view.peers.load().len() >= others && (others == 0 || node.view.synced.load(Ordering::Relaxed))
+            let is_level = node.view.synced.load(Ordering::Relaxed) && Heard::of(&node.view).is_quorum();
+            node.view.peers.load().len() >= others && (others == 0 || is_level)
         };
         let wait = async {
             while !self.nodes.iter().all(is_ready) {

@@ -63,7 +63,7 @@ mod tests {
         for (number, port) in [(1, 24_121), (5, 24_161), (100, 25_111)] {
             let service = format!(
                 "\n  node-{number}:\n    <<: *node\n    command: run --config /keys/cluster/node-{number}/config.toml\n    \
-                 environment: {{TIMED_NODE__DATA_DIR: /data/node-{number}, TIME_CLI_COOKIE: /data/node-{number}/rpc.cookie}}\n    ports:\n      \
+                 environment: {{<<: *public, TIMED_NODE__DATA_DIR: /data/node-{number}, TIME_CLI_COOKIE: /data/node-{number}/rpc.cookie}}\n    ports:\n      \
                  - ${{TIMECOIN_ADDRESS:-127.0.0.1}}:${{TIMECOIN_RPC_PORT_{number}:-{port}}}:24101\n      \
                  - ${{TIMECOIN_ADDRESS:-127.0.0.1}}:${{TIMECOIN_WEB_PORT_{number}:-{}}}:24103\n",
                 port + 2

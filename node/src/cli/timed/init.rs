@@ -1,16 +1,16 @@
 //! `timed init`: creates the directory of one node, or of a whole development network. Never
 //! overwrites existing keys.
 
-use super::compose;
+use super::join::{self, Fetched, check_pin, genesis_hash, kind_name};
 use super::new_config::{NodePlan, write_config};
+use super::{compose, new_directory};
 use crate::cli::devnet::{
-    Devnet, EPOCH_BLOCKS, NodeKeys, create_directory, dev_address, funded_keys, genesis_file, node_directory,
-    phrase_file, write_genesis,
+    Devnet, EPOCH_BLOCKS, NodeKeys, dev_address, funded_keys, genesis_file, node_directory, phrase_file, write_genesis,
 };
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{BOLD, Output, WARN, print, styled};
 use crate::cli::program::{program, quoted};
-use crate::config::{GenesisFile, bootstrap_list, public_network, read_genesis};
+use crate::config::{Description, bootstrap_list, public_description};
 use crate::exit::Exit;
 use crate::node::StartError;
 use crate::node::keypair;
@@ -21,7 +21,9 @@ use libp2p::multiaddr::Protocol;
 use serde_json::json;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
+use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::bounds::EPOCH_BLOCKS_MIN;
+use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::ledger::genesis_state;
 
 /// Default number of validators in a new network.
@@ -41,6 +43,7 @@ const SERVICE_UNIT: &str = "/usr/lib/systemd/system/timed.service";
 /// Arguments of `init`.
 #[derive(Clone, Debug, Args)]
 #[command(group(ArgGroup::new("place").required(true).args(["dir", "output", "compose"])), after_help = "Examples:\n  \
+    timed init --dir my-node --bootstrap /dns4/seed.example.org/tcp/24100/p2p/12D3Koo…\n  \
     timed init --dir my-node --genesis genesis.toml\n  \
     timed init --validators 4 --output devnet\n  \
     timed init --validators 7 --compose > docker/seven.yaml\n\n\
@@ -55,10 +58,13 @@ pub struct InitArgs {
     /// Public network to join instead of using a genesis file; for a new network, devnet.
     #[arg(long, value_name = "NAME", conflicts_with = "genesis")]
     network: Option<String>,
-    /// Peer to join through, ending in /p2p/PEER_ID; may be repeated. Those in the genesis file
-    /// need not be named.
-    #[arg(long, value_name = "MULTIADDR", help_heading = "One node", requires = "genesis", value_parser = bootstrap_list)]
+    /// Peer to join through, ending in /p2p/PEER_ID; may be repeated. Without --genesis, the genesis
+    /// file is fetched from these peers.
+    #[arg(long, value_name = "MULTIADDR", help_heading = "One node", conflicts_with_all = ["output", "compose"], value_parser = bootstrap_list)]
     bootstrap: Vec<AddressList>,
+    /// Refuse any network but the one with this hash. Fetching a mainnet requires it.
+    #[arg(long, value_name = "HASH", help_heading = "One node", conflicts_with_all = ["output", "compose"], value_parser = genesis_hash)]
+    genesis_hash: Option<GenesisHash>,
     /// Directory for a new development network: genesis, funded addresses, and node-1 to node-N.
     #[arg(long, value_name = "DIR", help_heading = "A new development network")]
     output: Option<PathBuf>,
@@ -89,12 +95,12 @@ pub struct InitArgs {
 
 impl InitArgs {
     /// Runs the command.
-    pub fn run(&self, output: Output) -> Result<Exit, Failure> {
+    pub async fn run(&self, output: Output) -> Result<Exit, Failure> {
         if self.dir.is_none() && self.network.as_ref().is_some_and(|name| name != "devnet") {
             return Err(Misuse::Other("new networks are development networks: use --network devnet").into());
         }
         match (&self.dir, &self.output) {
-            (Some(directory), _) => self.create_node(directory, output),
+            (Some(directory), _) => self.create_node(directory, output).await,
             (None, Some(directory)) => self.create_network(directory, output),
             (None, None) => {
                 print(compose::file(self.validators, self.block_time, self.epoch_blocks).trim_end());
@@ -103,55 +109,79 @@ impl InitArgs {
         }
     }
 
-    fn create_node(&self, directory: &Path, output: Output) -> Result<Exit, Failure> {
-        let mut network = match &self.network {
-            Some(name) => Some(public_network(name)?),
-            None => self.genesis.as_deref().map(GenesisFile::read).transpose()?,
-        };
-        if let Some(network) = &network {
-            genesis_state(&network.genesis).map_err(StartError::Genesis)?;
-        }
+    async fn create_node(&self, directory: &Path, output: Output) -> Result<Exit, Failure> {
+        let is_resumed = new_directory::finish(directory)?;
         let config = directory.join("config.toml");
-        if config.exists() {
-            let file = genesis_file(directory);
-            let is_complete = file.exists() || network.is_none();
-            match &mut network {
-                Some(network) if !file.exists() => {
-                    network.bootstrap.extend(self.bootstrap.concat());
-                    write_genesis(&file, network)?;
-                }
-                Some(network) if read_genesis(&file)?.hash() != network.genesis.hash() => {
-                    return Err(Misuse::OtherGenesis(directory.to_owned()).into());
-                }
-                _ => {}
-            }
-            report_node(&config, &NodeKeys::read(directory)?, !is_complete, output)?;
-            return Ok(Exit::Ok);
+        let file = genesis_file(directory);
+        let names_network = self.network.is_some() || self.genesis.is_some() || !self.bootstrap.is_empty();
+        let is_compared = file.exists() && (names_network || self.genesis_hash.is_some());
+        let present = is_compared.then(|| Description::read(&file)).transpose()?;
+        let present_hash = present.as_ref().map(|present| present.file.genesis.hash());
+        if present_hash.zip(self.genesis_hash).is_some_and(|(present, pin)| present != pin) {
+            return Err(Misuse::OtherGenesis(directory.to_owned()).into());
         }
-        let keys = NodeKeys::generate();
-        create_directory(directory, |directory| {
-            keys.create(directory)?;
-            if let Some(network) = &mut network {
-                network.bootstrap.extend(self.bootstrap.concat());
-                write_genesis(&genesis_file(directory), network)?;
-            }
-            let listen_ip = Ipv4Addr::UNSPECIFIED;
-            write_config(directory, &NodePlan { listen_ip, port: self.base_port() })
-        })?;
-        if network.is_none() {
+        let (network, fetched) = self.find_network(present, output).await?;
+        if network.as_ref().zip(present_hash).is_some_and(|(network, hash)| network.file.genesis.hash() != hash) {
+            return Err(Misuse::OtherGenesis(directory.to_owned()).into());
+        }
+        let unwritten = network.as_ref().filter(|_| !file.exists());
+        let is_created = is_resumed || !config.exists() || unwritten.is_some();
+        let write_network =
+            |directory: &Path| unwritten.map_or(Ok(()), |it| write_genesis(&genesis_file(directory), it));
+        if config.exists() {
+            write_network(directory)?;
+        } else {
+            // A genesis file that is there already stays as it is.
+            let bootstrap = if unwritten.is_some() { Vec::new() } else { self.bootstrap.concat() };
+            new_directory::create(directory, |directory| {
+                NodeKeys::generate().create(directory)?;
+                write_network(directory)?;
+                write_config(
+                    directory,
+                    &NodePlan { listen_ip: Ipv4Addr::UNSPECIFIED, port: self.base_port(), bootstrap },
+                )
+            })?;
+        }
+        if is_created && !file.exists() {
             output.note(&format!(
-                "put the network's genesis file at {} before the first start",
-                genesis_file(directory).display()
+                "put the network's genesis file at {} before the first start, or repeat this command with --bootstrap",
+                file.display()
             ));
         }
-        report_node(&config, &keys, true, output)?;
+        let trust = fetched.map(|fetched| fetched.trust(self.genesis_hash.is_some()));
+        NewNode { config, keys: NodeKeys::read(directory)?, is_created, network, trust }.report(output)?;
         Ok(Exit::Ok)
     }
 
+    /// Returns the network that the flags name, and its source if it was fetched.
+    async fn find_network(
+        &self,
+        present: Option<Description>,
+        output: Output,
+    ) -> Result<(Option<Description>, Option<Fetched>), Failure> {
+        let mut network = match (&self.network, &self.genesis) {
+            (Some(name), _) => public_description(name)?,
+            (None, Some(path)) => Description::read(path)?,
+            // The hash has confirmed the present file, so no peer needs to be up.
+            _ if present.is_some() && self.genesis_hash.is_some() => return Ok((present, None)),
+            _ if self.bootstrap.is_empty() && self.genesis_hash.is_none() => return Ok((None, None)),
+            _ => {
+                let fetched = join::fetch(&self.bootstrap.concat(), self.genesis_hash).await?;
+                fetched.failures.iter().for_each(|failure| output.warn(failure));
+                return Ok((Some(fetched.description.clone()), Some(fetched)));
+            }
+        };
+        genesis_state(&network.file.genesis).map_err(StartError::Genesis)?;
+        check_pin("the genesis file", &network.file.genesis, self.genesis_hash)?;
+        network.add_peers(self.bootstrap.concat());
+        Ok((Some(network), None))
+    }
+
     fn create_network(&self, directory: &Path, output: Output) -> Result<Exit, Failure> {
+        let is_resumed = new_directory::finish(directory)?;
         if let Some(devnet) = Devnet::read(directory)? {
             devnet.check_flags(directory, self.validators, self.block_time, self.epoch_blocks)?;
-            report_network(directory, &devnet, None, output);
+            report_network(directory, &devnet, is_resumed.then_some(None), output);
             return Ok(Exit::Ok);
         }
         let validators = self.validators.unwrap_or(VALIDATORS);
@@ -161,12 +191,12 @@ impl InitArgs {
         let mut devnet = Devnet::found("devnet", Phrase::generate()?, validators.into(), block_time, epoch_blocks);
         devnet.bootstrap = self.addresses(&devnet, &ports)?;
         let listen_ip = if self.separate_hosts { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
-        create_directory(directory, |directory| {
+        new_directory::create(directory, |directory| {
             devnet.create(directory)?;
             for (number, port) in (1..).zip(&ports) {
                 let node = node_directory(directory, number);
                 write_genesis(&genesis_file(&node), &devnet.genesis_file())?;
-                write_config(&node, &NodePlan { listen_ip, port: *port })?;
+                write_config(&node, &NodePlan { listen_ip, port: *port, bootstrap: Vec::new() })?;
             }
             Ok(())
         })?;
@@ -209,23 +239,54 @@ impl InitArgs {
     }
 }
 
-fn report_node(config: &Path, keys: &NodeKeys, created: bool, output: Output) -> Result<(), Failure> {
-    let (peer_id, validator_key) = (peer_id(keys)?, keys.validator.public());
-    let value = json!({"created": created, "config": config, "peer_id": peer_id, "validator_key": validator_key});
-    output.result(&value, || {
-        if !created {
-            return format!(
-                "{} already belongs to a complete node, which keeps its ports and bootstrap addresses; nothing was changed",
-                config.display()
-            );
-        }
-        format!(
-            "peer id       {peer_id}\nvalidator key {validator_key}\n\nThe node follows the network, and votes once money is \
-             bonded for its validator key (`time-cli bond`).\nStart it with: {}",
-            start_command(config)
-        )
-    });
-    Ok(())
+/// The result of `init --dir`.
+struct NewNode {
+    config: PathBuf,
+    keys: NodeKeys,
+    is_created: bool,
+    network: Option<Description>,
+    /// A sentence about the peers that the network was fetched from.
+    trust: Option<String>,
+}
+
+impl NewNode {
+    fn report(&self, output: Output) -> Result<(), Failure> {
+        let peer_id = keypair(&self.keys.node)?.public().to_peer_id().to_string();
+        let validator_key = self.keys.validator.public();
+        let genesis = self.network.as_ref().map(|network| &network.file.genesis);
+        let value = json!({
+            "created": self.is_created, "config": self.config, "peer_id": peer_id, "validator_key": validator_key,
+            "network": genesis.map(|genesis| &genesis.name), "kind": genesis.map(|genesis| genesis.network),
+            "genesis_hash": genesis.map(|genesis| genesis.hash()), "trust": self.trust,
+        });
+        output.result(&value, || {
+            if !self.is_created {
+                return format!(
+                    "{} already belongs to a complete node, which keeps its ports and bootstrap addresses; nothing was changed",
+                    self.config.display()
+                );
+            }
+            let mut lines = vec![format!("peer id       {peer_id}"), format!("validator key {validator_key}")];
+            if let Some(genesis) = genesis {
+                lines.push(format!("network       {} ({})", genesis.name, kind_name(genesis.network)));
+                lines.push(format!("genesis hash  {}", genesis.hash()));
+            }
+            lines.push(String::new());
+            lines.extend(self.trust.clone());
+            if self.trust.is_some() && genesis.is_some_and(|genesis| genesis.network == NetworkKind::Mainnet) {
+                lines.push("Peers send no checkpoints; add a recent one to network.checkpoints (OPERATIONS.md).".to_owned());
+            }
+            lines.push("The node follows the network, and votes once money is bonded for its validator key.".to_owned());
+            lines.push(format!("Start it with: {}", start_command(&self.config)));
+            lines.push(format!(
+                "Then ask for the next step: {} validator status --config {}",
+                program("timed"),
+                shell_word(&self.config)
+            ));
+            lines.join("\n")
+        });
+        Ok(())
+    }
 }
 
 /// Prints a summary of a network. For a new network, `created` holds the first node's RPC port,
@@ -278,10 +339,6 @@ fn start_command(config: &Path) -> String {
     format!("{} --config {}", program("timed"), shell_word(config))
 }
 
-fn shell_word(path: &Path) -> String {
+pub(super) fn shell_word(path: &Path) -> String {
     quoted(&path.to_string_lossy())
-}
-
-fn peer_id(keys: &NodeKeys) -> Result<String, Failure> {
-    Ok(keypair(&keys.node)?.public().to_peer_id().to_string())
 }

@@ -11,7 +11,6 @@ use crate::wallet::{PrivateFileError, create_key, read_key};
 use clap::Args;
 use serde_json::json;
 use std::path::{Path, PathBuf};
-use timecoin_client::Error as ClientError;
 use timecoin_protocol::keys::SecretKey;
 
 /// Arguments of `keys`.
@@ -103,12 +102,12 @@ fn create_node_key(file: &Path, key: &SecretKey) -> Result<(), Failure> {
 fn create_with_history(file: &Path, history: Option<&Path>, key: &SecretKey) -> Result<(), Failure> {
     let history = history.map_or_else(|| history_beside(file), Path::to_owned);
     if history.exists() {
-        return Err(Failure::Client(ClientError::Input(format!(
+        return Err(Failure::input(format!(
             "{} is the vote history of an earlier key, so no key was created; restore {} from its backup, or move the \
              history away if that key is lost",
             history.display(),
             file.display()
-        ))));
+        )));
     }
     create_validator_key(file, Some(&history), key)
 }

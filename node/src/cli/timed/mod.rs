@@ -9,11 +9,14 @@ mod genesis;
 mod healthcheck;
 mod history;
 mod init;
+mod join;
 mod json_log;
 mod keys;
 pub(super) mod logging;
 mod monitor;
 mod new_config;
+mod new_directory;
+mod next_step;
 mod progress;
 mod relaunch;
 mod role;
@@ -26,6 +29,7 @@ pub use genesis::{DeclarationError, Problems};
 use super::completions::Completions;
 use super::dev::DevArgs;
 use super::failure::Failure;
+use super::faucet::FaucetArgs;
 use super::output::Output;
 use crate::exit::Exit;
 use clap::error::ErrorKind;
@@ -42,7 +46,8 @@ use std::process::ExitCode;
     about = "The TimeCoin node: payments that are final in well under a second",
     after_help = "Examples:\n  \
         timed dev                              a network of four validators on this machine\n  \
-        timed init --dir my-node               a directory with configuration and keys\n  \
+        timed init --dir my-node --bootstrap MULTIADDR\n                                         \
+        a node for the network of that peer\n  \
         timed --config my-node/config.toml     run it (short for `timed run --config …`)\n  \
         timed healthcheck                      is the node on this machine ready?\n\n\
         Exit codes: 0 ok, 1 failed while running, 2 wrong command line or configuration, or a checkpoint is\n\
@@ -76,6 +81,8 @@ enum Command {
     /// Ask the running node about its validator.
     #[command(subcommand)]
     Validator(validator::ValidatorCommand),
+    /// Serve a web page that gives out test money.
+    Faucet(FaucetArgs),
     /// Show or create the keys of a node.
     Keys(keys::KeysArgs),
     /// Show, export, import or create the vote history of a validator.
@@ -125,7 +132,8 @@ pub fn main() -> ExitCode {
 async fn dispatch(line: Timed, output: Output) -> Result<Exit, Failure> {
     match line.command.unwrap_or(Command::Run(Box::new(line.run))) {
         Command::Dev(args) => Ok(console::finish(output, args.run(output).await)),
-        Command::Init(args) => args.run(output),
+        Command::Init(args) => args.run(output).await,
+        Command::Faucet(args) => args.run(output.json).await,
         Command::Genesis(command) => command.run(output),
         Command::Relaunch(command) => command.run(output),
         Command::Run(args) => Ok(console::finish(output, run::run(&args, output).await)),

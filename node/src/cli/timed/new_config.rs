@@ -2,6 +2,7 @@
 
 use crate::cli::failure::Failure;
 use crate::wallet::create_private;
+use libp2p::Multiaddr;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
@@ -11,6 +12,8 @@ pub struct NodePlan {
     pub listen_ip: Ipv4Addr,
     /// Port for peers; RPC, metrics and the block explorer have the next three.
     pub port: u16,
+    /// Peers besides those of the genesis file.
+    pub bootstrap: Vec<Multiaddr>,
 }
 
 /// Writes `config.toml` into a node's directory.
@@ -19,7 +22,8 @@ pub fn write_config(directory: &Path, plan: &NodePlan) -> Result<(), Failure> {
 }
 
 fn config_text(plan: &NodePlan) -> String {
-    let NodePlan { listen_ip, port } = plan;
+    let NodePlan { listen_ip, port, bootstrap } = plan;
+    let bootstrap = toml::Value::from(bootstrap.iter().map(ToString::to_string).collect::<Vec<_>>());
     // The other services listen on loopback unless the operator changes that.
     let service = |offset: u16| SocketAddr::new(Ipv4Addr::LOCALHOST.into(), port.saturating_add(offset));
     format!(
@@ -35,7 +39,7 @@ fn config_text(plan: &NodePlan) -> String {
          # On 0.0.0.0, this pair also listens on IPv6 if the machine has it.\n\
          listen = [\"/ip4/{listen_ip}/tcp/{port}\", \"/ip4/{listen_ip}/udp/{port}/quic-v1\"]\n\
          # Peers to join through besides those in the genesis file, each ending in /p2p/<peer id>.\n\
-         bootstrap = []\n\
+         bootstrap = {bootstrap}\n\
          \n\
          [validator]\n\
          # Empty: the node follows and relays, but does not vote.\n\
@@ -62,7 +66,7 @@ mod tests {
     #[test]
     fn the_written_configuration_is_valid() {
         let directory = tempfile::tempdir().unwrap();
-        let plan = NodePlan { listen_ip: Ipv4Addr::UNSPECIFIED, port: 65_000 };
+        let plan = NodePlan { listen_ip: Ipv4Addr::UNSPECIFIED, port: 65_000, bootstrap: Vec::new() };
         write_config(directory.path(), &plan).unwrap();
         let file = Some(directory.path().join("config.toml"));
         let sources = crate::config::Sources { file, ..Default::default() };

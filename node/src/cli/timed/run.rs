@@ -2,10 +2,11 @@
 
 use super::console::{self, end_line};
 use super::flags::NodeFlags;
-use super::{json_log, logging, monitor, progress, role};
-use crate::cli::failure::Failure;
+use super::{join, json_log, logging, monitor, progress, role};
+use crate::cli::devnet::write_genesis;
+use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{GOOD, Output, styled};
-use crate::config::{GenesisFile, parse, public_network};
+use crate::config::{Description, NodeConfig, is_json, parse, public_description};
 use crate::exit::Exit;
 use crate::node::{Node, NodeBuilder};
 use crate::platform::{ServiceState, StopSignals, allow_many_files, notify_service};
@@ -13,6 +14,7 @@ use clap::Args;
 use serde_json::json;
 use std::path::Path;
 use std::time::Duration;
+use timecoin_protocol::hash::GenesisHash;
 use tracing::Level;
 
 /// Time allowed for the node to stop.
@@ -34,6 +36,12 @@ pub struct RunArgs {
     /// Join a built-in public network instead of using a genesis file.
     #[arg(long, value_name = "NAME", help_heading = "Node", conflicts_with = "genesis")]
     network: Option<String>,
+    /// Fetch the genesis file from the bootstrap peers if it does not exist, as `timed init` does.
+    #[arg(long, help_heading = "Node", conflicts_with = "network")]
+    fetch_genesis: bool,
+    /// Refuse any network but the one with this hash. Fetching a mainnet requires it.
+    #[arg(long, value_name = "HASH", help_heading = "Node", value_parser = join::genesis_hash)]
+    genesis_hash: Option<GenesisHash>,
     /// Stop when standard input closes, so that the node exits even if its parent process is
     /// killed.
     #[arg(long)]
@@ -50,18 +58,22 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
     let effective = loaded?;
     let config = parse(&effective)?;
     logging::start(&config.log)?;
+    let is_fetched = args.fetch_genesis && !config.genesis.exists();
     let network = match &args.network {
-        Some(name) => public_network(name)?,
-        None => GenesisFile::read(&config.genesis)?,
+        Some(name) => public_description(name)?,
+        None if is_fetched => fetch_network(&config, args.genesis_hash).await?,
+        None => Description::read(&config.genesis)?,
     };
-    role::check(&effective, &config, &network.genesis)?;
+    join::check_pin("the genesis file", &network.file.genesis, args.genesis_hash)?;
+    role::check(&effective, &config, &network.file.genesis)?;
+    let unwritten = is_fetched.then(|| network.clone());
     allow_many_files();
     // Installed before the start, so that a signal during the start is not lost.
     let mut signals = StopSignals::listen().map_err(Failure::Runtime)?;
     if args.stop_with_stdin {
         signals.watch_stdin().map_err(Failure::Runtime)?;
     }
-    let mut builder = NodeBuilder::from_config_on(&effective, network)?;
+    let mut builder = NodeBuilder::from_description(&effective, network)?;
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
@@ -73,6 +85,11 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
         node = Box::pin(builder.start()) => node?,
         () = signals.requested() => return Ok(Exit::Ok),
     };
+    // Only now, so that a refused start leaves no file of a wrong network.
+    if let Some(Err(failure)) = unwritten.map(|network| write_genesis(&config.genesis, &network)) {
+        node.stop(STOP_GRACE).await;
+        return Err(failure);
+    }
     if let Err(error) = role::record(&config) {
         tracing::warn!(%error, "cannot note whether the data directory belongs to a validator");
     }
@@ -107,6 +124,18 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
         // A second signal exits at once. Committed data is safe.
         () = signals.requested() => Ok(Exit::Runtime),
     }
+}
+
+/// Fetches the network's description from the configured peers.
+async fn fetch_network(config: &NodeConfig, pin: Option<GenesisHash>) -> Result<Description, Failure> {
+    if is_json(&config.genesis) {
+        return Err(Misuse::Other("node.genesis names a JSON file, but --fetch-genesis writes TOML").into());
+    }
+    let fetched = join::fetch(&config.bootstrap, pin).await?;
+    fetched.failures.iter().for_each(|failure| tracing::warn!("{failure}"));
+    let genesis = &fetched.description.file.genesis;
+    tracing::info!("fetched {}. {}", join::title(genesis), fetched.trust(pin.is_some()));
+    Ok(fetched.description)
 }
 
 /// Restarts a node that has fetched a snapshot. The operator's added peers and bans stay (N-17).

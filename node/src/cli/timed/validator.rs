@@ -1,9 +1,11 @@
 //! `timed validator`: the status of this node's validator.
 
 use super::flags::FileFlags;
+use super::next_step;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::Output;
 use crate::exit::Exit;
+use crate::rpc::bond_advice;
 use clap::Subcommand;
 use serde_json::{Value, json};
 use timecoin_client::Client;
@@ -19,12 +21,25 @@ impl ValidatorCommand {
     /// Runs the command.
     pub async fn run(&self, output: Output) -> Result<Exit, Failure> {
         let Self::Status(files) = self;
-        let rpc = files.read()?.rpc.ok_or(Misuse::RpcOff)?;
+        let config = files.read()?;
+        let rpc = config.rpc.clone().ok_or(Misuse::RpcOff)?;
         let url = format!("http://{}", super::own_address(rpc.listen));
         // A stopped node has no cookie. Let the call report that it is not running.
         let cookie = rpc.cookie.filter(|file| file.exists());
-        let status = Client::new(&url, cookie.as_deref())?.call("masternodestatus", json!([])).await?;
-        output.result(&status, || status.get("status").and_then(Value::as_str).unwrap_or_default().to_owned());
+        let client = Client::new(&url, cookie.as_deref())?;
+        let mut status = client.call("masternodestatus", json!([])).await?;
+        let mut text = status.get("status").and_then(Value::as_str).unwrap_or_default().to_owned();
+        let advice = format!(" {}", bond_advice());
+        let next = match status.get("vote").and_then(Value::as_str) {
+            _ if text.contains(&advice) => next_step::to_bond(&config, client).await,
+            Some("waiting" | "seat") if status.get("synced") == Some(&json!(true)) => next_step::backup(&config),
+            _ => None,
+        };
+        if let Some((next, fields)) = next.zip(status.as_object_mut()) {
+            text = format!("{} {next}", text.replace(&advice, ""));
+            fields.insert("next".to_owned(), next.into());
+        }
+        output.result(&status, || text);
         Ok(Exit::Ok)
     }
 }

@@ -8,8 +8,10 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 pub(crate) fn is_loopback(address: &Multiaddr) -> bool {
     address.iter().any(|part| match part {
         Protocol::Ip4(ip) => ip.is_loopback(),
-        Protocol::Ip6(ip) => ip.is_loopback(),
-        Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) => name == "localhost",
+        Protocol::Ip6(ip) => ip.to_canonical().is_loopback(),
+        Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) => {
+            name.trim_end_matches('.').rsplit('.').next().is_some_and(|last| last.eq_ignore_ascii_case("localhost"))
+        }
         _ => false,
     })
 }
@@ -72,7 +74,7 @@ pub(crate) fn why_undialable(address: &Multiaddr) -> Option<&'static str> {
     let parts: Vec<_> = plain.iter().collect();
     match parts.as_slice() {
         [Ip4(ip), ..] if ip.is_unspecified() => Some(UNSPECIFIED),
-        [Ip6(ip), ..] if ip.is_unspecified() => Some(UNSPECIFIED),
+        [Ip6(ip), ..] if ip.to_canonical().is_unspecified() => Some(UNSPECIFIED),
         [Ip4(ip), ..] if ip.is_multicast() || ip.is_broadcast() => Some(GROUP),
         [Ip6(ip), ..] if ip.is_multicast() => Some(GROUP),
         _ if is_link_local(address) => Some("a link-local IPv6 address cannot be dialled"),

@@ -230,6 +230,14 @@ impl Surroundings {
         }
     }
 
+    /// Returns whether a newcomer believes a bootstrap address from the peer at `source` (N-44).
+    pub(crate) fn believes_bootstrap(source: &Multiaddr, address: &Multiaddr) -> bool {
+        let Some(peer) = split_peer(address.clone()).1 else { return false };
+        // A source with a name may be anywhere.
+        let newcomer = Self { is_on_internet: true, ..Self::new(&[], std::slice::from_ref(source)) };
+        !newcomer.believed(peer, vec![address.clone()], Some(source)).is_empty()
+    }
+
     /// Returns a few of the addresses that others claim for `peer` (N-18). `remote` is the address
     /// of the connection if the peer itself claims them.
     pub(crate) fn believed(&self, peer: PeerId, claimed: Vec<Multiaddr>, remote: Option<&Multiaddr>) -> Vec<Multiaddr> {

@@ -8,7 +8,7 @@ use libp2p::swarm::DialError;
 use std::io;
 
 /// Returns the reason for each address of a dial that failed. Addresses are without their peer id.
-pub(super) fn reasons(error: &DialError, listening: &[Multiaddr]) -> Vec<(Multiaddr, String)> {
+pub(in crate::network) fn reasons(error: &DialError, listening: &[Multiaddr]) -> Vec<(Multiaddr, String)> {
     let plain = |address: &Multiaddr| split_peer(address.clone()).0;
     match error {
         DialError::Transport(failures) => {

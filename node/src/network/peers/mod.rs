@@ -1,6 +1,6 @@
 //! Peer management: connections, dials, penalties and bans. It has no I/O, and returns [`Action`]s.
 
-mod dial_errors;
+pub(super) mod dial_errors;
 mod gate;
 mod links;
 mod operator;
@@ -257,6 +257,9 @@ impl PeerManager {
         self.rules.forget(&peer);
         self.book.own.forget_report(&peer);
         let Some(gone) = self.peers.gone(&peer) else { return };
+        if self.peers.ids().next().is_none() {
+            self.publish_peers(now);
+        }
         // Report this even if the peer was never ready, since its requests may have left state
         // behind.
         self.actions.push_back(Action::Report(Event::PeerGone(peer)));
@@ -290,7 +293,7 @@ impl PeerManager {
     ///
     /// On a mismatch, the dialling side disconnects, so that both sides learn the reason. Failing
     /// that, the identify timeout closes the connection.
-    pub(super) fn on_identified(&mut self, peer: PeerId, info: &identify::Info) -> bool {
+    pub(super) fn on_identified(&mut self, peer: PeerId, info: &identify::Info, now: Instant) -> bool {
         let is_reserved = self.is_reserved(&peer);
         let Some(known) = self.peers.peer_mut(&peer) else { return false };
         let (remote, is_dialled) = (split_peer(known.address.clone()).0, !known.inbound);
@@ -320,6 +323,9 @@ impl PeerManager {
             self.actions.push_back(Action::Route(peer, dialled.into_iter().chain(addresses.clone()).collect()));
         }
         self.book.connected(peer, addresses);
+        if self.snapshot.load().is_empty() {
+            self.publish_peers(now);
+        }
         self.announce_if_ready(peer);
         true
     }
@@ -367,9 +373,16 @@ impl PeerManager {
         let (peers, penalties) = (&self.peers, &self.penalties);
         self.book.reschedule(peers.members(), now, |peer| peers.contains(peer));
         self.actions.extend(peers.ids().map(|peer| Action::Score(peer, penalties.of(&peer, now))));
-        self.snapshot.store(Arc::new(peers.snapshot(self.extras.keeps_other_peers, |peer| penalties.of(peer, now))));
+        self.publish_peers(now);
         self.publish_bootstrap();
         self.extras.is_id_in_use.store(self.is_id_in_use(), Ordering::Relaxed);
+    }
+
+    /// Shows the connected peers to readers. The first and the last do not wait for a tick, since they
+    /// decide whether the node is current.
+    fn publish_peers(&self, now: Instant) {
+        let penalty = |peer: &PeerId| self.penalties.of(peer, now);
+        self.snapshot.store(Arc::new(self.peers.snapshot(self.extras.keeps_other_peers, penalty)));
     }
 
     /// Shows the bootstrap addresses and the added ones to readers.

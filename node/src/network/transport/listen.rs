@@ -80,7 +80,7 @@ fn cause(error: TransportError<io::Error>) -> io::Error {
 /// Checks that the addresses can be bound. libp2p reuses TCP ports, so two nodes could otherwise share
 /// one port and each get half of the connections. For QUIC, this exposes the OS error that libp2p
 /// hides.
-pub(in crate::network) fn check_free(addresses: &[Multiaddr]) -> Result<(), NetworkError> {
+pub(crate) fn check_free(addresses: &[Multiaddr]) -> Result<(), NetworkError> {
     let check =
         |address: &Multiaddr| bind(address).map_err(|source| NetworkError::Listen { address: address.clone(), source });
     addresses.iter().try_for_each(check)

@@ -7,7 +7,8 @@ mod names;
 mod quic;
 mod unread;
 
-pub(super) use listen::{available, check_free, listen};
+pub(crate) use listen::check_free;
+pub(super) use listen::{available, listen};
 
 use super::address_book::split_peer;
 use super::config::NetworkError;

@@ -2,7 +2,7 @@
 
 mod build;
 pub(super) mod define;
-mod own_status;
+pub(super) mod own_status;
 mod sending;
 
 pub(super) mod addresses;

@@ -1,10 +1,10 @@
-//! The methods that open subscriptions, and the events that their parameters select.
+//! The methods that open and end subscriptions, and the events that their parameters select.
 
 use super::define::{cost, methods};
 use crate::query::{RpcError, code};
 use crate::rpc::context::Context;
 use crate::rpc::events::{Filter, Topic};
-use crate::rpc::method::{Access, Args, Param, optional, required};
+use crate::rpc::method::{Access, Args, Handler, Method, Param, optional, required};
 use crate::rpc::params::describe;
 use serde_json::Value;
 use timecoin_protocol::hash::Txid;
@@ -16,6 +16,7 @@ const FROM: Param = optional(
     "start height, at most that of the next block: replays stored blocks in order, then continues \
      without gaps. By default only new events are sent",
 );
+const SUBSCRIPTION: Param = required("subscription", "integer|string", "the subscription id");
 
 methods![
     Method {
@@ -58,7 +59,57 @@ methods![
         public: Some(cost::READ),
         handler: Subscription(Topic::Address),
     },
+    Method {
+        name: "unsubscribeblocks",
+        about: "Ends a subscription of subscribeblocks (WebSocket only).",
+        params: &[SUBSCRIPTION],
+        result: "whether it was open on this connection",
+        errors: &[],
+        example: "[1]",
+        access: Access::Read,
+        public: Some(cost::MEMORY),
+        handler: Memory(unsubscribe),
+    },
+    Method {
+        name: "unsubscribefinality",
+        about: "Ends a subscription of subscribefinality (WebSocket only).",
+        params: &[SUBSCRIPTION],
+        result: "whether it was open on this connection",
+        errors: &[],
+        example: "[1]",
+        access: Access::Read,
+        public: Some(cost::MEMORY),
+        handler: Memory(unsubscribe),
+    },
+    Method {
+        name: "unsubscribeaddress",
+        about: "Ends a subscription of subscribeaddress (WebSocket only).",
+        params: &[SUBSCRIPTION],
+        result: "whether it was open on this connection",
+        errors: &[],
+        example: "[1]",
+        access: Access::Read,
+        public: Some(cost::MEMORY),
+        handler: Memory(unsubscribe),
+    },
 ];
+
+/// Returns the method whose subscriptions the method `name` ends.
+pub fn ended_by(name: &str) -> Option<&'static Method> {
+    METHODS
+        .iter()
+        .find(|method| matches!(method.handler, Handler::Subscription { unsubscribe, .. } if unsubscribe == name))
+}
+
+/// Answers over HTTP. A WebSocket connection ends its subscriptions itself.
+fn unsubscribe(_: &Context, args: &Args) -> Result<bool, RpcError> {
+    Err(needs_websocket(args.method().name))
+}
+
+pub fn needs_websocket(method: &str) -> RpcError {
+    let hint = "connect by WebSocket to the same URL, with ws:// for http:// and wss:// for https://";
+    RpcError::new(code::METHOD_NOT_FOUND, format!("{method} needs a WebSocket connection"), "websocket-only", hint)
+}
 
 /// Returns the filter that a request asks for.
 pub fn filter(topic: Topic, args: &Args, context: &Context) -> Result<Filter, RpcError> {

@@ -4,14 +4,18 @@ use super::message::{Message, Request, Response, not_a_request};
 use super::sink::{Held, Subscriptions};
 use super::subscriber::Subscriber;
 use crate::config::nearest_of;
+use crate::health::why_not_current;
 use crate::query::{RpcError, code};
 use crate::rpc::bounds::PARAMETER_BYTES_PER_POINT;
 use crate::rpc::context::{Audience, Context};
 use crate::rpc::limits::Client;
 use crate::rpc::method::{Access, Answer, Args, Handler, Method};
 use crate::rpc::methods::define::{Details, cost};
+use crate::rpc::methods::subscriptions::{ended_by, needs_websocket};
+use crate::rpc::schema::{ABOUT_MONEY, CURRENT};
 use crate::rpc::table::{self, SCHEMAS};
 use axum::http::StatusCode;
+use serde_json::Value;
 use serde_json::value::RawValue;
 use std::sync::Arc;
 use std::time::Instant;
@@ -97,15 +101,24 @@ impl Caller {
 
     async fn route(&self, request: &Request<'_>, exchange: &mut Exchange) -> Answer {
         let name = request.method()?;
+        if let Some(subscriptions) = &self.subscriptions
+            && let Some(method) = ended_by(name)
+        {
+            self.client.pay(cost::MEMORY as usize).await?;
+            return Ok(subscriptions.close(method, request.params()).into());
+        }
         let Some((method, details)) = table::entries().find(|(method, _)| method.name == name) else {
             self.client.pay(cost::MEMORY as usize).await?;
-            let is_ended = |method: &&Method| matches!(method.handler, Handler::Subscription { unsubscribe, .. } if unsubscribe == name);
-            let method = table::methods().find(is_ended).ok_or_else(|| unknown(name, self.context.is_public()))?;
-            return Ok(self.subscriptions(name)?.close(method, request.params()).into());
+            return Err(unknown(name, self.context.is_public()));
         };
         let started = Instant::now();
+        // Judged first: a node that catches up during the call has read old data.
+        let is_current = ABOUT_MONEY.contains(&name).then(|| why_not_current(&self.context.view).is_none());
         let answer = self.call(method, details, request.params(), exchange).await;
         let mut answer = answer.map_err(|error| error.naming_blocks(&self.context.view.chain));
+        if let Some(is_current) = is_current {
+            answer = marked(answer, is_current);
+        }
         if self.amount_texts
             && let Ok(result) = &mut answer
         {
@@ -139,7 +152,7 @@ impl Caller {
                 answer(Arc::clone(context), Args::parse(method, params)?).await
             }
             Handler::Subscription { notification, topic, .. } => {
-                let subscriptions = self.subscriptions(method.name)?;
+                let subscriptions = self.subscriptions.as_ref().ok_or_else(|| needs_websocket(method.name))?;
                 let sink = subscriptions.open(method, notification, self.amount_texts, &self.client, params_bytes)?;
                 let id = sink.id();
                 let args = Args::parse(method, params)?;
@@ -176,18 +189,19 @@ impl Caller {
     fn too_large(&self, code: i32) -> RpcError {
         RpcError::over_limit(code, self.client.limits.response_bytes, "bytes in a response")
     }
+}
 
-    fn subscriptions(&self, name: &str) -> Result<&Subscriptions, RpcError> {
-        self.subscriptions.as_ref().ok_or_else(|| {
-            let hint = "connect by WebSocket to the same URL, with ws:// for http:// and wss:// for https://";
-            RpcError::new(
-                code::METHOD_NOT_FOUND,
-                format!("{name} needs a WebSocket connection"),
-                "websocket-only",
-                hint,
-            )
-        })
+/// Adds the field [`CURRENT`] to an error, to an object, or to each object in a list.
+fn marked(answer: Answer, is_current: bool) -> Answer {
+    let mut result = answer.map_err(|error| error.with(CURRENT, is_current))?;
+    let items = match &mut result {
+        Value::Array(items) => items.as_mut_slice(),
+        single => std::slice::from_mut(single),
+    };
+    for fields in items.iter_mut().filter_map(Value::as_object_mut) {
+        fields.insert(CURRENT.to_owned(), is_current.into());
     }
+    Ok(result)
 }
 
 /// Methods of Bitcoin that have another name here.

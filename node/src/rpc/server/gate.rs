@@ -1,7 +1,7 @@
 //! Access control: decides which audience a request belongs to, and which client it counts against.
 
 use super::credentials::Credentials;
-use crate::http_server::{Foreign, Hosts};
+use crate::http_server::{FORWARDED_FOR, Foreign, Hosts, forwarded_for, is_proxy};
 use crate::rpc::context::Context;
 use crate::rpc::limits::Limits;
 use axum::extract::Request;
@@ -9,11 +9,8 @@ use axum::http::header::{AUTHORIZATION, ORIGIN};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use ipnet::IpNet;
 use serde_json::json;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Once};
-
-/// The header in which a proxy names its client.
-const FORWARDED_FOR: &str = "x-forwarded-for";
 
 /// The state and the limits of one audience.
 #[derive(Debug)]
@@ -93,6 +90,7 @@ impl Gate {
         let headers = request.headers();
         match self {
             Self::Public { proxies, public } => {
+                warn_of_proxy(headers, peer, proxies);
                 let address = forwarded_for(headers, peer, proxies);
                 Ok(Admission { service: public, address, origin: Some(HeaderValue::from_static("*")) })
             }
@@ -115,61 +113,19 @@ impl Gate {
     }
 }
 
-/// Returns the last address before the named proxies. A client can forge only earlier entries.
-fn forwarded_for(headers: &HeaderMap, peer: IpAddr, proxies: &[IpNet]) -> IpAddr {
-    let is_proxy = |address: IpAddr| proxies.iter().any(|range| range.contains(&address.to_canonical()));
-    if !is_proxy(peer) && headers.contains_key(FORWARDED_FOR) && is_local(peer.to_canonical()) {
+/// Warns once of a proxy that the operator has not named.
+fn warn_of_proxy(headers: &HeaderMap, peer: IpAddr, proxies: &[IpNet]) {
+    if !is_proxy(peer, proxies) && headers.contains_key(FORWARDED_FOR) && is_local(peer.to_canonical()) {
         static WARNING: Once = Once::new();
         WARNING.call_once(|| {
             tracing::warn!(%peer, "all clients of this proxy share one limit; add its address to rpc.public_proxies");
         });
     }
-    let lists = headers.get_all(FORWARDED_FOR).iter().rev();
-    let mut entries = lists.flat_map(|list| list.as_bytes().rsplit(|byte| *byte == b',')).map(parse_address);
-    let mut address = peer;
-    while is_proxy(address)
-        && let Some(Some(earlier)) = entries.next()
-    {
-        address = earlier;
-    }
-    address
 }
 
 fn is_local(address: IpAddr) -> bool {
     match address {
         IpAddr::V4(address) => address.is_loopback() || address.is_private(),
         IpAddr::V6(address) => address.is_loopback() || address.is_unique_local(),
-    }
-}
-
-/// Parses an address, with or without a port.
-fn parse_address(entry: &[u8]) -> Option<IpAddr> {
-    let text = str::from_utf8(entry.trim_ascii()).ok()?;
-    text.trim_matches(['[', ']']).parse().ok().or_else(|| Some(text.parse::<SocketAddr>().ok()?.ip()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_named_proxy_can_name_the_client() {
-        let proxies = ["10.0.0.0/8".parse().unwrap()];
-        for (peer, lists, client) in [
-            ("192.0.2.1", &["192.0.2.9"][..], "192.0.2.1"),
-            ("10.0.0.1", &["192.0.2.9"], "192.0.2.9"),
-            ("::ffff:10.0.0.1", &["192.0.2.9:4711"], "192.0.2.9"),
-            ("10.0.0.1", &["198.51.100.1, 192.0.2.9, 10.0.0.2"], "192.0.2.9"),
-            ("10.0.0.1", &["198.51.100.1", "[2001:db8::1]"], "2001:db8::1"),
-            ("10.0.0.1", &["\u{e4}, 192.0.2.9"], "192.0.2.9"),
-            ("10.0.0.1", &["192.0.2.9, unknown"], "10.0.0.1"),
-            ("10.0.0.1", &[], "10.0.0.1"),
-        ] {
-            let mut headers = HeaderMap::new();
-            for list in lists {
-                headers.append(FORWARDED_FOR, HeaderValue::from_bytes(list.as_bytes()).unwrap());
-            }
-            assert_eq!(forwarded_for(&headers, peer.parse().unwrap(), &proxies).to_string(), client, "{lists:?}");
-        }
     }
 }

@@ -4,6 +4,7 @@ use super::dispatch::{Caller, Exchange};
 use super::gate::{Admission, Gate, Refused};
 use super::sink::Held;
 use super::websocket;
+use crate::health::why_not_current;
 use crate::rpc::bounds::{DISCARDED_BYTES_MAX, REQUEST_MS_MAX};
 use crate::rpc::context::Audience;
 use crate::rpc::limits::{Client, Lease, client_address};
@@ -128,8 +129,20 @@ async fn admitted(
             websocket::accept(request, caller, place, &connection.tasks)
                 .unwrap_or_else(|error| plain(StatusCode::BAD_REQUEST, format!("not a WebSocket handshake: {error}\n")))
         }
+        Method::GET | Method::HEAD if caller.context.is_public() && request.uri().path().ends_with("/readyz") => {
+            readiness(&caller)
+        }
         Method::OPTIONS if admission.origin.is_some() => preflight(),
         _ => only_post(),
+    }
+}
+
+/// Tells a load balancer whether to send wallets here. It costs no points, so a proxy's clients cannot
+/// make the node look down.
+fn readiness(caller: &Caller) -> HttpResponse {
+    match why_not_current(&caller.context.view) {
+        None => plain(StatusCode::OK, "ok\n".to_owned()),
+        Some(reason) => plain(StatusCode::SERVICE_UNAVAILABLE, format!("this node is not current: {reason}\n")),
     }
 }
 

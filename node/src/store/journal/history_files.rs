@@ -71,8 +71,11 @@ pub fn show_history(at: &HistoryAt) -> Result<Option<HistorySummary>, StoreError
 
 /// Returns the head of any key's history without changing the file, if it can be read.
 pub(crate) fn peek_history(path: &Path) -> Option<HistoryHead> {
-    let history = StoredJournal::read(StoreFile::History, Scratch::open(path).ok()??).ok()?;
-    history.head?.history().cloned()
+    peek(path)?.head?.history().cloned()
+}
+
+fn peek(path: &Path) -> Option<StoredJournal> {
+    StoredJournal::read(StoreFile::History, Scratch::open(path).ok()??).ok()
 }
 
 /// Exports a history to a new file and retires the original permanently.
@@ -221,14 +224,23 @@ pub(in crate::store) fn prepare(
     at: &HistoryAt,
     network: GenesisHash,
 ) -> Result<(), StoreError> {
-    let mut head = head_of(history, at)?.unwrap_or_else(|| HistoryHead::new(at.key, Some(Cause::Missing)));
+    let mut head = usable_head(history, at, network)?;
+    if head.genesis.replace(network).is_some() { Ok(()) } else { history.update(head) }
+}
+
+/// Fails if a readable history cannot be used on `network`. Changes nothing.
+pub(crate) fn check_history(at: &HistoryAt, network: GenesisHash) -> Result<(), StoreError> {
+    peek(&at.path).map_or(Ok(()), |history| usable_head(&history, at, network).map(drop))
+}
+
+fn usable_head(history: &StoredJournal, at: &HistoryAt, network: GenesisHash) -> Result<HistoryHead, StoreError> {
+    let head = head_of(history, at)?.unwrap_or_else(|| HistoryHead::new(at.key, Some(Cause::Missing)));
     if head.is_retired {
         return Err(StoreError::Retired { path: at.path.clone() });
     }
-    match head.genesis.replace(network) {
-        Some(found) if found == network => Ok(()),
+    match head.genesis.filter(|found| *found != network) {
         Some(found) => Err(StoreError::OtherGenesis { file: StoreFile::History, found, expected: network }),
-        None => history.update(head),
+        None => Ok(head),
     }
 }
 

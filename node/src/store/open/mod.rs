@@ -88,6 +88,7 @@ impl Store {
     /// [`StoreError`] as from [`open`](Self::open), and if the history is in use, of another key or
     /// network, or retired.
     pub fn open_with(dir: &Path, genesis: &Genesis, history: Option<&HistoryAt>) -> Result<Opened, StoreError> {
+        genesis.check().map_err(StoreError::Genesis)?;
         let lock = Arc::new(DirectoryLock::acquire(dir)?);
         adoption::finish(dir, genesis)?;
         let create = |file: StoreFile| DatabaseFile::create(file, &dir.join(file.name()));
@@ -189,6 +190,12 @@ pub struct Disks<B> {
     pub blocks: B,
     /// Replaces `ledger.redb`.
     pub ledger: B,
+}
+
+/// Returns whether a data directory is missing, or has neither databases nor a snapshot to adopt.
+pub(crate) fn is_unused(dir: &Path) -> bool {
+    let is_missing = |name: &&str| dir.join(name).try_exists().is_ok_and(|exists| !exists);
+    [StoreFile::Blocks.name(), StoreFile::Ledger.name(), adoption::FINISHED].iter().all(is_missing)
 }
 
 /// Opens the journal of a node without a validator key. The directory lock protects it.

@@ -28,7 +28,7 @@ use timecoin_protocol::trust::{Checkpoint, SignedHeader};
 /// Directory in which new databases are built while the current ones are in use.
 const UNFINISHED: &str = "next.part";
 /// Directory of finished databases, which replace the current ones at the next start.
-const FINISHED: &str = "next";
+pub(in crate::store) const FINISHED: &str = "next";
 
 /// Initializes the data directory `dir` from a snapshot.
 ///

@@ -12,6 +12,7 @@ mod validators;
 
 use super::root::Root;
 use super::{Site, file, page};
+use crate::health::why_not_current;
 use askama::Template;
 use axum::Router;
 use axum::extract::State;
@@ -75,6 +76,8 @@ struct Frame {
     version: Option<String>,
     /// Text in the search field.
     search: String,
+    /// The reason why the page may lack the latest payments.
+    lag: Option<String>,
 }
 
 #[derive(Debug, Template)]
@@ -89,7 +92,15 @@ struct Missing<'a> {
 impl Site {
     fn frame(&self, root: Root, place: &'static str) -> Frame {
         let network = self.context.view.genesis.name.clone();
-        Frame { root, network, files: &FILES, place, version: None, search: String::new() }
+        Frame {
+            root,
+            network,
+            files: &FILES,
+            place,
+            version: None,
+            search: String::new(),
+            lag: why_not_current(&self.context.view),
+        }
     }
 
     fn live_frame(&self, root: Root, place: &'static str, version: String) -> Frame {

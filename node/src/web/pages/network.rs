@@ -1,10 +1,11 @@
-//! The network page: this node and its peers. Peer addresses are omitted, since a public page would
-//! reveal where people live.
+//! The network page: this node and its peers. It shows only the addresses in the genesis file, since
+//! others would reveal where people live.
 
 use super::Frame;
 use crate::network::PeerInfo;
 use crate::query::duration;
 use crate::sync::SyncState;
+use crate::view::Invitation;
 use crate::web::bounds::PAGE_MEMBERS_MAX;
 use crate::web::live::Subject;
 use crate::web::root::Root;
@@ -37,6 +38,7 @@ struct NetworkPage {
     supply: Money,
     epoch: u64,
     versions: Vec<Version>,
+    invitation: Invitation,
 }
 
 #[derive(Debug)]
@@ -63,6 +65,7 @@ pub async fn show(State(site): State<Arc<Site>>, root: Root, headers: HeaderMap)
         SyncState::FetchingBlocks if peers.is_empty() => {
             format!("This node has no connection; its last block is {}.", state.height)
         }
+        SyncState::Following if frame.lag.is_some() => format!("The last block of this node is {}.", state.height),
         sync @ (SyncState::Holding(_) | SyncState::Stuck(_)) => format!("This node is {sync}."),
         sync => format!("This node is {sync}, at block {}.", state.height),
     };
@@ -79,6 +82,7 @@ pub async fn show(State(site): State<Arc<Site>>, root: Root, headers: HeaderMap)
             supply: Money(state.supply),
             epoch: state.epoch.0,
             versions: versions(&peers),
+            invitation: view.invitation.clone(),
         },
     ))
 }

@@ -162,15 +162,29 @@ fn a_synced_standby_signs_in_the_same_epoch_d_16() {
 #[test]
 fn a_node_leaves_a_genesis_with_a_mistyped_date() {
     let (directory, mut reader) = network(LONG_EPOCH);
-    reader.run("mkdir right && cp genesis.toml right/");
+    reader.run("mkdir new && cp genesis.toml new/");
     let mut wrong = GenesisFile::read(&directory.path().join("genesis.toml")).unwrap();
     wrong.genesis.time_ms *= 2;
     fs::write(directory.path().join("my-node/genesis.toml"), wrong.to_toml().unwrap()).unwrap();
     reader.start("my-node");
     says(&mut reader, "my-node", "This node waits for the first block: the network starts in … days, …");
     NODES[1..3].iter().for_each(|node| reader.start(node));
-    follow(&mut reader, "A wrong genesis file", "my-node");
+    follow(&mut reader, "A testnet is reset", "my-node");
     is_mended(&mut reader);
+}
+
+/// Regression test: the error advised another history file, which disabled signing at every founder.
+#[test]
+fn a_reset_network_runs_with_the_old_keys() {
+    let (_directory, mut reader) = running(LONG_EPOCH);
+    reader.run("mkdir new; sed 's/^name = .*/name = \"second\"/' genesis.toml > new/genesis.toml");
+    reader.stop("node-4");
+    reader.run("rm -r node-4/data; cp new/genesis.toml node-4/");
+    let ran = timecoin_harness::run(&mut reader.shell("exec timed --config node-4/config.toml"));
+    assert!(ran.code == 2 && ran.err.contains("\"A testnet is reset\" in RECOVERY.md"), "{}", ran.err);
+    assert!(!ran.err.contains("history_file") && !reader.home.join("node-4/data").exists(), "{}", ran.err);
+    NODES[..3].iter().for_each(|node| follow(&mut reader, "A testnet is reset", node));
+    blocks_go_on(&mut reader, "my-node");
 }
 
 /// Regression test: operators who started early were told to set the date of their machines.

@@ -1,38 +1,77 @@
-//! Runs the commands in `node/VALIDATORS.md` verbatim against real nodes.
-#![cfg(unix)]
+//! Launches a testnet by `node/LAUNCH.md`, on which a stranger follows `node/VALIDATORS.md`.
+#![cfg(target_os = "linux")]
 
-use crate::page::Reader;
-use timecoin_harness::{Node, command, run, text, until};
-use timecoin_node::config::GenesisFile;
+use crate::page::{Reader, section};
+use crate::remedies::site::{Site, word_after};
+use timecoin_harness::{Port, Process, run, until};
+use timecoin_node::config::read_genesis;
 
+const LAUNCH: &str = include_str!("../../../LAUNCH.md");
 const PAGE: &str = include_str!("../../../VALIDATORS.md");
 
+fn no_step(_: &mut Reader, step: &str) {
+    panic!("{step}");
+}
+
+/// Returns a machine whose date is a year ahead, since testnets take a rule set only from its date on (U-1).
+fn machine() -> Site {
+    let mut site = Site::of(&[]);
+    std::fs::write(site.path("shift.c"), include_str!("../../../../testnet/src/chaos/shift_date.c")).unwrap();
+    std::fs::write(site.path("shift"), (365 * 86_400_i64).to_ne_bytes()).unwrap();
+    site.run("cc -shared -fPIC -o shift.so shift.c -ldl");
+    let shift = site.path("shift").display().to_string();
+    site.run(&format!("export SHIFT_DATE_FILE={shift}\nexport LD_PRELOAD={shift}.so"));
+    site
+}
+
+/// Returns three founders with running nodes. The first has built the genesis file.
+fn launch(faucet_url: &str) -> [Site; 3] {
+    let mut founders = [(); 3].map(|()| machine());
+    let builder = founders[0].home.display().to_string();
+    for founder in &mut founders {
+        founder.run(&format!("export HOST=founder.invalid\nexport FAUCET_URL={faucet_url}"));
+        founder.follow(section(LAUNCH, "Declare"), no_step);
+    }
+    founders[1..].iter_mut().for_each(|founder| founder.run(&format!("cp riverside-*.toml {builder}")));
+    let quick = "genesis build --block-time 200 --epoch-blocks 15 --unbonding-blocks 45";
+    founders[0].follow(&section(LAUNCH, "Build").replace("genesis build", quick), no_step);
+    let hash = read_genesis(&founders[0].path("genesis.toml")).unwrap().hash();
+    let built = &founders[0].ran;
+    assert_eq!(word_after(&built.out, "--genesis-hash "), hash.to_string());
+    assert!(!built.err.contains("faucet"), "{}", built.err);
+    // A testnet refuses to declare a loopback address.
+    founders[0].run("sed 's|/dns/founder.invalid|/ip4/127.0.0.1|g' genesis.toml > published.toml");
+    for founder in &mut founders {
+        founder.run(&format!("cp {builder}/published.toml genesis.toml"));
+        founder.follow(section(LAUNCH, "Start"), no_step);
+    }
+    founders[0].await_blocks("my-node");
+    founders
+}
+
 #[test]
-fn every_command_of_the_page_for_validators_does_what_the_page_says() {
-    let directory = tempfile::tempdir().unwrap();
-    let network = directory.path().join("network");
-    let mut init = command(env!("CARGO_BIN_EXE_timed"));
-    init.args(["init", "--validators", "3", "--block-time", "200", "--epoch-blocks", "15", "--output", text(&network)]);
-    assert_eq!(run(&mut init).code, 0);
-    let founder = |number: u8| Node::command(&network.join(format!("node-{number}")));
-    let first = Node::start(&mut founder(1));
-    let _others = [2, 3].map(|number| first.join(founder(number)));
+fn every_command_of_the_pages_for_founders_and_validators_does_what_they_say() {
+    let port = Port::reserve();
+    let url = format!("http://{}", port.address());
+    let [founder, ..] = &mut launch(&url);
+    let script = section(LAUNCH, "The faucet").split("```").nth(1).unwrap().trim_start_matches("sh");
+    let faucet = format!("exec timed faucet --rpc $TIME_CLI_RPC --listen {}", port.address());
+    let mut faucet = Process::start(&mut founder.shell(&script.replace("timed faucet", &faucet)));
+    assert_eq!(faucet.line().unwrap(), format!("faucet {url}"));
 
-    let home = directory.path().join("reader");
-    std::fs::create_dir(&home).unwrap();
-    let mut file = GenesisFile::read(&network.join("genesis.toml")).unwrap();
-    file.bootstrap.push(first.address().parse().unwrap());
-    std::fs::write(home.join("genesis.toml"), file.to_toml().unwrap()).unwrap();
-
-    Reader::new(home).follow(PAGE, |reader, step| {
-        assert_eq!(step, "fund");
-        let address = reader.ran.out.lines().last().unwrap();
-        let mut pay = command(env!("CARGO_BIN_EXE_time-cli"));
-        pay.args(["--rpc", first.rpc(), "--cookie", text(&network.join("node-1/data/rpc.cookie")), "--mnemonic-file"]);
-        run(pay.arg(network.join("mnemonic.txt")).args(["send", address, "1001"])).ok();
+    let page = founder.output("curl -s http://$TIMED_WEB__LISTEN/network");
+    let mut stranger = machine();
+    for (variable, before) in [("MULTIADDR", "--bootstrap "), ("HASH", "--genesis-hash ")] {
+        stranger.run(&format!("export {variable}={}", word_after(&page, before)));
+    }
+    assert!(page.contains(&format!("href=\"{url}\"")), "{page}");
+    stranger.run(&format!("export FAUCET_URL={url}"));
+    stranger.follow(PAGE, |reader, step| {
+        assert_eq!(step, "funded");
+        let mut shows = |script: &str| run(&mut reader.shell(script));
+        until("the money", || shows("timed validator status --config my-node/config.toml").out.contains("Next: bond"));
         // The page describes a network that has rule set 3.
-        until("rule set 3", || {
-            run(&mut reader.shell("time-cli --json getblockchaininfo")).json()["rules"]["set"].as_u64() >= Some(3)
-        });
+        let info = "time-cli --json --cookie my-node/data/rpc.cookie getblockchaininfo";
+        until("rule set 3", || shows(info).json()["rules"]["set"].as_u64() >= Some(3));
     });
 }

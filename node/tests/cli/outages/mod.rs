@@ -2,6 +2,7 @@
 #![cfg(unix)]
 
 mod archive;
+mod cut_off;
 mod descriptors;
 mod halts;
 mod margin;

@@ -157,6 +157,11 @@ fn after_two_of_four_validators_are_destroyed_under_load_every_receipt_is_in_the
         assert_eq!(balance.unwrap()["spendable"], AMOUNT);
     }
 
+    let init = format!("timed init --dir newcomer --bootstrap {}", operators[1].address("my-node"));
+    operators[1].run(&init);
+    let fetched = read_genesis(&operators[1].home.join("newcomer/genesis.toml")).unwrap();
+    assert_eq!(fetched, read_genesis(&node.join("genesis.toml")).unwrap());
+
     let reader = &mut operators[..1];
     reader[0].run(&format!("export TXID={}", in_no_block[0]));
     follow(reader, wallets);

@@ -72,8 +72,9 @@ fn the_status_of_a_node_without_a_key_leads_to_a_vote() {
     site.until(status, |status| status.contains("no money is bonded"));
 
     site.run("export TIME_CLI_COOKIE=new-node/data/rpc.cookie");
-    site.until(status, |status| status.contains("time-cli bond"));
-    let bond = "time-cli bond AMOUNT --validator-key FILE".replace("AMOUNT", "1000");
+    site.until(status, |status| status.contains("Next: bond"));
+    let advice = site.ask("new-node", "masternodestatus")["status"].to_string();
+    let bond = command_in(&advice, "time-cli bond").replace("AMOUNT", "1000");
     site.refused(&bond.replace("FILE", "new-node/node.key"), 2, &["is the network key", "`timed keys`"]);
     assert!(site.output("timed keys --config new-node/config.toml").contains("new-node/fresh.key"));
     site.run(&bond.replace("FILE", "new-node/fresh.key"));

@@ -45,9 +45,11 @@ fn a_validator_that_changes_its_network_is_led_to_a_start() {
     site.run("sed -i.old '/^bootstrap/d' other/genesis.toml; cp other/genesis.toml my-node/");
     site.refused(START, 2, &["or another data directory"]);
     site.set("my-node", "node.data_dir", "other-data");
-    site.refused(START, 2, &["or another validator.history_file"]);
-    site.set("my-node", "validator.history_file", "other.history");
-    site.start("my-node");
+    // `manual::recovery` follows that section.
+    site.refused(START, 2, &["the vote history belongs", "A testnet is reset"]);
+    site.run("cp genesis.toml my-node/");
+    site.set("my-node", "node.data_dir", "data");
+    site.works("my-node");
 }
 
 #[test]
@@ -135,10 +137,10 @@ fn a_node_goes_on_once_its_disk_has_room_d_23() {
 #[test]
 fn init_works_in_the_directory_that_its_refusal_asks_for() {
     let mut site = Site::solo();
-    site.run("timed init --output other; mkdir photos; touch photos/cat.jpg");
+    site.run("timed init --output other; mkdir photos; touch photos/node.key");
     let init = |directory| format!("timed init --genesis other/genesis.toml --dir {directory}");
     site.refused(&init("my-node"), 2, &["choose another directory"]);
     site.run(&init("new-node"));
-    site.refused(&init("photos"), 2, &["or delete this one"]);
-    site.run(&format!("rm -r photos; {}", init("photos")));
+    site.refused(&init("photos"), 2, &["move them away"]);
+    site.run(&format!("mv photos/node.key away; {}", init("photos")));
 }

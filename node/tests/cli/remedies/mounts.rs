@@ -54,15 +54,11 @@ fn a_key_on_a_read_only_mount_is_used_with_either_mode_of_the_message() {
 }
 
 #[test]
-fn init_works_in_the_directory_that_it_names_inside_a_mount_point() {
+fn init_works_in_a_mount_point_with_lost_and_found() {
     let Some(mut site) = site() else { return };
-    site.run("mkdir volume");
-    let init =
-        |directory: &str| mounted("rw", "volume", &format!("timed init --dir {directory} --genesis genesis.toml"));
-    let said = site.refused(&init("volume"), 2, &["cannot be replaced"]);
-    let directory = word_after(&said, "name a new directory in it: ");
-    site.run(&init(directory));
-    site.start(directory);
+    site.run("mkdir -p volume/lost+found");
+    site.run(&mounted("rw", "volume", "timed init --dir volume --genesis genesis.toml"));
+    site.start("volume");
 }
 
 /// Regression test: Kubernetes adds `g+rw` to a volume's files at each mount under `fsGroup`, and the

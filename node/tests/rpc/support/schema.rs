@@ -35,6 +35,11 @@ pub fn check(schema: &Value, value: &Value) -> Result<(), String> {
     if let Some(alternatives) = schema["anyOf"].as_array() {
         return check_any(alternatives.iter(), value);
     }
+    if let Some(kinds) = schema["type"].as_array() {
+        let mut alternatives = vec![schema.clone(); kinds.len()];
+        alternatives.iter_mut().zip(kinds).for_each(|(alternative, kind)| alternative["type"] = kind.clone());
+        return check_any(alternatives.iter(), value);
+    }
     match (schema["type"].as_str().unwrap(), value) {
         ("null", Value::Null) | ("boolean", Value::Bool(_)) => Ok(()),
         ("integer", Value::Number(number)) if !number.is_f64() => Ok(()),

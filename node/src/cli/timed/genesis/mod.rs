@@ -14,7 +14,7 @@ use super::flags::FileFlags;
 use crate::cli::devnet::now_ms;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{BOLD, Output, styled, table};
-use crate::config::GenesisFile;
+use crate::config::{Description, GenesisFile, faucet_url};
 use crate::exit::Exit;
 use crate::node::keypair;
 use crate::wallet::{format_time, parse_amount, read_key};
@@ -29,7 +29,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text, parse_any_address};
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::bounds::EPOCH_BLOCKS_MIN;
+use timecoin_protocol::bounds::{BOND_UNITS_MIN, EPOCH_BLOCKS_MIN};
 use timecoin_protocol::genesis::Params;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::transaction::Lock;
@@ -98,6 +98,9 @@ pub struct BuildArgs {
     /// Initial balance of an address, such as a faucet; may be repeated.
     #[arg(long, value_name = "ADDRESS=AMOUNT", value_parser = fund)]
     fund: Vec<(Owner, NetworkKind, Amount)>,
+    /// URL of the network's faucet, for newcomers. Releases without this flag cannot read such a file.
+    #[arg(long, value_name = "URL", value_parser = faucet_url)]
+    faucet: Option<String>,
     #[command(flatten)]
     start: Start,
     /// Minimum time between blocks, in milliseconds. Longer times lower the capacity.
@@ -245,14 +248,34 @@ impl BuildArgs {
             },
         };
         let file = assemble(read(&declarations, now_ms())?, &terms)?;
-        create(&self.output, &file.to_toml()?)?;
+        if self.faucet.is_some() && file.genesis.network == NetworkKind::Mainnet {
+            return Err(Misuse::Other("a mainnet has no faucet; omit --faucet").into());
+        }
+        let network = Description { file, faucet: self.faucet.clone() };
+        create(&self.output, &network.to_toml()?)?;
         self.start.warn_if_odd(output);
-        self.report(&file, output);
+        self.report(&network, output);
         Ok(Exit::Ok)
     }
 
-    fn report(&self, file: &GenesisFile, output: Output) {
-        let GenesisFile { genesis, bootstrap, .. } = file;
+    /// Warns of funds that are too small for a bond, or large enough to halt the network (V-2).
+    fn faucet_warning(&self, supply: Amount) -> Option<String> {
+        self.faucet.as_ref()?;
+        let funds = Amount::checked_sum(self.fund.iter().map(|(_, _, amount)| *amount))?;
+        if funds.units() <= BOND_UNITS_MIN {
+            return Some("the faucet has no money for a bond; give it some with --fund".to_owned());
+        }
+        (funds.units() >= supply.units() / 3).then(|| {
+            format!(
+                "strangers who bond the {} TIME of --fund hold a third of the weight or more, and can halt the network \
+                 for good; raise --bond, or give the faucet less",
+                format_time(funds)
+            )
+        })
+    }
+
+    fn report(&self, network: &Description, output: Output) {
+        let GenesisFile { genesis, bootstrap, .. } = &network.file;
         let bonds = genesis.outputs.iter().filter_map(|output| match output.lock {
             Lock::Bond { validator, owner } => Some((validator, address_text(&owner, genesis.network))),
             _ => None,
@@ -260,13 +283,14 @@ impl BuildArgs {
         let rows = bonds.zip(bootstrap).map(|((key, payout), node)| vec![short(&key), payout, node.to_string()]);
         let rows: Vec<Vec<String>> = rows.collect();
         let (hash, supply) = (genesis.hash(), genesis.supply().unwrap_or_default());
-        let warnings = warnings(rows.len(), &genesis.params);
+        let mut warnings = warnings(rows.len(), &genesis.params);
+        warnings.extend(self.faucet_warning(supply));
         warnings.iter().for_each(|warning| output.note(warning));
         let value = json!({
             "genesis": self.output, "genesis_hash": hash, "network": genesis.name, "validators": rows.len(),
             "supply": supply, "bootstrap": bootstrap.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "time_ms": genesis.time_ms, "payments_per_second_max": payments_per_second(&genesis.params),
-            "warnings": warnings,
+            "warnings": warnings, "join": network.join_command(),
         });
         output.result(&value, || {
             let heading = styled(BOLD, &format!("Network {} ({:?}), {} TIME", genesis.name, genesis.network, format_time(supply)));
@@ -274,10 +298,11 @@ impl BuildArgs {
             format!(
                 "{heading}\n\n{validators}\n\n{}{}\n{} has the hash {hash}.\nEvery build from the same declarations \
                  with the same flags gets this hash.\nPut it beside the configuration of each node, then start the nodes: \
-                 timed --config my-node/config.toml",
+                 timed --config my-node/config.toml\n\nOthers join with this line:\n  {}",
                 self.start.line(),
                 capacity_text(&genesis.params),
-                self.output.display()
+                self.output.display(),
+                network.join_command()
             )
         });
     }

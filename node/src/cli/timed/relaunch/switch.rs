@@ -8,7 +8,7 @@ use crate::cli::devnet::genesis_file;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::Output;
 use crate::cli::timed::flags::FileFlags;
-use crate::config::{GenesisFile, NodeConfig};
+use crate::config::{GenesisFile, NodeConfig, is_json};
 use crate::exit::Exit;
 use crate::platform::{create_link, is_same_disk};
 use crate::relaunch::{Carried, RelaunchError};
@@ -59,7 +59,7 @@ impl SwitchArgs {
         if !config.checkpoints.is_empty() {
             return Err(refused(RelaunchError::Checkpoints));
         }
-        if config.genesis.extension().is_some_and(|suffix| suffix.eq_ignore_ascii_case("json")) {
+        if is_json(&config.genesis) {
             return Err(Misuse::Other("node.genesis names a JSON file, but a relaunch writes TOML").into());
         }
         let (new, carried) = self.read()?;

@@ -176,14 +176,15 @@ impl Facts<'_> {
     }
 }
 
+/// Returns the advice for a key without a bond. `timed validator status` replaces it with the next step.
+pub(crate) fn bond_advice() -> String {
+    format!("Bond at least {} TIME with `time-cli bond AMOUNT --validator-key FILE`.", time(Weight(BOND_UNITS_MIN)))
+}
+
 /// Explains why a key has no vote.
 fn without_bond(key: &PublicKey, all: &Standings<'_>) -> String {
     if all.bond(key).0 == 0 {
-        return format!(
-            "This node does not vote: no money is bonded for its key. Bond at least {} TIME with `time-cli bond \
-             AMOUNT --validator-key FILE`.",
-            time(Weight(BOND_UNITS_MIN))
-        );
+        return format!("This node does not vote: no money is bonded for its key. {}", bond_advice());
     }
     let (bond, lasting) = (time(all.bond(key)), all.lasting_bond(key));
     let minimum = time(Weight(BOND_UNITS_MIN));

@@ -26,6 +26,7 @@ fn a_wallet_pays_over_https_and_a_subscriber_hears_of_it_over_wss() {
     let paid = news.find(|payment| payment["final"] == true).unwrap();
     assert_eq!((&paid["txid"], &paid["received_text"]), (&json!(txid), &json!("150000000")));
 
+    timecoin_harness::until("readiness", || site.get("/rpc/readyz").status == 200);
     let peers = site.post(2, &[], &body("getpeerinfo", json!([])));
     assert_eq!(peers.json()["error"]["data"]["reason"], "not-public");
     assert_eq!(peers.header("access-control-allow-origin"), Some("*"));

@@ -1,5 +1,6 @@
 //! Rate limits: one payment per interval for each address and each IP address.
 
+use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::{Duration, Instant};
@@ -8,10 +9,13 @@ use timecoin_protocol::address::Owner;
 /// Maximum number of remembered claims. At this limit, payments stop until a claim expires, so that
 /// a flood of requests cannot evict the others.
 const CLAIMS_MAX: usize = 65_536;
+/// Longest interval. It is for ever in practice, and can be added to any time.
+const INTERVAL_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);
 
 /// A key that is limited to one payment per interval.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Claimant {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Claimant {
     /// A TimeCoin address.
     Owner(Owner),
     /// An IPv4 address, or an IPv6 /48 prefix, since one customer may control all of it.
@@ -53,6 +57,7 @@ fn duration_text(left: Duration) -> String {
 #[derive(Debug)]
 pub struct Limits {
     interval: Duration,
+    /// The time at which each claim expires.
     claims: HashMap<Claimant, Instant>,
 }
 
@@ -60,7 +65,7 @@ impl Limits {
     /// Creates limits of one payment per `interval`.
     #[must_use]
     pub fn new(interval: Duration) -> Self {
-        Self { interval, claims: HashMap::new() }
+        Self { interval: interval.min(INTERVAL_MAX), claims: HashMap::new() }
     }
 
     /// Records a payment to `owner` requested by `ip`.
@@ -76,13 +81,12 @@ impl Limits {
             return Err(Refusal::Line(left));
         }
         if self.claims.len() + 2 > CLAIMS_MAX {
-            let interval = self.interval;
-            self.claims.retain(|_, at| now.saturating_duration_since(*at) < interval);
+            self.claims.retain(|_, until| *until > now);
         }
         if self.claims.len() + 2 > CLAIMS_MAX {
             return Err(Refusal::Full);
         }
-        self.claims.extend([(address, now), (line, now)]);
+        self.claims.extend([address, line].map(|claimant| (claimant, now + self.interval)));
         Ok(())
     }
 
@@ -92,9 +96,18 @@ impl Limits {
         self.claims.remove(&Claimant::line(ip));
     }
 
+    /// Returns the claims that have not expired, each with its age.
+    pub(super) fn ages(&self, now: Instant) -> impl Iterator<Item = (Claimant, Duration)> {
+        self.claims.keys().filter_map(move |key| Some((*key, self.interval.saturating_sub(self.left(key, now)?))))
+    }
+
+    /// Adds a claim from an earlier run.
+    pub(super) fn restore(&mut self, claimant: Claimant, age: Duration, now: Instant) {
+        self.claims.insert(claimant, now + self.interval.saturating_sub(age));
+    }
+
     fn left(&self, claimant: &Claimant, now: Instant) -> Option<Duration> {
-        let since = now.saturating_duration_since(*self.claims.get(claimant)?);
-        self.interval.checked_sub(since).filter(|left| !left.is_zero())
+        self.claims.get(claimant)?.checked_duration_since(now).filter(|left| !left.is_zero())
     }
 }
 

@@ -1,24 +1,33 @@
-//! A faucet: a web page that gives out small amounts of test money.
+//! A faucet: a web page that gives out test money.
 //!
 //! A request is checked by [`limits`], paid by [`payer`], and answered by [`page`].
 
+mod claims_file;
+mod command;
 pub mod limits;
 pub mod page;
 pub mod payer;
 
+pub use command::FaucetArgs;
+
+use super::Failure;
+use super::output::Output;
+use crate::http_server::forwarded_for;
+use crate::wallet::BuildError;
 use axum::Router;
 use axum::extract::{ConnectInfo, DefaultBodyLimit, State};
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderName, StatusCode};
 use axum::routing::get;
+use claims_file::ClaimsFile;
+use ipnet::IpNet;
 use limits::{Limits, Refusal};
 use page::Page;
 use payer::Payer;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
-use timecoin_node::cli::Failure as NodeFailure;
-use timecoin_node::wallet::BuildError;
+use timecoin_client::text::clean_text;
 use timecoin_protocol::address::parse_address;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
@@ -34,8 +43,9 @@ pub struct Faucet {
     payer: Payer,
     hours: u64,
     /// Proxies whose `X-Forwarded-For` is trusted.
-    proxies: Vec<IpAddr>,
+    proxies: Vec<IpNet>,
     limits: Mutex<Limits>,
+    file: Option<ClaimsFile>,
     waiting: Semaphore,
 }
 
@@ -44,7 +54,8 @@ impl Faucet {
     #[must_use]
     pub fn new(payer: Payer, hours: u64, proxies: Vec<IpAddr>) -> Self {
         let limits = Mutex::new(Limits::new(Duration::from_secs(hours * 3_600)));
-        Self { payer, hours, proxies, limits, waiting: Semaphore::new(WAITING_MAX) }
+        let proxies = proxies.into_iter().map(|proxy| proxy.to_canonical().into()).collect();
+        Self { payer, hours, proxies, limits, file: None, waiting: Semaphore::new(WAITING_MAX) }
     }
 
     /// Serves the page until `stop` resolves.
@@ -66,8 +77,11 @@ impl Faucet {
 
     /// Pays the address in a form, at the request of `ip`.
     async fn claim(&self, form: &str, ip: IpAddr) -> (StatusCode, String) {
-        let text = form.strip_prefix("address=").unwrap_or_default().replace('+', " ");
-        let owner = match parse_address(text.trim(), self.payer.kind()) {
+        let Some((_, text)) = form_urlencoded::parse(form.as_bytes()).find(|(name, _)| name == "address") else {
+            return (StatusCode::BAD_REQUEST, "send a form with address=YOUR_ADDRESS, as `curl -d` does".to_owned());
+        };
+        let text = clean_text(&text);
+        let owner = match parse_address(text, self.payer.kind()) {
             Ok(owner) => owner,
             Err(error) => return (StatusCode::BAD_REQUEST, error.to_string()),
         };
@@ -81,18 +95,29 @@ impl Faucet {
             };
             return (status, refusal.to_string());
         }
-        match self.payer.pay(owner).await {
-            Ok(txid) => (StatusCode::OK, format!("{} sent to {}: payment {txid}", self.payer.amount(), text.trim())),
+        // The claim is on disk before the money leaves.
+        let paid = async {
+            self.save()?;
+            self.payer.pay(owner).await
+        };
+        match paid.await {
+            Ok(txid) => (StatusCode::OK, format!("{} sent to {text}: payment {txid}", self.payer.amount())),
             Err(failure) => {
                 self.limits().release(owner, ip);
-                eprintln!("error: a payment failed: {failure}");
+                // If this fails too, the claim returns at a restart, which is the safe side.
+                let _ = self.save();
+                Output { json: false }.warn(&format!("a payment failed: {failure}"));
                 let reason = match failure {
-                    NodeFailure::Build(BuildError::Coins(_)) => "the faucet is empty",
+                    Failure::Build(BuildError::Coins(_)) => "the faucet is empty",
                     _ => "the faucet cannot pay at the moment; try again later",
                 };
                 (StatusCode::SERVICE_UNAVAILABLE, reason.to_owned())
             }
         }
+    }
+
+    fn save(&self) -> Result<(), Failure> {
+        self.file.as_ref().map_or(Ok(()), |file| tokio::task::block_in_place(|| file.save(&self.limits())))
     }
 
     fn limits(&self) -> std::sync::MutexGuard<'_, Limits> {
@@ -123,7 +148,7 @@ async fn claim(
     headers: HeaderMap,
     form: String,
 ) -> Response {
-    let ip = client_ip(peer.ip(), &headers, &faucet.proxies);
+    let ip = forwarded_for(&headers, peer.ip(), &faucet.proxies).to_canonical();
     // Spawn a task, so that a disconnect cannot cancel a payment whose claim is already recorded.
     let claim = tokio::spawn({
         let faucet = Arc::clone(&faucet);
@@ -136,38 +161,4 @@ async fn claim(
         return html(status, faucet.page(Some(&answer)));
     }
     (status, [(CONTENT_TYPE, "text/plain; charset=utf-8")], format!("{answer}\n"))
-}
-
-/// Returns the client's IP address: the last hop that is not a trusted proxy.
-fn client_ip(peer: IpAddr, headers: &HeaderMap, proxies: &[IpAddr]) -> IpAddr {
-    let values = headers.get_all("x-forwarded-for").iter().filter_map(|value| value.to_str().ok());
-    let way: Vec<&str> = values.flat_map(|value| value.split(',')).collect();
-    let mut ip = peer.to_canonical();
-    for text in way.into_iter().rev() {
-        let Some(before) = text.trim().parse::<IpAddr>().ok().filter(|_| proxies.contains(&ip)) else { break };
-        ip = before.to_canonical();
-    }
-    ip
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_named_proxies_are_believed() {
-        let ip = |text: &str| text.parse::<IpAddr>().unwrap();
-        let mut headers = HeaderMap::new();
-        headers.append("x-forwarded-for", "203.0.113.9, 192.0.2.1".parse().unwrap());
-        headers.append("x-forwarded-for", "10.0.0.2".parse().unwrap());
-        let from = |peer: &str, proxies: &[&str]| {
-            client_ip(ip(peer), &headers, &proxies.iter().map(|text| ip(text)).collect::<Vec<_>>())
-        };
-        assert_eq!(from("::ffff:127.0.0.1", &[]), ip("127.0.0.1"));
-        assert_eq!(from("127.0.0.1", &["127.0.0.1"]), ip("10.0.0.2"));
-        assert_eq!(from("127.0.0.1", &["127.0.0.1", "10.0.0.2"]), ip("192.0.2.1"), "what a client claims is not used");
-        assert_eq!(from("198.51.100.7", &["127.0.0.1"]), ip("198.51.100.7"));
-        headers.clear();
-        assert_eq!(client_ip(ip("127.0.0.1"), &headers, &[ip("127.0.0.1")]), ip("127.0.0.1"));
-    }
 }

@@ -1,14 +1,13 @@
 //! The faucet's wallet.
 
-use crate::failure::{Failure, Misuse};
+use crate::cli::{Failure, Misuse};
 use std::path::PathBuf;
 use std::time::Duration;
 use timecoin_client::wallet::{Phrase, read_private_text};
 use timecoin_client::{Chain, Client, Error, Order, Trust, Wallet};
-use timecoin_node::cli::Failure as NodeFailure;
 use timecoin_protocol::address::{NetworkKind, Owner};
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::hash::Txid;
+use timecoin_protocol::hash::{GenesisHash, Txid};
 
 /// Time to wait for a payment to become final.
 const FINAL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -47,14 +46,22 @@ impl Payer {
             let keys = phrase.keys(chain.network().kind, 0, ADDRESSES);
             Wallet::new(chain, keys, None)
         };
-        let payer = Self { wallet: open.await.map_err(NodeFailure::from)?, amount: options.amount };
-        if payer.kind() == NetworkKind::Mainnet { Err(Misuse::RealMoney.into()) } else { Ok(payer) }
+        let payer = Self { wallet: open.await?, amount: options.amount };
+        if payer.kind() == NetworkKind::Mainnet {
+            Err(Misuse::Other("the node is on a mainnet; a faucet gives away test money only").into())
+        } else {
+            Ok(payer)
+        }
     }
 
     /// Returns the kind of network that the faucet pays in.
     #[must_use]
     pub const fn kind(&self) -> NetworkKind {
         self.wallet.chain().network().kind
+    }
+
+    pub(super) const fn genesis_hash(&self) -> GenesisHash {
+        self.wallet.chain().network().genesis_hash
     }
 
     /// Returns the amount of each payment.
@@ -74,7 +81,7 @@ impl Payer {
     ///
     /// # Errors
     /// The faucet is empty, or the payment was refused. Asking again cannot pay twice.
-    pub async fn pay(&self, to: Owner) -> Result<Txid, NodeFailure> {
+    pub async fn pay(&self, to: Owner) -> Result<Txid, Failure> {
         let mut order = Order::new(to, self.amount).with_memo("faucet");
         (order.wait, order.again) = (FINAL_TIMEOUT, true);
         match self.wallet.pay(&order).await {

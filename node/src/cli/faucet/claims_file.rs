@@ -1,0 +1,53 @@
+//! The file in which the limits outlast a restart. It is private, since it has visitors' IP addresses.
+
+use super::limits::{Claimant, Limits};
+use crate::cli::Failure;
+use crate::cli::devnet::now_ms;
+use crate::wallet::replace_private;
+use serde::{Deserialize, Serialize};
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+use timecoin_client::text::read_text;
+use timecoin_protocol::hash::GenesisHash;
+
+#[derive(Serialize, Deserialize)]
+struct Content {
+    genesis: GenesisHash,
+    /// Each claim with its date, in seconds since 1970 UTC.
+    claims: Vec<(Claimant, u64)>,
+}
+
+/// The stored claims on one network.
+#[derive(Debug)]
+pub(super) struct ClaimsFile {
+    pub path: PathBuf,
+    pub genesis: GenesisHash,
+}
+
+impl ClaimsFile {
+    /// Adds the stored claims to `limits`, unless they are of another network.
+    pub(super) fn load(&self, limits: &mut Limits) -> Result<(), Failure> {
+        let content = match read_text(&self.path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+            text => text.and_then(|text| Ok(serde_json::from_str::<Content>(&text)?)),
+        };
+        let content = content.map_err(|error| {
+            let path = self.path.display();
+            Failure::input(format!("cannot read the claims in {path}: {error}. Move the file away to forget them"))
+        })?;
+        let seconds = now_ms() / 1_000;
+        for (claimant, date) in content.claims.into_iter().filter(|_| content.genesis == self.genesis) {
+            limits.restore(claimant, Duration::from_secs(seconds.saturating_sub(date)), Instant::now());
+        }
+        Ok(())
+    }
+
+    pub(super) fn save(&self, limits: &Limits) -> Result<(), Failure> {
+        let seconds = now_ms() / 1_000;
+        let claims =
+            limits.ages(Instant::now()).map(|(claimant, age)| (claimant, seconds.saturating_sub(age.as_secs())));
+        let content = serde_json::json!(Content { genesis: self.genesis, claims: claims.collect() });
+        Ok(replace_private(&self.path, content.to_string().as_bytes())?)
+    }
+}

@@ -1,0 +1,148 @@
+//! Gets a network's description from bootstrap peers, and says whom the user trusts for it (N-44).
+
+use crate::bounds::DESCRIPTION_PEERS_MAX;
+use crate::cli::failure::{Failure, NETWORK};
+use crate::config::Description;
+use crate::network::{FetchError, Surroundings, fetch_description};
+use futures::future::join_all;
+use libp2p::{Multiaddr, PeerId};
+use timecoin_client::text::{TEXT_BYTES_MAX, clean_text};
+use timecoin_protocol::address::NetworkKind;
+use timecoin_protocol::genesis::Genesis;
+use timecoin_protocol::hash::GenesisHash;
+
+const ALTERNATIVES: &str =
+    "Try another peer, or get the genesis file from the network's operators and pass it with --genesis";
+
+/// A description on which all peers that answered agree.
+pub(super) struct Fetched {
+    pub description: Description,
+    /// The peers that sent it.
+    sources: Vec<PeerId>,
+    /// Each peer that sent none, with the reason.
+    pub failures: Vec<String>,
+}
+
+/// Parses the value of `--genesis-hash`.
+pub(super) fn genesis_hash(text: &str) -> Result<GenesisHash, String> {
+    let text = clean_text(text).to_ascii_lowercase();
+    let digits = text.strip_prefix("0x").unwrap_or(&text);
+    let length = digits.chars().count();
+    digits.parse().map_err(|_| format!("a genesis hash has 64 hexadecimal digits; this text has {length} characters"))
+}
+
+/// Returns the word for a kind of network, as in files and flags.
+pub(super) fn kind_name(kind: NetworkKind) -> String {
+    serde_json::json!(kind).as_str().unwrap_or_default().to_owned()
+}
+
+/// Returns the kind, name and hash of a network.
+pub(super) fn title(genesis: &Genesis) -> String {
+    format!("the {} {} with the genesis hash {}", kind_name(genesis.network), genesis.name, genesis.hash())
+}
+
+/// Fails if the network that `source` describes is not the pinned one.
+pub(super) fn check_pin(source: &str, genesis: &Genesis, pin: Option<GenesisHash>) -> Result<(), Failure> {
+    let Some(pin) = pin.filter(|pin| *pin != genesis.hash()) else { return Ok(()) };
+    Err(Failure::input(format!(
+        "{source} describes {}, but --genesis-hash is {pin}; nothing was written. Ask the network's operators which \
+         is right",
+        title(genesis)
+    )))
+}
+
+/// Asks all `peers` at once.
+pub(super) async fn fetch(peers: &[Multiaddr], pin: Option<GenesisHash>) -> Result<Fetched, Failure> {
+    if !(1..=DESCRIPTION_PEERS_MAX).contains(&peers.len()) {
+        let count = peers.len();
+        let text =
+            format!("fetching a genesis file takes 1 to {DESCRIPTION_PEERS_MAX} peers, and --bootstrap names {count}");
+        return Err(Failure::input(text));
+    }
+    let results = join_all(peers.iter().map(|address| Box::pin(fetch_description(address)))).await;
+    let are_unreachable =
+        results.iter().all(|result| matches!(result, Err(FetchError::Unreachable(_) | FetchError::Silent)));
+    let mut answers = Vec::new();
+    let mut failures = Vec::new();
+    for (address, result) in peers.iter().zip(results) {
+        match result.map_err(|error| error.to_string()).and_then(|(peer, bytes)| Ok((peer, usable(address, &bytes)?))) {
+            Ok((peer, description)) => answers.push(Answer { address, peer, description }),
+            Err(reason) => failures.push(format!("{address}: {reason}")),
+        }
+    }
+    let Some(mut description) = answers.first().map(|first| first.description.clone()) else {
+        let text = format!(
+            "no peer has sent a description, so nothing was written.\n  {}\n{ALTERNATIVES}",
+            failures.join("\n  ")
+        );
+        return Err(if are_unreachable { no_peer(text) } else { Failure::input(text) });
+    };
+    check_answers(&description.file.genesis, &answers, pin)?;
+    let listed = std::mem::take(&mut description.file.bootstrap);
+    description.add_peers(peers.iter().cloned().chain(listed));
+    let mut sources: Vec<PeerId> = answers.iter().map(|answer| answer.peer).collect();
+    sources.sort_unstable();
+    sources.dedup();
+    Ok(Fetched { description, sources, failures })
+}
+
+/// Returns an error with the exit code for an unreachable node.
+fn no_peer(text: String) -> Failure {
+    Failure::Unreachable { url: NETWORK.to_owned(), source: std::io::Error::other(text) }
+}
+
+/// The description from one peer.
+struct Answer<'a> {
+    address: &'a Multiaddr,
+    peer: PeerId,
+    description: Description,
+}
+
+/// Decodes the description from the peer at `source`, and keeps the addresses that are believed.
+fn usable(source: &Multiaddr, bytes: &[u8]) -> Result<Description, String> {
+    let mut description = Description::decode(bytes)?;
+    description.file.bootstrap.retain(|address| Surroundings::believes_bootstrap(source, address));
+    description.file.bootstrap.truncate(DESCRIPTION_PEERS_MAX);
+    if !description.to_toml().is_ok_and(|text| text.len() < TEXT_BYTES_MAX) {
+        return Err("its network does not fit a genesis file".to_owned());
+    }
+    Ok(description)
+}
+
+/// Fails unless all answers have `genesis`, and it is trusted.
+fn check_answers(genesis: &Genesis, answers: &[Answer<'_>], pin: Option<GenesisHash>) -> Result<(), Failure> {
+    if answers.iter().any(|answer| answer.description.file.genesis != *genesis) {
+        let line = |answer: &Answer<'_>| format!("  {}: {}\n", answer.address, title(&answer.description.file.genesis));
+        return Err(Failure::input(format!(
+            "the peers disagree about the network, so nothing was written.\n{}Ask the network's operators for its \
+             hash, and leave out the other peers",
+            answers.iter().map(line).collect::<String>()
+        )));
+    }
+    if pin.is_none() && genesis.network == NetworkKind::Mainnet {
+        // The message omits the hash, which would only be pasted.
+        return Err(Failure::input(format!(
+            "{} is a mainnet, for which a peer's word is not enough; nothing was written. Get its genesis hash from a \
+             source that you trust, and add --genesis-hash HASH",
+            genesis.name
+        )));
+    }
+    check_pin("the bootstrap peer", genesis, pin)
+}
+
+impl Fetched {
+    /// Returns a sentence about whom the user has trusted.
+    pub(super) fn trust(&self, is_pinned: bool) -> String {
+        let names = self.sources.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
+        if is_pinned {
+            format!(
+                "The network has the pinned hash. Only its list of peers and its faucet rest on the word of {names}."
+            )
+        } else {
+            format!(
+                "You have trusted {names} to name the right network. Compare the genesis hash with the one that its \
+                 operators publish, or pin it with --genesis-hash."
+            )
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! A network's description, as a node sends it to newcomers (`SPEC.md` N-44).
+
+use super::addresses::fetched_address;
+use super::genesis::GenesisFile;
+use crate::bounds::DESCRIPTION_BYTES_MAX;
+use libp2p::Multiaddr;
+use timecoin_client::cli::program::quoted;
+use timecoin_client::text::clean_text;
+use timecoin_protocol::codec::{decode_file, encode};
+use timecoin_protocol::genesis::Genesis;
+
+/// Maximum length of a network's name and of a URL, in bytes.
+const TEXT_BYTES_MAX: usize = 200;
+/// Maximum number of peers in the command for joining.
+const COMMAND_PEERS_MAX: usize = 2;
+const BOOTSTRAP: &str = "bootstrap";
+const FAUCET: &str = "faucet";
+
+/// The genesis, and further texts by name. Unknown names are skipped, so later versions can add some.
+type Encoded = (Genesis, Vec<(String, String)>);
+
+/// The whole content of a genesis file, since [`GenesisFile`] cannot gain fields.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Description {
+    pub file: GenesisFile,
+    /// URL of the network's faucet. Not part of the genesis hash.
+    pub faucet: Option<String>,
+}
+
+impl From<GenesisFile> for Description {
+    fn from(file: GenesisFile) -> Self {
+        Self { file, faucet: None }
+    }
+}
+
+impl Description {
+    /// Returns the bytes for newcomers. They lack the checkpoints, for which a peer's word is not enough (T-2).
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let peers = self.file.bootstrap.iter().map(|address| (BOOTSTRAP.to_owned(), address.to_string()));
+        let faucet = self.faucet.iter().map(|url| (FAUCET.to_owned(), url.clone()));
+        let encoded: Encoded = (self.file.genesis.clone(), peers.chain(faucet).collect());
+        encode(&encoded)
+    }
+
+    /// Decodes a stranger's description, without the addresses and URLs that are unsafe to show.
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
+        let (genesis, texts): Encoded =
+            decode_file(bytes, DESCRIPTION_BYTES_MAX).map_err(|_| "its description is malformed")?;
+        // The hash covers the name, so it cannot be cleaned.
+        let is_plain = |letter: char| letter.is_alphanumeric() || " +-._".contains(letter);
+        if genesis.name.len() > TEXT_BYTES_MAX || !genesis.name.chars().all(is_plain) {
+            return Err("the name of its network is too long, or has unusual characters".to_owned());
+        }
+        genesis.check().map_err(|error| format!("its network is invalid: {error}"))?;
+        let named = |wanted| texts.iter().filter(move |(name, _)| name == wanted).map(|(_, text)| text.as_str());
+        let bootstrap = named(BOOTSTRAP).filter_map(fetched_address).collect();
+        let faucet = named(FAUCET).find_map(|text| faucet_url(text).ok());
+        Ok(Self { file: GenesisFile { genesis, bootstrap, checkpoints: Vec::new() }, faucet })
+    }
+
+    /// Adds bootstrap peers, except those that are listed already.
+    pub(crate) fn add_peers(&mut self, addresses: impl IntoIterator<Item = Multiaddr>) {
+        for address in addresses {
+            if !self.file.bootstrap.contains(&address) {
+                self.file.bootstrap.push(address);
+            }
+        }
+    }
+
+    /// Returns the command that creates a node of this network.
+    pub(crate) fn join_command(&self) -> String {
+        let peers: Vec<String> = self.file.bootstrap.iter().take(COMMAND_PEERS_MAX).map(ToString::to_string).collect();
+        let peers = if peers.is_empty() { "MULTIADDR".to_owned() } else { quoted(&peers.join(",")) };
+        format!("timed init --dir my-node --bootstrap {peers} --genesis-hash {}", self.file.genesis.hash())
+    }
+}
+
+/// Parses the URL of a faucet. It goes into commands and pages, so few characters are allowed.
+pub(crate) fn faucet_url(text: &str) -> Result<String, String> {
+    let url = clean_text(text);
+    let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://")).unwrap_or_default();
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:/%".contains(&byte);
+    if rest.is_empty() || url.len() > TEXT_BYTES_MAX || !rest.bytes().all(is_plain) {
+        return Err(format!(
+            "write a URL like https://faucet.example.org, of up to {TEXT_BYTES_MAX} letters, digits and -._:/%"
+        ));
+    }
+    Ok(url.to_owned())
+}

@@ -1,0 +1,7 @@
+//! A newcomer's way: fetching the genesis file, the first start, and the steps to a bond.
+#![cfg(unix)]
+
+mod fetching;
+mod first_starts;
+mod steps;
+mod stranger;

@@ -1,0 +1,41 @@
+//! The commands that `timed validator status` prints lead from a new node to a vote.
+
+use crate::remedies::site::{SHORT, Site, command_in};
+use timecoin_harness::{Port, Process};
+
+const STATUS: &str = "timed validator status --config my-node/config.toml";
+
+/// Waits for a step, and runs its command.
+fn take(site: &mut Site, step: &str) {
+    site.until(STATUS, |status| status.contains(step));
+    let status = site.output(STATUS);
+    assert!(status.matches('`').count() == 2, "one command: {status}");
+    site.run(&command_in(&status, ""));
+}
+
+#[test]
+fn the_status_leads_to_a_vote_although_the_default_wallet_is_for_another_network() {
+    let (mut site, port) = (Site::of(&[]), Port::reserve());
+    site.run(&format!("timed init --output net --validators 1 --block-time 200 --epoch-blocks {SHORT}"));
+    site.run(&format!(
+        "sed 's|^bootstrap.*|faucet = \"http://{}\"|' net/genesis.toml > net/node-1/genesis.toml",
+        port.address()
+    ));
+    site.start("net/node-1");
+    let faucet =
+        "exec timed faucet --mnemonic-file net/mnemonic.txt --rpc $TIME_CLI_RPC --cookie net/node-1/data/rpc.cookie";
+    let mut faucet = Process::start(&mut site.shell(&format!("{faucet} --listen {}", port.address())));
+    faucet.line().unwrap();
+    let init = format!("timed init --dir my-node --bootstrap {}", site.address("net/node-1"));
+    site.run(&init);
+    site.start("my-node");
+    site.until(STATUS, |status| status.ends_with("`time-cli wallet create --network devnet`."));
+    site.run("time-cli wallet create --network mainnet");
+
+    take(&mut site, "Next: create a wallet");
+    take(&mut site, "Next: get 1001 TIME from the faucet");
+    site.await_presence("my-node");
+    take(&mut site, "Next: bond");
+    site.until(STATUS, |status| status.contains("Next: copy my-node/validator.key to a safe place"));
+    site.await_votes("my-node");
+}

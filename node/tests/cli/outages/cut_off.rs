@@ -1,0 +1,54 @@
+//! Regression test: a follower without peers said for two minutes that a paid request was open.
+
+use crate::remedies::site::{LONG, Site};
+use timecoin_harness::{Port, Process};
+
+const PAYEE: &str = "dtime1qr8fs9lhha2wensjh2fs6shayhssfm70kc9c8vla";
+const NOTICE: &str = "This node may not know the latest payments: it has no peers.";
+
+#[test]
+fn a_node_that_is_cut_off_says_so_and_wallets_ask_the_next() {
+    let (mut site, public) = (Site::with_wallet(LONG), Port::reserve());
+    let good = site.output("echo $TIME_CLI_RPC # founder/config.toml");
+    site.add_follower("cut");
+    let flags = format!("--set rpc.unsafe_methods=true --set rpc.public_listen={}", public.address());
+    site.start_with("cut", &flags);
+    let readyz = format!("curl -s -w '%{{http_code}}' http://{}/readyz", public.address());
+    let page = format!("curl -s http://$TIMED_WEB__LISTEN/address/{PAYEE} # cut/config.toml");
+    let balance = format!("getbalance {PAYEE}");
+    site.until(&readyz, |answer| answer == "ok\n200");
+    assert_eq!(site.ask("cut", &balance)["current"], true);
+    assert!(!site.output(&page).contains(NOTICE));
+    let alone = "time-cli --cookie cut/data/rpc.cookie";
+    let both = format!("{alone} --cookie founder/data/rpc.cookie --rpc $TIME_CLI_RPC,{good}");
+    let watch = format!("exec {both} watch {PAYEE} --progress shop --from 1 --exec sh -c 'cat >> booked'");
+    let _watcher = Process::start(&mut site.shell(&watch));
+    site.until("ls shop", |found| found == "shop");
+
+    site.ask("cut", "setnetworkactive false");
+    site.until(&readyz, |answer| answer == "this node is not current: it has no peers\n503");
+    let link = site.output(&format!("time-cli request {PAYEE} --amount 2 --reference order-17"));
+    site.refused(&format!("{alone} status '{link}'"), 1, &["the answer is unknown", "cut off"]);
+    let txid = site.output(&format!("{both} pay '{link}'")).lines().next().unwrap().to_owned();
+    assert_eq!(site.ask("cut", "getmempoolinfo")["size"], 0, "the payment went to the other node");
+    assert!(site.output(&format!("{both} status '{link}'")).starts_with("paid: 2 of 2"));
+    assert!(!site.ran.err.contains("cut off"), "{}", site.ran.err);
+    site.until("cat booked", |booked| booked.contains(&txid));
+    site.run(&format!("{alone} balance"));
+    assert!(site.ran.err.contains("may not know later payments"), "{}", site.ran.err);
+    assert!(site.output(&page).contains(NOTICE));
+    for call in [&balance, &format!("getaddresshistory {PAYEE}"), "getblockchaininfo"] {
+        assert_eq!(site.ask("cut", call)["current"], false, "{call}");
+    }
+    let call = format!(r#"{{"id":1,"method":"getreceipt","params":["{txid}"]}}"#);
+    site.run(&format!("curl -s -H 'Content-Type: text/plain' -d '{call}' http://{}", public.address()));
+    assert_eq!(site.ran.json()["error"]["data"]["current"], false);
+
+    site.ask("cut", "setnetworkactive true");
+    site.until(&format!("{alone} status '{link}'"), |status| status.starts_with("paid"));
+    site.until(&readyz, |answer| answer == "ok\n200");
+
+    site.add_follower("never-synced");
+    site.start_with("never-synced", "--set network.bootstrap=");
+    assert_eq!(site.ask("never-synced", &balance)["current"], false);
+}
