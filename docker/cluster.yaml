@@ -97,6 +97,7 @@ services:
     depends_on:
       node-1: {condition: service_healthy}
     command: faucet --mnemonic-file /keys/cluster/mnemonic.txt --rpc http://node-1:24104 --listen 0.0.0.0:24180 --hours 1
+    tmpfs: ["/tmp:uid=10001"]
     healthcheck: {test: [CMD, timed, healthcheck, --url, "http://127.0.0.1:24180/"]}
     ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_FAUCET_PORT:-24180}:24180"]
 

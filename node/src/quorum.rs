@@ -95,6 +95,11 @@ pub(crate) fn is_own_quorum(validators: &ValidatorSet, own: Option<PublicKey>) -
     own.is_some_and(|key| validators.is_quorum(validators.weight_of(&key)))
 }
 
+/// Returns whether this node has no peers, while others can decide without it.
+pub(crate) fn is_cut_off(view: &View) -> bool {
+    view.peers.load().is_empty() && !is_own_quorum(&view.state.load().validators, view.validator)
+}
+
 /// Returns the operator's name for a key from `watched`, or else the start of the key.
 pub(crate) fn name(watched: &[WatchedValidator], key: &PublicKey) -> String {
     match watched.iter().find(|validator| validator.key == *key) {

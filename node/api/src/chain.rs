@@ -45,7 +45,7 @@ results! {
         pub txouts: u64,
         /// All money, unpaid rewards included.
         pub supply: Amount,
-        /// Whether this node is behind the network.
+        /// Whether this node is behind the network, or has lost all peers.
         pub initialblockdownload: bool,
         /// `following`, `fetching_blocks`, `fetching_snapshot` or `holding`.
         #[serde(default)]

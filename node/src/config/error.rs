@@ -214,7 +214,7 @@ pub enum ConfigError {
     /// The genesis file is missing.
     #[error(
         "the genesis file {} does not exist; get it from the network's operators and set node.genesis \
-         (or --genesis), fetch it with --fetch-genesis --bootstrap MULTIADDR, or start a local network with `timed dev`",
+         (or --genesis), fetch it with `timed run --fetch-genesis --bootstrap MULTIADDR`, or start a local network with `timed dev`",
         .0.display()
     )]
     NoGenesis(PathBuf),

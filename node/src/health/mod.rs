@@ -8,7 +8,7 @@ pub(crate) use margin::{Margin, margin_warning};
 use crate::bounds::RELAYS_WANTED;
 use crate::clock;
 use crate::network::Reach;
-use crate::quorum::{Heard, is_alone, is_own_quorum, names, unconnected};
+use crate::quorum::{Heard, is_alone, is_cut_off, names, unconnected};
 use crate::sync::SyncState;
 use crate::view::{TipAge, View};
 use axum::http::StatusCode;
@@ -65,8 +65,7 @@ struct Facts {
     silent: String,
     /// Whether this node is the only validator with weight, and so needs no peers.
     alone: bool,
-    /// Whether this node is a quorum by itself, so that nothing is decided without it.
-    is_own_quorum: bool,
+    is_cut_off: bool,
     clock_ahead_ms: i64,
 }
 
@@ -234,7 +233,7 @@ impl Facts {
             heard: Heard::of(view),
             silent: names(&view.watched.load(), &margin::silent(view)),
             alone: is_alone(&state.validators, view.validator),
-            is_own_quorum: is_own_quorum(&state.validators, view.validator),
+            is_cut_off: is_cut_off(view),
             clock_ahead_ms: view.clock_ahead_ms.load(Ordering::Relaxed),
         }
     }
@@ -245,7 +244,7 @@ impl Facts {
 
     fn why_not_current(&self) -> Option<String> {
         let fails = |check: Check| check.outcome == CheckStatus::Failed;
-        if self.is_cut_off() {
+        if self.is_cut_off {
             Some("it has no peers".to_owned())
         } else if fails(self.sync()) {
             Some(format!("it is {}", self.sync))
@@ -254,10 +253,6 @@ impl Facts {
         } else {
             fails(self.tip()).then(|| format!("no block has followed block {} in time", self.height))
         }
-    }
-
-    const fn is_cut_off(&self) -> bool {
-        self.peers == 0 && !self.is_own_quorum
     }
 
     fn clock(&self) -> Check {
@@ -271,7 +266,7 @@ impl Facts {
         let text = match &self.sync {
             SyncState::FetchingBlocks if self.peers == 0 => "unknown without a peer".to_owned(),
             // The check `peers` fails for this.
-            SyncState::Following if self.is_cut_off() => "level until it lost its peers".to_owned(),
+            SyncState::Following if self.is_cut_off => "level until it lost its peers".to_owned(),
             state => state.to_string(),
         };
         Check::new("sync", self.sync == SyncState::Following, text)

@@ -31,7 +31,7 @@ fn well() -> Facts {
         heard: Heard { weight: Weight(4), total: Weight(4), quorum: Weight(3), missing: Vec::new() },
         silent: String::new(),
         alone: false,
-        is_own_quorum: false,
+        is_cut_off: false,
         clock_ahead_ms: 900,
     }
 }
@@ -54,9 +54,11 @@ fn a_node_that_is_well_passes_every_check() {
 #[test]
 fn a_node_that_is_not_current_says_why_and_is_not_ready() {
     assert_eq!(well().why_not_current(), None);
-    assert_eq!(Facts { peers: 0, is_own_quorum: true, ..well() }.why_not_current(), None);
     for (facts, reason) in [
-        (Facts { peers: 0, unreachable: vec!["/ip4/10.0.0.1".to_owned()], ..well() }, "it has no peers"),
+        (
+            Facts { peers: 0, is_cut_off: true, unreachable: vec!["/ip4/10.0.0.1".to_owned()], ..well() },
+            "it has no peers",
+        ),
         (Facts { sync: SyncState::FetchingBlocks, ..well() }, "it is catching up with the network"),
         (
             Facts { heard: Heard { weight: Weight(2), ..well().heard }, ..well() },

@@ -24,9 +24,10 @@ pub struct Found {
 }
 
 impl Found {
-    /// Warns of a node that lags without knowing it.
+    /// Warns of a node that lags, unless the note at connecting was shown.
     pub fn warn_of_lag(&self, output: Output) {
-        if self.chain.ensure_recent(&self.survey.view).is_err() && !self.chain.network().is_behind {
+        let is_noted = self.chain.network().is_behind && !output.json;
+        if self.chain.ensure_recent(&self.survey.view).is_err() && !is_noted {
             let time = date(self.survey.view.info.time_ms);
             output.warn(&format!("this node's last block is of {time}: it may not know later payments"));
         }

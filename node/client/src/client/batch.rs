@@ -53,9 +53,11 @@ pub(crate) struct View {
 impl View {
     /// Parses the answer to `getblockchaininfo`. A node that is not current counts as catching up.
     fn of(url: &str, answer: Value) -> Result<Self, RpcFailure> {
-        let lags = answer.get("current") == Some(&Value::Bool(false));
+        let is_current = answer.get("current").and_then(Value::as_bool);
         let mut info: ChainInfo = Answer { method: INFO, result: Ok(answer) }.parse()?;
-        info.initialblockdownload |= lags;
+        // Earlier releases say it only in their warnings.
+        let hears_quorum = !info.warnings.iter().any(|warning| warning.starts_with("quorum:"));
+        info.initialblockdownload |= !is_current.unwrap_or(hears_quorum);
         Ok(Self { url: url.to_owned(), info })
     }
 

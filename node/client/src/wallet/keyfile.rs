@@ -22,8 +22,13 @@ pub fn create_key(path: &Path, key: &SecretKey) -> Result<(), PrivateFileError> 
 /// # Errors
 /// The file is missing, readable by others, or does not hold a key.
 pub fn read_key(path: &Path) -> Result<SecretKey, PrivateFileError> {
-    let content = read_private_text(path)?;
     let malformed = || PrivateFileError::Malformed { path: path.to_owned(), expected: "a key (64 hexadecimal digits)" };
+    let is_history = path.extension().is_some_and(|suffix| suffix == "history");
+    let content = match read_private_text(path) {
+        // The advice to save it as text would destroy a vote history.
+        Err(PrivateFileError::Io { .. }) if is_history => return Err(malformed()),
+        content => content?,
+    };
     let mut seed = Zeroizing::new([0; 32]);
     hex::decode_to_slice(content.trim(), seed.as_mut_slice()).map_err(|_| malformed())?;
     Ok(SecretKey::from_seed(&seed))

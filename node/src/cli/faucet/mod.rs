@@ -77,7 +77,9 @@ impl Faucet {
 
     /// Pays the address in a form, at the request of `ip`.
     async fn claim(&self, form: &str, ip: IpAddr) -> (StatusCode, String) {
-        let Some((_, text)) = form_urlencoded::parse(form.as_bytes()).find(|(name, _)| name == "address") else {
+        let Some((_, text)) =
+            form_urlencoded::parse(form.as_bytes()).find(|(name, text)| name == "address" && !text.is_empty())
+        else {
             return (StatusCode::BAD_REQUEST, "send a form with address=YOUR_ADDRESS, as `curl -d` does".to_owned());
         };
         let text = clean_text(&text);

@@ -161,6 +161,9 @@ impl InitArgs {
     ) -> Result<(Option<Description>, Option<Fetched>), Failure> {
         let mut network = match (&self.network, &self.genesis) {
             (Some(name), _) => public_description(name)?,
+            (None, Some(path)) if !path.exists() && genesis_hash(&path.to_string_lossy()).is_ok() => {
+                return Err(Misuse::Other("--genesis takes a file; pass a hash with --genesis-hash").into());
+            }
             (None, Some(path)) => Description::read(path)?,
             // The hash has confirmed the present file, so no peer needs to be up.
             _ if present.is_some() && self.genesis_hash.is_some() => return Ok((present, None)),

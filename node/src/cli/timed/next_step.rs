@@ -26,6 +26,11 @@ pub(super) fn backup(config: &NodeConfig) -> Option<String> {
 pub(super) async fn to_bond(config: &NodeConfig, client: Client) -> Option<String> {
     let key = config.validator_key_file.as_ref()?;
     let chain = Chain::connect(client, Trust::default()).await.ok()?;
+    if chain.network().is_behind {
+        return Some(
+            "Next: wait, since this node does not see the network running; `timed healthcheck` says why.".to_owned(),
+        );
+    }
     let (file, mut command) = wallet_file(&chain, key)?;
     if !file.exists() {
         let kind = kind_name(chain.network().kind);
@@ -53,7 +58,9 @@ pub(super) async fn to_bond(config: &NodeConfig, client: Client) -> Option<Strin
 fn funding(config: &NodeConfig, address: &str, spendable: u64) -> String {
     let missing = format_time(Amount(BOND_UNITS_MIN + UNITS_PER_TIME - spendable));
     match Description::read(&config.genesis).ok().and_then(|network| network.faucet) {
-        Some(url) => format!("Next: get {missing} TIME from the faucet with `curl -d address={address} {url}`."),
+        Some(url) => format!(
+            "Next: get money from the faucet with `curl -d address={address} {url}`; a bond takes {missing} TIME more."
+        ),
         None => format!("Next: have {missing} TIME sent to your wallet's address {address}."),
     }
 }

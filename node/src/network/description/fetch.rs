@@ -19,7 +19,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The reason why a peer has not delivered a description.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FetchError {
-    #[error("cannot connect: {0}")]
+    #[error("cannot connect to it as a peer: {0}")]
     Unreachable(String),
     #[error("it offers no description; it runs an earlier release, or is not a TimeCoin node")]
     Unsupported,

@@ -3,6 +3,7 @@
 use super::define::{cost, methods};
 use crate::health::warnings;
 use crate::query::{RpcError, code};
+use crate::quorum::is_cut_off;
 use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args, optional, required};
 use crate::rpc::params::{BlockId, Verbosity};
@@ -152,7 +153,8 @@ fn chain_info(context: &Context, _: &Args) -> Result<ChainInfo, RpcError> {
         utxo_set: state.utxo_set.commitment(),
         txouts: state.utxo_count,
         supply: state.supply,
-        initialblockdownload: !context.synced(),
+        // Wallets of earlier releases look only at this.
+        initialblockdownload: !context.synced() || is_cut_off(view),
         sync: SyncState::of(view).name().to_owned(),
         snapshot: view.fetching.load().as_deref().map(fetching),
         rules: Some(rules(&state.rules.with(&view.genesis.params))),

@@ -89,6 +89,7 @@ fn a_mainnet_needs_its_hash_and_peers_must_agree_with_it_and_each_other() {
     assert!(!refused(&right.address, 2, &["is a mainnet", "--genesis-hash"]).contains(&hash));
     refused(&format!("{} --genesis-hash {hash}", wrong.address), 2, &["the devnet fake", "but --genesis-hash is"]);
     refused(&format!("{},{} --genesis-hash {hash}", right.address, wrong.address), 2, &["disagree", "fake", "real"]);
+    refused(&format!("{} --genesis {hash}", right.address), 2, &["pass a hash with --genesis-hash"]);
     refused(&format!("{} --genesis-hash ''", right.address), 2, &["64 hexadecimal digits"]);
     let said = Site::of(&[]).output(&format!("{INIT} {} --genesis-hash ' {} '", right.address, hash.to_uppercase()));
     assert!(said.contains("pinned hash") && said.contains("network.checkpoints"), "{said}");

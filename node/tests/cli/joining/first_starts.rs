@@ -68,5 +68,6 @@ fn no_money_is_bonded_to_the_network_key_of_another_node() {
         let bond = format!("time-cli --cookie founder/data/rpc.cookie bond 1000 --validator-key {file}");
         site.refused(&bond, 2, &["is the network key"]);
     }
+    site.refused("time-cli bond 1000 --validator-key stopped/validator.key.history", 2, &["does not hold a key"]);
     assert_eq!(site.ask("founder", "balance")["bonded"], time(1_000));
 }

@@ -33,7 +33,7 @@ fn the_status_leads_to_a_vote_although_the_default_wallet_is_for_another_network
     site.run("time-cli wallet create --network mainnet");
 
     take(&mut site, "Next: create a wallet");
-    take(&mut site, "Next: get 1001 TIME from the faucet");
+    take(&mut site, "Next: get money from the faucet");
     site.await_presence("my-node");
     take(&mut site, "Next: bond");
     site.until(STATUS, |status| status.contains("Next: copy my-node/validator.key to a safe place"));

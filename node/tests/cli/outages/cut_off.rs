@@ -34,8 +34,11 @@ fn a_node_that_is_cut_off_says_so_and_wallets_ask_the_next() {
     assert!(site.output(&format!("{both} status '{link}'")).starts_with("paid: 2 of 2"));
     assert!(!site.ran.err.contains("cut off"), "{}", site.ran.err);
     site.until("cat booked", |booked| booked.contains(&txid));
-    site.run(&format!("{alone} balance"));
-    assert!(site.ran.err.contains("may not know later payments"), "{}", site.ran.err);
+    for command in ["balance", "--json balance", "--json history"] {
+        site.run(&format!("{alone} {command}"));
+        assert!(site.ran.err.contains("may not know later payments"), "{command}: {}", site.ran.err);
+    }
+    assert_eq!(site.ask("cut", "getblockchaininfo")["initialblockdownload"], true, "for wallets of earlier releases");
     assert!(site.output(&page).contains(NOTICE));
     for call in [&balance, &format!("getaddresshistory {PAYEE}"), "getblockchaininfo"] {
         assert_eq!(site.ask("cut", call)["current"], false, "{call}");

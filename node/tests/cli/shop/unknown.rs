@@ -80,3 +80,17 @@ fn a_node_that_lags_gives_no_negative_answer() {
             .contains("may not know later payments")
     );
 }
+
+#[test]
+fn a_node_of_an_earlier_release_that_hears_no_quorum_gives_no_negative_answer() {
+    let net = Net::new();
+    let earlier = liar(&net, |call, honest| {
+        let mut answer = honest();
+        if call["method"] == "getblockchaininfo" {
+            answer["result"].as_object_mut().unwrap().remove("current");
+            answer["result"]["warnings"] = json!(["quorum: 50 % of the voting weight is heard from"]);
+        }
+        answer
+    });
+    net.cli(&format!("--rpc {earlier} balance {}", net.address(SHOP))).fails_with("cut off");
+}

@@ -67,7 +67,7 @@ def one_line(lab: Lab) -> Verdict:
     followed = follows(node.resume(), founders[0])
     if not followed:
         return Verdict(False, "does not follow after 2 commands")
-    steps = ("create a wallet", "get 1001 TIME", "bond")
+    steps = ("create a wallet", "get money", "bond")
     if not wait(lambda: node.rpc("getblockchaininfo")["current"], 20) or not all(take(step) for step in steps):
         return Verdict(False, status())
     voted = wait(lambda: status().startswith("This node votes, with"), 60)
