@@ -3,6 +3,7 @@
 
 use crate::page::{Reader, section};
 use crate::remedies::site::{Site, word_after};
+use serde_json::Value;
 use timecoin_harness::{Port, Process, run, until};
 use timecoin_node::config::read_genesis;
 
@@ -67,8 +68,13 @@ fn every_command_of_the_pages_for_founders_and_validators_does_what_they_say() {
     assert!(page.contains(&format!("href=\"{url}\"")), "{page}");
     stranger.run(&format!("export FAUCET_URL={url}"));
     stranger.follow(PAGE, |reader, step| {
-        assert_eq!(step, "funded");
         let mut shows = |script: &str| run(&mut reader.shell(script));
+        if step == "connected" {
+            let list = "time-cli --json --cookie new-node/data/rpc.cookie masternodelist";
+            let are_connected = |list: Value| list.as_array().unwrap().iter().all(|entry| entry["connected"] == true);
+            return until("all validators", || are_connected(shows(list).json()));
+        }
+        assert_eq!(step, "funded");
         until("the money", || shows("timed validator status --config my-node/config.toml").out.contains("Next: bond"));
         // The page describes a network that has rule set 3.
         let info = "time-cli --json --cookie my-node/data/rpc.cookie getblockchaininfo";
