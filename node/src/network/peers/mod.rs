@@ -323,7 +323,7 @@ impl PeerManager {
             self.actions.push_back(Action::Route(peer, dialled.into_iter().chain(addresses.clone()).collect()));
         }
         self.book.connected(peer, addresses);
-        if self.snapshot.load().is_empty() {
+        if self.snapshot.load().len() < PEERS_WANTED {
             self.publish_peers(now);
         }
         self.announce_if_ready(peer);
@@ -378,7 +378,7 @@ impl PeerManager {
         self.extras.is_id_in_use.store(self.is_id_in_use(), Ordering::Relaxed);
     }
 
-    /// Shows the connected peers to readers. The first and the last do not wait for a tick, since they
+    /// Shows the connected peers to readers. The first few and the last do not wait for a tick, since they
     /// decide whether the node is current.
     fn publish_peers(&self, now: Instant) {
         let penalty = |peer: &PeerId| self.penalties.of(peer, now);
