@@ -83,7 +83,7 @@ pub enum Error {
     #[error("the wallet's money is tied up in payments that are not final yet; nothing was sent, try again later")]
     Busy,
     /// A signed payment has left this machine, and its outcome is unknown.
-    #[error("{reason}; {txid} may still become final, so do not pay a second time from another wallet")]
+    #[error("{reason}; {txid} may still become final")]
     NotFinal {
         /// The payment.
         txid: Txid,
@@ -141,6 +141,9 @@ pub enum Error {
         /// The remainder.
         rest: Amount,
     },
+    /// These keys have made an equal payment that the state directory lacks. Nothing was sent.
+    #[error("a copy of this wallet has made an equal payment, {0}; nothing was sent")]
+    PaidByCopy(Txid),
 }
 
 macro_rules! input_errors {
@@ -229,10 +232,8 @@ impl Error {
             ),
             Self::TrustExpired => Some("give a recent block from a source that you trust with --trust HEIGHT:HASH:TIME_MS".to_owned()),
             Self::AlreadyPaid(_) => Some("add --again to pay it a second time".to_owned()),
-            Self::NotFinal { .. } => Some(
-                "repeat this command, with another --rpc or --fee-rate if needed: it spends the same coins, so only one \
-                 try can succeed. `time-cli cancel TXID` stops it, and --forget TXID gives it up".to_owned(),
-            ),
+            Self::PaidByCopy(_) => Some("if that payment was for something else, add --again".to_owned()),
+            Self::NotFinal { .. } => Some("repeat this command with this wallet; only one try can succeed".to_owned()),
             Self::MissingBlocks { .. } => Some("add a node that has them, such as an archive node, to --rpc".to_owned()),
             Self::Behind { .. } => Some("wait for it, add another node to --rpc, or check this machine's clock".to_owned()),
             Self::Unfinished { .. } => {

@@ -52,6 +52,14 @@ mends! {
     Throttling,
     /// A node that hangs is left within seconds.
     HangingNode,
+    /// An id is not paid if a copy of the wallet has made an equal payment.
+    CopiedPayments,
+    /// Equal payments of two copies differ in their fees.
+    Salt,
+    /// A final payment keeps its id when it is forgotten.
+    FinalId,
+    /// A request is paid only at a node that would show an earlier payment of it.
+    RequestBlocks,
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ pub struct Order {
     /// The date after which no attempt is signed.
     pub(crate) deadline_ms: u64,
     /// The caller's name for the payment, of up to 200 bytes. It stays on this machine. Within a
-    /// state directory, an id pays once, for ever.
+    /// state directory, an id pays once, for ever. It adds a random amount below 8,192 units to the fee.
     pub id: Option<String>,
     /// A public note of at most 80 bytes, or 256 from rule set 2 on.
     pub memo: Vec<u8>,
@@ -42,7 +42,7 @@ pub struct Order {
     pub max_fee: Option<Amount>,
     /// Longest wait for finality, a minute by default. Zero does not wait.
     pub wait: Duration,
-    /// Pay even if this order was paid before. An id still pays only once.
+    /// Pay even if this order was paid before. Within a state directory, an id still pays only once.
     pub again: bool,
     /// Pay only what earlier payments of this request or refund have left.
     pub rest: bool,
@@ -188,7 +188,7 @@ impl Order {
             _ if self.rest => digest(&("rest", self.topic())),
             Kind::Refund if is_removed(Mend::RefundAmount) => self.released_key(),
             _ if is_removed(Mend::SortedPayees) => digest(&(&self.outputs, &self.memo)),
-            _ => digest(&(sums(&self.outputs), &self.memo)),
+            _ => key_of(&self.outputs, &self.memo),
         }
     }
 
@@ -212,6 +212,21 @@ impl Order {
         let without_change = body.outputs.split_last().map_or(&[][..], |(_, others)| others);
         body.memo == self.memo && [&body.outputs, without_change].iter().any(|paid| sums(paid) == sums(&self.outputs))
     }
+}
+
+/// Returns the [key](Order::key) of an order with these outputs and this memo.
+pub(crate) fn key_of(outputs: &[Output], memo: &[u8]) -> String {
+    digest(&(sums(outputs), memo.to_vec()))
+}
+
+/// Returns the [keys](Order::key) of the orders that a transaction may have paid.
+pub(crate) fn keys_paid_by(body: &TransactionBody) -> [String; 2] {
+    let key = |outputs: &[Output]| key_of(outputs, &body.memo);
+    let other = match body.outputs.as_slice() {
+        [only] => key(&Order::everything(*only.lock.owner()).outputs),
+        [without_change @ .., _] | without_change @ [] => key(without_change),
+    };
+    [key(&body.outputs), other]
 }
 
 /// Returns one output per lock with the sum of its amounts, in a fixed order.

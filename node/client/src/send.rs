@@ -148,6 +148,9 @@ impl Chain {
             // The other nodes are tried before the pause that a busy one asks for (P-8).
             busy_answers += usize::from(is_busy);
             let has_tried_all = is_busy && busy_answers.is_multiple_of(self.client().node_count());
+            if has_tried_all && busy_answers == self.client().node_count() {
+                self.host().notify("the node is busy; trying again");
+            }
             let asked = details.get("retry_after").and_then(Value::as_u64).filter(|_| has_tried_all);
             let delay = Duration::from_secs(asked.unwrap_or_default()).min(patience.saturating_sub(watch.elapsed()));
             self.host().sleep(delay.clamp(RETRY_DELAY, BUSY_DELAY_MAX)).await;

@@ -4,7 +4,7 @@ use super::NodeArgs;
 use super::output::Output;
 use super::search::counter;
 use super::source::WalletSource;
-use super::wallet_file::{WalletFile, look_ahead};
+use super::wallet_file::{WalletFile, exported, look_ahead};
 use crate::Error;
 use crate::balance::{ADDRESSES_MAX, GAP};
 use crate::exit::Exit;
@@ -13,6 +13,8 @@ use crate::system::System;
 use crate::wallet::{Keystore, UnlockedWallet, directory_of, link_target, replace_private};
 use clap::{Args, Subcommand};
 use serde_json::json;
+
+const EXPORT_AGAIN: &str = "bring its file to the keystore, and extend it with `time-cli wallet export FILE`";
 
 /// Arguments of `address`.
 #[derive(Clone, Debug, Args)]
@@ -23,7 +25,7 @@ pub struct AddressArgs {
 
 #[derive(Clone, Debug, Subcommand)]
 enum AddressCommand {
-    /// Make a new address. A restored wallet first asks a node which ones were used.
+    /// Make a new address. The wallet first asks a node which ones its copies have used.
     New {
         /// Number of addresses to make.
         #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..10_000))]
@@ -42,14 +44,24 @@ impl AddressArgs {
     }
 }
 
-/// Returns the number of addresses that a wallet without a counter has used, if a node knows.
+/// Returns the number of addresses in use, if a node knows. `known` is the count of a wallet with a counter.
 async fn search(
     node: &NodeArgs,
     source: &WalletSource,
     unlocked: Option<&UnlockedWallet>,
+    known: Option<usize>,
     output: Output,
 ) -> Option<usize> {
-    let found = async { source.search(source.connect(node, output).await?, unlocked, true, output).await };
+    let search =
+        async |is_thorough| source.search(source.connect(node, output).await?, unlocked, is_thorough, output).await;
+    let found = async {
+        let found = search(known.is_none()).await?;
+        if known.is_none_or(|known| found.owners.len() <= known) {
+            return Ok(found);
+        }
+        output.warn("a copy of this wallet has handed out addresses; those that were not paid yet may be repeated");
+        search(true).await
+    };
     let risk = "if this wallet was restored, the address may have been used before";
     match found.await.and_then(|found| found.chain.ensure_recent(&found.survey.view).map(|()| found)) {
         Ok(found) => {
@@ -72,10 +84,8 @@ async fn make(count: usize, node: &NodeArgs, source: &WalletSource, output: Outp
     let (host, counter) = (&System::without_nodes(), counter(state.as_ref(), file.home()?));
     // Every child is hardened, so a new address needs the secret.
     let unlocked = if let WalletFile::Keystore(keystore) = &file { Some(source.unlock(keystore)?) } else { None };
-    let used = match counter.read(host).await? {
-        None => search(node, source, unlocked.as_ref().map(|(wallet, _)| wallet), output).await,
-        noted => noted,
-    };
+    let noted = counter.read(host).await?.map(|noted| noted.max(file.count()));
+    let used = search(node, source, unlocked.as_ref().map(|(wallet, _)| wallet), noted, output).await.max(noted);
     // Without the lock, concurrent commands would derive the same address. Some network file
     // systems cannot lock a directory.
     let _lock = lock_directory(directory_of(&link_target(&path))).ok();
@@ -91,6 +101,9 @@ async fn make(count: usize, node: &NodeArgs, source: &WalletSource, output: Outp
                 look_ahead(&wallet, end, state.as_ref());
             }
             wallet.seal(&passphrase)?.replace(&path)?;
+            if let Some(keys) = exported(state.as_ref()).filter(|keys| end > *keys) {
+                output.warn(&format!("the watch-only wallet sees only the first {keys} addresses; {EXPORT_AGAIN}"));
+            }
             wallet.addresses()
         }
         (WalletFile::WatchOnly(mut wallet), _) if end <= wallet.keys.len() => {
@@ -99,9 +112,7 @@ async fn make(count: usize, node: &NodeArgs, source: &WalletSource, output: Outp
             WalletFile::WatchOnly(wallet).addresses()
         }
         _ => {
-            return Err(Error::input(format!(
-                "the watch-only wallet has only {known} keys; make a longer one with `time-cli wallet export FILE --keys N`"
-            )));
+            return Err(Error::input(format!("the watch-only wallet has only {known} keys; {EXPORT_AGAIN}")));
         }
     };
     if used.is_some() {

@@ -4,7 +4,7 @@ use super::NodeArgs;
 use super::search::counter;
 use super::source::WalletSource;
 use super::unfinished::move_wallet;
-use super::wallet_file::{WalletFile, look_ahead};
+use super::wallet_file::{WalletFile, exported, look_ahead, note_export};
 use crate::Error;
 use crate::balance::ADDRESSES_MAX;
 use crate::cli::output::{BOLD, GOOD, Output, WARN, styled};
@@ -12,11 +12,13 @@ use crate::cli::terminal::{chosen_passphrase, new_passphrase, read_phrase, typed
 use crate::exit::Exit;
 use crate::platform::lock_directory;
 use crate::system::System;
-use crate::wallet::{ACCOUNT, Phrase, UnlockedWallet, WatchOnly, create_private, directory_of, link_target, path_text};
+use crate::wallet::{
+    ACCOUNT, Phrase, UnlockedWallet, WatchOnly, create_private, directory_of, link_target, path_text, replace_private,
+};
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::json;
 use std::path::{Path, PathBuf};
-use timecoin_protocol::address::NetworkKind;
+use timecoin_protocol::address::{NetworkKind, Owner};
 use timecoin_protocol::keys::SecretKey;
 
 /// Default number of keys in a watch-only wallet beyond those in use.
@@ -44,7 +46,7 @@ pub enum WalletCommand {
 /// Arguments of `wallet export`.
 #[derive(Clone, Debug, Args)]
 pub struct ExportArgs {
-    /// The new file. Use it with --keystore.
+    /// The new file, or an earlier export to extend. Use it with --keystore.
     file: PathBuf,
     /// Number of keys, which limits its addresses [default: 1,000 more than are in use].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=10_000))]
@@ -210,14 +212,30 @@ fn addresses(source: &WalletSource, output: Output) -> Result<Exit, Error> {
 }
 
 async fn export(args: &ExportArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
-    refuse_existing(&args.file)?;
-    let (wallet, _) = source.unlock(&source.read()?.keystore()?)?;
+    let own = source.read()?;
+    let home = own.home()?;
+    let earlier = || match WalletFile::read(&args.file) {
+        Ok(WalletFile::WatchOnly(file)) if file.keys.first().map(Owner::from) == Some(home) => Ok(Some(file)),
+        _ => refuse_existing(&args.file).map(|()| None),
+    };
+    earlier()?;
+    let (wallet, _) = source.unlock(&own.keystore()?)?;
     let state = source.state(wallet.home(), wallet.network).ok().flatten();
     let noted = counter(state.as_ref(), wallet.home()).read(&System::without_nodes()).await?;
-    let used = wallet.keys().len().max(noted.unwrap_or_default());
-    let count = args.keys.map_or(used + SPARE_KEYS, usize::from).clamp(used, ADDRESSES_MAX);
+    // The lock keeps an address that is made meanwhile.
+    let _lock = lock_directory(directory_of(&link_target(&args.file))).ok();
+    let earlier = earlier()?;
+    let used =
+        wallet.keys().len().max(noted.unwrap_or_default()).max(earlier.as_ref().map_or(0, |file| file.addresses));
+    let least = used.max(earlier.as_ref().map_or(0, |file| file.keys.len()));
+    let count = args.keys.map_or(used + SPARE_KEYS, usize::from).clamp(least, ADDRESSES_MAX);
     let keys = wallet.phrase.keys(wallet.network, ACCOUNT, 0..count as u32).iter().map(SecretKey::public).collect();
-    create_private(&args.file, format!("{}\n", WatchOnly::new(wallet.network, keys, used)).as_bytes())?;
+    let write = if earlier.is_some() { replace_private } else { create_private };
+    write(&args.file, format!("{}\n", WatchOnly::new(wallet.network, keys, used)).as_bytes())?;
+    if earlier.is_none() && exported(state.as_ref()).is_some() {
+        output.warn("this file may repeat addresses that an earlier export has handed out; extend that file instead");
+    }
+    note_export(count, state.as_ref());
     output.result(&json!({"file": args.file, "keys": count, "addresses": used}), || {
         format!(
             "{} {}, with {count} public keys; name it with --keystore",

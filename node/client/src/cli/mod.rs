@@ -193,7 +193,12 @@ pub fn main() -> ExitCode {
     });
     match result {
         Ok(code) => code,
-        Err(error) => output.failure(&error, error.exit(), error.hint()),
+        Err(error) => match error.hint() {
+            Some(step) if !output.json && !matches!(error, Error::Rpc(_)) => {
+                output.failure(&format!("{error}\nnext: {step}"), error.exit(), None)
+            }
+            hint => output.failure(&error, error.exit(), hint),
+        },
     }
 }
 

@@ -10,25 +10,46 @@ use super::terminal::{confirm, unconfirmed};
 use super::wallet_file::owners_of;
 use crate::balance::{ADDRESSES_MAX, GAP};
 use crate::exit::Exit;
-use crate::history::{memo_text, payers};
+use crate::history::{date, memo_text, payers};
+use crate::host::Host;
+use crate::system::System;
 use crate::text::{printable, read_text};
 use crate::wallet::{ACCOUNT, Draft, PrivateFileError, check_fee, fee_limit, format_time, replace_private};
-use crate::{Error, Wallet};
+use crate::{Chain, Error, Wallet};
 use clap::Args;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use timecoin_protocol::address::{Owner, address_text};
 use timecoin_protocol::amount::Amount;
+use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::transaction::{Lock, Output as Payee, Transaction};
 
 /// A file that a draft may be written to.
 pub struct DraftFile<'a>(&'a Path);
 
-fn read_draft(path: &Path) -> Result<Draft, Error> {
+pub fn read_draft(path: &Path) -> Result<Draft, Error> {
     let text = read_text(path).map_err(Error::io("read", path))?;
     text.parse().map_err(|error| Error::input(format!("{}: {error}", path.display())))
+}
+
+fn txids(draft: &Draft) -> Vec<Txid> {
+    draft.transactions().iter().map(Transaction::txid).collect()
+}
+
+/// Shows the deadline of a draft's request. Fails after it, unless `is_forced`.
+fn check_deadline(draft: &Draft, is_forced: bool, output: Output) -> Result<(), Error> {
+    let Some(deadline_ms) = draft.remarks.deadline_ms else { return Ok(()) };
+    let deadline = date(deadline_ms);
+    match (System::without_nodes().now_ms() > deadline_ms, is_forced) {
+        (false, _) => output.detail(&format!("the request expires at {deadline}")),
+        (true, true) => output.warn(&format!("the request expired at {deadline}")),
+        (true, false) => {
+            return Err(Error::input(format!("the request expired at {deadline}; --force pays it anyway")));
+        }
+    }
+    Ok(())
 }
 
 impl<'a> DraftFile<'a> {
@@ -45,7 +66,6 @@ impl<'a> DraftFile<'a> {
         let Some(signed) = read_draft(self.0).ok().filter(Draft::has_signatures) else {
             return self.write(draft, output);
         };
-        let txids = |draft: &Draft| Vec::from_iter(draft.transactions().iter().map(Transaction::txid));
         if txids(&signed) == txids(draft) && signed.genesis() == draft.genesis() {
             return self.write(&signed, output);
         }
@@ -82,7 +102,10 @@ impl<'a> DraftFile<'a> {
                     .first()
                     .map(|_| format!("`time-cli sign {file} --validator-key FILE` where the validator key is")),
             );
-            steps.push(format!("`time-cli submit {file}` where a node is"));
+            let wallet =
+                draft.remarks.keystore.as_ref().map(|file| format!(" --keystore {}", quoted(&printable(file))));
+            let wallet = wallet.unwrap_or_default();
+            steps.push(format!("`time-cli{wallet} submit {file}` where a node is"));
             format!("{}\n{}, not sent; next: {}", txids.join("\n"), styled(GOOD, status), steps.join(", then "))
         });
         Ok(())
@@ -115,6 +138,9 @@ pub struct SignArgs {
     /// Sign without asking for confirmation.
     #[arg(long)]
     yes: bool,
+    /// Sign although the request has expired, or --output holds another signed payment.
+    #[arg(long)]
+    force: bool,
 }
 
 impl SignArgs {
@@ -124,6 +150,14 @@ impl SignArgs {
         if let Some(expected) = node.named_network()?.0.filter(|expected| *expected != draft.genesis()) {
             return Err(Error::input(format!("the payment is for the network {}, not {expected}", draft.genesis())));
         }
+        if !self.force && read_draft(file.0).is_ok_and(|other| other.has_signatures() && txids(&other) != txids(&draft))
+        {
+            return Err(Error::input(format!(
+                "{} holds another signed payment; choose another --output",
+                file.0.display()
+            )));
+        }
+        check_deadline(&draft, self.force, output)?;
         let keys = self.keys(&draft, source)?;
         let own = if self.validator_key.is_some() { Vec::new() } else { owners_of(&keys) };
         let signers = || draft.transactions().iter().flat_map(|transaction| &transaction.body.signers);
@@ -199,7 +233,9 @@ fn summary(transaction: &Transaction, draft: &Draft, own: &[Owner]) -> (Value, S
     // A validator cannot tell change from a payment.
     let sum = if own.is_empty() { String::new() } else { format!("{} TIME to others, ", format_time(total)) };
     let rows = table(&["PAYEE", "TIME", ""], rows);
-    let text = format!("{rows}\n{sum}fee {} TIME{memo}\nnetwork {}", format_time(fee), draft.genesis());
+    let name = draft.remarks.name.as_ref().map(|name| format!(", which the file calls {:?}", printable(name)));
+    let name = name.unwrap_or_default();
+    let text = format!("{rows}\n{sum}fee {} TIME{memo}\nnetwork {}{name}", format_time(fee), draft.genesis());
     (value, text)
 }
 
@@ -211,9 +247,23 @@ pub struct SubmitArgs {
     /// Seconds to wait for finality; 0 waits only until a node accepts.
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(0..=600))]
     wait: u64,
+    /// Send although a copy of the wallet has made an equal payment.
+    #[arg(long)]
+    again: bool,
+    /// Send although the request has expired.
+    #[arg(long)]
+    force: bool,
 }
 
 impl SubmitArgs {
+    /// Refuses a late payment. One that is final still has its result.
+    async fn check(&self, draft: &Draft, chain: &Chain, output: Output) -> Result<(), Error> {
+        match check_deadline(draft, self.force, output) {
+            Err(_) if chain.winner(draft.transactions()).await.is_some() => Ok(()),
+            result => result,
+        }
+    }
+
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let (draft, wait) = (read_draft(&self.file)?, Duration::from_secs(self.wait));
         let printer = &mut Printer::new(output);
@@ -222,10 +272,13 @@ impl SubmitArgs {
             && source.keystore.is_none()
             && !source.read().is_ok_and(|file| file.network() == draft.network())
         {
-            source.chain(node, output).await?.submit(&draft, wait, printer).await?;
+            let chain = source.chain(node, output).await?;
+            self.check(&draft, &chain, output).await?;
+            chain.submit(&draft, wait, printer).await?;
         } else {
             let wallet = source.open_locked(node, output).await?;
-            wallet.submit(&draft, wait, printer).await?;
+            self.check(&draft, wallet.chain(), output).await?;
+            wallet.submit_checked(&draft, self.again, wait, printer).await?;
             wallet.journal.flush().await;
         }
         Ok(Exit::Ok)

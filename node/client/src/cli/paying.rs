@@ -3,8 +3,9 @@
 use super::offline::DraftFile;
 use super::output::{GOOD, Output, styled};
 use super::terminal::{confirm, is_interactive};
+use crate::payer::is_cancellation;
 use crate::text::clean_text;
-use crate::wallet::{AmountError, format_time, parse_amount};
+use crate::wallet::{AmountError, BuildError, SelectionError, format_time, parse_amount};
 use crate::{Earlier, Error, Observer, Order, Paid, Wallet};
 use clap::Args;
 use serde_json::json;
@@ -31,7 +32,8 @@ pub struct FeeArgs {
     /// Seconds to wait for finality; 0 waits only until a node accepts.
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(0..=600))]
     pub wait: u64,
-    /// Pay even though the same request or refund was paid before. An --id still pays only once.
+    /// Pay even though the same request or refund was paid before, or a copy of the wallet has made an
+    /// equal payment. Within a state directory, an --id still pays only once.
     #[arg(long)]
     pub again: bool,
     /// Give up this unfinished payment and use other coins. If a node kept it, you may pay twice;
@@ -90,6 +92,11 @@ impl FeeArgs {
                 Error::AlreadyPaid(txid) if self.id.is_some() => {
                     Error::Limit(format!("this was already paid by {txid}; there is nothing to sign"))
                 }
+                Error::Build(BuildError::Coins(SelectionError::TooManyPieces { .. })) => Error::Limit(format!(
+                    "the money is in too many coins for one file; merge some with `send {} all --unsigned FILE`, sign \
+                     and submit that, and repeat this command",
+                    wallet.chain().address(&wallet.home())
+                )),
                 other => other,
             })?;
             return file.export(wallet, &draft, printer.output).await.map(|()| None);
@@ -143,6 +150,10 @@ impl Observer for Printer {
         self.is_refund || !is_interactive() || confirm(&format!("Pay {now} TIME anyway?"))
     }
 
+    fn warning(&mut self, text: &str) {
+        self.output.warn(text);
+    }
+
     fn merged(&mut self, merge: &Paid, gathered: Amount, needed: Amount) {
         let (coins, fee) = (merge.body.inputs.len(), merge.body.fee().unwrap_or_default());
         let value = json!({"merged": merge.txid, "coins": coins, "fee": fee, "gathered": gathered, "needed": needed});
@@ -155,9 +166,9 @@ impl Observer for Printer {
     fn sending(&mut self, transaction: &Transaction) {
         let (txid, body, bytes) = (transaction.txid(), &transaction.body, transaction.encoded_len());
         self.output.detail(&format!(
-            "{} input(s), {bytes} bytes, fee {}",
+            "{} input(s), {bytes} bytes, fee {} TIME",
             body.inputs.len(),
-            body.fee().unwrap_or_default()
+            format_time(body.fee().unwrap_or_default())
         ));
         self.output.announce(&json!({"sending": txid}), &format!("sending {txid}"));
         self.sent = Some((txid, Instant::now()));
@@ -176,6 +187,12 @@ impl Observer for Printer {
         let again = if paid.earlier { "; this is the payment of an earlier try, sent again" } else { "" };
         let text = match paid.proven {
             None => format!("sent, fee {fee} TIME{again}; `time-cli receipt {txid}` succeeds once it is final"),
+            Some(_) if is_cancellation(&paid.body) => {
+                format!(
+                    "{}: the payment that had these coins can never be final; fee {fee} TIME",
+                    styled(GOOD, "cancelled")
+                )
+            }
             Some(_) if paid.earlier && sent.is_none() => {
                 format!("{}, fee {fee} TIME; an earlier try paid this, so nothing new was sent", styled(GOOD, "final"))
             }

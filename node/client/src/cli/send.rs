@@ -1,16 +1,19 @@
 //! `time-cli send`, `send-many` and `refund`.
 
 use super::NodeArgs;
+use super::offline::read_draft;
 use super::output::{Output, table};
 use super::paying::{FeeArgs, Printer, amount, free_text};
 use super::source::WalletSource;
-use super::terminal::{confirm, unconfirmed};
+use super::terminal::{confirm, is_interactive, unconfirmed};
 use crate::exit::Exit;
+use crate::history::income;
 use crate::text::{clean_text, decode, read_bytes};
 use crate::wallet::{AmountError, BuildError, PayeeList, SelectionError, format_time, read_address, read_payees};
-use crate::{Error, Order};
+use crate::{Error, Order, Wallet};
 use clap::Args;
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::PathBuf;
 use timecoin_protocol::amount::Amount;
@@ -52,7 +55,29 @@ impl SendArgs {
                 paid => paid?,
             };
         }
+        // The payment is made, so nothing may fail now.
+        if is_all && let Ok(Some(rest)) = self.remainder(&wallet).await {
+            output.warn(&format!("the wallet keeps {rest}"));
+        }
         Ok(Exit::Ok)
+    }
+
+    /// Names the money that `send all` has not taken.
+    async fn remainder(&self, wallet: &Wallet) -> Result<Option<String>, Error> {
+        let draft = self.fee.unsigned.as_deref().map(read_draft).transpose()?;
+        let drafted = draft.and_then(|draft| draft.transactions().first()?.body.input_sum()).unwrap_or_default();
+        let balance = wallet.balance().await?;
+        let parts = [
+            (balance.spendable.saturating_sub(drafted.units()), "spendable"),
+            (balance.pending, "pending"),
+            (balance.rewards, "of rewards"),
+            (balance.bonded, "bonded"),
+            (balance.unbonding, "unbonding"),
+        ];
+        let left = parts.into_iter().filter(|(units, _)| *units > 0);
+        let texts: Vec<String> =
+            left.map(|(units, kind)| format!("{} TIME {kind}", format_time(Amount(units)))).collect();
+        Ok((!texts.is_empty()).then(|| texts.join(", ")))
     }
 }
 
@@ -98,7 +123,8 @@ impl SendManyArgs {
         });
         let listed: Vec<_> =
             payees.iter().map(|(to, amount)| json!({"address": chain.address(to), "amount": amount})).collect();
-        let cost = fee.map(|fee| format!(", fee {} TIME", format_time(fee))).unwrap_or_default();
+        let salt = if order.id.is_some() { ", and below 0.0001 more for the id" } else { "" };
+        let cost = fee.map(|fee| format!(", fee {} TIME{salt}", format_time(fee))).unwrap_or_default();
         let ignored = if ignored_columns.is_empty() {
             String::new()
         } else {
@@ -140,10 +166,31 @@ pub struct RefundArgs {
 }
 
 impl RefundArgs {
+    /// Asks before it returns money from several addresses, which may be several customers' deposits.
+    async fn confirm_whole(&self, wallet: &Wallet, output: Output) -> Result<(), Error> {
+        let body = wallet.chain().client().at_any_node(|| wallet.chain().body(self.txid)).await?;
+        let payees: BTreeSet<_> = body.outputs.iter().map(|output| *output.lock.owner()).collect();
+        let own = payees.into_iter().filter(|payee| wallet.public_key(payee).is_some());
+        let parts: Vec<String> = own
+            .map(|payee| format!("{} TIME to {}", format_time(income(&body, payee)), wallet.chain().address(&payee)))
+            .collect();
+        if parts.len() < 2 {
+            return Ok(());
+        }
+        output.warn(&format!(
+            "this payment brought {}; an amount after the txid refunds only a part",
+            parts.join(" and ")
+        ));
+        if !is_interactive() || confirm("Refund all of it?") { Ok(()) } else { Err(unconfirmed()) }
+    }
+
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let wallet = source.open_for(self.fee.id.as_deref(), node, output).await?;
         let mut order = wallet.refund(self.txid, self.amount).await?;
         order.rest = self.rest;
+        if self.amount.is_none() {
+            self.confirm_whole(&wallet, output).await?;
+        }
         let (payer, amount) = order.payee();
         let part = if self.rest { "the rest".to_owned() } else { format!("{} TIME", format_time(amount)) };
         output.detail(&format!("refund of {part} to {}", wallet.chain().address(&payer)));

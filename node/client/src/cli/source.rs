@@ -162,7 +162,7 @@ impl WalletSource {
             && counter(Some(state), home).read(client.host()).await?.is_none()
         {
             output.warn(&format!(
-                "{} is a new state directory, so ids that were paid through another one would pay again. If the \
+                "{} is a new state directory, so ids that were paid through another one may pay again. If the \
                  keystore was renamed or moved, do the same with its .state directory",
                 state.path.display()
             ));
@@ -240,15 +240,21 @@ impl WalletSource {
             Keys::File(WalletFile::WatchOnly(file)) => Wallet::watch_only(chain, file.keys, file.addresses, path),
             Keys::Given(keys) => Wallet::new(chain, keys, path),
         }?;
+        wallet.keystore = self.keystore.as_ref().map(|file| file.display().to_string());
         wallet.journal.others = state.others;
         Ok(wallet)
     }
 
     /// Opens the wallet's journal, without its keys.
     pub async fn open_locked(&self, node: &NodeArgs, output: Output) -> Result<Wallet, Error> {
-        let Connected { chain, home, state, .. } = self.connect(node, output).await?;
+        let Connected { chain, keys, state, .. } = self.connect(node, output).await?;
         let state = state.ok_or_else(|| Error::input("no state directory is writable; name one with --state-dir"))?;
-        let mut wallet = Wallet::locked(chain, home, Some(&state.path))?;
+        let mut wallet = match keys {
+            Keys::File(file) => {
+                Wallet::locked(chain, file.known_owners(Some(&state))?, file.count(), Some(&state.path))
+            }
+            Keys::Given(keys) => Wallet::new(chain, keys, Some(&state.path)),
+        }?;
         wallet.journal.others = state.others;
         Ok(wallet)
     }

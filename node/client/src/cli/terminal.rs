@@ -1,7 +1,7 @@
 //! Prompts for secrets without echo. Never prompts without a terminal.
 
 use crate::Error;
-use crate::platform::without_echo;
+use crate::platform::{CTRL_C, without_echo};
 use crate::text::{decode, read_bytes, read_text};
 use crate::wallet::{Keystore, KeystoreError, Phrase, UnlockedWallet};
 use std::fs::File;
@@ -112,6 +112,9 @@ fn read_lines(mut input: impl BufRead, is_whole: fn(&str) -> bool) -> std::io::R
     let mut text = Zeroizing::new(String::new());
     loop {
         let start = text.len();
+        if input.fill_buf()?.last() == Some(&CTRL_C) {
+            return Err(std::io::ErrorKind::Interrupted.into());
+        }
         input.read_line(&mut text)?;
         if text.split_at(start).1.trim().is_empty() || is_whole(&text) {
             return Ok(Zeroizing::new(text.trim_end_matches(['\r', '\n']).to_owned()));

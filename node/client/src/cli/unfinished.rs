@@ -60,7 +60,9 @@ pub async fn list(node: &NodeArgs, source: &WalletSource, output: Output) -> Res
     let (payments, chain) = (wallet.unfinished().await?, wallet.chain());
     output.result(&payments.iter().map(|payment| to_json(payment, chain)).collect(), || to_text(&payments, chain));
     if payments.iter().any(|payment| payment.stage == Stage::Proved) {
-        output.note("a proved payment is final. Repeat its command to get its result, or drop it with `time-cli cancel TXID --forget`");
+        output.note(
+            "a proved payment is final. `time-cli cancel TXID --forget` takes it off this list; its id stays paid",
+        );
     }
     Ok(Exit::Ok)
 }

@@ -12,6 +12,8 @@ use timecoin_protocol::keys::SecretKey;
 
 /// File in the state directory with the owners of the wallet's present and future addresses.
 pub const AHEAD_FILE: &str = "addresses.json";
+/// File in the state directory with the number of keys in the last watch-only wallet.
+const EXPORTED_FILE: &str = "exported";
 
 /// A keystore, or the file of a watch-only wallet.
 pub enum WalletFile {
@@ -101,4 +103,16 @@ pub fn look_ahead(wallet: &UnlockedWallet, count: usize, state: Option<&State>) 
         let _ = replace_private(&state.path.join(AHEAD_FILE), json!(owners).to_string().as_bytes());
     }
     owners
+}
+
+/// Returns the number of keys in the last watch-only wallet that was exported.
+pub fn exported(state: Option<&State>) -> Option<usize> {
+    read_text(&state?.path.join(EXPORTED_FILE)).ok()?.trim().parse().ok()
+}
+
+/// Saves the number for [`exported`], if possible.
+pub fn note_export(keys: usize, state: Option<&State>) {
+    if let Some(state) = state {
+        let _ = replace_private(&state.path.join(EXPORTED_FILE), keys.to_string().as_bytes());
+    }
 }

@@ -25,6 +25,8 @@ pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 const PROBE_AFTER: Duration = Duration::from_secs(2);
 /// Time allowed for showing that.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time without an answer after which the user is told, if there is no other node.
+const NOTICE_AFTER: Duration = Duration::from_secs(10);
 /// First pause after a 429 without `Retry-After`. It doubles each time.
 const THROTTLE_PAUSE: Duration = Duration::from_millis(250);
 /// Longest time that one call waits for nodes that throttle it.
@@ -214,7 +216,13 @@ impl Client {
         let node = turn % self.node_count();
         let reply = self.host.post(node, body.to_owned(), self.timeout);
         if !has_alternative || is_removed(Mend::HangingNode) {
-            return reply.await;
+            return match select(reply, self.host.sleep(NOTICE_AFTER)).await {
+                Either::Left((reply, _)) => reply,
+                Either::Right(((), reply)) => {
+                    self.host.notify(&format!("still waiting for the node at {}", self.url_at(turn)));
+                    reply.await
+                }
+            };
         }
         let hangs = pin!(async {
             loop {
@@ -227,7 +235,10 @@ impl Client {
         });
         match select(reply, hangs).await {
             Either::Left((reply, _)) => reply,
-            Either::Right((failure, _)) => Err(failure),
+            Either::Right((failure, _)) => {
+                self.host.notify(&format!("the node at {} hangs; asking the next", self.url_at(turn)));
+                Err(failure)
+            }
         }
     }
 

@@ -15,7 +15,7 @@ use timecoin_protocol::hash::Txid;
 
 /// Maximum number of transactions that one call asks for.
 const PAGE: usize = 1_000;
-/// Size of the first page of a list that begins at a height. Each further one is ten times as large.
+/// Default size of the first page of a list that begins at a height. Each further one is ten times as large.
 const FIRST_PAGE: usize = 10;
 /// Maximum number of addresses in one call.
 const ADDRESSES_PER_CALL: usize = 100;
@@ -29,6 +29,8 @@ pub(crate) struct Query<'a> {
     pub(crate) from: u64,
     /// The memo of interest, or empty for all. Old nodes list no memos, so others may remain.
     pub(crate) memo: &'a [u8],
+    /// Size of the first page, if `from` is set.
+    pub(crate) first_page: usize,
 }
 
 /// A list of transactions, newest first.
@@ -59,7 +61,7 @@ struct Cursor {
 
 impl<'a> Query<'a> {
     pub(crate) const fn new(owners: &'a [Owner], extent: Extent) -> Self {
-        Self { owners, extent, from: 0, memo: &[] }
+        Self { owners, extent, from: 0, memo: &[], first_page: FIRST_PAGE }
     }
 
     fn is_recent(&self, entry: &HistoryEntry) -> bool {
@@ -92,7 +94,7 @@ impl Chain {
         let group = if dialect == Dialect::OneAddress { 1 } else { ADDRESSES_PER_CALL };
         let mut cursors: Vec<Cursor> = query.owners.chunks(group).map(cursor).collect();
         let mut limit = match query.extent {
-            _ if query.from > 0 => FIRST_PAGE,
+            _ if query.from > 0 => query.first_page,
             Extent { rewards: true, count, .. } => count.clamp(1, PAGE),
             _ => PAGE,
         };

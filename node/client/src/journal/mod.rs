@@ -5,10 +5,11 @@
 //! | name | content |
 //! |---|---|
 //! | `open/KEY-RANDOM.record` | a [`Record`]. The paying process claims it, which reserves its coins |
-//! | `done/TXID` | empty for a final transaction, `forgotten` for one that was given up |
+//! | `done/TXID` | empty for a final transaction, `submitted` for one without a record, `forgotten` for one that was given up, or the txid of the attempt that won |
 //! | `done/id-HASH` | the payment of an id |
 //! | `done/TOPIC` | the txid that last paid a request, a refund or a list |
 //! | `done/TOPIC.refunds/TXID-UNITS` | empty, for each refund of a payment |
+//! | `copies.json` | the progress of the search for payments by copies of the wallet |
 //! | `moved` | empty. If it exists, the wallet's directories of other networks count too |
 //! | `lock` | claimed while records are read, and coins are chosen |
 //!
@@ -38,6 +39,7 @@ use timecoin_protocol::transaction::Transaction;
 /// Ending of the records that are created atomically. Those of versions up to 0.2.0 have none.
 const RECORD: &str = ".record";
 const MOVED: &str = "moved";
+const SUBMITTED: &str = "submitted";
 const FORGOTTEN: &str = "forgotten";
 
 /// The journal of one wallet on one network.
@@ -103,6 +105,10 @@ impl Journal {
 
     fn done(&self, name: impl AsRef<str>) -> PathBuf {
         self.directory().join("done").join(name.as_ref())
+    }
+
+    pub(crate) fn copies_file(&self) -> PathBuf {
+        self.directory().join("copies.json")
     }
 
     /// Makes the wallet's payments on other networks count on this one.
@@ -186,6 +192,9 @@ impl Journal {
         let Some(proven) = paid.proven.filter(|_| record.facts.proof.is_none()) else { return Ok(()) };
         let record::Facts { id, key, topic, is_refund, .. } = record.facts.clone();
         let mut files = vec![(paid.txid.to_string(), String::new())];
+        // Their signed files may still be submitted.
+        let others = record.live().iter().map(Transaction::txid).filter(|txid| *txid != paid.txid);
+        files.extend(others.map(|txid| (txid.to_string(), paid.txid.to_string())));
         if let Some(topic) = topic {
             let units = paid.body.outputs.first().map_or(0, |output| output.amount.units());
             files.extend(is_refund.then(|| (format!("{topic}.refunds/{}-{units}", paid.txid), String::new())));
@@ -205,7 +214,11 @@ impl Journal {
 
     /// Notes that a transaction is final, so that no later payment takes its receipt for its own.
     pub(crate) async fn mark_final(&self, txid: Txid) -> Result<(), Error> {
-        self.host().write(self.done(txid.to_string()), String::new()).await
+        let file = self.done(txid.to_string());
+        if self.host().read(file.clone()).await?.is_some_and(|text| text.is_empty()) {
+            return Ok(());
+        }
+        self.host().write(file, SUBMITTED.to_owned()).await
     }
 
     /// Removes a record. The removal takes effect even if the future is dropped.
@@ -245,7 +258,33 @@ pub(crate) enum Known {
     Final,
 }
 
+/// The origin of a transaction of the wallet's keys.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Author {
+    Journal,
+    /// An order of this journal, which was given up.
+    Forgotten,
+    Unknown,
+}
+
 impl Open<'_> {
+    pub(crate) async fn author(&self, txid: Txid) -> Result<Author, Error> {
+        if self.records.iter().any(|record| record.has(txid)) {
+            return Ok(Author::Journal);
+        }
+        Ok(match self.read(&txid.to_string()).await?.as_ref().map(|(_, text, _)| text.as_str()) {
+            None | Some(SUBMITTED) => Author::Unknown,
+            Some(FORGOTTEN) => Author::Forgotten,
+            Some(_) => Author::Journal,
+        })
+    }
+
+    /// Returns whether `loser` and the final `winner` are attempts of one payment.
+    pub(crate) async fn are_attempts(&self, loser: Txid, winner: Txid) -> Result<bool, Error> {
+        let is_open = self.records.iter().any(|record| record.has(loser) && record.has(winner));
+        Ok(is_open || self.read(&loser.to_string()).await?.is_some_and(|(_, text, _)| text == winner.to_string()))
+    }
+
     /// Takes the first record that fits out of the list.
     pub(crate) fn take(&mut self, fits: impl Fn(&Record) -> bool) -> Option<Record> {
         self.records.iter().position(fits).map(|at| self.records.remove(at))
@@ -314,7 +353,7 @@ impl Open<'_> {
         let txid = transaction.txid();
         Ok(match self.read(&txid.to_string()).await? {
             _ if is_removed(Mend::UniqueTxid) => Known::No,
-            Some((_, text, _)) if text.is_empty() => Known::Final,
+            Some((_, text, _)) if text.is_empty() || text == SUBMITTED => Known::Final,
             None if !self.records.iter().any(|record| record.has(txid)) => Known::No,
             _ => Known::Taken,
         })

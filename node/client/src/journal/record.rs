@@ -78,6 +78,12 @@ pub(crate) struct Facts {
     pub(crate) defeated: usize,
     /// Number of attempts, from the first, that an earlier occasion signed.
     pub(crate) stale: usize,
+    /// The random units that each attempt of an id adds to its fee.
+    #[serde(default)]
+    pub(crate) salt: u64,
+    /// The order's [`again`](Order::again).
+    #[serde(default)]
+    pub(crate) again: bool,
 }
 
 /// A payment that is not both proved and reported.
@@ -174,6 +180,7 @@ impl Record {
     pub(crate) fn assign(&mut self, order: &Order) {
         self.facts.id.clone_from(&order.id);
         self.facts.key = order.key();
+        self.facts.again = order.again;
         self.facts.topic = order.topic().or(self.facts.topic.take());
         self.facts.is_refund |= order.kind == Kind::Refund;
         self.facts.payees = order.outputs.len();

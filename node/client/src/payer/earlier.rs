@@ -4,6 +4,7 @@
 //! the wallet and of other payers, by their memo.
 
 use super::Wallet;
+use super::copies::Doubted;
 use super::prepare::{Step, unfinished};
 use super::run::Run;
 use crate::balance::GAP;
@@ -53,22 +54,27 @@ fn sum(amounts: impl Iterator<Item = Amount>) -> Amount {
 type Decision = Result<ControlFlow<Step, Amount>, Error>;
 
 impl Wallet {
-    fn is_own(&self, body: &TransactionBody) -> bool {
-        payers(body).iter().any(|payer| self.keys.public(payer).is_some())
+    pub(super) fn is_own(&self, body: &TransactionBody) -> bool {
+        payers(body).iter().any(|payer| self.keys.has(payer))
     }
 
     /// Returns the chain's payments to the order's payee with its memo.
-    pub(super) async fn look_up(&self, run: &Run<'_>) -> Result<Vec<Sighting>, Error> {
+    pub(super) async fn look_up(&self, run: &Run<'_>) -> Result<Doubted<Vec<Sighting>>, Error> {
         // A copy of the wallet may have paid from a later address.
         self.keys.owners(run.owners.len() + GAP);
         let known = Sightings::default();
-        self.chain.client().at_any_node(|| self.look_up_at_one_node(run, &known)).await
+        self.at_best_node(|must_know| self.look_up_at_one_node(run, &known, must_know)).await
     }
 
-    async fn look_up_at_one_node(&self, run: &Run<'_>, known: &Sightings) -> Result<Vec<Sighting>, Error> {
+    async fn look_up_at_one_node(
+        &self,
+        run: &Run<'_>,
+        known: &Sightings,
+        must_know: bool,
+    ) -> Result<Doubted<Vec<Sighting>>, Error> {
         let order = run.order;
         let (payee, _) = order.payee();
-        // These amounts depend on all earlier payments. For others, the journal suffices.
+        // These amounts depend on all earlier payments.
         let is_strict = order.rest || order.kind == Kind::Refund && !order.again;
         let mut owners = run.owners.clone();
         owners.extend((order.kind == Kind::Once && !owners.contains(&payee)).then_some(payee));
@@ -97,7 +103,17 @@ impl Wallet {
             let is_equal = self.is_own(body) && order.is_paid_by(body);
             is_equal || income(body, payee) > Amount::ZERO && (*time_ms >= from_ms || order.kind == Kind::Refund)
         });
-        Ok(sightings)
+        let is_found = sightings.iter().any(|seen| self.is_own(&seen.body) && order.is_paid_by(&seen.body));
+        if is_strict || is_found || order.again || is_removed(Mend::RequestBlocks) {
+            return Ok((sightings, None));
+        }
+        let gap = self.chain.ensure_complete(&listing, 0, from_ms).await.err();
+        // Only archive nodes have all blocks that a request without a date may be paid in.
+        let is_refused = must_know || gap.is_some() && order.since_ms > 0;
+        match gap.or(self.chain.ensure_recent(&listing.view).err()) {
+            Some(doubt) if is_refused => Err(doubt),
+            doubt => Ok((sightings, doubt)),
+        }
     }
 
     /// Returns the outputs that an order has to pay now, or the step that comes first.

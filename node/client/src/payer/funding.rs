@@ -10,9 +10,10 @@ use crate::mend::{Mend, is_removed};
 use crate::order::Kind;
 use crate::wallet::{
     BuildError, Coin, PAYEES_MAX, Selection, SelectionError, Target, check_fee, check_target, choose_all, choose_with,
-    fee_limit, unsigned,
+    fee_limit, format_time, unsigned,
 };
 use crate::{Chain, Error, Order, RpcFailure};
+use futures::future::join;
 use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -79,7 +80,8 @@ impl Chain {
 }
 
 impl Wallet {
-    /// Returns the fee that an order would cost now. Nothing is signed.
+    /// Returns the fee that an order would cost now, without the addition for an [id](Order::id). Nothing
+    /// is signed.
     ///
     /// # Errors
     /// The node does not answer, or one transaction cannot pay the order.
@@ -128,7 +130,13 @@ impl Wallet {
             return Ok(Break(Step::Wait(Error::Busy)));
         }
         let turn = self.chain.client().turn();
-        let offer = self.offer(run, resumed, reserved.len()).await?;
+        // Side by side, they take the time of one round trip.
+        let (offer, copied) =
+            join(self.offer(run, resumed, reserved.len()), Box::pin(self.find_copied(run, open, resumed))).await;
+        if let Some(step) = run.heed(copied?)? {
+            return Ok(Break(step));
+        }
+        let offer = offer?;
         let first = offer.coins.iter().find(|coin| Some(coin.outpoint) == anchor).copied();
         if anchor.is_some() && first.is_none() {
             // The node does not offer the coin, probably because it has the last attempt.
@@ -153,12 +161,14 @@ impl Wallet {
             let all = Amount(self.chain.survey_once(&run.owners).await?.balance.spendable);
             return Ok(Break(Step::Scattered(all, SelectionError::TooManyPieces { possible: selection.paid() })));
         }
-        let body = self.body(run.order, outputs, &selection)?;
+        let mut body = self.body(run.order, outputs, &selection)?;
         let limit = run.order.max_fee.unwrap_or_else(|| fee_limit(selection.bytes, body.new_outputs()));
+        let limit = limit.checked_sub(run.fees).unwrap_or_default();
+        add_salt(run, &mut body, limit, &offer.limits);
         let Some(attempt) = self.unique(run, open, resumed, body, &offer.limits).await? else {
             return Ok(if anchor.is_some() { Continue(None) } else { Break(Step::Again) });
         };
-        check_fee(&attempt.body, limit.checked_sub(run.fees).unwrap_or_default())?;
+        check_fee(&attempt.body, limit)?;
         Ok(Continue(Some(attempt)))
     }
 
@@ -246,8 +256,6 @@ impl Wallet {
         mut body: TransactionBody,
         limits: &Limits,
     ) -> Result<Option<Transaction>, Error> {
-        let can_shrink =
-            body.outputs.len() > run.order.outputs.len() || matches!(run.order.kind, Kind::Everything | Kind::Merge);
         loop {
             let attempt = unsigned(body.clone());
             let known = match resumed.filter(|record| record.has(attempt.txid())) {
@@ -255,7 +263,7 @@ impl Wallet {
                 Some(record) if record.live().iter().any(|live| live.txid() == attempt.txid()) => Known::No,
                 _ => open.knows(&attempt).await?,
             };
-            let last = body.outputs.last_mut().filter(|last| can_shrink && last.amount.units() > limits.dust_units);
+            let last = remainder(run.order, &mut body).filter(|last| last.amount.units() > limits.dust_units);
             match (known, last) {
                 (Known::No, _) => return Ok(Some(attempt)),
                 (Known::Taken, Some(last)) => last.amount = Amount(last.amount.units() - 1),
@@ -268,6 +276,20 @@ impl Wallet {
     }
 }
 
+/// Returns the output that takes what the fee leaves, if there is one.
+fn remainder<'a>(order: &Order, body: &'a mut TransactionBody) -> Option<&'a mut Output> {
+    let exists = body.outputs.len() > order.outputs.len() || matches!(order.kind, Kind::Everything | Kind::Merge);
+    body.outputs.last_mut().filter(|_| exists)
+}
+
+/// Adds the run's salt to the fee, as far as the change and `fee_max` allow.
+fn add_salt(run: &Run<'_>, body: &mut TransactionBody, fee_max: Amount, limits: &Limits) {
+    let allowed = fee_max.units().saturating_sub(body.fee().unwrap_or(fee_max).units());
+    let Some(last) = remainder(run.order, body) else { return };
+    let room = allowed.min(last.amount.units().saturating_sub(limits.dust_units));
+    last.amount = Amount(last.amount.units() - run.salt.checked_rem(room).unwrap_or_default());
+}
+
 /// Returns the target of coin selection, unless the order breaks a limit in force.
 fn target<'a>(order: &'a Order, outputs: &'a [Output], offer: &Offer) -> Result<Target<'a>, Error> {
     let limits = offer.limits;
@@ -277,10 +299,12 @@ fn target<'a>(order: &'a Order, outputs: &'a [Output], offer: &Offer) -> Result<
     check_target(target).map_err(|error| {
         Error::Limit(match error {
             BuildError::Dust(amount) => {
-                format!("{amount} is below the smallest amount that can be sent, {}", Amount(limits.dust_units))
+                let [amount, least] = [amount, Amount(limits.dust_units)].map(format_time);
+                format!("{amount} TIME is below the smallest amount that can be sent, {least} TIME")
             }
             BuildError::BondTooSmall(amount) => {
-                format!("{amount} is below the smallest bond, {}", Amount(limits.bond_units_min))
+                let [amount, least] = [amount, Amount(limits.bond_units_min)].map(format_time);
+                format!("{amount} TIME is below the smallest bond, {least} TIME")
             }
             BuildError::MemoTooLong(bytes) => {
                 format!("the memo has {bytes} bytes; at most {} fit", limits.memo_bytes_max)

@@ -73,11 +73,11 @@ impl Keyring {
         Self { listed: in_use.max(1), derived: Mutex::new(derived), phrase: None, signer: None }
     }
 
-    /// Returns a keyring that knows only the wallet's first address.
+    /// Returns a keyring that knows only addresses.
     #[cfg(not(target_family = "wasm"))]
-    pub(super) fn of_owner(home: Owner) -> Self {
-        let derived = Derived { owners: vec![home], ..Derived::default() };
-        Self { listed: 1, derived: Mutex::new(derived), phrase: None, signer: None }
+    pub(super) fn of_owners(owners: Vec<Owner>, listed: usize) -> Self {
+        let derived = Derived { owners, ..Derived::default() };
+        Self { listed, derived: Mutex::new(derived), phrase: None, signer: None }
     }
 
     /// Returns the keys, after deriving `count` of them if that is possible.
@@ -106,6 +106,11 @@ impl Keyring {
 
     pub(super) fn secrets(&self, count: usize) -> Vec<SecretKey> {
         self.derived(count).secret.iter().take(count).cloned().collect()
+    }
+
+    /// Returns whether an owner is among those that have been derived.
+    pub(super) fn has(&self, owner: &Owner) -> bool {
+        self.derived(0).owners.contains(owner)
     }
 
     /// Returns the key of an owner that has been derived.

@@ -1,9 +1,11 @@
 //! A wallet that pays each order exactly once.
 //!
 //! A payment passes through the [stages](crate::Stage) of one record in the journal. [`prepare`]
-//! decides under the journal's lock what to do next, with [`earlier`] for requests and refunds and
-//! [`funding`] for the coins. [`run`] sends and reports. [`unfinished`] lists, cancels and submits.
+//! decides under the journal's lock what to do next, with [`earlier`] for requests and refunds,
+//! [`copies`] for ids, and [`funding`] for the coins.
+//! [`run`] sends and reports. [`unfinished`] lists, cancels and submits.
 
+mod copies;
 mod earlier;
 mod funding;
 mod keys;
@@ -15,6 +17,8 @@ pub use earlier::Earlier;
 pub use keys::Signer;
 pub use run::Observer;
 pub use unfinished::Unfinished;
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use unfinished::is_cancellation;
 
 use crate::balance::{ADDRESSES_MAX, Counter, Survey};
 use crate::history::{paid_to, payers};
@@ -36,6 +40,8 @@ pub struct Wallet {
     keys: Keyring,
     counter: Counter,
     pub(crate) journal: Journal,
+    /// The value of `--keystore`, for the hints about drafts.
+    pub(crate) keystore: Option<String>,
     #[cfg(not(target_family = "wasm"))]
     _temporary: Option<crate::system::Temporary>,
 }
@@ -72,8 +78,8 @@ impl Wallet {
 
     /// Returns a wallet that knows no keys. It can list, forget and submit payments.
     #[cfg(not(target_family = "wasm"))]
-    pub(crate) fn locked(chain: Chain, home: Owner, state: Option<&Path>) -> Result<Self, Error> {
-        Self::with_keyring(chain, Keyring::of_owner(home), state)
+    pub(crate) fn locked(chain: Chain, owners: Vec<Owner>, in_use: usize, state: Option<&Path>) -> Result<Self, Error> {
+        Self::with_keyring(chain, Keyring::of_owners(owners, in_use), state)
     }
 
     /// Returns the key of an address in use.
@@ -94,6 +100,7 @@ impl Wallet {
             journal: Journal::new(chain.client().clone(), state.to_owned(), chain.network().genesis_hash, home),
             chain,
             keys,
+            keystore: None,
             #[cfg(not(target_family = "wasm"))]
             _temporary: temporary,
         })
@@ -131,7 +138,10 @@ impl Wallet {
     /// Returns the addresses in use, with those of copies of the wallet, and their money.
     async fn search(&self) -> Result<(Vec<Owner>, Survey), Error> {
         let is_new = self.counter.read(self.chain.host()).await?.is_none();
-        let extent = if is_new { ADDRESSES_MAX } else { 0 };
+        self.search_at_least(if is_new { ADDRESSES_MAX } else { 0 }).await
+    }
+
+    async fn search_at_least(&self, extent: usize) -> Result<(Vec<Owner>, Survey), Error> {
         let no_counter = Counter::new(None, self.home());
         let counter = if self.keys.can_grow() { &self.counter } else { &no_counter };
         self.chain.search(counter, self.keys.listed, extent, |count| self.keys.owners(count)).await

@@ -79,6 +79,7 @@ impl Wallet {
             Break(step) => return Ok(step),
             Continue(resumed) => resumed,
         };
+        run.salt = resumed.as_ref().map_or(run.salt, |record| record.facts.salt);
         self.tidy(&mut open, TIDIED_MAX).await?;
         if resumed.as_ref().is_none_or(|record| record.live().is_empty()) {
             refuse_doubt(order, &key, &open)?;
@@ -112,6 +113,7 @@ impl Wallet {
         };
         let is_repeated = attempt.as_ref().is_none_or(|attempt| record.has(attempt.txid()));
         record.assign(order);
+        record.facts.salt = run.salt;
         record.facts.tried_ms = self.chain.now_ms();
         record.facts.stage = if run.is_draft { Stage::Reserved } else { Stage::Signed };
         open.save(&mut record, attempt).await?;

@@ -3,13 +3,15 @@
 use super::Wallet;
 use super::earlier::Earlier;
 use super::prepare::Step;
+use super::unfinished::is_cancellation;
+use crate::balance::ADDRESSES_MAX;
 use crate::history::Sighting;
 use crate::host::Stopwatch;
 use crate::journal::{Record, Stage};
 use crate::mend::{Mend, is_removed};
 use crate::order::Kind;
 use crate::send::{Settled, defeats, rejected};
-use crate::wallet::{BuildError, Draft, SelectionError, fee_limit};
+use crate::wallet::{BuildError, Draft, Remarks, SelectionError, fee_limit};
 use crate::{Error, Order, Paid};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,6 +24,9 @@ use timecoin_protocol::transaction::{OutPoint, Transaction, TransactionBody};
 const COINS_INTERVAL: Duration = Duration::from_millis(20);
 /// Longest wait for other payments, for orders that do not wait for their own finality.
 const COINS_WAIT: Duration = Duration::from_secs(10);
+/// Number of values that the salt of a fee can have. Two copies of a wallet that pay equal orders at
+/// once choose the same coins, and would otherwise both take one transaction for their own.
+const SALTS: u64 = 8_192;
 
 /// A witness of a payment's progress. `()` ignores it.
 pub trait Observer {
@@ -33,6 +38,9 @@ pub trait Observer {
     /// Learns that a transaction has merged coins, so that `gathered` of the `needed` money fits
     /// the payment.
     fn merged(&mut self, _merge: &Paid, _gathered: Amount, _needed: Amount) {}
+
+    /// Learns that a copy of the wallet may have paid this order. The payment goes on.
+    fn warning(&mut self, _text: &str) {}
 
     /// Sees each attempt before it leaves.
     fn sending(&mut self, _transaction: &Transaction) {}
@@ -70,6 +78,10 @@ pub(super) struct Run<'a> {
     pub(super) sightings: Option<Vec<Sighting>>,
     /// The sum of earlier payments that the observer has seen.
     pub(super) approved: Amount,
+    /// Warnings that the observer has not seen yet.
+    pub(super) warnings: Vec<String>,
+    /// Units that are added to the fee.
+    pub(super) salt: u64,
 }
 
 /// The end of a run.
@@ -127,6 +139,7 @@ impl Wallet {
         match end? {
             End::Draft(transaction) => {
                 let mut draft = self.draft_of(vec![transaction]);
+                draft.remarks.deadline_ms = Some(order.deadline_ms).filter(|deadline_ms| *deadline_ms < u64::MAX);
                 draft.sign(order.validator.as_slice());
                 Ok(draft)
             }
@@ -141,24 +154,34 @@ impl Wallet {
     }
 
     pub(crate) fn draft_of(&self, transactions: Vec<Transaction>) -> Draft {
-        Draft::new(self.chain.network().kind, self.chain.network().genesis_hash, transactions)
+        let name = Some(self.chain.genesis().name.clone());
+        let remarks = Remarks { name, keystore: self.keystore.clone(), deadline_ms: None };
+        Draft::new(self.chain.network().kind, self.chain.network().genesis_hash, transactions, remarks)
     }
 
     pub(super) async fn start<'a>(&self, order: &'a Order) -> Result<Run<'a>, Error> {
         order.check()?;
         self.chain.ensure_current()?;
         // The search costs a round trip, so most payments try without it first.
-        let is_searched = order.kind == Kind::Everything;
+        let may_be_restored =
+            order.id.is_some() && self.keys.can_grow() && self.counter.read(self.chain.host()).await?.is_none();
+        let is_searched = order.kind == Kind::Everything || may_be_restored;
+        let owners = match is_searched && self.keys.can_grow() {
+            true => self.search_at_least(ADDRESSES_MAX).await?.0,
+            false => self.known_owners().await?,
+        };
         Ok(Run {
             order,
             is_draft: false,
-            owners: if is_searched { self.owners().await? } else { self.known_owners().await? },
+            owners,
             is_searched,
             unusable: BTreeSet::new(),
             merged: BTreeSet::new(),
             fees: Amount::ZERO,
             sightings: None,
             approved: Amount::ZERO,
+            warnings: Vec::new(),
+            salt: if order.id.is_some() && !is_removed(Mend::Salt) { self.chain.host().random() % SALTS } else { 0 },
         })
     }
 
@@ -208,8 +231,11 @@ impl Wallet {
     async fn drive(&self, run: &mut Run<'_>, observer: &mut impl Observer) -> Result<End, Error> {
         let watch = Stopwatch::start(self.chain.host());
         let patience = if run.order.wait.is_zero() { COINS_WAIT } else { run.order.wait };
+        let mut shown = BTreeSet::new();
         loop {
-            let obstacle = match Box::pin(self.prepare(run)).await? {
+            let step = Box::pin(self.prepare(run)).await;
+            run.warnings.drain(..).filter(|text| shown.insert(text.clone())).for_each(|text| observer.warning(&text));
+            let obstacle = match step? {
                 Step::Paid(paid) if run.is_draft => return Ok(End::Paid(paid)),
                 Step::Paid(paid) => {
                     observer.paid(&paid);
@@ -229,7 +255,9 @@ impl Wallet {
                     }
                 }
                 Step::Look => {
-                    run.sightings = Some(Box::pin(self.look_up(run)).await?);
+                    let (sightings, doubt) = Box::pin(self.look_up(run)).await?;
+                    run.sightings = Some(sightings);
+                    run.warn_of(doubt);
                     continue;
                 }
                 Step::Search => {
@@ -349,13 +377,17 @@ impl Wallet {
         Ok(paid)
     }
 
-    /// Ends the records whose coins a final transaction has spent.
+    /// Ends the records whose coins a final transaction has spent. A cancellation frees their ids.
     pub(super) async fn end_defeated(&self, winner: &TransactionBody) -> Result<(), Error> {
         let mut open = self.journal.lock().await?;
         let is_defeated =
             |record: &Record| record.is_idle() && !record.live().is_empty() && defeats(winner, record.live());
         while let Some(record) = open.take(is_defeated) {
-            self.journal.defeat(record).await?;
+            if is_cancellation(winner) {
+                self.journal.remove(record).await?;
+            } else {
+                self.journal.defeat(record).await?;
+            }
         }
         Ok(())
     }

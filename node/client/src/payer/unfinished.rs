@@ -4,6 +4,7 @@ use super::Wallet;
 use super::run::Observer;
 use crate::history::payers;
 use crate::journal::{Record, Stage};
+use crate::mend::{Mend, is_removed};
 use crate::send::{Settled, defeats, rejected};
 use crate::wallet::{BuildError, Draft, check_fee, fee_limit, unsigned};
 use crate::{Chain, Error, Paid};
@@ -18,6 +19,11 @@ use timecoin_protocol::transaction::{Lock, Output, Transaction, TransactionBody}
 const CANCEL_MEMO: &[u8] = b"cancel";
 /// Shortest wait for the outcome of a cancellation.
 const CANCEL_WAIT_MIN: Duration = Duration::from_secs(1);
+
+/// Returns whether a transaction is one that [`Wallet::cancel`] makes.
+pub(crate) fn is_cancellation(body: &TransactionBody) -> bool {
+    body.memo == CANCEL_MEMO && matches!(&body.outputs[..], [only] if payers(body).contains(only.lock.owner()))
+}
 
 /// A payment whose outcome is unknown, or whose result has not reached its caller.
 #[derive(Clone, Debug)]
@@ -122,9 +128,12 @@ impl Wallet {
         let mut open = self.journal.lock().await?;
         self.tidy(&mut open, usize::MAX).await?;
         let mut all = Vec::new();
-        for record in &open.records {
+        for record in &mut open.records {
             let is_in_doubt = record.is_idle() && !record.facts.reported && record.facts.proof.is_none();
             let paid = if is_in_doubt { self.chain.winner(record.live()).await } else { None };
+            if let Some(paid) = paid.as_ref().filter(|_| !is_removed(Mend::FinalId)) {
+                self.journal.prove(record, paid).await?;
+            }
             all.extend(Unfinished::of(record).map(|payment| match paid {
                 Some(Paid { txid, .. }) => Unfinished { txid, stage: Stage::Proved, ..payment },
                 None => payment,
@@ -135,7 +144,8 @@ impl Wallet {
     }
 
     /// Gives up an unfinished payment, so that an equal order may use other coins. If a node has
-    /// kept the transaction, both can become final; [`cancel`](Self::cancel) rules that out.
+    /// kept the transaction, both can become final; [`cancel`](Self::cancel) rules that out. A
+    /// payment that is final keeps its id.
     ///
     /// # Errors
     /// The state directory cannot be written.
@@ -146,7 +156,13 @@ impl Wallet {
     /// Forgets a payment, and returns whether there was one.
     pub(crate) async fn forget_record(&self, txid: Txid) -> Result<bool, Error> {
         let mut open = self.journal.lock().await?;
-        let Some(record) = open.take(|record| !record.is_running() && record.has(txid)) else { return Ok(false) };
+        let Some(mut record) = open.take(|record| !record.is_running() && record.has(txid)) else { return Ok(false) };
+        if record.is_idle()
+            && !is_removed(Mend::FinalId)
+            && let Some(paid) = self.chain.winner(record.live()).await
+        {
+            self.journal.prove(&mut record, &paid).await?;
+        }
         self.journal.forget(record).await.map(|()| true)
     }
 
@@ -257,10 +273,22 @@ impl Wallet {
     /// Sends a signed draft as [`Chain::submit`] does, and finishes its records.
     ///
     /// # Errors
-    /// As `Chain::submit`.
+    /// As `Chain::submit`, or [`Error::PaidByCopy`] unless the order was drafted with
+    /// [`again`](crate::Order::again).
     pub async fn submit(
         &self,
         draft: &Draft,
+        wait: Duration,
+        observer: &mut impl Observer,
+    ) -> Result<Vec<Paid>, Error> {
+        self.submit_checked(draft, false, wait, observer).await
+    }
+
+    /// Submits a draft. With `again`, a copy's payment of the same order only causes a warning.
+    pub(crate) async fn submit_checked(
+        &self,
+        draft: &Draft,
+        again: bool,
         wait: Duration,
         observer: &mut impl Observer,
     ) -> Result<Vec<Paid>, Error> {
@@ -269,16 +297,19 @@ impl Wallet {
             let txid = transaction.txid();
             let is_own = |record: &Record| record.is_idle() && record.has(txid);
             let is_reserved = |record: &Record| is_own(record) && record.facts.stage == Stage::Reserved;
-            if let Some(mut record) = self.journal.lock().await?.take(is_reserved) {
+            let mut open = self.journal.lock().await?;
+            if let Some(mut record) = open.take(is_reserved) {
+                record.facts.again |= again;
+                Box::pin(self.check_draft(&transaction.body, &record, &open, observer)).await?;
                 record.facts.stage = Stage::Signed;
                 record.save(None).await?;
             }
+            drop(open);
             let paid = match self.chain.submit_one(transaction, wait, observer).await? {
                 Settled::Paid(paid) => paid,
                 Settled::Defeated(winner) => {
                     self.end_defeated(&winner).await?;
-                    let is_same =
-                        self.journal.lock().await?.take(is_own).is_some_and(|record| record.has(winner.txid()));
+                    let is_same = self.journal.lock().await?.are_attempts(txid, winner.txid()).await?;
                     return Err(if is_same { Error::AlreadyPaid(winner.txid()) } else { rejected(txid, &winner) });
                 }
             };

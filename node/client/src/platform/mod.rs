@@ -12,6 +12,9 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
+/// The byte that Ctrl-C leaves in the input during `without_echo`.
+pub(crate) const CTRL_C: u8 = 3;
+
 /// The Unix permissions of an open file.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Permissions {

@@ -1,9 +1,9 @@
 //! Linux and macOS.
 
-use super::Permissions;
+use super::{CTRL_C, Permissions};
 use rustix::fs::{StatVfsMountFlags, fstatvfs};
-use rustix::process::{getegid, geteuid, getgroups};
-use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
+use rustix::process::{Signal, getegid, geteuid, getgroups, kill_current_process_group};
+use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 use std::fs::{DirBuilder, File, TryLockError};
 use std::io::{self, stdin};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
@@ -38,7 +38,7 @@ pub(crate) fn lock_directory(directory: &Path) -> io::Result<File> {
 /// Opens a file as its only writer, for appending. Returns `None` if it has a writer. Other
 /// processes can still read it.
 pub(crate) fn claim(path: &Path) -> io::Result<Option<File>> {
-    let file = File::options().append(true).open(path)?;
+    let file = File::options().read(true).append(true).open(path)?;
     match file.try_lock() {
         Ok(()) => Ok(Some(file)),
         Err(TryLockError::WouldBlock) => Ok(None),
@@ -61,14 +61,19 @@ fn is_member_of(group: u32) -> io::Result<bool> {
     Ok(getgroups()?.into_iter().chain([getegid()]).any(|own| own.as_raw() == group))
 }
 
-/// Hides typed text while `read` runs.
+/// Hides typed text while `read` runs. Ctrl-C only ends the line, and `read` then fails as interrupted.
+/// Its signal follows once the terminal is restored.
 pub(crate) fn without_echo<T>(read: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     let before = tcgetattr(stdin())?;
     let mut silent = before.clone();
-    silent.local_modes.remove(LocalModes::ECHO);
+    silent.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
+    silent.special_codes[SpecialCodeIndex::VEOL] = CTRL_C;
     tcsetattr(stdin(), OptionalActions::Flush, &silent)?;
     let result = read();
     tcsetattr(stdin(), OptionalActions::Flush, &before)?;
+    if result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::Interrupted) {
+        kill_current_process_group(Signal::INT)?;
+    }
     result
 }
 

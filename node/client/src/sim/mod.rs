@@ -4,6 +4,7 @@
 //! pass, and nodes restart, lag, prune, throttle, hang or lie. The simulator checks that no order is
 //! paid twice, that success means that this order was paid, that refunds stay within their payment,
 //! that no request or wallet is wrongly called unpaid or empty, and that all income is reported.
+//! Each seed then runs [`copies`], in which the wallet has backups and twins.
 //!
 //! The wallet's code is the real one, with real receipts. The nodes are a model: [`ledger`] is the
 //! truth, and [`node`] answers from it. A liar does not leave payments out of a history, since no
@@ -13,6 +14,7 @@
 //! WALLET_SEEDS=0..100000 cargo test --release -p timecoin-client --lib sim::seeds -- --nocapture
 //! ```
 
+mod copies;
 mod host;
 mod ledger;
 mod node;
@@ -62,6 +64,12 @@ fn seeds() {
             "merged",
             "unknown",
             "hoarded",
+            "restored",
+            "state lost",
+            "two at once",
+            "stopped by a copy",
+            "warned",
+            "final and forgotten",
         ];
         assert_eq!(hard.iter().find(|name| !events.contains_key(**name)), None, "the slice misses a hard case");
     }

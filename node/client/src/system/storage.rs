@@ -7,14 +7,22 @@ use crate::host::{Claim, Task};
 use crate::platform::{claim, create_private_directory, sync_directory};
 use crate::text::{decode, read_bytes};
 use crate::wallet::{PrivateFileError, directory_of, replace_private};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, mpsc};
+use std::sync::{Arc, OnceLock, Weak, mpsc};
 use tokio::sync::oneshot;
+use zeroize::Zeroizing;
 
 type Job = Box<dyn FnOnce() + Send>;
+
+thread_local! {
+    /// The files that this storage thread has claimed.
+    static CLAIMS: RefCell<BTreeMap<PathBuf, Weak<Locked>>> = RefCell::default();
+}
 
 /// The queue of the storage thread, which starts with its first job.
 #[derive(Clone, Debug, Default)]
@@ -49,6 +57,15 @@ fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         result => result.map(Some),
     }
+}
+
+/// Reads a file. SMB mounts serve a locked file only through the descriptor that holds the lock.
+fn read_file(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
+    read_bytes(File::open(path)?).or_else(|error| {
+        let locked = CLAIMS.with_borrow(|claims| claims.get(path)?.upgrade()).ok_or(error)?;
+        (&locked.file).rewind()?;
+        read_bytes(&locked.file)
+    })
 }
 
 /// Creates a private directory with its parents, and makes their entries durable.
@@ -86,7 +103,7 @@ impl Storage {
     pub(super) fn read(&self, file: PathBuf) -> Task<'static, Result<Option<String>, Error>> {
         self.run(file, |path| {
             let unreadable = |source| PrivateFileError::Io { action: "read", path: path.to_owned(), source };
-            let bytes = if_present(File::open(path).and_then(read_bytes)).map_err(unreadable)?;
+            let bytes = if_present(read_file(path)).map_err(unreadable)?;
             // A crash may leave any bytes at the end of a record.
             let text = |bytes: &[u8]| {
                 decode(bytes).map_or_else(|_| String::from_utf8_lossy(bytes).into(), |text| text.to_string())
@@ -132,6 +149,10 @@ impl Storage {
             }
             let file = if_present(claim(path)).map_err(Error::io("lock", path))?.flatten();
             let locked = file.map(|file| Arc::new(Locked { file, is_linked: AtomicBool::new(false) }));
+            CLAIMS.with_borrow_mut(|claims| {
+                claims.retain(|_, claim| claim.strong_count() > 0);
+                claims.extend(locked.as_ref().map(|locked| (path.to_owned(), Arc::downgrade(locked))));
+            });
             Ok(locked.map(|file| Box::new(Claimed { storage, path: path.to_owned(), file: Some(file) }) as _))
         })
     }
@@ -165,6 +186,22 @@ impl Drop for Claimed {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[cfg(unix)]
+    #[tokio::test]
+    async fn a_claimed_file_is_read_although_a_second_descriptor_is_refused() {
+        let (storage, directory) = (Storage::default(), tempfile::tempdir().unwrap());
+        let path = directory.path().join("record");
+        let claim = storage.claim(path.clone(), true).await.unwrap().unwrap();
+        claim.append("a".to_owned()).await.unwrap();
+        std::fs::remove_file(&path).unwrap();
+        assert_eq!(storage.read(path.clone()).await.unwrap(), None);
+        // Like a locked file on SMB, a directory opens and cannot be read.
+        std::fs::create_dir(&path).unwrap();
+        assert_eq!(storage.read(path.clone()).await.unwrap().as_deref(), Some("a"));
+        drop(claim);
+        assert!(storage.read(path).await.is_err());
+    }
 
     #[tokio::test]
     async fn operations_whose_tasks_are_dropped_still_take_effect_in_order() {

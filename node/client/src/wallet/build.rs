@@ -1,6 +1,7 @@
 //! Builds and signs payments, bonds and withdrawals without a node, under the first rule set.
 //! [`Wallet`](crate::Wallet) follows the rules in force instead.
 
+use super::amount::format_time;
 use super::coins::{Coin, Selection, SelectionError, Target, choose, signed_len};
 use super::sign::{Fees, sign};
 use timecoin_protocol::address::Owner;
@@ -18,10 +19,10 @@ pub enum BuildError {
     #[error(transparent)]
     Coins(#[from] SelectionError),
     /// Less than the smallest output (L-4).
-    #[error("{0} is below the smallest amount that can be sent, {dust}", dust = Amount(DUST_UNITS))]
+    #[error("{} TIME is below the smallest amount that can be sent, {} TIME", format_time(*.0), format_time(Amount(DUST_UNITS)))]
     Dust(Amount),
     /// Less than the smallest bond (L-8).
-    #[error("{0} is below the smallest bond, {least}", least = Amount(BOND_UNITS_MIN))]
+    #[error("{} TIME is below the smallest bond, {} TIME", format_time(*.0), format_time(Amount(BOND_UNITS_MIN)))]
     BondTooSmall(Amount),
     /// The memo is too long (L-2).
     #[error("the memo has {0} bytes; at most {MEMO_BYTES_MAX} fit")]
@@ -30,7 +31,10 @@ pub enum BuildError {
     #[error("a fee rate is at least {FEE_RATE_MIN} unit for each byte, not {0}")]
     FeeRate(u64),
     /// A fee above the wallet's limit.
-    #[error("nothing was signed: to pay {paid} would cost a fee of {fee}, and the limit is {max}")]
+    #[error(
+        "nothing was signed: to pay {} TIME would cost a fee of {} TIME, and the limit is {} TIME",
+        format_time(*.paid), format_time(*.fee), format_time(*.max)
+    )]
     FeeTooHigh {
         /// The amount paid.
         paid: Amount,

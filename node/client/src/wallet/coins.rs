@@ -4,6 +4,7 @@
 //! Otherwise picks the largest coins first, to minimize inputs. Change that is dust or uneconomical
 //! goes to the fee. Coins that would be partly burned come last.
 
+use super::amount::format_time;
 use std::cmp::Reverse;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -47,7 +48,7 @@ pub(crate) fn signed_len(mut body: TransactionBody, signers: usize) -> usize {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SelectionError {
     /// Not enough money.
-    #[error("not enough money: {needed} needed with fee, {available} available")]
+    #[error("not enough money: {} TIME needed with fee, {} TIME available", format_time(*.needed), format_time(*.available))]
     Insufficient {
         /// Amount needed, including the fee for spending all coins.
         needed: Amount,
@@ -55,7 +56,7 @@ pub enum SelectionError {
         available: Amount,
     },
     /// Enough money, but in too many coins for one transaction.
-    #[error("the money is in too many pieces for one transaction: send {possible} or less to yourself first")]
+    #[error("the money is in too many pieces for one transaction: send {} TIME or less to yourself first", format_time(*.possible))]
     TooManyPieces {
         /// The most that one transaction could pay.
         possible: Amount,

@@ -25,6 +25,18 @@ pub struct Draft {
     network: NetworkKind,
     genesis: GenesisHash,
     transactions: Vec<Transaction>,
+    pub(crate) remarks: Remarks,
+}
+
+/// Statements of the drafting wallet. No signature covers them, and earlier releases drop them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Remarks {
+    /// The network's name.
+    pub(crate) name: Option<String>,
+    /// The file of the drafting wallet, unless it is the default one.
+    pub(crate) keystore: Option<String>,
+    /// The deadline of the request, in milliseconds since 1970 UTC.
+    pub(crate) deadline_ms: Option<u64>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -34,6 +46,8 @@ struct Stored {
     genesis: GenesisHash,
     /// Canonical bytes in hexadecimal, with zeros for each missing signature.
     transactions: Vec<String>,
+    #[serde(flatten)]
+    remarks: Remarks,
 }
 
 /// Returns a body as a transaction of its final size and txid, without valid signatures.
@@ -43,8 +57,13 @@ pub(crate) fn unsigned(body: TransactionBody) -> Transaction {
 }
 
 impl Draft {
-    pub(crate) const fn new(network: NetworkKind, genesis: GenesisHash, transactions: Vec<Transaction>) -> Self {
-        Self { network, genesis, transactions }
+    pub(crate) const fn new(
+        network: NetworkKind,
+        genesis: GenesisHash,
+        transactions: Vec<Transaction>,
+        remarks: Remarks,
+    ) -> Self {
+        Self { network, genesis, transactions, remarks }
     }
 
     /// Returns the kind of network, which only decides how addresses are shown.
@@ -105,7 +124,13 @@ impl Draft {
 impl fmt::Display for Draft {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let transactions = self.transactions.iter().map(|transaction| hex::encode(encode(transaction))).collect();
-        let stored = Stored { draft: VERSION, network: self.network, genesis: self.genesis, transactions };
+        let stored = Stored {
+            draft: VERSION,
+            network: self.network,
+            genesis: self.genesis,
+            transactions,
+            remarks: self.remarks.clone(),
+        };
         f.write_str(&serde_json::to_string_pretty(&stored).map_err(|_| fmt::Error)?)
     }
 }
@@ -115,14 +140,20 @@ impl FromStr for Draft {
 
     fn from_str(text: &str) -> Result<Self, Error> {
         let damaged = || Error::input("this is not a payment file of --unsigned, or it is damaged");
-        let Stored { draft, network, genesis, transactions } = serde_json::from_str(text).map_err(|_| damaged())?;
+        let Stored { draft, network, genesis, transactions, remarks } =
+            serde_json::from_str(text).map_err(|_| damaged())?;
         if draft != VERSION {
             return Err(Error::input(format!("the payment file has version {draft}; this program reads {VERSION}")));
         }
         let is_sound =
             |transaction: &Transaction| transaction.body.fee().is_some() && !transaction.body.signers.is_empty();
         let transactions: Option<Vec<_>> = transactions.iter().map(|text| from_hex(text).filter(is_sound)).collect();
-        Ok(Self { network, genesis, transactions: transactions.filter(|all| !all.is_empty()).ok_or_else(damaged)? })
+        Ok(Self {
+            network,
+            genesis,
+            transactions: transactions.filter(|all| !all.is_empty()).ok_or_else(damaged)?,
+            remarks,
+        })
     }
 }
 

@@ -72,6 +72,10 @@ fn a_node_that_throttles_is_asked_again_and_one_that_hangs_is_left() {
     let hanging = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let cookies = format!("--cookie {} ", net.cookie().display()).repeat(2);
     net.cli(&format!("{cookies} --rpc http://{},{} getblockcount", hanging.local_addr().unwrap(), net.url())).ok();
+    let ran = net
+        .cli(&format!("{} {cookies} --rpc http://{},{} balance", by(ANN), hanging.local_addr().unwrap(), net.url()))
+        .ok();
+    assert!(ran.err.contains("hangs; asking the next"), "{}", ran.err);
 }
 
 #[test]
@@ -132,7 +136,8 @@ fn a_busy_node_gets_the_same_payment_again_after_the_time_that_it_names_p_8() {
             }
             json!({"error": {"code": -1, "message": "busy", "data": {"reason": "busy", "retry_after": 1}}})
         });
-        net.cli(&format!("{} --rpc {busy} send {} 1 {flags}", by(ANN), net.address(SHOP))).ok();
+        let ran = net.cli(&format!("{} --rpc {busy} send {} 1 {flags}", by(ANN), net.address(SHOP))).ok();
+        assert!(ran.err.contains("the node is busy"), "{}", ran.err);
         let tries = tries.lock().unwrap();
         assert!(tries[0].1 == tries[1].1 && (tries[1].0 - tries[0].0).as_secs() >= 1, "{tries:?}");
     }

@@ -5,6 +5,7 @@
 
 mod accounts;
 mod connection;
+mod copies;
 mod input;
 mod kills;
 mod lies;

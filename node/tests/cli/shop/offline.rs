@@ -9,7 +9,7 @@ use timecoin_protocol::amount::Amount;
 
 /// Creates the keystore `cold` and its watch-only file `public`, with money on a later address.
 /// Returns a machine that has the keystore and no node.
-fn cold_wallet(net: &Net) -> impl Fn(&str) -> Ran {
+pub fn cold_wallet(net: &Net) -> impl Fn(&str) -> Ran {
     let cold = |line: &str| {
         run(&mut time_cli(net.home.path(), &format!("--keystore cold --passphrase-file passphrase {line}")))
     };
@@ -21,7 +21,7 @@ fn cold_wallet(net: &Net) -> impl Fn(&str) -> Ran {
 }
 
 /// Runs a command of the watch-only wallet, which has no passphrase.
-fn hot(net: &Net, line: &str) -> Ran {
+pub fn hot(net: &Net, line: &str) -> Ran {
     run(net.command(&format!("--keystore public {line}")).env_remove("TIME_CLI_PASSPHRASE_FILE"))
 }
 
@@ -40,7 +40,10 @@ fn a_watch_only_wallet_pays_through_a_signer_without_a_node() {
 
     let asked = cold("sign pay.json");
     assert!(
-        asked.err.contains(&shop) && asked.err.contains(r#"5 TIME to others, fee 0.00011 TIME, memo "rent""#),
+        asked.err.contains(&shop)
+            && ["5 TIME to others, fee 0.0001", r#" TIME, memo "rent""#, "which the file calls"]
+                .iter()
+                .all(|part| asked.err.contains(part)),
         "{}",
         asked.err
     );

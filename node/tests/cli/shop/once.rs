@@ -216,7 +216,8 @@ fn a_payment_that_is_not_final_is_listed_and_can_be_cancelled() {
     let ((url, kept), shop) = (hoarder(&net), net.address(SHOP));
     let cli = |line: &str| net.cli(&format!("{} {line}", by(ANN)));
     assert_eq!(cli("unfinished").first_line(), "no unfinished payments");
-    cli(&format!("send {shop} 5 --id a --memo rent --wait 0 --rpc {url}")).fails_with("time-cli cancel TXID");
+    cli(&format!("send {shop} 5 --id a --memo rent --wait 0 --rpc {url}"))
+        .fails_with("final\nnext: repeat this command");
     let listed = cli("--json unfinished").json()[0].take();
     assert_eq!([&listed["id"], &listed["stage"], &listed["memo"]], ["a", "signed", "rent"]);
     assert!(cli("unfinished").ok().out.contains(&shop));

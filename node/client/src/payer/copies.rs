@@ -1,0 +1,221 @@
+//! Payments by copies of the wallet: spends of its keys that the journal lacks.
+//!
+//! A restored backup or a second machine does not know the ids that were paid elsewhere, and the chain
+//! has no ids. So an order with an id stops at any such payment with equal contents.
+
+use super::Wallet;
+use super::prepare::Step;
+use super::run::{Observer, Run};
+use crate::Error;
+use crate::balance::GAP;
+use crate::history::{Entry, Extent, Listing, Query};
+use crate::journal::{Author, Open, Record};
+use crate::mend::{Mend, is_removed};
+use crate::order::{Kind, key_of, keys_paid_by};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::TransactionBody;
+
+/// Number of listed transactions from which the progress is saved. Twice as many fit the first page.
+const SAVE_AFTER: usize = 50;
+
+/// The progress of the search. It only saves time: without it, the search begins again.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Progress {
+    /// Height of the first block that was not searched.
+    next: u64,
+    /// The first block of the last node that lacked some, or 0.
+    lacks_below: u64,
+    /// The proven payments of copies, by the keys of the orders that they fit.
+    payments: BTreeMap<String, BTreeSet<Txid>>,
+}
+
+/// A result, and the reason why it may be incomplete.
+pub(super) type Doubted<T> = (T, Option<Error>);
+
+/// The payments of copies that fit an order.
+#[derive(Default)]
+pub(super) struct Fits {
+    finals: BTreeSet<Txid>,
+    pending: Option<Txid>,
+    /// The reason why there may be more.
+    doubt: Option<Error>,
+}
+
+impl Fits {
+    /// Fails if a payment fits, unless the order is to be paid `again`.
+    fn check(self, again: bool, mut warn: impl FnMut(String)) -> Result<(), Error> {
+        let all: Vec<String> = self.finals.iter().chain(&self.pending).map(Txid::to_string).collect();
+        // The error names only one.
+        if all.len() > usize::from(!again) {
+            warn(format!("equal payments by copies of this wallet: {}", all.join(", ")));
+        }
+        self.doubt.map(warning).into_iter().for_each(warn);
+        match (self.finals.first(), self.pending) {
+            (Some(txid), _) if !again => Err(Error::PaidByCopy(*txid)),
+            (None, Some(_)) if !again => Err(Error::Busy),
+            _ => Ok(()),
+        }
+    }
+}
+
+fn warning(doubt: Error) -> String {
+    format!("has a copy or an earlier state of this wallet paid this? {doubt}")
+}
+
+impl Run<'_> {
+    /// Returns whether the order is checked here. The memo finds the payments of other requests.
+    pub(super) fn minds_copies(&self) -> bool {
+        let order = self.order;
+        let is_due = if order.kind == Kind::Once { order.memo.is_empty() } else { order.id.is_some() };
+        is_due && !is_removed(Mend::CopiedPayments)
+    }
+
+    /// Notes that a node cannot rule out an earlier payment.
+    pub(super) fn warn_of(&mut self, doubt: Option<Error>) {
+        self.warnings.extend(doubt.map(warning));
+    }
+
+    /// Returns the step or the error that keeps the order from being paid beside a copy's payment.
+    pub(super) fn heed(&mut self, fits: Fits) -> Result<Option<Step>, Error> {
+        match fits.check(self.order.again, |text| self.warnings.push(text)) {
+            Err(Error::Busy) => Ok(Some(Step::Wait(Error::Busy))),
+            result => result.map(|()| None),
+        }
+    }
+}
+
+impl Wallet {
+    /// Asks the nodes for an answer without doubt, and then settles for one with it. `ask` is told
+    /// whether to fail at a doubt.
+    pub(super) async fn at_best_node<T, F>(&self, mut ask: impl FnMut(bool) -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let client = self.chain.client();
+        if client.node_count() > 1 {
+            match client.at_any_node(|| ask(true)).await {
+                Err(error) if error.is_of_one_node() => {}
+                answer => return answer,
+            }
+        }
+        client.at_any_node(|| ask(false)).await
+    }
+
+    /// Searches the wallet's new transactions for a copy's payment that fits the order.
+    pub(super) async fn find_copied(
+        &self,
+        run: &Run<'_>,
+        open: &Open<'_>,
+        resumed: Option<&Record>,
+    ) -> Result<Fits, Error> {
+        if !run.minds_copies() {
+            return Ok(Fits::default());
+        }
+        Search { wallet: self, addresses: run.owners.len(), key: run.order.key(), open, resumed }.run().await
+    }
+
+    /// Fails if a copy has paid the order of a draft while its file was away.
+    pub(super) async fn check_draft(
+        &self,
+        body: &TransactionBody,
+        record: &Record,
+        open: &Open<'_>,
+        observer: &mut impl Observer,
+    ) -> Result<(), Error> {
+        let facts = &record.facts;
+        // A list without an id may be paid any number of times.
+        if facts.id.is_none() && facts.topic.as_ref().is_none_or(|topic| topic.starts_with("list-")) {
+            return Ok(());
+        }
+        let key = key_of(body.outputs.get(..facts.payees).unwrap_or_default(), &body.memo);
+        let search =
+            Search { wallet: self, addresses: self.known_owners().await?.len(), key, open, resumed: Some(record) };
+        match search.run().await?.check(facts.again, |text| observer.warning(&text)) {
+            Err(_) if self.chain.winner(record.live()).await.is_some() => Ok(()),
+            result => result,
+        }
+    }
+}
+
+/// A search under the journal's lock.
+struct Search<'a> {
+    wallet: &'a Wallet,
+    /// Number of addresses in use.
+    addresses: usize,
+    /// The key of the order.
+    key: String,
+    open: &'a Open<'a>,
+    resumed: Option<&'a Record>,
+}
+
+impl Search<'_> {
+    async fn run(&self) -> Result<Fits, Error> {
+        let text = self.wallet.chain.host().read(self.wallet.journal.copies_file()).await.ok().flatten();
+        let progress: Progress = text.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default();
+        self.wallet.at_best_node(|is_strict| self.at_one_node(progress.clone(), is_strict)).await
+    }
+
+    async fn at_one_node(&self, mut progress: Progress, is_strict: bool) -> Result<Fits, Error> {
+        let chain = &self.wallet.chain;
+        let mut listing = self.list(progress.next).await?;
+        if listing.view.info.first_block.0 < progress.lacks_below {
+            // This node has blocks that an earlier one lacked.
+            progress = Progress { payments: progress.payments, ..Progress::default() };
+            listing = self.list(0).await?;
+        }
+        let gap = chain.ensure_complete(&listing, progress.next, 0).await.err();
+        if gap.is_some() {
+            progress.lacks_below = progress.lacks_below.max(listing.view.info.first_block.0);
+        }
+        let is_worth_saving = gap.is_some() || listing.entries.len() >= SAVE_AFTER;
+        let doubt = match gap.or(chain.ensure_recent(&listing.view).err()) {
+            Some(doubt) if is_strict => return Err(doubt),
+            doubt => doubt,
+        };
+        let (finals, pending) = self.unknown_spends(&listing.entries).await?;
+        for proof in chain.prove_all(&finals).await? {
+            let (body, proven) = proof?;
+            if self.wallet.is_own(&body) {
+                for key in keys_paid_by(&body) {
+                    progress.payments.entry(key).or_default().insert(proven.txid);
+                }
+            }
+        }
+        let tip = listing.view.info.blocks.0;
+        // An invented height would hide later blocks for good.
+        if (is_worth_saving || !finals.is_empty()) && chain.reach(tip).await.is_ok() {
+            progress.next = progress.next.max(tip.saturating_add(1));
+            chain.host().write(self.wallet.journal.copies_file(), json!(progress).to_string()).await?;
+        }
+        let mut bodies = chain.bodies(&pending).await?.into_iter().flatten();
+        let fit = bodies.find(|body| self.wallet.is_own(body) && keys_paid_by(body).contains(&self.key));
+        let finals = progress.payments.remove(&self.key).unwrap_or_default();
+        Ok(Fits { finals, pending: fit.map(|body| body.txid()), doubt })
+    }
+
+    async fn list(&self, from: u64) -> Result<Listing, Error> {
+        // A copy may have paid from a later address.
+        let owners = self.wallet.keys.owners(self.addresses + GAP);
+        self.wallet.chain.list(Query { from, first_page: 2 * SAVE_AFTER, ..Query::new(&owners, Extent::ALL) }).await
+    }
+
+    /// Returns the final and the pending spends of which the journal knows no order, oldest first.
+    async fn unknown_spends(&self, entries: &[Entry]) -> Result<(Vec<Txid>, Vec<Txid>), Error> {
+        let mut finals = Vec::new();
+        let mut pending = Vec::new();
+        for entry in entries.iter().rev() {
+            if entry.spent == Some(0) || self.resumed.is_some_and(|record| record.has(entry.txid)) {
+                continue;
+            }
+            match (self.open.author(entry.txid).await?, entry.is_final()) {
+                (Author::Journal, _) | (Author::Forgotten, false) => {}
+                (_, true) => finals.push(entry.txid),
+                (_, false) => pending.push(entry.txid),
+            }
+        }
+        Ok((finals, pending))
+    }
+}
