@@ -16,6 +16,8 @@ mod unfinished;
 pub use earlier::Earlier;
 pub use keys::Signer;
 pub use run::Observer;
+#[cfg(test)]
+pub(crate) use run::SALTS;
 pub use unfinished::Unfinished;
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use unfinished::is_cancellation;

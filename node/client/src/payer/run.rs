@@ -26,7 +26,7 @@ const COINS_INTERVAL: Duration = Duration::from_millis(20);
 const COINS_WAIT: Duration = Duration::from_secs(10);
 /// Number of values that the salt of a fee can have. Two copies of a wallet that pay equal orders at
 /// once choose the same coins, and would otherwise both take one transaction for their own.
-const SALTS: u64 = 8_192;
+pub(crate) const SALTS: u64 = 8_192;
 
 /// A witness of a payment's progress. `()` ignores it.
 pub trait Observer {

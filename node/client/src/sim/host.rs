@@ -3,6 +3,7 @@
 use super::node::{self, Mode};
 use super::world::World;
 use crate::host::{Claim, Host, Reply, Task};
+use crate::payer::SALTS;
 use crate::{Client, Error, RpcFailure};
 use futures::future::{Either, select};
 use std::fmt;
@@ -161,8 +162,12 @@ impl Host for Process {
         Box::pin(self.world.sleep_ms(duration.as_millis() as u64 + self.world.below(100)))
     }
 
+    /// Returns a number whose salt differs from the last 8,191. Equal salts are a documented limit of
+    /// copies, which a few of 20,000 seeds would draw.
     fn random(&self) -> u64 {
-        self.world.below(u64::MAX)
+        let mut state = self.world.state();
+        state.salt = (state.salt + 1) % SALTS;
+        state.below(u64::MAX) / SALTS * SALTS + state.salt
     }
 }
 

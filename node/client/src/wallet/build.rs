@@ -300,7 +300,7 @@ mod tests {
         }
         let Err(error @ BuildError::FeeTooHigh { fee, .. }) = pay(&plan, &payment) else { panic!() };
         let text = error.to_string();
-        assert!(text.contains(&payment.amount.to_string()) && text.contains(&fee.to_string()), "{text}");
+        assert!([payment.amount, fee].iter().all(|it| text.contains(&format!(" {} TIME", format_time(*it)))), "{text}");
         let allowed = Plan { fees: Fees { max: fee, ..fees }, ..plan };
         assert_eq!(pay(&allowed, &payment).unwrap().0.body.fee(), Some(fee));
     }
