@@ -232,7 +232,9 @@ impl Error {
             ),
             Self::TrustExpired => Some("give a recent block from a source that you trust with --trust HEIGHT:HASH:TIME_MS".to_owned()),
             Self::AlreadyPaid(_) => Some("add --again to pay it a second time".to_owned()),
-            Self::PaidByCopy(_) => Some("if that payment was for something else, add --again".to_owned()),
+            Self::PaidByCopy(txid) => Some(format!(
+                "if it was for another order, add --again. To record it for good, repeat its own command with --paid-by {txid}"
+            )),
             Self::NotFinal { .. } => Some("repeat this command with this wallet; only one try can succeed".to_owned()),
             Self::MissingBlocks { .. } => Some("add a node that has them, such as an archive node, to --rpc".to_owned()),
             Self::Behind { .. } => Some("wait for it, add another node to --rpc, or check this machine's clock".to_owned()),

@@ -15,6 +15,8 @@ use timecoin_protocol::transaction::{Lock, Output, TransactionBody};
 
 /// Maximum length of an id, in bytes.
 const ID_BYTES_MAX: usize = 200;
+/// Start of the memo of a refund, before the refunded txid.
+const REFUND_PREFIX: &str = "refund ";
 /// Default of [`Order::wait`].
 const WAIT: Duration = Duration::from_secs(60);
 
@@ -136,7 +138,7 @@ impl Order {
 
     /// Pays back a part of the payment `of`, which brought `received` at the time `since_ms`.
     pub(crate) fn refund(of: Txid, to: Owner, amount: Amount, received: Amount, since_ms: u64) -> Self {
-        let order = Self::new(to, amount).with_memo(format!("refund {of}"));
+        let order = Self::new(to, amount).with_memo(format!("{REFUND_PREFIX}{of}"));
         Self { kind: Kind::Refund, due: Some(received), since_ms, ..order }
     }
 
@@ -212,6 +214,11 @@ impl Order {
         let without_change = body.outputs.split_last().map_or(&[][..], |(_, others)| others);
         body.memo == self.memo && [&body.outputs, without_change].iter().any(|paid| sums(paid) == sums(&self.outputs))
     }
+}
+
+/// Returns the payment that the memo of a refund names.
+pub(crate) fn refunded_by(memo: &[u8]) -> Option<Txid> {
+    str::from_utf8(memo).ok()?.strip_prefix(REFUND_PREFIX)?.parse().ok()
 }
 
 /// Returns the [key](Order::key) of an order with these outputs and this memo.

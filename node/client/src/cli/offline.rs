@@ -12,6 +12,8 @@ use crate::balance::{ADDRESSES_MAX, GAP};
 use crate::exit::Exit;
 use crate::history::{date, memo_text, payers};
 use crate::host::Host;
+use crate::journal::Author;
+use crate::payer::is_cancellation;
 use crate::system::System;
 use crate::text::{printable, read_text};
 use crate::wallet::{ACCOUNT, Draft, PrivateFileError, check_fee, fee_limit, format_time, replace_private};
@@ -24,7 +26,7 @@ use timecoin_protocol::address::{Owner, address_text};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
-use timecoin_protocol::transaction::{Lock, Output as Payee, Transaction};
+use timecoin_protocol::transaction::{Lock, Output as Payee, Transaction, TransactionBody};
 
 /// A file that a draft may be written to.
 pub struct DraftFile<'a>(&'a Path);
@@ -239,6 +241,22 @@ fn summary(transaction: &Transaction, draft: &Draft, own: &[Owner]) -> (Value, S
     (value, text)
 }
 
+/// Warns of a payment that `wallet` has not drafted, since only its record says whether to look for an equal one.
+async fn warn_unless_recorded(draft: &Draft, wallet: Option<&Wallet>, output: Output) -> Result<(), Error> {
+    // Cancellations and withdrawals have no record, and cannot be made twice.
+    let is_payment = |body: &&TransactionBody| {
+        !is_cancellation(body) && !body.outputs.iter().any(|payee| matches!(payee.lock, Lock::Unbonding { .. }))
+    };
+    let Some(body) = draft.transactions().iter().map(|one| &one.body).find(is_payment) else { return Ok(()) };
+    if let Some(wallet) = wallet
+        && matches!(wallet.journal.lock().await?.author(body.txid()).await?, Author::Journal)
+    {
+        return Ok(());
+    }
+    output.warn("no wallet here has a record of this file, so its order may have been paid in another way");
+    Ok(())
+}
+
 /// Arguments of `submit`.
 #[derive(Clone, Debug, Args)]
 pub struct SubmitArgs {
@@ -274,10 +292,12 @@ impl SubmitArgs {
         {
             let chain = source.chain(node, output).await?;
             self.check(&draft, &chain, output).await?;
+            warn_unless_recorded(&draft, None, output).await?;
             chain.submit(&draft, wait, printer).await?;
         } else {
             let wallet = source.open_locked(node, output).await?;
             self.check(&draft, wallet.chain(), output).await?;
+            warn_unless_recorded(&draft, Some(&wallet), output).await?;
             wallet.submit_checked(&draft, self.again, wait, printer).await?;
             wallet.journal.flush().await;
         }

@@ -36,6 +36,9 @@ pub struct FeeArgs {
     /// equal payment. Within a state directory, an --id still pays only once.
     #[arg(long)]
     pub again: bool,
+    /// Pay nothing, and record this equal payment by a copy of the wallet as that of the --id.
+    #[arg(long, value_name = "TXID", requires = "id", conflicts_with_all = ["again", "unsigned"])]
+    paid_by: Option<Txid>,
     /// Give up this unfinished payment and use other coins. If a node kept it, you may pay twice;
     /// `time-cli cancel` is safe.
     #[arg(long, value_name = "TXID")]
@@ -85,6 +88,9 @@ impl FeeArgs {
         let file = self.unsigned.as_deref().map(DraftFile::new).transpose()?;
         if let Some(txid) = self.forget {
             wallet.forget(txid).await?;
+        }
+        if let Some(txid) = self.paid_by {
+            wallet.adopt(&order, txid).await?;
         }
         if let Some(file) = file {
             let draft = wallet.draft(&order, printer).await.map_err(|error| match error {

@@ -133,7 +133,16 @@ impl Wallet {
         let key = key_of(body.outputs.get(..facts.payees).unwrap_or_default(), &body.memo);
         let search =
             Search { wallet: self, addresses: self.known_owners().await?.len(), key, open, resumed: Some(record) };
-        match search.run().await?.check(facts.again, |text| observer.warning(&text)) {
+        let mut result = search.run().await?.check(facts.again, |text| observer.warning(&text));
+        if result.is_ok() && facts.is_refund {
+            match self.excess_of_refund(body).await {
+                Ok(None) => {}
+                Ok(Some(excess)) if facts.again => observer.warning(&excess),
+                Ok(Some(excess)) => result = Err(Error::input(format!("{excess}; --again sends it anyway"))),
+                Err(doubt) => observer.warning(&warning(doubt)),
+            }
+        }
+        match result {
             Err(_) if self.chain.winner(record.live()).await.is_some() => Ok(()),
             result => result,
         }
@@ -192,7 +201,13 @@ impl Search<'_> {
         }
         let mut bodies = chain.bodies(&pending).await?.into_iter().flatten();
         let fit = bodies.find(|body| self.wallet.is_own(body) && keys_paid_by(body).contains(&self.key));
-        let finals = progress.payments.remove(&self.key).unwrap_or_default();
+        let mut finals = BTreeSet::new();
+        for txid in progress.payments.remove(&self.key).unwrap_or_default() {
+            // An id may have adopted it since.
+            if !matches!(self.open.author(txid).await?, Author::Journal) {
+                finals.insert(txid);
+            }
+        }
         Ok(Fits { finals, pending: fit.map(|body| body.txid()), doubt })
     }
 

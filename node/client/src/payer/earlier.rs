@@ -12,8 +12,8 @@ use crate::history::{Entry, Extent, Query, Sighting, Sightings, income, payers};
 use crate::invoice::EARLIER_MS;
 use crate::journal::{Open, Record};
 use crate::mend::{Mend, is_removed};
-use crate::order::Kind;
-use crate::wallet::Payment;
+use crate::order::{Kind, refunded_by};
+use crate::wallet::{Payment, format_time};
 use crate::{Error, Order};
 use std::ops::ControlFlow::{self, Break, Continue};
 use timecoin_protocol::amount::Amount;
@@ -114,6 +114,24 @@ impl Wallet {
             Some(doubt) if is_refused => Err(doubt),
             doubt => Ok((sightings, doubt)),
         }
+    }
+
+    /// Returns a message if a drafted refund and the other refunds on the chain exceed their payment.
+    pub(super) async fn excess_of_refund(&self, draft: &TransactionBody) -> Result<Option<String>, Error> {
+        let Some(refunded) = refunded_by(&draft.memo) else { return Ok(None) };
+        let order = self.refund(refunded, None).await?;
+        let (payee, due) = order.payee();
+        let (mut others, _) = self.look_up(&self.start(&order).await?).await?;
+        others.retain(|seen| self.is_own(&seen.body) && seen.body != *draft);
+        let paid = sum(others.iter().map(|seen| income(&seen.body, payee)));
+        let excess = sum([paid, income(draft, payee)].into_iter()).checked_sub(due).unwrap_or_default();
+        Ok(others.last().filter(|_| excess > Amount::ZERO).map(|last| {
+            let [paid, due, excess] = [paid, due, excess].map(format_time);
+            format!(
+                "{paid} of {due} TIME were refunded, as by {}, so this file refunds {excess} TIME too much",
+                last.txid
+            )
+        }))
     }
 
     /// Returns the outputs that an order has to pay now, or the step that comes first.

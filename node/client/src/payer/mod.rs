@@ -5,6 +5,8 @@
 //! [`copies`] for ids, and [`funding`] for the coins.
 //! [`run`] sends and reports. [`unfinished`] lists, cancels and submits.
 
+#[cfg(not(target_family = "wasm"))]
+mod adoption;
 mod copies;
 mod earlier;
 mod funding;
@@ -25,7 +27,7 @@ pub(crate) use unfinished::is_cancellation;
 use crate::balance::{ADDRESSES_MAX, Counter, Survey};
 use crate::history::{paid_to, payers};
 use crate::journal::Journal;
-use crate::wallet::{Coin, Phrase};
+use crate::wallet::{Coin, Phrase, format_time};
 use crate::{Address, Balance, Chain, Error, Order};
 use keys::Keyring;
 use std::path::Path;
@@ -222,7 +224,7 @@ impl Wallet {
             None => "it is a reward and has no payer".to_owned(),
             _ if payers.iter().any(|payer| own.contains(payer)) => "this wallet made it".to_owned(),
             _ if received == Amount::ZERO => "it paid nothing to this wallet".to_owned(),
-            _ if amount > received => format!("it paid only {received}"),
+            _ if amount > received => format!("it paid only {} TIME", format_time(received)),
             Some(payer) => return Ok(Order::refund(txid, *payer, amount, received, proven.time_ms)),
         };
         Err(Error::input(format!("cannot refund {txid}: {problem}")))

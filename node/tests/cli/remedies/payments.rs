@@ -20,7 +20,7 @@ fn a_stuck_payment_is_explained_and_paid_once_unless_it_is_given_up() {
     let send = format!("time-cli send {PAYEE} 1");
     for (gives_up, total) in [(false, 1), (true, 3)] {
         site.stop("founder");
-        let said = site.refused(&format!("{send} --wait 1"), 1, &["repeat this command", "--forget TXID"]);
+        let said = site.refused(&format!("{send} --wait 1"), 1, &["next: repeat this command"]);
         let txid = word_after(&said, "sending ");
         assert_ne!(site.ask("my-node", &format!("explaintransaction {txid}"))["causes"], serde_json::json!([]));
         site.start("founder");

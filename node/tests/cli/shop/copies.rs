@@ -49,6 +49,27 @@ fn a_restored_wallet_names_the_payment_that_fits_an_id() {
     assert_eq!(net.money(&shop), 16 * TIME);
 }
 
+/// One unknown payment stopped each later month's id, with no way to record it.
+#[test]
+fn a_payment_that_its_id_has_adopted_stops_no_other() {
+    let net = backed_up();
+    let shop = net.address(SHOP);
+    let rent = |month: &str| format!("send {shop} 5 --id {month}");
+    let may = net.cli(&rent("may")).first_line();
+    shell(&net, RESTORE);
+    net.cli(&rent("june")).fails_with(&format!("--paid-by {may}"));
+    net.cli(&format!("send {shop} 6 --id may --paid-by {may}")).fails_with("amounts or memo differ");
+    let foreign = net.send(RICH, &shop, "5");
+    net.cli(&format!("{} --paid-by {foreign}", rent("may"))).fails_with("did not make it");
+    for flag in [format!("--paid-by {may}"), format!("--paid-by {may}"), String::new()] {
+        assert_eq!(net.cli(&format!("{} {flag}", rent("may"))).first_line(), may);
+    }
+    net.cli(&format!("{} --paid-by {may}", rent("june"))).fails_with("under another order");
+    let june = net.cli(&rent("june")).first_line();
+    net.cli(&format!("{} --paid-by {may}", rent("june"))).fails_with(&format!("that was {june}"));
+    assert_eq!(net.money(&shop), 15 * TIME);
+}
+
 #[test]
 fn two_machines_that_pay_equal_ids_at_once_do_not_share_a_transaction() {
     let net = Net::new();
@@ -112,7 +133,7 @@ fn a_final_draft_keeps_its_id_and_a_cancelled_one_frees_it() {
     assert!(cold("sign first --yes").ok().out.contains("`time-cli --keystore public submit first`"));
     cold("sign second --yes --output first").fails_with("holds another signed payment");
     cold("sign second --yes").ok();
-    net.cli("submit first").ok();
+    assert!(net.cli("submit first").ok().err.contains("no wallet here has a record of this file"));
     hot(&net, &format!("cancel {txid} --forget")).ok();
     hot(&net, &format!("{line} third --again")).fails_with(&format!("already paid by {txid}"));
     hot(&net, "submit second").fails_with(&format!("already paid by {txid}"));
@@ -120,7 +141,8 @@ fn a_final_draft_keeps_its_id_and_a_cancelled_one_frees_it() {
     hot(&net, &format!("send {shop} 6 --id y --unsigned wrong")).ok();
     hot(&net, "cancel --id y --unsigned back").ok();
     cold("sign back --yes").ok();
-    assert!(hot(&net, "submit back").ok().out.contains("\ncancelled: "));
+    let cancelled = hot(&net, "submit back").ok();
+    assert!(cancelled.out.contains("\ncancelled: ") && !cancelled.err.contains("record"), "{}", cancelled.err);
     hot(&net, &format!("send {shop} 7 --id y --unsigned right")).ok();
 }
 
@@ -140,6 +162,26 @@ fn a_file_is_not_submitted_after_a_copy_has_paid_its_order() {
         let txid = net.cli(&order).first_line();
         hot(&net, "submit file").fails_with(&format!("has made an equal payment, {txid}"));
         assert!(hot(&net, "submit file --again").ok().err.contains(&txid));
+    }
+}
+
+#[test]
+fn a_drafted_refund_stays_within_what_a_copy_has_left() {
+    let net = Net::new();
+    let own = net.create_wallet();
+    net.cli("wallet export public").ok();
+    for (part, is_too_much) in [("1", false), ("3", true)] {
+        let income = net.send(ANN, &own, "4");
+        hot(&net, &format!("refund {income} 2.5 --unsigned file")).ok();
+        net.cli("sign file --yes").ok();
+        // The copy prefers this coin, so that the file stays valid.
+        net.send(RICH, &own, &format!("{part}.001"));
+        net.cli(&format!("refund {income} {part}")).ok();
+        if is_too_much {
+            hot(&net, "submit file").fails_with("refunds 1.5 TIME too much; --again");
+        }
+        let said = hot(&net, if is_too_much { "submit file --again" } else { "submit file" }).ok().err;
+        assert!(said.contains("too much") == is_too_much && !said.contains("record"), "{said}");
     }
 }
 
