@@ -100,10 +100,13 @@ impl Faucet {
         // The claim is on disk before the money leaves.
         let paid = async {
             self.save()?;
-            self.payer.pay(owner).await
+            self.payer.send(owner).await
         };
         match paid.await {
-            Ok(txid) => (StatusCode::OK, format!("{} sent to {text}: payment {txid}", self.payer.amount())),
+            Ok((txid, is_final)) => {
+                let doubt = if is_final { "" } else { ", but not final yet; the network may be paused" };
+                (StatusCode::OK, format!("{} sent to {text}{doubt}: payment {txid}", self.payer.amount()))
+            }
             Err(failure) => {
                 self.limits().release(owner, ip);
                 // If this fails too, the claim returns at a restart, which is the safe side.

@@ -82,11 +82,16 @@ impl Payer {
     /// # Errors
     /// The faucet is empty, or the payment was refused. Asking again cannot pay twice.
     pub async fn pay(&self, to: Owner) -> Result<Txid, Failure> {
+        Ok(self.send(to).await?.0)
+    }
+
+    /// Pays as [`pay`](Self::pay) does. Also returns whether the payment is final.
+    pub(super) async fn send(&self, to: Owner) -> Result<(Txid, bool), Failure> {
         let mut order = Order::new(to, self.amount).with_memo("faucet");
         (order.wait, order.again) = (FINAL_TIMEOUT, true);
         match self.wallet.pay(&order).await {
-            Err(Error::NotFinal { txid, was_accepted: true, .. }) => Ok(txid),
-            paid => Ok(paid?.txid),
+            Err(Error::NotFinal { txid, was_accepted: true, .. }) => Ok((txid, false)),
+            paid => Ok((paid?.txid, true)),
         }
     }
 }

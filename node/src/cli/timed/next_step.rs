@@ -34,8 +34,13 @@ pub(super) async fn to_bond(config: &NodeConfig, client: Client) -> Option<Strin
     let (file, mut command) = wallet_file(&chain, key)?;
     if !file.exists() {
         let kind = kind_name(chain.network().kind);
+        let other = if command == program("time-cli") {
+            ""
+        } else {
+            " If this network has replaced that of your default wallet, move that instead (\"Wallets\" in RELAUNCH.md)."
+        };
         return Some(format!(
-            "Next: create a wallet for this network with `{command} wallet create --network {kind}`."
+            "Next: create a wallet for this network with `{command} wallet create --network {kind}`.{other}"
         ));
     }
     let keystore = Keystore::read(&file).ok()?;

@@ -304,7 +304,10 @@ impl PeerManager {
             tracing::debug!(%peer, version = info.protocol_version, "a node of another network is connected");
             if is_dialled {
                 let (theirs, own) = (&info.protocol_version, &self.version);
-                let reason = format!("the node there belongs to the network {theirs}, this node to {own}");
+                let reason = format!(
+                    "the node there belongs to the network {theirs}, this node to {own}; if the network was replaced, \
+                     see \"A testnet is reset\" in RECOVERY.md"
+                );
                 self.explain(&Target::Peer(peer), &remote, &reason);
                 self.actions.extend((!self.extras.keeps_other_peers).then_some(Action::Disconnect(peer)));
             }

@@ -1,6 +1,6 @@
 //! The commands that `timed validator status` prints lead from a new node to a vote.
 
-use crate::remedies::site::{SHORT, Site, command_in};
+use crate::remedies::site::{LONG, SHORT, Site, command_in};
 use timecoin_harness::{Port, Process};
 
 const STATUS: &str = "timed validator status --config my-node/config.toml";
@@ -32,10 +32,28 @@ fn the_status_leads_to_a_vote_although_the_default_wallet_is_for_another_network
     site.until(STATUS, |status| status.ends_with("`time-cli wallet create --network devnet`."));
     site.run("time-cli wallet create --network mainnet");
 
+    site.until(STATUS, |status| status.contains("move that instead"));
     take(&mut site, "Next: create a wallet");
     take(&mut site, "Next: get money from the faucet");
     site.await_presence("my-node");
     take(&mut site, "Next: bond");
     site.until(STATUS, |status| status.contains("Next: copy my-node/validator.key to a safe place"));
     site.await_votes("my-node");
+}
+
+/// Regression test: the answer was that of a final payment.
+#[test]
+fn the_faucet_says_that_a_payment_is_not_final() {
+    let (mut site, port) = (Site::with_wallet(LONG), Port::reserve());
+    site.run("umask 077; time-cli wallet show --phrase | sed -n 's/^phrase *//p' > faucet.txt");
+    let faucet = "exec timed faucet --mnemonic-file faucet.txt --rpc $TIME_CLI_RPC --cookie my-node/data/rpc.cookie";
+    let mut faucet = Process::start(&mut site.shell(&format!("{faucet} --amount 1 --listen {}", port.address())));
+    faucet.line().unwrap();
+    site.stop("founder");
+    let payee = "dtime1qr8fs9lhha2wensjh2fs6shayhssfm70kc9c8vla";
+    let answer = site.output(&format!("curl -s -d address={payee} http://{}", port.address()));
+    assert!(answer.contains("but not final yet"), "{answer}");
+    site.start("founder");
+    let txid = answer.rsplit(' ').next().unwrap();
+    site.until(&format!("time-cli --cookie my-node/data/rpc.cookie receipt {txid}"), |it| it.contains("timereceipt1"));
 }
