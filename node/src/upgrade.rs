@@ -1,5 +1,5 @@
 //! Readiness of the validators for later rule sets (`SPEC.md` U-4): the engine's input for its
-//! vote, and the operator's notice. `node/UPGRADES.md` is the manual.
+//! vote, and the operator's notice. `node/docs/UPGRADES.md` is the manual.
 
 use crate::clock::date_text;
 use crate::network::Listing;

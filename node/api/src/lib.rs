@@ -1,7 +1,7 @@
 //! The results of TimeCoin's JSON-RPC methods, as types that node and client share.
 //!
 //! This crate does no I/O and compiles to WebAssembly. The doc comments of its fields are also the
-//! descriptions in `rpc.discover`, `help` and `node/RPC.md`.
+//! descriptions in `rpc.discover`, `help` and `node/docs/RPC.md`.
 //!
 //! - Amounts and weights are in units, and times count from 1970 UTC.
 //! - An `Option` is `null` in JSON, or absent with `skip_serializing_if`. A nested `Option` can be either.

@@ -1,4 +1,4 @@
-//! Compares `node/STORE.md` with the tables and their rows.
+//! Compares `node/docs/STORE.md` with the tables and their rows.
 
 use super::StoreFile;
 use super::blocks::table;
@@ -15,7 +15,7 @@ use timecoin_protocol::ledger::genesis_state;
 use timecoin_protocol::transaction::{Lock, OutPoint, Output, Utxo};
 use timecoin_protocol::validator::Height;
 
-const DOCUMENT: &str = include_str!("../../STORE.md");
+const DOCUMENT: &str = include_str!("../../docs/STORE.md");
 
 /// Returns the names in the first column of a file's section.
 fn described(file: StoreFile) -> Vec<&'static str> {

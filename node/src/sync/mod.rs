@@ -1,4 +1,4 @@
-//! Catching up with the network. `node/SYNC.md` is the manual.
+//! Catching up with the network. `node/docs/SYNC.md` is the manual.
 //!
 //! [`SyncState`] is the one answer to "where does this node stand?" for health checks, RPC and
 //! progress lines. [`Level`] tracks the heights of peers, [`fetch`] downloads a snapshot, [`keep`]

@@ -101,7 +101,7 @@ type Row = (String, String, String);
 
 /// Returns the rows of the reference; labels are in braces behind the name.
 fn documented() -> BTreeSet<Row> {
-    let reference = include_str!("../../RPC.md");
+    let reference = include_str!("../../docs/RPC.md");
     let rows = reference.lines().filter_map(|line| line.strip_prefix("| `")?.strip_suffix(" |"));
     let cells = rows.map(|row| row.split(" | ").map(str::to_owned).collect::<Vec<_>>());
     let metrics =

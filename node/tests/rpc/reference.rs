@@ -5,7 +5,7 @@ use crate::support::schema::{DOCUMENT, methods};
 use serde_json::Value;
 use std::fmt::Write as _;
 
-const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/RPC.md");
+const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/RPC.md");
 const BEGIN: &str = "\n## Methods\n";
 const END: &str = "\n## Resuming a subscription\n";
 const UPDATE: &str = "TIMECOIN_UPDATE_REFERENCE";

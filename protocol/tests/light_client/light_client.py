@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Follows a TimeCoin network from its genesis hash, and checks receipts. It trusts nothing that the node says.
 
-Written from protocol/SPEC.md and node/RPC.md alone, in plain Python: what it cannot do with them is missing there.
+Written from protocol/SPEC.md and node/docs/RPC.md alone, in plain Python: what it cannot do with them is missing there.
 
     light_client.py http://127.0.0.1:24101 GENESIS_HASH [TXID ...]
 """

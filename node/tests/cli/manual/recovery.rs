@@ -1,4 +1,4 @@
-//! Stages the halts of `node/RECOVERY.md` with real nodes, and follows the page verbatim.
+//! Stages the halts of `node/docs/RECOVERY.md` with real nodes, and follows the page verbatim.
 #![cfg(unix)]
 
 use crate::page::{Reader, section};
@@ -10,7 +10,7 @@ use timecoin_node::store::{HistoryAt, Store};
 use timecoin_protocol::engine::{Cause, Journal, Record, Suspension};
 use timecoin_protocol::validator::Epoch;
 
-const PAGE: &str = include_str!("../../../RECOVERY.md");
+const PAGE: &str = include_str!("../../../docs/RECOVERY.md");
 const NODES: [&str; 4] = ["my-node", "node-2", "node-3", "node-4"];
 /// An epoch that no test outlasts.
 const LONG_EPOCH: u64 = 100_000;

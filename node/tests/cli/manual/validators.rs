@@ -1,4 +1,4 @@
-//! Launches a testnet by `node/LAUNCH.md`, on which a stranger follows `node/VALIDATORS.md`.
+//! Launches a testnet by `node/docs/LAUNCH.md`, on which a stranger follows `node/docs/VALIDATORS.md`.
 #![cfg(target_os = "linux")]
 
 use crate::page::{Reader, section};
@@ -7,8 +7,8 @@ use serde_json::Value;
 use timecoin_harness::{Port, Process, run, until};
 use timecoin_node::config::read_genesis;
 
-const LAUNCH: &str = include_str!("../../../LAUNCH.md");
-const PAGE: &str = include_str!("../../../VALIDATORS.md");
+const LAUNCH: &str = include_str!("../../../docs/LAUNCH.md");
+const PAGE: &str = include_str!("../../../docs/VALIDATORS.md");
 
 fn no_step(_: &mut Reader, step: &str) {
     panic!("{step}");

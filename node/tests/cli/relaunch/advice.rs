@@ -102,7 +102,7 @@ fn a_watcher_refuses_its_old_progress_file_and_misses_nothing_with_a_new_one() {
     net.refused(&watch("--progress watch.progress"), "name it with --genesis HASH");
     let named = format!("--progress watch.progress --genesis {}", hash(&net, "net/node-1"));
     let flags = command_in(&net.refused(&watch(&named), "would skip payments"), "--progress");
-    assert!(section(include_str!("../../../RELAUNCH.md"), "Wallets").contains(&format!("`{flags}`")));
+    assert!(section(include_str!("../../../docs/RELAUNCH.md"), "Wallets").contains(&format!("`{flags}`")));
     let mut watcher = Process::start(&mut net.reader.shell(&watch(&flags.replace("FILE", "new.progress"))));
     assert_eq!(watcher.line(), Some(format!("{txid} reported")));
 }

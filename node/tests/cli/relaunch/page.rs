@@ -1,4 +1,4 @@
-//! Runs `node/RELAUNCH.md` verbatim, after half of a busy network was destroyed.
+//! Runs `node/docs/RELAUNCH.md` verbatim, after half of a busy network was destroyed.
 
 use super::coins;
 use super::load::{AMOUNT, Payer};
@@ -16,7 +16,7 @@ use timecoin_protocol::receipt::{Receipt, ReceiptProof};
 use timecoin_testkit::key;
 use tokio::runtime::Runtime;
 
-const PAGE: &str = include_str!("../../../RELAUNCH.md");
+const PAGE: &str = include_str!("../../../docs/RELAUNCH.md");
 /// Time between blocks, which leaves room to destroy nodes while payments wait for the next one.
 const BLOCK_TIME_MS: u64 = 8_000;
 const PAYERS: u8 = 8;

@@ -1,4 +1,4 @@
-//! Runs each section of `node/KEYS.md` verbatim, on a network of its own.
+//! Runs each section of `node/docs/KEYS.md` verbatim, on a network of its own.
 
 use super::site::{FUNDS, LONG, SHORT, Site, time};
 use crate::page::{Reader, section};
@@ -9,7 +9,7 @@ use timecoin_protocol::amount::Amount;
 use timecoin_protocol::transaction::{Lock, Output};
 use timecoin_testkit::{bond, devnet};
 
-const PAGE: &str = include_str!("../../../KEYS.md");
+const PAGE: &str = include_str!("../../../docs/KEYS.md");
 
 /// Returns a network on which the reader has followed the introduction.
 fn site() -> Site {

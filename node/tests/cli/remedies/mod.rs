@@ -17,4 +17,4 @@ mod running;
 pub mod site;
 mod snapshots;
 
-const OPERATIONS: &str = include_str!("../../../OPERATIONS.md");
+const OPERATIONS: &str = include_str!("../../../docs/OPERATIONS.md");

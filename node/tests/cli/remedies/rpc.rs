@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use timecoin_harness::socket::body as request;
 use timecoin_harness::{Port, Process, block_on, http};
 
-const REFERENCE: &str = include_str!("../../../RPC.md");
+const REFERENCE: &str = include_str!("../../../docs/RPC.md");
 const CLI: &str = "time-cli --cookie my-node/data/rpc.cookie";
 const LOCAL: &str = "Host: localhost";
 const PAGE: &str = "Host: localhost\r\nOrigin: https://wallet.example";

@@ -72,7 +72,7 @@ fn the_commands_for_a_release_accept_only_its_signed_files() {
     if site.attempt("command -v ssh-keygen sha256sum").out.lines().count() < 2 {
         return timecoin_harness::skip("ssh-keygen or sha256sum is not installed");
     }
-    let page = section(include_str!("../../../UPGRADES.md"), "Rolling upgrade");
+    let page = section(include_str!("../../../docs/UPGRADES.md"), "Rolling upgrade");
     let script = page.split_once("```sh\n").unwrap().1.split_once("\n```").unwrap().0;
     site.run("ssh-keygen -q -t ed25519 -N '' -f releaser; echo program > timed; sha256sum timed > SHA256SUMS");
     site.run("ssh-keygen -Y sign -q -n timecoin-release -f releaser SHA256SUMS");

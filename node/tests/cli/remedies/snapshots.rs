@@ -3,10 +3,10 @@
 use super::site::{Site, command_in};
 use crate::page::section;
 
-/// Starts `new-node` from a snapshot of `my-node` as `node/SYNC.md` says. Returns the site and the
+/// Starts `new-node` from a snapshot of `my-node` as `node/docs/SYNC.md` says. Returns the site and the
 /// command that imports.
 fn carried() -> (Site, String) {
-    let page = section(include_str!("../../../SYNC.md"), "Snapshots");
+    let page = section(include_str!("../../../docs/SYNC.md"), "Snapshots");
     let script = page.split_once("```sh\n").unwrap().1.split_once("\n```").unwrap().0;
     let (export, rest) = script.split_once('\n').unwrap();
     let mut site = Site::solo();

@@ -1,4 +1,4 @@
-//! Accidents at several validators at once, and the remedies of `node/RECOVERY.md`.
+//! Accidents at several validators at once, and the remedies of `node/docs/RECOVERY.md`.
 //!
 //! Operators apply a remedy only after the faults have ended and blocks have stopped. Blocks must
 //! resume then.

@@ -14,7 +14,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
 
 const RECIPE: &str = include_str!("../../../../../config/nginx.conf");
-const MANUAL: &str = include_str!("../../../../OPERATIONS.md");
+const MANUAL: &str = include_str!("../../../../docs/OPERATIONS.md");
 /// The host name in the recipe.
 const NAME: &str = "node.example.org";
 
