@@ -9,11 +9,16 @@
 //! All consensus rules are in `timecoin-protocol`. Disk I/O and cryptography never block an async
 //! thread.
 //!
-//! Modules, each depending only on those above it: [`bounds`], [`exit`], [`failure`],
-//! `platform`, [`http_server`], [`version`], [`clock`],
-//! [`signing`], [`config`], `log_filter`, [`wallet`], [`store`], `relaunch`, [`network`], `pool_index`, `standing`,
-//! [`view`], [`quorum`], `upgrade`, [`masternodes`], [`sync`], `health`, [`verify`], [`driver`], `query`,
-//! [`metrics`], [`rpc`], [`web`], [`node`], [`cli`], `compat`.
+//! Each module depends only on those before it:
+//!
+//! | layer | modules |
+//! |---|---|
+//! | basics | [`bounds`], [`exit`], [`failure`], `platform`, [`http_server`], [`version`], [`clock`], [`config`], [`wallet`] |
+//! | disk and wire | [`store`], `relaunch`, [`network`] |
+//! | published state | [`view`], and `status`, which puts it into words for the operator |
+//! | pipeline | [`masternodes`], [`sync`], [`verify`], [`driver`] |
+//! | readers | `query`, [`metrics`], [`rpc`], [`web`] |
+//! | programs | [`node`], [`cli`], `compat` |
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
 
 pub mod bounds;
@@ -23,28 +28,23 @@ mod compat;
 pub mod config;
 pub mod driver;
 pub mod failure;
-mod health;
 pub mod http_server;
-mod log_filter;
 pub mod masternodes;
 pub mod metrics;
 pub mod network;
 pub mod node;
 mod platform;
-mod pool_index;
 mod query;
-pub mod quorum;
 mod relaunch;
 pub mod rpc;
-pub mod signing;
-mod standing;
+mod status;
 pub mod store;
 pub mod sync;
-mod upgrade;
 pub mod verify;
 pub mod version;
 pub mod view;
 pub mod web;
 
 pub use compat::{disk_space, open_files, priority, signals};
+pub use status::{quorum, signing};
 pub use timecoin_client::{exit, wallet};

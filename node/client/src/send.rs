@@ -33,6 +33,8 @@ const SEARCHED_MAX: usize = 1_000;
 /// Reasons of refusals that time alone can cure.
 const TEMPORARY: [&str; 8] =
     ["busy", "pool-full", "syncing", "stopping", "restarting", "chain-too-long", "too-many-conflicts", "committed"];
+/// Memo of a transaction that cancels a payment.
+pub(crate) const CANCEL_MEMO: &[u8] = b"cancel";
 
 /// A payment that was made.
 #[derive(Clone, Debug)]
@@ -69,6 +71,11 @@ pub(crate) fn defeats(winner: &TransactionBody, attempts: &[Transaction]) -> boo
     let shares_coin =
         |body: &TransactionBody| body.outpoints().any(|coin| winner.outpoints().any(|spent| spent == coin));
     attempts.iter().all(|attempt| attempt.body != *winner && shares_coin(&attempt.body))
+}
+
+/// Returns whether a transaction is one that [`Wallet::cancel`](crate::Wallet::cancel) makes.
+pub(crate) fn is_cancellation(body: &TransactionBody) -> bool {
+    body.memo == CANCEL_MEMO && matches!(&body.outputs[..], [only] if payers(body).contains(only.lock.owner()))
 }
 
 /// Returns the error for a transaction whose money `winner` has spent.

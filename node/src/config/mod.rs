@@ -12,6 +12,7 @@ mod keys;
 mod kubernetes;
 mod layers;
 mod load;
+pub(crate) mod log_filter;
 mod networks;
 mod parse;
 mod ports;

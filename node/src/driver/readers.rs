@@ -5,7 +5,8 @@ use super::consensus::Consensus;
 use super::settled::{Report, Settled};
 use super::summary::Summary;
 use crate::bounds::OUTCOMES_MAX;
-use crate::signing::Outlook;
+use crate::status::quorum::is_own_quorum;
+use crate::status::signing::Outlook;
 use crate::sync::{Lag, Level};
 use crate::view::{Arrival, News, Outcome, PoolEntry, View};
 use dashmap::Entry;
@@ -109,8 +110,7 @@ impl Readers {
     fn arrival(&self, state: &ChainState, level: &Level) -> Arrival {
         let (at, signers) = (Instant::now(), &state.signers.validators);
         // A validator that is a quorum by itself may have no peers to compare with.
-        let is_quorum = self.view.validator.is_some_and(|key| signers.is_quorum(signers.weight_of(&key)));
-        let is_own = is_quorum && level.height() < Some(state.height);
+        let is_own = is_own_quorum(signers, self.view.validator) && level.height() < Some(state.height);
         Arrival { at, made_after: if is_own { Some(at) } else { level.none_ahead_at() } }
     }
 

@@ -134,7 +134,7 @@ impl<'a> Turns<'a> {
     fn annotated(&mut self, now: Time, mut sealed: Sealed<Note>) -> Sealed<Note> {
         let engine = &mut self.decider.engine;
         if engine.chain_state().hash != self.summary.state.hash {
-            engine.set_ready(crate::upgrade::ready(self.view, engine.chain_state()));
+            engine.set_ready(crate::status::upgrade::ready(self.view, engine.chain_state()));
         }
         if self.summary.update(now, engine, &self.level) {
             self.notes.push(Note::State(Box::new(self.summary.clone())));

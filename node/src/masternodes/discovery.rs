@@ -217,7 +217,7 @@ impl ValidatorDiscovery {
             self.refresh_at = now.plus_ms(REFRESH_MS);
             self.directory.renew_nodes();
             self.compare_dates();
-            crate::upgrade::refresh(&self.view, date().millis());
+            crate::status::upgrade::refresh(&self.view, date().millis());
             self.save().await;
         }
     }

@@ -1,10 +1,10 @@
 //! Gauges read from the view on each scrape.
 
 use super::families::{Families, Family};
-use crate::health::{Margin, Report};
 use crate::network::{Counters, PeerInfo};
-use crate::quorum::{Heard, name};
-use crate::standing::{Standings, Vote};
+use crate::status::health::{Margin, Report};
+use crate::status::quorum::{Heard, name};
+use crate::status::standing::{Standings, Vote};
 use crate::view::View;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;

@@ -12,10 +12,10 @@ mod process;
 pub(crate) mod replay;
 pub(crate) mod watched;
 
-use crate::health::Report;
-pub use crate::health::warnings;
 use crate::http_server;
 use crate::network::Counters;
+use crate::status::health::Report;
+pub use crate::status::health::warnings;
 use crate::view::View;
 use axum::Router;
 use axum::extract::{RawQuery, State};

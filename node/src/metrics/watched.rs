@@ -2,8 +2,8 @@
 
 use super::families::{Families, Family};
 use crate::config::WatchedValidator;
-use crate::quorum::online;
-use crate::standing::Standings;
+use crate::status::quorum::online;
+use crate::status::standing::Standings;
 use crate::view::View;
 use timecoin_protocol::engine::Participation;
 use timecoin_protocol::keys::PublicKey;

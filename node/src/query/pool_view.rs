@@ -1,7 +1,6 @@
 //! A wallet's view of the pool: the outputs it spends, and those it creates for one owner.
 
-use crate::pool_index::parties;
-use crate::view::{PoolEntry, View};
+use crate::view::{PoolEntry, View, parties};
 use std::borrow::Borrow;
 use std::collections::HashMap;
 use std::sync::Arc;

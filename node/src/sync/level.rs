@@ -1,6 +1,7 @@
 //! Tracks whether this node is in sync with its peers.
 
-use crate::quorum::is_own_quorum;
+use crate::status::quorum::is_own_quorum;
+use crate::status::sync_state::missing_source;
 use crate::view::View;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -52,7 +53,7 @@ impl Level {
         view.synced.store(is_synced, Ordering::Relaxed);
         let lacks_source = self.lacks_source(state.height, Instant::now());
         if !view.lacks_source.swap(lacks_source, Ordering::Relaxed)
-            && let Some(reason) = super::missing_source(view)
+            && let Some(reason) = missing_source(view)
         {
             tracing::warn!("this node is stuck: {reason}");
         }
@@ -127,7 +128,7 @@ impl Level {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::standing::tests::key;
+    use crate::status::standing::tests::key;
     use crate::store::Store;
     use libp2p::PeerId;
     use std::sync::Arc;

@@ -1,7 +1,6 @@
 //! Catching up with the network. `node/docs/SYNC.md` is the manual.
 //!
-//! [`SyncState`] is the one answer to "where does this node stand?" for health checks, RPC and
-//! progress lines. [`Level`] tracks the heights of peers, [`fetch`] downloads a snapshot, [`keep`]
+//! [`Level`] tracks the heights of peers, [`fetch`] downloads a snapshot, [`keep`]
 //! writes snapshots for other nodes, `mend` replaces damaged blocks, and `hold` stops at a block with
 //! unknown rules. New blocks are fetched by the engine (`protocol/src/engine/peers/catch_up.rs`), where simulations can run it.
 
@@ -13,97 +12,14 @@ pub(crate) mod mend;
 mod parts;
 mod requests;
 
+pub use crate::status::sync_state::SyncState;
 pub(crate) use level::Lag;
 pub use level::Level;
 pub use requests::SnapshotRequests;
 
-use crate::view::{Fetching, View};
-use std::fmt;
-use std::sync::Arc;
+use crate::view::View;
 use std::sync::atomic::Ordering;
 use timecoin_protocol::wire::RequestKind;
-
-/// Position of this node relative to the network.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum SyncState {
-    /// The node has the latest block.
-    Following,
-    /// The node is behind its peers, or has not heard from any yet (N-22).
-    FetchingBlocks,
-    /// The node downloads the ledger instead of executing all blocks (D-21).
-    FetchingSnapshot(Fetching),
-    /// The network follows rules that this program does not know; the text has the details (N-24).
-    Holding(Arc<String>),
-    /// The node cannot follow the network until its operator acts; the text has the reason and the remedy.
-    Stuck(Arc<String>),
-}
-
-impl SyncState {
-    /// Returns the current state.
-    #[must_use]
-    pub fn of(view: &View) -> Self {
-        if let Some(reason) = view.hold.load_full() {
-            Self::Holding(reason)
-        } else if view.disks.is_any_hung() {
-            // The driver is blocked, so `synced` is stale. Public pages show this text, so it has no path.
-            Self::Stuck(Arc::new("its disk hangs; `timed healthcheck` names it".to_owned()))
-        } else if view.synced.load(Ordering::Relaxed) {
-            Self::Following
-        } else if let Some(reason) = missing_source(view).or_else(|| lost_blocks(view)) {
-            Self::Stuck(Arc::new(reason))
-        } else {
-            view.fetching.load().as_deref().copied().map_or(Self::FetchingBlocks, Self::FetchingSnapshot)
-        }
-    }
-
-    /// Returns the name of the state in RPC answers.
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
-        match self {
-            Self::Following => "following",
-            Self::FetchingBlocks | Self::Stuck(_) => "fetching_blocks",
-            Self::FetchingSnapshot(_) => "fetching_snapshot",
-            Self::Holding(_) => "holding",
-        }
-    }
-}
-
-impl fmt::Display for SyncState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Following => f.write_str("level with the network"),
-            Self::FetchingBlocks => f.write_str("catching up with the network"),
-            Self::FetchingSnapshot(snapshot) => write!(f, "fetching a snapshot, {} % done", snapshot.percent()),
-            Self::Holding(reason) => write!(f, "holding: {reason}; install a newer program and keep all files"),
-            Self::Stuck(reason) => write!(f, "stuck: {reason}"),
-        }
-    }
-}
-
-/// Returns the reason and the remedies if this is an archive node whose peers lack its next block.
-/// Other nodes fetch a snapshot instead.
-pub(crate) fn missing_source(view: &View) -> Option<String> {
-    let is_stuck = view.is_archive.load(Ordering::Relaxed) && view.lacks_source.load(Ordering::Relaxed);
-    (is_stuck && !view.peers.load().is_empty()).then(|| {
-        format!(
-            "no peer has block {}, since they keep only later blocks; name an archive peer in network.bootstrap, or \
-             set node.archive = false to start from a snapshot",
-            view.state.load().height.next()
-        )
-    })
-}
-
-/// Returns the reason and the remedy if the vote history knows blocks that the peers do not claim (D-16).
-pub(crate) fn lost_blocks(view: &View) -> Option<String> {
-    let tip = view.awaited_tip.load(Ordering::Relaxed);
-    (view.peers_height.load(Ordering::Relaxed) < tip).then(|| {
-        format!(
-            "its data directory is empty or old, and no peer offers block {tip}, which its vote history knows; if this \
-             stays, stop the node and put the directory back (RECOVERY.md)"
-        )
-    })
-}
 
 /// Returns whether the engine's requests of a kind are skipped, because catching up brings the
 /// data.

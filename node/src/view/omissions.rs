@@ -3,8 +3,7 @@
 //! Only an epoch that the node mostly took part in counts, so the steps that a validator still
 //! loses after an absence raise no alarm.
 
-use super::{Counter, View};
-use crate::standing::real_weight;
+use super::{Counter, View, real_weight};
 use arc_swap::ArcSwapOption;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -81,7 +80,7 @@ impl View {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::standing::tests::{Chain, key};
+    use crate::status::standing::tests::{Chain, key};
     use timecoin_protocol::rules::RuleSet;
 
     /// Runs an epoch of ten blocks. Key 1 signs from block `signs_from` on, and its precommits are in

@@ -1,4 +1,5 @@
-//! The files of `rpc/`, `query/` and `timecoin-api` depend on each other without a circle.
+//! The files of RPC, of the operator's status, and of the wallet's payer and command line depend on each
+//! other without a circle.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -76,6 +77,13 @@ fn rpc_and_its_shared_types_have_no_circle() {
     assert_eq!(entangled(&read(&[("api/src", &[])])), [] as [Module; 0]);
     node.get_mut(&["rpc", "context"].map(String::from)[..]).unwrap().push_str("use super::{bounds, method::Args};");
     assert!(!entangled(&node).is_empty(), "a circle is noticed");
+}
+
+#[test]
+fn the_status_and_the_wallet_have_no_circle() {
+    assert_eq!(entangled(&read(&[("src/status", &["status"])])), [] as [Module; 0]);
+    let wallet = read(&[("client/src/payer", &["payer"]), ("client/src/cli", &["cli"])]);
+    assert_eq!(entangled(&wallet), [] as [Module; 0]);
 }
 
 #[test]

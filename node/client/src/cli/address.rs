@@ -1,9 +1,9 @@
 //! `time-cli address`.
 
-use super::NodeArgs;
+use super::node_args::NodeArgs;
 use super::output::Output;
-use super::search::counter;
 use super::source::WalletSource;
+use super::state::counter;
 use super::wallet_file::{WalletFile, exported, look_ahead};
 use crate::Error;
 use crate::balance::{ADDRESSES_MAX, GAP};

@@ -1,6 +1,6 @@
 //! `time-cli balance`.
 
-use super::NodeArgs;
+use super::node_args::NodeArgs;
 use super::output::Output;
 use super::source::WalletSource;
 use crate::Error;

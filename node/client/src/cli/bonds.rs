@@ -1,94 +1,32 @@
 //! `time-cli bond` and `time-cli unbond`: joining and leaving the validator set.
 
+mod listed;
 mod network_key;
 mod rewards;
 mod weight;
 
 pub(super) use network_key::read_validator_key;
 
-use super::NodeArgs;
-use super::offline::DraftFile;
+use super::draft_file::DraftFile;
+use super::node_args::NodeArgs;
 use super::paying::{FeeArgs, Printer, amount};
 use super::source::WalletSource;
-use crate::account::{LockShape, chain_info, fee_rate, limits, unspent};
+use crate::account::{chain_info, fee_rate, limits};
 use crate::cli::output::Output;
 use crate::exit::Exit;
 use crate::wallet::{BuildError, check_fee, fee_limit, format_time, read_address, read_key, unsigned, withdrawal};
 use crate::{Chain, Error, Observer, Order, Wallet};
 use clap::Args;
+use listed::{Listed, bonds_of};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
-use timecoin_api::{ListedMasternode, NetworkInfo};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::transaction::{Input, Lock, TransactionBody};
-use timecoin_protocol::validator::Weight;
 use weight::{Remaining, Terms};
-
-/// The facts about a validator that decide what a bond does.
-struct Listed {
-    key: PublicKey,
-    /// The receiver of the rewards. It follows a change of the bonds within two epochs.
-    payout: String,
-    status: Option<String>,
-    /// Weight in the next epoch.
-    next_weight: Weight,
-    /// Projected weight in the epoch after the next.
-    bonded: Amount,
-    /// Sum of all bonds. Nodes without rule set 3 lack this field and `vote`.
-    bond: Option<Amount>,
-    vote: Option<String>,
-    /// The part of the bonds whose withdrawal waits for a block.
-    withdrawing: Amount,
-    /// Whether its node seems to be off.
-    is_absent: bool,
-}
-
-impl Listed {
-    async fn all(chain: &Chain) -> Result<Vec<Self>, Error> {
-        let list: Vec<ListedMasternode> = chain.client().ask("masternodelist", json!([])).await?;
-        // Only a validator connects to all others. The public endpoint names no peer ids.
-        let own = chain.client().ask::<NetworkInfo>("getnetworkinfo", json!([])).await.ok().map(|info| info.peer_id);
-        let sees_all = own.is_some()
-            && list.iter().map(|it| &it.masternode).any(|entry| entry.index.is_some() && entry.peer_id == own);
-        let listed = |ListedMasternode { masternode: entry, silent, withdrawing, .. }| Self {
-            withdrawing: Amount(withdrawing.unwrap_or_default().0),
-            is_absent: silent == Some(true)
-                || match (&entry.participation, entry.connected) {
-                    (Some(seen), true) => {
-                        seen.blocks > 0 && seen.signed == 0 && entry.vote.as_deref() == Some("fading")
-                    }
-                    (None, true) => false,
-                    (seen, false) => sees_all || seen.as_ref().is_none_or(|seen| seen.signed < seen.blocks / 2),
-                },
-            key: entry.validator.key,
-            payout: entry.validator.payout,
-            status: entry.status,
-            next_weight: entry.next_weight,
-            bonded: Amount(entry.bonded.0),
-            bond: entry.bond.map(|bond| Amount(bond.0)),
-            vote: entry.vote,
-        };
-        Ok(list.into_iter().map(listed).collect())
-    }
-
-    /// Returns the sum of all bonds, which is the projected weight before rule set 3.
-    fn bond(&self) -> Amount {
-        self.bond.unwrap_or(self.bonded)
-    }
-
-    fn is_removed(&self) -> bool {
-        self.status.as_deref() == Some("removed")
-    }
-
-    /// Returns whether the key is expected to have weight in the epoch after the next.
-    fn will_vote(&self) -> bool {
-        self.bonded > Amount::ZERO && !self.is_removed()
-    }
-}
 
 /// Arguments of `bond`.
 #[derive(Clone, Debug, Args)]
@@ -276,15 +214,4 @@ fn select(holdings: Vec<Holding>, only: Option<PublicKey>) -> Result<Vec<Holding
         false => format!(" for this key; --validator takes one of {}", Vec::from_iter(others).join(", ")),
     };
     Err(Error::input(format!("the wallet has no bond to withdraw{advice}")))
-}
-
-/// Returns the bonds of an owner, by validator.
-async fn bonds_of(chain: &Chain, owner: &Owner) -> Result<BTreeMap<PublicKey, Vec<Input>>, Error> {
-    let mut bonds: BTreeMap<PublicKey, Vec<Input>> = BTreeMap::new();
-    for output in unspent(chain.client(), owner, chain.network().kind).await? {
-        if let LockShape::Bond { validator } = output.lock {
-            bonds.entry(validator).or_default().push(output.input());
-        }
-    }
-    Ok(bonds)
 }

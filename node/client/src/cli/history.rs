@@ -1,6 +1,6 @@
 //! `time-cli history`.
 
-use super::NodeArgs;
+use super::node_args::NodeArgs;
 use super::output::{Output, print, table};
 use super::search::Found;
 use super::source::WalletSource;

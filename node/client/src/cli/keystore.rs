@@ -1,8 +1,8 @@
 //! `time-cli wallet`: the wallet's file.
 
-use super::NodeArgs;
-use super::search::counter;
+use super::node_args::NodeArgs;
 use super::source::WalletSource;
+use super::state::counter;
 use super::unfinished::move_wallet;
 use super::wallet_file::{WalletFile, exported, look_ahead, note_export};
 use crate::Error;

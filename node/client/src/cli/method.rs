@@ -1,6 +1,6 @@
 //! `time-cli rpc METHOD …` and `time-cli METHOD …`.
 
-use super::NodeArgs;
+use super::node_args::NodeArgs;
 use crate::Error;
 use crate::cli::output::Output;
 use crate::exit::Exit;

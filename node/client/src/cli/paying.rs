@@ -1,9 +1,9 @@
 //! The options and the output of all commands that pay.
 
-use super::offline::DraftFile;
+use super::draft_file::DraftFile;
 use super::output::{GOOD, Output, styled};
 use super::terminal::{confirm, is_interactive};
-use crate::payer::is_cancellation;
+use crate::send::is_cancellation;
 use crate::text::clean_text;
 use crate::wallet::{AmountError, BuildError, SelectionError, format_time, parse_amount};
 use crate::{Earlier, Error, Observer, Order, Paid, Wallet};

@@ -1,7 +1,7 @@
 //! `time-cli receipt` and `time-cli verify`.
 
-use super::NodeArgs;
 use super::definition::Definition;
+use super::node_args::NodeArgs;
 use super::program::{program, quoted};
 use super::source::WalletSource;
 use crate::Error;

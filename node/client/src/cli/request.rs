@@ -1,6 +1,6 @@
 //! `time-cli request`, `pay` and `status`.
 
-use super::NodeArgs;
+use super::node_args::NodeArgs;
 use super::output::{Output, checked};
 use super::paying::{FeeArgs, Printer, amount, free_text};
 use super::receipt::qr_code;

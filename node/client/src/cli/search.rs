@@ -1,9 +1,9 @@
 //! Finds a wallet's addresses, if possible without its passphrase.
 
-use super::NodeArgs;
+use super::node_args::NodeArgs;
 use super::output::Output;
 use super::source::{Connected, Keys, WalletSource};
-use super::state::State;
+use super::state::{State, counter};
 use super::wallet_file::{AHEAD_FILE, WalletFile, look_ahead, owners_of};
 use crate::balance::{ADDRESSES_MAX, Counter, GAP, Survey};
 use crate::history::date;
@@ -32,11 +32,6 @@ impl Found {
             output.warn(&format!("this node's last block is of {time}: it may not know later payments"));
         }
     }
-}
-
-/// Returns the counter in a state directory.
-pub fn counter(state: Option<&State>, home: Owner) -> Counter {
-    Counter::new(state.map(|state| state.path.as_path()), home)
 }
 
 impl WalletSource {

@@ -1,7 +1,7 @@
 //! `time-cli send`, `send-many` and `refund`.
 
-use super::NodeArgs;
-use super::offline::read_draft;
+use super::draft_file::read_draft;
+use super::node_args::NodeArgs;
 use super::output::{Output, table};
 use super::paying::{FeeArgs, Printer, amount, free_text};
 use super::source::WalletSource;

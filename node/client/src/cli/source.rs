@@ -1,9 +1,8 @@
 //! Sources of wallet keys: a keystore, a watch-only wallet or, for development, a phrase or a key.
 
-use super::NodeArgs;
+use super::node_args::NodeArgs;
 use super::output::Output;
-use super::search::counter;
-use super::state::{State, home, make_writable};
+use super::state::{State, counter, home, make_writable};
 use super::terminal::{read_phrase, unlock};
 use super::wallet_file::WalletFile;
 use crate::journal::Journal;

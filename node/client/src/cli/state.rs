@@ -1,9 +1,11 @@
 //! Finds a wallet's state directory, and the other ones that it may have used.
 
 use crate::Error;
+use crate::balance::Counter;
 use crate::chain::TRUST_FILE;
 use crate::platform::{create_private_directory, open_lock_file, temporary_directory};
 use std::path::{Path, PathBuf};
+use timecoin_protocol::address::Owner;
 
 /// The places of a wallet's state.
 #[derive(Clone, Debug)]
@@ -71,4 +73,9 @@ impl State {
         let mut files = std::iter::once(&self.path).chain(inner).map(|place| place.join(TRUST_FILE));
         files.find(|file| file.exists()).unwrap_or_else(|| self.path.join(TRUST_FILE))
     }
+}
+
+/// Returns the counter in a state directory.
+pub fn counter(state: Option<&State>, home: Owner) -> Counter {
+    Counter::new(state.map(|state| state.path.as_path()), home)
 }

@@ -1,7 +1,7 @@
 //! `time-cli unfinished`, `cancel` and `wallet move`.
 
-use super::NodeArgs;
-use super::offline::DraftFile;
+use super::draft_file::DraftFile;
+use super::node_args::NodeArgs;
 use super::output::{GOOD, Output, styled, table};
 use super::paying::id;
 use super::source::WalletSource;

@@ -1,16 +1,17 @@
 //! `time-cli watch`.
 
+use super::node_args::NodeArgs;
 use super::output::Output;
-use super::search::{LiveAddresses, counter};
+use super::search::LiveAddresses;
 use super::source::{Connected, Keys, WalletSource};
+use super::state::counter;
 use super::wallet_file::owners_of;
-use super::{NodeArgs, TimeCli};
 use crate::Error;
 use crate::exit::Exit;
 use crate::text::clean_text;
 use crate::wallet::read_address;
 use crate::watch::{Incoming, Receiver, Watcher};
-use clap::{Args, CommandFactory};
+use clap::Args;
 use serde_json::json;
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
@@ -52,18 +53,19 @@ fn option_name(word: &OsStr) -> Option<&str> {
     word.to_str()?.strip_prefix("--")?.split('=').next()
 }
 
-fn is_own_option(word: &OsStr) -> bool {
-    let command = WatchArgs::augment_args(TimeCli::command());
+fn is_own_option(word: &OsStr, root: clap::Command) -> bool {
+    let command = WatchArgs::augment_args(root);
     option_name(word).is_some_and(|name| command.get_arguments().any(|own| own.get_long() == Some(name)))
 }
 
-/// Moves `--exec PROGRAM…` to the end of a command line if it would swallow `--progress`.
-pub fn exec_last(words: &mut [OsString]) {
+/// Moves `--exec PROGRAM…` to the end of a command line if it would swallow `--progress`. `root` has the
+/// global options.
+pub fn exec_last(words: &mut [OsString], root: fn() -> clap::Command) {
     let position = |name| words.iter().position(|word| option_name(word) == Some(name));
     if let (Some(exec), Some(progress)) = (position("exec"), position("progress"))
         && exec < progress
         && let Some(rest) = words.get_mut(exec..)
-        && let Some(length) = rest.iter().skip(1).position(|word| is_own_option(word))
+        && let Some(length) = rest.iter().skip(1).position(|word| is_own_option(word, root()))
     {
         rest.rotate_left(length + 1);
     }

@@ -1,7 +1,7 @@
 //! Records a payment by a copy of the wallet as that of an id.
 
-use super::Wallet;
-use super::prepare::unfinished;
+use super::step::unfinished;
+use super::wallet::Wallet;
 use crate::balance::GAP;
 use crate::journal::Author;
 use crate::order::keys_paid_by;

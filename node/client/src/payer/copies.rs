@@ -3,9 +3,8 @@
 //! A restored backup or a second machine does not know the ids that were paid elsewhere, and the chain
 //! has no ids. So an order with an id stops at any such payment with equal contents.
 
-use super::Wallet;
-use super::prepare::Step;
-use super::run::{Observer, Run};
+use super::step::{Observer, Run, Step};
+use super::wallet::Wallet;
 use crate::Error;
 use crate::balance::GAP;
 use crate::history::{Entry, Extent, Listing, Query};
@@ -31,9 +30,6 @@ struct Progress {
     /// The proven payments of copies, by the keys of the orders that they fit.
     payments: BTreeMap<String, BTreeSet<Txid>>,
 }
-
-/// A result, and the reason why it may be incomplete.
-pub(super) type Doubted<T> = (T, Option<Error>);
 
 /// The payments of copies that fit an order.
 #[derive(Default)]
@@ -88,22 +84,6 @@ impl Run<'_> {
 }
 
 impl Wallet {
-    /// Asks the nodes for an answer without doubt, and then settles for one with it. `ask` is told
-    /// whether to fail at a doubt.
-    pub(super) async fn at_best_node<T, F>(&self, mut ask: impl FnMut(bool) -> F) -> Result<T, Error>
-    where
-        F: Future<Output = Result<T, Error>>,
-    {
-        let client = self.chain.client();
-        if client.node_count() > 1 {
-            match client.at_any_node(|| ask(true)).await {
-                Err(error) if error.is_of_one_node() => {}
-                answer => return answer,
-            }
-        }
-        client.at_any_node(|| ask(false)).await
-    }
-
     /// Searches the wallet's new transactions for a copy's payment that fits the order.
     pub(super) async fn find_copied(
         &self,

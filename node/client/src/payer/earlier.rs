@@ -3,12 +3,10 @@
 //! The journal knows this state directory's payments for good. The chain shows those of copies of
 //! the wallet and of other payers, by their memo.
 
-use super::Wallet;
-use super::copies::Doubted;
-use super::prepare::{Step, unfinished};
-use super::run::Run;
+use super::step::{Earlier, Run, Step, unfinished};
+use super::wallet::Wallet;
 use crate::balance::GAP;
-use crate::history::{Entry, Extent, Query, Sighting, Sightings, income, payers};
+use crate::history::{Entry, Extent, Query, Sighting, Sightings, income};
 use crate::invoice::EARLIER_MS;
 use crate::journal::{Open, Record};
 use crate::mend::{Mend, is_removed};
@@ -25,37 +23,30 @@ const SEARCHED_MAX: usize = 20_000;
 /// Number of the payee's latest incoming transactions that are checked for a warning.
 const INCOMING_MAX: usize = 200;
 
-/// Earlier payments of a request or refund.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Earlier {
-    /// One of the payments.
-    pub txid: Txid,
-    /// Their sum.
-    pub paid: Amount,
-    /// The amount of the request, or of the refunded payment.
-    pub due: Amount,
-    /// The amount that the order adds. `None` if it is about to be refused.
-    pub paying: Option<Amount>,
-}
-
-impl Earlier {
-    /// Returns the amount that is still due.
-    #[must_use]
-    pub fn rest(&self) -> Amount {
-        self.due.checked_sub(self.paid).unwrap_or_default()
-    }
-}
-
 fn sum(amounts: impl Iterator<Item = Amount>) -> Amount {
     Amount(amounts.fold(0, |sum, amount| sum.saturating_add(amount.units())))
 }
 
+/// A result, and the reason why it may be incomplete.
+pub(super) type Doubted<T> = (T, Option<Error>);
+
 type Decision = Result<ControlFlow<Step, Amount>, Error>;
 
 impl Wallet {
-    pub(super) fn is_own(&self, body: &TransactionBody) -> bool {
-        payers(body).iter().any(|payer| self.keys.has(payer))
+    /// Asks the nodes for an answer without doubt, and then settles for one with it. `ask` is told
+    /// whether to fail at a doubt.
+    pub(super) async fn at_best_node<T, F>(&self, mut ask: impl FnMut(bool) -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let client = self.chain.client();
+        if client.node_count() > 1 {
+            match client.at_any_node(|| ask(true)).await {
+                Err(error) if error.is_of_one_node() => {}
+                answer => return answer,
+            }
+        }
+        client.at_any_node(|| ask(false)).await
     }
 
     /// Returns the chain's payments to the order's payee with its memo.

@@ -1,8 +1,7 @@
 //! Chooses the coins of a payment, and builds its transaction.
 
-use super::Wallet;
-use super::prepare::{Step, unfinished};
-use super::run::Run;
+use super::step::{Run, Step, unfinished};
+use super::wallet::Wallet;
 use crate::account::{Unspent, limits, unspent};
 use crate::history::payers;
 use crate::journal::{Known, Open, Record, Stage};

@@ -1,9 +1,17 @@
 //! A wallet that pays each order exactly once.
 //!
-//! A payment passes through the [stages](crate::Stage) of one record in the journal. [`prepare`]
-//! decides under the journal's lock what to do next, with [`earlier`] for requests and refunds,
-//! [`copies`] for ids, and [`funding`] for the coins.
-//! [`run`] sends and reports. [`unfinished`] lists, cancels and submits.
+//! A payment passes through the [stages](crate::Stage) of one record in the journal. Each file uses only
+//! those above it:
+//!
+//! | file | job |
+//! |---|---|
+//! | `keys`, `wallet` | keys, addresses and money |
+//! | `step` | the state of one call, and its next steps |
+//! | `earlier`, `copies`, `adoption` | earlier payments of requests and refunds, and of ids by copies of the wallet |
+//! | `funding` | coins and the transaction |
+//! | `prepare` | the next step, under the journal's lock |
+//! | `run` | sending and reporting |
+//! | `unfinished` | listing, cancelling and submitting |
 
 #[cfg(not(target_family = "wasm"))]
 mod adoption;
@@ -13,239 +21,13 @@ mod funding;
 mod keys;
 mod prepare;
 mod run;
+mod step;
 mod unfinished;
+mod wallet;
 
-pub use earlier::Earlier;
 pub use keys::Signer;
-pub use run::Observer;
 #[cfg(test)]
-pub(crate) use run::SALTS;
+pub(crate) use step::SALTS;
+pub use step::{Earlier, Observer};
 pub use unfinished::Unfinished;
-#[cfg(not(target_family = "wasm"))]
-pub(crate) use unfinished::is_cancellation;
-
-use crate::balance::{ADDRESSES_MAX, Counter, Survey};
-use crate::history::{paid_to, payers};
-use crate::journal::Journal;
-use crate::wallet::{Coin, Phrase, format_time};
-use crate::{Address, Balance, Chain, Error, Order};
-use keys::Keyring;
-use std::path::Path;
-use std::sync::Arc;
-use timecoin_protocol::address::Owner;
-use timecoin_protocol::amount::Amount;
-use timecoin_protocol::hash::Txid;
-use timecoin_protocol::keys::{PublicKey, SecretKey};
-
-/// Keys and their money on one network. Many tasks and processes may pay from it at once.
-#[derive(Debug)]
-pub struct Wallet {
-    chain: Chain,
-    keys: Keyring,
-    counter: Counter,
-    pub(crate) journal: Journal,
-    /// The value of `--keystore`, for the hints about drafts.
-    pub(crate) keystore: Option<String>,
-    #[cfg(not(target_family = "wasm"))]
-    _temporary: Option<crate::system::Temporary>,
-}
-
-impl Wallet {
-    /// Returns a wallet with exactly these keys.
-    ///
-    /// All processes that use the keys should name the same `state` directory. Without one, ids,
-    /// reservations and unfinished payments are forgotten when the wallet is dropped.
-    ///
-    /// # Errors
-    /// There is no key, or a temporary directory cannot be created.
-    pub fn new(chain: Chain, keys: Vec<SecretKey>, state: Option<&Path>) -> Result<Self, Error> {
-        Self::with_keyring(chain, Keyring::of_secrets(keys), state)
-    }
-
-    /// Returns a wallet without secrets. Its first `in_use` keys have been handed out as addresses.
-    /// It shows money and makes [drafts](Self::draft), and pays only [with a signer](Self::with_signer).
-    ///
-    /// # Errors
-    /// As [`new`](Self::new).
-    pub fn watch_only(chain: Chain, keys: Vec<PublicKey>, in_use: usize, state: Option<&Path>) -> Result<Self, Error> {
-        Self::with_keyring(chain, Keyring::of_public(keys, in_use), state)
-    }
-
-    /// Returns the wallet of a recovery phrase. It searches for the addresses that are in use.
-    ///
-    /// # Errors
-    /// As [`new`](Self::new).
-    pub fn from_phrase(chain: Chain, phrase: Phrase, state: Option<&Path>) -> Result<Self, Error> {
-        let first = phrase.keys(chain.network().kind, crate::wallet::ACCOUNT, 0..1);
-        Ok(Self::new(chain, first, state)?.with_phrase(phrase))
-    }
-
-    /// Returns a wallet that knows no keys. It can list, forget and submit payments.
-    #[cfg(not(target_family = "wasm"))]
-    pub(crate) fn locked(chain: Chain, owners: Vec<Owner>, in_use: usize, state: Option<&Path>) -> Result<Self, Error> {
-        Self::with_keyring(chain, Keyring::of_owners(owners, in_use), state)
-    }
-
-    /// Returns the key of an address in use.
-    #[cfg(not(target_family = "wasm"))]
-    pub(crate) fn public_key(&self, owner: &Owner) -> Option<PublicKey> {
-        self.keys.public(owner)
-    }
-
-    fn with_keyring(chain: Chain, keys: Keyring, state: Option<&Path>) -> Result<Self, Error> {
-        let home = keys.owners(1).pop().ok_or_else(|| Error::input("the wallet has no keys"))?;
-        #[cfg(not(target_family = "wasm"))]
-        let temporary = state.is_none().then(crate::system::temporary).transpose()?;
-        #[cfg(not(target_family = "wasm"))]
-        let state = state.or(temporary.as_ref().map(|temporary| temporary.path()));
-        let state = state.ok_or_else(|| Error::input("the wallet needs a state directory"))?;
-        Ok(Self {
-            counter: Counter::new(Some(state), home),
-            journal: Journal::new(chain.client().clone(), state.to_owned(), chain.network().genesis_hash, home),
-            chain,
-            keys,
-            keystore: None,
-            #[cfg(not(target_family = "wasm"))]
-            _temporary: temporary,
-        })
-    }
-
-    /// Adds the source of further keys.
-    pub(crate) fn with_phrase(mut self, phrase: Phrase) -> Self {
-        self.keys.phrase = Some((phrase, self.chain.network().kind));
-        self
-    }
-
-    /// Lets `signer` sign for the keys whose secrets the wallet lacks.
-    #[must_use]
-    pub fn with_signer(mut self, signer: Arc<dyn Signer>) -> Self {
-        self.keys.signer = Some(signer);
-        self
-    }
-
-    /// Returns the network.
-    pub const fn chain(&self) -> &Chain {
-        &self.chain
-    }
-
-    /// Returns the owner of the oldest address.
-    pub fn home(&self) -> Owner {
-        self.keys.owners(1).pop().unwrap_or(Owner([0; 20]))
-    }
-
-    /// Returns the addresses that are known to be in use, without asking a node.
-    async fn known_owners(&self) -> Result<Vec<Owner>, Error> {
-        let noted = self.counter.read(self.chain.host()).await?;
-        Ok(self.keys.owners(self.keys.listed.max(noted.unwrap_or_default())))
-    }
-
-    /// Returns the addresses in use, with those of copies of the wallet, and their money.
-    async fn search(&self) -> Result<(Vec<Owner>, Survey), Error> {
-        let is_new = self.counter.read(self.chain.host()).await?.is_none();
-        self.search_at_least(if is_new { ADDRESSES_MAX } else { 0 }).await
-    }
-
-    async fn search_at_least(&self, extent: usize) -> Result<(Vec<Owner>, Survey), Error> {
-        let no_counter = Counter::new(None, self.home());
-        let counter = if self.keys.can_grow() { &self.counter } else { &no_counter };
-        self.chain.search(counter, self.keys.listed, extent, |count| self.keys.owners(count)).await
-    }
-
-    /// Returns the owners of the addresses in use.
-    pub(crate) async fn owners(&self) -> Result<Vec<Owner>, Error> {
-        if self.keys.can_grow() { Ok(self.search().await?.0) } else { self.known_owners().await }
-    }
-
-    /// Returns the addresses in use, oldest first. The first search covers all 10,000 addresses of
-    /// a phrase, and later ones 100 beyond the last that is used.
-    ///
-    /// # Errors
-    /// The node does not answer.
-    pub async fn addresses(&self) -> Result<Vec<Address>, Error> {
-        let kind = self.chain.network().kind;
-        Ok(self.owners().await?.into_iter().map(|owner| Address::new(owner, kind)).collect())
-    }
-
-    /// Returns the secret keys of the [`addresses`](Self::addresses). A watch-only wallet has none.
-    ///
-    /// # Errors
-    /// The node does not answer.
-    pub async fn keys(&self) -> Result<Vec<SecretKey>, Error> {
-        Ok(self.keys.secrets(self.owners().await?.len()))
-    }
-
-    /// Returns an address that no process with this state directory has handed out or found in use.
-    ///
-    /// # Errors
-    /// The node does not answer, or the wallet has no further key.
-    pub async fn new_address(&self) -> Result<Address, Error> {
-        let (owners, survey) = self.search().await?;
-        if self.counter.read(self.chain.host()).await?.is_none() {
-            // The wallet may be a restored one.
-            self.chain.ensure_recent(&survey.view)?;
-        }
-        let used = owners.len();
-        let count = self.counter.raise(self.chain.host(), |noted| noted.max(used) + 1).await?;
-        let owner = self.keys.owners(count).get(count - 1).copied();
-        let owner = owner.ok_or_else(|| Error::input("the wallet has no further address"))?;
-        Ok(Address::new(owner, self.chain.network().kind))
-    }
-
-    /// Returns the wallet's money, according to a node.
-    ///
-    /// # Errors
-    /// As [`Chain::balance`].
-    pub async fn balance(&self) -> Result<Balance, Error> {
-        self.chain.stated_balance(&self.search().await?.1)
-    }
-
-    /// Returns all coins that the wallet can spend, according to a node.
-    ///
-    /// # Errors
-    /// As [`Chain::balance`].
-    pub async fn coins(&self) -> Result<Vec<Coin>, Error> {
-        self.chain.coins(&self.owners().await?).await
-    }
-
-    /// Returns the order that pays a received payment, or a part of it, back to its payer.
-    ///
-    /// A second refund needs [`rest`](Order::rest) or an [`id`](Order::id), and then stays within
-    /// the payment. Only [`again`](Order::again) goes beyond it.
-    ///
-    /// # Errors
-    /// The payment is not proven to be final, or did not pay this wallet that much.
-    pub async fn refund(&self, txid: Txid, part: Option<Amount>) -> Result<Order, Error> {
-        let prove = || async { self.chain.prove(txid).await.map_err(|error| self.chain.naming_blocks(error)) };
-        let (body, proven) = self.chain.client().at_any_node(prove).await?;
-        let (own, payers) = (self.owners().await?, payers(&body));
-        let received = paid_to(&body, &own);
-        let amount = part.unwrap_or(received);
-        let problem = match payers.first() {
-            None => "it is a reward and has no payer".to_owned(),
-            _ if payers.iter().any(|payer| own.contains(payer)) => "this wallet made it".to_owned(),
-            _ if received == Amount::ZERO => "it paid nothing to this wallet".to_owned(),
-            _ if amount > received => format!("it paid only {} TIME", format_time(received)),
-            Some(payer) => return Ok(Order::refund(txid, *payer, amount, received, proven.time_ms)),
-        };
-        Err(Error::input(format!("cannot refund {txid}: {problem}")))
-    }
-
-    /// Returns the transaction that last paid an equal request, refund or [list](Order::many).
-    ///
-    /// # Errors
-    /// The state directory cannot be used.
-    pub async fn last_payment(&self, order: &Order) -> Result<Option<Txid>, Error> {
-        let Some(topic) = order.topic() else { return Ok(None) };
-        self.journal.lock().await?.payment_of(&topic).await
-    }
-
-    /// Makes the wallet's payments on other networks count on this one, after a relaunch. Their ids
-    /// and requests stay paid, and unfinished ones are refused until they are
-    /// [forgotten](Self::forget).
-    ///
-    /// # Errors
-    /// The state directory cannot be written.
-    pub async fn take_over(&self) -> Result<(), Error> {
-        self.journal.take_over().await
-    }
-}
+pub use wallet::Wallet;

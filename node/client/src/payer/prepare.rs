@@ -1,15 +1,12 @@
 //! Decides, under the journal's lock, whether an order is new, a retry, or paid.
 
-use super::Wallet;
-use super::earlier::Earlier;
-use super::run::Run;
+use super::step::{Run, Step, unfinished};
+use super::wallet::Wallet;
 use crate::journal::{Open, Record, Stage};
 use crate::mend::{Mend, is_removed};
 use crate::order::Kind;
-use crate::wallet::SelectionError;
 use crate::{Error, Order, Paid};
 use std::ops::ControlFlow::{self, Break, Continue};
-use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 
@@ -18,40 +15,6 @@ use timecoin_protocol::transaction::Transaction;
 const RETRY_AGE_MS_MAX: u64 = 3_600_000;
 /// Number of payments that were only sent whose receipts a later payment asks for.
 const TIDIED_MAX: usize = 8;
-
-/// The next thing to do for an order.
-#[cfg_attr(not(target_family = "wasm"), expect(clippy::large_enum_variant, reason = "only one exists at a time"))]
-pub(super) enum Step {
-    /// The order's id has been paid and reported.
-    Paid(Paid),
-    /// An attempt of this record is final.
-    Proved(Record, Paid),
-    /// Send the record's latest attempt.
-    Send {
-        record: Record,
-        /// Whether an earlier call signed this attempt, and may have shown its txid.
-        is_repeated: bool,
-        /// Whether the attempt might defeat other records.
-        has_others: bool,
-    },
-    /// Look for earlier payments on the chain.
-    Look,
-    /// Search for further addresses.
-    Search,
-    /// Tell the observer of earlier payments.
-    Tell(Earlier),
-    /// Merge coins, until this amount fits a transaction.
-    Scattered(Amount, SelectionError),
-    /// Prepare once more, with what this try has learned.
-    Again,
-    /// Other payments have to finish first. The error applies if they take too long.
-    Wait(Error),
-}
-
-/// Returns the error for an order that depends on an unfinished record.
-pub(super) fn unfinished(record: &Record, why: impl Into<String>) -> Error {
-    Error::Unfinished { txid: record.latest().map_or(Txid([0; 32]), Transaction::txid), why: why.into() }
-}
 
 /// Returns whether an order has to wait for a record on which another process is working.
 fn must_follow(order: &Order, key: &str, record: &Record) -> bool {

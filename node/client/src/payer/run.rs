@@ -1,21 +1,16 @@
 //! Takes an order through its stages: prepare, sign, send, prove, report.
 
-use super::Wallet;
-use super::earlier::Earlier;
-use super::prepare::Step;
-use super::unfinished::is_cancellation;
-use crate::balance::ADDRESSES_MAX;
-use crate::history::Sighting;
+use super::step::{Observer, Run, Step};
+use super::wallet::Wallet;
 use crate::host::Stopwatch;
 use crate::journal::{Record, Stage};
 use crate::mend::{Mend, is_removed};
 use crate::order::Kind;
-use crate::send::{Settled, defeats, rejected};
+use crate::send::{Settled, defeats, is_cancellation, rejected};
 use crate::wallet::{BuildError, Draft, Remarks, SelectionError, fee_limit};
 use crate::{Error, Order, Paid};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::transaction::{OutPoint, Transaction, TransactionBody};
@@ -24,33 +19,6 @@ use timecoin_protocol::transaction::{OutPoint, Transaction, TransactionBody};
 const COINS_INTERVAL: Duration = Duration::from_millis(20);
 /// Longest wait for other payments, for orders that do not wait for their own finality.
 const COINS_WAIT: Duration = Duration::from_secs(10);
-/// Number of values that the salt of a fee can have. Two copies of a wallet that pay equal orders at
-/// once choose the same coins, and would otherwise both take one transaction for their own.
-pub(crate) const SALTS: u64 = 8_192;
-
-/// A witness of a payment's progress. `()` ignores it.
-pub trait Observer {
-    /// Learns of earlier payments of a request or refund. Returns whether to go on.
-    fn earlier(&mut self, _earlier: &Earlier) -> bool {
-        true
-    }
-
-    /// Learns that a transaction has merged coins, so that `gathered` of the `needed` money fits
-    /// the payment.
-    fn merged(&mut self, _merge: &Paid, _gathered: Amount, _needed: Amount) {}
-
-    /// Learns that a copy of the wallet may have paid this order. The payment goes on.
-    fn warning(&mut self, _text: &str) {}
-
-    /// Sees each attempt before it leaves.
-    fn sending(&mut self, _transaction: &Transaction) {}
-
-    /// Shows or stores the result. If the process ends before this has returned, an equal order
-    /// gets the same result, and pays nothing.
-    fn paid(&mut self, _paid: &Paid) {}
-}
-
-impl Observer for () {}
 
 struct Sending<F>(F);
 
@@ -58,30 +26,6 @@ impl<F: FnMut(&Transaction)> Observer for Sending<F> {
     fn sending(&mut self, transaction: &Transaction) {
         self.0(transaction);
     }
-}
-
-/// What one call has learned about its order.
-pub(super) struct Run<'a> {
-    pub(super) order: &'a Order,
-    /// Whether the payment is signed and sent elsewhere.
-    pub(super) is_draft: bool,
-    pub(super) owners: Vec<Owner>,
-    /// Whether the addresses of copies of the wallet were searched for.
-    pub(super) is_searched: bool,
-    /// Coins that cannot be used, whatever a node says.
-    pub(super) unusable: BTreeSet<OutPoint>,
-    /// Coins that merges have made for this order.
-    pub(super) merged: BTreeSet<OutPoint>,
-    /// The fees of those merges.
-    pub(super) fees: Amount,
-    /// The chain's payments of this request or refund, once they were looked up.
-    pub(super) sightings: Option<Vec<Sighting>>,
-    /// The sum of earlier payments that the observer has seen.
-    pub(super) approved: Amount,
-    /// Warnings that the observer has not seen yet.
-    pub(super) warnings: Vec<String>,
-    /// Units that are added to the fee.
-    pub(super) salt: u64,
 }
 
 /// The end of a run.
@@ -157,32 +101,6 @@ impl Wallet {
         let name = Some(self.chain.genesis().name.clone());
         let remarks = Remarks { name, keystore: self.keystore.clone(), deadline_ms: None };
         Draft::new(self.chain.network().kind, self.chain.network().genesis_hash, transactions, remarks)
-    }
-
-    pub(super) async fn start<'a>(&self, order: &'a Order) -> Result<Run<'a>, Error> {
-        order.check()?;
-        self.chain.ensure_current()?;
-        // The search costs a round trip, so most payments try without it first.
-        let may_be_restored =
-            order.id.is_some() && self.keys.can_grow() && self.counter.read(self.chain.host()).await?.is_none();
-        let is_searched = order.kind == Kind::Everything || may_be_restored;
-        let owners = match is_searched && self.keys.can_grow() {
-            true => self.search_at_least(ADDRESSES_MAX).await?.0,
-            false => self.known_owners().await?,
-        };
-        Ok(Run {
-            order,
-            is_draft: false,
-            owners,
-            is_searched,
-            unusable: BTreeSet::new(),
-            merged: BTreeSet::new(),
-            fees: Amount::ZERO,
-            sightings: None,
-            approved: Amount::ZERO,
-            warnings: Vec::new(),
-            salt: if order.id.is_some() && !is_removed(Mend::Salt) { self.chain.host().random() % SALTS } else { 0 },
-        })
     }
 
     async fn pay_after_merging(&self, order: &Order, observer: &mut impl Observer) -> Result<Paid, Error> {

@@ -1,11 +1,11 @@
 //! Payments that are not finished: listing, cancelling, forgetting, and submitting signed drafts.
 
-use super::Wallet;
-use super::run::Observer;
+use super::step::Observer;
+use super::wallet::Wallet;
 use crate::history::payers;
 use crate::journal::{Record, Stage};
 use crate::mend::{Mend, is_removed};
-use crate::send::{Settled, defeats, rejected};
+use crate::send::{CANCEL_MEMO, Settled, defeats, rejected};
 use crate::wallet::{BuildError, Draft, check_fee, fee_limit, unsigned};
 use crate::{Chain, Error, Paid};
 use std::collections::BTreeSet;
@@ -15,15 +15,8 @@ use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::{Lock, Output, Transaction, TransactionBody};
 
-/// Memo of a transaction that cancels a payment.
-const CANCEL_MEMO: &[u8] = b"cancel";
 /// Shortest wait for the outcome of a cancellation.
 const CANCEL_WAIT_MIN: Duration = Duration::from_secs(1);
-
-/// Returns whether a transaction is one that [`Wallet::cancel`] makes.
-pub(crate) fn is_cancellation(body: &TransactionBody) -> bool {
-    body.memo == CANCEL_MEMO && matches!(&body.outputs[..], [only] if payers(body).contains(only.lock.owner()))
-}
 
 /// A payment whose outcome is unknown, or whose result has not reached its caller.
 #[derive(Clone, Debug)]

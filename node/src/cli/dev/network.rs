@@ -6,7 +6,7 @@ use crate::cli::failure::Failure;
 use crate::config::history_beside;
 use crate::masternodes::KnownPeers;
 use crate::node::{Node, NodeOptions, StartError, keypair};
-use crate::quorum::Heard;
+use crate::status::quorum::Heard;
 use futures::future::{join_all, select_all};
 use libp2p::Multiaddr;
 use std::path::Path;

@@ -5,7 +5,7 @@ use crate::cli::output::{GOOD, Output, WARN, styled, table};
 use crate::cli::timed::flags::FileFlags;
 use crate::config::{NodeConfig, read_genesis};
 use crate::exit::Exit;
-use crate::signing;
+use crate::status::signing;
 use crate::store::{
     HistoryAt, HistoryHead, HistorySummary, StoreError, export_history, import_history, show_history, vouch,
 };

@@ -41,7 +41,7 @@ pub fn start(log: &LogConfig) -> Result<(), Failure> {
 /// Lets the operator replace the filter of the running logger.
 fn allow_changes<S: 'static>(log: &LogConfig, handle: reload::Handle<EnvFilter, S>) {
     let reload = move |directives: &str| handle.reload(filter(directives)).map_err(|error| error.to_string());
-    crate::log_filter::register(&log.filter, Box::new(reload));
+    crate::config::log_filter::register(&log.filter, Box::new(reload));
 }
 
 /// Resolves when a thread of this process has died.

@@ -1,12 +1,12 @@
 //! Log lines about the state of a running node: a summary each minute, and changes as they happen.
 
 use crate::bounds::NEWS_COUNT_INTERVAL_MS;
-use crate::health::margin_warning;
 use crate::metrics::replay::Replay;
 use crate::metrics::{LOG_LINES_DROPPED, watched};
 use crate::query::{duration, percent};
-use crate::quorum::{Heard, duplicate_peer_id, launch, names};
-use crate::standing::{Standings, Vote};
+use crate::status::health::margin_warning;
+use crate::status::quorum::{Heard, duplicate_peer_id, launch, names};
+use crate::status::standing::{Standings, Vote};
 use crate::view::{News, View};
 use std::collections::HashMap;
 use std::convert::Infallible;

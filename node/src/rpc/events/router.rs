@@ -2,9 +2,8 @@
 //! payment costs the same however many other subjects are watched.
 
 use super::filter::{Filter, Notification, Subject, movement, transactions};
-use crate::pool_index::parties;
 use crate::rpc::bounds::FOLLOWED_TRANSACTIONS_MAX;
-use crate::view::{News, View};
+use crate::view::{News, View, parties};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use timecoin_protocol::address::Owner;

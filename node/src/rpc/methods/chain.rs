@@ -1,13 +1,13 @@
 //! Blocks and the chain as a whole.
 
 use super::define::{cost, methods};
-use crate::health::warnings;
 use crate::query::{RpcError, code};
-use crate::quorum::is_cut_off;
 use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args, optional, required};
 use crate::rpc::params::{BlockId, Verbosity};
 use crate::rpc::shape::{self, hex_of};
+use crate::status::health::warnings;
+use crate::status::quorum::is_cut_off;
 use crate::store::SnapshotSummary;
 use crate::sync::SyncState;
 use crate::view;

@@ -4,14 +4,14 @@ use super::define::{cost, methods};
 use super::headers::validator;
 use super::own_status::Facts;
 use crate::clock;
-use crate::health::Margin;
 use crate::query::{RpcError, balance_at};
-use crate::quorum::{Heard, launch};
 use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args};
-use crate::signing::Outlook;
-use crate::standing::{Place, Standings};
-use crate::sync::{SyncState, lost_blocks};
+use crate::status::health::Margin;
+use crate::status::quorum::{Heard, launch};
+use crate::status::signing::Outlook;
+use crate::status::standing::{Place, Standings};
+use crate::status::sync_state::{SyncState, lost_blocks};
 use crate::view::MasternodeEntry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -229,13 +229,13 @@ fn status_sentence(
     if let Some(problem) = clock::problem(ahead_ms, clock::block_date_ms(state), clock::date().millis()) {
         status.push_str(&format!(" Its clock is {problem}."));
     }
-    if let Some(warning) = context.view.upgrade.load().as_deref().and_then(crate::upgrade::warning) {
+    if let Some(warning) = context.view.upgrade.load().as_deref().and_then(crate::status::upgrade::warning) {
         status.push_str(&format!(" Warning: {warning}."));
     }
     if let Some(warning) = context.view.omissions.warning() {
         status.push_str(&format!(" Warning: {warning}."));
     }
-    if let Some(warning) = crate::health::margin_warning(&context.view) {
+    if let Some(warning) = crate::status::health::margin_warning(&context.view) {
         status.push_str(&format!(" Warning: {warning}."));
     }
     Ok(status)

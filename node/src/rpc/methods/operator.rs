@@ -1,8 +1,8 @@
 //! The operator's changes to a running node: peers, bans and the log filter.
 
 use super::define::methods;
+use crate::config::log_filter::{self, LogFilterError};
 use crate::config::peer_address;
-use crate::log_filter::{self, LogFilterError};
 use crate::network::PeerError;
 use crate::query::{RpcError, code};
 use crate::rpc::context::Context;

@@ -4,10 +4,10 @@ use super::dispatch::{Caller, Exchange};
 use super::gate::{Admission, Gate, Refused};
 use super::sink::Held;
 use super::websocket;
-use crate::health::why_not_current;
 use crate::rpc::bounds::{DISCARDED_BYTES_MAX, REQUEST_MS_MAX};
 use crate::rpc::context::Audience;
 use crate::rpc::limits::{Client, Lease, client_address};
+use crate::status::health::why_not_current;
 use axum::body::{Body, BodyDataStream, Bytes, HttpBody as _};
 use axum::extract::{Request, State};
 use axum::http::header::{

@@ -12,7 +12,7 @@ mod validators;
 
 use super::root::Root;
 use super::{Site, file, page};
-use crate::health::why_not_current;
+use crate::status::health::why_not_current;
 use askama::Template;
 use axum::Router;
 use axum::extract::State;

@@ -3,7 +3,7 @@
 use super::{Frame, paid};
 use crate::clock::date as now;
 use crate::query::{Reader, RpcError, duration, percent};
-use crate::quorum::Heard;
+use crate::status::quorum::Heard;
 use crate::web::activity::FinalPayment;
 use crate::web::live::Subject;
 use crate::web::plot::Plot;
@@ -78,7 +78,7 @@ async fn read(site: &Site, root: Root, version: String) -> Result<Bytes> {
     let payments = site.activity.payments(LATEST).iter().map(payment).collect();
     let blocks = site.context.blocking(latest_blocks).await?;
     let quorum = quorum(&Heard::of(&site.context.view), site.context.view.state.load().validators.weighted_len());
-    let margin = crate::health::margin_warning(&site.context.view).as_deref().map(sentence);
+    let margin = crate::status::health::margin_warning(&site.context.view).as_deref().map(sentence);
     let overview = Overview { frame, problems: problems(&site.context), margin, plot, payments, blocks, quorum };
     Ok(overview.render().map_err(|error| failed(&error))?.into())
 }
@@ -86,7 +86,7 @@ async fn read(site: &Site, root: Root, version: String) -> Result<Bytes> {
 /// Returns the failed health checks, except for the quorum, which has its own place on the page,
 /// and for peers, whose addresses are not published.
 fn problems(context: &Reader) -> Vec<String> {
-    let warnings = crate::health::warnings(&context.view);
+    let warnings = crate::status::health::warnings(&context.view);
     let is_shown = |text: &&String| !text.starts_with("quorum:") && !text.starts_with("peers:");
     warnings.iter().filter(is_shown).map(|text| sentence(text)).collect()
 }

@@ -2,9 +2,9 @@
 
 use super::{Frame, parameter};
 use crate::query::percent;
-use crate::quorum::online;
-use crate::standing::{Place, Standing, Standings, Vote, real_total, real_weight};
-use crate::view::View;
+use crate::status::quorum::online;
+use crate::status::standing::{Place, Standing, Standings, Vote};
+use crate::view::{View, real_total, real_weight};
 use crate::web::bounds::PAGE_MEMBERS_MAX;
 use crate::web::live::Subject;
 use crate::web::root::Root;
@@ -131,7 +131,7 @@ fn evidence(view: &View, key: &PublicKey) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::standing::tests::{Chain, key};
+    use crate::status::standing::tests::{Chain, key};
     use timecoin_protocol::rules::RuleSet;
 
     #[test]

@@ -1,6 +1,6 @@
 //! Predicts the receiver of a validator's rewards: the owner of its largest bond (`SPEC.md` V-5).
 
-use super::{Listed, bonds_of};
+use super::listed::{Listed, bonds_of};
 use crate::wallet::{format_time, read_address};
 use crate::{Error, Wallet};
 use timecoin_protocol::amount::Amount;

@@ -1,6 +1,6 @@
 //! Predicts what a bond or a withdrawal does to the voting weights (`SPEC.md` V-5 to V-8, E-6).
 
-use super::Listed;
+use super::listed::Listed;
 use crate::account::chain_info;
 use crate::{Chain, Error};
 use serde_json::json;

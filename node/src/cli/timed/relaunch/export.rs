@@ -9,7 +9,7 @@ use crate::cli::timed::genesis::short;
 use crate::config::read_genesis;
 use crate::exit::Exit;
 use crate::relaunch::{Export, RelaunchError};
-use crate::signing;
+use crate::status::signing;
 use crate::store::{OldHistory, Remains, StoreError};
 use clap::Args;
 use serde_json::json;

@@ -1,7 +1,8 @@
 //! The sentences of `timed validator status`: whether this node votes, and what comes next.
 
-use crate::signing::Outlook;
-use crate::standing::{Place, Standing, Standings, Vote, real_total, real_weight};
+use crate::status::signing::Outlook;
+use crate::status::standing::{Place, Standing, Standings, Vote};
+use crate::view::{real_total, real_weight};
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::bounds::{BOND_UNITS_MIN, SEATS, SEATS_FOR_NEW_BONDS, VALIDATOR_SHARE_DIVISOR};
 use timecoin_protocol::genesis::Params;
@@ -142,7 +143,7 @@ impl Facts<'_> {
     /// Returns the remedy and the reason if signing is not enabled.
     fn not_signing(&self) -> Option<String> {
         let reason = self.outlook.reason()?;
-        let (state, remedy) = (crate::signing::word(&self.outlook.signing), self.outlook.advice());
+        let (state, remedy) = (crate::status::signing::word(&self.outlook.signing), self.outlook.advice());
         Some(format!("This node does not vote at the moment: signing is {state}. The reason: {reason}. {remedy}"))
     }
 

@@ -1,7 +1,7 @@
 mod bonding;
 
 use super::*;
-use crate::standing::tests::{self, Chain};
+use crate::status::standing::tests::{self, Chain};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use timecoin_protocol::address::Owner;

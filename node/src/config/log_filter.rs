@@ -9,6 +9,9 @@ use std::sync::{Mutex, PoisonError};
 use tracing::Level;
 use tracing::level_filters::LevelFilter;
 
+/// The released target of this module's log lines.
+const LOG_TARGET: &str = "timecoin_node::log_filter";
+
 /// The logger of this process, if it is `timed`.
 static LOGGER: Mutex<Option<Logger>> = Mutex::new(None);
 
@@ -48,8 +51,9 @@ pub(crate) fn set(filter: &str) -> Result<String, LogFilterError> {
     let mut logger = LOGGER.lock().unwrap_or_else(PoisonError::into_inner);
     let logger = logger.as_mut().ok_or(LogFilterError::NotOwned)?;
     // The change is logged under whichever of the two filters shows it.
-    let report = || tracing::info!(filter, previous = logger.filter, "the operator changed the log filter");
-    let is_shown_before = tracing::enabled!(Level::INFO);
+    let report =
+        || tracing::info!(target: LOG_TARGET, filter, previous = logger.filter, "the operator changed the log filter");
+    let is_shown_before = tracing::enabled!(target: LOG_TARGET, Level::INFO);
     if is_shown_before {
         report();
     }

@@ -1,6 +1,6 @@
 //! The checks `database`, `blocks` and `disk`. They answer even while a disk hangs.
 
-use super::{Check, CheckStatus};
+use super::check::{Check, CheckStatus};
 use crate::bounds::{DISK_FREE_BYTES_MIN, HISTORY_FREE_BYTES_MIN, HISTORY_FREE_BYTES_WARNED};
 use crate::platform::DiskSpace;
 use crate::store::{ChainReader, fullest_disk};

@@ -11,6 +11,8 @@ use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::validator::Weight;
 
+/// The released target of this module's log lines.
+const LOG_TARGET: &str = "timecoin_node::upgrade";
 /// Maximum number of validators that a warning names.
 const NAMES_MAX: usize = 5;
 
@@ -44,7 +46,7 @@ pub(crate) fn refresh(view: &View, date_ms: u64) {
     if let Some(upgrade) = &mut upgrade {
         match before.filter(|before| (before.set, before.known) == (upgrade.set, upgrade.known)) {
             Some(before) => upgrade.since_ms = before.since_ms,
-            None => warning(upgrade).into_iter().for_each(|text| tracing::warn!("{text}")),
+            None => warning(upgrade).into_iter().for_each(|text| tracing::warn!(target: LOG_TARGET, "{text}")),
         }
     }
     view.upgrade.store(upgrade.map(Arc::new));

@@ -4,6 +4,7 @@
 //! The sets of this epoch and the next are facts. Everything later is a forecast for operators,
 //! which no rule reads. The tests compare it with the ledger.
 
+use crate::view::{real_total, real_weight};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -109,16 +110,6 @@ pub struct Standings<'a> {
 
 /// Order of keys for a place in a set: greatest bond first, then lowest key (V-5).
 type Rank = (Reverse<Weight>, PublicKey);
-
-/// Returns the weight of `key` in `set`, or 0 if it has only a seat.
-pub fn real_weight(set: &ValidatorSet, key: &PublicKey) -> Weight {
-    Some(set.weight_of(key)).filter(|weight| !weight.is_seat()).unwrap_or_default()
-}
-
-/// Returns the weight of a set without its seats, of which shares come out round.
-pub fn real_total(set: &ValidatorSet) -> Weight {
-    Weight(set.members().iter().filter(|member| !member.weight.is_seat()).map(|member| member.weight.0).sum())
-}
 
 impl<'a> Standings<'a> {
     /// Forecasts the set that follows the next one.

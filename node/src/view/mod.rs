@@ -15,9 +15,10 @@ mod last_votes;
 mod news;
 mod omissions;
 mod payments;
+mod pool_index;
 mod queued_gossip;
-mod signing;
 mod tip;
+mod weights;
 mod work;
 
 pub use calls::{Call, Question, SubmitError};
@@ -25,8 +26,10 @@ pub use counters::{Counter, Overload};
 pub(crate) use disks::{DataRead, DiskRead};
 pub use news::News;
 pub use payments::{Outcome, PoolEntry};
+pub(crate) use pool_index::PoolIndex;
 pub(crate) use queued_gossip::QueuedGossip;
 pub(crate) use tip::{Arrival, TipAge};
+pub(crate) use weights::{real_total, real_weight};
 
 use crate::bounds::{BLOCK_NEWS_MAX, NEWS_MAX};
 use crate::clock::Clock;
@@ -34,7 +37,6 @@ use crate::config::WatchedValidator;
 use crate::network::{
     BootstrapInfo, GossipBytes, PeerControl, PeerInfo, PeerRules, RelayNeeds, Surroundings, Transfers,
 };
-use crate::pool_index::PoolIndex;
 use crate::store::{ChainReader, KeptSnapshots};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use dashmap::{DashMap, DashSet};

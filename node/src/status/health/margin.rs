@@ -1,10 +1,10 @@
 //! The check `margin`: whether the network survives the failure of one more validator.
 
-use super::{Check, CheckStatus};
+use super::check::{Check, CheckStatus};
 use crate::config::WatchedValidator;
-use crate::quorum::{Heard, names, online};
-use crate::standing::{Standings, Vote};
-use crate::sync::SyncState;
+use crate::status::quorum::{Heard, names, online};
+use crate::status::standing::{Standings, Vote};
+use crate::status::sync_state::SyncState;
 use crate::view::View;
 use timecoin_protocol::genesis::Params;
 use timecoin_protocol::keys::PublicKey;
@@ -155,7 +155,7 @@ fn largest(validators: &[Validator]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::standing::tests::{BOND, Chain, key};
+    use crate::status::standing::tests::{BOND, Chain, key};
     use timecoin_protocol::rules::RuleSet;
 
     /// Returns whether the check passes, and its text.

@@ -1,5 +1,6 @@
 //! Health checks over the view. Each failure says what is wrong and what to do.
 
+mod check;
 mod margin;
 mod storage;
 
@@ -8,10 +9,11 @@ pub(crate) use margin::{Margin, margin_warning};
 use crate::bounds::RELAYS_WANTED;
 use crate::clock;
 use crate::network::Reach;
-use crate::quorum::{Heard, is_alone, is_cut_off, names, unconnected};
-use crate::sync::SyncState;
+use crate::status::quorum::{Heard, is_alone, is_cut_off, names, unconnected};
+use crate::status::sync_state::SyncState;
 use crate::view::{TipAge, View};
 use axum::http::StatusCode;
+use check::{Check, CheckStatus};
 use std::sync::atomic::Ordering;
 
 /// Maximum age of the tip, in block intervals.
@@ -19,30 +21,6 @@ const TIP_AGE_INTERVALS_MAX: u64 = 10;
 /// Lower bound on the maximum tip age, in milliseconds. With short intervals, an absent proposer
 /// can cost more than ten of them.
 const TIP_AGE_MS_MIN: u64 = 60_000;
-
-/// Result of a check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum CheckStatus {
-    Passed,
-    /// The operator should act, but clients are still served.
-    Degraded,
-    Failed,
-}
-
-/// One check.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Check {
-    name: &'static str,
-    outcome: CheckStatus,
-    text: String,
-}
-
-impl Check {
-    /// Creates a check that either passes or fails.
-    fn new(name: &'static str, passed: bool, text: impl Into<String>) -> Self {
-        Self { name, outcome: if passed { CheckStatus::Passed } else { CheckStatus::Failed }, text: text.into() }
-    }
-}
 
 /// All checks.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,7 +105,7 @@ impl Report {
 
 /// Reports a duplicate peer id. Peers can fake the symptom, so it fails only a node without quorum.
 fn identity(view: &View) -> Option<Check> {
-    let text = crate::quorum::duplicate_peer_id(view)?;
+    let text = crate::status::quorum::duplicate_peer_id(view)?;
     let outcome = if Heard::of(view).is_quorum() { CheckStatus::Degraded } else { CheckStatus::Failed };
     Some(Check { name: "identity", outcome, text })
 }
@@ -208,13 +186,13 @@ pub(crate) fn why_not_current(view: &View) -> Option<String> {
 
 /// Reports a network whose start time lies ahead.
 fn launch(view: &View) -> Option<Check> {
-    let text = crate::quorum::launch(view, &Heard::of(view))?;
+    let text = crate::status::quorum::launch(view, &Heard::of(view))?;
     Some(Check { name: "launch", outcome: CheckStatus::Degraded, text })
 }
 
 /// Warns of a coming change of the rules that this node is not ready for (U-4).
 fn rules(view: &View) -> Option<Check> {
-    let text = crate::upgrade::warning(view.upgrade.load().as_deref()?)?;
+    let text = crate::status::upgrade::warning(view.upgrade.load().as_deref()?)?;
     Some(Check { name: "rules", outcome: CheckStatus::Degraded, text })
 }
 

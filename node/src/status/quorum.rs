@@ -2,8 +2,7 @@
 
 use crate::clock::{date, date_text, span_text};
 use crate::config::WatchedValidator;
-use crate::standing::real_weight;
-use crate::view::View;
+use crate::view::{View, real_weight};
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -154,7 +153,7 @@ pub(crate) fn duplicate_peer_id(view: &View) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::standing::tests::key;
+    use crate::status::standing::tests::key;
     use timecoin_protocol::address::Owner;
 
     fn set(weights: &[u64]) -> ValidatorSet {

@@ -1,0 +1,69 @@
+//! The options for reaching and trusting nodes.
+
+use super::definition::Definition;
+use super::output::Output;
+use crate::text::{clean_path, clean_text};
+use crate::{Client, Error, Trust};
+use clap::Args;
+use std::path::PathBuf;
+use std::time::Duration;
+use timecoin_protocol::hash::GenesisHash;
+use timecoin_protocol::trust::Checkpoint;
+
+/// Options for connecting to the node.
+#[derive(Clone, Debug, Args)]
+pub struct NodeArgs {
+    /// URL of the node's JSON-RPC. Of several, separated by commas, the first that works is used.
+    #[arg(
+        long,
+        value_name = "URL",
+        env = "TIME_CLI_RPC",
+        hide_env_values = true,
+        default_value = "http://127.0.0.1:24101",
+        global = true,
+        help_heading = "Node"
+    )]
+    pub rpc: Vec<String>,
+    /// The node's cookie file: DATA_DIR/rpc.cookie. Repeat it in the order of --rpc.
+    #[arg(long, value_name = "FILE", env = "TIME_CLI_COOKIE", global = true, help_heading = "Node")]
+    pub cookie: Vec<PathBuf>,
+    /// The expected network: genesis hash or genesis file [default: the one that the wallet or
+    /// watcher saw first].
+    #[arg(long, value_name = "HASH|FILE", env = "TIME_CLI_GENESIS", global = true, help_heading = "Node")]
+    pub genesis: Option<String>,
+    /// A recent block from a source that you trust. A mainnet needs one after a long pause.
+    #[arg(long, value_name = "HEIGHT:HASH:TIME_MS", global = true, help_heading = "Node")]
+    pub trust: Option<Checkpoint>,
+}
+
+impl NodeArgs {
+    pub fn client(&self, output: Output) -> Result<Client, Error> {
+        self.waiting_client(Duration::ZERO, output)
+    }
+
+    /// Returns a client for calls that may block for up to `wait`.
+    pub fn waiting_client(&self, wait: Duration, output: Output) -> Result<Client, Error> {
+        // A password or a path may contain commas too.
+        let list = self.rpc.iter().map(|urls| clean_text(urls)).collect::<Vec<_>>().join(" ");
+        let list = list.replace(", ", " ").replace(",http", " http").replace(",ws", " ws");
+        let cookies = self.cookie.iter().map(|file| Some(file.as_path())).chain(std::iter::repeat(None));
+        Ok(Client::with_nodes(list.split_whitespace().zip(cookies), wait)?.notifying(move |text| output.note(text)))
+    }
+
+    /// Returns the hash that `--genesis` names, and its genesis file if that is at hand.
+    pub fn named_network(&self) -> Result<(Option<GenesisHash>, Option<Definition>), Error> {
+        let Some(text) = &self.genesis else { return Ok((None, None)) };
+        if let Ok(hash) = clean_text(text).parse() {
+            return Ok((Some(hash), Definition::public(&hash)));
+        }
+        let file = Definition::read(&clean_path(text).map_err(Error::io("read", text))?)?;
+        Ok((Some(file.genesis.hash()), Some(file)))
+    }
+
+    pub fn trust(&self) -> Result<Trust, Error> {
+        let (genesis, file) = self.named_network()?;
+        let listed = file.iter().flat_map(|file| &file.checkpoints).map(|text| text.parse::<Checkpoint>());
+        let checkpoints: Result<_, _> = listed.chain(self.trust.map(Ok)).collect();
+        Ok(Trust { genesis, checkpoints: checkpoints.map_err(|error| Error::input(error.to_string()))?, file: None })
+    }
+}

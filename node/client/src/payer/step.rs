@@ -1,0 +1,151 @@
+//! The state of one call that pays an order, its next steps, and its observer.
+
+use super::wallet::Wallet;
+use crate::balance::ADDRESSES_MAX;
+use crate::history::Sighting;
+use crate::journal::Record;
+use crate::mend::{Mend, is_removed};
+use crate::order::Kind;
+use crate::wallet::SelectionError;
+use crate::{Error, Order, Paid};
+use std::collections::BTreeSet;
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::{OutPoint, Transaction};
+
+/// Number of values that the salt of a fee can have. Two copies of a wallet that pay equal orders at
+/// once choose the same coins, and would otherwise both take one transaction for their own.
+pub(crate) const SALTS: u64 = 8_192;
+
+/// A witness of a payment's progress. `()` ignores it.
+pub trait Observer {
+    /// Learns of earlier payments of a request or refund. Returns whether to go on.
+    fn earlier(&mut self, _earlier: &Earlier) -> bool {
+        true
+    }
+
+    /// Learns that a transaction has merged coins, so that `gathered` of the `needed` money fits
+    /// the payment.
+    fn merged(&mut self, _merge: &Paid, _gathered: Amount, _needed: Amount) {}
+
+    /// Learns that a copy of the wallet may have paid this order. The payment goes on.
+    fn warning(&mut self, _text: &str) {}
+
+    /// Sees each attempt before it leaves.
+    fn sending(&mut self, _transaction: &Transaction) {}
+
+    /// Shows or stores the result. If the process ends before this has returned, an equal order
+    /// gets the same result, and pays nothing.
+    fn paid(&mut self, _paid: &Paid) {}
+}
+
+impl Observer for () {}
+
+/// Earlier payments of a request or refund.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Earlier {
+    /// One of the payments.
+    pub txid: Txid,
+    /// Their sum.
+    pub paid: Amount,
+    /// The amount of the request, or of the refunded payment.
+    pub due: Amount,
+    /// The amount that the order adds. `None` if it is about to be refused.
+    pub paying: Option<Amount>,
+}
+
+impl Earlier {
+    /// Returns the amount that is still due.
+    #[must_use]
+    pub fn rest(&self) -> Amount {
+        self.due.checked_sub(self.paid).unwrap_or_default()
+    }
+}
+
+/// The knowledge of one call about its order.
+pub(super) struct Run<'a> {
+    pub(super) order: &'a Order,
+    /// Whether the payment is signed and sent elsewhere.
+    pub(super) is_draft: bool,
+    pub(super) owners: Vec<Owner>,
+    /// Whether the addresses of copies of the wallet were searched for.
+    pub(super) is_searched: bool,
+    /// Coins that cannot be used, whatever a node says.
+    pub(super) unusable: BTreeSet<OutPoint>,
+    /// Coins that merges have made for this order.
+    pub(super) merged: BTreeSet<OutPoint>,
+    /// The fees of those merges.
+    pub(super) fees: Amount,
+    /// The chain's payments of this request or refund, once they were looked up.
+    pub(super) sightings: Option<Vec<Sighting>>,
+    /// The sum of earlier payments that the observer has seen.
+    pub(super) approved: Amount,
+    /// Warnings that the observer has not seen yet.
+    pub(super) warnings: Vec<String>,
+    /// Units that are added to the fee.
+    pub(super) salt: u64,
+}
+
+/// The next thing to do for an order.
+#[cfg_attr(not(target_family = "wasm"), expect(clippy::large_enum_variant, reason = "only one exists at a time"))]
+pub(super) enum Step {
+    /// The order's id has been paid and reported.
+    Paid(Paid),
+    /// An attempt of this record is final.
+    Proved(Record, Paid),
+    /// Send the record's latest attempt.
+    Send {
+        record: Record,
+        /// Whether an earlier call signed this attempt, and may have shown its txid.
+        is_repeated: bool,
+        /// Whether the attempt might defeat other records.
+        has_others: bool,
+    },
+    /// Look for earlier payments on the chain.
+    Look,
+    /// Search for further addresses.
+    Search,
+    /// Tell the observer of earlier payments.
+    Tell(Earlier),
+    /// Merge coins, until this amount fits a transaction.
+    Scattered(Amount, SelectionError),
+    /// Prepare once more, with what this try has learned.
+    Again,
+    /// Other payments have to finish first. The error applies if they take too long.
+    Wait(Error),
+}
+
+/// Returns the error for an order that depends on an unfinished record.
+pub(super) fn unfinished(record: &Record, why: impl Into<String>) -> Error {
+    Error::Unfinished { txid: record.latest().map_or(Txid([0; 32]), Transaction::txid), why: why.into() }
+}
+
+impl Wallet {
+    pub(super) async fn start<'a>(&self, order: &'a Order) -> Result<Run<'a>, Error> {
+        order.check()?;
+        self.chain.ensure_current()?;
+        // The search costs a round trip, so most payments try without it first.
+        let may_be_restored =
+            order.id.is_some() && self.keys.can_grow() && self.counter.read(self.chain.host()).await?.is_none();
+        let is_searched = order.kind == Kind::Everything || may_be_restored;
+        let owners = match is_searched && self.keys.can_grow() {
+            true => self.search_at_least(ADDRESSES_MAX).await?.0,
+            false => self.known_owners().await?,
+        };
+        Ok(Run {
+            order,
+            is_draft: false,
+            owners,
+            is_searched,
+            unusable: BTreeSet::new(),
+            merged: BTreeSet::new(),
+            fees: Amount::ZERO,
+            sightings: None,
+            approved: Amount::ZERO,
+            warnings: Vec::new(),
+            salt: if order.id.is_some() && !is_removed(Mend::Salt) { self.chain.host().random() % SALTS } else { 0 },
+        })
+    }
+}

@@ -1,0 +1,17 @@
+//! The node's state in words, for its operator. Log, health checks, RPC, pages and metrics all read it here.
+//!
+//! | module | question |
+//! |---|---|
+//! | `signing` | Does the validator key sign, and if not, when will it? |
+//! | `standing` | How much weight has each bonded key, now and later? |
+//! | `quorum` | Which validators are online, and are they enough? |
+//! | `upgrade` | Which validators are ready for the next rule set? |
+//! | `sync_state` | Is this node level with the network? |
+//! | `health` | Is this node ready and current, by all of these? |
+
+pub(crate) mod health;
+pub mod quorum;
+pub mod signing;
+pub(crate) mod standing;
+pub(crate) mod sync_state;
+pub(crate) mod upgrade;
