@@ -39,6 +39,8 @@ const FILLING: Shape =
 const EXHAUSTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time allowed for a call of the operator, or for a payment of the wallet.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Pause of the wallet after the answer `busy`. It counts toward the payment's time.
+const BUSY_DELAY: Duration = Duration::from_secs(1);
 /// Number of the operator's calls, and of the wallet's payments, per second at most.
 const PROBES_PER_SECOND: u32 = 4;
 
@@ -178,7 +180,13 @@ async fn operate(url: &str) -> Result<(), CallError> {
 /// Connects to the public endpoint, pays, and waits for finality.
 async fn pay(url: &str, payment: Params) -> Result<(), CallError> {
     let client = NodeClient::connect(url).await?;
-    let txid: Txid = client.call_prepared("sendrawtransaction", payment).await?;
+    let txid: Txid = loop {
+        match client.call_prepared("sendrawtransaction", payment.clone()).await {
+            // A burst of forged payments can cause this answer, after which wallets send again (P-8).
+            Err(CallError::Refused { reason, .. }) if reason == "busy" => tokio::time::sleep(BUSY_DELAY).await,
+            answer => break answer?,
+        }
+    };
     let Standing { status, reason, .. } = client.call("waittransactionfinality", json!([txid])).await?;
     if status.is_final() {
         return Ok(());
