@@ -26,7 +26,7 @@ pub use counters::{Counter, Overload};
 pub(crate) use disks::{DataRead, DiskRead};
 pub use news::News;
 pub use payments::{Outcome, PoolEntry};
-pub(crate) use pool_index::PoolIndex;
+pub(crate) use pool_index::{PoolIndex, parties};
 pub(crate) use queued_gossip::QueuedGossip;
 pub(crate) use tip::{Arrival, TipAge};
 pub(crate) use weights::{real_total, real_weight};

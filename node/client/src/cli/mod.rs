@@ -184,7 +184,7 @@ async fn dispatch(line: TimeCli, output: Output) -> Result<ExitCode, Error> {
         Command::History(args) => args.run(&node, &wallet, output).await,
         Command::Receipt(args) => args.run(&node, &wallet, output).await,
         Command::Verify(args) => args.run(&node, output),
-        Command::Watch(args) => args.run(&node, &wallet, output).await,
+        Command::Watch(args) => args.run(&node, &wallet, TimeCli::command, output).await,
         Command::Bond(args) => args.run(&node, &wallet, output).await,
         Command::Unbond(args) => args.run(&node, &wallet, output).await,
         Command::Rpc(args) => args.run(&node, output).await,

@@ -24,7 +24,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use timecoin_protocol::address::{Owner, address_text};
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::keys::{PublicKey, SecretKey};
+use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::transaction::{Lock, Output as Payee, Transaction, TransactionBody};
 
 /// Shows the deadline of a draft's request. Fails after it, unless `is_forced`.

@@ -53,19 +53,21 @@ fn option_name(word: &OsStr) -> Option<&str> {
     word.to_str()?.strip_prefix("--")?.split('=').next()
 }
 
-fn is_own_option(word: &OsStr, root: clap::Command) -> bool {
-    let command = WatchArgs::augment_args(root);
+/// A function that returns the command `time-cli`, with its global options.
+type Root = fn() -> clap::Command;
+
+fn is_own_option(word: &OsStr, root: Root) -> bool {
+    let command = WatchArgs::augment_args(root());
     option_name(word).is_some_and(|name| command.get_arguments().any(|own| own.get_long() == Some(name)))
 }
 
-/// Moves `--exec PROGRAM…` to the end of a command line if it would swallow `--progress`. `root` has the
-/// global options.
-pub fn exec_last(words: &mut [OsString], root: fn() -> clap::Command) {
+/// Moves `--exec PROGRAM…` to the end of a command line if it would swallow `--progress`.
+pub fn exec_last(words: &mut [OsString], root: Root) {
     let position = |name| words.iter().position(|word| option_name(word) == Some(name));
     if let (Some(exec), Some(progress)) = (position("exec"), position("progress"))
         && exec < progress
         && let Some(rest) = words.get_mut(exec..)
-        && let Some(length) = rest.iter().skip(1).position(|word| is_own_option(word, root()))
+        && let Some(length) = rest.iter().skip(1).position(|word| is_own_option(word, root))
     {
         rest.rotate_left(length + 1);
     }
@@ -102,9 +104,9 @@ impl WatchArgs {
         Ok((Watcher::of_wallet(client, Arc::new(addresses.clone()), kind, &self.progress), Some(addresses)))
     }
 
-    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, root: Root, output: Output) -> Result<Exit, Error> {
         let command = self.exec.as_deref().unwrap_or_default();
-        if let Some(word) = command.iter().find(|word| is_own_option(word.as_ref())) {
+        if let Some(word) = command.iter().find(|word| is_own_option(word.as_ref(), root)) {
             output.note(&format!("{word} is passed to the program; put it before --exec if it is meant for time-cli"));
         }
         let receiver = &match &self.webhook {

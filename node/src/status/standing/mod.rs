@@ -4,7 +4,7 @@
 //! The sets of this epoch and the next are facts. Everything later is a forecast for operators,
 //! which no rule reads. The tests compare it with the ledger.
 
-use crate::view::{real_total, real_weight};
+use crate::view::real_weight;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
