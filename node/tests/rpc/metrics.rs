@@ -50,7 +50,9 @@ async fn numbers_of_the_view_are_metrics() {
     node.view.gauges.store(Arc::new(Gauges { pool_transactions: 3, round: 2, ..Gauges::default() }));
     let response = get(address, "/metrics").await;
     let genesis_hash = node.view.genesis_hash;
-    let build = format!("timecoin_build_info{{version=\"0.2.0\",network=\"rpc\",genesis_hash=\"{genesis_hash}\"}} 1");
+    let version = env!("CARGO_PKG_VERSION");
+    let build =
+        format!("timecoin_build_info{{version=\"{version}\",network=\"rpc\",genesis_hash=\"{genesis_hash}\"}} 1");
     for line in [
         build.as_str(),
         "timecoin_block_height 1",

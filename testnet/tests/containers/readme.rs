@@ -55,7 +55,7 @@ impl Reader {
     fn command(&self, script: &str) -> Command {
         let old_project = format!("{}-old", self.name);
         let script = script.replace("timecoin", &self.name).replace("127.0.0.1", &self.address);
-        let mut command = at_terminal(&script.replace("docker compose", &format!("docker compose -p {old_project}")));
+        let mut command = at_terminal(&script);
         let path = format!("{}:{}", timed().parent().unwrap().display(), std::env::var("PATH").unwrap());
         command.current_dir(&self.home).env("PATH", path).env("TIMECOIN_OLD_PROJECT", old_project);
         command.env("TIMECOIN_ADDRESS", &self.address).env("TIMECOIN_PEER_ADDRESS", &self.address);

@@ -1,4 +1,4 @@
-//! The README's first hour of a shop, on two days in the same directory.
+//! The first hour of a shop in `node/docs/PAYMENTS.md`, on two days in the same directory.
 #![cfg(unix)]
 
 use crate::page::section;
@@ -11,7 +11,7 @@ const AWAIT_BOOKING: &str = "for _ in $(seq 600); do grep -q 'booked 2' \"$0\" &
 #[test]
 fn the_first_hour_works_on_the_second_day_too() {
     let (home, port) = (tempfile::tempdir().unwrap(), Port::reserve());
-    let hour = section(include_str!("../../../../README.md"), "A shop's first hour");
+    let hour = section(include_str!("../../../docs/PAYMENTS.md"), "A shop's first hour");
     let blocks = hour.split("```sh\n").skip(1).map(|block| block.split_once("```").unwrap().0);
     let script = blocks.collect::<String>().replace("8017", &port.address().port().to_string());
     let script = script.replace("kill %1", &format!("{AWAIT_BOOKING}\nkill %1"));

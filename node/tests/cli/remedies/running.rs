@@ -1,7 +1,7 @@
 //! Ports, peers and passwords.
 
 use super::OPERATIONS;
-use super::site::{Site, toml_block, word_after};
+use super::site::{LONG, Site, toml_block, word_after};
 use crate::page::section;
 use std::net::TcpListener;
 
@@ -64,6 +64,19 @@ fn the_example_for_watched_validators_can_be_pasted() {
     let keys = ["my-node", "partner"].map(|node| format!("={}", site.key(node)));
     site.paste("my-node", "[metrics]", &line.replacen("=KEY", &keys[0], 1).replacen("=KEY", &keys[1], 1));
     assert!(site.output("timed config show --config my-node/config.toml").contains(&format!("partner{}", keys[1])));
+}
+
+/// Regression test: the recipe scraped another machine, whose node listened on loopback only.
+#[cfg(target_os = "linux")]
+#[test]
+fn the_recipe_for_prometheus_opens_the_metrics_to_other_addresses() {
+    let (mut site, port) = (Site::with_wallet(LONG), timecoin_harness::Port::reserve());
+    let page = section(include_str!("../../../../docker/monitoring/README.md"), "With your own Prometheus and Grafana");
+    let port = port.address().port().to_string();
+    let setting = toml_block(page).replace("24102", &port).replace([' ', '"'], "");
+    site.stop("my-node");
+    site.start_with("my-node", &format!("--set metrics.{setting}"));
+    assert!(site.output(&format!("curl -s http://127.0.0.2:{port}/metrics")).contains("timecoin_build_info"));
 }
 
 #[test]
