@@ -6,7 +6,7 @@
 mod dev;
 mod devnet;
 mod failure;
-/// Public only for `testnet faucet`.
+// Public only for `testnet faucet`.
 #[doc(hidden)]
 pub mod faucet;
 mod file_advice;
