@@ -12,7 +12,10 @@ fn sources(dir: &Path, module: Module, found: &mut BTreeMap<Module, String>) {
         let name = path.file_stem().unwrap().to_str().unwrap().to_owned();
         let is_root = name == "mod" || name == "lib";
         let inner = if is_root { module.clone() } else { [module.clone(), vec![name.clone()]].concat() };
-        if path.is_dir() && name != "tests" {
+        if name == "tests" {
+            continue;
+        }
+        if path.is_dir() {
             sources(&path, inner, found);
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             let text = std::fs::read_to_string(&path).unwrap();
