@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::OnceLock;
-use sysinfo::{Pid, ProcessRefreshKind, ProcessesToUpdate, System, UpdateKind};
-use timecoin_harness::{build, output, poll};
+use sysinfo::{Pid, ProcessesToUpdate, System};
+use timecoin_harness::{build, output};
 use timecoin_testnet::cluster::ClusterOptions;
 
 pub const TESTNET: &str = env!("CARGO_BIN_EXE_testnet");
@@ -45,10 +45,11 @@ pub fn is_running(pid: u32) -> bool {
 }
 
 /// Returns the processes whose command line names something in `directory`.
+#[cfg(unix)]
 pub fn processes_in(directory: &Path) -> Vec<u32> {
     let directory = directory.to_str().unwrap();
     let mut system = System::new();
-    let with_arguments = ProcessRefreshKind::nothing().with_cmd(UpdateKind::Always);
+    let with_arguments = sysinfo::ProcessRefreshKind::nothing().with_cmd(sysinfo::UpdateKind::Always);
     system.refresh_processes_specifics(ProcessesToUpdate::All, true, with_arguments);
     let names_it = |process: &sysinfo::Process| {
         process.cmd().iter().any(|argument| argument.to_string_lossy().contains(directory))
@@ -65,8 +66,9 @@ pub fn processes_in(directory: &Path) -> Vec<u32> {
 }
 
 /// Waits until no process's command line mentions `directory`.
+#[cfg(unix)]
 pub fn all_gone(directory: &Path) {
-    poll(|| match &processes_in(directory)[..] {
+    timecoin_harness::poll(|| match &processes_in(directory)[..] {
         [] => Ok(()),
         left => Err(format!("processes outlive the program that started them: {left:?}")),
     });

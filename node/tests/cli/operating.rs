@@ -1,7 +1,6 @@
 //! Nodes join, survive their surroundings, and say what is wrong.
 #![cfg(unix)]
 
-use serde_json::Value;
 use std::io::Write;
 use std::net::{TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
@@ -85,7 +84,7 @@ fn a_node_runs_with_its_output_on_a_full_disk() {
     let network = NetworkDirectory::new(1);
     let process = Process::start(&mut network.wrapped(&["sh", "-c", r#"exec "$0" "$@" >/dev/full"#], "node-1"));
     network.await_log("node-1", "epoch=2");
-    Node { process, ready: Value::Null }.stop("-TERM");
+    Node { process, ready: serde_json::Value::Null }.stop("-TERM");
 }
 
 #[test]

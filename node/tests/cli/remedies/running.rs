@@ -1,7 +1,7 @@
 //! Ports, peers and passwords.
 
 use super::OPERATIONS;
-use super::site::{LONG, Site, toml_block, word_after};
+use super::site::{Site, toml_block, word_after};
 use crate::page::section;
 use std::net::TcpListener;
 
@@ -70,7 +70,7 @@ fn the_example_for_watched_validators_can_be_pasted() {
 #[cfg(target_os = "linux")]
 #[test]
 fn the_recipe_for_prometheus_opens_the_metrics_to_other_addresses() {
-    let (mut site, port) = (Site::with_wallet(LONG), timecoin_harness::Port::reserve());
+    let (mut site, port) = (Site::with_wallet(super::site::LONG), timecoin_harness::Port::reserve());
     let page = section(include_str!("../../../../docker/monitoring/README.md"), "With your own Prometheus and Grafana");
     let port = port.address().port().to_string();
     let setting = toml_block(page).replace("24102", &port).replace([' ', '"'], "");

@@ -4,7 +4,6 @@ use crate::shop::net::{ANN, BOB, Net, RICH, SHOP, TIME, by, key};
 use crate::shop::proxy::{hoarder, liar, two_faced};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::sync::OnceLock;
 use timecoin_harness::{Process, run, until};
 
@@ -184,7 +183,7 @@ fn copied_and_restored_wallets_find_money_on_later_addresses() {
 #[test]
 fn a_payment_whose_output_is_lost_ends_with_0() {
     let net = Net::new();
-    let full = || File::create("/dev/full").unwrap();
+    let full = || std::fs::File::create("/dev/full").unwrap();
     let mut send = net.command(&format!("{} send {} 1", by(ANN), net.address(SHOP)));
     let sent = send.stdout(full()).output().unwrap();
     assert!(
