@@ -50,6 +50,12 @@ fn run(program: &Path, arguments: &[&str]) -> Output {
     Command::new(program).args(arguments).output().unwrap()
 }
 
+/// Returns whether a release's `timed` is from before rule set 3. Two releases call themselves 0.2.0,
+/// and the later one brought both that set and relaunches.
+fn lacks_rule_set_3(timed: &Path) -> bool {
+    !run(timed, &["relaunch", "--help"]).status.success()
+}
+
 /// Upgrades `nodes` validators, of which the last sixth is late.
 async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate: f64) {
     let directory = tempfile::tempdir().unwrap();
@@ -58,7 +64,9 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
     let rules_before: u64 = if is_0_1_0 { 1 } else { 2 };
     let mut pinned = new.clone();
     pinned.settings.push(format!("consensus.rules_max={rules_before}"));
-    let old = released.clone().map_or(pinned.clone(), |program| ClusterOptions { program, ..new.clone() });
+    // A release that knows the newest rule set is held back as well. Version 0.1.0 lacks that setting.
+    let old_settings = if is_0_1_0 { &new } else { &pinned };
+    let old = ClusterOptions { program: released.clone().unwrap_or(new.program.clone()), ..old_settings.clone() };
     let cluster = Cluster::start(&old).await.unwrap();
     let endpoints = cluster.endpoints().clone();
     let mut fleet = Fleet::new(cluster, &old).await.unwrap();
@@ -118,6 +126,9 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
         let may_hold = if is_0_1_0 { node == last } else { node >= first_late };
         assert!(lines.iter().all(|line| may_hold && line.contains("holding")), "{lines:?}");
     }
+    // Log filters name this target.
+    let log = String::from_utf8_lossy(&std::fs::read(&fleet.logs()[last]).unwrap()).into_owned();
+    assert!(log.lines().any(|line| line.contains("timecoin_node::upgrade") && line.contains(&warning)), "{log}");
     assert!(fleet.stop().await);
 
     for (receipt, checker) in [(receipt_before, &new), (receipt_after, &old)] {
@@ -128,9 +139,12 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
     let config = directory.path().join("node-1/config.toml");
     let verify = |program| run(program, &["db", "verify", "--config", config.to_str().unwrap()]);
     assert!(verify(&new.program).status.success(), "{:?}", verify(&new.program));
-    if released.is_some() {
-        let refused = format!("{:?}", verify(&old.program));
+    let by_old = verify(&old.program);
+    if released.is_some_and(|program| lacks_rule_set_3(&program)) {
+        let refused = format!("{by_old:?}");
         assert!(refused.contains("layout version 12"), "there is no way back after the change: {refused}");
+    } else {
+        assert!(by_old.status.success(), "{by_old:?}");
     }
 
     // Times are printed and not asserted: they depend on the machine.

@@ -23,6 +23,7 @@ impl Wallet {
             return if paid == txid { Ok(()) } else { Err(refusal(&format!("that was {paid}"))) };
         }
         let mut record = match open.take(|record| record.facts.id == order.id) {
+            Some(record) if record.facts.key != order.key() => return Err(Error::IdInUse(id.to_owned())),
             // An adoption was interrupted. The order itself finishes it.
             Some(record) if record.live().iter().any(|attempt| attempt.txid() == txid) => return Ok(()),
             Some(record) if record.is_idle() && record.live().is_empty() => record,

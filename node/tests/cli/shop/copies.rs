@@ -3,7 +3,7 @@
 use crate::remedies::site::command_in;
 use crate::shop::net::{ANN, Net, RICH, SHOP, TIME, by};
 use crate::shop::offline::{cold_wallet, hot};
-use crate::shop::proxy::liar;
+use crate::shop::proxy::{hoarder, liar};
 use serde_json::json;
 use std::sync::Barrier;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -68,6 +68,21 @@ fn a_payment_that_its_id_has_adopted_stops_no_other() {
     let june = net.cli(&rent("june")).first_line();
     net.cli(&format!("{} --paid-by {may}", rent("june"))).fails_with(&format!("that was {june}"));
     assert_eq!(net.money(&shop), 15 * TIME);
+}
+
+/// Regression test: `--paid-by` gave the id of a failed payment to other contents.
+#[test]
+fn a_failed_id_adopts_no_payment_with_other_contents() {
+    let net = backed_up();
+    let shop = net.address(SHOP);
+    let line = format!("send {shop} 5 --id may");
+    net.cli(&format!("{line} --wait 0 --rpc {}", hoarder(&net).0)).fails_with("may still become final");
+    // This payment takes the wallet's only coin.
+    net.cli(&format!("send {shop} 1")).ok();
+    assert!(net.cli("unfinished").ok().out.contains("failed"));
+    let other = net.cli(&format!("--state-dir copy send {shop} 6")).first_line();
+    net.cli(&format!("send {shop} 6 --id may --paid-by {other}")).fails_with("another payee, amount or memo");
+    assert_ne!(net.cli(&line).first_line(), other);
 }
 
 #[test]
