@@ -23,7 +23,7 @@ const CLOCK_SLACK_MS: u64 = 2_000;
 /// Time before the date of a request in which payments are listed as earlier ones.
 pub(crate) const EARLIER_MS: u64 = 3_600_000;
 /// Interval between looks at the address while waiting.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A payment request that may expire.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,15 +104,10 @@ impl Invoice {
     /// The request has no reference, or no node answers and proves its payments.
     /// [`Error::MissingBlocks`] and [`Error::Behind`] if no node can rule out further payments.
     pub async fn status(&self, chain: &Chain, wait: Duration) -> Result<InvoiceStatus, Error> {
-        let PaymentRequest { to, network, reference, .. } = &self.request;
-        if reference.is_empty() {
-            return Err(Error::input("the request has no reference, so its payments cannot be told from others"));
-        }
-        chain.owner((*to, *network))?;
         let watch = Stopwatch::start(chain.host());
         let known = Sightings::default();
         loop {
-            match chain.client().at_any_node(|| self.look(chain, &known)).await {
+            match self.poll(chain, &known).await {
                 Ok((status, true)) => return Ok(status),
                 Ok(_) | Err(Error::MissingBlocks { .. } | Error::Behind { .. }) if watch.elapsed() < wait => {}
                 last => return last.map(|(status, _)| status),
@@ -121,7 +116,17 @@ impl Invoice {
         }
     }
 
-    /// Returns the status at one node, and whether waiting for a change is pointless.
+    /// Returns the status, and whether waiting for a change is pointless.
+    pub(crate) async fn poll(&self, chain: &Chain, known: &Sightings) -> Result<(InvoiceStatus, bool), Error> {
+        let PaymentRequest { to, network, reference, .. } = &self.request;
+        if reference.is_empty() {
+            return Err(Error::input("the request has no reference, so its payments cannot be told from others"));
+        }
+        chain.owner((*to, *network))?;
+        chain.client().at_any_node(|| self.look(chain, known)).await
+    }
+
+    /// Polls one node.
     async fn look(&self, chain: &Chain, known: &Sightings) -> Result<(InvoiceStatus, bool), Error> {
         let (to, memo) = (self.request.to, self.request.reference.as_bytes());
         let extent = Extent { since_ms: self.issued_ms().saturating_sub(EARLIER_MS), ..Extent::ALL };

@@ -7,7 +7,7 @@
 //!
 //! These rules do no I/O: they take nodes, storage, locks, time and randomness from a
 //! [`host::Host`], and compile to WebAssembly. The operating system is the default host, and [`cli`]
-//! is `time-cli`. The tests run the same rules in a simulator.
+//! is `time-cli`. The package in `js/` runs the same rules in JavaScript, and the tests in a simulator.
 //!
 //! Run an example with `cargo run -p timecoin-client --example NAME -- ARGUMENTS`.
 //!
@@ -56,6 +56,11 @@ pub mod cli;
 mod platform;
 #[cfg(not(target_family = "wasm"))]
 mod system;
+
+// JavaScript as host.
+#[cfg(target_family = "wasm")]
+#[doc(hidden)]
+pub mod bridge;
 
 #[cfg(test)]
 mod sim;

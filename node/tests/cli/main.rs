@@ -8,6 +8,7 @@ mod example;
 mod genesis;
 mod history;
 mod init;
+mod javascript;
 mod joining;
 mod json_log;
 mod manual;

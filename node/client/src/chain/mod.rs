@@ -58,7 +58,6 @@ pub struct Chain {
     first: TrustedSet,
     latest: Mutex<Option<SignedHeader>>,
     /// The network that the trust file remembered before.
-    #[cfg_attr(target_family = "wasm", expect(dead_code, reason = "only the command line shows it"))]
     pub(crate) before: Option<GenesisHash>,
 }
 
@@ -76,6 +75,20 @@ impl Chain {
     /// Returns the connection. Its answers are not checked.
     pub const fn client(&self) -> &Client {
         &self.client
+    }
+
+    /// Returns a second connection with this one's knowledge, without a call.
+    #[cfg(target_family = "wasm")]
+    pub(crate) fn duplicate(&self) -> Self {
+        Self {
+            client: self.client.clone(),
+            genesis: self.genesis.clone(),
+            network: self.network,
+            trust: self.trust.clone(),
+            first: self.first.clone(),
+            latest: Mutex::new(self.latest()),
+            before: self.before,
+        }
     }
 
     pub(crate) fn host(&self) -> &dyn Host {

@@ -7,6 +7,9 @@ use crate::platform::{create_private_directory, open_lock_file, temporary_direct
 use std::path::{Path, PathBuf};
 use timecoin_protocol::address::Owner;
 
+/// The name that marks a directory of the JavaScript package.
+const JAVASCRIPT_LOCKS: &str = "js-locks";
+
 /// The places of a wallet's state.
 #[derive(Clone, Debug)]
 pub struct State {
@@ -40,6 +43,13 @@ impl State {
         let lasting =
             |path: PathBuf, others| make_writable(&path).map(|()| Some(Self { path, others, is_temporary: false }));
         if let Some(given) = given {
+            // Its locks are of another kind, so the two could pay one order at once.
+            if given.ancestors().take(2).any(|directory| directory.join(JAVASCRIPT_LOCKS).exists()) {
+                let place = given.display();
+                return Err(Error::input(format!(
+                    "{place} belongs to the JavaScript package; name another --state-dir"
+                )));
+            }
             create_private_directory(given).map_err(Error::io("create", given))?;
             if !beside.as_ref().is_some_and(|beside| is_same(given, beside)) {
                 // One directory serves many wallets, unless it is a keystore's that was moved.

@@ -113,6 +113,12 @@ impl Keyring {
         self.derived(0).owners.contains(owner)
     }
 
+    /// Returns the position of an owner that has been derived.
+    #[cfg(target_family = "wasm")]
+    pub(super) fn position(&self, owner: &Owner) -> Option<usize> {
+        self.derived(0).public.get(owner).map(|(at, _)| *at)
+    }
+
     /// Returns the key of an owner that has been derived.
     pub(super) fn public(&self, owner: &Owner) -> Option<PublicKey> {
         self.derived(0).public.get(owner).map(|(_, key)| *key)

@@ -13,7 +13,6 @@
 //! | `run` | sending and reporting |
 //! | `unfinished` | listing, cancelling and submitting |
 
-#[cfg(not(target_family = "wasm"))]
 mod adoption;
 mod copies;
 mod earlier;

@@ -121,13 +121,31 @@ impl Wallet {
         Ok(self.keys.owners(self.keys.listed.max(noted.unwrap_or_default())))
     }
 
+    /// Returns the known addresses in use, and those that a copy of the wallet may hand out next.
+    #[cfg(target_family = "wasm")]
+    pub(crate) async fn owners_ahead(&self) -> Result<Vec<Owner>, Error> {
+        Ok(self.keys.owners(self.known_owners().await?.len() + crate::balance::GAP))
+    }
+
+    /// Notes that an address is in use, with all before it.
+    #[cfg(target_family = "wasm")]
+    pub(crate) async fn note_used(&self, owner: Owner) -> Result<(), Error> {
+        let (host, count) = (self.chain.host(), self.keys.position(&owner).map(|at| at + 1));
+        if let Some(count) = count
+            && self.counter.read(host).await? < Some(count)
+        {
+            self.counter.raise(host, |noted| noted.max(count)).await?;
+        }
+        Ok(())
+    }
+
     /// Returns the addresses in use, with those of copies of the wallet, and their money.
-    async fn search(&self) -> Result<(Vec<Owner>, Survey), Error> {
+    pub(crate) async fn search(&self) -> Result<(Vec<Owner>, Survey), Error> {
         let is_new = self.counter.read(self.chain.host()).await?.is_none();
         self.search_at_least(if is_new { ADDRESSES_MAX } else { 0 }).await
     }
 
-    pub(super) async fn search_at_least(&self, extent: usize) -> Result<(Vec<Owner>, Survey), Error> {
+    pub(crate) async fn search_at_least(&self, extent: usize) -> Result<(Vec<Owner>, Survey), Error> {
         let no_counter = Counter::new(None, self.home());
         let counter = if self.keys.can_grow() { &self.counter } else { &no_counter };
         self.chain.search(counter, self.keys.listed, extent, |count| self.keys.owners(count)).await

@@ -8,6 +8,7 @@ mod deliver;
 mod delivery;
 mod progress;
 mod scan;
+pub(crate) mod signature;
 
 #[cfg(not(target_family = "wasm"))]
 pub use deliver::Receiver;

@@ -1,6 +1,7 @@
 //! Answers HTTP requests: admission, the request's body, CORS, and the upgrade to WebSocket.
 
 use super::dispatch::{Caller, Exchange};
+use super::files::File;
 use super::gate::{Admission, Gate, Refused};
 use super::sink::Held;
 use super::websocket;
@@ -15,6 +16,7 @@ use axum::http::header::{
     ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ALLOW, CONTENT_TYPE, EXPECT, RETRY_AFTER, VARY,
     WWW_AUTHENTICATE,
 };
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response as HttpResponse};
 use futures::StreamExt as _;
@@ -132,6 +134,7 @@ async fn admitted(
         Method::GET | Method::HEAD if caller.context.is_public() && request.uri().path().ends_with("/readyz") => {
             readiness(&caller)
         }
+        Method::GET | Method::HEAD if caller.context.is_public() => file(request.into_parts().0, &caller).await,
         Method::OPTIONS if admission.origin.is_some() => preflight(),
         _ => only_post(),
     }
@@ -144,6 +147,17 @@ fn readiness(caller: &Caller) -> HttpResponse {
         None => plain(StatusCode::OK, "ok\n".to_owned()),
         Some(reason) => plain(StatusCode::SERVICE_UNAVAILABLE, format!("this node is not current: {reason}\n")),
     }
+}
+
+/// Serves a file of the JavaScript package. It costs as much as a response of its size.
+async fn file(request: Parts, caller: &Caller) -> HttpResponse {
+    let Some(file) = File::find(request.uri.path()).await else { return only_post() };
+    if let Err(refusal) = caller.client.pay(1).await {
+        return retry_after(plain(StatusCode::TOO_MANY_REQUESTS, format!("{refusal}\n")), Some(1));
+    }
+    let response = file.response(&request.headers);
+    caller.client.charge_response(response.body().size_hint().lower().try_into().unwrap_or(usize::MAX));
+    response
 }
 
 async fn post(refused_kind: Option<String>, upload: &mut Upload, caller: &Caller) -> HttpResponse {
@@ -224,7 +238,7 @@ fn preflight() -> HttpResponse {
 fn readable_by(mut answer: HttpResponse, origin: Option<HeaderValue>) -> HttpResponse {
     if let Some(origin) = origin {
         answer.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-        answer.headers_mut().insert(VARY, HeaderValue::from_static("origin"));
+        answer.headers_mut().append(VARY, HeaderValue::from_static("origin"));
     }
     answer
 }

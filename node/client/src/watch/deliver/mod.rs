@@ -1,13 +1,12 @@
 //! Delivers payments to webhooks (following standardwebhooks.com) and to programs.
 
 mod proxy;
-mod secret;
 #[cfg(test)]
 mod tests;
 mod url;
 mod webhook;
 
-use super::Declined;
+use super::{Declined, signature};
 use crate::Error;
 use serde_json::Value;
 use std::path::Path;
@@ -40,7 +39,7 @@ impl Receiver {
     /// The URL is malformed, or the file holds no secret.
     pub fn webhook(url: &str, secret_file: Option<&Path>) -> Result<Self, Error> {
         let url = WebhookUrl::parse(url).map_err(|why| Error::input(format!("the URL of --webhook {why}")))?;
-        let secret = secret_file.map(secret::read).transpose()?;
+        let secret = secret_file.map(signature::read).transpose()?;
         let proxy = proxy::choose(&url, |name| std::env::var(name).ok());
         Ok(Self(Target::Webhook(Box::new(Webhook::new(url, secret, proxy, PATIENCE)))))
     }

@@ -1,10 +1,10 @@
 //! Posts a payment to a shop, and tells a shop that is down from one that refuses the payment.
 
-use super::secret::{Secret, signature};
 use super::url::WebhookUrl;
 use crate::system::tls_for;
 use crate::text::printable;
 use crate::watch::Declined;
+use crate::watch::signature::{Secret, signature};
 use rustls::AlertDescription;
 use serde_json::Value;
 use std::sync::{Mutex, MutexGuard, PoisonError};

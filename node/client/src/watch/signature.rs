@@ -1,31 +1,28 @@
-//! The secret of a webhook, and the signatures made with it.
+//! The secret of a webhook, and the signatures made with it (standardwebhooks.com).
 
-use crate::Error;
 use crate::text::{clean_text, is_blank};
-use crate::wallet::read_private_text;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
-use std::path::Path;
 use zeroize::Zeroizing;
 
 /// Minimum length of the webhook secret. With an empty secret, anyone could sign.
 const SECRET_BYTES_MIN: usize = 24;
+/// The form of a secret, for messages.
+pub(crate) const SECRET_FORM: &str = "at least 24 bytes in base64, with or without whsec_ before them";
 
-pub(super) type Secret = Zeroizing<Vec<u8>>;
+pub(crate) type Secret = Zeroizing<Vec<u8>>;
 
-/// Reads a secret in base64, with or without the usual prefix `whsec_`. White space is ignored.
-pub(super) fn read(path: &Path) -> Result<Secret, Error> {
-    decode(&read_private_text(path)?).ok_or_else(|| {
-        Error::input(format!(
-            "{} does not hold the secret of a webhook: at least {SECRET_BYTES_MIN} bytes in base64, with or without \
-             whsec_ before them",
-            path.display()
-        ))
+/// Reads a secret from a private file.
+#[cfg(not(target_family = "wasm"))]
+pub(super) fn read(path: &std::path::Path) -> Result<Secret, crate::Error> {
+    decode(&crate::wallet::read_private_text(path)?).ok_or_else(|| {
+        crate::Error::input(format!("{} does not hold the secret of a webhook: {SECRET_FORM}", path.display()))
     })
 }
 
-fn decode(text: &str) -> Option<Secret> {
+/// Decodes a secret in base64, with or without the usual prefix `whsec_`. White space is ignored.
+pub(crate) fn decode(text: &str) -> Option<Secret> {
     // The full capacity keeps the string from growing, which would leave a copy in memory.
     let mut compact = Zeroizing::new(String::with_capacity(text.len()));
     compact.extend(clean_text(text).chars().filter(|c| !is_blank(*c)));
@@ -33,12 +30,24 @@ fn decode(text: &str) -> Option<Secret> {
     BASE64_STANDARD.decode(encoded).ok().map(Zeroizing::new).filter(|secret| secret.len() >= SECRET_BYTES_MIN)
 }
 
-/// Returns the signature of a webhook.
-pub(super) fn signature(secret: &[u8], id: &str, timestamp: u64, body: &str) -> String {
+fn mac(secret: &[u8], id: &str, timestamp: u64, body: &str) -> Option<Hmac<Sha256>> {
     // HMAC takes keys of any length.
-    let Ok(mut mac) = Hmac::<Sha256>::new_from_slice(secret) else { return String::new() };
-    mac.update(format!("{id}.{timestamp}.{body}").as_bytes());
-    format!("v1,{}", BASE64_STANDARD.encode(mac.finalize().into_bytes()))
+    Some(Hmac::<Sha256>::new_from_slice(secret).ok()?.chain_update(format!("{id}.{timestamp}.{body}")))
+}
+
+/// Returns the signature of a webhook.
+#[cfg(not(target_family = "wasm"))]
+pub(super) fn signature(secret: &[u8], id: &str, timestamp: u64, body: &str) -> String {
+    let text = |mac: Hmac<Sha256>| format!("v1,{}", BASE64_STANDARD.encode(mac.finalize().into_bytes()));
+    mac(secret, id, timestamp, body).map(text).unwrap_or_default()
+}
+
+/// Returns whether one of the signatures in a header is right. They are compared in constant time.
+#[cfg(target_family = "wasm")]
+pub(crate) fn is_signed(secret: &[u8], id: &str, timestamp: u64, body: &str, header: &str) -> bool {
+    let Some(mac) = mac(secret, id, timestamp, body) else { return false };
+    let mut given = header.split(' ').filter_map(|text| BASE64_STANDARD.decode(text.strip_prefix("v1,")?).ok());
+    given.any(|signature| mac.clone().verify_slice(&signature).is_ok())
 }
 
 #[cfg(test)]

@@ -1,0 +1,347 @@
+/**
+ * Pay and get paid in TimeCoin. All amounts are `bigint`s in units, of which a TIME has 100,000,000.
+ *
+ * A failure is a {@link TimeCoinError}, or the reason of an `AbortSignal`.
+ */
+
+/** One TIME, in units. */
+export const TIME: bigint;
+/** The phrase that has money on `timed dev`. It is public, so anyone can spend from it. */
+export const DEV_PHRASE: string;
+
+export type ErrorCode =
+  /** An argument is wrong, or a request has expired. Nothing was sent. */
+  | "invalid-input"
+  /** The wallet has too little money. Nothing was sent. */
+  | "insufficient-funds"
+  /** The fee would be above `maxFee`. Nothing was sent. */
+  | "fee-too-high"
+  /** The outcome is unknown, and `txid` may still become final. Repeat the call. */
+  | "not-final"
+  /** Another payment has spent the coins of `txid`. Nothing was paid. */
+  | "rejected"
+  /** The wallet has paid this before, by `txid`. */
+  | "already-paid"
+  /** The wallet has paid a part of this before, as by `txid`. */
+  | "partly-paid"
+  /** A copy of the wallet with other records has made an equal payment, `txid`. */
+  | "paid-by-copy"
+  /** The id belongs to a payment with other contents. */
+  | "id-in-use"
+  /** The call depends on the unfinished payment `txid`. */
+  | "unfinished"
+  /** Other payments hold the money. Try again later. */
+  | "busy"
+  /** No node answers. */
+  | "unreachable"
+  /** The node wants a password, or refuses this host name. */
+  | "access-denied"
+  /** The node has refused a call, or its answer is malformed. */
+  | "refused"
+  /** The node's proof does not hold. */
+  | "unproven"
+  /** The node is not on the named or remembered network. */
+  | "other-network"
+  /** A mainnet needs a recent checkpoint. */
+  | "trust-expired"
+  /** The answer depends on blocks that no node has. */
+  | "missing-blocks"
+  /** The answer depends on the latest payments, and no node is up to date. */
+  | "behind"
+  | "invalid-receipt"
+  | "invalid-webhook"
+  /** The records cannot be read or written. */
+  | "storage"
+  /** The WebAssembly module cannot be loaded, or has failed. Connect again. */
+  | "module";
+
+export class TimeCoinError extends Error {
+  constructor(code: ErrorCode, message: string, txid?: string | null);
+  /** A stable word for programs. Later versions may add codes, and change messages. */
+  readonly code: ErrorCode;
+  /** The payment that the error is about. */
+  readonly txid: string | null;
+}
+
+export type NetworkKind = "mainnet" | "testnet" | "devnet";
+
+export interface Abortable {
+  /** Stops the call. A payment may already be on its way; repeat the call to learn its outcome. */
+  signal?: AbortSignal;
+}
+
+export interface ConnectOptions extends Abortable {
+  /** The URL of a node, or of several. It may hold `user:password@`. */
+  rpc: string | string[];
+  /** Node.js: the node's cookie file, or one entry for each URL. It is read again after a restart of the node. */
+  cookie?: string | (string | null)[];
+  /** The network's genesis hash. Without it, the first network is remembered and others are refused. */
+  genesis?: string;
+  /** Recent blocks from a trusted source, each as `HEIGHT:HASH:TIME_MS`. A mainnet needs one. */
+  checkpoints?: string[];
+  /** The directory of the records (default `~/.timecoin/js`), or the name of their IndexedDB database ("timecoin"). */
+  storage?: string;
+  /** Gets a line for the log whenever a call is delayed or tries again. */
+  onNotice?: (text: string) => void;
+}
+
+export interface Balance {
+  /** Money that can be spent now. */
+  spendable: bigint;
+  /** Incoming money that is not final yet. */
+  pending: bigint;
+  /** The money after all final payments, with bonds. */
+  total: bigint;
+  /** `false` if the node may not know the latest payments. */
+  current: boolean;
+}
+
+export interface Payee {
+  address: string;
+  amount: bigint;
+}
+
+export interface HistoryEntry {
+  txid: string;
+  /** `true` only if its receipt was checked. */
+  final: boolean;
+  /** The height of its block, if it is in one yet. */
+  height: number | null;
+  date: Date | null;
+  /** Income, or an expense if negative, without the fee. `null` if the node lacks the spent coins. */
+  amount: bigint | null;
+  /** The fee, if these addresses paid it. */
+  fee: bigint;
+  /** Text, or other bytes in hexadecimal after `0x`. A stranger may have written it. */
+  memo: string;
+  /** The payees of an expense, or the own addresses that an income went to. */
+  payees: Payee[];
+  payers: string[];
+}
+
+export interface HistoryOptions extends Abortable {
+  /** The number of entries. The default is all that the node has. */
+  limit?: number;
+}
+
+/** A final payment to a followed address. Each field comes from the checked receipt. */
+export interface Incoming {
+  /** The txid and the address. A payment may be reported twice, so book each id once. */
+  id: string;
+  txid: string;
+  address: string;
+  amount: bigint;
+  /** The memo, if it is text. */
+  reference: string | null;
+  payers: string[];
+  height: number | null;
+  receipt: string;
+}
+
+export interface FollowOptions extends Abortable {
+  /** The name under which the position is stored. Loops with the same name and address take turns. */
+  name?: string;
+  /** The first block, if no position is stored. The default is the one after {@link connect}. */
+  from?: number;
+}
+
+/** The facts that a checked receipt proves. */
+export interface Receipt {
+  txid: string;
+  /** The height of the payment's block, or `null` if votes prove it. */
+  height: number | null;
+  /** The date of that block. Without one, the payment became final after this date. */
+  date: Date;
+  /** The memo, if it is text. */
+  reference: string | null;
+  /** The income of each address. Neither change nor bonds count. */
+  payees: Payee[];
+  payers: string[];
+  /** The receipt, for {@link checkReceipt} and `time-cli verify`. */
+  text: string;
+  /** From {@link Client.receipt}: the block that other readers must know, unless the receipt begins at genesis. */
+  checkpoint: string | null;
+}
+
+export interface RequestFields {
+  to: string;
+  /** Without it, the payer chooses. */
+  amount?: bigint;
+  /** The payment's public memo. Use a new one for each order. */
+  reference?: string;
+  /** A name that the payer sees. */
+  label?: string;
+  /** Without it, the request never expires, and its status needs a node with all blocks. */
+  lifetimeSeconds?: number;
+}
+
+export interface PaymentRequest {
+  to: string;
+  network: NetworkKind;
+  amount: bigint | null;
+  reference: string;
+  /** A claim of the link's author, which proves nothing. */
+  label: string;
+  expires: Date | null;
+}
+
+export interface RequestStatus {
+  /** `late` means that the amount was reached only after the deadline. */
+  state: "open" | "expired" | "underpaid" | "paid" | "overpaid" | "late";
+  /** The sum of the payments whose receipts were checked. */
+  received: bigint;
+  txids: string[];
+}
+
+export interface WaitOptions extends Abortable {
+  /** Gets the first status, and each change. */
+  onStatus?: (status: RequestStatus) => void;
+}
+
+export interface PayOptions extends Abortable {
+  /** The payment's name, of up to 200 bytes. It is sent to nobody. Within the same records, an id pays once, for ever. */
+  id?: string;
+  /** The highest fee. The default is ten times the fee at the lowest rate, and at least 0.1 TIME. */
+  maxFee?: bigint;
+  /** Units per byte. The default is the least that the node asks for. */
+  feeRate?: number;
+  /** The longest wait for finality. The default is a minute. */
+  timeoutMs?: number;
+  /** Pays despite `already-paid` or `paid-by-copy`. It needs an id, which still pays only once. */
+  again?: boolean;
+  /** After `paid-by-copy`: records that payment as the one of this id, and pays nothing. */
+  paidBy?: string;
+}
+
+export interface Order extends PayOptions {
+  id: string;
+  to: string;
+  /** `"all"` takes all spendable money, less the fee. */
+  amount: bigint | "all";
+  /** A public note of at most 80 bytes, or 256 from rule set 2 on. */
+  memo?: string;
+}
+
+export interface PartOptions extends PayOptions {
+  /** The amount for a request that names none, or the part to refund. */
+  amount?: bigint;
+  /** Pays only what earlier payments have left. */
+  rest?: boolean;
+}
+
+/** A payment whose receipt was checked. */
+export interface Paid {
+  txid: string;
+  amount: bigint;
+  fee: bigint;
+  /** Whether an earlier call made the payment. */
+  earlier: boolean;
+  /** Doubts that did not stop the payment, such as another payer's payment of the same request. */
+  warnings: string[];
+}
+
+export interface Unfinished {
+  id: string | null;
+  txid: string;
+  /** A `proved` payment is final, but no call has returned it. A `failed` one was not paid. */
+  stage: "signed" | "sent" | "proved" | "failed";
+  payees: Payee[];
+  memo: string;
+  /** The date of the last try. */
+  date: Date | null;
+  /** Whether a call in any process or tab is working on it. */
+  running: boolean;
+}
+
+/** A connection to a network. It needs no closing, and keeps a process alive only while a call runs. */
+export interface Client {
+  readonly genesis: string;
+  readonly network: NetworkKind;
+  /** The network's name. */
+  readonly name: string;
+  /** Creates a wallet. Its phrase is not stored: keep it safe before you hand out an address. */
+  createWallet(): Promise<Wallet>;
+  /** Opens or restores the wallet of a recovery phrase, such as one of `time-cli`. */
+  openWallet(phrase: string): Promise<Wallet>;
+  /** Returns the money of an address, according to the node. */
+  balance(address: string, options?: Abortable): Promise<Balance>;
+  /** Returns the payments of an address, newest first. */
+  history(address: string, options?: HistoryOptions): Promise<HistoryEntry[]>;
+  /**
+   * Yields each final payment to an address, at least once. A payment counts as handled when the loop asks for the
+   * next one, so it comes again after a crash, an exception or a `break`.
+   */
+  payments(address: string, options?: FollowOptions): AsyncGenerator<Incoming, void>;
+  /** Adds up the payments of a request. */
+  requestStatus(link: string, options?: Abortable): Promise<RequestStatus>;
+  /** Waits until a request has its full amount, or has expired. It outlasts outages of the node. */
+  waitForRequest(link: string, options?: WaitOptions): Promise<RequestStatus>;
+  /** Fetches and checks the receipt of a final payment. */
+  receipt(txid: string, options?: Abortable): Promise<Receipt>;
+}
+
+/** Keys and their money. Many calls, processes and tabs may pay from it at once. */
+export interface Wallet {
+  /** The first address. */
+  readonly address: string;
+  /** Returns the recovery phrase. Anyone who has it can spend the money. */
+  phrase(): string;
+  /** Returns the addresses in use, oldest first. */
+  addresses(options?: Abortable): Promise<string[]>;
+  /** Returns an address that was not handed out before. */
+  newAddress(options?: Abortable): Promise<string>;
+  /**
+   * Returns the money, according to the node. It covers at least `search` addresses, and 100 beyond the last used one.
+   * The default is all 10,000 until a restored wallet has found money.
+   */
+  balance(options?: Abortable & { search?: number }): Promise<Balance>;
+  /** Returns the payments, newest first. */
+  history(options?: HistoryOptions): Promise<HistoryEntry[]>;
+  /** Yields each final payment from others, as {@link Client.payments} does. */
+  payments(options?: FollowOptions): AsyncGenerator<Incoming, void>;
+  /** Pays once for this id, and returns when the payment is proven. After any failure, repeat the call. */
+  pay(order: Order): Promise<Paid>;
+  /** Pays a `timecoin:` link once. Without an id, a repeated call fails with `already-paid`. */
+  payRequest(link: string, options?: PartOptions): Promise<Paid>;
+  /** Pays a received payment back to its payer, once. Each further part needs `rest` or an id of its own. */
+  refund(txid: string, options?: PartOptions): Promise<Paid>;
+  /** Returns the payments whose outcome is unknown, or has not reached a caller. */
+  unfinished(options?: Abortable): Promise<Unfinished[]>;
+  /** Stops an unfinished payment, by spending its coins back for a fee. Returns when that is proven. */
+  cancel(txid: string, options?: Abortable & { timeoutMs?: number }): Promise<void>;
+  /** Drops the record of an unfinished payment. If it was not final yet, it can still become so. */
+  forget(txid: string, options?: Abortable): Promise<void>;
+}
+
+/** Connects to the first node that is on the expected network. */
+export function connect(options: ConnectOptions): Promise<Client>;
+
+/** Returns a `timecoin:` link that asks for money. */
+export function createRequest(fields: RequestFields): Promise<string>;
+export function parseRequest(link: string): Promise<PaymentRequest>;
+
+/** Returns the units in a decimal amount of TIME, such as "1.5". Nothing is rounded. */
+export function parseAmount(text: string): Promise<bigint>;
+/** Returns units as decimal TIME, such as "1.5". */
+export function formatAmount(units: bigint): string;
+
+/** Returns the first `count` addresses of a phrase; by default one. */
+export function deriveAddresses(phrase: string, options: { network: NetworkKind; count?: number }): Promise<string[]>;
+
+/** Checks a receipt without a node. */
+export function checkReceipt(text: string, options: { genesis: string; checkpoints?: string[] }): Promise<Receipt>;
+
+/** Checks the signature and the date of a request from `time-cli watch --webhook`, and returns its payment. */
+export function checkWebhook(request: {
+  /** The body, exactly as it arrived. */
+  body: string | Uint8Array;
+  headers: Headers | Record<string, string | string[] | undefined>;
+  /** The content of the watcher's `--secret-file`. */
+  secret: string;
+}): Promise<Incoming>;
+
+/**
+ * Loads `timecoin.wasm`. Other functions find it beside the package's code, so call this first only if a bundler
+ * has moved it.
+ */
+export function load(source?: BufferSource | Response | Promise<Response> | WebAssembly.Module): Promise<void>;

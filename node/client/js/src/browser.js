@@ -1,0 +1,9 @@
+// The package in browsers.
+
+import { functionsOn } from "./api.js";
+import { openDatabase } from "./database.js";
+
+export { DEV_PHRASE, formatAmount, TIME, TimeCoinError } from "./api.js";
+
+export const { checkReceipt, checkWebhook, connect, createRequest, deriveAddresses, load, parseAmount, parseRequest } =
+  functionsOn({ readModule: (url) => fetch(url), openStore: openDatabase });

@@ -1,0 +1,123 @@
+// The package in Chromium, over plain HTTP under another host name.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { chromium } from "./chromium.js";
+import { dev, directory, hoarder, operated, PACKAGE, serve, until } from "./support.js";
+
+const pages = new Map();
+const site = (await serve(({ url }, response) => {
+  const isFile = /^\/(src\/\w+\.js|timecoin\.wasm)$/.test(url);
+  response.setHeader("content-type", url.endsWith(".js") ? "text/javascript" : "text/html");
+  response.end(isFile ? readFileSync(join(PACKAGE, url)) : pages.get(url) ?? "<title>empty</title>");
+})).replace("127.0.0.1", "shop.test");
+const net = await dev("--validators=1", "--allow-origin", site);
+const profile = directory();
+let browser = chromium(profile);
+
+/** Opens a tab with a wallet. */
+async function open(phrase, rpc = net.rpc) {
+  const tab = await browser.tab();
+  await tab.open(site);
+  tab.phrase = await tab.run(
+    async (rpc, phrase) => {
+      const client = await (await import("/src/browser.js")).connect({ rpc });
+      globalThis.wallet = await (phrase ? client.openWallet(phrase) : client.createWallet());
+      return wallet.phrase();
+    },
+    rpc,
+    phrase,
+  );
+  tab.pay = (id, to, options) =>
+    tab.run((order) => wallet.pay({ ...order, amount: 1000n }).then((paid) => paid.txid, (error) => error.code), {
+      id,
+      to,
+      ...options,
+    });
+  return tab;
+}
+
+async function funded() {
+  const tab = await open();
+  await net.cli("send", await tab.run(() => wallet.address), "100");
+  return tab;
+}
+
+test("two tabs pay one id once", async () => {
+  const [first, to] = [await funded(), await net.address()];
+  const second = await open(first.phrase);
+  assert.equal(await first.run(() => isSecureContext), false);
+  const txids = new Set();
+  for (let id = 0; id < 20; id += 1) {
+    const results = await Promise.all([first, second, first].map((tab) => tab.pay(String(id), to)));
+    assert.match(results[0], /^\w{64}$/);
+    assert.equal(new Set(results).size, 1);
+    txids.add(results[0]);
+  }
+  assert.deepEqual([txids.size, await net.money(to)], [20, 20_000n]);
+});
+
+test("a tab keeps its payment while it lives, and another finishes it after a close, reload or crash", async () => {
+  const [first, to] = [await funded(), await net.address()];
+  const ends = {
+    close: (tab) => tab.close(),
+    reload: (tab) => tab.open(),
+    crash: (tab) => void tab.call("Page.crash").catch(() => {}),
+  };
+  for (const [id, end] of Object.entries(ends)) {
+    const kept = [];
+    const stuck = await open(first.phrase, await hoarder(net.rpc, kept));
+    stuck.pay(id, to).catch(() => {});
+    await until("a payment", () => kept.length);
+    assert.equal(await first.pay(id, to, { timeoutMs: 500 }), "busy");
+    await end(stuck);
+    assert.match(await first.pay(id, to), /^\w{64}$/);
+    await net.call("sendrawtransaction", kept[0].params[0]);
+  }
+  assert.equal(await net.money(to), 3000n);
+});
+
+test("a tab that has lost its lock saves and sends nothing", async () => {
+  const [first, to] = [await funded(), await net.address()];
+  const code = await first.run(async (to) => {
+    // At the request for coins, the journal is locked.
+    const post = fetch;
+    globalThis.fetch = async (url, options) => {
+      if (options.body.includes("listunspent")) {
+        const database = await new Promise((
+          resolve,
+        ) => (indexedDB.open("timecoin").onsuccess = (event) => resolve(event.target.result)));
+        database.transaction("locks", "readwrite").objectStore("locks").clear();
+      }
+      return post(url, options);
+    };
+    return await wallet.pay({ id: "a", to, amount: 1000n }).catch((error) => error.code);
+  }, to);
+  assert.deepEqual([code, await net.money(to)], ["storage", 0n]);
+});
+
+test("ids outlast a killed browser, and dead tabs leave no databases", async () => {
+  const [first, to] = [await funded(), await net.address()];
+  const txid = await first.pay("a", to);
+  await browser.kill();
+  browser = chromium(profile);
+  const second = await open(first.phrase);
+  assert.equal(await second.pay("a", to), txid);
+  await until("two databases", () => second.run(async () => (await indexedDB.databases()).length === 2));
+});
+
+test("the README's page loads the package from a node, and a foreign origin gets advice", async () => {
+  const html = readFileSync(join(PACKAGE, "README.md"), "utf8").match(/```html\n(.*?)```/s)[1];
+  pages.set("/readme", html.replaceAll("http://127.0.0.1:24104", (await operated()).publicRpc));
+  const tab = await browser.tab();
+  await tab.open(`${site}/readme`);
+  await until("the network's name", () => tab.run(() => document.title === "shops"));
+  await tab.open(site.replace("shop", "stranger"));
+  const refusal = await tab.run(
+    async (rpc) => (await import("/src/browser.js")).connect({ rpc }).catch(String),
+    net.rpc,
+  );
+  assert.match(refusal, /allow this page's origin/);
+});

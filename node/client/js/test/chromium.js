@@ -1,0 +1,64 @@
+// Chromium, controlled over a pipe with the DevTools protocol. The names `*.test` lead to this machine.
+
+import assert from "node:assert/strict";
+import { directory, start, until } from "./support.js";
+
+/** Starts a browser with a profile. */
+export function chromium(profile = directory()) {
+  const flags = [
+    ...["--headless=new", "--no-sandbox", "--disable-gpu", "--no-first-run", "--hide-scrollbars", "--no-proxy-server"],
+    ...["--disable-background-networking", "--disable-component-update", "--disable-sync", "--remote-debugging-pipe"],
+    "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+    `--user-data-dir=${profile}`,
+  ];
+  const program = start("chromium", flags, { stdio: ["ignore", "ignore", "ignore", "pipe", "pipe"] });
+  const [, , , input, output] = program.child.stdio;
+  const [waiting, listeners] = [new Map(), new Map()];
+  let [count, rest] = [0, ""];
+  input.on("error", () => {});
+  output.on("error", () => {}).setEncoding("utf8").on("data", (chunk) => {
+    const texts = (rest + chunk).split("\0");
+    rest = texts.pop();
+    for (const message of texts.map((text) => JSON.parse(text))) {
+      (message.id ? waiting.get(message.id) : listeners.get(message.sessionId))?.(message);
+    }
+  });
+  const send = (method, params, sessionId) =>
+    new Promise((resolve, reject) => {
+      waiting.set(++count, ({ result, error }) =>
+        error ? reject(new Error(`${method}: ${error.message}`)) : resolve(result));
+      input.write(`${JSON.stringify({ id: count, method, params, sessionId })}\0`);
+    });
+
+  /** Opens a tab. With `isPrivate`, it shares no storage with others. */
+  async function tab({ isPrivate } = {}) {
+    const context = isPrivate ? await send("Target.createBrowserContext", {}) : {};
+    const { targetId } = await send("Target.createTarget", { url: "about:blank", newWindow: true, ...context });
+    const { sessionId } = await send("Target.attachToTarget", { targetId, flatten: true });
+    const call = (method, params = {}) => send(method, params, sessionId);
+    const events = [];
+    listeners.set(sessionId, (event) => events.push(event));
+    for (const domain of ["Page", "Runtime", "Log"]) await call(`${domain}.enable`);
+    const loads = () => events.filter((event) => event.method === "Page.loadEventFired").length;
+    return {
+      call,
+      events,
+      close: () => send("Target.closeTarget", { targetId }),
+      /** Loads a page, or reloads the present one. */
+      async open(url) {
+        const before = loads();
+        const { loaderId } = await (url ? call("Page.navigate", { url }) : call("Page.reload"));
+        // A change of the fragment loads nothing.
+        if (loaderId || !url) await until(`the page ${url}`, () => loads() > before);
+      },
+      /** Runs a function in the page. Its arguments and its result travel as JSON. */
+      async run(code, ...args) {
+        const expression = `(${code})(...${JSON.stringify(args)})`;
+        const answer = await call("Runtime.evaluate", { expression, awaitPromise: true, returnByValue: true });
+        assert.ok(!answer.exceptionDetails, answer.exceptionDetails?.exception?.description);
+        return answer.result.value;
+      },
+    };
+  }
+  return { tab, kill: program.kill };
+}

@@ -1,0 +1,183 @@
+// Payments, requests and refunds against `timed dev`.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { inspect } from "node:util";
+import { checkReceipt, createRequest, DEV_PHRASE, TIME } from "timecoin";
+import { dev, directory, fails, hoarder, PAYEE, proxy, until } from "./support.js";
+
+const net = await dev();
+const link = (to, fields) => createRequest({ to, amount: 2n * TIME, reference: "a", lifetimeSeconds: 900, ...fields });
+
+test("an id pays once, and its receipt and history say what was paid", async () => {
+  assert.equal(DEV_PHRASE, net.ready.endpoints.mnemonic);
+  const [{ client, wallet }, to] = [await net.funded(), await net.address()];
+  assert.ok(!inspect(wallet).includes(wallet.phrase().slice(0, 20)));
+  const order = { id: "one", to: ` ${to}\n`, amount: 150_000_001n, memo: "Tée <b>" };
+  const [paid, ...others] = await Promise.all([1, 2, 3].map(() => wallet.pay(order)));
+  assert.deepEqual(others.map((other) => other.txid), [paid.txid, paid.txid]);
+  assert.deepEqual([paid.amount, paid.earlier, (await wallet.pay(order)).earlier], [150_000_001n, false, true]);
+  await fails(wallet.pay({ ...order, amount: TIME }), "id-in-use");
+
+  const receipt = await client.receipt(paid.txid);
+  assert.deepEqual(await checkReceipt(receipt.text.replace(/.{70}/g, "$&\r\n"), { genesis: client.genesis }), receipt);
+  assert.deepEqual([receipt.payees, receipt.payers], [[{ address: to, amount: 150_000_001n }], [wallet.address]]);
+  assert.equal((await net.cli("verify", receipt.text, "--genesis", client.genesis)).txid, paid.txid);
+  const [spent, income] = await wallet.history();
+  assert.deepEqual([spent.amount, spent.fee, spent.memo, spent.final], [-150_000_001n, paid.fee, "Tée <b>", true]);
+  assert.ok(income.amount === 100n * TIME && Math.abs(Date.now() - income.date) < 600_000);
+  assert.equal((await wallet.history({ limit: 1 })).length, 1);
+  const left = 100n * TIME - paid.amount - paid.fee;
+  assert.deepEqual(await wallet.balance(), { spendable: left, pending: 0n, total: left, current: true });
+  const all = await wallet.pay({ id: "all", to, amount: "all" });
+  assert.deepEqual([all.amount + all.fee, (await client.balance(to)).total], [left, paid.amount + all.amount]);
+});
+
+test("wrong arguments are refused by name, and nothing is sent", async () => {
+  const { client, wallet } = await net.funded();
+  const order = { id: "x", to: PAYEE, amount: TIME };
+  const cases = [
+    [{ amount: 1.5 }, "bigint"],
+    [{ amount: "100000000" }, "bigint"],
+    [{ amount: -1n }, "bigint"],
+    [{ amount: 2n ** 64n }, "bigint"],
+    [{ amount: undefined }, "`amount` is missing"],
+    [{ amount: 1n }, "smallest amount"],
+    [{ id: undefined }, "`id` is missing"],
+    [{ id: 17 }, "`id` must be a string"],
+    [{ id: "" }, "1 to 200 bytes"],
+    [{ to: await link(PAYEE) }, "payRequest()"],
+    [{ to: PAYEE.replace("9", "8") }, "`to`"],
+    [{ memo: "x".repeat(300) }, "300 bytes"],
+    [{ memo: "\ud800" }, "Unicode"],
+    [{ reference: "a" }, 'no option "reference"'],
+    [{ maxFee: NaN }, "`maxFee`"],
+    [{ signal: new AbortController() }, "AbortSignal"],
+  ];
+  for (const [change, part] of cases) await fails(wallet.pay({ ...order, ...change }), "invalid-input", part);
+  await fails(wallet.pay({ ...order, amount: 101n * TIME }), "insufficient-funds", "100 TIME available");
+  await fails(wallet.pay({ ...order, maxFee: 1n }), "fee-too-high");
+  await fails(wallet.refund("0".repeat(64), 5n), "invalid-input", "named fields");
+  await fails(wallet.payRequest(await link(PAYEE), { again: true }), "invalid-input", "`id` is missing");
+  await fails(wallet.payRequest(await link(PAYEE, { amount: undefined })), "invalid-input", "give `amount`");
+  await fails(wallet.payRequest(`timecoin:${PAYEE}?amount=1&time=1&exp=1`), "invalid-input", "expired");
+  await fails(client.openWallet("abandon about"), "invalid-input", "2 words");
+  assert.equal(await net.money(wallet.address), 100n * TIME);
+});
+
+test("a request is paid once, also by a restored wallet, and its parts add up", async () => {
+  const [{ client, wallet }, to] = [await net.funded(), await net.address()];
+  const request = await link(to);
+  const states = [];
+  const waiting = client.waitForRequest(request, { onStatus: (status) => states.push(status.state) });
+  await until("the first status", () => states.length);
+  await wallet.pay({ id: "part", to, amount: TIME / 2n, memo: "a" });
+  await until("the second status", () => states.length === 2);
+  await fails(wallet.payRequest(request), "partly-paid", "`rest`");
+  const rest = await wallet.payRequest(request, { rest: true });
+  assert.deepEqual([rest.amount, (await waiting).received], [3n * TIME / 2n, 2n * TIME]);
+  assert.deepEqual(states, ["open", "underpaid", "paid"]);
+
+  const second = await link(to, { reference: "b" });
+  const { txid } = await wallet.payRequest(second);
+  const restored = await (await net.connect()).openWallet(wallet.phrase().toUpperCase());
+  for (const payer of [wallet, restored]) {
+    assert.equal((await fails(payer.payRequest(second), "already-paid")).txid, txid);
+  }
+  assert.deepEqual(await client.requestStatus(second), { state: "paid", received: 2n * TIME, txids: [txid] });
+  const stranger = (await net.funded()).wallet;
+  assert.match((await stranger.payRequest(second)).warnings.join(), /2 of 2 TIME were paid before/);
+  assert.equal((await client.waitForRequest(`timecoin:${to}?reference=c&time=1&exp=1`)).state, "expired");
+});
+
+test("refunds stay within their payment", async () => {
+  const [shop, customer] = [(await net.funded()).wallet, (await net.funded()).wallet];
+  const { txid } = await customer.pay({ id: "a", to: shop.address, amount: 5n * TIME });
+  await shop.refund(txid, { amount: TIME });
+  await fails(shop.refund(txid), "partly-paid");
+  await shop.refund(txid, { id: "second", amount: TIME });
+  assert.equal((await shop.refund(txid, { rest: true })).amount, 3n * TIME);
+  await fails(shop.refund(txid, { id: "third", amount: TIME }), "already-paid");
+});
+
+test("a wallet without its records finds its addresses, and stops at its earlier payment", async () => {
+  const [{ wallet }, to] = [await net.funded(), await net.address()];
+  const second = await wallet.newAddress();
+  await net.cli("send", second, "7");
+  const order = { id: "rent", to, amount: TIME };
+  const { txid } = await wallet.pay(order);
+  const copy = await (await net.connect()).openWallet(wallet.phrase());
+  assert.equal((await fails(copy.pay(order), "paid-by-copy", "`paidBy`")).txid, txid);
+  assert.deepEqual([await copy.addresses(), await copy.balance()], [[wallet.address, second], await wallet.balance()]);
+  assert.notEqual((await copy.pay({ ...order, id: "other", again: true })).txid, txid);
+  assert.equal((await copy.pay({ ...order, paidBy: txid })).txid, txid);
+  assert.equal(await net.money(to), 2n * TIME);
+});
+
+test("a payment with an unknown outcome is listed, and can be repeated, cancelled or forgotten", async () => {
+  const [{ wallet, storage }, to] = [await net.funded(), await net.address()];
+  const kept = [];
+  const cut = await (await net.connect({ rpc: await hoarder(net.rpc, kept), storage })).openWallet(wallet.phrase());
+  const order = (id) => ({ id, to, amount: TIME, memo: id });
+  const lost = (id) => fails(cut.pay({ ...order(id), timeoutMs: 0 }), "not-final", "Repeat the call");
+
+  const { txid } = await lost("cancelled");
+  const [{ date, ...listed }] = await wallet.unfinished();
+  const payees = [{ address: to, amount: TIME }];
+  assert.deepEqual(listed, { id: "cancelled", txid, stage: "signed", payees, memo: "cancelled", running: false });
+  assert.ok(date instanceof Date);
+  await wallet.cancel(txid);
+  assert.equal(await net.call("sendrawtransaction", kept[0].params[0]), undefined);
+
+  await lost("repeated");
+  await fails(wallet.cancel((await wallet.pay(order("repeated"))).txid), "already-paid", "too late");
+  await wallet.forget((await lost("forgotten")).txid);
+  await fails(wallet.forget(txid), "invalid-input");
+  assert.deepEqual([await wallet.unfinished(), await net.money(to)], [[], TIME]);
+});
+
+test("an abort at any request leaves a payment that its retry makes once", async () => {
+  const [{ wallet, storage }, to] = [await net.funded(), await net.address()];
+  let [left, controller] = [Infinity];
+  const rpc = await proxy(net.rpc, undefined, () => left-- === 0 && controller.abort(new Error("stop")));
+  const stopped = await (await net.connect({ rpc, storage })).openWallet(wallet.phrase());
+  let count = 0;
+  for (let hasAborted = true; hasAborted; count += 1) {
+    [left, controller] = [count, new AbortController()];
+    const order = { id: `${count}`, to, amount: TIME };
+    const outcome = await stopped.pay({ ...order, signal: controller.signal }).catch((error) => error);
+    hasAborted = outcome === controller.signal.reason;
+    assert.ok(hasAborted || outcome.txid, outcome);
+    await wallet.pay(order);
+  }
+  assert.ok(count > 2);
+  assert.equal(await net.money(to), BigInt(count) * TIME);
+});
+
+test("a loop gets each payment to a wallet, and again the one that it did not finish", async () => {
+  const storage = directory();
+  const wallet = await (await net.connect({ storage })).createWallet();
+  // Before the loop begins, and to an address that a copy has handed out.
+  const first = await net.cli("send", wallet.address, "1", "--memo", "a");
+  const copy = await (await net.connect()).openWallet(wallet.phrase());
+  const later = await copy.newAddress();
+  const seen = [];
+  for await (const payment of wallet.payments()) {
+    seen.push(payment);
+    if (seen.length === 2) break;
+    await net.cli("send", later, "2");
+  }
+  assert.deepEqual(seen.map(({ address, amount }) => [address, amount]), [[wallet.address, TIME], [later, 2n * TIME]]);
+  assert.deepEqual([seen[0].txid, seen[0].reference], [first.txid, "a"]);
+
+  const client = await net.connect({ storage });
+  const controller = new AbortController();
+  const again = (await client.openWallet(wallet.phrase())).payments({ signal: controller.signal });
+  assert.equal((await again.next()).value.id, seen[1].id);
+  const next = again.next();
+  controller.abort();
+  await assert.rejects(next, { name: "AbortError" });
+  const fromStart = client.payments(wallet.address, { name: "audit", from: 1 });
+  assert.equal((await fromStart.next()).value.txid, first.txid);
+  await fromStart.return();
+});

@@ -1,0 +1,84 @@
+//! Errors as JavaScript gets them: a stable code, and a message with advice in the package's terms.
+
+use super::values::{object, text};
+use crate::wallet::{BuildError, SelectionError};
+use crate::{Error, RpcFailure};
+use serde_json::Value;
+use timecoin_protocol::hash::Txid;
+
+/// Advice in shared messages, and its counterpart in the package.
+const TERMS: [(&str, &str); 3] =
+    [("`time-cli pay`", "payRequest()"), ("`time-cli history`", "history()"), ("write one after it", "give `amount`")];
+
+pub(super) struct Failure {
+    code: &'static str,
+    message: String,
+    /// The payment that the error is about.
+    txid: Option<Txid>,
+}
+
+impl Failure {
+    pub(super) fn new(code: &'static str, message: impl Into<String>) -> Self {
+        Self { code, message: message.into(), txid: None }
+    }
+
+    pub(super) fn about(self, txid: Txid) -> Self {
+        Self { txid: Some(txid), ..self }
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        object([("code", self.code.into()), ("message", text(&self.message)), ("txid", self.txid.map(text).into())])
+    }
+}
+
+/// Returns the code of an error, and advice.
+const fn classify(error: &Error) -> (&'static str, &'static str) {
+    match error {
+        Error::Build(BuildError::Coins(SelectionError::Insufficient { .. })) => ("insufficient-funds", ""),
+        Error::Build(BuildError::FeeTooHigh { .. }) => ("fee-too-high", "; only `maxFee` raises it"),
+        Error::Input(_) | Error::Build(_) | Error::Limit(_) => ("invalid-input", ""),
+        Error::Io { .. } => ("storage", ""),
+        Error::Receipt(_) => ("invalid-receipt", ""),
+        Error::Rpc(RpcFailure::Access { .. }) => {
+            ("access-denied", "; name its cookie file in `cookie`, or use its public endpoint")
+        }
+        Error::Rpc(RpcFailure::Forbidden { .. }) => ("access-denied", ""),
+        Error::Rpc(RpcFailure::Refused(_) | RpcFailure::Answer { .. }) => ("refused", ""),
+        Error::Rpc(_) => ("unreachable", ""),
+        Error::Unproven { .. } => ("unproven", "; add another node to `rpc`"),
+        Error::OtherNetwork { .. } => {
+            ("other-network", ". Check `rpc`; to change the network on purpose, connect with its `genesis`")
+        }
+        Error::TrustExpired => ("trust-expired", "; connect with a recent block in `checkpoints`"),
+        Error::AlreadyPaid(_) => ("already-paid", ""),
+        Error::Busy => ("busy", ""),
+        Error::NotFinal { .. } => ("not-final", ". Repeat the call; only one try can succeed"),
+        Error::Rejected { .. } => ("rejected", "; nothing was paid, and the call can be repeated"),
+        Error::MissingBlocks { .. } => ("missing-blocks", "; add an archive node to `rpc`"),
+        Error::Behind { .. } => ("behind", "; try again later, or check this machine's clock"),
+        Error::IdInUse(_) => ("id-in-use", ""),
+        Error::Unfinished { .. } => ("unfinished", ". Repeat its call, or cancel() it"),
+        Error::PartlyPaid { .. } => ("partly-paid", ". With `rest`, the call pays the remainder"),
+        Error::PaidByCopy(_) => (
+            "paid-by-copy",
+            ". If it was for this id, repeat the call with its txid in `paidBy`, and otherwise with `again`",
+        ),
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let (code, advice) = classify(&error);
+        let message = TERMS.iter().fold(format!("{error}{advice}"), |message, (old, new)| message.replace(old, new));
+        let txid = match error {
+            Error::AlreadyPaid(txid)
+            | Error::PaidByCopy(txid)
+            | Error::NotFinal { txid, .. }
+            | Error::Rejected { txid, .. }
+            | Error::Unfinished { txid, .. }
+            | Error::PartlyPaid { txid, .. } => Some(txid),
+            _ => None,
+        };
+        Self { code, message, txid }
+    }
+}

@@ -1,0 +1,140 @@
+//! The calls that pay, and those about unfinished payments.
+
+use super::failure::Failure;
+use super::session::Session;
+use super::values::{Arguments, amount, date, memo, object, payees, required, text};
+use crate::wallet::format_time;
+use crate::{Address, Earlier, Error, Invoice, Observer, Order, Wallet};
+use serde_json::{Value, json};
+use std::time::Duration;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::hash::Txid;
+
+/// Default of the longest wait for a cancellation.
+const CANCEL_WAIT: Duration = Duration::from_secs(60);
+
+/// The warnings of one payment.
+#[derive(Default)]
+struct Witness {
+    warnings: Vec<String>,
+    earlier: Option<Earlier>,
+}
+
+impl Observer for Witness {
+    fn earlier(&mut self, earlier: &Earlier) -> bool {
+        let [paid, due] = [earlier.paid, earlier.due].map(format_time);
+        self.warnings.push(format!("{paid} of {due} TIME were paid before, as by {}", earlier.txid));
+        self.earlier = Some(*earlier);
+        true
+    }
+
+    fn warning(&mut self, text: &str) {
+        self.warnings.push(text.to_owned());
+    }
+}
+
+/// Returns the longest wait for finality. It is never zero, so a result is always proven.
+fn timeout(arguments: &mut Arguments) -> Result<Option<Duration>, Error> {
+    Ok(arguments.count("timeoutMs")?.map(|ms| Duration::from_millis(ms.max(1))))
+}
+
+async fn order(wallet: &Wallet, method: &str, arguments: &mut Arguments) -> Result<Order, Error> {
+    let kind = wallet.chain().network().kind;
+    let mut order = match method {
+        "payRequest" => {
+            let invoice: Invoice = arguments.parsed("link")?;
+            Address::new(invoice.request.to, invoice.request.network).on(kind)?;
+            Order::for_request(&invoice, arguments.amount("amount")?)?
+        }
+        "refund" => wallet.refund(arguments.parsed("txid")?, arguments.amount("amount")?).await?,
+        _ => {
+            let to = arguments.parsed::<Address>("to")?.on(kind)?;
+            let order = match arguments.is_word("amount", "all") {
+                true => Order::everything(to),
+                false => Order::new(to, required("amount", arguments.amount("amount")?)?),
+            };
+            order.with_memo(arguments.optional_text("memo")?.unwrap_or_default())
+        }
+    };
+    order.id = arguments.optional_text("id")?;
+    order.fee_rate = arguments.count("feeRate")?;
+    order.max_fee = arguments.amount("maxFee")?;
+    order.wait = timeout(arguments)?.unwrap_or(order.wait);
+    order.again = arguments.flag("again")?;
+    order.rest = arguments.flag("rest")?;
+    Ok(order)
+}
+
+/// Makes the payment of `pay`, `payRequest` or `refund`.
+pub(super) async fn pay(session: &Session, method: &str, mut arguments: Arguments) -> Result<Value, Failure> {
+    let wallet = session.wallet(&mut arguments)?;
+    let order = Box::pin(order(&wallet, method, &mut arguments)).await?;
+    let paid_by: Option<Txid> = arguments.optional("paidBy")?;
+    arguments.finish()?;
+    // A crash can lose the result after it counts as reported. Only an id then makes the retry safe.
+    if order.id.is_none() && (!order.is_once() || order.again || paid_by.is_some()) {
+        return Err(Error::input("`id` is missing; it names this payment, so that a repeated call pays once").into());
+    }
+    if let Some(txid) = paid_by {
+        Box::pin(wallet.adopt(&order, txid)).await?;
+    }
+    let mut witness = Witness::default();
+    let paid = wallet.pay_observed(&order, &mut witness).await.map_err(|error| match (error, witness.earlier) {
+        (Error::AlreadyPaid(txid), Some(earlier)) if earlier.rest() > Amount::ZERO => {
+            Error::PartlyPaid { txid, paid: earlier.paid, rest: earlier.rest() }
+        }
+        (error, _) => error,
+    })?;
+    Ok(object([
+        ("txid", text(paid.txid)),
+        ("amount", amount(paid.body.outputs.first().map_or(Amount::ZERO, |output| output.amount))),
+        ("fee", amount(paid.body.fee().unwrap_or_default())),
+        ("earlier", paid.earlier.into()),
+        ("warnings", witness.warnings.into()),
+    ]))
+}
+
+pub(super) async fn unfinished(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
+    let wallet = session.wallet(&mut arguments)?;
+    arguments.finish()?;
+    let payments = wallet.unfinished().await?.into_iter().map(|payment| {
+        object([
+            ("id", payment.id.into()),
+            ("txid", text(payment.txid)),
+            ("stage", json!(payment.stage)),
+            ("payees", payees(&payment.outputs, session.chain.network().kind)),
+            ("memo", memo(&payment.memo)),
+            ("date", payment.tried_ms.map(date).into()),
+            ("running", payment.is_running.into()),
+        ])
+    });
+    Ok(payments.collect())
+}
+
+pub(super) async fn cancel(session: &Session, mut arguments: Arguments) -> Result<Value, Failure> {
+    let wallet = session.wallet(&mut arguments)?;
+    let txid: Txid = arguments.parsed("txid")?;
+    let wait = timeout(&mut arguments)?.unwrap_or(CANCEL_WAIT);
+    arguments.finish()?;
+    match wallet.cancel(txid, None, wait).await {
+        Ok(_) => Ok(Value::Null),
+        Err(Error::AlreadyPaid(paid)) => {
+            Err(Failure::new("already-paid", format!("too late: the payment is final as {paid}")).about(paid))
+        }
+        Err(Error::NotFinal { reason, .. }) => {
+            Err(Failure::new("not-final", format!("{reason}; {txid} is not cancelled yet. Repeat the call"))
+                .about(txid))
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+pub(super) async fn forget(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
+    let wallet = session.wallet(&mut arguments)?;
+    let txid: Txid = arguments.parsed("txid")?;
+    arguments.finish()?;
+    match wallet.forget_record(txid).await? {
+        true => Ok(Value::Null),
+        false => Err(Error::input(format!("{txid} is not an unfinished payment, or a call is working on it"))),
+    }
+}

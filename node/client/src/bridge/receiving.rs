@@ -1,0 +1,198 @@
+//! The calls that report money and payments.
+
+use super::host::Operation;
+use super::offline::facts;
+use super::session::Session;
+use super::values::{Arguments, amount, date, incoming, object, payee, text, units};
+use crate::balance::ADDRESSES_MAX;
+use crate::history::{Entry, Extent, Sightings};
+use crate::host::Task;
+use crate::invoice::POLL_INTERVAL;
+use crate::order::digest;
+use crate::wallet::read_address;
+use crate::watch::{Addresses, Incoming, Watcher};
+use crate::{Address, Error, Invoice, InvoiceStatus, Wallet};
+use serde_json::{Value, json};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::amount::Amount;
+
+/// Delay before a node that has failed is asked about a request again.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// The subject of a call.
+enum Account {
+    Address(Owner),
+    Wallet(Arc<Wallet>),
+}
+
+impl Account {
+    fn named(session: &Session, arguments: &mut Arguments) -> Result<Self, Error> {
+        Ok(match session.named_wallet(arguments)? {
+            Some(wallet) => Self::Wallet(wallet),
+            None => Self::Address(arguments.parsed::<Address>("address")?.on(session.chain.network().kind)?),
+        })
+    }
+}
+
+/// Hands a value to the loop that iterates over a call, and waits until that asks for the next one.
+async fn hand_over(call: u64, value: Value) {
+    let _ = Operation::start("yield", call.into(), value).answer().await;
+}
+
+pub(super) async fn balance(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
+    let account = Account::named(session, &mut arguments)?;
+    let extent = arguments.count("search")?.map(|count| count.min(ADDRESSES_MAX as u64) as usize);
+    arguments.finish()?;
+    let survey = match (account, extent) {
+        (Account::Address(owner), _) => session.chain.survey(&[owner]).await?,
+        (Account::Wallet(wallet), Some(extent)) => wallet.search_at_least(extent).await?.1,
+        (Account::Wallet(wallet), None) => wallet.search().await?.1,
+    };
+    let balance = session.chain.stated_balance(&survey)?;
+    Ok(object([
+        ("spendable", units(balance.spendable)),
+        ("pending", units(balance.pending)),
+        ("total", units(balance.total())),
+        ("current", session.chain.ensure_recent(&survey.view).is_ok().into()),
+    ]))
+}
+
+pub(super) async fn history(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
+    let account = Account::named(session, &mut arguments)?;
+    let count = arguments.count("limit")?.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX);
+    arguments.finish()?;
+    let owners = match account {
+        Account::Address(owner) => vec![owner],
+        Account::Wallet(wallet) => wallet.owners().await?,
+    };
+    let read = || session.chain.history(&owners, Extent { count, ..Extent::ALL });
+    Ok(session.chain.client().at_any_node(read).await?.into_iter().map(entry).collect())
+}
+
+fn entry(entry: Entry) -> Value {
+    let is_final = entry.is_final();
+    let booking = entry.booking;
+    object([
+        ("txid", text(entry.txid)),
+        ("final", is_final.into()),
+        ("height", entry.height.into()),
+        ("date", entry.time_ms.or(entry.admitted_ms).map(date).into()),
+        ("amount", booking.amount.map(units).into()),
+        ("fee", units(booking.fee)),
+        ("memo", booking.memo.into()),
+        ("payees", booking.payees.into_iter().map(|paid| payee(paid.address, Amount(paid.amount))).collect()),
+        ("payers", booking.payers.into()),
+    ])
+}
+
+pub(super) async fn receipt(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
+    let (chain, txid) = (&session.chain, arguments.parsed("txid")?);
+    arguments.finish()?;
+    let fetch = || async { chain.receipt(txid, None).await.map_err(|error| chain.naming_blocks(error)) };
+    let proof = chain.client().at_any_node(fetch).await?;
+    Ok(facts(&proof.receipt, chain.genesis(), proof.proven, proof.checkpoint))
+}
+
+pub(super) async fn addresses(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
+    let wallet = session.wallet(&mut arguments)?;
+    arguments.finish()?;
+    Ok(wallet.addresses().await?.into_iter().map(text).collect())
+}
+
+pub(super) async fn new_address(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
+    let wallet = session.wallet(&mut arguments)?;
+    arguments.finish()?;
+    wallet.new_address().await.map(text)
+}
+
+fn status(status: &InvoiceStatus) -> Value {
+    object([
+        ("state", json!(status.state)),
+        ("received", amount(status.received)),
+        ("txids", status.txids.iter().map(text).collect()),
+    ])
+}
+
+pub(super) async fn request_status(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
+    let invoice: Invoice = arguments.parsed("link")?;
+    arguments.finish()?;
+    Ok(status(&invoice.poll(&session.chain, &Sightings::default()).await?.0))
+}
+
+/// Hands over each new status of a request, until it is paid in full or over.
+pub(super) async fn wait_for_request(session: &Session, call: u64, mut arguments: Arguments) -> Result<Value, Error> {
+    let invoice: Invoice = arguments.parsed("link")?;
+    arguments.finish()?;
+    let (host, known) = (session.chain.host(), Sightings::default());
+    let mut last = None;
+    loop {
+        match invoice.poll(&session.chain, &known).await {
+            Ok((found, is_over)) => {
+                if last.replace(found.clone()).is_none_or(|last| last != found) {
+                    hand_over(call, status(&found)).await;
+                }
+                if is_over {
+                    return Ok(Value::Null);
+                }
+                host.sleep(POLL_INTERVAL).await;
+            }
+            // Time does not bring missing blocks back.
+            Err(error) if error.is_of_one_node() && !matches!(error, Error::MissingBlocks { .. }) => {
+                host.notify(&format!("{error}; trying again"));
+                host.sleep(RETRY_DELAY).await;
+            }
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Watched(Arc<Wallet>);
+
+impl Addresses for Watched {
+    fn owners(&self) -> Task<'_, Result<Vec<Owner>, Error>> {
+        Box::pin(self.0.owners_ahead())
+    }
+}
+
+/// Hands over each payment to an address or a wallet. It ends only with an error.
+pub(super) async fn payments(session: &Session, call: u64, mut arguments: Arguments) -> Result<Value, Error> {
+    let account = Account::named(session, &mut arguments)?;
+    let name = arguments.optional_text("name")?.unwrap_or_default();
+    let from = arguments.count("from")?;
+    arguments.finish()?;
+    let chain = &session.chain;
+    let (client, network) = (chain.client().clone(), chain.network());
+    let (first, wallet) = match account {
+        Account::Address(owner) => (owner, None),
+        Account::Wallet(wallet) => (wallet.home(), Some(wallet)),
+    };
+    let progress = PathBuf::from("payments").join(digest(&(network.genesis_hash, first, wallet.is_some(), &name)));
+    let mut watcher = match &wallet {
+        None => Watcher::new(client, (first, network.kind), &progress),
+        Some(wallet) => {
+            // A restored wallet does not know its addresses yet.
+            wallet.owners().await?;
+            Watcher::of_wallet(client, Arc::new(Watched(Arc::clone(wallet))), network.kind, &progress)
+        }
+    };
+    watcher.trust = session.trust.clone();
+    watcher.from = from;
+    // A payment between connecting and the first turn of the loop must not be missed.
+    if from.is_none() && !network.is_behind && chain.host().read(progress).await?.is_none() {
+        chain.reach(network.blocks).await?;
+        watcher.from = Some(network.blocks.saturating_add(1));
+    }
+    let receive = async |payment: Incoming| {
+        if let (Some(wallet), Ok((owner, _))) = (&wallet, read_address(&payment.address)) {
+            // The note only widens the search.
+            let _ = wallet.note_used(owner).await;
+        }
+        hand_over(call, incoming(payment)).await;
+        Ok(())
+    };
+    match Box::pin(watcher.run(&receive, |note| chain.host().notify(note))).await? {}
+}

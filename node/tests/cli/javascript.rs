@@ -1,0 +1,78 @@
+//! Runs the tests of the JavaScript package on its packed tarball, installed outside the checkout.
+#![cfg(unix)]
+
+use std::path::Path;
+use timecoin_harness::{Process, command, heavy, is_installed};
+
+const PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/client/js");
+
+/// Installs the package with its README's command, and runs `test/NAME.test.js`.
+fn passes(name: &str) {
+    if !is_installed("node") || !is_installed("npm") {
+        return;
+    }
+    let project = tempfile::tempdir().unwrap();
+    let readme = std::fs::read_to_string(Path::new(PACKAGE).join("README.md")).unwrap();
+    let install = readme.lines().find(|line| line.starts_with("npm install")).unwrap();
+    let script = format!(
+        r#"echo '{{"type": "module"}}' > package.json
+        {}
+        cp -R "$0/test" .
+        exec node --test-reporter=spec test/{name}.test.js 2>&1"#,
+        install.replace("CLONE/node/client/js", r#""$0""#)
+    );
+    let mut shell = command("sh");
+    shell.args(["-ec", &script, PACKAGE]).current_dir(&project);
+    shell.env("npm_config_cache", project.path().join(".npm")).env("npm_config_offline", "true");
+    shell.env("TIMED", env!("CARGO_BIN_EXE_timed")).env("TIME_CLI", env!("CARGO_BIN_EXE_time-cli"));
+    // Each line shows progress, so a slow machine is not taken for a hang.
+    let mut tests = Process::start(&mut shell);
+    let lines: Vec<String> = std::iter::from_fn(|| tests.line()).inspect(|line| println!("{line}")).collect();
+    assert!(tests.wait().success() && lines.iter().any(|line| line.ends_with(" fail 0")));
+}
+
+#[test]
+fn the_package_has_the_version_of_the_programs() {
+    let manifest: serde_json::Value = serde_json::from_str(include_str!("../../client/js/package.json")).unwrap();
+    assert_eq!(manifest["version"], env!("CARGO_PKG_VERSION"));
+}
+
+#[test]
+fn the_readme_and_the_shop_work() {
+    passes("readme");
+}
+
+#[test]
+fn payments_requests_and_refunds_work() {
+    passes("paying");
+}
+
+#[test]
+fn functions_without_a_node_work() {
+    let _turn = heavy();
+    passes("offline");
+}
+
+#[test]
+fn all_kinds_of_nodes_serve_the_package() {
+    passes("nodes");
+}
+
+#[test]
+fn no_lie_is_believed() {
+    passes("lies");
+}
+
+#[test]
+fn records_outlast_kills() {
+    let _turn = heavy();
+    passes("records");
+}
+
+#[test]
+fn tabs_share_their_records() {
+    let _turn = heavy();
+    if is_installed("chromium") {
+        passes("browser");
+    }
+}
