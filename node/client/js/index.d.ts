@@ -292,7 +292,7 @@ export interface Wallet {
   newAddress(options?: Abortable): Promise<string>;
   /**
    * Returns the money, according to the node. It covers at least `search` addresses, and 100 beyond the last used one.
-   * The default is all 10,000 until a restored wallet has found money.
+   * The default is all 10,000 until a restored wallet has found money, or was given `search`.
    */
   balance(options?: Abortable & { search?: number }): Promise<Balance>;
   /** Returns the payments, newest first. */
@@ -303,6 +303,12 @@ export interface Wallet {
   pay(order: Order): Promise<Paid>;
   /** Pays a `timecoin:` link once. Without an id, a repeated call fails with `already-paid`. */
   payRequest(link: string, options?: PartOptions): Promise<Paid>;
+  /** Returns the fee that {@link Wallet.payRequest} would cost now. An id adds less than 8,192 units. */
+  estimateFee(link: string, options?: Abortable & { amount?: bigint }): Promise<bigint>;
+  /** Returns the amount that a voucher's link would bring, according to the node. */
+  voucherAmount(link: string, options?: Abortable): Promise<bigint>;
+  /** Takes a voucher's money. Fails with `already-paid` if this wallet has it, and with `insufficient-funds` if it is gone. */
+  redeem(link: string, options?: Abortable): Promise<Paid>;
   /** Pays a received payment back to its payer, once. Each further part needs `rest` or an id of its own. */
   refund(txid: string, options?: PartOptions): Promise<Paid>;
   /** Returns the payments whose outcome is unknown, or has not reached a caller. */
@@ -320,10 +326,13 @@ export function connect(options: ConnectOptions): Promise<Client>;
 export function createRequest(fields: RequestFields): Promise<string>;
 export function parseRequest(link: string): Promise<PaymentRequest>;
 
-/** Returns the units in a decimal amount of TIME, such as "1.5". Nothing is rounded. */
+/** Returns the units in a decimal amount of TIME, such as "1.5" or "1,5". It refuses "1,250", and rounds nothing. */
 export function parseAmount(text: string): Promise<bigint>;
 /** Returns units as decimal TIME, such as "1.5". */
 export function formatAmount(units: bigint): string;
+
+/** Returns the rows of a text's QR code; `true` is dark. Draw it on white, with a margin of four modules. */
+export function qrCode(text: string): Promise<boolean[][]>;
 
 /** Returns the first `count` addresses of a phrase; by default one. */
 export function deriveAddresses(phrase: string, options: { network: NetworkKind; count?: number }): Promise<string[]>;

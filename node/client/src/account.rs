@@ -1,6 +1,6 @@
 //! Typed calls to a node. Their answers are the node's word; [`Chain`](crate::Chain) checks proofs.
 
-use crate::wallet::{Coin, fee_limit};
+use crate::wallet::{Coin, fee_limit, read_page_url};
 use crate::{Client, Error, RpcFailure};
 use serde::Deserialize;
 use serde_json::json;
@@ -46,6 +46,20 @@ impl Network {
 /// Asks a node for its network.
 pub async fn network(client: &Client) -> Result<Network, RpcFailure> {
     Ok(Network::of(&chain_info(client).await?))
+}
+
+impl Client {
+    /// Returns the URL of the network's wallet page, if the node names one.
+    ///
+    /// # Errors
+    /// The node does not answer.
+    pub async fn wallet_page(&self) -> Result<Option<String>, RpcFailure> {
+        match self.ask::<Option<String>>("getwalletpage", json!([])).await {
+            // Earlier releases lack the method.
+            Err(RpcFailure::Refused(_)) => Ok(None),
+            answer => Ok(answer?.and_then(|url| read_page_url(&url).ok())),
+        }
+    }
 }
 
 pub(crate) async fn chain_info(client: &Client) -> Result<ChainInfo, RpcFailure> {

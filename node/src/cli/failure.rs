@@ -307,7 +307,7 @@ fn knob(purpose: &str) -> &'static str {
     match purpose {
         "RPC" => "rpc.listen (--rpc-listen; with `timed dev`: --rpc-port)",
         "the faucet" => "--listen",
-        "public RPC" => "rpc.public_listen",
+        "public RPC" => "rpc.public_listen (with `timed dev`: --public-port)",
         "metrics" => "metrics.listen (--metrics-listen; with `timed dev`: --metrics-port)",
         "the block explorer" => "web.listen (--web-listen; with `timed dev`: --web-port), or --no-web",
         _ => "network.listen (--listen)",

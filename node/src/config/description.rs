@@ -6,6 +6,7 @@ use crate::bounds::DESCRIPTION_BYTES_MAX;
 use libp2p::Multiaddr;
 use timecoin_client::cli::program::quoted;
 use timecoin_client::text::clean_text;
+use timecoin_client::wallet::read_page_url;
 use timecoin_protocol::codec::{decode_file, encode};
 use timecoin_protocol::genesis::Genesis;
 
@@ -15,6 +16,7 @@ const TEXT_BYTES_MAX: usize = 200;
 const COMMAND_PEERS_MAX: usize = 2;
 const BOOTSTRAP: &str = "bootstrap";
 const FAUCET: &str = "faucet";
+const WALLET: &str = "wallet";
 
 /// The genesis, and further texts by name. Unknown names are skipped, so later versions can add some.
 type Encoded = (Genesis, Vec<(String, String)>);
@@ -25,11 +27,13 @@ pub(crate) struct Description {
     pub file: GenesisFile,
     /// URL of the network's faucet. Not part of the genesis hash.
     pub faucet: Option<String>,
+    /// URL of the network's wallet page. Not part of the genesis hash.
+    pub wallet: Option<String>,
 }
 
 impl From<GenesisFile> for Description {
     fn from(file: GenesisFile) -> Self {
-        Self { file, faucet: None }
+        Self { file, faucet: None, wallet: None }
     }
 }
 
@@ -38,7 +42,8 @@ impl Description {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let peers = self.file.bootstrap.iter().map(|address| (BOOTSTRAP.to_owned(), address.to_string()));
         let faucet = self.faucet.iter().map(|url| (FAUCET.to_owned(), url.clone()));
-        let encoded: Encoded = (self.file.genesis.clone(), peers.chain(faucet).collect());
+        let wallet = self.wallet.iter().map(|url| (WALLET.to_owned(), url.clone()));
+        let encoded: Encoded = (self.file.genesis.clone(), peers.chain(faucet).chain(wallet).collect());
         encode(&encoded)
     }
 
@@ -55,7 +60,8 @@ impl Description {
         let named = |wanted| texts.iter().filter(move |(name, _)| name == wanted).map(|(_, text)| text.as_str());
         let bootstrap = named(BOOTSTRAP).filter_map(fetched_address).collect();
         let faucet = named(FAUCET).find_map(|text| faucet_url(text).ok());
-        Ok(Self { file: GenesisFile { genesis, bootstrap, checkpoints: Vec::new() }, faucet })
+        let wallet = named(WALLET).find_map(|text| read_page_url(text).ok());
+        Ok(Self { file: GenesisFile { genesis, bootstrap, checkpoints: Vec::new() }, faucet, wallet })
     }
 
     /// Adds bootstrap peers, except those that are listed already.

@@ -9,6 +9,7 @@ use libp2p::Multiaddr;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use timecoin_client::text::read_text;
+use timecoin_client::wallet::read_page_url;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::genesis::{Genesis, Params};
 use timecoin_protocol::transaction::Output;
@@ -39,6 +40,8 @@ struct Fields {
     checkpoints: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     faucet: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    wallet: Option<String>,
     params: Params,
     outputs: Vec<Output>,
 }
@@ -55,7 +58,7 @@ impl GenesisFile {
     /// Parses the TOML text of a genesis file.
     ///
     /// # Errors
-    /// Invalid TOML, or an invalid bootstrap address, checkpoint or faucet.
+    /// Invalid TOML, or an invalid bootstrap address, checkpoint or URL.
     pub fn from_toml(text: &str) -> Result<Self, String> {
         Description::from_toml(text).map(|description| description.file)
     }
@@ -91,14 +94,15 @@ impl Description {
     }
 
     fn from_fields(fields: Fields) -> Result<Self, String> {
-        let Fields { name, network, time_ms, bootstrap, checkpoints, faucet, params, outputs } = fields;
+        let Fields { name, network, time_ms, bootstrap, checkpoints, faucet, wallet, params, outputs } = fields;
         let file = GenesisFile {
             genesis: Genesis { name, network, time_ms, params, outputs },
             bootstrap: parse_all("bootstrap", &bootstrap, bootstrap_list)?.concat(),
             checkpoints: parse_all("checkpoints", &checkpoints, checkpoint)?,
         };
         let faucet = faucet.as_deref().map(faucet_url).transpose().map_err(|why| format!("faucet: {why}"))?;
-        Ok(Self { file, faucet })
+        let wallet = wallet.as_deref().map(read_page_url).transpose().map_err(|why| format!("wallet: {why}"))?;
+        Ok(Self { file, faucet, wallet })
     }
 
     /// Returns the text of the genesis file.
@@ -106,8 +110,8 @@ impl Description {
         let Genesis { name, network, time_ms, params, outputs } = self.file.genesis.clone();
         let bootstrap = self.file.bootstrap.iter().map(ToString::to_string).collect();
         let checkpoints = self.file.checkpoints.iter().map(ToString::to_string).collect();
-        let faucet = self.faucet.clone();
-        toml::to_string(&Fields { name, network, time_ms, bootstrap, checkpoints, faucet, params, outputs })
+        let (faucet, wallet) = (self.faucet.clone(), self.wallet.clone());
+        toml::to_string(&Fields { name, network, time_ms, bootstrap, checkpoints, faucet, wallet, params, outputs })
     }
 }
 

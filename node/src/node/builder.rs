@@ -57,6 +57,7 @@ pub struct NodeBuilder {
     /// The bootstrap peers of the genesis file. Unlike those of the configuration, they are public.
     pub(super) public_peers: Vec<Multiaddr>,
     pub(super) faucet: Option<String>,
+    pub(super) wallet: Option<String>,
 }
 
 impl Node {
@@ -72,6 +73,7 @@ impl Node {
             peers: PeerPolicy::default(),
             public_peers: Vec::new(),
             faucet: None,
+            wallet: None,
         }
     }
 }
@@ -95,7 +97,7 @@ impl NodeBuilder {
     }
 
     pub(crate) fn from_description(effective: &Effective, description: Description) -> Result<Self, NodeError> {
-        let Description { file: network, faucet } = description;
+        let Description { file: network, faucet, wallet } = description;
         let config = parse(effective)?;
         let optional_listen = implied_ipv6(&config);
         let RpcAccess { credentials_file, public } = rpc_access(effective);
@@ -125,6 +127,7 @@ impl NodeBuilder {
             peers: peer_policy(effective),
             public_peers: network.bootstrap,
             faucet,
+            wallet,
             passwords: Passwords { fixed, are_optional: false },
             public_rpc: public.map(public_options),
             ..Node::builder(options)

@@ -6,7 +6,7 @@ use crate::network::{Extras, NetworkConfig, split_peer};
 use crate::view::{Invitation, View};
 use libp2p::PeerId;
 use std::collections::HashSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 
 #[derive(Clone, Debug)]
@@ -54,7 +54,8 @@ impl Wiring {
             is_reserved_only,
             ..Extras::default()
         };
-        let invitation = Invitation { command: description.join_command(), faucet: description.faucet };
+        let wallet = description.wallet.clone().map(OnceLock::from).unwrap_or_default();
+        let invitation = Invitation { command: description.join_command(), faucet: description.faucet, wallet };
         Self { config, extras, invitation, active }
     }
 
@@ -80,5 +81,5 @@ fn description(builder: &NodeBuilder, reserved: &HashSet<PeerId>) -> Description
     let mut bootstrap = builder.public_peers.clone();
     bootstrap.retain(|address| split_peer(address.clone()).1.is_none_or(|peer| !reserved.contains(&peer)));
     let file = GenesisFile { genesis: (*builder.options.genesis).clone(), bootstrap, checkpoints: Vec::new() };
-    Description { file, faucet: builder.faucet.clone() }
+    Description { file, faucet: builder.faucet.clone(), wallet: builder.wallet.clone() }
 }

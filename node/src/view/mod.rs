@@ -67,6 +67,8 @@ pub(crate) struct Invitation {
     pub(crate) command: String,
     /// URL of the network's faucet.
     pub(crate) faucet: Option<String>,
+    /// URL of the network's wallet page. `timed dev` knows it only once its port is open.
+    pub(crate) wallet: std::sync::OnceLock<String>,
 }
 /// Timeout for a reader's query of a transaction's votes.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);

@@ -76,3 +76,24 @@ fn tabs_share_their_records() {
         passes("browser");
     }
 }
+
+#[test]
+fn the_wallet_page_pays_once_whatever_happens() {
+    let _turn = heavy();
+    if is_installed("chromium") && is_installed("zbarimg") {
+        passes("wallet");
+    }
+}
+
+#[test]
+fn the_checkout_says_what_was_paid() {
+    let _turn = heavy();
+    if is_installed("chromium") && is_installed("zbarimg") {
+        passes("checkout");
+    }
+}
+
+#[test]
+fn vouchers_carry_money_and_nodes_serve_the_pages() {
+    passes("vouchers");
+}

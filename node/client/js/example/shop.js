@@ -1,6 +1,6 @@
 // A shop that sells access codes. It holds no key, and delivers only after its own check of the receipts.
 //
-//   node shop.js ADDRESS [RPC_URL] [PORT]
+//   node shop.js ADDRESS [PUBLIC_ENDPOINT] [PORT]
 //
 // It keeps its orders in the current directory. With real money, also set GENESIS.
 
@@ -12,11 +12,15 @@ import { connect, createRequest, formatAmount, TIME } from "timecoin";
 
 const PRICE = 2n * TIME;
 const OPEN_ORDERS_MAX = 100;
+/** @type {Record<string, string>} */
+const TYPES = { js: "text/javascript", svg: "image/svg+xml", wasm: "application/wasm" };
 
-const [to, rpc = "http://127.0.0.1:24101", port = "8017"] = process.argv.slice(2);
+const [to, rpc = "http://127.0.0.1:24104", port = "8017"] = process.argv.slice(2);
 const client = await connect({ rpc, genesis: process.env.GENESIS, storage: "records", onNotice: console.error });
 // This fails now, and not at the first order, if the address is wrong.
 await client.history(to, { limit: 1 });
+// The shop serves the package's checkout, whose code opens the network's wallet page.
+const network = { ...(await (await fetch(`${rpc}/wallet/network.json`)).json()), rpc, genesis: client.genesis };
 let openOrders = 0;
 
 /**
@@ -77,13 +81,15 @@ async function answer(request) {
     const link = await createRequest({ to, amount: PRICE, reference, label: "Code shop", lifetimeSeconds: 900 });
     createOnce(`orders/${reference}.link`, link);
     settle(reference);
-    return [303, "", `/orders/${secret}`];
+    return [303, "", `/wallet/checkout.html?back=/orders/${secret}#${link}`];
   }
   const order = `orders/${referenceOf(request.replace("GET /orders/", ""))}`;
   if (existsSync(`${order}.result`)) return [200, readFileSync(`${order}.result`, "utf8")];
   if (!existsSync(`${order}.link`)) return [404, "There is no such order."];
-  const link = readFileSync(`${order}.link`, "utf8").replaceAll("&", "&amp;");
-  return [200, `<meta http-equiv="refresh" content="2"><p>Please pay <a href="${link}">${link}</a>`];
+  const checkout = `/wallet/checkout.html?back=${request.slice(4)}#${readFileSync(`${order}.link`, "utf8")}`;
+  // The checkout's "Paid" is for the customer. This page waits for the shop's own check.
+  const link = `<a href="${checkout.replaceAll("&", "&amp;")}">Go to the checkout</a>`;
+  return [200, `<meta http-equiv="refresh" content="1"><p>This order is not paid yet. ${link}`];
 }
 
 mkdirSync("orders", { recursive: true });
@@ -92,6 +98,12 @@ for (const [reference, kind, more] of readdirSync("orders").map((name) => name.s
 }
 
 const server = createServer(async (request, response) => {
+  const [, file, kind] = request.url?.match(/^\/((?:src\/|wallet\/)?\w+\.(html|css|js|json|svg|wasm))(?:\?|$)/) ?? [];
+  const path = file && new URL(file, import.meta.resolve("timecoin/timecoin.wasm"));
+  if (file === "wallet/network.json") return response.end(JSON.stringify(network));
+  if (path && existsSync(path)) {
+    return response.setHeader("content-type", TYPES[kind] ?? `text/${kind}`).end(readFileSync(path));
+  }
   const [status, page, location] = await answer(`${request.method} ${request.url}`);
   response.writeHead(status, { "content-type": "text/html; charset=utf-8", ...(location && { location }) });
   response.end(`<!doctype html><meta name="viewport" content="width=device-width"><title>Code shop</title>${page}`);

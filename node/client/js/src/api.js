@@ -106,6 +106,7 @@ export function functionsOn(platform) {
     createRequest: (fields) => offline("createRequest", fields),
     parseRequest: (link) => offline("parseRequest", {}, { link }),
     parseAmount: (text) => offline("parseAmount", {}, { text }),
+    qrCode: (text) => offline("qrCode", {}, { text }),
     deriveAddresses: (phrase, options) => offline("deriveAddresses", options, { phrase }),
     checkReceipt: (receipt, options) => offline("checkReceipt", options, { receipt }),
 

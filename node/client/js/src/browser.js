@@ -5,5 +5,14 @@ import { openDatabase } from "./database.js";
 
 export { DEV_PHRASE, formatAmount, TIME, TimeCoinError } from "./api.js";
 
-export const { checkReceipt, checkWebhook, connect, createRequest, deriveAddresses, load, parseAmount, parseRequest } =
-  functionsOn({ readModule: (url) => fetch(url), openStore: openDatabase });
+export const {
+  checkReceipt,
+  checkWebhook,
+  connect,
+  createRequest,
+  deriveAddresses,
+  load,
+  parseAmount,
+  parseRequest,
+  qrCode,
+} = functionsOn({ readModule: (url) => fetch(url), openStore: openDatabase });

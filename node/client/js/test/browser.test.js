@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { chromium } from "./chromium.js";
-import { dev, directory, hoarder, operated, PACKAGE, serve, until } from "./support.js";
+import { dev, directory, hoarder, PACKAGE, serve, until } from "./support.js";
 
 const pages = new Map();
 const site = (await serve(({ url }, response) => {
@@ -110,10 +110,10 @@ test("ids outlast a killed browser, and dead tabs leave no databases", async () 
 
 test("the README's page loads the package from a node, and a foreign origin gets advice", async () => {
   const html = readFileSync(join(PACKAGE, "README.md"), "utf8").match(/```html\n(.*?)```/s)[1];
-  pages.set("/readme", html.replaceAll("http://127.0.0.1:24104", (await operated()).publicRpc));
+  pages.set("/readme", html.replaceAll("http://127.0.0.1:24104", net.endpoint));
   const tab = await browser.tab();
   await tab.open(`${site}/readme`);
-  await until("the network's name", () => tab.run(() => document.title === "shops"));
+  await until("the network's name", () => tab.run(() => document.title === "dev"));
   await tab.open(site.replace("shop", "stranger"));
   const refusal = await tab.run(
     async (rpc) => (await import("/src/browser.js")).connect({ rpc }).catch(String),

@@ -30,9 +30,8 @@ export function chromium(profile = directory()) {
       input.write(`${JSON.stringify({ id: count, method, params, sessionId })}\0`);
     });
 
-  /** Opens a tab. With `isPrivate`, it shares no storage with others. */
-  async function tab({ isPrivate } = {}) {
-    const context = isPrivate ? await send("Target.createBrowserContext", {}) : {};
+  /** Opens a tab. It shares its storage with those of the same context. */
+  async function tab(context = {}) {
     const { targetId } = await send("Target.createTarget", { url: "about:blank", newWindow: true, ...context });
     const { sessionId } = await send("Target.attachToTarget", { targetId, flatten: true });
     const call = (method, params = {}) => send(method, params, sessionId);
@@ -42,10 +41,15 @@ export function chromium(profile = directory()) {
     const loads = () => events.filter((event) => event.method === "Page.loadEventFired").length;
     return {
       call,
+      context,
       events,
       close: () => send("Target.closeTarget", { targetId }),
       /** Loads a page, or reloads the present one. */
       async open(url) {
+        // A visit to the present URL would keep the state of its history entry.
+        if (url && url === await this.run(() => location.href)) {
+          await this.open(url === "about:blank" ? "data:," : "about:blank");
+        }
         const before = loads();
         const { loaderId } = await (url ? call("Page.navigate", { url }) : call("Page.reload"));
         // A change of the fragment loads nothing.
@@ -60,5 +64,5 @@ export function chromium(profile = directory()) {
       },
     };
   }
-  return { tab, kill: program.kill };
+  return { tab, context: () => send("Target.createBrowserContext", {}), kill: program.kill };
 }

@@ -41,7 +41,7 @@ test("amounts are exact", async () => {
   }
   assert.equal(formatAmount(-150_000_000n), "-1.5");
   assert.throws(() => formatAmount(1.5), { code: "invalid-input" });
-  for (const wrong of ["1,5", "1e3", "0.000000001", "", 1.5]) await fails(parseAmount(wrong), "invalid-input");
+  for (const wrong of ["1,250", "1e3", "0.000000001", "", 1.5]) await fails(parseAmount(wrong), "invalid-input");
 });
 
 test("a link reads as it was written", async () => {

@@ -34,15 +34,15 @@ test("the examples pay, get paid and follow", async () => {
 test("the shop delivers once for each paid order, also after a restart", async () => {
   const [to, cwd, shops] = [await net.address(), directory(), []];
   const open = async () => {
-    shops.push(start(process.execPath, [join(PACKAGE, "example/shop.js"), to, net.rpc, "0"], { cwd }));
+    shops.push(start(process.execPath, [join(PACKAGE, "example/shop.js"), to, net.endpoint, "0"], { cwd }));
     return (await shops.at(-1).line(/^open /)).slice(5);
   };
   let url = await open();
   const page = async (order) => (await fetch(new URL(order.path, url))).text();
   const buy = async () => {
-    const response = await fetch(url, { method: "POST" });
-    const link = (await response.text()).match(/href="(timecoin:.*?)"/)[1];
-    return { path: new URL(response.url).pathname, link, reference: link.match(/reference=(\w+)/)[1] };
+    const checkout = new URL((await fetch(url, { method: "POST", redirect: "manual" })).headers.get("location"), url);
+    const link = checkout.hash.slice(1);
+    return { path: checkout.searchParams.get("back"), link, reference: link.match(/reference=(\w+)/)[1] };
   };
   const code = (order) => until("a code", async () => (await page(order)).match(/Your code is ([\w-]+)/)?.[1]);
   const [first, second, short] = [await buy(), await buy(), await buy()];

@@ -110,21 +110,24 @@ function network(facts, cliOptions, headers = () => ({})) {
 export async function dev(...args) {
   const data = directory();
   const ports = ["--rpc-port=0", "--metrics-port=0", "--web-port=0"];
-  const node = start(process.env.TIMED, ["--json", "dev", "--block-time=200", "--data-dir", data, ...ports, ...args]);
+  const blocks = args.some((arg) => arg.startsWith("--block-time")) ? [] : ["--block-time=200"];
+  const node = start(process.env.TIMED, ["--json", "dev", ...blocks, "--data-dir", data, ...ports, ...args]);
   await node.line(/"event":"payment"/);
   const ready = JSON.parse(await node.line(/"event":"ready"/));
   const { endpoints } = ready;
-  const { rpc, web } = endpoints.nodes[0];
-  return network({ rpc, web, node, ready, genesis: endpoints.genesis_hash }, ["--dev"]);
+  const { rpc, web, public_rpc: endpoint } = endpoints.nodes[0];
+  return network({ rpc, web, endpoint, page: `${endpoint}/wallet/`, node, ready, genesis: endpoints.genesis_hash }, [
+    "--dev",
+  ]);
 }
 
-/** Starts the only validator of a network, with a password and a public endpoint. */
-export async function operated({ name = "shops", settings = [] } = {}) {
+/** Starts the first validator of a network, with a password and a public endpoint. */
+export async function operated({ name = "shops", validators = 1, change = (text) => text } = {}) {
   const cwd = directory();
-  await run(process.env.TIMED, ["init", "--output=net", "--validators=1", "--block-time=200"], { cwd });
+  await run(process.env.TIMED, ["init", "--output=net", `--validators=${validators}`, "--block-time=200"], { cwd });
   const genesis = join(cwd, "net/node-1/genesis.toml");
   const description = readFileSync(genesis, "utf8").replace(/^bootstrap = \[[^\]]*\]/m, "");
-  writeFileSync(genesis, description.replace(/^name = .*/m, `name = "${name}"`));
+  writeFileSync(genesis, change(description.replace(/^name = .*/m, `name = "${name}"`)));
   const cookie = join(cwd, "net/node-1/data/rpc.cookie");
   const facts = { cookie, cwd };
   facts.restart = async () => {
@@ -136,7 +139,7 @@ export async function operated({ name = "shops", settings = [] } = {}) {
       "metrics.listen": "",
       "web.listen": "",
     };
-    const set = [...Object.entries(ports).map(([key, url]) => `${key}=${address(url)}`), ...settings];
+    const set = Object.entries(ports).map(([key, url]) => `${key}=${address(url)}`);
     const args = [
       "--json",
       "run",

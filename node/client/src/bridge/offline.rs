@@ -6,9 +6,10 @@ use super::values::{self, Arguments, date, incoming, object, payee, payer_addres
 use crate::balance::ADDRESSES_MAX;
 use crate::history::income;
 use crate::text::{clean_text, is_blank};
-use crate::wallet::{ACCOUNT, PaymentRequest, Phrase, parse_amount};
+use crate::wallet::{ACCOUNT, PaymentRequest, Phrase, read_amount};
 use crate::watch::signature;
 use crate::{Address, Error, Invoice};
+use qrcodegen::{QrCode, QrCodeEcc};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,7 +24,7 @@ use timecoin_protocol::trust::Checkpoint;
 const WEBHOOK_AGE_SECONDS_MAX: u64 = 300;
 
 pub(super) fn amount(mut arguments: Arguments) -> Result<Value, Error> {
-    Ok(values::amount(parse_amount(clean_text(&arguments.text("text")?))?))
+    Ok(values::amount(read_amount(&arguments.text("text")?)?))
 }
 
 pub(super) fn create_request(mut arguments: Arguments) -> Result<Value, Error> {
@@ -67,6 +68,13 @@ pub(super) fn addresses(mut arguments: Arguments) -> Result<Value, Error> {
     }
     let keys = phrase.keys(kind, ACCOUNT, 0..count as u32);
     Ok(keys.iter().map(|key| address_text(&Owner::from(&key.public()), kind)).collect())
+}
+
+pub(super) fn qr_code(mut arguments: Arguments) -> Result<Value, Error> {
+    let code = QrCode::encode_binary(arguments.text("text")?.as_bytes(), QrCodeEcc::Low);
+    let code = code.map_err(|_| Error::input("the text is too long for a QR code"))?;
+    let row = |y| (0..code.size()).map(|x| code.get_module(x, y)).collect::<Value>();
+    Ok((0..code.size()).map(row).collect())
 }
 
 pub(super) fn check_receipt(mut arguments: Arguments) -> Result<Value, Failure> {

@@ -4,7 +4,8 @@ use super::failure::Failure;
 use super::session::Session;
 use super::values::{Arguments, amount, date, memo, object, payees, required, text};
 use crate::wallet::format_time;
-use crate::{Address, Earlier, Error, Invoice, Observer, Order, Wallet};
+use crate::{Address, Earlier, Error, Invoice, Observer, Order, Paid, Wallet};
+use futures::future::join;
 use serde_json::{Value, json};
 use std::time::Duration;
 use timecoin_protocol::amount::Amount;
@@ -85,13 +86,45 @@ pub(super) async fn pay(session: &Session, method: &str, mut arguments: Argument
         }
         (error, _) => error,
     })?;
-    Ok(object([
+    Ok(result(&paid, witness.warnings))
+}
+
+fn result(paid: &Paid, warnings: Vec<String>) -> Value {
+    object([
         ("txid", text(paid.txid)),
         ("amount", amount(paid.body.outputs.first().map_or(Amount::ZERO, |output| output.amount))),
         ("fee", amount(paid.body.fee().unwrap_or_default())),
         ("earlier", paid.earlier.into()),
-        ("warnings", witness.warnings.into()),
-    ]))
+        ("warnings", warnings.into()),
+    ])
+}
+
+pub(super) async fn estimate_fee(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
+    let wallet = session.wallet(&mut arguments)?;
+    let order = Box::pin(order(&wallet, "payRequest", &mut arguments)).await?;
+    arguments.finish()?;
+    // The payment will need these keys, and deriving them takes as long as the round trip.
+    let derive = async {
+        session.chain.host().sleep(Duration::ZERO).await;
+        wallet.owners_ahead().await
+    };
+    join(wallet.quote(&order), derive).await.0.map(amount)
+}
+
+pub(super) async fn voucher_amount(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
+    let wallet = session.wallet(&mut arguments)?;
+    let voucher = arguments.text("link")?.parse()?;
+    arguments.finish()?;
+    wallet.worth(&voucher).await.map(amount)
+}
+
+pub(super) async fn redeem(session: &Session, mut arguments: Arguments) -> Result<Value, Failure> {
+    let wallet = session.wallet(&mut arguments)?;
+    let voucher = arguments.text("link")?.parse()?;
+    arguments.finish()?;
+    let empty = "the voucher has no money: it was redeemed or taken back, or is for another network";
+    let paid = wallet.redeem(&voucher).await?.ok_or_else(|| Failure::new("insufficient-funds", empty))?;
+    Ok(result(&paid, Vec::new()))
 }
 
 pub(super) async fn unfinished(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {

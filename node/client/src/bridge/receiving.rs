@@ -48,7 +48,12 @@ pub(super) async fn balance(session: &Session, mut arguments: Arguments) -> Resu
     arguments.finish()?;
     let survey = match (account, extent) {
         (Account::Address(owner), _) => session.chain.survey(&[owner]).await?,
-        (Account::Wallet(wallet), Some(extent)) => wallet.search_at_least(extent).await?.1,
+        (Account::Wallet(wallet), Some(extent)) => {
+            let (_, survey) = wallet.search_at_least(extent).await?;
+            // The caller has chosen the extent, so later calls do not search all addresses either.
+            wallet.note_used(wallet.home()).await?;
+            survey
+        }
         (Account::Wallet(wallet), None) => wallet.search().await?.1,
     };
     let balance = session.chain.stated_balance(&survey)?;

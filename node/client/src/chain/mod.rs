@@ -78,7 +78,6 @@ impl Chain {
     }
 
     /// Returns a second connection with this one's knowledge, without a call.
-    #[cfg(target_family = "wasm")]
     pub(crate) fn duplicate(&self) -> Self {
         Self {
             client: self.client.clone(),

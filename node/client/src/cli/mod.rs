@@ -22,8 +22,13 @@ mod source;
 mod state;
 mod terminal;
 mod unfinished;
+mod voucher;
 mod wallet_file;
 mod watch;
+
+// For the banner of `timed dev`.
+#[doc(hidden)]
+pub use receipt::qr_code;
 
 use crate::Error;
 use crate::text::{clean_path, clean_text};
@@ -85,6 +90,9 @@ enum Command {
     Refund(send::RefundArgs),
     /// Pay a payment request once, and wait until the payment is final.
     Pay(request::PayArgs),
+    /// Send money by a link, to a person without a wallet.
+    #[command(subcommand)]
+    Voucher(voucher::VoucherCommand),
     /// List the payments whose outcome is unknown, or whose result was never printed.
     Unfinished,
     /// Stop a payment that is not final.
@@ -174,6 +182,7 @@ async fn dispatch(line: TimeCli, output: Output) -> Result<ExitCode, Error> {
         Command::Send(args) => args.run(&node, &wallet, output).await,
         Command::SendMany(args) => args.run(&node, &wallet, output).await,
         Command::Refund(args) => args.run(&node, &wallet, output).await,
+        Command::Voucher(command) => command.run(&node, &wallet, output).await,
         Command::Status(args) => return args.run(&node, &wallet, output).await,
         Command::Unfinished => unfinished::list(&node, &wallet, output).await,
         Command::Cancel(args) => args.run(&node, &wallet, output).await,

@@ -47,7 +47,7 @@ const FORGOTTEN: &str = "forgotten";
 pub(crate) struct Journal {
     client: Client,
     /// The state directory.
-    state: PathBuf,
+    pub(crate) state: PathBuf,
     /// Further state directories that the wallet may have used. New records never go there.
     pub(crate) others: Vec<PathBuf>,
     genesis: GenesisHash,

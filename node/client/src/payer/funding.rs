@@ -89,6 +89,16 @@ impl Wallet {
         Ok(self.estimate(&run).await?.fee)
     }
 
+    /// Returns the fee as [`estimate_fee`](Self::estimate_fee) does, in one round trip if the known
+    /// addresses can pay.
+    #[cfg(target_family = "wasm")]
+    pub(crate) async fn quote(&self, order: &Order) -> Result<Amount, Error> {
+        match self.estimate(&self.start(order).await?).await {
+            Err(Error::Build(BuildError::Coins(_))) => self.estimate_fee(order).await,
+            selection => Ok(selection?.fee),
+        }
+    }
+
     /// Chooses coins without regard to other payments.
     pub(super) async fn estimate(&self, run: &Run<'_>) -> Result<Selection, Error> {
         let offer = self.offer(run, None, 0).await?;

@@ -113,6 +113,14 @@ impl Keyring {
         self.derived(0).owners.contains(owner)
     }
 
+    /// Derives a slice of the first `count` keys. Returns `false` if none was missing.
+    #[cfg(target_family = "wasm")]
+    pub(super) fn derive_more(&self, count: usize) -> bool {
+        const SLICE: usize = 250;
+        let known = self.derived(0).owners.len();
+        self.derived(count.min(known + SLICE)).owners.len() > known
+    }
+
     /// Returns the position of an owner that has been derived.
     #[cfg(target_family = "wasm")]
     pub(super) fn position(&self, owner: &Owner) -> Option<usize> {

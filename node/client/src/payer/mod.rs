@@ -12,6 +12,7 @@
 //! | `prepare` | the next step, under the journal's lock |
 //! | `run` | sending and reporting |
 //! | `unfinished` | listing, cancelling and submitting |
+//! | `vouchers` | links that carry money |
 
 mod adoption;
 mod copies;
@@ -22,6 +23,7 @@ mod prepare;
 mod run;
 mod step;
 mod unfinished;
+mod vouchers;
 mod wallet;
 
 pub use keys::Signer;

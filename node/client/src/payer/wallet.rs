@@ -146,6 +146,11 @@ impl Wallet {
     }
 
     pub(crate) async fn search_at_least(&self, extent: usize) -> Result<(Vec<Owner>, Survey), Error> {
+        // JavaScript has one thread, so other work gets a turn between slices of keys.
+        #[cfg(target_family = "wasm")]
+        while self.keys.derive_more(extent) {
+            self.chain.host().sleep(std::time::Duration::ZERO).await;
+        }
         let no_counter = Counter::new(None, self.home());
         let counter = if self.keys.can_grow() { &self.counter } else { &no_counter };
         self.chain.search(counter, self.keys.listed, extent, |count| self.keys.owners(count)).await

@@ -43,6 +43,18 @@ pub fn parse_amount(text: &str) -> Result<Amount, AmountError> {
     whole.checked_add(fraction).map(Amount).ok_or(AmountError::TooLarge)
 }
 
+/// Reads an amount as people type it into a form: as [`parse_amount`] does, or with a decimal comma.
+///
+/// # Errors
+/// As `parse_amount`. An amount such as `1,250` is malformed, since its comma may separate thousands.
+pub fn read_amount(text: &str) -> Result<Amount, AmountError> {
+    let text = crate::text::clean_text(text);
+    match text.split_once(',') {
+        Some((whole, fraction)) if fraction.len() != 3 || whole == "0" => parse_amount(&format!("{whole}.{fraction}")),
+        _ => parse_amount(text),
+    }
+}
+
 fn digits(text: &str) -> Result<u64, AmountError> {
     if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {
         return Err(AmountError::Malformed);
@@ -97,6 +109,16 @@ mod tests {
             ["", ".", "..", ".u", "1.0.0", "-1", "+1", "1e3", "1,5", " 1", "1 ", "0x10", "u", "1.5u", "1.2.3", "१"]
         {
             assert_eq!(parse_amount(text), Err(AmountError::Malformed), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn a_typed_comma_is_decimal_unless_it_may_separate_thousands() {
+        for (text, units) in [(" 2,50\n", 250_000_000), ("2.5", 250_000_000), ("0,125", 12_500_000)] {
+            assert_eq!(read_amount(text), Ok(Amount(units)), "{text}");
+        }
+        for text in ["1,250", "1,250.5", "1.250,5", "1,2,3", ","] {
+            assert_eq!(read_amount(text), Err(AmountError::Malformed), "{text}");
         }
     }
 

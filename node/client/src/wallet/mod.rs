@@ -12,10 +12,11 @@ mod payees;
 mod phrase;
 mod request;
 mod sign;
+mod voucher;
 mod watch_only;
 
 pub use address::read_address;
-pub use amount::{AmountError, format_time, parse_amount};
+pub use amount::{AmountError, format_time, parse_amount, read_amount};
 pub use build::{BuildError, Payment, Plan, bond, pay, withdraw};
 pub use coins::{Coin, Selection, SelectionError};
 pub use draft::Draft;
@@ -23,6 +24,7 @@ pub use payees::{PAYEES_MAX, PayeeList, PayeesError, parse_payees, read_payees};
 pub use phrase::{COIN_TYPE_MAINNET, COIN_TYPE_TEST, Phrase, PhraseError, path_text};
 pub use request::{PaymentRequest, RequestError};
 pub use sign::{FEE_MAX, Fees, fee_limit};
+pub use voucher::{Voucher, read_page_url};
 pub use watch_only::WatchOnly;
 
 pub(crate) use build::check_target;

@@ -98,6 +98,9 @@ impl fmt::Display for PaymentRequest {
 fn bare(link: &str) -> &str {
     let link = clean_text(link);
     let link = link.strip_prefix('<').and_then(|link| link.strip_suffix('>')).unwrap_or(link);
+    // A wallet page has the request in its fragment.
+    let inner = link.split_once('#').filter(|(page, inner)| page.starts_with("http") && inner.starts_with(SCHEME));
+    let link = inner.map_or(link, |(_, inner)| inner);
     let mut cuts = link.match_indices('#').map(|(at, _)| link.split_at(at));
     cuts.find(|(before, after)| !is_character_reference(before, after)).map_or(link, |(before, _)| before)
 }
@@ -205,6 +208,16 @@ mod tests {
         }
         assert_eq!(read("?reference=a%2317#38;").unwrap().reference, "a#17");
         assert_eq!(link_parameters("x?time=1&exp=60#top").collect::<Vec<_>>(), [("time", "1"), ("exp", "60")]);
+    }
+
+    #[test]
+    fn the_link_of_a_wallet_page_or_checkout_is_its_request() {
+        for page in ["https://wallet.example.org/wallet/", "http://127.0.0.1:1/wallet/checkout.html?back=/a"] {
+            assert_eq!(
+                format!("{page}#timecoin:{ADDRESS}?amount=1&reference=a").parse(),
+                read("?amount=1&reference=a")
+            );
+        }
     }
 
     #[test]

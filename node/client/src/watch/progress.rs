@@ -45,7 +45,11 @@ impl Progress {
         is_wallet: bool,
     ) -> Result<Option<Self>, Error> {
         let Some(text) = host.read(path.to_owned()).await? else { return Ok(None) };
-        let unfit = |why: &str| Error::input(format!("{} {why}; name another file with --progress", path.display()));
+        let unfit = |why: &str| {
+            let advice =
+                "name another file with --progress, and its first block with --from, or earlier payments are skipped";
+            Error::input(format!("{} {why}; {advice}", path.display()))
+        };
         let progress: Self =
             serde_json::from_str(&text).map_err(|_| unfit("does not hold the progress of `time-cli watch`"))?;
         if progress.address != address || progress.wallet.is_some() != is_wallet {

@@ -9,6 +9,7 @@ use crate::cli::timed::console;
 use crate::wallet::format_time;
 use serde_json::json;
 use std::path::Path;
+use timecoin_client::cli::qr_code;
 
 /// Prints accounts, endpoints and example commands.
 pub fn print(endpoints: &Endpoints, devnet: &Devnet, file: &Path, output: Output) -> Result<(), Failure> {
@@ -23,6 +24,7 @@ pub fn print(endpoints: &Endpoints, devnet: &Devnet, file: &Path, output: Output
     console::event(output, &value, || {
         let mut lines = accounts(endpoints);
         lines.extend(nodes(endpoints));
+        lines.extend(phone(endpoints));
         lines.extend(try_it(endpoints, &commands, file));
         lines.join("\n")
     });
@@ -87,10 +89,18 @@ fn nodes(endpoints: &Endpoints) -> Vec<String> {
     lines
 }
 
+/// Returns the QR code of the wallet's link, if other machines may reach it.
+fn phone(endpoints: &Endpoints) -> Vec<String> {
+    let is_local = |link: &&str| ["http://127.0.0.1:", "http://[::1]:"].iter().any(|start| link.starts_with(start));
+    let code = endpoints.wallet.as_deref().filter(|link| !is_local(link)).and_then(|link| qr_code(link).ok());
+    code.map(|code| vec![styled(BOLD, "A wallet for a phone in this network"), code, String::new()]).unwrap_or_default()
+}
+
 fn try_it(endpoints: &Endpoints, commands: &Commands, file: &Path) -> Vec<String> {
     let pages = endpoints.nodes.first().and_then(|node| node.web.as_deref()).unwrap_or_default();
     vec![
         styled(BOLD, "Try it"),
+        format!("  pay from a funded wallet: open {}", endpoints.wallet.as_deref().unwrap_or_default()),
         format!("  see payments and blocks: open {pages}"),
         format!("  {}", commands.curl),
         format!("  {}", commands.send),

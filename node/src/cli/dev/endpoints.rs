@@ -5,12 +5,15 @@ use crate::cli::devnet::{Devnet, FUNDS, dev_address, funded_keys};
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::timed::own_address;
 use crate::node::Node;
-use crate::wallet::replace_private;
+use crate::wallet::{Voucher, replace_private};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
-use timecoin_protocol::amount::Amount;
+use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
+
+/// The amount that the banner's link gives to each wallet.
+const POCKET_MONEY: Amount = Amount(100 * UNITS_PER_TIME);
 
 /// Everything a client needs to use the network.
 #[derive(Clone, Debug, Serialize)]
@@ -23,6 +26,8 @@ pub struct Endpoints {
     pub data_dir: PathBuf,
     /// Recovery phrase of the accounts.
     pub mnemonic: String,
+    /// A link that opens the wallet page, and funds it from the last account.
+    pub wallet: Option<String>,
     /// Funded addresses.
     pub accounts: Vec<Account>,
     /// The nodes, numbered from 1.
@@ -51,6 +56,8 @@ pub struct NodeEndpoints {
     pub validator_key: Option<PublicKey>,
     /// JSON-RPC over HTTP.
     pub rpc: Option<String>,
+    /// The public endpoint.
+    pub public_rpc: Option<String>,
     /// JSON-RPC over WebSocket.
     pub ws: Option<String>,
     /// Prometheus metrics.
@@ -66,12 +73,16 @@ pub struct NodeEndpoints {
 impl Endpoints {
     /// Collects the endpoints of a running network.
     pub fn new(home: &Path, devnet: &Devnet, network: &RunningNetwork) -> Self {
+        let keys = funded_keys(&devnet.phrase);
+        let page = network.nodes.first().and_then(|node| node.view.invitation.wallet.get());
+        let voucher = keys.last().map(|key| Voucher::new(key.clone()).with_share(POCKET_MONEY));
         Self {
             network: devnet.genesis.name.clone(),
             genesis_hash: devnet.genesis.hash(),
             data_dir: home.to_owned(),
             mnemonic: devnet.phrase.words().to_string(),
-            accounts: funded_keys(&devnet.phrase).iter().map(account).collect(),
+            wallet: voucher.zip(page).map(|(voucher, page)| voucher.link(page)),
+            accounts: keys.iter().map(account).collect(),
             nodes: network.nodes.iter().zip(1..).map(|(node, number)| endpoints_of(node, number)).collect(),
         }
     }
@@ -104,6 +115,7 @@ fn endpoints_of(node: &Node, number: usize) -> NodeEndpoints {
         peer_id: node.view.peer_id.to_string(),
         validator_key: node.view.validator,
         rpc: rpc.map(|address| format!("http://{address}")),
+        public_rpc: node.public_rpc.map(|listen| format!("http://{}", own_address(listen))),
         ws: rpc.map(|address| format!("ws://{address}")),
         metrics: metrics.map(|address| format!("http://{address}/metrics")),
         ready: metrics.map(|address| format!("http://{address}/readyz")),

@@ -1,6 +1,6 @@
 //! Starts, connects and stops the nodes of a development network.
 
-use super::servers::{Ports, Servers, preferred_ports, save_ports};
+use super::servers::{Ports, Servers, preferred_ports, save_ports, wallet_page};
 use crate::cli::devnet::{Devnet, NodeKeys, node_directory};
 use crate::cli::failure::Failure;
 use crate::config::history_beside;
@@ -53,6 +53,9 @@ impl RunningNetwork {
             }
         }
         save_ports(home, &network.nodes);
+        if let Some(page) = network.nodes.first().and_then(|first| first.public_rpc).map(wallet_page) {
+            network.nodes.iter().for_each(|node| drop(node.view.invitation.wallet.set(page.clone())));
+        }
         Ok(network)
     }
 
@@ -99,11 +102,13 @@ async fn start_node(
     index: usize,
     preferred: Ports,
 ) -> Result<Node, StartError> {
-    let start = |ports| Node::builder(servers.apply(options, ports)).open_rpc().launch();
-    let (ports, fallback) = (servers.ports(index, preferred), servers.ports(index, Ports::default()));
-    match start(ports).await {
+    let start = |ports, is_preferred| {
+        let builder = Node::builder(servers.apply(options, ports)).open_rpc();
+        if index == 0 { builder.public_rpc(servers.public(is_preferred)) } else { builder }.launch()
+    };
+    match start(servers.ports(index, preferred), true).await {
         // Another process may have taken a preferred port since it was probed.
-        Err(StartError::Listen { .. }) if ports != fallback => start(fallback).await,
+        Err(StartError::Listen { .. }) => start(servers.ports(index, Ports::default()), false).await,
         result => result,
     }
 }

@@ -1,11 +1,12 @@
 //! Addresses and ports of the servers of a development network.
 
+use crate::cli::timed::own_address;
 use crate::config::{host_name, web_origin};
 use crate::node::{Node, NodeOptions};
-use crate::rpc::{Pages, RpcOptions};
+use crate::rpc::{Pages, PublicOptions, RpcOptions};
 use crate::web::WebOptions;
 use clap::Args;
-use std::net::{IpAddr, SocketAddr, TcpListener};
+use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
 
 /// Ports of RPC, metrics and pages; 0 lets the system choose.
@@ -13,13 +14,15 @@ pub type Ports = [u16; 3];
 
 /// The ports at which `time-cli` and `timed healthcheck` look for a node.
 const DEFAULT_PORTS: Ports = [24_101, 24_102, 24_103];
+/// The port of the public endpoint. Browsers keep one wallet for each port.
+const PUBLIC_PORT: u16 = 24_104;
 /// File with the ports of the last run.
 const PORTS_FILE: &str = "ports.json";
 
 /// Flags for the servers.
 #[derive(Clone, Debug, Args)]
 pub struct Servers {
-    /// Address of RPC, metrics and pages; 0.0.0.0 in a container. They ask for no password.
+    /// Address of RPC, metrics and pages; 0.0.0.0 in a container, or for a phone in this network. They ask for no password.
     #[arg(long, value_name = "IP", default_value = "127.0.0.1")]
     host: IpAddr,
     /// Port of node 1's JSON-RPC; 0 lets the system choose [default: as last time or 24101, if
@@ -32,6 +35,10 @@ pub struct Servers {
     /// Port of node 1's block explorer [default: as last time or 24103, if free].
     #[arg(long, value_name = "PORT")]
     web_port: Option<u16>,
+    /// Port of node 1's public endpoint, with the wallet page [default: 24104 if free, and any with
+    /// --web-port 0].
+    #[arg(long, value_name = "PORT")]
+    public_port: Option<u16>,
     /// Let web pages of this origin read and send payments, e.g. http://localhost:5173; may be
     /// repeated.
     #[arg(long, value_name = "ORIGIN", value_parser = |text: &str| web_origin(text.trim_end_matches('/')))]
@@ -45,12 +52,26 @@ impl Servers {
     /// Returns the ports for node `index` (from 0): as given by flags, else `preferred` where free.
     pub fn ports(&self, index: usize, preferred: Ports) -> Ports {
         let flags = [self.rpc_port, self.metrics_port, self.web_port];
-        let is_free = |port: &u16| !flags.contains(&Some(*port)) && TcpListener::bind((self.host, *port)).is_ok();
         let mut ports = preferred;
         for (port, flag) in ports.iter_mut().zip(flags) {
-            *port = flag.filter(|_| index == 0).or_else(|| Some(*port).filter(is_free)).unwrap_or(0);
+            *port = flag.filter(|_| index == 0).or_else(|| Some(*port).filter(|port| self.is_free(*port))).unwrap_or(0);
         }
         ports
+    }
+
+    /// Returns the public endpoint of node 1: as given by its flag, else on the usual port if that is free
+    /// and `is_preferred`.
+    pub fn public(&self, is_preferred: bool) -> PublicOptions {
+        let is_usual = is_preferred && self.web_port != Some(0) && self.is_free(PUBLIC_PORT);
+        PublicOptions::new(SocketAddr::new(
+            self.host,
+            self.public_port.unwrap_or(if is_usual { PUBLIC_PORT } else { 0 }),
+        ))
+    }
+
+    fn is_free(&self, port: u16) -> bool {
+        let flags = [self.rpc_port, self.metrics_port, self.web_port, self.public_port];
+        !flags.contains(&Some(port)) && TcpListener::bind((self.host, port)).is_ok()
     }
 
     /// Returns `options` with servers on `ports`.
@@ -70,6 +91,18 @@ impl Servers {
             ..options.clone()
         }
     }
+}
+
+/// Returns the URL of the wallet page on a public endpoint, as other machines reach it if they can.
+pub fn wallet_page(listen: SocketAddr) -> String {
+    // Connecting a UDP socket sends nothing, and shows the address of the default route.
+    let outward = || {
+        let socket = UdpSocket::bind("0.0.0.0:0").ok()?;
+        socket.connect("192.0.2.1:9").ok()?;
+        Some(SocketAddr::new(socket.local_addr().ok()?.ip(), listen.port()))
+    };
+    let address = listen.ip().is_unspecified().then(outward).flatten().unwrap_or_else(|| own_address(listen));
+    format!("http://{address}/wallet/")
 }
 
 /// Returns the ports of each node in the last run, or the default ports for node 1.

@@ -13,10 +13,11 @@ pub use command::FaucetArgs;
 use super::Failure;
 use super::output::Output;
 use crate::http_server::forwarded_for;
-use crate::wallet::BuildError;
+use crate::node::random_key;
+use crate::wallet::{BuildError, Voucher};
 use axum::Router;
 use axum::extract::{ConnectInfo, DefaultBodyLimit, State};
-use axum::http::header::{ACCEPT, CONTENT_TYPE};
+use axum::http::header::{ACCEPT, CONTENT_TYPE, LOCATION};
 use axum::http::{HeaderMap, HeaderName, StatusCode};
 use axum::routing::get;
 use claims_file::ClaimsFile;
@@ -28,7 +29,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use timecoin_client::text::clean_text;
-use timecoin_protocol::address::parse_address;
+use timecoin_protocol::address::{Owner, parse_address};
+use timecoin_protocol::amount::Amount;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 
@@ -75,7 +77,8 @@ impl Faucet {
         axum::serve(listener, service).with_graceful_shutdown(stop).await
     }
 
-    /// Pays the address in a form, at the request of `ip`.
+    /// Pays the address in a form, at the request of `ip`. The address `wallet` asks for a voucher, and
+    /// the answer is then a redirection to its link.
     async fn claim(&self, form: &str, ip: IpAddr) -> (StatusCode, String) {
         let Some((_, text)) =
             form_urlencoded::parse(form.as_bytes()).find(|(name, text)| name == "address" && !text.is_empty())
@@ -83,10 +86,22 @@ impl Faucet {
             return (StatusCode::BAD_REQUEST, "send a form with address=YOUR_ADDRESS, as `curl -d` does".to_owned());
         };
         let text = clean_text(&text);
-        let owner = match parse_address(text, self.payer.kind()) {
-            Ok(owner) => owner,
-            Err(error) => return (StatusCode::BAD_REQUEST, error.to_string()),
-        };
+        if let Some(page) = self.payer.page.as_ref().filter(|_| text == "wallet") {
+            let voucher = Voucher::new(random_key());
+            let gross = self.payer.amount().checked_add(Voucher::FEE).unwrap_or(self.payer.amount());
+            return match self.give(voucher.owner(), gross, "a voucher", ip).await {
+                (StatusCode::OK, _) => (StatusCode::SEE_OTHER, voucher.link(page)),
+                refusal => refusal,
+            };
+        }
+        match parse_address(text, self.payer.kind()) {
+            Ok(owner) => self.give(owner, self.payer.amount(), text, ip).await,
+            Err(error) => (StatusCode::BAD_REQUEST, error.to_string()),
+        }
+    }
+
+    /// Pays an owner within the limits. `text` names it in the answer.
+    async fn give(&self, owner: Owner, amount: Amount, text: &str, ip: IpAddr) -> (StatusCode, String) {
         let Ok(_place) = self.waiting.try_acquire() else {
             return (StatusCode::SERVICE_UNAVAILABLE, "too many requests at once; try again in a minute".to_owned());
         };
@@ -100,7 +115,7 @@ impl Faucet {
         // The claim is on disk before the money leaves.
         let paid = async {
             self.save()?;
-            self.payer.send(owner).await
+            self.payer.send(owner, amount).await
         };
         match paid.await {
             Ok((txid, is_final)) => {
@@ -132,14 +147,14 @@ impl Faucet {
     fn page(&self, answer: Option<&str>) -> String {
         let (amount, interval, refill) =
             (self.payer.amount().to_string(), format!("{} h", self.hours), self.payer.address());
-        Page { amount: &amount, interval: &interval, refill: &refill, answer }.html()
+        Page { amount: &amount, interval: &interval, refill: &refill, answer }.offering(self.payer.page.is_some())
     }
 }
 
-type Response = (StatusCode, [(HeaderName, &'static str); 1], String);
+type Response = (StatusCode, [(HeaderName, String); 1], String);
 
 fn html(status: StatusCode, page: String) -> Response {
-    (status, [(CONTENT_TYPE, "text/html; charset=utf-8")], page)
+    (status, [(CONTENT_TYPE, "text/html; charset=utf-8".to_owned())], page)
 }
 
 async fn show(State(faucet): State<Arc<Faucet>>) -> Response {
@@ -161,9 +176,12 @@ async fn claim(
     });
     let failed = |_| (StatusCode::INTERNAL_SERVER_ERROR, "the faucet failed; its operator can see why".to_owned());
     let (status, answer) = claim.await.unwrap_or_else(failed);
+    if status == StatusCode::SEE_OTHER {
+        return (status, [(LOCATION, answer.clone())], format!("{answer}\n"));
+    }
     let is_browser = headers.get(ACCEPT).is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"));
     if is_browser {
         return html(status, faucet.page(Some(&answer)));
     }
-    (status, [(CONTENT_TYPE, "text/plain; charset=utf-8")], format!("{answer}\n"))
+    (status, [(CONTENT_TYPE, "text/plain; charset=utf-8".to_owned())], format!("{answer}\n"))
 }

@@ -1,4 +1,4 @@
-//! The faucet's web page. It has no script: one form, and the answer to it.
+//! The faucet's web page. It has no script: its forms, and the answer to them.
 
 use std::fmt::Write as _;
 
@@ -23,6 +23,14 @@ impl Page<'_> {
     /// Returns the HTML text.
     #[must_use]
     pub fn html(&self) -> String {
+        self.offering(false)
+    }
+
+    /// Returns the HTML text. With `has_wallet`, it offers to open the network's wallet page.
+    pub(super) fn offering(&self, has_wallet: bool) -> String {
+        let button = "<form method=\"post\"><p><button name=\"address\" value=\"wallet\">Open a wallet with this \
+                      money</button></p></form>";
+        let wallet = if has_wallet { button } else { "" };
         let Page { amount, interval, refill, answer } = self;
         let mut html = format!(
             "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\">\
@@ -35,7 +43,7 @@ impl Page<'_> {
         }
         let _ = write!(
             html,
-            "<p>Test money, worth nothing: {} for each address, once in {}.</p>\
+            "<p>Test money, worth nothing: {} for each address, once in {}.</p>{wallet}\
              <form method=\"post\"><label>Your address<input name=\"address\" required autocomplete=\"off\" \
              spellcheck=\"false\" placeholder=\"{}\"></label><button>Send</button></form>\
              <p>Money that you no longer need refills the faucet: <code>{}</code></p></html>",

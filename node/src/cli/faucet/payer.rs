@@ -32,6 +32,8 @@ pub struct PayerOptions {
 pub struct Payer {
     wallet: Wallet,
     amount: Amount,
+    /// URL of the network's wallet page.
+    pub(super) page: Option<String>,
 }
 
 impl Payer {
@@ -46,7 +48,9 @@ impl Payer {
             let keys = phrase.keys(chain.network().kind, 0, ADDRESSES);
             Wallet::new(chain, keys, None)
         };
-        let payer = Self { wallet: open.await?, amount: options.amount };
+        let wallet = open.await?;
+        let page = wallet.chain().client().wallet_page().await.map_err(Error::from)?;
+        let payer = Self { wallet, amount: options.amount, page };
         if payer.kind() == NetworkKind::Mainnet {
             Err(Misuse::Other("the node is on a mainnet; a faucet gives away test money only").into())
         } else {
@@ -82,12 +86,12 @@ impl Payer {
     /// # Errors
     /// The faucet is empty, or the payment was refused. Asking again cannot pay twice.
     pub async fn pay(&self, to: Owner) -> Result<Txid, Failure> {
-        Ok(self.send(to).await?.0)
+        Ok(self.send(to, self.amount).await?.0)
     }
 
     /// Pays as [`pay`](Self::pay) does. Also returns whether the payment is final.
-    pub(super) async fn send(&self, to: Owner) -> Result<(Txid, bool), Failure> {
-        let mut order = Order::new(to, self.amount).with_memo("faucet");
+    pub(super) async fn send(&self, to: Owner, amount: Amount) -> Result<(Txid, bool), Failure> {
+        let mut order = Order::new(to, amount).with_memo("faucet");
         (order.wait, order.again) = (FINAL_TIMEOUT, true);
         match self.wallet.pay(&order).await {
             Err(Error::NotFinal { txid, was_accepted: true, .. }) => Ok((txid, false)),

@@ -268,7 +268,7 @@ fn backup(arguments: &BackupArgs, output: Output) -> Result<Exit, Failure> {
     let config = arguments.files.read()?;
     let genesis = read_genesis(&config.genesis)?;
     let result = back_up(&config.data_dir, &arguments.directory, &genesis, &|text| output.detail(text));
-    let Backup { blocks, copied, missing } = result.map_err(|error| match error {
+    let Backup { blocks, copied, missing, last } = result.map_err(|error| match error {
         BackupError::Refused(text) => Failure::from(Misuse::Other(text)),
         BackupError::Store(error) => error.into(),
     })?;
@@ -278,6 +278,10 @@ fn backup(arguments: &BackupArgs, output: Output) -> Result<Exit, Failure> {
         let has = format!("copied {}; {} has {}", named(&copied), arguments.directory.display(), named(&blocks));
         if missing.is_empty() {
             return styled(GOOD, &format!("{has}, and is checked"));
+        }
+        if missing.ranges().all(|range| *range.start() > last) {
+            let cause = format!("the backup's index is damaged beyond block {last}, where the node's chain ends");
+            return format!("{has}\n{} {cause}. Check its disk, and back up to a new directory", styled(BAD, "error:"));
         }
         let advice = completed(
             &"If the node still keeps that height, stop it, run `timed db repair`, start it, and back up again once it has \

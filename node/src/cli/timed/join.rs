@@ -136,7 +136,7 @@ impl Fetched {
         let names = self.sources.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
         if is_pinned {
             format!(
-                "The network has the pinned hash. Only its list of peers and its faucet rest on the word of {names}."
+                "The network has the pinned hash. Only its list of peers, its faucet and its wallet page rest on the word of {names}."
             )
         } else {
             format!(

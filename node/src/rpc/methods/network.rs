@@ -21,6 +21,17 @@ methods![
         handler: Memory(network_info),
     },
     Method {
+        name: "getwalletpage",
+        about: "Returns the wallet page that the node's genesis file names. The genesis hash does not cover it.",
+        params: &[],
+        result: "its URL, or null",
+        errors: &[],
+        example: "[]",
+        access: Access::Read,
+        public: Some(cost::MEMORY),
+        handler: Memory(wallet_page),
+    },
+    Method {
         name: "getpeerinfo",
         about: "Returns the connected peers.",
         params: &[],
@@ -44,6 +55,10 @@ methods![
         handler: Memory(set_network_active),
     },
 ];
+
+fn wallet_page(context: &Context, _: &Args) -> Result<Option<String>, RpcError> {
+    Ok(context.view.invitation.wallet.get().cloned())
+}
 
 fn network_info(context: &Context, _: &Args) -> Result<NetworkInfo, RpcError> {
     let view = &context.view;

@@ -1,15 +1,21 @@
-//! The JavaScript package, which is part of the program. The public endpoint serves it as a directory.
+//! The JavaScript package with its wallet page, which are part of the program. The public endpoint
+//! serves them as a directory, so the keys' origin is never that of the explorer.
 
+use crate::view::View;
 use axum::body::{Body, Bytes};
 use axum::http::header::{
-    ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_TYPE, ETAG, IF_NONE_MATCH, VARY, X_CONTENT_TYPE_OPTIONS,
+    ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH,
+    REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use serde_json::json;
 use std::io::Write as _;
 use std::sync::LazyLock;
+use timecoin_protocol::address::NetworkKind;
+use timecoin_protocol::trust::Checkpoint;
 
 macro_rules! embedded {
     ($($path:literal),* $(,)?) => {
@@ -26,15 +32,38 @@ const EMBEDDED: &[(&str, &[u8])] = embedded![
     "src/database.js",
     "src/endpoint.js",
     "src/error.js",
+    "wallet/backup.js",
+    "wallet/checkout.html",
+    "wallet/checkout.js",
+    "wallet/home.js",
+    "wallet/icon.svg",
+    "wallet/index.html",
+    "wallet/keys.js",
+    "wallet/page.js",
+    "wallet/pay.js",
+    "wallet/style.css",
+    "wallet/wallet.js",
 ];
 
 /// The files, compressed at the first request.
 static FILES: LazyLock<Vec<File>> =
     LazyLock::new(|| EMBEDDED.iter().map(|(path, content)| File::new(path, Bytes::from_static(content))).collect());
 
-/// Browsers ask each time whether a file has changed, so that an upgrade never mixes versions.
-const HEADERS: [(HeaderName, &str); 3] =
-    [(CACHE_CONTROL, "no-cache"), (VARY, "accept-encoding"), (X_CONTENT_TYPE_OPTIONS, "nosniff")];
+/// The file that tells the pages their network.
+const SETTINGS: &str = "/wallet/network.json";
+
+/// The pages load only these files, talk only to this node, and cannot be framed.
+const POLICY: &str = "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; img-src 'self'; \
+                      connect-src 'self'; form-action 'none'; base-uri 'none'; frame-ancestors 'none'";
+
+const HEADERS: [(HeaderName, &str); 5] = [
+    // Browsers ask each time whether a file has changed, so that an upgrade never mixes versions.
+    (CACHE_CONTROL, "no-cache"),
+    (VARY, "accept-encoding"),
+    (CONTENT_SECURITY_POLICY, POLICY),
+    (REFERRER_POLICY, "no-referrer"),
+    (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+];
 
 #[derive(Clone)]
 pub(super) struct File {
@@ -53,7 +82,11 @@ impl File {
     }
 
     /// Returns the file at the path of a URL.
-    pub(super) async fn find(path: &str) -> Option<Self> {
+    pub(super) async fn find(path: &str, view: &View) -> Option<Self> {
+        if path == SETTINGS {
+            return Some(Self::new(SETTINGS, settings(view).into()));
+        }
+        let path = if path == "/wallet/" { "/wallet/index.html" } else { path };
         let at = EMBEDDED.iter().position(|(known, _)| *known == path)?;
         // The compression must not hold up other clients.
         tokio::task::spawn_blocking(move || FILES.get(at).cloned()).await.ok()?
@@ -82,9 +115,22 @@ impl File {
     }
 }
 
+/// Returns the settings of the pages. Their visitors trust this node with their keys, and so with the checkpoint.
+fn settings(view: &View) -> String {
+    let is_mainnet = view.genesis.network == NetworkKind::Mainnet;
+    let checkpoints = Vec::from_iter(is_mainnet.then(|| Checkpoint::of(&view.state.load()).to_string()));
+    let (wallet, faucet) = (view.invitation.wallet.get(), &view.invitation.faucet);
+    json!({"rpc": "../", "genesis": view.genesis_hash, "checkpoints": checkpoints, "wallet": wallet, "faucet": faucet})
+        .to_string()
+}
+
 fn content_type(path: &str) -> &'static str {
     match path.rsplit('.').next() {
         Some("wasm") => "application/wasm",
+        Some("html") => "text/html; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("svg") => "image/svg+xml",
+        Some("json") => "application/json",
         _ => "text/javascript; charset=utf-8",
     }
 }

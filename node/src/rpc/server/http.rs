@@ -18,7 +18,7 @@ use axum::http::header::{
 };
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
-use axum::response::{IntoResponse, Response as HttpResponse};
+use axum::response::{IntoResponse, Redirect, Response as HttpResponse};
 use futures::StreamExt as _;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -151,7 +151,10 @@ fn readiness(caller: &Caller) -> HttpResponse {
 
 /// Serves a file of the JavaScript package. It costs as much as a response of its size.
 async fn file(request: Parts, caller: &Caller) -> HttpResponse {
-    let Some(file) = File::find(request.uri.path()).await else { return only_post() };
+    if request.uri.path() == "/wallet" {
+        return Redirect::to("wallet/").into_response();
+    }
+    let Some(file) = File::find(request.uri.path(), &caller.context.view).await else { return only_post() };
     if let Err(refusal) = caller.client.pay(1).await {
         return retry_after(plain(StatusCode::TOO_MANY_REQUESTS, format!("{refusal}\n")), Some(1));
     }

@@ -20,6 +20,8 @@ use timecoin_protocol::validator::Height;
 
 /// Number of payments, and of blocks, on the page.
 const LATEST: usize = 10;
+/// Maximum number of blocks that are read for the page, where empty ones share a row.
+const BLOCKS_READ_MAX: usize = 60;
 
 #[derive(Debug, Template)]
 #[template(path = "overview.html")]
@@ -32,6 +34,8 @@ struct Overview {
     payments: Vec<Payment>,
     blocks: Vec<Block>,
     quorum: Quorum,
+    /// URL of the network's wallet page.
+    wallet: Option<String>,
 }
 
 #[derive(Debug)]
@@ -41,9 +45,13 @@ struct Payment {
     took: String,
 }
 
+/// A block, or a run of empty ones.
 #[derive(Debug)]
 struct Block {
     height: u64,
+    /// The oldest block of a run.
+    first: Option<u64>,
+    is_empty: bool,
     clock: String,
     payments: String,
 }
@@ -79,7 +87,9 @@ async fn read(site: &Site, root: Root, version: String) -> Result<Bytes> {
     let blocks = site.context.blocking(latest_blocks).await?;
     let quorum = quorum(&Heard::of(&site.context.view), site.context.view.state.load().validators.weighted_len());
     let margin = crate::status::health::margin_warning(&site.context.view).as_deref().map(sentence);
-    let overview = Overview { frame, problems: problems(&site.context), margin, plot, payments, blocks, quorum };
+    let wallet = site.context.view.invitation.wallet.get().cloned();
+    let overview =
+        Overview { frame, problems: problems(&site.context), margin, plot, payments, blocks, quorum, wallet };
     Ok(overview.render().map_err(|error| failed(&error))?.into())
 }
 
@@ -101,16 +111,24 @@ fn payment(payment: &FinalPayment) -> Payment {
 
 fn latest_blocks(context: &Reader) -> std::result::Result<Vec<Block>, RpcError> {
     let tip = context.view.state.load().height.0;
-    let mut blocks = Vec::with_capacity(LATEST);
-    for height in (1..=tip).rev().take(LATEST) {
+    let mut blocks: Vec<Block> = Vec::with_capacity(LATEST);
+    for height in (1..=tip).rev().take(BLOCKS_READ_MAX) {
         // A node that began with a snapshot has no older blocks.
         let Some(found) = context.view.chain.block(Height(height))? else { break };
+        let is_empty = found.block.transactions.is_empty();
+        if let Some(run) = blocks.last_mut().filter(|newer| newer.is_empty && is_empty) {
+            run.first = Some(height);
+            continue;
+        }
         let clock = Moment(found.block.header.time_ms).clock();
-        blocks.push(Block { height, clock, payments: count(found.block.transactions.len()) });
+        blocks.push(Block { height, first: None, is_empty, clock, payments: count(found.block.transactions.len()) });
+        if blocks.len() == LATEST {
+            return Ok(blocks);
+        }
     }
-    if tip < LATEST as u64 {
+    if tip < BLOCKS_READ_MAX as u64 && context.view.chain.first_block().0 <= 1 {
         let clock = Moment(context.view.genesis.time_ms).clock();
-        blocks.push(Block { height: 0, clock, payments: "–".to_owned() });
+        blocks.push(Block { height: 0, first: None, is_empty: false, clock, payments: "–".to_owned() });
     }
     Ok(blocks)
 }

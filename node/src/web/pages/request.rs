@@ -1,7 +1,7 @@
 //! The page of a payment request: a link and a QR code that ask for money to an address.
 
 use super::{Frame, parameter};
-use crate::wallet::{PaymentRequest, RequestError, parse_amount};
+use crate::wallet::{PaymentRequest, RequestError, read_amount};
 use crate::web::bounds::QR_CODE_VERSION_MAX;
 use crate::web::root::Root;
 use crate::web::text::{Id, Money, sentence};
@@ -33,6 +33,8 @@ struct Made {
     amount: Option<Money>,
     uri: String,
     code: Picture,
+    /// The same request on the checkout of the network's wallet page.
+    checkout: Option<String>,
 }
 
 /// A QR code as an SVG path, which is to be drawn as a line one module wide.
@@ -72,14 +74,18 @@ pub async fn show(
 }
 
 fn make(site: &Site, to: Owner, amount: &str, reference: &str, label: &str) -> Result<Made, Problem> {
-    let amount = if amount.is_empty() { None } else { Some(parse_amount(amount).map_err(RequestError::from)?) };
+    let amount = if amount.is_empty() { None } else { Some(read_amount(amount).map_err(RequestError::from)?) };
     let memo_bytes_max = site.context.view.state.load().rules.limits().memo_bytes_max;
     if reference.len() > memo_bytes_max {
         return Err(Problem::Reference(reference.len(), memo_bytes_max));
     }
     let (reference, label) = (reference.to_owned(), label.to_owned());
     let uri = PaymentRequest { to, network: site.context.network(), amount, reference, label }.uri()?;
-    Ok(Made { amount: amount.map(Money), code: Picture::of(&uri)?, uri })
+    let page = site.context.view.invitation.wallet.get();
+    // A phone's camera opens only web links.
+    let code = Picture::of(&page.map_or_else(|| uri.clone(), |page| format!("{page}#{uri}")))?;
+    let checkout = page.map(|page| format!("{page}checkout.html#{uri}"));
+    Ok(Made { amount: amount.map(Money), code, uri, checkout })
 }
 
 impl Picture {

@@ -101,6 +101,9 @@ pub struct BuildArgs {
     /// URL of the network's faucet, for newcomers. Releases without this flag cannot read such a file.
     #[arg(long, value_name = "URL", value_parser = faucet_url)]
     faucet: Option<String>,
+    /// URL of the network's wallet page. Releases without this flag cannot read such a file.
+    #[arg(long, value_name = "URL", value_parser = crate::wallet::read_page_url)]
+    wallet: Option<String>,
     #[command(flatten)]
     start: Start,
     /// Minimum time between blocks, in milliseconds. Longer times lower the capacity.
@@ -251,7 +254,7 @@ impl BuildArgs {
         if self.faucet.is_some() && file.genesis.network == NetworkKind::Mainnet {
             return Err(Misuse::Other("a mainnet has no faucet; omit --faucet").into());
         }
-        let network = Description { file, faucet: self.faucet.clone() };
+        let network = Description { file, faucet: self.faucet.clone(), wallet: self.wallet.clone() };
         create(&self.output, &network.to_toml()?)?;
         self.start.warn_if_odd(output);
         self.report(&network, output);

@@ -34,6 +34,8 @@ pub(crate) struct Backup {
     pub copied: Heights,
     /// The blocks that are intact neither at the node nor in the backup.
     pub missing: Heights,
+    /// The node's last block. A damaged index of the backup can claim later ones.
+    pub last: Height,
 }
 
 /// The reason why a backup has failed.
@@ -80,7 +82,8 @@ pub(crate) fn back_up(
              in a new directory",
         ));
     }
-    wanted.insert(own_first..=run.source.last()?.max(had));
+    let last = run.source.last()?;
+    wanted.insert(own_first..=last.max(had));
     let missing = run.copy(&files, &wanted)?;
     drop(files);
 
@@ -91,7 +94,7 @@ pub(crate) fn back_up(
         return Err(run.unusable(fault).into());
     }
     let missing = missing.ranges().chain(found.damaged.ranges()).collect();
-    Ok(Backup { blocks: wanted.without(&missing), copied: run.copied, missing })
+    Ok(Backup { blocks: wanted.without(&missing), copied: run.copied, missing, last })
 }
 
 /// Refuses a directory that is part of a node, or leads back to one.

@@ -78,6 +78,18 @@ fn a_later_run_copies_only_what_is_new_or_damaged_and_no_damage_of_the_node() {
     assert_eq!(back_up(&chain, 0)["missing"], json!([]));
 }
 
+/// Regression test: the message blamed the node, and advised a repair that changed nothing.
+#[test]
+fn damage_in_unused_slots_of_a_backup_is_not_blamed_on_the_node() {
+    let chain = Chain::stopped(Layout::Segments);
+    back_up(&chain, 0);
+    let noise = "printf '%050d' 7 | dd of=blocks/0000000000.blocks bs=1 seek=20000 conv=notrunc";
+    chain.script("backup", noise, 0);
+    let said = chain.script(NAME, BACK_UP, 4);
+    assert!(said.contains("back up to a new directory") && !said.contains("db repair"), "{said}");
+    chain.script(NAME, "timed db backup ../new", 0);
+}
+
 #[test]
 fn a_node_with_a_gap_is_backed_up_with_its_ledger_and_pruning_takes_nothing_from_the_backup() {
     let mut chain = Chain::stopped(Layout::Segments);

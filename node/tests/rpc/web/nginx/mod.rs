@@ -91,6 +91,18 @@ fn every_link_of_the_explorer_resolves_under_the_sub_path() {
 }
 
 #[test]
+fn the_wallet_page_has_a_host_name_apart_from_the_explorer() {
+    let Some(site) = Proxied::start(&[]) else { return };
+    assert!(site.at_wallet("GET", "/wallet/", "").body.contains("TimeCoin wallet"));
+    let call = r#"{"jsonrpc": "2.0", "id": 1, "method": "getblockcount"}"#;
+    assert!(site.at_wallet("POST", "/", call).body.contains("\"result\""));
+    assert_ne!(site.at_wallet("GET", "/explorer/", "").status, 200);
+    for path in ["/wallet/", "/rpc/wallet/", "/explorer/wallet/"] {
+        assert_eq!(site.get(path).status, 404, "{path}");
+    }
+}
+
+#[test]
 fn a_browser_gets_updates_and_checks_a_receipt_under_the_sub_path() {
     let Some(site) = Proxied::start(&[]) else { return };
     let Some(mut browser) = Browser::start() else { return };

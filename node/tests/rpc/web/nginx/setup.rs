@@ -13,7 +13,8 @@ use tokio::net::TcpSocket;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
 
-const RECIPE: &str = include_str!("../../../../../config/nginx.conf");
+const RECIPE: &str =
+    concat!(include_str!("../../../../../config/nginx.conf"), include_str!("../../../../../config/nginx-wallet.conf"));
 const MANUAL: &str = include_str!("../../../../docs/OPERATIONS.md");
 /// The host name in the recipe.
 const NAME: &str = "node.example.org";
@@ -80,6 +81,11 @@ impl Proxied {
         block_on(exchange(&mut self.connect(1), &request("GET", path, NAME, &[&format!("Origin: https://{NAME}")], "")))
     }
 
+    /// Sends a request to the host name of the wallet page.
+    pub fn at_wallet(&self, method: &str, path: &str, body: &str) -> Response {
+        block_on(exchange(&mut self.connect(1), &request(method, path, "wallet.example.org", &[], body)))
+    }
+
     pub fn post(&self, client: u8, headers: &[&str], body: &str) -> Response {
         block_on(exchange(&mut self.connect(client), &request("POST", "/rpc", NAME, headers, body)))
     }
@@ -130,6 +136,7 @@ fn adapted_recipe(home: &Path, address: SocketAddr, ready: &Value) -> String {
         ("http://127.0.0.1:24104", url("public_rpc")),
         ("http://127.0.0.1:24103", url("web")),
         ("/etc/letsencrypt/live/node.example.org", home.display().to_string()),
+        ("/etc/letsencrypt/live/wallet.example.org", home.display().to_string()),
     ];
     changes.iter().fold(RECIPE.to_owned(), |recipe, (old, new)| {
         assert!(recipe.contains(old), "the recipe no longer has {old}");

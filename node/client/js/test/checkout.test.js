@@ -1,0 +1,121 @@
+// The checkout in Chromium, and the ways that lead to it and to the wallet page.
+
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import process from "node:process";
+import { test } from "node:test";
+import { createRequest, DEV_PHRASE, parseRequest, TIME } from "timecoin";
+import { chromium } from "./chromium.js";
+import { phone } from "./phone.js";
+import { dev, directory, PACKAGE, start } from "./support.js";
+
+const net = await dev("--validators=1");
+const browser = chromium();
+const checkout = `${net.page.replace("127.0.0.1", "shop.test")}checkout.html`;
+
+test("a seller asks for 2,50, a customer scans the code, and the page turns to Paid", async () => {
+  const [seller, customer, to] = [await phone(browser), await phone(browser), await net.address()];
+  await seller.open(`${net.web}address/${to}/request`);
+  await seller.tap("Show a checkout");
+  await seller.see(/Ask for an amount\s+Amount in TIME\s+Your shop/, "form");
+  await seller.submit("2,50", "Tea <b>shop");
+  await seller.see(/Tea <b>shop\s+2.5 TIME.*1[45]:\d\d left/s, "checkout");
+  const scanned = await seller.scan();
+  assert.ok(scanned.startsWith(`${net.page}#timecoin:${to}?amount=2.5&reference=`));
+
+  await customer.open(net.ready.endpoints.wallet);
+  await customer.tap("Add to my wallet");
+  await customer.see(/Added/);
+  await customer.open(scanned);
+  await customer.tap("Pay 2.5");
+  await seller.see(/Paid\s+2.5 TIME/, "checkout-paid");
+  await seller.open();
+  await seller.tap("New request");
+  await seller.see(/Amount in TIME/);
+});
+
+test("underpaid, overpaid, late and expired are told apart, and an outage is shown", async () => {
+  const [tab, to] = [await phone(browser), await net.address()];
+  const link = await createRequest({ to, amount: 2n * TIME, reference: "a", label: "Tea shop", lifetimeSeconds: 900 });
+  await tab.open(`${checkout}?back=https://elsewhere.test/#${link}`);
+  await net.cli("send", to, "0.5", "--memo", "a");
+  await tab.see(/Underpaid: 0.5 TIME have arrived, and 1.5 TIME are missing/, "checkout-part");
+  await tab.call("Network.enable");
+  const line = (offline) =>
+    tab.call("Network.emulateNetworkConditions", { offline, latency: 0, downloadThroughput: -1, uploadThroughput: -1 });
+  await line(true);
+  await tab.see(/The network cannot be asked/, "checkout-offline");
+  await line(false);
+  await net.cli("send", to, "2", "--memo", "a");
+  assert.doesNotMatch(await tab.see(/Paid\s+2.5 TIME.*0.5 TIME more/s, "checkout-more"), /Continue|cannot be asked/);
+
+  await net.cli("send", to, "2", "--memo", "late");
+  await net.cli("send", to, "1", "--memo", "underpaid");
+  const ends = { late: /Paid late/, underpaid: /Underpaid.*1 TIME of 2 TIME are missing/s, expired: /Expired/ };
+  for (const [reference, pattern] of Object.entries(ends)) {
+    await tab.open(`${checkout}#timecoin:${to}?amount=2&reference=${reference}&time=1&exp=1`);
+    await tab.see(pattern, `checkout-${reference}`);
+  }
+  // A request without a reference gets one.
+  await tab.open(`${checkout}#timecoin:${to}?amount=3`);
+  await tab.see(/3 TIME.* left/s);
+  assert.notEqual((await parseRequest(await tab.scan())).reference, "");
+});
+
+test("the example shop serves the checkout, and delivers on its own check", async () => {
+  const shop = start(process.execPath, [join(PACKAGE, "example/shop.js"), await net.address(), net.endpoint, "0"], {
+    cwd: directory(),
+  });
+  const url = (await shop.line(/^open /)).slice(5);
+  const tab = await phone(browser);
+  await tab.open(url);
+  await tab.tap("Buy a code");
+  await tab.see(/Code shop\s+2 TIME/);
+  const [link, order] = [await tab.scan(), await tab.run(() => new URLSearchParams(location.search).get("back"))];
+  assert.ok(link.startsWith(net.page));
+  // The visit that follows "Paid" proves nothing.
+  assert.match(await (await fetch(new URL(order, url))).text(), /not paid yet/);
+  await net.cli("pay", link);
+  await tab.tap("Continue");
+  await tab.see(/Your code is/);
+
+  // This host sends no header against frames.
+  await tab.open(url);
+  await tab.run(() =>
+    document.body.append(Object.assign(document.createElement("iframe"), { src: "/wallet/index.html" }))
+  );
+  await tab.run(async () => {
+    while (!frames[0].document.body?.innerText.includes("does not run inside another")) {
+      await new Promise((resolve) => setTimeout(resolve, 20));
+    }
+  });
+});
+
+test("the overview and the faucet open the wallet", async () => {
+  const tab = await phone(browser);
+  for (const [action, pattern] of [["Get paid", /Let the payer point/], ["Pay", /Link or address/]]) {
+    await tab.open(net.web);
+    await tab.see(/\d+ to \d+/, "overview");
+    await tab.tap(action);
+    await tab.see(pattern);
+  }
+  const file = join(directory(), "phrase");
+  writeFileSync(file, DEV_PHRASE, { mode: 0o600 });
+  const faucet = start(process.env.TIMED, [
+    "faucet",
+    "--mnemonic-file",
+    file,
+    "--rpc",
+    net.endpoint,
+    "--listen=127.0.0.1:0",
+  ]);
+  const url = (await faucet.line(/^faucet /)).slice(7);
+  await tab.open(url);
+  await tab.see(/Open a wallet/, "faucet");
+  await tab.tap("Open a wallet");
+  await tab.tap("Add to my wallet");
+  await tab.see(/Added\s+1001 TIME/);
+  const again = await fetch(url, { method: "POST", body: "address=wallet", redirect: "manual" });
+  assert.equal(again.status, 429);
+});

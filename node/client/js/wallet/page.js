@@ -1,0 +1,189 @@
+// The parts that wallet and checkout share. Text reaches the page only as text nodes, never as markup.
+
+import { connect, formatAmount, parseAmount, qrCode, TimeCoinError } from "../src/browser.js";
+
+/** @import { Client } from "../index.d.ts" */
+/** @typedef {Node | string | false | null | undefined} Child */
+/** @typedef {{ rpc: string | string[], genesis: string, checkpoints?: string[], wallet?: string, faucet?: string }} Settings */
+
+/** @param {string} selector */
+export const find = (selector) => /** @type {HTMLElement} */ (document.querySelector(selector));
+
+/**
+ * Returns an element. A string in place of the properties is its class.
+ * @template {keyof HTMLElementTagNameMap} Tag
+ * @param {Tag} tag
+ * @param {string | Partial<HTMLElementTagNameMap[Tag]>} properties
+ * @param {Child[]} children
+ */
+export function el(tag, properties = {}, ...children) {
+  const element = document.createElement(tag);
+  Object.assign(element, typeof properties === "string" ? { className: properties } : properties);
+  fill(element, ...children);
+  return element;
+}
+
+/**
+ * @param {Element} element
+ * @param {Child[]} children
+ */
+export const fill = (element, ...children) => element.replaceChildren(...children.flatMap((child) => child || []));
+
+/**
+ * Replaces the page's content, and moves the focus to its heading, so that screen readers announce it.
+ * @param {Child[]} children
+ */
+export function show(...children) {
+  fill(find("main"), ...children);
+  Object.assign(find("h1"), { tabIndex: -1 }).focus({ preventScroll: true });
+  scrollTo(0, 0);
+}
+
+/**
+ * @param {string} text
+ * @param {() => unknown} onclick
+ */
+export const button = (text, onclick, className = "") => el("button", { type: "button", className, onclick }, text);
+
+/** @param {bigint} units */
+export const time = (units) => `${formatAmount(units)} TIME`;
+
+/** @param {bigint} units */
+export function amount(units) {
+  const digits = formatAmount(units);
+  return el("p", digits.length > 10 ? "amount long" : "amount", digits, " ", el("span", {}, "TIME"));
+}
+
+/**
+ * Returns a stranger's text, without the characters that change its direction.
+ * @param {string} text
+ */
+export const foreign = (text) => el("bdi", {}, text.replace(/[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu, " "));
+
+/** @param {Record<string, Child>} rows Empty ones are left out. */
+export const facts = (rows) =>
+  el(
+    "dl",
+    {},
+    ...Object.entries(rows).flatMap(([name, value]) => value ? [el("dt", {}, name), el("dd", {}, value)] : []),
+  );
+
+/** @param {string} text */
+export const hash = (text) => el("span", "hash", text);
+
+/**
+ * @param {string} className
+ * @param {string} viewBox
+ * @param {string} path
+ * @param {string} [label] Without it, screen readers skip the picture.
+ */
+function picture(className, viewBox, path, label) {
+  const [svg, shape] = ["svg", "path"].map((tag) => document.createElementNS("http://www.w3.org/2000/svg", tag));
+  const attributes = {
+    class: className,
+    viewBox,
+    ...(label ? { role: "img", "aria-label": label } : { "aria-hidden": "true" }),
+  };
+  Object.entries(attributes).forEach(([name, value]) => svg.setAttribute(name, value));
+  shape.setAttribute("d", path);
+  svg.append(shape);
+  return svg;
+}
+
+/**
+ * Returns the mark and the heading of an outcome.
+ * @param {boolean} isGood
+ * @param {string} title
+ */
+export function outcome(isGood, title) {
+  const className = isGood ? "" : "trouble";
+  const sign = isGood ? "M7.5 12.5l3 3 6-7" : "M12 7v6m0 3.5v.01";
+  return [picture(`mark ${className}`, "0 0 24 24", `M12 2a10 10 0 1 0 .01 0${sign}`), el("h1", className, title)];
+}
+
+/** @param {string} link */
+export async function code(link) {
+  const rows = await qrCode(link);
+  const path = rows.flatMap((row, y) => row.map((isDark, x) => (isDark ? `M${x + 4} ${y + 4.5}h1` : ""))).join("");
+  const svg = picture("code", `0 0 ${rows.length + 8} ${rows.length + 8}`, path, "QR code for a phone's camera");
+  svg.setAttribute("shape-rendering", "crispEdges");
+  return svg;
+}
+
+/**
+ * Returns a form. An exception of `submit` is shown as the reason why the input is refused.
+ * @param {Record<string, HTMLInputElement | HTMLTextAreaElement>} fields Their labels are the keys.
+ * @param {string} action
+ * @param {(...values: string[]) => Promise<unknown>} submit
+ */
+export function form(fields, action, submit) {
+  const problem = el("p", { className: "note trouble", role: "alert" });
+  const send = el("button", "primary", action);
+  /** @param {Event} event */
+  const onsubmit = async (event) => {
+    event.preventDefault();
+    send.disabled = true;
+    await submit(...Object.values(fields).map((field) => field.value)).catch((error) => fill(problem, explain(error)));
+    send.disabled = false;
+  };
+  for (const field of Object.values(fields)) {
+    Object.assign(field, { autocomplete: "off", autocapitalize: "none", spellcheck: false });
+  }
+  const labels = Object.entries(fields).map(([label, field]) => el("label", {}, label, field));
+  return el("form", { onsubmit }, ...labels, problem, send);
+}
+
+export const amountField = () => el("input", { inputMode: "decimal", required: true, maxLength: 30 });
+
+/** @param {string} text */
+export const readAmount = (text) =>
+  parseAmount(text).catch(() =>
+    Promise.reject(new Error("write the amount like 2.50 or 2,50, with at most 8 decimals"))
+  );
+
+/** @param {unknown} error */
+export const codeOf = (error) => (error instanceof TimeCoinError ? error.code : undefined);
+
+/**
+ * Returns an error as a sentence for a customer.
+ * @param {unknown} error
+ */
+export function explain(error) {
+  const known = {
+    unreachable: "The network cannot be reached. Check your connection.",
+    behind: "The network is not up to date, or this device's clock is wrong.",
+    busy: "Another payment of this wallet is under way.",
+    "fee-too-high": "The fee has changed.",
+    "missing-blocks": "The node lacks the old blocks that the answer depends on.",
+    storage: "This browser cannot save the wallet's records.",
+    unproven: "The node's answer could not be proved.",
+  }[/** @type {string} */ (codeOf(error))];
+  const text = (error instanceof Error ? error.message : String(error)).replace(/^`\w+`: /, "");
+  return known ?? `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
+}
+
+/**
+ * Connects to the network in `network.json`, which no link can change, and runs the page.
+ * @param {(client: Client, settings: Settings) => Promise<unknown>} run
+ * @param {(text: string) => void} [onNotice]
+ */
+export async function start(run, onNotice) {
+  try {
+    // Not every web host sends the header that forbids frames.
+    if (top !== self) throw new Error("this page does not run inside another one");
+    const response = await fetch("network.json");
+    /** @type {Settings} */
+    const settings = await response.json().catch(() =>
+      Promise.reject(new Error("this site has no valid network.json"))
+    );
+    const rpc = [settings.rpc].flat().map((url) => new URL(url, location.href).href);
+    const client = await connect({ rpc, genesis: settings.genesis, checkpoints: settings.checkpoints, onNotice });
+    if (client.network === "mainnet" && !isSecureContext) {
+      throw new Error("real money needs HTTPS, and this page has none");
+    }
+    fill(find("#network"), client.network !== "mainnet" && `${client.name} · test money`);
+    await run(client, settings);
+  } catch (error) {
+    show(...outcome(false, "Not available"), el("p", {}, explain(error)), button("Try again", () => location.reload()));
+  }
+}
