@@ -131,7 +131,7 @@ export interface Incoming {
   txid: string;
   address: string;
   amount: bigint;
-  /** The memo, if it is text. */
+  /** The memo, which may be empty, or `null` if it is not text. */
   reference: string | null;
   payers: string[];
   height: number | null;

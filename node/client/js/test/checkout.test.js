@@ -19,8 +19,8 @@ test("a seller asks for 2,50, a customer scans the code, and the page turns to P
   await seller.open(`${net.web}address/${to}/request`);
   await seller.tap("Show a checkout");
   await seller.see(/Ask for an amount\s+Amount in TIME\s+Your shop/, "form");
-  await seller.submit("2,50", "Tea <b>shop");
-  await seller.see(/Tea <b>shop\s+2.5 TIME.*1[45]:\d\d left/s, "checkout");
+  await seller.submit("2,50", "Tea shop");
+  await seller.see(/Tea shop\s+2.5 TIME.*1[45]:\d\d left/s, "checkout");
   const scanned = await seller.scan();
   assert.ok(scanned.startsWith(`${net.page}#timecoin:${to}?amount=2.5&reference=`));
 
@@ -37,22 +37,28 @@ test("a seller asks for 2,50, a customer scans the code, and the page turns to P
 
 test("underpaid, overpaid, late and expired are told apart, and an outage is shown", async () => {
   const [tab, to] = [await phone(browser), await net.address()];
-  const link = await createRequest({ to, amount: 2n * TIME, reference: "a", label: "Tea shop", lifetimeSeconds: 900 });
+  const link = await createRequest({
+    to,
+    amount: 2n * TIME,
+    reference: "a",
+    label: "Tea <b>shop",
+    lifetimeSeconds: 900,
+  });
   await tab.open(`${checkout}?back=https://elsewhere.test/#${link}`);
   await net.cli("send", to, "0.5", "--memo", "a");
-  await tab.see(/Underpaid: 0.5 TIME have arrived, and 1.5 TIME are missing/, "checkout-part");
+  await tab.see(/Tea <b>shop.*Underpaid. Received: 0.5 TIME. Missing: 1.5 TIME/s, "checkout-part");
   await tab.call("Network.enable");
   const line = (offline) =>
     tab.call("Network.emulateNetworkConditions", { offline, latency: 0, downloadThroughput: -1, uploadThroughput: -1 });
   await line(true);
-  await tab.see(/The network cannot be asked/, "checkout-offline");
+  await tab.see(/gives no current answer/, "checkout-offline");
   await line(false);
   await net.cli("send", to, "2", "--memo", "a");
-  assert.doesNotMatch(await tab.see(/Paid\s+2.5 TIME.*0.5 TIME more/s, "checkout-more"), /Continue|cannot be asked/);
+  assert.doesNotMatch(await tab.see(/Paid\s+2.5 TIME.*0.5 TIME more/s, "checkout-more"), /Continue|no current answer/);
 
   await net.cli("send", to, "2", "--memo", "late");
   await net.cli("send", to, "1", "--memo", "underpaid");
-  const ends = { late: /Paid late/, underpaid: /Underpaid.*1 TIME of 2 TIME are missing/s, expired: /Expired/ };
+  const ends = { late: /Paid late/, underpaid: /Underpaid\s+1 TIME.*all that arrived of 2 TIME/s, expired: /Expired/ };
   for (const [reference, pattern] of Object.entries(ends)) {
     await tab.open(`${checkout}#timecoin:${to}?amount=2&reference=${reference}&time=1&exp=1`);
     await tab.see(pattern, `checkout-${reference}`);
@@ -61,6 +67,16 @@ test("underpaid, overpaid, late and expired are told apart, and an outage is sho
   await tab.open(`${checkout}#timecoin:${to}?amount=3`);
   await tab.see(/3 TIME.* left/s);
   assert.notEqual((await parseRequest(await tab.scan())).reference, "");
+});
+
+test("a wrong clock is named", async () => {
+  for (const [minutes, word] of [[5, "5 minutes fast"], [-60, "60 minutes slow"]]) {
+    const tab = await phone(browser);
+    const source = `{ const now = Date.now; Date.now = () => now() + ${minutes * 60_000}; }`;
+    await tab.call("Page.addScriptToEvaluateOnNewDocument", { source });
+    await tab.open(`${checkout}#timecoin:${await net.address()}`);
+    await tab.see(new RegExp(`clock is ${word}.*Ask for an amount`, "s"), "clock");
+  }
 });
 
 test("the example shop serves the checkout, and delivers on its own check", async () => {

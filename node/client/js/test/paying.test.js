@@ -177,6 +177,7 @@ test("a loop gets each payment to a wallet, and again the one that it did not fi
   const next = again.next();
   controller.abort();
   await assert.rejects(next, { name: "AbortError" });
+  await fails(client.payments(wallet.address, { name: "audit", from: 1e6 }).next(), "invalid-input", "skip payments");
   const fromStart = client.payments(wallet.address, { name: "audit", from: 1 });
   assert.equal((await fromStart.next()).value.txid, first.txid);
   await fromStart.return();

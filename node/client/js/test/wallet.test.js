@@ -102,12 +102,8 @@ test("a voucher becomes a proved payment, by keyboard, and no link pays by itsel
   const receipt = await checkReceipt(readFileSync(join(downloadPath, file), "utf8"), { genesis: net.genesis });
   assert.deepEqual(receipt.payees, [{ address: order.to, amount: 250_000_000n }]);
 
-  await tab.open(link);
-  await tab.tap("Add to my wallet");
-  await tab.see(/Already added/, "added-before");
   const stranger = await phone(browser);
   await stranger.open(link);
-  await stranger.tap("Add to my wallet");
   await stranger.see(/This voucher is empty/, "voucher-empty");
   await stranger.open(link.slice(0, -3));
   await stranger.see(/copy all of it/, "voucher-damaged");
@@ -186,6 +182,28 @@ test("a payment that was cut off is reported if it has arrived, and can be cance
   }
 });
 
+test("a cut-off payment is finished hours later, and is not hidden once its request has expired", async () => {
+  const tab = await funded();
+  const shift = (ms) => tab.run((ms) => ((now) => (Date.now = () => now() + ms))(Date.now) && null, ms);
+  for (const lifetimeSeconds of [undefined, 900]) {
+    const order = await sale({ lifetimeSeconds });
+    await tab.open(order.url);
+    await tab.see(/Fee\s+0.0/);
+    if (!lifetimeSeconds) await shift(-7_200_000);
+    await cutAtPayment(tab, false);
+    await tab.tap("Pay 2.5");
+    await until("the cut", () => tab.run(() => globalThis.isCut));
+    await tab.open("about:blank");
+    await tab.open(page);
+    await tab.see(/may still arrive/);
+    if (lifetimeSeconds) await shift(3_600_000);
+    await tab.open(order.url);
+    if (!lifetimeSeconds) await tab.tap("Pay 2.5");
+    await tab.see(lifetimeSeconds ? /Not confirmed yet/ : /\nPaid\n/);
+    await order.paid(lifetimeSeconds ? 0n : 1n);
+  }
+});
+
 test("a restore shows at once, pays no request again, and overwrites no key", async () => {
   const [first, order] = [await funded(), await sale()];
   const second = await phone(browser);
@@ -232,6 +250,9 @@ test("two tabs that open at once make one wallet, and its code receives", async 
   assert.equal(await second.scan(), link);
   assert.ok(link.startsWith(`${net.page}#timecoin:dtime1`));
 
+  await second.open(link.replace(net.page, page));
+  await second.see(/Your own request/, "own");
+
   const payer = await funded();
   await payer.open(`${page}#pay`);
   await payer.submit("bitcoin");
@@ -262,10 +283,20 @@ test("markup in labels and memos stays text, and requests that cannot be paid sa
   const part = await sale();
   await net.cli("send", part.to, "1", "--memo", `order-${count}`);
   await tab.open(part.url);
-  await tab.see(/1 TIME of this have been paid/, "rest");
+  await tab.see(/Paid so far: 1 TIME/, "rest");
   await tab.tap("Pay the remaining 1.5");
   await tab.see(/Paid\s+1.5 TIME/);
   await part.paid(1n);
+  const slow = await sale();
+  await tab.open(slow.url);
+  await tab.see(/Fee\s+0.0/);
+  await tab.run(() => {
+    const now = Date.now;
+    Date.now = () => now() + 3_600_000;
+  });
+  await tab.tap("Pay 2.5");
+  await tab.see(/Expired\s+Nothing was sent/);
+  await tab.open();
   const refusals = {
     poor: [await createRequest({ to: PAYEE, amount: 500n * TIME }), /Not enough money/],
     expired: [`timecoin:${PAYEE}?amount=1&time=1&exp=1`, /Expired/],

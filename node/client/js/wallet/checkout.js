@@ -68,7 +68,7 @@ function showEnd(request, { state, received }) {
     : state === "late"
     ? [false, "Paid late", "The money arrived after the deadline. The seller decides whether to accept it."]
     : state === "underpaid"
-    ? [false, "Underpaid", `The time is up, and ${time(request.amount - received)} of ${due} are missing.`]
+    ? [false, "Underpaid", `That is all that arrived of ${due}, and the time is up.`]
     : [false, "Expired", `Nothing was paid of ${due}.`];
   const next = async () => (location.hash = await createRequest({ to: request.to, label: request.label }));
   document.title = title;
@@ -125,7 +125,7 @@ async function checkout(client, settings) {
     fill(
       part,
       state === "underpaid" &&
-        `Underpaid: ${time(received)} have arrived, and ${time(order.amount - received)} are missing.`,
+        `Underpaid. Received: ${time(received)}. Missing: ${time(order.amount - received)}.`,
     );
   const status = await client.waitForRequest(link, { onStatus }).finally(() => clearInterval(timer));
   showEnd(order, status);
@@ -138,7 +138,7 @@ let quiet;
 start(checkout, (notice) => {
   // Notices repeat each second while the node fails.
   if (!notice.endsWith("trying again")) return;
-  fill(outage, "The network cannot be asked, so a payment would not show yet.");
+  fill(outage, "The network gives no current answer, so a payment would not show yet.");
   clearTimeout(quiet);
   quiet = setTimeout(() => fill(outage), 3000);
 });

@@ -138,7 +138,7 @@ export const amountField = () => el("input", { inputMode: "decimal", required: t
 /** @param {string} text */
 export const readAmount = (text) =>
   parseAmount(text).catch(() =>
-    Promise.reject(new Error("write the amount like 2.50 or 2,50, with at most 8 decimals"))
+    Promise.reject(new Error("write the amount like 2.50 or 2,50, with no thousands separator and at most 8 decimals"))
   );
 
 /** @param {unknown} error */
@@ -163,6 +163,19 @@ export function explain(error) {
 }
 
 /**
+ * Warns if this device's clock differs from the server's. Deadlines and the checks of a node depend on it.
+ * @param {Headers} headers
+ */
+function warnOfClock(headers) {
+  const minutes = (Date.now() - Date.parse(headers.get("date") ?? "") - 1000 * Number(headers.get("age"))) / 60_000;
+  if (!(Math.abs(minutes) >= 2)) return;
+  const text = `This device's clock is ${Math.round(Math.abs(minutes))} minutes ${
+    minutes > 0 ? "fast" : "slow"
+  }. Set it and reload, or payments and deadlines will show wrongly.`;
+  find("header").after(el("p", { className: "note trouble", role: "alert" }, text));
+}
+
+/**
  * Connects to the network in `network.json`, which no link can change, and runs the page.
  * @param {(client: Client, settings: Settings) => Promise<unknown>} run
  * @param {(text: string) => void} [onNotice]
@@ -172,6 +185,7 @@ export async function start(run, onNotice) {
     // Not every web host sends the header that forbids frames.
     if (top !== self) throw new Error("this page does not run inside another one");
     const response = await fetch("network.json");
+    warnOfClock(response.headers);
     /** @type {Settings} */
     const settings = await response.json().catch(() =>
       Promise.reject(new Error("this site has no valid network.json"))

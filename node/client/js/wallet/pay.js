@@ -25,6 +25,9 @@ import {
 /** @import { PaymentRequest, TimeCoinError } from "../index.d.ts" */
 /** @import { App } from "./wallet.js" */
 
+/** Units that a payment may add to the fee that was shown. A retry needs some, to differ from earlier tries. */
+const FEE_SLACK = 100n;
+
 /** @param {App} app */
 export function enterLink(app) {
   const field = el("input", { required: true, maxLength: 2000 });
@@ -61,9 +64,13 @@ export async function confirm(app) {
   if (!request) return;
   const units = request.amount ?? state.amount;
   if (state.txid) return showPaid(app, request);
-  if (state.isConfirmed) return pay(app, request);
+  // A restore may have opened another wallet since.
+  if (state.confirmedBy === wallet.address) return pay(app, request);
   if (request.network !== client.network) {
     return stop(app, "Another network", "This request is not for this wallet's money.");
+  }
+  if (request.to === wallet.address) {
+    return stop(app, "Your own request", "Let somebody else pay it, with another wallet.");
   }
   if (units === undefined) {
     const choose = async (/** @type {string} */ text) => app.replace({ ...state, amount: await readAmount(text) });
@@ -88,19 +95,25 @@ export async function confirm(app) {
     asked,
   ]);
   if (status && request.amount && status.received >= request.amount) return showPaidBefore(app, request);
-  if (request.expires && request.expires < new Date()) return stop(app, "Expired", "Ask the seller for a new code.");
+  if (isExpired(request)) {
+    const tries = await wallet.unfinished({ signal });
+    const earlier = tries.find(({ payees, memo, stage }) =>
+      payees[0].address === request.to && memo === request.reference && ["signed", "sent"].includes(stage)
+    );
+    return earlier ? showDoubt(app, earlier.txid) : showExpired(app);
+  }
   if (codeOf(fee) === "insufficient-funds") return stop(app, "Not enough money", explain(fee).replace(/^.*?: /, ""));
   if (typeof fee !== "bigint") throw fee;
   const isPart = status !== null && request.amount !== null && status.received > 0n;
   if (isPart) {
-    send.before(el("p", "note", `${time(status.received)} of this have been paid.`));
+    send.before(el("p", "note", `Paid so far: ${time(status.received)}.`));
     fill(send, `Pay the remaining ${time(units - status.received)}`);
   }
   fill(feeText, time(fee));
   send.disabled = false;
   send.onclick = () => {
     send.disabled = true;
-    app.remember({ isConfirmed: true, maxFee: fee, rest: isPart });
+    app.remember({ confirmedBy: wallet.address, maxFee: fee + FEE_SLACK, rest: isPart });
     pay(app, request);
   };
 }
@@ -133,7 +146,8 @@ async function pay(app, request) {
       app.remember({ unfinished: doubted });
       return showDoubt(app, doubted);
     }
-    app.remember({ isConfirmed: false, unfinished: null });
+    app.remember({ confirmedBy: null, unfinished: null });
+    if (code === "invalid-input" && isExpired(request)) return showExpired(app);
     // An earlier try, before a reload, may have left without an answer.
     const next = "It is safe to try again: this request is paid only once.";
     const retry = button("Try again", () => app.replace(app.state), "primary");
@@ -149,7 +163,7 @@ function showDoubt(app, txid) {
   const problem = el("p", { className: "note trouble", role: "alert" });
   const settled = (/** @type {boolean} */ isCancelled) => {
     if (!isCancelled) return app.replace(app.state);
-    app.remember({ isConfirmed: false, unfinished: null });
+    app.remember({ confirmedBy: null, unfinished: null });
     stop(app, "Cancelled", "The payment was not made.");
   };
   app.show(
@@ -195,7 +209,7 @@ function showPaidBefore(app, request) {
     el("p", {}, text, " Nothing was sent now."),
     facts({ Amount: time(request.amount ?? chosen), ...payeeFacts(request) }),
     button("Done", () => app.go({ view: "home" }), "primary"),
-    !(request.expires && request.expires < new Date()) && button("Pay a second time…", again),
+    !isExpired(request) && button("Pay a second time…", again),
   );
 }
 
@@ -205,6 +219,20 @@ function showPaidBefore(app, request) {
  * @param {string} text
  */
 const stop = (app, title, text) => app.show(...outcome(false, title), el("p", {}, text), backButton(app));
+
+/** @param {PaymentRequest} request */
+const isExpired = ({ expires }) => expires !== null && expires.getTime() < Date.now();
+
+/** @param {App} app */
+const showExpired = (app) => stop(app, "Expired", "Nothing was sent now. Ask the seller for a new code.");
+
+/** @param {App} app */
+const showEmpty = (app) =>
+  stop(
+    app,
+    "This voucher is empty",
+    "You or somebody else have used it, it was taken back, or it is for another network.",
+  );
 
 /**
  * Offers a voucher's money. It waits for a tap, since link previews open pages too.
@@ -226,7 +254,7 @@ export async function voucher(app) {
       if (codeOf(error) === "already-paid") {
         app.show(...outcome(true, "Already added"), el("p", {}, "This voucher's money went into this wallet."), done);
       } else if (codeOf(error) === "insufficient-funds") {
-        stop(app, "This voucher is empty", "It was used or taken back, or is for another network.");
+        showEmpty(app);
       } else {fill(
           problem,
           codeOf(error) === "not-final" ? "The money has not arrived yet." : explain(error),
@@ -239,7 +267,10 @@ export async function voucher(app) {
   const text =
     "This page keeps your wallet in this browser. If it has opened inside another app, open the link in your usual browser.";
   app.show(el("h1", {}, "Money for you"), sum, problem, add, el("p", "soft", text));
-  await wallet.voucherAmount(state.link, { signal }).then((units) => fill(sum, amount(units)), (error) => {
+  await wallet.voucherAmount(state.link, { signal }).then((units) => {
+    if (units > 0n) fill(sum, amount(units));
+    else if (!add.disabled) showEmpty(app);
+  }, (error) => {
     if (codeOf(error) === "invalid-input") stop(app, "This link does not work", explain(error));
     else fill(problem, explain(error));
   });

@@ -113,10 +113,6 @@ start(async (client, settings) => {
   const onPath = isSecureContext ? "" : " Without HTTPS, so can anyone on this network.";
   fill(find("footer"), `For pocket money. Whoever runs ${location.host} can take it.${onPath}`);
   addEventListener("popstate", () => wallet && render());
-  tabs.onmessage = () => {
-    // A confirmed payment belongs to the wallet that has just been left.
-    history.replaceState(null, "");
-    open();
-  };
+  tabs.onmessage = open;
   await open();
 });

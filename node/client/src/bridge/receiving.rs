@@ -4,6 +4,7 @@ use super::host::Operation;
 use super::offline::facts;
 use super::session::Session;
 use super::values::{Arguments, amount, date, incoming, object, payee, text, units};
+use crate::account::{self, Network};
 use crate::balance::ADDRESSES_MAX;
 use crate::history::{Entry, Extent, Sightings};
 use crate::host::Task;
@@ -11,7 +12,7 @@ use crate::invoice::POLL_INTERVAL;
 use crate::order::digest;
 use crate::wallet::read_address;
 use crate::watch::{Addresses, Incoming, Watcher};
-use crate::{Address, Error, Invoice, InvoiceStatus, Wallet};
+use crate::{Address, Chain, Error, Invoice, InvoiceStatus, Wallet};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -146,7 +147,9 @@ pub(super) async fn wait_for_request(session: &Session, call: u64, mut arguments
             }
             // Time does not bring missing blocks back.
             Err(error) if error.is_of_one_node() && !matches!(error, Error::MissingBlocks { .. }) => {
-                host.notify(&format!("{error}; trying again"));
+                let doubt =
+                    if matches!(error, Error::Behind { .. }) { ", or this machine's clock is wrong" } else { "" };
+                host.notify(&format!("{error}{doubt}; trying again"));
                 host.sleep(RETRY_DELAY).await;
             }
             Err(error) => return Err(error),
@@ -161,6 +164,20 @@ impl Addresses for Watched {
     fn owners(&self) -> Task<'_, Result<Vec<Owner>, Error>> {
         Box::pin(self.0.owners_ahead())
     }
+}
+
+/// Returns the block at which a new watcher begins, unless it has to wait for the node.
+async fn first_block(chain: &Chain, given: Option<u64>) -> Result<Option<u64>, Error> {
+    let Some(from) = given else {
+        // A payment between connecting and the first turn of the loop must not be missed.
+        let Network { blocks, is_behind: false, .. } = *chain.network() else { return Ok(None) };
+        return chain.reach(blocks).await.map(|()| Some(blocks.saturating_add(1)));
+    };
+    let next = account::network(chain.client()).await?.blocks.saturating_add(1);
+    if from > next {
+        return Err(Error::input(format!("`from` would skip payments, since the node's next block is {next}")));
+    }
+    Ok(given)
 }
 
 /// Hands over each payment to an address or a wallet. It ends only with an error.
@@ -185,11 +202,8 @@ pub(super) async fn payments(session: &Session, call: u64, mut arguments: Argume
         }
     };
     watcher.trust = session.trust.clone();
-    watcher.from = from;
-    // A payment between connecting and the first turn of the loop must not be missed.
-    if from.is_none() && !network.is_behind && chain.host().read(progress).await?.is_none() {
-        chain.reach(network.blocks).await?;
-        watcher.from = Some(network.blocks.saturating_add(1));
+    if chain.host().read(progress).await?.is_none() {
+        watcher.from = first_block(chain, from).await?;
     }
     let receive = async |payment: Incoming| {
         if let (Some(wallet), Ok((owner, _))) = (&wallet, read_address(&payment.address)) {

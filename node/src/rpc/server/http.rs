@@ -155,9 +155,8 @@ async fn file(request: Parts, caller: &Caller) -> HttpResponse {
         return Redirect::to("wallet/").into_response();
     }
     let Some(file) = File::find(request.uri.path(), &caller.context.view).await else { return only_post() };
-    if let Err(refusal) = caller.client.pay(1).await {
-        return retry_after(plain(StatusCode::TOO_MANY_REQUESTS, format!("{refusal}\n")), Some(1));
-    }
+    // A refusal would leave a browser without a page.
+    caller.client.pay_when_able(1).await;
     let response = file.response(&request.headers);
     caller.client.charge_response(response.body().size_hint().lower().try_into().unwrap_or(usize::MAX));
     response
