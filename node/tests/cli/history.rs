@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
-use timecoin_harness::{Ran, command, run, text};
+use timecoin_harness::{NetworkDirectory, Node, Ran, command, run, text};
 
 fn timed(arguments: &[&str]) -> Ran {
     run(command(env!("CARGO_BIN_EXE_timed")).args(arguments))
@@ -88,6 +88,37 @@ fn a_history_is_created_for_a_key_that_exists_only_with_an_assurance_d_16() {
     assert!(!file(&nodes[0]).exists());
     assert_eq!(history(&nodes[0], &["create", "--never-signed"]).code, 0);
     assert_eq!(history(&nodes[0], &["show"]).json()["signing"], "enabled");
+}
+
+/// Regression test: a sole validator that was restored without its blocks began a second chain unwarned.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_key_that_is_a_quorum_is_warned_of_blocks_that_its_node_may_lack_d_16() {
+    let network = NetworkDirectory::new(1);
+    let node = Node::start(&mut network.timed("node-1"));
+    node.await_height(2);
+    node.stop("TERM");
+    let directory = network.path("node-1");
+    std::fs::remove_file(file(&directory)).unwrap();
+    let by_script = history(&directory, &["create", "--never-signed"]).ok();
+    assert!(by_script.err.contains("chain ends with block"), "{}", by_script.err);
+
+    std::fs::remove_file(file(&directory)).unwrap();
+    std::fs::remove_dir_all(directory.join("data")).unwrap();
+    let create = r#""$TIMED" history create --never-signed --config config.toml"#;
+    for (typed, code) in [("", 2), ("y", 0)] {
+        let mut shell = command("sh");
+        shell.args(["-c", r#"echo "$1" | SHELL=/bin/sh script -qec "$0" /dev/null"#, create, typed]);
+        let ran = run(shell.env("TIMED", env!("CARGO_BIN_EXE_timed")).current_dir(&directory));
+        assert!(ran.out.contains("this node has no blocks") && ran.out.contains("[y/N]"), "{}", ran.out);
+        assert_eq!((ran.code, file(&directory).exists()), (code, code == 0), "{}", ran.out);
+    }
+}
+
+#[test]
+fn a_key_that_needs_others_for_a_quorum_is_not_warned() {
+    let (_directory, nodes) = network(2);
+    assert_eq!(history(&nodes[0], &["create", "--never-signed"]).ok().err, "");
 }
 
 #[test]

@@ -26,9 +26,9 @@ mod voucher;
 mod wallet_file;
 mod watch;
 
-// For the banner of `timed dev`.
+// For the commands of `timed`.
 #[doc(hidden)]
-pub use receipt::qr_code;
+pub use {receipt::qr_code, terminal::agrees};
 
 use crate::Error;
 use crate::text::{clean_path, clean_text};

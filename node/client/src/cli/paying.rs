@@ -2,7 +2,7 @@
 
 use super::draft_file::DraftFile;
 use super::output::{GOOD, Output, styled};
-use super::terminal::{confirm, is_interactive};
+use super::terminal::agrees;
 use crate::send::is_cancellation;
 use crate::text::clean_text;
 use crate::wallet::{AmountError, BuildError, SelectionError, format_time, parse_amount};
@@ -153,7 +153,7 @@ impl Observer for Printer {
         };
         self.output
             .warn(&format!("{before}, so this payment exceeds the amount by {} TIME{advice}", format_time(excess)));
-        self.is_refund || !is_interactive() || confirm(&format!("Pay {now} TIME anyway?"))
+        self.is_refund || agrees(&format!("Pay {now} TIME anyway?"))
     }
 
     fn warning(&mut self, text: &str) {

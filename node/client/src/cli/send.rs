@@ -5,7 +5,7 @@ use super::node_args::NodeArgs;
 use super::output::{Output, table};
 use super::paying::{FeeArgs, Printer, amount, free_text};
 use super::source::WalletSource;
-use super::terminal::{confirm, is_interactive, unconfirmed};
+use super::terminal::{agrees, confirm, unconfirmed};
 use crate::exit::Exit;
 use crate::history::income;
 use crate::text::{clean_text, decode, read_bytes};
@@ -181,7 +181,7 @@ impl RefundArgs {
             "this payment brought {}; an amount after the txid refunds only a part",
             parts.join(" and ")
         ));
-        if !is_interactive() || confirm("Refund all of it?") { Ok(()) } else { Err(unconfirmed()) }
+        if agrees("Refund all of it?") { Ok(()) } else { Err(unconfirmed()) }
     }
 
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {

@@ -85,6 +85,11 @@ pub fn confirm(question: &str) -> bool {
         && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
 }
 
+/// Asks a person, if there is one. A program always agrees.
+pub fn agrees(question: &str) -> bool {
+    !is_interactive() || confirm(question)
+}
+
 /// Returns the error for a summary that was not confirmed.
 pub fn unconfirmed() -> Error {
     let advice = if stdin().is_terminal() { "" } else { "; confirm the summary at a terminal, or add --yes" };

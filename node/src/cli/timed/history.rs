@@ -3,17 +3,23 @@
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{GOOD, Output, WARN, styled, table};
 use crate::cli::timed::flags::FileFlags;
+use crate::clock::{date, date_text};
 use crate::config::{NodeConfig, read_genesis};
 use crate::exit::Exit;
+use crate::status::quorum::is_own_quorum;
 use crate::status::signing;
 use crate::store::{
-    HistoryAt, HistoryHead, HistorySummary, StoreError, export_history, import_history, show_history, vouch,
+    HistoryAt, HistoryHead, HistorySummary, Remains, StoreError, export_history, import_history, show_history, vouch,
 };
 use crate::wallet::read_key;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use std::path::PathBuf;
+use timecoin_client::cli::agrees;
 use timecoin_protocol::engine::Cause;
+use timecoin_protocol::keys::PublicKey;
+use timecoin_protocol::ledger::genesis_state;
+use timecoin_protocol::validator::Height;
 
 /// Vote history commands. Stop the node first, since it locks the file.
 #[derive(Clone, Debug, Subcommand)]
@@ -90,9 +96,15 @@ impl HistoryCommand {
                 Ok(Exit::Ok)
             }
             Self::Create(Create { files, never_signed }) => {
-                let (_, at) = find(files)?;
+                let (config, at) = find(files)?;
                 if !never_signed {
                     return Err(Misuse::NotVouched.into());
+                }
+                if let Some(warning) = fork_warning(&config, at.key) {
+                    output.warn(&warning);
+                    if !agrees("Is it certain that the network has no further blocks?") {
+                        return Err(Misuse::Other("no history was created; restore the blocks first").into());
+                    }
                 }
                 vouch(&at)?;
                 let text = format!("a new vote history is at {}", at.path.display());
@@ -101,6 +113,27 @@ impl HistoryCommand {
             }
         }
     }
+}
+
+/// Returns a warning if `key` is a quorum by itself. It then asks no peer before it signs (D-18), so it
+/// would replace the blocks that this node lacks. Data that is in use or unreadable gives no warning.
+fn fork_warning(config: &NodeConfig, key: PublicKey) -> Option<String> {
+    let genesis = read_genesis(&config.genesis).ok()?;
+    let state = match Remains::read(&config.data_dir, &genesis) {
+        Err(StoreError::NoData { .. }) => genesis_state(&genesis).ok()?,
+        remains => remains.ok()?.state,
+    };
+    let blocks = match state.height {
+        Height(0) if state.time_ms > date().millis() => return None, // the network has not started
+        Height(0) => "this node has no blocks".to_owned(),
+        last => format!("this node's chain ends with block {last} of {}", date_text(state.time_ms)),
+    };
+    is_own_quorum(&state.validators, Some(key)).then(|| {
+        format!(
+            "this key is a quorum by itself, and {blocks}. If another node or a backup has further blocks, restore or \
+             fetch them before this node signs: otherwise it signs another history, without their payments"
+        )
+    })
 }
 
 fn tell(at: &HistoryAt, head: &HistoryHead, event: &str, text: &str, output: Output) {
