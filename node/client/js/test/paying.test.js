@@ -90,6 +90,29 @@ test("a request is paid once, also by a restored wallet, and its parts add up", 
   assert.equal((await client.waitForRequest(`timecoin:${to}?reference=c&time=1&exp=1`)).state, "expired");
 });
 
+// Regression test: the coins could be newer than the search, so the copy's change paid the order again.
+test("a request or an id is paid once, whenever a copy pays it", async () => {
+  for (const method of ["listunspent", "getaddresshistory"]) {
+    for (const isRequest of [true, false]) {
+      const [{ wallet }, to] = [await net.funded(), await net.address()];
+      const request = await link(to);
+      const pay = (payer, options) =>
+        isRequest ? payer.payRequest(request, options) : payer.pay({ id: "a", to, amount: 2n * TIME, ...options });
+      let byCopy;
+      // The copy pays just before the node lists the coins, or just after it has searched.
+      const rpc = await proxy(net.rpc, async (call, honest) => {
+        const early = method === "listunspent" ? undefined : await honest();
+        if (call.method === method) await (byCopy ??= pay(wallet));
+        return early ?? honest();
+      });
+      const slow = await (await net.connect({ rpc })).openWallet(wallet.phrase());
+      // With another fee, the two do not build the same transaction.
+      const error = await fails(pay(slow, { feeRate: 100 }), isRequest ? "already-paid" : "paid-by-copy");
+      assert.deepEqual([error.txid, await net.money(to)], [(await byCopy).txid, 2n * TIME]);
+    }
+  }
+});
+
 test("refunds stay within their payment", async () => {
   const [shop, customer] = [(await net.funded()).wallet, (await net.funded()).wallet];
   const { txid } = await customer.pay({ id: "a", to: shop.address, amount: 5n * TIME });

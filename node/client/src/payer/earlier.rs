@@ -6,7 +6,7 @@
 use super::step::{Earlier, Run, Step, unfinished};
 use super::wallet::Wallet;
 use crate::balance::GAP;
-use crate::history::{Entry, Extent, Query, Sighting, Sightings, income};
+use crate::history::{Entry, Extent, Query, Sighting, income};
 use crate::invoice::EARLIER_MS;
 use crate::journal::{Open, Record};
 use crate::mend::{Mend, is_removed};
@@ -30,6 +30,11 @@ fn sum(amounts: impl Iterator<Item = Amount>) -> Amount {
 /// A result, and the reason why it may be incomplete.
 pub(super) type Doubted<T> = (T, Option<Error>);
 
+/// Returns whether an order pays a request, and must not pay it again.
+fn is_guarded_request(order: &Order) -> bool {
+    order.kind == Kind::Once && !order.again
+}
+
 type Decision = Result<ControlFlow<Step, Amount>, Error>;
 
 impl Wallet {
@@ -49,20 +54,18 @@ impl Wallet {
         client.at_any_node(|| ask(false)).await
     }
 
-    /// Returns the chain's payments to the order's payee with its memo.
+    /// Returns the chain's payments to the order's payee with its memo, if the order depends on them.
     pub(super) async fn look_up(&self, run: &Run<'_>) -> Result<Doubted<Vec<Sighting>>, Error> {
+        let order = run.order;
+        if order.kind != Kind::Refund && (!is_guarded_request(order) || order.memo.is_empty()) {
+            return Ok((Vec::new(), None));
+        }
         // A copy of the wallet may have paid from a later address.
         self.keys.owners(run.owners.len() + GAP);
-        let known = Sightings::default();
-        self.at_best_node(|must_know| self.look_up_at_one_node(run, &known, must_know)).await
+        self.at_best_node(|must_know| self.look_up_at_one_node(run, must_know)).await
     }
 
-    async fn look_up_at_one_node(
-        &self,
-        run: &Run<'_>,
-        known: &Sightings,
-        must_know: bool,
-    ) -> Result<Doubted<Vec<Sighting>>, Error> {
+    async fn look_up_at_one_node(&self, run: &Run<'_>, must_know: bool) -> Result<Doubted<Vec<Sighting>>, Error> {
         let order = run.order;
         let (payee, _) = order.payee();
         // These amounts depend on all earlier payments.
@@ -89,7 +92,7 @@ impl Wallet {
         let mut incoming = 0..incoming_max;
         let is_wanted = |entry: &&Entry| entry.spent != Some(0) || entry.is_final() && incoming.next().is_some();
         let entries = listing.entries.iter().filter(is_wanted).collect();
-        let mut sightings = known.check(&self.chain, entries, &order.memo).await?;
+        let mut sightings = run.sightings.check(&self.chain, entries, &order.memo).await?;
         sightings.retain(|Sighting { body, time_ms, .. }| {
             let is_equal = self.is_own(body) && order.is_paid_by(body);
             is_equal || income(body, payee) > Amount::ZERO && (*time_ms >= from_ms || order.kind == Kind::Refund)
@@ -128,59 +131,35 @@ impl Wallet {
     /// Returns the outputs that an order has to pay now, or the step that comes first.
     pub(super) async fn outputs_due(
         &self,
-        run: &mut Run<'_>,
+        run: &Run<'_>,
         open: &Open<'_>,
         resumed: Option<&Record>,
+        sightings: &[Sighting],
     ) -> Result<ControlFlow<Step, Vec<Output>>, Error> {
         let order = run.order;
-        let decision = match order.kind {
-            Kind::Once if !order.again => self.request_due(run, open, resumed).await?,
-            Kind::Refund => self.refund_due(run, open, resumed).await?,
+        let others = sightings.iter().filter(|seen| resumed.is_none_or(|record| !record.has(seen.txid)));
+        let (proven, pending): (Vec<_>, Vec<_>) = others.partition(|seen| seen.proven.is_some());
+        let own_pending = pending.iter().find(|seen| self.is_own(&seen.body) && !order.again);
+        let decision = match (order.kind, own_pending) {
+            (Kind::Refund, _) => self.refund_due(run, open, resumed, &proven, own_pending.copied()).await?,
+            (_, Some(seen)) => Break(wait_for(seen)),
+            _ if is_guarded_request(order) => self.request_due(run, open, &proven).await?,
             _ => return Ok(Continue(order.outputs.clone())),
         };
-        if matches!(decision, Break(Step::Wait(_))) {
-            run.sightings = None;
-        }
         Ok(decision.map_continue(|amount| order.outputs.iter().map(|output| Output { amount, ..*output }).collect()))
     }
 
-    /// Returns the sightings besides the attempts of open records, or the step that comes first.
-    fn others<'a>(&self, run: &'a Run<'_>, resumed: Option<&Record>) -> ControlFlow<Step, Vec<&'a Sighting>> {
-        let Some(sightings) = &run.sightings else { return Break(Step::Look) };
-        let others = sightings.iter().filter(|seen| resumed.is_none_or(|record| !record.has(seen.txid)));
-        let (proven, pending): (Vec<_>, Vec<_>) = others.partition(|seen| seen.proven.is_some());
-        match pending.iter().find(|seen| self.is_own(&seen.body) && !run.order.again) {
-            Some(seen) => Break(Step::Wait(Error::Unfinished { txid: seen.txid, why: "pays the same".to_owned() })),
-            None => Continue(proven),
-        }
-    }
-
-    async fn request_due(&self, run: &Run<'_>, open: &Open<'_>, resumed: Option<&Record>) -> Decision {
+    /// `others` are the proven sightings besides the attempts of the resumed record.
+    async fn request_due(&self, run: &Run<'_>, open: &Open<'_>, others: &[&Sighting]) -> Decision {
         let order = run.order;
         let (payee, amount) = order.payee();
-        let paid_before = open.payment_of(&order.released_key()).await?;
-        if let Some(txid) = paid_before.filter(|txid| resumed.is_none_or(|record| !record.has(*txid))) {
-            return Err(Error::AlreadyPaid(txid));
-        }
-        // The whole amount and its rest have different keys.
-        let is_related = |record: &&Record| record.facts.topic == order.topic() && !record.live().is_empty();
-        if let Some(record) = open.records.iter().find(is_related) {
-            return Err(unfinished(record, "pays the same request"));
-        }
-        if order.memo.is_empty() {
-            return Ok(Continue(amount));
-        }
-        let others = match self.others(run, resumed) {
-            Break(step) => return Ok(Break(step)),
-            Continue(others) => others,
-        };
         if let Some(equal) = others.iter().find(|seen| self.is_own(&seen.body) && order.is_paid_by(&seen.body)) {
             return Err(Error::AlreadyPaid(equal.txid));
         }
         let (Some(due), Some(last)) = (order.due, others.last()) else { return Ok(Continue(amount)) };
         let paid = sum(others.iter().map(|seen| income(&seen.body, payee)));
         let mut earlier = Earlier { txid: last.txid, paid, due, paying: Some(amount) };
-        let own_part = self.own_part(order, open, &others).await?;
+        let own_part = self.own_part(order, open, others).await?;
         match (earlier.rest(), own_part) {
             (Amount::ZERO, _) if order.rest => return Err(Error::AlreadyPaid(last.txid)),
             (rest, _) if order.rest => earlier.paying = Some(rest),
@@ -207,7 +186,14 @@ impl Wallet {
         Ok(None)
     }
 
-    async fn refund_due(&self, run: &Run<'_>, open: &Open<'_>, resumed: Option<&Record>) -> Decision {
+    async fn refund_due(
+        &self,
+        run: &Run<'_>,
+        open: &Open<'_>,
+        resumed: Option<&Record>,
+        others: &[&Sighting],
+        own_pending: Option<&Sighting>,
+    ) -> Decision {
         let order = run.order;
         let ((payee, amount), due) = (order.payee(), order.due.unwrap_or_default());
         let mut refunds = open.refunds(&order.released_key()).await?;
@@ -226,10 +212,10 @@ impl Wallet {
             };
             refunds.insert(txid, Some(income(body, payee)));
         }
-        let own = match self.others(run, resumed) {
-            Break(step) => return Ok(Break(step)),
-            Continue(others) => others.into_iter().filter(|seen| self.is_own(&seen.body)),
-        };
+        if let Some(seen) = own_pending {
+            return Ok(Break(wait_for(seen)));
+        }
+        let own = others.iter().filter(|seen| self.is_own(&seen.body));
         refunds.extend(own.map(|seen| (seen.txid, Some(income(&seen.body, payee)))));
         refunds.retain(|txid, _| resumed.is_none_or(|record| !record.has(*txid)));
         let Some(&txid) = refunds.keys().next() else { return Ok(Continue(amount)) };
@@ -246,6 +232,25 @@ impl Wallet {
         }
         Ok(tell(run, earlier))
     }
+}
+
+/// Refuses a request that the journal shows as paid, or as unfinished in another record.
+pub(super) async fn refuse_repeat(order: &Order, open: &Open<'_>, resumed: Option<&Record>) -> Result<(), Error> {
+    if !is_guarded_request(order) {
+        return Ok(());
+    }
+    let paid_before = open.payment_of(&order.released_key()).await?;
+    if let Some(txid) = paid_before.filter(|txid| resumed.is_none_or(|record| !record.has(*txid))) {
+        return Err(Error::AlreadyPaid(txid));
+    }
+    // The whole amount and its rest have different keys.
+    let is_related = |record: &&Record| record.facts.topic == order.topic() && !record.live().is_empty();
+    open.records.iter().find(is_related).map_or(Ok(()), |record| Err(unfinished(record, "pays the same request")))
+}
+
+/// Returns the step that awaits the wallet's pending payment for the same order.
+fn wait_for(pending: &Sighting) -> Step {
+    Step::Wait(Error::Unfinished { txid: pending.txid, why: "pays the same".to_owned() })
 }
 
 /// Returns the amount to pay once the observer has seen the earlier payments.

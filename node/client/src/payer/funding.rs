@@ -12,7 +12,6 @@ use crate::wallet::{
     fee_limit, format_time, unsigned,
 };
 use crate::{Chain, Error, Order, RpcFailure};
-use futures::future::join;
 use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -36,6 +35,8 @@ pub(super) struct Offer {
     coins: Vec<Coin>,
     /// Whether the addresses have no further coins.
     is_whole: bool,
+    /// The client's turn at the time of the request, which selects the node.
+    turn: usize,
     pub(super) fee_rate: u64,
     pub(super) limits: Limits,
 }
@@ -62,11 +63,12 @@ impl Chain {
         let mut calls =
             Vec::from_iter(owners.iter().map(|owner| (method, json!([self.address(owner), {"limit": limit}]))));
         calls.push(("getmempoolinfo", json!([])));
+        let turn = self.client().turn();
         let (view, mut answers) = self.client().batch(calls).await?;
         self.ensure_same_network(&view)?;
         let pool: PoolInfo = answers.pop().ok_or(RpcFailure::Answer { method, what: "the fee rate" })?.parse()?;
         let fee_rate = pool.fees.minfee_per_byte.units();
-        let mut offer = Offer { coins: Vec::new(), is_whole: true, fee_rate, limits: limits(&view.info) };
+        let mut offer = Offer { coins: Vec::new(), is_whole: true, turn, fee_rate, limits: limits(&view.info) };
         let mut seen = BTreeSet::new();
         for (owner, answer) in owners.iter().zip(answers) {
             let page: Vec<api::Unspent> = answer.parse()?;
@@ -107,7 +109,7 @@ impl Wallet {
     }
 
     /// Asks for the wallet's largest coins, and `more` besides.
-    async fn offer(&self, run: &Run<'_>, resumed: Option<&Record>, more: usize) -> Result<Offer, Error> {
+    pub(super) async fn offer(&self, run: &Run<'_>, resumed: Option<&Record>, more: usize) -> Result<Offer, Error> {
         let count = (CANDIDATES + more + run.merged.len()).min(PAGE_MAX);
         let mut funded: Vec<(Owner, u64)> = run.owners.iter().map(|owner| (*owner, 1)).collect();
         if funded.len() > ASKED_MAX {
@@ -129,23 +131,10 @@ impl Wallet {
         open: &Open<'_>,
         resumed: Option<&Record>,
         outputs: Vec<Output>,
+        offer: Offer,
     ) -> Result<ControlFlow<Step, Option<Transaction>>, Error> {
-        let holds = |record: &&Record| record.is_running() || record.facts.stage == Stage::Reserved;
-        let here = || open.records.iter().filter(|record| !record.is_foreign);
-        let reserved: BTreeSet<OutPoint> = here().filter(holds).flat_map(Record::coins).collect();
-        let anchor = resumed.and_then(Record::anchor).filter(|_| !is_removed(Mend::SharedCoin));
-        let running = || here().filter(|record| record.is_running());
-        if anchor.is_some_and(|anchor| running().flat_map(Record::coins).any(|coin| coin == anchor)) {
-            return Ok(Break(Step::Wait(Error::Busy)));
-        }
-        let turn = self.chain.client().turn();
-        // Side by side, they take the time of one round trip.
-        let (offer, copied) =
-            join(self.offer(run, resumed, reserved.len()), Box::pin(self.find_copied(run, open, resumed))).await;
-        if let Some(step) = run.heed(copied?)? {
-            return Ok(Break(step));
-        }
-        let offer = offer?;
+        let reserved = reserved(open);
+        let anchor = anchor(resumed);
         let first = offer.coins.iter().find(|coin| Some(coin.outpoint) == anchor).copied();
         if anchor.is_some() && first.is_none() {
             // The node does not offer the coin, probably because it has the last attempt.
@@ -154,13 +143,13 @@ impl Wallet {
         let is_free = |coin: &&Coin| !reserved.contains(&coin.outpoint) && !run.unusable.contains(&coin.outpoint);
         let free: Vec<Coin> =
             offer.coins.iter().filter(is_free).filter(|coin| Some(**coin) != first).copied().collect();
-        let doubtful: BTreeSet<OutPoint> = here().flat_map(Record::coins).collect();
+        let doubtful: BTreeSet<OutPoint> = here(open).flat_map(Record::coins).collect();
         let target = target(run.order, &outputs, &offer)?;
         let selection = match select(run, first, &free, &doubtful, target) {
             Ok(selection) => selection,
             Err(error) => {
                 if offer.coins.iter().any(|coin| run.unusable.contains(&coin.outpoint)) {
-                    self.chain.client().leave(turn);
+                    self.chain.client().leave(offer.turn);
                 }
                 return self.shortage(run, open, &offer, &outputs, error).await.map(Break);
             }
@@ -283,6 +272,28 @@ impl Wallet {
             }
         }
     }
+}
+
+/// Returns the records of this network.
+fn here<'a>(open: &'a Open<'_>) -> impl Iterator<Item = &'a Record> {
+    open.records.iter().filter(|record| !record.is_foreign)
+}
+
+/// Returns the coins that running payments and drafts hold.
+pub(super) fn reserved(open: &Open<'_>) -> BTreeSet<OutPoint> {
+    let holds = |record: &&Record| record.is_running() || record.facts.stage == Stage::Reserved;
+    here(open).filter(holds).flat_map(Record::coins).collect()
+}
+
+/// Returns the coin that all attempts of a resumed payment spend.
+fn anchor(resumed: Option<&Record>) -> Option<OutPoint> {
+    resumed.and_then(Record::anchor).filter(|_| !is_removed(Mend::SharedCoin))
+}
+
+/// Returns whether a running payment spends the [`anchor`] of a resumed one.
+pub(super) fn is_anchor_busy(open: &Open<'_>, resumed: Option<&Record>) -> bool {
+    let mut spent = here(open).filter(|record| record.is_running()).flat_map(Record::coins);
+    anchor(resumed).is_some_and(|anchor| spent.any(|coin| coin == anchor))
 }
 
 /// Returns the output that takes what the fee leaves, if there is one.

@@ -1,11 +1,14 @@
 //! Decides, under the journal's lock, whether an order is new, a retry, or paid.
 
+use super::earlier::refuse_repeat;
+use super::funding::{is_anchor_busy, reserved};
 use super::step::{Run, Step, unfinished};
 use super::wallet::Wallet;
 use crate::journal::{Open, Record, Stage};
 use crate::mend::{Mend, is_removed};
 use crate::order::Kind;
 use crate::{Error, Order, Paid};
+use futures::future::join;
 use std::ops::ControlFlow::{self, Break, Continue};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
@@ -47,7 +50,18 @@ impl Wallet {
         if resumed.as_ref().is_none_or(|record| record.live().is_empty()) {
             refuse_doubt(order, &key, &open)?;
         }
-        let outputs = match self.outputs_due(run, &open, resumed.as_ref()).await? {
+        refuse_repeat(order, &open, resumed.as_ref()).await?;
+        if is_anchor_busy(&open, resumed.as_ref()) {
+            return Ok(Step::Wait(Error::Busy));
+        }
+        // The coins come before the searches, at each try. If a copy pays this order too late to be
+        // found, both then choose from the same coins, and their payments conflict.
+        let offer = Box::pin(self.offer(run, resumed.as_ref(), reserved(&open).len())).await?;
+        let (copied, sightings) =
+            join(Box::pin(self.find_copied(run, &open, resumed.as_ref())), Box::pin(self.look_up(run))).await;
+        let (sightings, doubt) = sightings?;
+        run.warn_of(doubt);
+        let outputs = match self.outputs_due(run, &open, resumed.as_ref(), &sightings).await? {
             Break(step) => return Ok(step),
             Continue(outputs) => outputs,
         };
@@ -58,7 +72,10 @@ impl Wallet {
                 None => Error::input(format!("{expired}; ask for a new one")),
             });
         }
-        let attempt = match Box::pin(self.fund(run, &open, resumed.as_ref(), outputs)).await? {
+        if let Some(step) = run.heed(copied?)? {
+            return Ok(step);
+        }
+        let attempt = match Box::pin(self.fund(run, &open, resumed.as_ref(), outputs, offer)).await? {
             Break(step) => return Ok(step),
             Continue(attempt) => attempt,
         };

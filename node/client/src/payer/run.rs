@@ -172,12 +172,6 @@ impl Wallet {
                         Err(obstacle) => obstacle,
                     }
                 }
-                Step::Look => {
-                    let (sightings, doubt) = Box::pin(self.look_up(run)).await?;
-                    run.sightings = Some(sightings);
-                    run.warn_of(doubt);
-                    continue;
-                }
                 Step::Search => {
                     run.owners = self.owners().await?;
                     run.is_searched = true;
@@ -225,8 +219,6 @@ impl Wallet {
             Ok(Settled::Defeated(winner)) => {
                 self.journal.defeat(record).await?;
                 run.unusable.extend(winner.outpoints());
-                // A copy of the wallet may have spent the coin on this very order.
-                run.sightings = None;
                 Ok(Err(rejected(transaction.txid(), &winner)))
             }
             Err(error) => {

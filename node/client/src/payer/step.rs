@@ -2,7 +2,7 @@
 
 use super::wallet::Wallet;
 use crate::balance::ADDRESSES_MAX;
-use crate::history::Sighting;
+use crate::history::Sightings;
 use crate::journal::Record;
 use crate::mend::{Mend, is_removed};
 use crate::order::Kind;
@@ -78,8 +78,8 @@ pub(super) struct Run<'a> {
     pub(super) merged: BTreeSet<OutPoint>,
     /// The fees of those merges.
     pub(super) fees: Amount,
-    /// The chain's payments of this request or refund, once they were looked up.
-    pub(super) sightings: Option<Vec<Sighting>>,
+    /// The proofs that earlier look-ups of this request or refund have fetched.
+    pub(super) sightings: Sightings,
     /// The sum of earlier payments that the observer has seen.
     pub(super) approved: Amount,
     /// Warnings that the observer has not seen yet.
@@ -103,8 +103,6 @@ pub(super) enum Step {
         /// Whether the attempt might defeat other records.
         has_others: bool,
     },
-    /// Look for earlier payments on the chain.
-    Look,
     /// Search for further addresses.
     Search,
     /// Tell the observer of earlier payments.
@@ -142,7 +140,7 @@ impl Wallet {
             unusable: BTreeSet::new(),
             merged: BTreeSet::new(),
             fees: Amount::ZERO,
-            sightings: None,
+            sightings: Sightings::default(),
             approved: Amount::ZERO,
             warnings: Vec::new(),
             salt: if order.id.is_some() && !is_removed(Mend::Salt) { self.chain.host().random() % SALTS } else { 0 },
