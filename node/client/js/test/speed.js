@@ -32,7 +32,7 @@ const tapUntil = (tab, start, heading) =>
     heading,
   );
 
-test("from a voucher to a proved payment", async (t) => {
+async function measure(t, page) {
   const figures = {
     "first payment, ms": [],
     "of which the voucher": [],
@@ -82,7 +82,11 @@ test("from a voucher to a proved payment", async (t) => {
     await Promise.all([tab.close(), fresh.close()]);
   }
   for (const [name, values] of Object.entries(figures)) t.diagnostic(`${name}: ${summary(values)}`);
-});
+}
+
+test("from a voucher to a proved payment, over plain HTTP", (t) => measure(t, page));
+// Browsers treat loopback like HTTPS, and accept Brotli from it.
+test("the same from a secure origin", (t) => measure(t, net.page));
 
 test("from finality to the seller's Paid", async (t) => {
   const [tab, delays] = [await phone(browser), []];

@@ -1,6 +1,7 @@
 // Vouchers of `time-cli`, and the nodes that name and serve the wallet page.
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
@@ -31,12 +32,13 @@ test("a voucher is made once, and is redeemed or taken back", async () => {
 
   const [bob, eve] = [await create("bob", "2"), await create("eve", "3")];
   assert.equal((await net.cli("voucher", "revoke", "bob", ...restored)).amount, 2e8);
-  assert.equal((await net.cli("voucher", "revoke", eve.link)).amount, 3e8);
+  assert.equal((await net.cli("voucher", "revoke", `${eve.link}&amount=1`)).amount, 3e8);
   await refused(net.cli("voucher", "revoke", "bob"), /taken it back before/);
   await fails(wallet.redeem(bob.link), "insufficient-funds", "taken back");
 });
 
 test("the public endpoint serves each file of the pages, compressed and with a policy", async () => {
+  const [, version] = (await (await fetch(net.page)).text()).match(/src="(\w+)\/wallet\/wallet.js"/);
   const inside = (folder) => readdirSync(join(PACKAGE, folder)).map((name) => `${folder}/${name}`);
   for (
     const path of [
@@ -46,22 +48,25 @@ test("the public endpoint serves each file of the pages, compressed and with a p
     ]
   ) {
     const response = await fetch(`${net.endpoint}/${path}`, { headers: { "accept-encoding": "gzip" } });
-    assert.deepEqual(
-      new Uint8Array(await response.arrayBuffer()),
-      new Uint8Array(readFileSync(join(PACKAGE, path))),
-      path,
-    );
+    const served = Buffer.from(await response.arrayBuffer()).toString("latin1");
+    assert.ok(served.replaceAll(`"${version}/wallet/`, '"') === readFileSync(join(PACKAGE, path), "latin1"), path);
+    assert.equal(response.headers.get("cache-control"), "no-cache");
     assert.equal(response.headers.get("content-encoding"), "gzip");
     assert.match(response.headers.get("content-security-policy"), /^default-src 'none'.*frame-ancestors 'none'/);
     const headers = { "if-none-match": response.headers.get("etag"), "cache-control": "max-age=0" };
     assert.equal((await fetch(response.url, { headers })).status, 304);
   }
+  const module = await fetch(`${net.page}${version}/timecoin.wasm`, { headers: { "accept-encoding": "gzip, br" } });
+  assert.equal(module.headers.get("content-encoding"), "br");
+  assert.match(module.headers.get("cache-control"), /immutable/);
+  assert.ok(readFileSync(join(PACKAGE, "timecoin.wasm")).equals(Buffer.from(await module.arrayBuffer())));
   const plain = await fetch(net.page, { headers: { "accept-encoding": "identity" } });
   assert.deepEqual([plain.headers.get("content-encoding"), plain.headers.get("content-type")], [
     null,
     "text/html; charset=utf-8",
   ]);
-  for (const url of [`${net.rpc}/wallet/`, `${net.web}wallet/`, `${net.endpoint}/package.json`]) {
+  const older = `${net.page}${"0".repeat(version.length)}/timecoin.wasm`;
+  for (const url of [`${net.rpc}/wallet/`, `${net.web}wallet/`, `${net.endpoint}/package.json`, older]) {
     assert.ok(!(await fetch(url)).ok, url);
   }
 });

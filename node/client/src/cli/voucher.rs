@@ -97,6 +97,8 @@ impl CreateArgs {
 
 async fn revoke(wallet: &Wallet, named: &str, output: Output) -> Result<(), Error> {
     let voucher = if named.contains("voucher=") { named.parse()? } else { wallet.voucher(named)? };
+    // A link's share limits its visitors only.
+    let voucher = Voucher::new(voucher.key);
     match wallet.redeem(&voucher).await {
         Ok(Some(paid)) => {
             let amount = paid.body.outputs.first().map_or(Amount::ZERO, |output| output.amount);

@@ -45,9 +45,19 @@ const EMBEDDED: &[(&str, &[u8])] = embedded![
     "wallet/wallet.js",
 ];
 
+/// The module with Brotli, which is too slow to apply at run time. Browsers accept it only over HTTPS.
+const MODULE_BROTLI: &[u8] = include_bytes!("../../../client/js/timecoin.wasm.br");
+
+/// A hash of all files. `/wallet/VERSION/` holds them a second time, for browsers to keep.
+static VERSION: LazyLock<String> = LazyLock::new(|| {
+    let mut hasher = blake3::Hasher::new();
+    EMBEDDED.iter().for_each(|(_, content)| _ = hasher.update(blake3::hash(content).as_bytes()));
+    format!("{:.16}", hasher.finalize().to_hex())
+});
+
 /// The files, compressed at the first request.
 static FILES: LazyLock<Vec<File>> =
-    LazyLock::new(|| EMBEDDED.iter().map(|(path, content)| File::new(path, Bytes::from_static(content))).collect());
+    LazyLock::new(|| EMBEDDED.iter().map(|(path, content)| File::embedded(path, content)).collect());
 
 /// The file that tells the pages their network.
 const SETTINGS: &str = "/wallet/network.json";
@@ -56,9 +66,7 @@ const SETTINGS: &str = "/wallet/network.json";
 const POLICY: &str = "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; img-src 'self'; \
                       connect-src 'self'; form-action 'none'; base-uri 'none'; frame-ancestors 'none'";
 
-const HEADERS: [(HeaderName, &str); 5] = [
-    // Browsers ask each time whether a file has changed, so that an upgrade never mixes versions.
-    (CACHE_CONTROL, "no-cache"),
+const HEADERS: [(HeaderName, &str); 4] = [
     (VARY, "accept-encoding"),
     (CONTENT_SECURITY_POLICY, POLICY),
     (REFERRER_POLICY, "no-referrer"),
@@ -69,16 +77,28 @@ const HEADERS: [(HeaderName, &str); 5] = [
 pub(super) struct File {
     path: &'static str,
     plain: Bytes,
-    gzip: Option<Bytes>,
+    /// The compressed forms by their names, smallest first.
+    encodings: Vec<(&'static str, Bytes)>,
     tag: String,
+    /// Whether its URL has the version, so that its content never changes.
+    is_immutable: bool,
 }
 
 impl File {
     fn new(path: &'static str, plain: Bytes) -> Self {
+        // The tag is weak, since it stands for all encodings.
+        let tag = format!("W/\"{:.16}\"", blake3::hash(&plain).to_hex());
+        Self { path, plain, encodings: Vec::new(), tag, is_immutable: false }
+    }
+
+    fn embedded(path: &'static str, content: &'static [u8]) -> Self {
+        let plain = if path.ends_with(".html") { with_versioned_links(content).into() } else { content.into() };
+        let mut file = Self::new(path, plain);
+        file.encodings.extend(path.ends_with(".wasm").then_some(("br", MODULE_BROTLI.into())));
         let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
-        let gzip = encoder.write_all(&plain).and_then(|()| encoder.finish()).ok().map(Bytes::from);
-        // The tag is weak, since it stands for both encodings.
-        Self { path, gzip, tag: format!("W/\"{:.16}\"", blake3::hash(&plain).to_hex()), plain }
+        let gzip = encoder.write_all(&file.plain).and_then(|()| encoder.finish());
+        file.encodings.extend(gzip.map(|gzip| ("gzip", gzip.into())));
+        file
     }
 
     /// Returns the file at the path of a URL.
@@ -86,10 +106,12 @@ impl File {
         if path == SETTINGS {
             return Some(Self::new(SETTINGS, settings(view).into()));
         }
-        let path = if path == "/wallet/" { "/wallet/index.html" } else { path };
+        let versioned = path.strip_prefix("/wallet/").and_then(|rest| rest.strip_prefix(VERSION.as_str()));
+        let path = if path == "/wallet/" { "/wallet/index.html" } else { versioned.unwrap_or(path) };
         let at = EMBEDDED.iter().position(|(known, _)| *known == path)?;
         // The compression must not hold up other clients.
-        tokio::task::spawn_blocking(move || FILES.get(at).cloned()).await.ok()?
+        let file = tokio::task::spawn_blocking(move || FILES.get(at).cloned()).await.ok()??;
+        Some(Self { is_immutable: versioned.is_some(), ..file })
     }
 
     /// Returns the response to a request with these headers.
@@ -99,20 +121,32 @@ impl File {
             text.split(',').any(|item| item.trim() == wanted)
         };
         let mut response = Response::new(Body::empty());
-        match self.gzip.filter(|_| lists(ACCEPT_ENCODING, "gzip")) {
+        match self.encodings.into_iter().find(|(name, _)| lists(ACCEPT_ENCODING, name)) {
             _ if lists(IF_NONE_MATCH, &self.tag) => *response.status_mut() = StatusCode::NOT_MODIFIED,
-            Some(gzip) => {
-                *response.body_mut() = gzip.into();
-                response.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+            Some((name, compressed)) => {
+                *response.body_mut() = compressed.into();
+                response.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static(name));
             }
             None => *response.body_mut() = self.plain.into(),
         }
+        // Browsers ask each time whether a page has changed, so that an upgrade never mixes versions.
+        let caching = if self.is_immutable { "max-age=31536000, immutable" } else { "no-cache" };
         let headers = response.headers_mut();
         headers.extend(HEADERS.map(|(name, value)| (name, HeaderValue::from_static(value))));
+        headers.insert(CACHE_CONTROL, HeaderValue::from_static(caching));
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type(self.path)));
         headers.extend(HeaderValue::from_str(&self.tag).ok().map(|tag| (ETAG, tag)));
         response
     }
+}
+
+/// Returns a page that loads its files, except the settings, from the directory of this version.
+fn with_versioned_links(page: &[u8]) -> String {
+    let directory = format!("{}/wallet/", *VERSION);
+    String::from_utf8_lossy(page)
+        .replace(" href=\"", &format!(" href=\"{directory}"))
+        .replace(" src=\"", &format!(" src=\"{directory}"))
+        .replace(&format!("{directory}network.json"), "network.json")
 }
 
 /// Returns the settings of the pages. Their visitors trust this node with their keys, and so with the checkpoint.
