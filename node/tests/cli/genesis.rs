@@ -110,6 +110,22 @@ fn a_build_warns_of_a_faucet_that_pays_no_bond_or_a_third_of_the_weight() {
 }
 
 #[test]
+fn a_build_names_the_wallet_page() {
+    let directory = tempfile::tempdir().unwrap();
+    Operator::new(directory.path().join("node")).join(PAYOUT, &directory.path().join("declaration.toml")).ok();
+    let build = |page: &str| {
+        let mut timed = command(env!("CARGO_BIN_EXE_timed"));
+        run(timed
+            .args(["genesis", "build", "declaration.toml", "--output=new", "--wallet", page])
+            .current_dir(&directory))
+    };
+    build("javascript:alert(1)").fails_with("write a URL");
+    build("https://wallet.example.org/wallet/index.html").ok();
+    let written = std::fs::read_to_string(directory.path().join("new")).unwrap();
+    assert!(written.contains("wallet = \"https://wallet.example.org/wallet/\""), "{written}");
+}
+
+#[test]
 fn a_build_states_the_start_time_and_the_capacity() {
     let directory = tempfile::tempdir().unwrap();
     let operator = Operator::new(directory.path().join("node"));

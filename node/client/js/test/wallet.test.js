@@ -73,8 +73,14 @@ test("a voucher becomes a proved payment, by keyboard, and no link pays by itsel
   );
   assert.equal(await tab.run(() => location.href), page);
   await tab.open();
+  const other = await phone(browser, tab.context);
+  await other.open(link);
+  await other.see(/5 TIME/);
   await tab.tap("Add to my wallet", 2);
   await tab.see(/Added\s+5 TIME/, "added");
+  await other.tap("Add to my wallet");
+  await other.see(/Already added/, "added-before");
+  await other.close();
   assert.ok(!(await tab.run(() => Object.values(history.state).join())).includes("voucher="));
 
   await tab.open(order.url);
@@ -199,7 +205,7 @@ test("a cut-off payment is finished hours later, and is not hidden once its requ
     if (lifetimeSeconds) await shift(3_600_000);
     await tab.open(order.url);
     if (!lifetimeSeconds) await tab.tap("Pay 2.5");
-    await tab.see(lifetimeSeconds ? /Not confirmed yet/ : /\nPaid\n/);
+    await tab.see(lifetimeSeconds ? /Not confirmed yet.*has expired.*Check again/s : /\nPaid\n/, "resumed");
     await order.paid(lifetimeSeconds ? 0n : 1n);
   }
 });

@@ -100,7 +100,7 @@ export async function confirm(app) {
     const earlier = tries.find(({ payees, memo, stage }) =>
       payees[0].address === request.to && memo === request.reference && ["signed", "sent"].includes(stage)
     );
-    return earlier ? showDoubt(app, earlier.txid) : showExpired(app);
+    return earlier ? showDoubt(app, earlier.txid, request) : showExpired(app);
   }
   if (codeOf(fee) === "insufficient-funds") return stop(app, "Not enough money", explain(fee).replace(/^.*?: /, ""));
   if (typeof fee !== "bigint") throw fee;
@@ -144,7 +144,7 @@ async function pay(app, request) {
     const doubted = txid ?? app.state.unfinished;
     if (code === "not-final" || code === "unfinished" || doubted && code !== "partly-paid" && code !== "rejected") {
       app.remember({ unfinished: doubted });
-      return showDoubt(app, doubted);
+      return showDoubt(app, doubted, request);
     }
     app.remember({ confirmedBy: null, unfinished: null });
     if (code === "invalid-input" && isExpired(request)) return showExpired(app);
@@ -158,8 +158,10 @@ async function pay(app, request) {
 /**
  * @param {App} app
  * @param {string} txid
+ * @param {PaymentRequest} request
  */
-function showDoubt(app, txid) {
+function showDoubt(app, txid, request) {
+  const next = isExpired(request) ? "The request has expired, so it is not sent again." : "It is safe to try again.";
   const problem = el("p", { className: "note trouble", role: "alert" });
   const settled = (/** @type {boolean} */ isCancelled) => {
     if (!isCancelled) return app.replace(app.state);
@@ -168,9 +170,9 @@ function showDoubt(app, txid) {
   };
   app.show(
     ...outcome(false, "Not confirmed yet"),
-    el("p", {}, "The payment may still arrive, so do not pay in another way. It is safe to try again."),
+    el("p", {}, "The payment may still arrive, so do not pay in another way. ", next),
     problem,
-    button("Try again", () => app.replace(app.state), "primary"),
+    button(isExpired(request) ? "Check again" : "Try again", () => app.replace(app.state), "primary"),
     cancelButton(app, txid, problem, settled),
     backButton(app),
   );

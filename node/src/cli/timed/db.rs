@@ -280,7 +280,7 @@ fn backup(arguments: &BackupArgs, output: Output) -> Result<Exit, Failure> {
             return styled(GOOD, &format!("{has}, and is checked"));
         }
         if missing.ranges().all(|range| *range.start() > last) {
-            let cause = format!("the backup's index is damaged beyond block {last}, where the node's chain ends");
+            let cause = format!("the backup lists {missing} without an intact copy, and the node's chain ends at {last}");
             return format!("{has}\n{} {cause}. Check its disk, and back up to a new directory", styled(BAD, "error:"));
         }
         let advice = completed(
