@@ -97,7 +97,7 @@ fn a_key_that_is_a_quorum_is_warned_of_blocks_that_its_node_may_lack_d_16() {
     let network = NetworkDirectory::new(1);
     let node = Node::start(&mut network.timed("node-1"));
     node.await_height(2);
-    node.stop("TERM");
+    node.stop("-TERM");
     let directory = network.path("node-1");
     std::fs::remove_file(file(&directory)).unwrap();
     let by_script = history(&directory, &["create", "--never-signed"]).ok();
