@@ -48,15 +48,9 @@ pub fn prune(
         blocks.begin_at(first);
     }
     let table_blocks = blocks.files().table_blocks()?;
-    let removed = remove_hidden(published, blocks, stopped)?;
-    if stopped.load(Ordering::Relaxed) {
-        return Ok(());
-    }
+    remove_hidden(published, blocks, stopped)?;
     // Freed pages are used again, so compaction pays only if most of a file was freed.
-    if removed > blocks.kept().len() {
-        published.change(|transaction| Ok(transaction.open_table(META)?.insert(META_SPARSE, &[][..]).map(drop)?))?;
-    }
-    if table_blocks > 2 * blocks.files().table_blocks()? {
+    if !stopped.load(Ordering::Relaxed) && table_blocks > 2 * blocks.files().table_blocks()? {
         blocks.files().shrink_table()?;
     }
     Ok(())
@@ -74,8 +68,9 @@ fn path_to(
     headers::path_to(first, &validators, None, &published.overlay(), |height| blocks.block(height))
 }
 
-/// Removes the hidden blocks, each after its index rows. Returns their number.
-fn remove_hidden(published: &Published, blocks: &BlockStore, stopped: &AtomicBool) -> Result<u64, StoreError> {
+/// Removes the hidden blocks, each after its index rows. Marks the ledger as sparse as soon as more
+/// are removed than kept, so that a stop does not lose the mark.
+fn remove_hidden(published: &Published, blocks: &BlockStore, stopped: &AtomicBool) -> Result<(), StoreError> {
     let files = blocks.files();
     let mut segments = files.segments().map_or(Ok(Vec::new()), |segments| segments.numbers())?.into_iter().peekable();
     let mut pruned = StoreFile::Ledger.read(|| published.overlay().base().pruned())?.max(Height(1));
@@ -87,15 +82,19 @@ fn remove_hidden(published: &Published, blocks: &BlockStore, stopped: &AtomicBoo
         // A damaged table waits for its repair, and must not hold up the segments.
         from_table = from_table.and_then(|()| files.remove_from_table(pruned));
         if pruned >= blocks.first() || stopped.load(Ordering::Relaxed) {
-            return from_table.map(|()| removed);
+            return from_table;
         }
         let (batch, next) = next_batch(files, pruned, blocks.first())?;
+        removed += batch.len() as u64;
+        let is_sparse = removed > blocks.kept().len();
         published.change(|transaction| {
             transaction.open_table(META)?.insert(META_PRUNED, next.0.to_le_bytes().as_slice())?;
+            if is_sparse {
+                transaction.open_table(META)?.insert(META_SPARSE, &[][..])?;
+            }
             remove_rows(transaction, &batch)
         })?;
         pruned = next;
-        removed += batch.len() as u64;
     }
 }
 
