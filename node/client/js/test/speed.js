@@ -32,6 +32,9 @@ const tapUntil = (tab, start, heading) =>
     heading,
   );
 
+/** The number of rounds so far, which makes vouchers and references unique. */
+let rounds = 0;
+
 async function measure(t, page) {
   const figures = {
     "first payment, ms": [],
@@ -52,7 +55,8 @@ async function measure(t, page) {
     await tab.call("Emulation.setCPUThrottlingRate", { rate: 4 });
     return tab;
   };
-  for (let round = 0; round < RUNS; round += 1) {
+  for (let run = 0; run < RUNS; run += 1) {
+    const round = ++rounds;
     const voucher = (await net.cli("voucher", "create", `v${round}`, "5", "--page", page)).link;
     const [tab, links] = [await slow(), await Promise.all(["a", "b", "c"].map((name) => link(name + round)))];
     const pay = async (tab, link) => {
