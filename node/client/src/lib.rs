@@ -39,6 +39,7 @@ pub mod history;
 pub mod host;
 mod invoice;
 mod journal;
+mod json;
 mod mend;
 pub mod networks;
 mod order;

@@ -4,7 +4,6 @@ use crate::mend::{Mend, is_removed};
 use crate::wallet::Payment;
 use crate::{Error, Invoice};
 use sha2::{Digest, Sha256};
-use std::collections::BTreeMap;
 use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -238,15 +237,30 @@ pub(crate) fn keys_paid_by(body: &TransactionBody) -> [String; 2] {
 
 /// Returns one output per lock with the sum of its amounts, in a fixed order.
 fn sums(outputs: &[Output]) -> Vec<Output> {
-    let mut sums: BTreeMap<Vec<u8>, Output> = BTreeMap::new();
-    for output in outputs {
-        let sum = sums.entry(encode(&output.lock)).or_insert(Output { amount: Amount::ZERO, ..*output });
-        sum.amount = Amount(sum.amount.units().saturating_add(output.amount.units()));
+    let mut sorted = outputs.to_vec();
+    sorted.sort_by_key(|output| encode(&output.lock));
+    let mut sums: Vec<Output> = Vec::new();
+    for output in sorted {
+        let before = sums.pop_if(|last| last.lock == output.lock).map_or(0, |last| last.amount.units());
+        sums.push(Output { amount: Amount(before.saturating_add(output.amount.units())), ..output });
     }
-    sums.into_values().collect()
+    sums
 }
 
 /// Returns a hash that can serve as a file name.
 pub(crate) fn digest(value: &impl Encode) -> String {
     hex::encode(Sha256::digest(encode(value)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Stored keys depend on this order.
+    #[test]
+    fn outputs_are_summed_per_lock_in_the_order_of_the_locks() {
+        let output = |(owner, units)| Output { amount: Amount(units), lock: Lock::Address(Owner([owner; 20])) };
+        let given = [(9, 1), (2, u64::MAX), (9, 4), (5, 7), (2, 8)].map(output);
+        assert_eq!(sums(&given), [(2, u64::MAX), (5, 7), (9, 5)].map(output));
+    }
 }

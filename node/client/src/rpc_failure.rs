@@ -82,7 +82,7 @@ impl Rejection {
 
     /// Returns the last range of blocks that the node lacks between others.
     pub(crate) fn last_gap(&self) -> Option<timecoin_api::Gap> {
-        serde_json::from_value(self.data.get("gaps")?.as_array()?.last()?.clone()).ok()
+        crate::json::read(self.data.get("gaps")?.as_array()?.last()?)
     }
 }
 
@@ -118,7 +118,7 @@ impl RpcFailure {
 
 /// Returns the advice for a transport error. The released [`RpcFailure`] holds only its text.
 fn transport_hint(why: &str) -> &'static str {
-    if why.to_lowercase().contains("certificate") {
+    if why.to_ascii_lowercase().contains("certificate") {
         "check the host name; for a certificate of a private authority, name its root in SSL_CERT_FILE"
     } else if why.contains("corrupt message") {
         "this port does not speak TLS; try http://"

@@ -10,6 +10,9 @@ pub const REQUEST_MS_MAX: u64 = 30_000;
 /// Largest response body, in bytes. A larger one is replaced by error -32008; ask for less
 /// (verbosity 1 instead of 2, a smaller limit).
 pub const RESPONSE_BYTES_MAX: u32 = 64 * 1024 * 1024;
+/// Sizes of the public endpoint's responses that browsers get compressed, in bytes. Smaller ones gain
+/// nothing, and larger ones would hold up other clients.
+pub(super) const COMPRESSED_BYTES: std::ops::RangeInclusive<usize> = 512..=32 * 1024;
 /// Maximum number of requests per batch. A longer batch is refused with error -32010.
 pub const BATCH_REQUESTS_MAX: u32 = 1_000;
 /// Maximum number of the operator's active requests plus WebSocket connections. Further requests get

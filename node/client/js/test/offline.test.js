@@ -121,5 +121,5 @@ test("the package exports what it declares, and does not grow", (t) => {
   const size = (compress) => files.reduce((sum, file) => sum + compress(file).length, 0);
   const gzip = size((file) => gzipSync(file, { level: 9 }));
   t.diagnostic(`a browser loads ${gzip} bytes with gzip, and ${size(brotliCompressSync)} with Brotli`);
-  assert.ok(gzip < 470_000);
+  assert.ok(gzip < 372_000);
 });

@@ -43,7 +43,7 @@ test("the public endpoint serves each file of the pages, compressed and with a p
   for (
     const path of [
       "timecoin.wasm",
-      ...inside("wallet"),
+      ...inside("wallet").filter((path) => !/(src|br)$/.test(path)),
       ...inside("src").filter((path) => !/\/(node|file)/.test(path)),
     ]
   ) {
@@ -56,10 +56,10 @@ test("the public endpoint serves each file of the pages, compressed and with a p
     const headers = { "if-none-match": response.headers.get("etag"), "cache-control": "max-age=0" };
     assert.equal((await fetch(response.url, { headers })).status, 304);
   }
-  const module = await fetch(`${net.page}${version}/timecoin.wasm`, { headers: { "accept-encoding": "gzip, br" } });
+  const module = await fetch(`${net.page}${version}/wallet/pages.wasm`, { headers: { "accept-encoding": "gzip, br" } });
   assert.equal(module.headers.get("content-encoding"), "br");
   assert.match(module.headers.get("cache-control"), /immutable/);
-  assert.ok(readFileSync(join(PACKAGE, "timecoin.wasm")).equals(Buffer.from(await module.arrayBuffer())));
+  assert.ok(readFileSync(join(PACKAGE, "wallet/pages.wasm")).equals(Buffer.from(await module.arrayBuffer())));
   const plain = await fetch(net.page, { headers: { "accept-encoding": "identity" } });
   assert.deepEqual([plain.headers.get("content-encoding"), plain.headers.get("content-type")], [
     null,
@@ -69,6 +69,21 @@ test("the public endpoint serves each file of the pages, compressed and with a p
   for (const url of [`${net.rpc}/wallet/`, `${net.web}wallet/`, `${net.endpoint}/package.json`, older]) {
     assert.ok(!(await fetch(url)).ok, url);
   }
+});
+
+test("the public endpoint compresses only those answers that gain from it, and only for browsers", async () => {
+  const ask = async (url, headers, method, count = 1) => {
+    const calls = Array.from({ length: count }, (_, id) => ({ jsonrpc: "2.0", id, method, params: [] }));
+    const response = await fetch(url, { method: "POST", body: JSON.stringify(calls), headers });
+    assert.equal((await response.json()).filter((answer) => "result" in answer).length, count);
+    return response.headers.get("content-encoding");
+  };
+  const browser = { origin: "https://shop.test", "accept-encoding": "gzip, br" };
+  assert.equal(await ask(net.endpoint, browser, "getblockchaininfo"), "gzip");
+  assert.equal(await ask(net.endpoint, browser, "getblockcount"), null);
+  assert.equal(await ask(net.endpoint, browser, "getblockchaininfo", 50), null);
+  assert.equal(await ask(net.endpoint, { ...browser, "accept-encoding": "gzip;q=0" }, "getblockchaininfo"), null);
+  assert.equal(await ask(net.endpoint, { "accept-encoding": "gzip" }, "getblockchaininfo"), null);
 });
 
 test("a network names its wallet page outside its hash, and newcomers learn it", async () => {

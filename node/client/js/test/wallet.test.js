@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { checkReceipt, createRequest, TIME } from "timecoin";
 import { chromium } from "./chromium.js";
 import { phone } from "./phone.js";
-import { dev, directory, operated, PAYEE, serve, until } from "./support.js";
+import { dev, directory, operated, PACKAGE, PAYEE, serve, until } from "./support.js";
 
 const net = await dev("--validators=1");
 const browser = chromium();
@@ -113,6 +113,44 @@ test("a voucher becomes a proved payment, by keyboard, and no link pays by itsel
   await stranger.see(/This voucher is empty/, "voucher-empty");
   await stranger.open(link.slice(0, -3));
   await stranger.see(/copy all of it/, "voucher-damaged");
+});
+
+test("a first payment from a secure origin loads at most 300 kB", async (t) => {
+  const [tab, request] = [await phone(browser), await createRequest({ to: PAYEE, amount: TIME, reference: "bytes" })];
+  await tab.call("Network.enable");
+  await tab.open(net.ready.endpoints.wallet);
+  await tab.tap("Add to my wallet");
+  await tab.see(/Added/);
+  await tab.open(`${net.page}#${request}`);
+  await tab.tap("Pay 1");
+  await tab.see(/Paid/);
+  const loads = tab.events.filter(({ method }) => method === "Network.loadingFinished");
+  const bytes = loads.reduce((sum, { params }) => sum + params.encodedDataLength, 0);
+  t.diagnostic(`${bytes} bytes`);
+  assert.ok(bytes > readFileSync(join(PACKAGE, "wallet/pages.wasm.br")).length && bytes <= 300_000, `${bytes} bytes`);
+});
+
+test("any web host serves the page from its directory, and a file that fails to load is reported", async () => {
+  const types = { html: "text/html", js: "text/javascript", css: "text/css", svg: "image/svg+xml" };
+  let missing;
+  const site = await serve(({ url }, response) => {
+    const name = url.slice(1) || "index.html";
+    if (name === "network.json") return response.end(JSON.stringify({ rpc: [net.endpoint], genesis: net.genesis }));
+    if (name === missing || !readdirSync(join(PACKAGE, "wallet")).includes(name)) return response.writeHead(404).end();
+    response.setHeader("content-type", types[name.split(".")[1]] ?? "application/octet-stream");
+    response.end(readFileSync(join(PACKAGE, "wallet", name)));
+  });
+  const tab = await phone(browser);
+  missing = "wallet.js";
+  await tab.open(net.ready.endpoints.wallet.replace(net.page, `${site}/`));
+  await tab.see(/Loading…\s+This takes long. Check your connection, and reload/, "loading");
+  missing = "pages.wasm";
+  await tab.open();
+  await tab.see(/Not available\s+A part of this page could not be loaded/, "not-loaded");
+  missing = undefined;
+  await tab.tap("Try again");
+  await tab.tap("Add to my wallet");
+  await tab.see(/Added\s+100 TIME/);
 });
 
 test("two tabs, a double tap, the back button and a reload pay once", async () => {

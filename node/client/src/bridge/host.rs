@@ -8,7 +8,7 @@ use crate::{Error, RpcFailure};
 use futures::channel::oneshot;
 use serde_json::{Value, json};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ struct World {
     /// The state of the random numbers, which each event renews.
     seed: u64,
     last_operation: u64,
-    waiting: BTreeMap<u64, oneshot::Sender<Result<Reply, String>>>,
+    waiting: HashMap<u64, oneshot::Sender<Result<Reply, String>>>,
     effects: Vec<Value>,
 }
 

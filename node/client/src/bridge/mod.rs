@@ -20,11 +20,11 @@ mod session;
 mod values;
 
 use failure::Failure;
+use futures::future::{FutureExt, LocalBoxFuture, TryFutureExt, err};
 use host::{Event, emit};
 use serde_json::{Value, json};
 use session::Session;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,11 +32,13 @@ use std::task::{Context, Wake, Waker};
 use values::Arguments;
 
 thread_local! {
-    /// The running calls, by the numbers that JavaScript gave them.
-    static CALLS: RefCell<BTreeMap<u64, Call>> = RefCell::default();
+    /// The running calls, oldest first.
+    static CALLS: RefCell<Vec<Call>> = RefCell::default();
 }
 
 struct Call {
+    /// The number that JavaScript gave it.
+    id: u64,
     future: Pin<Box<dyn Future<Output = ()>>>,
     woken: Arc<Woken>,
 }
@@ -49,17 +51,18 @@ impl Wake for Woken {
     }
 }
 
-/// Handles an event, and returns the effects as a JSON list.
+/// Handles an event, and returns the effects as a JSON list. Without `IS_WHOLE`, it has only the calls
+/// that the wallet page and the checkout make.
 #[must_use]
-pub fn turn(message: &[u8]) -> String {
+pub fn turn<const IS_WHOLE: bool>(message: &[u8]) -> String {
     CALLS.with_borrow_mut(|calls| {
         match host::receive(message) {
-            Some(Event::Call { id, method, arguments }) => drop(calls.insert(id, start(id, method, arguments))),
-            Some(Event::Abort { id }) => drop(calls.remove(&id)),
+            Some(Event::Call { id, method, arguments }) => calls.push(start::<IS_WHOLE>(id, method, arguments)),
+            Some(Event::Abort { id }) => calls.retain(|call| call.id != id),
             None => {}
         }
-        while calls.values().any(|call| call.woken.0.load(Ordering::Relaxed)) {
-            calls.retain(|_, call| !call.woken.0.swap(false, Ordering::Relaxed) || is_pending(call));
+        while calls.iter().any(|call| call.woken.0.load(Ordering::Relaxed)) {
+            calls.retain_mut(|call| !call.woken.0.swap(false, Ordering::Relaxed) || is_pending(call));
         }
     });
     host::take_effects().to_string()
@@ -70,17 +73,17 @@ fn is_pending(call: &mut Call) -> bool {
     call.future.as_mut().poll(&mut Context::from_waker(&waker)).is_pending()
 }
 
-fn start(id: u64, method: String, arguments: Vec<u8>) -> Call {
+fn start<const IS_WHOLE: bool>(id: u64, method: String, arguments: Vec<u8>) -> Call {
     let future = Box::pin(async move {
-        emit(match dispatch(id, &method, &arguments).await {
+        emit(match dispatch::<IS_WHOLE>(id, &method, &arguments).await {
             Ok(value) => json!({"kind": "return", "id": id, "value": value}),
             Err(failure) => json!({"kind": "throw", "id": id, "value": failure.to_json()}),
         });
     });
-    Call { future, woken: Arc::new(Woken(AtomicBool::new(true))) }
+    Call { id, future, woken: Arc::new(Woken(AtomicBool::new(true))) }
 }
 
-async fn dispatch(call: u64, method: &str, arguments: &[u8]) -> Result<Value, Failure> {
+async fn dispatch<const IS_WHOLE: bool>(call: u64, method: &str, arguments: &[u8]) -> Result<Value, Failure> {
     let arguments = Arguments::parse(arguments)?;
     Ok(match method {
         "parseAmount" => offline::amount(arguments)?,
@@ -88,30 +91,38 @@ async fn dispatch(call: u64, method: &str, arguments: &[u8]) -> Result<Value, Fa
         "parseRequest" => offline::parse_request(arguments)?,
         "deriveAddresses" => offline::addresses(arguments)?,
         "qrCode" => offline::qr_code(arguments)?,
-        "checkReceipt" => offline::check_receipt(arguments)?,
-        "checkWebhook" => offline::check_webhook(arguments)?,
         "connect" => Box::pin(Session::connect(arguments)).await?,
-        _ => return Box::pin(on_session(&*Session::current()?, call, method, arguments)).await,
+        "checkReceipt" if IS_WHOLE => offline::check_receipt(arguments)?,
+        "checkWebhook" if IS_WHOLE => offline::check_webhook(arguments)?,
+        _ => on_session::<IS_WHOLE>(&*Session::current()?, call, method, arguments).await?,
     })
 }
 
-async fn on_session(session: &Session, call: u64, method: &str, arguments: Arguments) -> Result<Value, Failure> {
-    Ok(match method {
-        "openWallet" => session.open_wallet(arguments).await?,
-        "balance" => receiving::balance(session, arguments).await?,
-        "history" => receiving::history(session, arguments).await?,
-        "receipt" => receiving::receipt(session, arguments).await?,
-        "addresses" => receiving::addresses(session, arguments).await?,
-        "newAddress" => receiving::new_address(session, arguments).await?,
-        "requestStatus" => receiving::request_status(session, arguments).await?,
-        "waitForRequest" => receiving::wait_for_request(session, call, arguments).await?,
-        "payments" => receiving::payments(session, call, arguments).await?,
-        "estimateFee" => paying::estimate_fee(session, arguments).await?,
-        "voucherAmount" => paying::voucher_amount(session, arguments).await?,
-        "redeem" => paying::redeem(session, arguments).await?,
-        "unfinished" => paying::unfinished(session, arguments).await?,
-        "cancel" => paying::cancel(session, arguments).await?,
-        "forget" => paying::forget(session, arguments).await?,
-        _ => paying::pay(session, method, arguments).await?,
-    })
+/// Starts a call on the connection. The box lets the linker drop the code of calls that cannot start.
+fn on_session<'a, const IS_WHOLE: bool>(
+    session: &'a Session,
+    call: u64,
+    method: &'a str,
+    arguments: Arguments,
+) -> LocalBoxFuture<'a, Result<Value, Failure>> {
+    match method {
+        "openWallet" => session.open_wallet(arguments).err_into().boxed_local(),
+        "balance" => receiving::balance(session, arguments).err_into().boxed_local(),
+        "history" => receiving::history(session, arguments).err_into().boxed_local(),
+        "receipt" => receiving::receipt(session, arguments).err_into().boxed_local(),
+        "requestStatus" => receiving::request_status(session, arguments).err_into().boxed_local(),
+        "waitForRequest" => receiving::wait_for_request(session, call, arguments).err_into().boxed_local(),
+        "estimateFee" => paying::estimate_fee(session, arguments).err_into().boxed_local(),
+        "voucherAmount" => paying::voucher_amount(session, arguments).err_into().boxed_local(),
+        "redeem" => paying::redeem(session, arguments).boxed_local(),
+        "unfinished" => paying::unfinished(session, arguments).err_into().boxed_local(),
+        "cancel" => paying::cancel(session, arguments).boxed_local(),
+        "forget" => paying::forget(session, arguments).err_into().boxed_local(),
+        "payRequest" => paying::pay::<IS_WHOLE>(session, method, arguments).boxed_local(),
+        "pay" | "refund" if IS_WHOLE => paying::pay::<IS_WHOLE>(session, method, arguments).boxed_local(),
+        "addresses" if IS_WHOLE => receiving::addresses(session, arguments).err_into().boxed_local(),
+        "newAddress" if IS_WHOLE => receiving::new_address(session, arguments).err_into().boxed_local(),
+        "payments" if IS_WHOLE => receiving::payments(session, call, arguments).err_into().boxed_local(),
+        _ => err(Failure::new("module", format!("{method}() needs timecoin.wasm"))).boxed_local(),
+    }
 }

@@ -11,7 +11,6 @@ use crate::watch::signature;
 use crate::{Address, Error, Invoice};
 use qrcodegen::{QrCode, QrCodeEcc};
 use serde_json::Value;
-use std::collections::BTreeSet;
 use std::time::Duration;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::amount::Amount;
@@ -100,7 +99,9 @@ pub(super) fn check_receipt(mut arguments: Arguments) -> Result<Value, Failure> 
 /// Returns the facts of a checked receipt. Its payees are those with an income: neither change nor bonds count.
 pub(super) fn facts(receipt: &Receipt, genesis: &Genesis, proven: Proven, checkpoint: Option<Checkpoint>) -> Value {
     let body = &receipt.payment;
-    let owners: BTreeSet<Owner> = body.outputs.iter().map(|output| *output.lock.owner()).collect();
+    let mut owners: Vec<Owner> = body.outputs.iter().map(|output| *output.lock.owner()).collect();
+    owners.sort();
+    owners.dedup();
     let incomes = owners.iter().map(|owner| (owner, income(body, *owner))).filter(|(_, paid)| *paid > Amount::ZERO);
     let reference = str::from_utf8(&body.memo).ok().filter(|_| !body.signers.is_empty());
     object([
@@ -132,5 +133,5 @@ pub(super) fn check_webhook(mut arguments: Arguments) -> Result<Value, Failure> 
     if timestamp.abs_diff(now_ms() / 1_000) > WEBHOOK_AGE_SECONDS_MAX {
         return Err(refusal("the webhook's date is over five minutes off; it is a replay, or a clock is wrong"));
     }
-    Ok(incoming(serde_json::from_str(&body).map_err(|_| refusal("the webhook's body is not a payment"))?))
+    Ok(incoming(crate::json::parse(&body).ok_or_else(|| refusal("the webhook's body is not a payment"))?))
 }

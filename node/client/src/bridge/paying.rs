@@ -5,7 +5,7 @@ use super::session::Session;
 use super::values::{Arguments, amount, date, memo, object, payees, required, text};
 use crate::wallet::format_time;
 use crate::{Address, Earlier, Error, Invoice, Observer, Order, Paid, Wallet};
-use futures::future::join;
+use futures::future::{FutureExt, join};
 use serde_json::{Value, json};
 use std::time::Duration;
 use timecoin_protocol::amount::Amount;
@@ -39,24 +39,22 @@ fn timeout(arguments: &mut Arguments) -> Result<Option<Duration>, Error> {
     Ok(arguments.count("timeoutMs")?.map(|ms| Duration::from_millis(ms.max(1))))
 }
 
-async fn order(wallet: &Wallet, method: &str, arguments: &mut Arguments) -> Result<Order, Error> {
-    let kind = wallet.chain().network().kind;
-    let mut order = match method {
-        "payRequest" => {
-            let invoice: Invoice = arguments.parsed("link")?;
-            Address::new(invoice.request.to, invoice.request.network).on(kind)?;
-            Order::for_request(&invoice, arguments.amount("amount")?)?
-        }
-        "refund" => wallet.refund(arguments.parsed("txid")?, arguments.amount("amount")?).await?,
-        _ => {
-            let to = arguments.parsed::<Address>("to")?.on(kind)?;
-            let order = match arguments.is_word("amount", "all") {
-                true => Order::everything(to),
-                false => Order::new(to, required("amount", arguments.amount("amount")?)?),
-            };
-            order.with_memo(arguments.optional_text("memo")?.unwrap_or_default())
-        }
+fn request_order(wallet: &Wallet, arguments: &mut Arguments) -> Result<Order, Error> {
+    let invoice: Invoice = arguments.parsed("link")?;
+    Address::new(invoice.request.to, invoice.request.network).on(wallet.chain().network().kind)?;
+    Order::for_request(&invoice, arguments.amount("amount")?)
+}
+
+fn plain_order(wallet: &Wallet, arguments: &mut Arguments) -> Result<Order, Error> {
+    let to = arguments.parsed::<Address>("to")?.on(wallet.chain().network().kind)?;
+    let order = match arguments.is_word("amount", "all") {
+        true => Order::everything(to),
+        false => Order::new(to, required("amount", arguments.amount("amount")?)?),
     };
+    Ok(order.with_memo(arguments.optional_text("memo")?.unwrap_or_default()))
+}
+
+fn with_options(mut order: Order, arguments: &mut Arguments) -> Result<Order, Error> {
     order.id = arguments.optional_text("id")?;
     order.fee_rate = arguments.count("feeRate")?;
     order.max_fee = arguments.amount("maxFee")?;
@@ -67,17 +65,28 @@ async fn order(wallet: &Wallet, method: &str, arguments: &mut Arguments) -> Resu
 }
 
 /// Makes the payment of `pay`, `payRequest` or `refund`.
-pub(super) async fn pay(session: &Session, method: &str, mut arguments: Arguments) -> Result<Value, Failure> {
+pub(super) async fn pay<const IS_WHOLE: bool>(
+    session: &Session,
+    method: &str,
+    mut arguments: Arguments,
+) -> Result<Value, Failure> {
     let wallet = session.wallet(&mut arguments)?;
-    let order = Box::pin(order(&wallet, method, &mut arguments)).await?;
-    let paid_by: Option<Txid> = arguments.optional("paidBy")?;
+    let order = match method {
+        "pay" if IS_WHOLE => plain_order(&wallet, &mut arguments)?,
+        "refund" if IS_WHOLE => {
+            wallet.refund(arguments.parsed("txid")?, arguments.amount("amount")?).boxed_local().await?
+        }
+        _ => request_order(&wallet, &mut arguments)?,
+    };
+    let order = with_options(order, &mut arguments)?;
+    let paid_by: Option<Txid> = if IS_WHOLE { arguments.optional("paidBy")? } else { None };
     arguments.finish()?;
     // A crash can lose the result after it counts as reported. Only an id then makes the retry safe.
     if order.id.is_none() && (!order.is_once() || order.again || paid_by.is_some()) {
         return Err(Error::input("`id` is missing; it names this payment, so that a repeated call pays once").into());
     }
-    if let Some(txid) = paid_by {
-        Box::pin(wallet.adopt(&order, txid)).await?;
+    if IS_WHOLE && let Some(txid) = paid_by {
+        wallet.adopt(&order, txid).boxed_local().await?;
     }
     let mut witness = Witness::default();
     let paid = wallet.pay_observed(&order, &mut witness).await.map_err(|error| match (error, witness.earlier) {
@@ -101,7 +110,7 @@ fn result(paid: &Paid, warnings: Vec<String>) -> Value {
 
 pub(super) async fn estimate_fee(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
     let wallet = session.wallet(&mut arguments)?;
-    let order = Box::pin(order(&wallet, "payRequest", &mut arguments)).await?;
+    let order = with_options(request_order(&wallet, &mut arguments)?, &mut arguments)?;
     arguments.finish()?;
     // The payment will need these keys, and deriving them takes as long as the round trip.
     let derive = async {

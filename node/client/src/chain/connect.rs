@@ -56,7 +56,7 @@ impl Trust {
     pub(crate) async fn remembered(&self, host: &dyn Host) -> Result<Option<Remembered>, Error> {
         let Some(path) = &self.file else { return Ok(None) };
         let Some(text) = host.read(path.clone()).await? else { return Ok(None) };
-        serde_json::from_str(&text).map(Some).map_err(|_| Error::malformed(path, crate::error::TRUST_CONTENT))
+        crate::json::parse(&text).map(Some).ok_or_else(|| Error::malformed(path, crate::error::TRUST_CONTENT))
     }
 }
 
@@ -206,7 +206,7 @@ mod tests {
 
     #[test]
     fn a_stored_trust_file_is_read() {
-        let stored: Remembered = serde_json::from_str(include_str!("../../tests/data/trust.json")).unwrap();
+        let stored: Remembered = crate::json::parse(include_str!("../../tests/data/trust.json")).unwrap();
         let latest: SignedHeader = from_hex(&stored.latest.unwrap()).unwrap();
         latest.commit.verify(latest.header.epoch, &latest.next_validators, &stored.genesis).unwrap();
     }

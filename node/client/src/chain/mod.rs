@@ -16,7 +16,7 @@ use crate::{Address, Client, Error, RpcFailure};
 use serde_json::json;
 use std::fmt::Display;
 use std::sync::{Arc, Mutex, PoisonError};
-use timecoin_api::{self as api, BlockTransactions};
+use timecoin_api as api;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::block::Header;
 use timecoin_protocol::bounds::RECEIPT_BYTES_MAX;
@@ -231,8 +231,8 @@ impl Chain {
             return Ok(());
         }
         // Every block has a coinbase, and its receipt leads over blocks that the node has pruned.
-        let block: api::Block = self.client.ask("getblock", json!([height, 1])).await?;
-        let coinbase = if let BlockTransactions::Txids(txids) = block.tx { txids.first().copied() } else { None };
+        let block = self.client.call("getblock", json!([height, 1])).await?;
+        let coinbase = block.pointer("/tx/0").and_then(crate::json::read);
         self.prove(coinbase.ok_or(RpcFailure::Answer { method: "getblock", what: "the coinbase" })?).await?;
         if height <= self.trusted().height.0 {
             Ok(())

@@ -36,7 +36,7 @@ impl Answer {
     }
 
     pub(crate) fn parse<T: DeserializeOwned>(self) -> Result<T, RpcFailure> {
-        serde_json::from_value(self.result?).map_err(|_| RpcFailure::Answer { method: self.method, what: "a field" })
+        crate::json::read(&self.result?).ok_or(RpcFailure::Answer { method: self.method, what: "a field" })
     }
 }
 

@@ -10,7 +10,7 @@ use crate::Error;
 use crate::host::{Host, Reply, Stopwatch};
 use crate::mend::{Mend, is_removed};
 use crate::rpc_failure::{Rejection, RpcFailure};
-use crate::text::printable;
+use crate::text::{printable, seconds};
 use futures::future::{Either, select};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -205,7 +205,7 @@ impl Client {
         if watch.elapsed().saturating_add(pause) > THROTTLE_WAIT_MAX || is_removed(Mend::Throttling) {
             return false;
         }
-        self.host.notify(&format!("the node limits its clients; waiting {:.1} s", pause.as_secs_f32()));
+        self.host.notify(&format!("the node limits its clients; waiting {} s", seconds(pause)));
         self.host.sleep(pause).await;
         true
     }

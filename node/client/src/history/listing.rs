@@ -7,11 +7,9 @@ use crate::mend::{Mend, is_removed};
 use crate::{Chain, Error, RpcFailure};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use timecoin_api::{self as api, History, HistoryEntry, Position};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::block::Header;
-use timecoin_protocol::hash::Txid;
 
 /// Maximum number of transactions that one call asks for.
 const PAGE: usize = 1_000;
@@ -195,10 +193,11 @@ impl Chain {
 }
 
 /// Merges entries by transaction, summing over the wallet's addresses.
-pub(super) fn merge(entries: Vec<Entry>) -> Vec<Entry> {
-    let mut merged: BTreeMap<Txid, Entry> = BTreeMap::new();
+pub(super) fn merge(mut entries: Vec<Entry>) -> Vec<Entry> {
+    entries.sort_by_key(|entry| entry.txid);
+    let mut merged: Vec<Entry> = Vec::new();
     for mut entry in entries {
-        if let Some(mut known) = merged.remove(&entry.txid) {
+        if let Some(mut known) = merged.pop_if(|last| last.txid == entry.txid) {
             // A later page may show the transaction in its block.
             if known.height.is_some() {
                 std::mem::swap(&mut known, &mut entry);
@@ -206,9 +205,9 @@ pub(super) fn merge(entries: Vec<Entry>) -> Vec<Entry> {
             entry.received = known.received.saturating_add(entry.received);
             entry.spent = known.spent.zip(entry.spent).map(|(known, more)| known.saturating_add(more));
         }
-        merged.insert(entry.txid, entry);
+        merged.push(entry);
     }
-    merged.into_values().collect()
+    merged
 }
 
 /// Returns the newest entries: pending ones by arrival time, then the rest by chain position.

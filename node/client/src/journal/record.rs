@@ -101,7 +101,7 @@ pub(crate) struct Record {
 
 impl Record {
     pub(super) fn new(path: PathBuf, claim: Option<Box<dyn Claim>>, is_foreign: bool, text: &str) -> Self {
-        let facts = text.lines().rev().find_map(|line| serde_json::from_str(line).ok()).unwrap_or_default();
+        let facts = text.lines().rev().find_map(crate::json::parse).unwrap_or_default();
         Self { path, claim, is_foreign, facts, attempts: text.lines().map(str::trim).filter_map(from_hex).collect() }
     }
 

@@ -13,7 +13,7 @@ use crate::mend::{Mend, is_removed};
 use crate::order::{Kind, key_of, keys_paid_by};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::HashMap;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::TransactionBody;
 
@@ -27,14 +27,14 @@ struct Progress {
     next: u64,
     /// The first block of the last node that lacked some, or 0.
     lacks_below: u64,
-    /// The proven payments of copies, by the keys of the orders that they fit.
-    payments: BTreeMap<String, BTreeSet<Txid>>,
+    /// The proven payments of copies, sorted, by the keys of the orders that they fit.
+    payments: HashMap<String, Vec<Txid>>,
 }
 
 /// The payments of copies that fit an order.
 #[derive(Default)]
 pub(super) struct Fits {
-    finals: BTreeSet<Txid>,
+    finals: Vec<Txid>,
     pending: Option<Txid>,
     /// The reason why there may be more.
     doubt: Option<Error>,
@@ -143,7 +143,7 @@ struct Search<'a> {
 impl Search<'_> {
     async fn run(&self) -> Result<Fits, Error> {
         let text = self.wallet.chain.host().read(self.wallet.journal.copies_file()).await.ok().flatten();
-        let progress: Progress = text.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default();
+        let progress: Progress = text.and_then(|text| crate::json::parse(&text)).unwrap_or_default();
         self.wallet.at_best_node(|is_strict| self.at_one_node(progress.clone(), is_strict)).await
     }
 
@@ -169,7 +169,10 @@ impl Search<'_> {
             let (body, proven) = proof?;
             if self.wallet.is_own(&body) {
                 for key in keys_paid_by(&body) {
-                    progress.payments.entry(key).or_default().insert(proven.txid);
+                    let known = progress.payments.entry(key).or_default();
+                    if let Err(at) = known.binary_search(&proven.txid) {
+                        known.insert(at, proven.txid);
+                    }
                 }
             }
         }
@@ -181,11 +184,11 @@ impl Search<'_> {
         }
         let mut bodies = chain.bodies(&pending).await?.into_iter().flatten();
         let fit = bodies.find(|body| self.wallet.is_own(body) && keys_paid_by(body).contains(&self.key));
-        let mut finals = BTreeSet::new();
+        let mut finals = Vec::new();
         for txid in progress.payments.remove(&self.key).unwrap_or_default() {
             // An id may have adopted it since.
             if !matches!(self.open.author(txid).await?, Author::Journal) {
-                finals.insert(txid);
+                finals.push(txid);
             }
         }
         Ok(Fits { finals, pending: fit.map(|body| body.txid()), doubt })

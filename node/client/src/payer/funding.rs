@@ -14,7 +14,7 @@ use crate::wallet::{
 use crate::{Chain, Error, Order, RpcFailure};
 use serde_json::json;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::ops::ControlFlow::{self, Break, Continue};
 use timecoin_api::{self as api, PoolInfo};
 use timecoin_protocol::address::Owner;
@@ -58,7 +58,7 @@ impl Chain {
     }
 
     /// Returns the prices, and the `limit` largest coins of each owner, in one round trip.
-    pub(super) async fn coins_and_prices(&self, owners: &BTreeSet<Owner>, limit: usize) -> Result<Offer, RpcFailure> {
+    pub(super) async fn coins_and_prices(&self, owners: &[Owner], limit: usize) -> Result<Offer, RpcFailure> {
         let method = "listunspent";
         let mut calls =
             Vec::from_iter(owners.iter().map(|owner| (method, json!([self.address(owner), {"limit": limit}]))));
@@ -69,7 +69,7 @@ impl Chain {
         let pool: PoolInfo = answers.pop().ok_or(RpcFailure::Answer { method, what: "the fee rate" })?.parse()?;
         let fee_rate = pool.fees.minfee_per_byte.units();
         let mut offer = Offer { coins: Vec::new(), is_whole: true, turn, fee_rate, limits: limits(&view.info) };
-        let mut seen = BTreeSet::new();
+        let mut seen = HashSet::new();
         for (owner, answer) in owners.iter().zip(answers) {
             let page: Vec<api::Unspent> = answer.parse()?;
             offer.is_whole &= page.len() < limit;
@@ -105,7 +105,7 @@ impl Wallet {
     pub(super) async fn estimate(&self, run: &Run<'_>) -> Result<Selection, Error> {
         let offer = self.offer(run, None, 0).await?;
         let target = target(run.order, &run.order.outputs, &offer)?;
-        Ok(select(run, None, &offer.coins, &BTreeSet::new(), target).map_err(BuildError::from)?)
+        Ok(select(run, None, &offer.coins, &HashSet::new(), target).map_err(BuildError::from)?)
     }
 
     /// Asks for the wallet's largest coins, and `more` besides.
@@ -117,9 +117,11 @@ impl Wallet {
             funded.retain(|(_, units)| *units > 0);
             funded.sort_by_key(|(_, units)| Reverse(*units));
         }
-        let mut owners: BTreeSet<Owner> = funded.iter().take(count).map(|(owner, _)| *owner).collect();
+        let mut owners: Vec<Owner> = funded.iter().take(count).map(|(owner, _)| *owner).collect();
         let earlier = resumed.and_then(|record| record.live().first()).map(|attempt| payers(&attempt.body));
         owners.extend(earlier.into_iter().flatten().filter(|owner| self.keys.public(owner).is_some()));
+        owners.sort();
+        owners.dedup();
         let offer = self.chain.coins_and_prices(&owners, count).await?;
         Ok(Offer { is_whole: offer.is_whole && funded.len() <= count, ..offer })
     }
@@ -143,7 +145,7 @@ impl Wallet {
         let is_free = |coin: &&Coin| !reserved.contains(&coin.outpoint) && !run.unusable.contains(&coin.outpoint);
         let free: Vec<Coin> =
             offer.coins.iter().filter(is_free).filter(|coin| Some(**coin) != first).copied().collect();
-        let doubtful: BTreeSet<OutPoint> = here(open).flat_map(Record::coins).collect();
+        let doubtful: HashSet<OutPoint> = here(open).flat_map(Record::coins).collect();
         let target = target(run.order, &outputs, &offer)?;
         let selection = match select(run, first, &free, &doubtful, target) {
             Ok(selection) => selection,
@@ -236,7 +238,8 @@ impl Wallet {
             (Kind::Merge, Some(output)) => *output = Output { amount: selection.paid(), lock: back },
             _ => outputs.extend(selection.change.map(|amount| Output { amount, lock: back })),
         }
-        let mut signers = BTreeSet::from_iter(order.cosigner());
+        let mut signers = BTreeSet::new();
+        signers.extend(order.cosigner());
         for coin in &selection.coins {
             signers.insert(self.keys.public(&coin.owner).ok_or(BuildError::KeyMissing(coin.owner))?);
         }
@@ -280,7 +283,7 @@ fn here<'a>(open: &'a Open<'_>) -> impl Iterator<Item = &'a Record> {
 }
 
 /// Returns the coins that running payments and drafts hold.
-pub(super) fn reserved(open: &Open<'_>) -> BTreeSet<OutPoint> {
+pub(super) fn reserved(open: &Open<'_>) -> HashSet<OutPoint> {
     let holds = |record: &&Record| record.is_running() || record.facts.stage == Stage::Reserved;
     here(open).filter(holds).flat_map(Record::coins).collect()
 }
@@ -344,7 +347,7 @@ fn select(
     run: &Run<'_>,
     first: Option<Coin>,
     free: &[Coin],
-    doubtful: &BTreeSet<OutPoint>,
+    doubtful: &HashSet<OutPoint>,
     target: Target<'_>,
 ) -> Result<Selection, SelectionError> {
     let only = |is_wanted: &dyn Fn(&Coin) -> bool| Vec::from_iter(free.iter().copied().filter(|coin| is_wanted(coin)));

@@ -9,7 +9,7 @@ use crate::order::Kind;
 use crate::send::{Settled, defeats, is_cancellation, rejected};
 use crate::wallet::{BuildError, Draft, Remarks, SelectionError, fee_limit};
 use crate::{Error, Order, Paid};
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 use std::time::Duration;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::SecretKey;
@@ -149,7 +149,7 @@ impl Wallet {
     async fn drive(&self, run: &mut Run<'_>, observer: &mut impl Observer) -> Result<End, Error> {
         let watch = Stopwatch::start(self.chain.host());
         let patience = if run.order.wait.is_zero() { COINS_WAIT } else { run.order.wait };
-        let mut shown = BTreeSet::new();
+        let mut shown = HashSet::new();
         loop {
             let step = Box::pin(self.prepare(run)).await;
             run.warnings.drain(..).filter(|text| shown.insert(text.clone())).for_each(|text| observer.warning(&text));

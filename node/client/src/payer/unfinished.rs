@@ -8,7 +8,6 @@ use crate::mend::{Mend, is_removed};
 use crate::send::{CANCEL_MEMO, Settled, defeats, rejected};
 use crate::wallet::{BuildError, Draft, check_fee, fee_limit, unsigned};
 use crate::{Chain, Error, Paid};
-use std::collections::BTreeSet;
 use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -244,7 +243,7 @@ impl Wallet {
 
     /// Returns the transaction that spends an attempt's coins back, for at least the same fee.
     async fn cancellation(&self, attempt: &Transaction, fee_rate: Option<u64>) -> Result<Transaction, Error> {
-        let offer = self.chain.coins_and_prices(&BTreeSet::new(), 1).await?;
+        let offer = self.chain.coins_and_prices(&[], 1).await?;
         let (payers, sum) = (payers(&attempt.body), attempt.body.input_sum().unwrap_or_default());
         let signers = attempt.body.signers.iter().filter(|key| payers.contains(&Owner::from(*key))).copied().collect();
         let back = Output { amount: sum, lock: Lock::Address(payers.first().copied().unwrap_or_else(|| self.home())) };

@@ -28,3 +28,20 @@ pub fn clean_text(text: &str) -> &str {
         .find_map(|(open, close)| text.strip_prefix(open)?.strip_suffix(close).filter(|inner| !inner.contains(close)));
     inner.unwrap_or(text).trim_matches(is_blank)
 }
+
+/// Returns a duration in seconds, with one decimal. Floats would enlarge the WebAssembly module.
+pub(crate) fn seconds(duration: std::time::Duration) -> String {
+    let rounded = duration.saturating_add(std::time::Duration::from_millis(50));
+    format!("{}.{}", rounded.as_secs(), rounded.subsec_millis() / 100)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seconds_are_rounded_to_one_decimal() {
+        let texts = [0, 249, 250, 1_960, 600_000].map(|ms| seconds(std::time::Duration::from_millis(ms)));
+        assert_eq!(texts, ["0.0", "0.2", "0.3", "2.0", "600.0"]);
+    }
+}

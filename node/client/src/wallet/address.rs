@@ -10,7 +10,7 @@ use timecoin_protocol::address::{AddressError, NetworkKind, Owner, parse_any_add
 /// The message names what the text is instead, such as a link or an address of another currency.
 pub fn read_address(text: &str) -> Result<(Owner, NetworkKind), Error> {
     let text = clean_text(text);
-    let lower = text.to_lowercase();
+    let lower = text.to_ascii_lowercase();
     let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| lower.starts_with(prefix));
     parse_any_address(text).map_err(|error| {
         Error::input(match () {

@@ -7,6 +7,7 @@
 
 use bip39::{Language, Mnemonic};
 use std::fmt;
+use std::sync::OnceLock;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::keys::SecretKey;
 use zeroize::{Zeroize, Zeroizing};
@@ -48,21 +49,29 @@ fn explain(error: &bip39::Error) -> String {
 
 /// A recovery phrase; wiped from memory when dropped, and not shown by `Debug`.
 #[derive(Clone)]
-pub struct Phrase(Mnemonic);
+pub struct Phrase {
+    words: Mnemonic,
+    /// The seed of BIP-39, which is slow to compute.
+    seed: OnceLock<Zeroizing<[u8; 64]>>,
+}
 
 impl Drop for Phrase {
     fn drop(&mut self) {
-        self.0.zeroize();
+        self.words.zeroize();
     }
 }
 
 impl fmt::Debug for Phrase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Phrase({} words)", self.0.word_count())
+        write!(f, "Phrase({} words)", self.words.word_count())
     }
 }
 
 impl Phrase {
+    const fn new(words: Mnemonic) -> Self {
+        Self { words, seed: OnceLock::new() }
+    }
+
     /// Generates a 24-word phrase from OS randomness.
     ///
     /// # Errors
@@ -79,7 +88,7 @@ impl Phrase {
     /// # Errors
     /// Any other length.
     pub fn from_entropy(entropy: &[u8]) -> Result<Self, PhraseError> {
-        Mnemonic::from_entropy_in(Language::English, entropy).map(Self).map_err(PhraseError::Malformed)
+        Mnemonic::from_entropy_in(Language::English, entropy).map(Self::new).map_err(PhraseError::Malformed)
     }
 
     /// Reads English words; lines, punctuation and capitals do not matter. If every word has a
@@ -101,26 +110,25 @@ impl Phrase {
         };
         let mut tidy = Zeroizing::new(list.join(" "));
         tidy.make_ascii_lowercase();
-        Mnemonic::parse_in_normalized(Language::English, &tidy).map(Self).map_err(PhraseError::Malformed)
+        Mnemonic::parse_in_normalized(Language::English, &tidy).map(Self::new).map_err(PhraseError::Malformed)
     }
 
     /// Returns the words, separated by spaces.
     #[must_use]
     pub fn words(&self) -> Zeroizing<String> {
-        Zeroizing::new(self.0.to_string())
+        Zeroizing::new(self.words.to_string())
     }
 
     /// Returns the phrase's entropy.
     #[must_use]
     pub fn entropy(&self) -> Zeroizing<Vec<u8>> {
-        Zeroizing::new(self.0.to_entropy())
+        Zeroizing::new(self.words.to_entropy())
     }
 
-    /// Returns the keys of an account with these indices, in order. The slow part of BIP-39 is done
-    /// once.
+    /// Returns the keys of an account with these indices, in order.
     #[must_use]
     pub fn keys(&self, network: NetworkKind, account: u32, indices: std::ops::Range<u32>) -> Vec<SecretKey> {
-        let seed = Zeroizing::new(self.0.to_seed_normalized(""));
+        let seed = self.seed.get_or_init(|| Zeroizing::new(self.words.to_seed_normalized("")));
         indices
             .map(|index| {
                 let path = [PURPOSE, coin_type(network), account, CHAIN, index];

@@ -4,13 +4,15 @@
 //! pauses, so it never holds up the others. While the receiver is down, all wait in their order.
 
 use super::{Declined, Incoming, RECONNECT_LONGEST, delay};
-use crate::Error;
 use crate::host::{Host, Stopwatch};
 use crate::mend::{Mend, is_removed};
+use crate::text::seconds;
+use crate::{Error, json};
 use futures::future::{Either, select};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -31,7 +33,7 @@ pub(super) struct Delivery<'a, R, N> {
     pub(super) note: N,
     directory: PathBuf,
     /// Files of refused payments, by the uptime of their next try, with the tries since the start.
-    due: BTreeSet<(Duration, PathBuf, u32)>,
+    due: BinaryHeap<Reverse<(Duration, PathBuf, u32)>>,
 }
 
 impl<'a, F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut(&str)> Delivery<'a, R, N> {
@@ -39,7 +41,7 @@ impl<'a, F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: F
     pub(super) async fn open(host: &'a dyn Host, directory: PathBuf, receive: R, note: N) -> Result<Self, Error> {
         let names = host.list(directory.clone()).await?;
         let files = names.iter().filter(|name| name.ends_with(".json"));
-        let due = files.map(|name| (Duration::ZERO, directory.join(name), 0)).collect();
+        let due = files.map(|name| Reverse((Duration::ZERO, directory.join(name), 0))).collect();
         Ok(Self { host, receive, note, directory, due })
     }
 
@@ -62,12 +64,12 @@ impl<'a, F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: F
                 Err(Declined::Refused(reason) | Declined::Unavailable(reason)) => {
                     // A payment that makes the receiver hang gets at most a tenth of its time.
                     let pause = delay(tries, REFUSED_LONGEST).max(watch.elapsed() * 10);
-                    let (seconds, place) = (pause.as_secs_f32(), file.display());
+                    let (seconds, place) = (seconds(pause), file.display());
                     (self.note)(&format!(
-                        "{txid} was not accepted: {reason}; next try in {seconds:.1} s, kept in {place}"
+                        "{txid} was not accepted: {reason}; next try in {seconds} s, kept in {place}"
                     ));
                     self.host.write(file.clone(), json!(Refused { reason, payment }).to_string()).await?;
-                    self.due.insert((self.host.uptime() + pause, file, tries.saturating_add(1)));
+                    self.due.push(Reverse((self.host.uptime() + pause, file, tries.saturating_add(1))));
                     return Ok(());
                 }
             }
@@ -77,17 +79,17 @@ impl<'a, F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: F
     /// Retries refused payments while waiting for `event`, which takes precedence.
     pub(super) async fn retry_until<T>(&mut self, event: impl Future<Output = T>) -> Result<T, Error> {
         let mut event = std::pin::pin!(event);
-        while let Some((due, path, tries)) = self.due.first().cloned() {
+        while let Some(Reverse((due, path, tries))) = self.due.peek().cloned() {
             if let Either::Left((value, _)) =
                 select(&mut event, self.host.sleep(due.saturating_sub(self.host.uptime()))).await
             {
                 return Ok(value);
             }
-            self.due.pop_first();
+            self.due.pop();
             // The operator gives a payment up by deleting its file.
             if let Some(text) = self.host.read(path.clone()).await? {
                 let refused: Refused =
-                    serde_json::from_str(&text).map_err(|_| Error::malformed(&path, "a refused payment"))?;
+                    json::parse(&text).ok_or_else(|| Error::malformed(&path, "a refused payment"))?;
                 self.try_again(refused.payment, path, tries).await?;
             }
         }
@@ -102,7 +104,7 @@ mod tests {
 
     #[test]
     fn a_stored_refused_payment_is_read() {
-        let stored: Refused = serde_json::from_str(include_str!("../../tests/data/refused.json")).unwrap();
+        let stored: Refused = json::parse(include_str!("../../tests/data/refused.json")).unwrap();
         let Incoming { amount, reference, .. } = stored.payment;
         assert_eq!((amount, reference.as_deref()), (Amount(200_000_000), Some("order-17")));
     }

@@ -1,10 +1,10 @@
 //! The file that remembers which payments were reported.
 
-use crate::Error;
 use crate::host::Host;
+use crate::{Error, json};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use timecoin_protocol::hash::{GenesisHash, Txid};
 
@@ -17,7 +17,7 @@ pub(super) struct Progress {
     pub(super) from: u64,
     /// Handled transactions that a node may list again, with the heights of their blocks: those at
     /// or above `from`, or not yet in a block.
-    reported: BTreeMap<Txid, Option<u64>>,
+    reported: HashMap<Txid, Option<u64>>,
     /// The network whose blocks are counted. Versions up to 0.2.0 did not keep it.
     pub(super) genesis: Option<GenesisHash>,
     /// The state of a whole wallet's watcher.
@@ -51,7 +51,7 @@ impl Progress {
             Error::input(format!("{} {why}; {advice}", path.display()))
         };
         let progress: Self =
-            serde_json::from_str(&text).map_err(|_| unfit("does not hold the progress of `time-cli watch`"))?;
+            json::parse(&text).ok_or_else(|| unfit("does not hold the progress of `time-cli watch`"))?;
         if progress.address != address || progress.wallet.is_some() != is_wallet {
             let whole = if progress.wallet.is_some() { "the wallet of " } else { "" };
             return Err(unfit(&format!("belongs to {whole}the address {}", progress.address)));
@@ -65,7 +65,7 @@ impl Progress {
         Self {
             address: address.to_owned(),
             from,
-            reported: BTreeMap::new(),
+            reported: HashMap::new(),
             genesis: None,
             wallet,
             path: path.to_owned(),

@@ -1,18 +1,17 @@
 //! The JavaScript package with its wallet page, which are part of the program. The public endpoint
 //! serves them as a directory, so the keys' origin is never that of the explorer.
 
+use super::encoding::{GZIP, accepts, gzip, lists};
 use crate::view::View;
 use axum::body::{Body, Bytes};
 use axum::http::header::{
-    ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH,
-    REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
+    CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH, REFERRER_POLICY, VARY,
+    X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
 use flate2::Compression;
-use flate2::write::GzEncoder;
 use serde_json::json;
-use std::io::Write as _;
 use std::sync::LazyLock;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::trust::Checkpoint;
@@ -32,21 +31,17 @@ const EMBEDDED: &[(&str, &[u8])] = embedded![
     "src/database.js",
     "src/endpoint.js",
     "src/error.js",
-    "wallet/backup.js",
     "wallet/checkout.html",
     "wallet/checkout.js",
-    "wallet/home.js",
     "wallet/icon.svg",
     "wallet/index.html",
-    "wallet/keys.js",
-    "wallet/page.js",
-    "wallet/pay.js",
+    "wallet/pages.wasm",
     "wallet/style.css",
     "wallet/wallet.js",
 ];
 
-/// The module with Brotli, which is too slow to apply at run time. Browsers accept it only over HTTPS.
-const MODULE_BROTLI: &[u8] = include_bytes!("../../../client/js/timecoin.wasm.br");
+/// The pages' module with Brotli, which is too slow to apply at run time. Browsers accept it only over HTTPS.
+const MODULE_BROTLI: &[u8] = include_bytes!("../../../client/js/wallet/pages.wasm.br");
 
 /// A hash of all files. `/wallet/VERSION/` holds them a second time, for browsers to keep.
 static VERSION: LazyLock<String> = LazyLock::new(|| {
@@ -94,10 +89,8 @@ impl File {
     fn embedded(path: &'static str, content: &'static [u8]) -> Self {
         let plain = if path.ends_with(".html") { with_versioned_links(content).into() } else { content.into() };
         let mut file = Self::new(path, plain);
-        file.encodings.extend(path.ends_with(".wasm").then_some(("br", MODULE_BROTLI.into())));
-        let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
-        let gzip = encoder.write_all(&file.plain).and_then(|()| encoder.finish());
-        file.encodings.extend(gzip.map(|gzip| ("gzip", gzip.into())));
+        file.encodings.extend(path.ends_with("/pages.wasm").then_some(("br", MODULE_BROTLI.into())));
+        file.encodings.extend(gzip(&file.plain, Compression::best()).map(|compressed| (GZIP, compressed.into())));
         file
     }
 
@@ -116,13 +109,9 @@ impl File {
 
     /// Returns the response to a request with these headers.
     pub(super) fn response(self, request: &HeaderMap) -> Response {
-        let lists = |name, wanted: &str| {
-            let text = request.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-            text.split(',').any(|item| item.trim() == wanted)
-        };
         let mut response = Response::new(Body::empty());
-        match self.encodings.into_iter().find(|(name, _)| lists(ACCEPT_ENCODING, name)) {
-            _ if lists(IF_NONE_MATCH, &self.tag) => *response.status_mut() = StatusCode::NOT_MODIFIED,
+        match self.encodings.into_iter().find(|(name, _)| accepts(request, name)) {
+            _ if lists(request, IF_NONE_MATCH, &self.tag) => *response.status_mut() = StatusCode::NOT_MODIFIED,
             Some((name, compressed)) => {
                 *response.body_mut() = compressed.into();
                 response.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static(name));

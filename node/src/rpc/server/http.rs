@@ -1,11 +1,12 @@
 //! Answers HTTP requests: admission, the request's body, CORS, and the upgrade to WebSocket.
 
 use super::dispatch::{Caller, Exchange};
+use super::encoding::{GZIP, accepts, gzip};
 use super::files::File;
 use super::gate::{Admission, Gate, Refused};
 use super::sink::Held;
 use super::websocket;
-use crate::rpc::bounds::{DISCARDED_BYTES_MAX, REQUEST_MS_MAX};
+use crate::rpc::bounds::{COMPRESSED_BYTES, DISCARDED_BYTES_MAX, REQUEST_MS_MAX};
 use crate::rpc::context::Audience;
 use crate::rpc::limits::{Client, Lease, client_address};
 use crate::status::health::why_not_current;
@@ -13,12 +14,13 @@ use axum::body::{Body, BodyDataStream, Bytes, HttpBody as _};
 use axum::extract::{Request, State};
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
-    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ALLOW, CONTENT_TYPE, EXPECT, RETRY_AFTER, VARY,
-    WWW_AUTHENTICATE,
+    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ALLOW, CONTENT_ENCODING, CONTENT_TYPE, EXPECT, ORIGIN,
+    RETRY_AFTER, VARY, WWW_AUTHENTICATE,
 };
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Redirect, Response as HttpResponse};
+use flate2::Compression;
 use futures::StreamExt as _;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -126,7 +128,7 @@ async fn admitted(
     };
     let caller = Caller { context, client, amount_texts, subscriptions: None };
     match *request.method() {
-        Method::POST => post(refused_content(request.headers()), upload, &caller).await,
+        Method::POST => post(request.into_parts().0.headers, upload, &caller).await,
         Method::GET if request.headers().contains_key("upgrade") => {
             websocket::accept(request, caller, place, &connection.tasks)
                 .unwrap_or_else(|error| plain(StatusCode::BAD_REQUEST, format!("not a WebSocket handshake: {error}\n")))
@@ -162,8 +164,8 @@ async fn file(request: Parts, caller: &Caller) -> HttpResponse {
     response
 }
 
-async fn post(refused_kind: Option<String>, upload: &mut Upload, caller: &Caller) -> HttpResponse {
-    if let Some(kind) = refused_kind {
+async fn post(headers: HeaderMap, upload: &mut Upload, caller: &Caller) -> HttpResponse {
+    if let Some(kind) = refused_content(&headers) {
         let text = format!(
             "{kind} is not a JSON-RPC request; send JSON, such as curl --data-binary does with\n  -H 'Content-Type: application/json'\n"
         );
@@ -183,19 +185,27 @@ async fn post(refused_kind: Option<String>, upload: &mut Upload, caller: &Caller
     let Some(response) = caller.answer(&body, &mut exchange).await else {
         return StatusCode::NO_CONTENT.into_response();
     };
-    let body = Bytes::from_owner(Unsent { text: response.text, _held: exchange.held });
-    retry_after(respond(response.status, JSON, body), response.retry_after)
+    // Phones have slow lines. Programs name no origin, and would only spend time on it.
+    let is_browser = caller.context.is_public() && headers.contains_key(ORIGIN) && accepts(&headers, GZIP);
+    let plain = response.text.into_bytes();
+    let is_worthwhile = is_browser && COMPRESSED_BYTES.contains(&plain.len());
+    let compressed = if is_worthwhile { gzip(&plain, Compression::new(3)) } else { None };
+    let encoding = compressed.as_ref().map(|_| (CONTENT_ENCODING, HeaderValue::from_static(GZIP)));
+    let body = Bytes::from_owner(Unsent { bytes: compressed.unwrap_or(plain), _held: exchange.held });
+    let mut answer = respond(response.status, JSON, body);
+    answer.headers_mut().extend(encoding);
+    retry_after(answer, response.retry_after)
 }
 
 /// A response body that counts against the limits until it is written.
 struct Unsent {
-    text: String,
+    bytes: Vec<u8>,
     _held: Held,
 }
 
 impl AsRef<[u8]> for Unsent {
     fn as_ref(&self) -> &[u8] {
-        self.text.as_bytes()
+        &self.bytes
     }
 }
 

@@ -7,6 +7,7 @@
 mod cookie;
 mod credentials;
 mod dispatch;
+mod encoding;
 mod files;
 mod gate;
 mod http;

@@ -1,4 +1,4 @@
-//! The exports of `timecoin.wasm`, which has no imports.
+//! The exports of `timecoin.wasm` and `wallet/pages.wasm`, which have no imports.
 //!
 //! The caller writes an event to the buffer and calls `turn`. The effects replace the event.
 #![cfg_attr(target_family = "wasm", allow(unsafe_code, reason = "the attribute only names functions for JavaScript"))]
@@ -24,7 +24,7 @@ mod exports {
     #[unsafe(no_mangle)]
     extern "C" fn turn() -> usize {
         BUFFER.with_borrow_mut(|buffer| {
-            *buffer = timecoin_client::bridge::turn(buffer).into_bytes();
+            *buffer = timecoin_client::bridge::turn::<{ !cfg!(feature = "pages") }>(buffer).into_bytes();
             buffer.len()
         })
     }

@@ -1,6 +1,6 @@
 // The views about recovery phrases.
 
-import { deriveAddresses } from "../src/browser.js";
+import { deriveAddresses } from "./package.js";
 import { backButton } from "./home.js";
 import { chooseKey, markKey, readKeys } from "./keys.js";
 import { button, el, form, hash } from "./page.js";

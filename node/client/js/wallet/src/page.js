@@ -1,8 +1,8 @@
 // The parts that wallet and checkout share. Text reaches the page only as text nodes, never as markup.
 
-import { connect, formatAmount, parseAmount, qrCode, TimeCoinError } from "../src/browser.js";
+import { connect, formatAmount, parseAmount, qrCode, TimeCoinError } from "./package.js";
 
-/** @import { Client } from "../index.d.ts" */
+/** @import { Client } from "../../index.d.ts" */
 /** @typedef {Node | string | false | null | undefined} Child */
 /** @typedef {{ rpc: string | string[], genesis: string, checkpoints?: string[], wallet?: string, faucet?: string }} Settings */
 
@@ -155,6 +155,7 @@ export function explain(error) {
     busy: "Another payment of this wallet is under way.",
     "fee-too-high": "The fee has changed.",
     "missing-blocks": "The node lacks the old blocks that the answer depends on.",
+    module: "A part of this page could not be loaded or run. It needs a connection, and WebAssembly.",
     storage: "This browser cannot save the wallet's records.",
     unproven: "The node's answer could not be proved.",
   }[/** @type {string} */ (codeOf(error))];

@@ -3,7 +3,7 @@
 // The package pays a request once, whatever tabs and reloads do. A second payment of it needs the user's own choice,
 // whose id is kept in the history entry.
 
-import { createRequest, parseRequest } from "../src/browser.js";
+import { createRequest, parseRequest } from "./package.js";
 import { backButton, cancelButton, receiptButton, WAIT_MS } from "./home.js";
 import {
   amount,
@@ -22,7 +22,7 @@ import {
   time,
 } from "./page.js";
 
-/** @import { PaymentRequest, TimeCoinError } from "../index.d.ts" */
+/** @import { PaymentRequest, TimeCoinError } from "../../index.d.ts" */
 /** @import { App } from "./wallet.js" */
 
 /** Units that a payment may add to the fee that was shown. A retry needs some, to differ from earlier tries. */

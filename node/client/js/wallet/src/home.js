@@ -1,10 +1,10 @@
 // The views about the wallet's money: balance, history, receipts, and its own QR code.
 
-import { createRequest, formatAmount } from "../src/browser.js";
+import { createRequest, formatAmount } from "./package.js";
 import { readKeys } from "./keys.js";
 import { amount, button, code, codeOf, el, explain, facts, fill, foreign, hash, time } from "./page.js";
 
-/** @import { HistoryEntry, Unfinished } from "../index.d.ts" */
+/** @import { HistoryEntry, Unfinished } from "../../index.d.ts" */
 /** @import { App } from "./wallet.js" */
 
 /** Interval between looks at the balance, in milliseconds. */
