@@ -15,9 +15,15 @@ pub struct Page<'a> {
     pub answer: Option<&'a str>,
 }
 
-const STYLE: &str = "body{font:1.1em/1.5 system-ui,sans-serif;max-width:38em;margin:3em auto;padding:0 1em}\
-    input,button{font:inherit;padding:.4em}input{width:100%;box-sizing:border-box;margin:.5em 0}\
-    code{overflow-wrap:anywhere}.answer{border-left:.3em solid #2a7;padding-left:1em}";
+/// The look of the wallet page, in both colour schemes.
+const STYLE: &str = ":root{color-scheme:light dark;--paper:#fff;--wash:#f5f7f6;--soft:#5a6561;--ink:#121715;--accent:#0b7a58}\
+    @media(prefers-color-scheme:dark){:root{--paper:#0e1211;--wash:#161c1a;--soft:#98a5a0;--ink:#e8edeb;--accent:#4cd3a2}}\
+    body{font:1rem/1.5 system-ui,sans-serif;max-width:26rem;margin:2rem auto;padding:0 1.25rem;overflow-wrap:anywhere;\
+    background:var(--paper);color:var(--ink)}h1{font-size:1.25rem}\
+    input,button{box-sizing:border-box;width:100%;margin:.375rem 0;padding:.75rem;border:1px solid var(--soft);\
+    border-radius:.625rem;background:var(--wash);color:inherit;font:inherit}button{font-weight:650;cursor:pointer}\
+    form:first-of-type button{border-color:var(--accent);background:var(--accent);color:var(--paper)}\
+    .answer{padding:.75rem 1rem;border-left:.25rem solid var(--accent);background:var(--wash)}";
 
 impl Page<'_> {
     /// Returns the HTML text.
