@@ -303,7 +303,10 @@ export interface Wallet {
   pay(order: Order): Promise<Paid>;
   /** Pays a `timecoin:` link once. Without an id, a repeated call fails with `already-paid`. */
   payRequest(link: string, options?: PartOptions): Promise<Paid>;
-  /** Returns the fee that {@link Wallet.payRequest} would cost now. An id adds less than 8,192 units. */
+  /**
+   * Returns the fee that {@link Wallet.payRequest} would cost now. An id adds less than 8,192 units. It fails with
+   * `invalid-input` if the payment would have to merge coins first.
+   */
   estimateFee(link: string, options?: Abortable & { amount?: bigint }): Promise<bigint>;
   /** Returns the amount that a voucher's link would bring, according to the node. */
   voucherAmount(link: string, options?: Abortable): Promise<bigint>;

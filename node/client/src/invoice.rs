@@ -22,8 +22,8 @@ const GRACE_MS: u64 = 10_000;
 const CLOCK_SLACK_MS: u64 = 2_000;
 /// Time before the date of a request in which payments are listed as earlier ones.
 pub(crate) const EARLIER_MS: u64 = 3_600_000;
-/// Interval between looks at the address while waiting.
-pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Interval between looks at the address while waiting. A checkout then shows a payment within 300 ms.
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A payment request that may expire.
 #[derive(Clone, Debug, PartialEq, Eq)]

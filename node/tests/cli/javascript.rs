@@ -86,6 +86,14 @@ fn the_wallet_page_pays_once_whatever_happens() {
 }
 
 #[test]
+fn the_wallet_page_is_small_and_any_host_serves_it() {
+    let _turn = heavy();
+    if is_installed("chromium") {
+        passes("hosting");
+    }
+}
+
+#[test]
 fn the_checkout_says_what_was_paid() {
     let _turn = heavy();
     if is_installed("chromium") && is_installed("zbarimg") {

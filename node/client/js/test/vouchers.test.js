@@ -56,10 +56,12 @@ test("the public endpoint serves each file of the pages, compressed and with a p
     const headers = { "if-none-match": response.headers.get("etag"), "cache-control": "max-age=0" };
     assert.equal((await fetch(response.url, { headers })).status, 304);
   }
-  const module = await fetch(`${net.page}${version}/wallet/pages.wasm`, { headers: { "accept-encoding": "gzip, br" } });
-  assert.equal(module.headers.get("content-encoding"), "br");
-  assert.match(module.headers.get("cache-control"), /immutable/);
-  assert.ok(readFileSync(join(PACKAGE, "wallet/pages.wasm")).equals(Buffer.from(await module.arrayBuffer())));
+  for (const path of ["wallet/pages.wasm", "wallet/wallet.js"]) {
+    const copy = await fetch(`${net.page}${version}/${path}`, { headers: { "accept-encoding": "gzip, br" } });
+    assert.equal(copy.headers.get("content-encoding"), "br");
+    assert.match(copy.headers.get("cache-control"), /immutable/);
+    assert.ok(readFileSync(join(PACKAGE, path)).equals(Buffer.from(await copy.arrayBuffer())), path);
+  }
   const plain = await fetch(net.page, { headers: { "accept-encoding": "identity" } });
   assert.deepEqual([plain.headers.get("content-encoding"), plain.headers.get("content-type")], [
     null,

@@ -1,13 +1,13 @@
 // The wallet page in Chromium, over plain HTTP under another host name.
 
 import assert from "node:assert/strict";
-import { readdirSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { checkReceipt, createRequest, TIME } from "timecoin";
 import { chromium } from "./chromium.js";
 import { phone } from "./phone.js";
-import { dev, directory, operated, PACKAGE, PAYEE, serve, until } from "./support.js";
+import { dev, directory, operated, PAYEE, serve, until } from "./support.js";
 
 const net = await dev("--validators=1");
 const browser = chromium();
@@ -113,44 +113,6 @@ test("a voucher becomes a proved payment, by keyboard, and no link pays by itsel
   await stranger.see(/This voucher is empty/, "voucher-empty");
   await stranger.open(link.slice(0, -3));
   await stranger.see(/copy all of it/, "voucher-damaged");
-});
-
-test("a first payment from a secure origin loads at most 300 kB", async (t) => {
-  const [tab, request] = [await phone(browser), await createRequest({ to: PAYEE, amount: TIME, reference: "bytes" })];
-  await tab.call("Network.enable");
-  await tab.open(net.ready.endpoints.wallet);
-  await tab.tap("Add to my wallet");
-  await tab.see(/Added/);
-  await tab.open(`${net.page}#${request}`);
-  await tab.tap("Pay 1");
-  await tab.see(/Paid/);
-  const loads = tab.events.filter(({ method }) => method === "Network.loadingFinished");
-  const bytes = loads.reduce((sum, { params }) => sum + params.encodedDataLength, 0);
-  t.diagnostic(`${bytes} bytes`);
-  assert.ok(bytes > readFileSync(join(PACKAGE, "wallet/pages.wasm.br")).length && bytes <= 300_000, `${bytes} bytes`);
-});
-
-test("any web host serves the page from its directory, and a file that fails to load is reported", async () => {
-  const types = { html: "text/html", js: "text/javascript", css: "text/css", svg: "image/svg+xml" };
-  let missing;
-  const site = await serve(({ url }, response) => {
-    const name = url.slice(1) || "index.html";
-    if (name === "network.json") return response.end(JSON.stringify({ rpc: [net.endpoint], genesis: net.genesis }));
-    if (name === missing || !readdirSync(join(PACKAGE, "wallet")).includes(name)) return response.writeHead(404).end();
-    response.setHeader("content-type", types[name.split(".")[1]] ?? "application/octet-stream");
-    response.end(readFileSync(join(PACKAGE, "wallet", name)));
-  });
-  const tab = await phone(browser);
-  missing = "wallet.js";
-  await tab.open(net.ready.endpoints.wallet.replace(net.page, `${site}/`));
-  await tab.see(/Loading…\s+This takes long. Check your connection, and reload/, "loading");
-  missing = "pages.wasm";
-  await tab.open();
-  await tab.see(/Not available\s+A part of this page could not be loaded/, "not-loaded");
-  missing = undefined;
-  await tab.tap("Try again");
-  await tab.tap("Add to my wallet");
-  await tab.see(/Added\s+100 TIME/);
 });
 
 test("two tabs, a double tap, the back button and a reload pay once", async () => {
@@ -350,6 +312,52 @@ test("markup in labels and memos stays text, and requests that cannot be paid sa
     await tab.open(`${page}#${link}`);
     await tab.see(pattern, name);
   }
+});
+
+test("a link that a message has damaged is questioned, and so is the same amount afterwards", async () => {
+  const [tab, { to, paid }] = [await funded(), await sale()];
+  const link = `timecoin:${to}?amount=2.5&reference=invoice`;
+  await tab.open(`${page}#${link}.`);
+  await tab.see(/ends in “.”. If that only ended a sentence/, "full-stop");
+  await tab.tap("Pay 2.5");
+  await tab.see(/\nPaid\n/);
+  await tab.open(`${page}#${encodeURIComponent(link)}`);
+  assert.doesNotMatch(await tab.see(/invoice\n.*You paid this amount to this address at/s, "twin"), /ends in/);
+  await paid(1n);
+  await tab.open((await sale()).url);
+  assert.doesNotMatch(await tab.see(/Fee\s+0\.\d+ TIME/), /You paid/);
+});
+
+test("a wallet with many small coins merges them, and knows how much it has", async () => {
+  const [tab, list] = [await phone(browser), join(directory(), "list.csv")];
+  await tab.open(`${page}#receive`);
+  const [address] = (await tab.see(/dtime1/)).match(/dtime1\w+/);
+  for (const count of [200, 201, 199]) {
+    writeFileSync(list, `${address},0.01\n`.repeat(count));
+    await net.cli("send-many", list, "--yes");
+  }
+  await tab.open((await sale({ amount: 7n * TIME })).url);
+  await tab.see(/Not enough money.*needed with fee, 6 TIME available/s);
+  const { url, to } = await sale({ amount: 5n * TIME });
+  await tab.open(url);
+  await tab.see(/At most 0.1 TIME\s+Many small coins/, "merging");
+  await tab.tap("Pay 5");
+  await tab.see(/\nPaid\n.*fees for merging/s, "merged");
+  assert.equal(await net.money(to), 5n * TIME);
+});
+
+test("a wallet that the browser deletes while it is open can be kept", async () => {
+  const tab = await funded();
+  const phrase = await phraseOf(tab);
+  await tab.open(`${page}#receive`);
+  await tab.see(/dtime1/);
+  await tab.call("Storage.clearDataForOrigin", { origin: new URL(page).origin, storageTypes: "all" });
+  await tab.see(/may have deleted the wallet/, "deleted");
+  await tab.tap("Show the recovery phrase");
+  await tab.see(new RegExp(phrase.replaceAll(" ", "\\s+")));
+  await tab.tap("Back");
+  await tab.tap("Keep the wallet");
+  await tab.see(/100 TIME.*Back up now/s);
 });
 
 test("the page refuses frames, and real money without HTTPS", async () => {

@@ -105,7 +105,18 @@ impl Wallet {
     pub(super) async fn estimate(&self, run: &Run<'_>) -> Result<Selection, Error> {
         let offer = self.offer(run, None, 0).await?;
         let target = target(run.order, &run.order.outputs, &offer)?;
-        Ok(select(run, None, &offer.coins, &HashSet::new(), target).map_err(BuildError::from)?)
+        let selection = match select(run, None, &offer.coins, &HashSet::new(), target) {
+            // The offer has only the largest coins.
+            Err(SelectionError::Insufficient { needed, .. }) if !offer.is_whole => {
+                match Amount(self.chain.survey(&run.owners).await?.balance.spendable) {
+                    available if available < needed => Err(SelectionError::Insufficient { needed, available }),
+                    _ => choose_all(None, &offer.coins, target)
+                        .and_then(|most| Err(SelectionError::TooManyPieces { possible: most.paid() })),
+                }
+            }
+            selection => selection,
+        };
+        Ok(selection.map_err(BuildError::from)?)
     }
 
     /// Asks for the wallet's largest coins, and `more` besides.

@@ -40,8 +40,8 @@ const EMBEDDED: &[(&str, &[u8])] = embedded![
     "wallet/wallet.js",
 ];
 
-/// The pages' module with Brotli, which is too slow to apply at run time. Browsers accept it only over HTTPS.
-const MODULE_BROTLI: &[u8] = include_bytes!("../../../client/js/wallet/pages.wasm.br");
+/// Copies with Brotli, which is too slow to apply at run time. Browsers accept it only over HTTPS.
+const BROTLI: &[(&str, &[u8])] = embedded!["wallet/pages.wasm.br", "wallet/wallet.js.br"];
 
 /// A hash of all files. `/wallet/VERSION/` holds them a second time, for browsers to keep.
 static VERSION: LazyLock<String> = LazyLock::new(|| {
@@ -89,7 +89,8 @@ impl File {
     fn embedded(path: &'static str, content: &'static [u8]) -> Self {
         let plain = if path.ends_with(".html") { with_versioned_links(content).into() } else { content.into() };
         let mut file = Self::new(path, plain);
-        file.encodings.extend(path.ends_with("/pages.wasm").then_some(("br", MODULE_BROTLI.into())));
+        let brotli = BROTLI.iter().find(|(copy, _)| copy.strip_suffix(".br") == Some(path));
+        file.encodings.extend(brotli.map(|(_, compressed)| ("br", Bytes::from_static(compressed))));
         file.encodings.extend(gzip(&file.plain, Compression::best()).map(|compressed| (GZIP, compressed.into())));
         file
     }

@@ -7,6 +7,10 @@ import { button, el, form, hash } from "./page.js";
 
 /** @import { App } from "./wallet.js" */
 
+/** @param {string} phrase */
+export const wordsOf = (phrase) =>
+  el("ol", { className: "words", translate: false }, ...phrase.split(" ").map((word) => el("li", {}, word)));
+
 /** @param {App} app */
 export function backup(app) {
   const phrase = app.wallet.phrase();
@@ -17,7 +21,7 @@ export function backup(app) {
   const reveal = () =>
     app.show(
       el("h1", {}, "Your recovery phrase"),
-      el("ol", { className: "words", translate: false }, ...phrase.split(" ").map((word) => el("li", {}, word))),
+      wordsOf(phrase),
       button("I have written it down", finish, "primary"),
       backButton(app),
     );

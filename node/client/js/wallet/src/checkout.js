@@ -15,6 +15,8 @@ import {
   hash,
   outcome,
   readAmount,
+  readFragment,
+  replacement,
   show,
   start,
   time,
@@ -87,7 +89,7 @@ function showEnd(request, { state, received }) {
  * @param {Settings} settings
  */
 async function checkout(client, settings) {
-  const link = location.hash.slice(1);
+  const link = readFragment();
   const request = await parseRequest(link);
   if (request.network !== client.network) throw new Error("this request is for another network");
   if (request.amount === null) return showForm(request);
@@ -135,10 +137,14 @@ addEventListener("hashchange", () => location.reload());
 
 /** @type {ReturnType<typeof setTimeout> | undefined} */
 let quiet;
-start(checkout, (notice) => {
+
+/** @param {string} notice */
+function onNotice(notice) {
   // Notices repeat each second while the node fails.
   if (!notice.endsWith("trying again")) return;
-  fill(outage, "The network gives no current answer, so a payment would not show yet.");
+  fill(outage, replacement(notice) ?? "The network gives no current answer, so a payment would not show yet.");
   clearTimeout(quiet);
   quiet = setTimeout(() => fill(outage), 3000);
-});
+}
+
+start(checkout, { onNotice });

@@ -6,10 +6,19 @@
  * @property {number} chosen The number of the choice that made it the open wallet. The highest one counts.
  * @property {boolean} isBackedUp
  * @property {boolean} isSearched Whether all its addresses were searched for money.
+ * @property {Payment[]} [payments] Its latest payments from this browser, newest first.
+ *
+ * @typedef {{ to: string, amount: bigint, reference: string, date: number }} Payment
  */
+
+/** Number of payments that a key remembers. */
+const PAYMENTS = 10;
 
 /** @type {Promise<IDBDatabase> | undefined} */
 let database;
+
+/** It gets the event `close` when the browser closes the storage, as it does to delete it. */
+export const storage = new EventTarget();
 
 /**
  * Saves the key that `change` returns, in one transaction with reading the others. Returns all, the open one first.
@@ -20,8 +29,18 @@ async function update(change) {
   database ??= new Promise((resolve, reject) => {
     const request = indexedDB.open("timecoin-keys", 1);
     request.onupgradeneeded = () => request.result.createObjectStore("keys", { keyPath: "phrase" });
-    request.onsuccess = () => resolve(request.result);
-    request.onerror = () => reject(request.error);
+    request.onsuccess = () => {
+      request.result.onclose = () => {
+        database = undefined;
+        storage.dispatchEvent(new Event("close"));
+      };
+      resolve(request.result);
+    };
+    request.onerror = () => {
+      // A deletion that is still under way also ends new connections.
+      database = undefined;
+      reject(request.error);
+    };
   });
   const transaction = (await database).transaction("keys", "readwrite", { durability: "strict" });
   const store = transaction.objectStore("keys");
@@ -48,18 +67,43 @@ export const addFirstKey = (phrase) =>
   update((keys) => keys.length > 0 ? undefined : { phrase, chosen: 1, isBackedUp: false, isSearched: true });
 
 /**
+ * @param {string} phrase
+ * @param {boolean} isBackedUp It applies if the phrase is unknown.
+ */
+const choose = (phrase, isBackedUp) =>
+  update((keys) => ({
+    ...(keys.find((key) => key.phrase === phrase) ?? { phrase, isBackedUp, isSearched: false }),
+    chosen: Math.max(0, ...keys.map((key) => key.chosen)) + 1,
+  }));
+
+/**
  * Makes a phrase that of the open wallet. An unknown one comes from a backup.
  * @param {string} phrase
  */
-export const chooseKey = (phrase) =>
-  update((keys) => ({
-    ...(keys.find((key) => key.phrase === phrase) ?? { phrase, isBackedUp: true, isSearched: false }),
-    chosen: Math.max(0, ...keys.map((key) => key.chosen)) + 1,
-  }));
+export const chooseKey = (phrase) => choose(phrase, true);
+
+/**
+ * Saves a phrase again that the browser has deleted.
+ * @param {string} phrase
+ */
+export const keepKey = (phrase) => choose(phrase, false);
+
+/**
+ * @param {string} phrase
+ * @param {(key: Key) => Partial<Key>} changes
+ */
+const changeKey = (phrase, changes) =>
+  update((keys) => keys.filter((key) => key.phrase === phrase).map((key) => ({ ...key, ...changes(key) }))[0]);
 
 /**
  * @param {string} phrase
  * @param {"isBackedUp" | "isSearched"} flag
  */
-export const markKey = (phrase, flag) =>
-  update((keys) => keys.filter((key) => key.phrase === phrase).map((key) => ({ ...key, [flag]: true }))[0]);
+export const markKey = (phrase, flag) => changeKey(phrase, () => ({ [flag]: true }));
+
+/**
+ * @param {string} phrase
+ * @param {Payment} payment
+ */
+export const notePayment = (phrase, payment) =>
+  changeKey(phrase, ({ payments = [] }) => ({ payments: [payment, ...payments].slice(0, PAYMENTS) }));

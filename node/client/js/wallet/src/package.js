@@ -3,7 +3,7 @@
 import { functionsOn } from "../../src/api.js";
 import { openDatabase } from "../../src/database.js";
 
-export { formatAmount, TimeCoinError } from "../../src/api.js";
+export { formatAmount, TIME, TimeCoinError } from "../../src/api.js";
 
 export const { connect, createRequest, deriveAddresses, parseAmount, parseRequest, qrCode } = functionsOn({
   // The module is beside the bundle that this file becomes part of.

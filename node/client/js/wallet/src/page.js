@@ -145,6 +145,23 @@ export const readAmount = (text) =>
 export const codeOf = (error) => (error instanceof TimeCoinError ? error.code : undefined);
 
 /**
+ * Returns the advice for a message about a node that has changed its network, as `timed dev` does at each start.
+ * @param {string} message
+ */
+export const replacement = (message) =>
+  message.includes("it is on another network") ? "The node is on another network now. Reload the page." : undefined;
+
+/** Returns the URL's fragment. Some programs encode a link in it once more. */
+export function readFragment() {
+  const fragment = location.hash.slice(1);
+  try {
+    return /^(timecoin%3A|voucher%3D)/i.test(fragment) ? decodeURIComponent(fragment) : fragment;
+  } catch {
+    return fragment;
+  }
+}
+
+/**
  * Returns an error as a sentence for a customer.
  * @param {unknown} error
  */
@@ -156,11 +173,12 @@ export function explain(error) {
     "fee-too-high": "The fee has changed.",
     "missing-blocks": "The node lacks the old blocks that the answer depends on.",
     module: "A part of this page could not be loaded or run. It needs a connection, and WebAssembly.",
+    "other-network": "The node is not on the network that this site's network.json names.",
     storage: "This browser cannot save the wallet's records.",
     unproven: "The node's answer could not be proved.",
   }[/** @type {string} */ (codeOf(error))];
-  const text = (error instanceof Error ? error.message : String(error)).replace(/^`\w+`: /, "");
-  return known ?? `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
+  const text = (error instanceof Error ? error.message : String(error)).replace(/^`\w+`: |\.$/g, "");
+  return replacement(text) ?? known ?? `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 }
 
 /**
@@ -176,29 +194,46 @@ function warnOfClock(headers) {
   find("header").after(el("p", { className: "note trouble", role: "alert" }, text));
 }
 
+/** Returns the settings in `network.json`, which no link can change. */
+async function readSettings() {
+  const response = await fetch("network.json");
+  warnOfClock(response.headers);
+  /** @type {Settings} */
+  const settings = await response.json().catch(() => Promise.reject(new Error("this site has no valid network.json")));
+  const isUrl = (/** @type {unknown} */ url) => /^https?:\/\//i.test(String(url));
+  const nodes = [settings.rpc].flat();
+  if (!nodes.every((url) => isUrl(url) || /^[./]/.test(url))) throw misconfigured("rpc needs URLs with https://");
+  if (settings.wallet && !isUrl(settings.wallet)) throw misconfigured("wallet needs a URL with https://");
+  return { ...settings, rpc: nodes.map((url) => new URL(url, location.href).href) };
+}
+
+/** @param {string} why */
+const misconfigured = (why) => new Error(`this site's network.json is wrong: ${why.replaceAll("`", "")}`);
+
 /**
- * Connects to the network in `network.json`, which no link can change, and runs the page.
+ * Connects to the site's network, and runs the page.
  * @param {(client: Client, settings: Settings) => Promise<unknown>} run
- * @param {(text: string) => void} [onNotice]
+ * @param {{ onNotice?: (text: string) => void, onFailure?: () => Promise<Child> }} hooks `onFailure` adds a control.
  */
-export async function start(run, onNotice) {
+export async function start(run, { onNotice, onFailure }) {
+  // Not every web host sends the header that forbids frames.
+  const isFramed = top !== self;
   try {
-    // Not every web host sends the header that forbids frames.
-    if (top !== self) throw new Error("this page does not run inside another one");
-    const response = await fetch("network.json");
-    warnOfClock(response.headers);
-    /** @type {Settings} */
-    const settings = await response.json().catch(() =>
-      Promise.reject(new Error("this site has no valid network.json"))
+    if (isFramed) throw new Error("this page does not run inside another one");
+    const settings = await readSettings();
+    const { rpc, genesis, checkpoints } = settings;
+    const client = await connect({ rpc, genesis, checkpoints, onNotice }).catch((error) =>
+      Promise.reject(codeOf(error) === "invalid-input" ? misconfigured(error.message) : error)
     );
-    const rpc = [settings.rpc].flat().map((url) => new URL(url, location.href).href);
-    const client = await connect({ rpc, genesis: settings.genesis, checkpoints: settings.checkpoints, onNotice });
     if (client.network === "mainnet" && !isSecureContext) {
       throw new Error("real money needs HTTPS, and this page has none");
     }
     fill(find("#network"), client.network !== "mainnet" && `${client.name} · test money`);
     await run(client, settings);
   } catch (error) {
-    show(...outcome(false, "Not available"), el("p", {}, explain(error)), button("Try again", () => location.reload()));
+    const retry = button("Try again", () => location.reload());
+    show(...outcome(false, "Not available"), el("p", {}, explain(error)), retry);
+    const more = !isFramed && await onFailure?.();
+    if (more) retry.after(more);
   }
 }

@@ -3,8 +3,9 @@
 // The package pays a request once, whatever tabs and reloads do. A second payment of it needs the user's own choice,
 // whose id is kept in the history entry.
 
-import { createRequest, parseRequest } from "./package.js";
+import { createRequest, parseRequest, TIME } from "./package.js";
 import { backButton, cancelButton, receiptButton, WAIT_MS } from "./home.js";
+import { notePayment, readKeys } from "./keys.js";
 import {
   amount,
   amountField,
@@ -27,6 +28,10 @@ import {
 
 /** Units that a payment may add to the fee that was shown. A retry needs some, to differ from earlier tries. */
 const FEE_SLACK = 100n;
+/** Highest fee of a payment together with the merging of its coins. */
+const MERGING_FEE_MAX = TIME / 10n;
+/** Time for which a payment is mentioned before an equal one, in milliseconds. */
+const RECENT_MS = 3_600_000;
 
 /** @param {App} app */
 export function enterLink(app) {
@@ -51,6 +56,29 @@ const payeeFacts = ({ to, label, reference }) => ({
   Name: label && el("span", {}, foreign(label), el("small", {}, "The link claims this name. Nobody has checked it.")),
   Reference: reference && foreign(reference),
 });
+
+/**
+ * Returns warnings of a damaged reference. A seller misses a payment that has one, and asks to be paid again.
+ * @param {App} app
+ * @param {PaymentRequest} request
+ * @param {bigint} units
+ */
+async function referenceNotes({ state, wallet }, { to, reference }, units) {
+  const [sign] = state.link.match(/[.,;:!?)\]>"']$/) ?? [];
+  const key = (await readKeys()).find((key) => key.phrase === wallet.phrase());
+  const twin = key?.payments?.find((paid) =>
+    paid.to === to && paid.amount === units && paid.reference !== reference && paid.date > Date.now() - RECENT_MS
+  );
+  const notes = [
+    sign && reference.endsWith(sign) &&
+    `The reference ends in “${sign}”. If that only ended a sentence, open the link without it.`,
+    twin &&
+    `You paid this amount to this address at ${
+      new Date(twin.date).toLocaleTimeString([], { timeStyle: "short" })
+    }. Pay only if this is another purchase.`,
+  ];
+  return notes.flatMap((text) => text ? [el("p", { className: "note trouble", role: "alert" }, text)] : []);
+}
 
 /**
  * Shows a request, or its outcome. Only the tap on its button pays.
@@ -90,9 +118,10 @@ export async function confirm(app) {
   );
   // The status only spares a tap. The package checks by itself whether this wallet has paid.
   const asked = request.reference && !state.id ? client.requestStatus(state.link, { signal }).catch(() => null) : null;
-  const [fee, status] = await Promise.all([
+  const [fee, status, notes] = await Promise.all([
     wallet.estimateFee(state.link, { amount: state.amount, signal }).catch((error) => error),
     asked,
+    referenceNotes(app, request, units),
   ]);
   if (status && request.amount && status.received >= request.amount) return showPaidBefore(app, request);
   if (isExpired(request)) {
@@ -103,17 +132,22 @@ export async function confirm(app) {
     return earlier ? showDoubt(app, earlier.txid, request) : showExpired(app);
   }
   if (codeOf(fee) === "insufficient-funds") return stop(app, "Not enough money", explain(fee).replace(/^.*?: /, ""));
-  if (typeof fee !== "bigint") throw fee;
+  const isMerging = /in too many pieces/.test(fee.message);
+  if (typeof fee !== "bigint" && !isMerging) throw fee;
+  send.before(...notes);
   const isPart = status !== null && request.amount !== null && status.received > 0n;
   if (isPart) {
     send.before(el("p", "note", `Paid so far: ${time(status.received)}.`));
     fill(send, `Pay the remaining ${time(units - status.received)}`);
   }
-  fill(feeText, time(fee));
+  if (isMerging) {
+    fill(feeText, `At most ${time(MERGING_FEE_MAX)}`, el("small", {}, "Many small coins are merged first."));
+  } else fill(feeText, time(fee));
   send.disabled = false;
   send.onclick = () => {
     send.disabled = true;
-    app.remember({ confirmedBy: wallet.address, maxFee: fee + FEE_SLACK, rest: isPart });
+    const maxFee = isMerging ? MERGING_FEE_MAX : fee + FEE_SLACK;
+    app.remember({ confirmedBy: wallet.address, maxFee, rest: isPart, isMerging });
     pay(app, request);
   };
 }
@@ -138,6 +172,8 @@ async function pay(app, request) {
     });
     app.remember({ txid: paid.txid, paid: paid.amount, fee: paid.fee });
     showPaid(app, request);
+    const { to, reference } = request;
+    notePayment(app.wallet.phrase(), { to, amount: paid.amount, reference, date: Date.now() }).catch(() => {});
   } catch (error) {
     const { code, txid } = /** @type {TimeCoinError} */ (error);
     if (code === "already-paid" || code === "paid-by-copy") return showPaidBefore(app, request);
@@ -183,12 +219,13 @@ function showDoubt(app, txid, request) {
  * @param {PaymentRequest} request
  */
 function showPaid(app, request) {
-  const { txid, paid, fee } = app.state;
+  const { txid, paid, fee, isMerging } = app.state;
+  const merges = isMerging && el("small", {}, "The history shows the fees for merging coins.");
   const done = button("Done", () => app.go({ view: "home" }), "primary");
   app.show(
     ...outcome(true, "Paid"),
     amount(paid),
-    facts({ ...payeeFacts(request), Fee: time(fee) }),
+    facts({ ...payeeFacts(request), Fee: el("span", {}, time(fee), merges) }),
     done,
     receiptButton(app, txid),
   );

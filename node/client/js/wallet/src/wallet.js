@@ -5,9 +5,10 @@
 
 import { backup, restore } from "./backup.js";
 import { entry, home, receive } from "./home.js";
-import { addFirstKey, markKey, readKeys } from "./keys.js";
-import { button, el, explain, fill, find, outcome, show, start } from "./page.js";
+import { addFirstKey, markKey, readKeys, storage } from "./keys.js";
+import { button, el, explain, fill, find, outcome, readFragment, show, start } from "./page.js";
 import { confirm, enterLink, voucher } from "./pay.js";
+import { backupButton, recover } from "./rescue.js";
 
 /** @import { Client, Wallet } from "../../index.d.ts" */
 /** @import { Settings } from "./page.js" */
@@ -37,8 +38,8 @@ const VIEWS = { home, entry, receive, pay: enterLink, confirm, voucher, backup, 
 
 /** Returns the state of this history entry, after moving a link's fragment into it. */
 function takeFragment() {
-  const link = location.href;
-  const fragment = location.hash.slice(1);
+  const fragment = readFragment();
+  const link = `${location.origin}${location.pathname}#${fragment}`;
   if (fragment) {
     const named = ["pay", "receive"].includes(fragment) ? { view: fragment } : { view: "confirm", link: fragment };
     history.replaceState(fragment.startsWith("voucher=") ? { view: "voucher", link } : named, "", location.pathname);
@@ -57,6 +58,7 @@ start(async (client, settings) => {
   let wallet;
   /** @type {Promise<void> | undefined} */
   let search;
+  let isClosed = false;
 
   async function open() {
     let [key] = await readKeys();
@@ -80,6 +82,7 @@ start(async (client, settings) => {
 
   async function render() {
     leave.abort();
+    if (isClosed) return recover(wallet.phrase());
     leave = new AbortController();
     const { signal } = leave;
     const state = takeFragment();
@@ -113,6 +116,10 @@ start(async (client, settings) => {
   const onPath = isSecureContext ? "" : " Without HTTPS, so can anyone on this network.";
   fill(find("footer"), `For pocket money. Whoever runs ${location.host} can take it.${onPath}`);
   addEventListener("popstate", () => wallet && render());
-  tabs.onmessage = open;
+  tabs.onmessage = () => isClosed || open();
   await open();
-});
+  storage.addEventListener("close", () => {
+    isClosed = true;
+    render();
+  });
+}, { onFailure: backupButton });
