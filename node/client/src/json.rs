@@ -120,7 +120,7 @@ mod tests {
     use super::*;
     use serde::Deserialize;
     use serde_json::json;
-    use std::collections::HashMap;
+    use std::collections::BTreeMap;
     use timecoin_protocol::amount::Amount;
     use timecoin_protocol::hash::Txid;
 
@@ -144,7 +144,7 @@ mod tests {
         index: u32,
         is_set: Option<bool>,
         pair: [String; 2],
-        heights: HashMap<Txid, Option<u64>>,
+        heights: BTreeMap<Txid, Option<u64>>,
         #[serde(flatten)]
         inner: Inner,
     }

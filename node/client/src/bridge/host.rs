@@ -8,7 +8,6 @@ use crate::{Error, RpcFailure};
 use futures::channel::oneshot;
 use serde_json::{Value, json};
 use std::cell::RefCell;
-use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -26,8 +25,18 @@ struct World {
     /// The state of the random numbers, which each event renews.
     seed: u64,
     last_operation: u64,
-    waiting: HashMap<u64, oneshot::Sender<Result<Reply, String>>>,
+    /// The operations that await their answers, with their numbers.
+    waiting: Vec<(u64, Answerer)>,
     effects: Vec<Value>,
+}
+
+type Answerer = oneshot::Sender<Result<Reply, String>>;
+
+impl World {
+    fn stop_waiting(&mut self, id: u64) -> Option<Answerer> {
+        let at = self.waiting.iter().position(|(known, _)| *known == id)?;
+        Some(self.waiting.swap_remove(at).1)
+    }
 }
 
 /// An event that begins or ends a call.
@@ -60,7 +69,7 @@ pub(super) fn receive(message: &[u8]) -> Option<Event> {
             body: payload,
         }),
     };
-    let _ = WORLD.with_borrow_mut(|world| world.waiting.remove(&id))?.send(answer);
+    let _ = WORLD.with_borrow_mut(|world| world.stop_waiting(id))?.send(answer);
     None
 }
 
@@ -84,7 +93,7 @@ impl Operation {
         let (sender, answer) = oneshot::channel();
         let id = WORLD.with_borrow_mut(|world| {
             world.last_operation += 1;
-            world.waiting.insert(world.last_operation, sender);
+            world.waiting.push((world.last_operation, sender));
             world.last_operation
         });
         emit(json!({"kind": kind, "id": id, "target": target, "value": value}));
@@ -98,7 +107,7 @@ impl Operation {
 
 impl Drop for Operation {
     fn drop(&mut self) {
-        WORLD.with_borrow_mut(|world| world.waiting.remove(&self.id));
+        WORLD.with_borrow_mut(|world| world.stop_waiting(self.id));
         emit(json!({"kind": "drop", "id": self.id}));
     }
 }

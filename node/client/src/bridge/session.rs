@@ -14,7 +14,7 @@ use crate::wallet::Phrase;
 use crate::{Chain, Client, Error, Trust, Wallet};
 use serde_json::Value;
 use std::cell::{OnceCell, RefCell};
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub(super) struct Session {
     /// The trust for further connections, which names the network.
     pub(super) trust: Trust,
     /// The open wallets, by their first addresses.
-    wallets: RefCell<HashMap<String, Arc<Wallet>>>,
+    wallets: RefCell<BTreeMap<String, Arc<Wallet>>>,
 }
 
 impl Session {

@@ -2,7 +2,7 @@
 
 use super::Entry;
 use crate::{Chain, Error};
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::receipt::Proven;
@@ -21,10 +21,10 @@ pub(crate) struct Sighting {
 
 /// Results that cannot change: `None` for another memo, else a payment in a block.
 #[derive(Debug, Default)]
-pub(crate) struct Sightings(Mutex<HashMap<Txid, Option<Sighting>>>);
+pub(crate) struct Sightings(Mutex<BTreeMap<Txid, Option<Sighting>>>);
 
 impl Sightings {
-    fn known(&self) -> MutexGuard<'_, HashMap<Txid, Option<Sighting>>> {
+    fn known(&self) -> MutexGuard<'_, BTreeMap<Txid, Option<Sighting>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -40,7 +40,7 @@ impl Sightings {
         };
         // A body is cheaper than a receipt.
         let unread = txids(|entry| entry.listed_memo.is_none() || !entry.is_final());
-        let mut found = HashMap::new();
+        let mut found = BTreeMap::new();
         for (txid, body) in unread.iter().zip(chain.bodies(&unread).await?) {
             match body {
                 Ok(body) if body.memo != memo => drop(self.known().insert(*txid, None)),
@@ -57,7 +57,7 @@ impl Sightings {
         let mut known = self.known();
         let mut sightings = Vec::new();
         for entry in entries.iter().rev() {
-            let Some((body, proven)) = found.remove(&entry.txid).filter(|(body, _)| body.memo == memo) else {
+            let Some((body, proven)) = found.get(&entry.txid).filter(|(body, _)| body.memo == memo).cloned() else {
                 sightings.extend(known.get(&entry.txid).cloned().flatten());
                 continue;
             };

@@ -28,7 +28,7 @@ use crate::order::digest;
 use crate::{Client, Error, Paid};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -337,8 +337,9 @@ impl Open<'_> {
     }
 
     /// Returns the refunds of a topic. Versions up to 0.2.0 kept only the last, without its amount.
-    pub(crate) async fn refunds(&self, topic: &str) -> Result<HashMap<Txid, Option<Amount>>, Error> {
-        let mut refunds = HashMap::from_iter(self.payment_of(topic).await?.map(|txid| (txid, None)));
+    pub(crate) async fn refunds(&self, topic: &str) -> Result<BTreeMap<Txid, Option<Amount>>, Error> {
+        let mut refunds = BTreeMap::new();
+        refunds.extend(self.payment_of(topic).await?.map(|txid| (txid, None)));
         for (directory, _) in &self.directories {
             let names = self.journal.host().list(directory.join("done").join(format!("{topic}.refunds"))).await?;
             let pairs = names.iter().filter_map(|name| name.split_once('-'));

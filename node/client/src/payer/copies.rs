@@ -13,7 +13,7 @@ use crate::mend::{Mend, is_removed};
 use crate::order::{Kind, key_of, keys_paid_by};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::TransactionBody;
 
@@ -28,7 +28,7 @@ struct Progress {
     /// The first block of the last node that lacked some, or 0.
     lacks_below: u64,
     /// The proven payments of copies, sorted, by the keys of the orders that they fit.
-    payments: HashMap<String, Vec<Txid>>,
+    payments: BTreeMap<String, Vec<Txid>>,
 }
 
 /// The payments of copies that fit an order.
@@ -185,7 +185,7 @@ impl Search<'_> {
         let mut bodies = chain.bodies(&pending).await?.into_iter().flatten();
         let fit = bodies.find(|body| self.wallet.is_own(body) && keys_paid_by(body).contains(&self.key));
         let mut finals = Vec::new();
-        for txid in progress.payments.remove(&self.key).unwrap_or_default() {
+        for txid in progress.payments.get(&self.key).cloned().unwrap_or_default() {
             // An id may have adopted it since.
             if !matches!(self.open.author(txid).await?, Author::Journal) {
                 finals.push(txid);

@@ -217,9 +217,9 @@ impl Wallet {
         }
         let own = others.iter().filter(|seen| self.is_own(&seen.body));
         refunds.extend(own.map(|seen| (seen.txid, Some(income(&seen.body, payee)))));
-        refunds.retain(|txid, _| resumed.is_none_or(|record| !record.has(*txid)));
-        let Some(&txid) = refunds.keys().min() else { return Ok(Continue(amount)) };
-        let paid = sum(refunds.values().map(|refund| refund.unwrap_or(due)));
+        let refunds = refunds.iter().filter(|(txid, _)| resumed.is_none_or(|record| !record.has(**txid)));
+        let Some((&txid, _)) = refunds.clone().next() else { return Ok(Continue(amount)) };
+        let paid = sum(refunds.map(|(_, refund)| refund.unwrap_or(due)));
         let mut earlier = Earlier { txid, paid, due, paying: None };
         earlier.paying = match earlier.rest() {
             _ if order.again || order.rest && is_removed(Mend::RefundRest) => Some(amount),

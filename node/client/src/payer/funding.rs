@@ -14,7 +14,7 @@ use crate::wallet::{
 use crate::{Chain, Error, Order, RpcFailure};
 use serde_json::json;
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Break, Continue};
 use timecoin_api::{self as api, PoolInfo};
 use timecoin_protocol::address::Owner;
@@ -69,7 +69,7 @@ impl Chain {
         let pool: PoolInfo = answers.pop().ok_or(RpcFailure::Answer { method, what: "the fee rate" })?.parse()?;
         let fee_rate = pool.fees.minfee_per_byte.units();
         let mut offer = Offer { coins: Vec::new(), is_whole: true, turn, fee_rate, limits: limits(&view.info) };
-        let mut seen = HashSet::new();
+        let mut seen = BTreeSet::new();
         for (owner, answer) in owners.iter().zip(answers) {
             let page: Vec<api::Unspent> = answer.parse()?;
             offer.is_whole &= page.len() < limit;
@@ -105,7 +105,7 @@ impl Wallet {
     pub(super) async fn estimate(&self, run: &Run<'_>) -> Result<Selection, Error> {
         let offer = self.offer(run, None, 0).await?;
         let target = target(run.order, &run.order.outputs, &offer)?;
-        let selection = match select(run, None, &offer.coins, &HashSet::new(), target) {
+        let selection = match select(run, None, &offer.coins, &BTreeSet::new(), target) {
             // The offer has only the largest coins.
             Err(SelectionError::Insufficient { needed, .. }) if !offer.is_whole => {
                 match Amount(self.chain.survey(&run.owners).await?.balance.spendable) {
@@ -156,7 +156,7 @@ impl Wallet {
         let is_free = |coin: &&Coin| !reserved.contains(&coin.outpoint) && !run.unusable.contains(&coin.outpoint);
         let free: Vec<Coin> =
             offer.coins.iter().filter(is_free).filter(|coin| Some(**coin) != first).copied().collect();
-        let doubtful: HashSet<OutPoint> = here(open).flat_map(Record::coins).collect();
+        let doubtful = coins_of(open, |_| true);
         let target = target(run.order, &outputs, &offer)?;
         let selection = match select(run, first, &free, &doubtful, target) {
             Ok(selection) => selection,
@@ -294,9 +294,14 @@ fn here<'a>(open: &'a Open<'_>) -> impl Iterator<Item = &'a Record> {
 }
 
 /// Returns the coins that running payments and drafts hold.
-pub(super) fn reserved(open: &Open<'_>) -> HashSet<OutPoint> {
-    let holds = |record: &&Record| record.is_running() || record.facts.stage == Stage::Reserved;
-    here(open).filter(holds).flat_map(Record::coins).collect()
+pub(super) fn reserved(open: &Open<'_>) -> BTreeSet<OutPoint> {
+    coins_of(open, |record| record.is_running() || record.facts.stage == Stage::Reserved)
+}
+
+fn coins_of(open: &Open<'_>, is_wanted: fn(&Record) -> bool) -> BTreeSet<OutPoint> {
+    let mut coins = BTreeSet::new();
+    coins.extend(here(open).filter(|record| is_wanted(record)).flat_map(Record::coins));
+    coins
 }
 
 /// Returns the coin that all attempts of a resumed payment spend.
@@ -358,7 +363,7 @@ fn select(
     run: &Run<'_>,
     first: Option<Coin>,
     free: &[Coin],
-    doubtful: &HashSet<OutPoint>,
+    doubtful: &BTreeSet<OutPoint>,
     target: Target<'_>,
 ) -> Result<Selection, SelectionError> {
     let only = |is_wanted: &dyn Fn(&Coin) -> bool| Vec::from_iter(free.iter().copied().filter(|coin| is_wanted(coin)));

@@ -4,7 +4,7 @@ use crate::Error;
 use crate::balance::ADDRESSES_MAX;
 use crate::host::Task;
 use crate::wallet::{ACCOUNT, Draft, Phrase};
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use timecoin_protocol::address::{NetworkKind, Owner};
@@ -28,7 +28,7 @@ impl Signer for Vec<SecretKey> {
 struct Derived {
     owners: Vec<Owner>,
     /// The position and public key of each owner.
-    public: HashMap<Owner, (usize, PublicKey)>,
+    public: BTreeMap<Owner, (usize, PublicKey)>,
     secret: Vec<SecretKey>,
 }
 

@@ -9,7 +9,6 @@ use crate::order::Kind;
 use crate::send::{Settled, defeats, is_cancellation, rejected};
 use crate::wallet::{BuildError, Draft, Remarks, SelectionError, fee_limit};
 use crate::{Error, Order, Paid};
-use std::collections::HashSet;
 use std::time::Duration;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::SecretKey;
@@ -149,10 +148,15 @@ impl Wallet {
     async fn drive(&self, run: &mut Run<'_>, observer: &mut impl Observer) -> Result<End, Error> {
         let watch = Stopwatch::start(self.chain.host());
         let patience = if run.order.wait.is_zero() { COINS_WAIT } else { run.order.wait };
-        let mut shown = HashSet::new();
+        let mut shown = Vec::new();
         loop {
             let step = Box::pin(self.prepare(run)).await;
-            run.warnings.drain(..).filter(|text| shown.insert(text.clone())).for_each(|text| observer.warning(&text));
+            for text in run.warnings.drain(..) {
+                if !shown.contains(&text) {
+                    observer.warning(&text);
+                    shown.push(text);
+                }
+            }
             let obstacle = match step? {
                 Step::Paid(paid) if run.is_draft => return Ok(End::Paid(paid)),
                 Step::Paid(paid) => {

@@ -8,7 +8,7 @@ use crate::mend::{Mend, is_removed};
 use crate::order::Kind;
 use crate::wallet::SelectionError;
 use crate::{Error, Order, Paid};
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
@@ -73,9 +73,9 @@ pub(super) struct Run<'a> {
     /// Whether the addresses of copies of the wallet were searched for.
     pub(super) is_searched: bool,
     /// Coins that cannot be used, whatever a node says.
-    pub(super) unusable: HashSet<OutPoint>,
+    pub(super) unusable: BTreeSet<OutPoint>,
     /// Coins that merges have made for this order.
-    pub(super) merged: HashSet<OutPoint>,
+    pub(super) merged: BTreeSet<OutPoint>,
     /// The fees of those merges.
     pub(super) fees: Amount,
     /// The proofs that earlier look-ups of this request or refund have fetched.
@@ -137,8 +137,8 @@ impl Wallet {
             is_draft: false,
             owners,
             is_searched,
-            unusable: HashSet::new(),
-            merged: HashSet::new(),
+            unusable: BTreeSet::new(),
+            merged: BTreeSet::new(),
             fees: Amount::ZERO,
             sightings: Sightings::default(),
             approved: Amount::ZERO,

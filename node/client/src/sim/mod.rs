@@ -131,6 +131,7 @@ fn the_core_does_no_io() {
                 "EPOCH.elapsed",
                 ".exists()",
                 "HashMap",
+                "HashSet",
             ];
             assert_eq!(words.iter().find(|word| code.contains(**word)), None, "{}", path.display());
         }

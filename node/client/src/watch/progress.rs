@@ -4,7 +4,7 @@ use crate::host::Host;
 use crate::{Error, json};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use timecoin_protocol::hash::{GenesisHash, Txid};
 
@@ -17,7 +17,7 @@ pub(super) struct Progress {
     pub(super) from: u64,
     /// Handled transactions that a node may list again, with the heights of their blocks: those at
     /// or above `from`, or not yet in a block.
-    reported: HashMap<Txid, Option<u64>>,
+    reported: BTreeMap<Txid, Option<u64>>,
     /// The network whose blocks are counted. Versions up to 0.2.0 did not keep it.
     pub(super) genesis: Option<GenesisHash>,
     /// The state of a whole wallet's watcher.
@@ -65,7 +65,7 @@ impl Progress {
         Self {
             address: address.to_owned(),
             from,
-            reported: HashMap::new(),
+            reported: BTreeMap::new(),
             genesis: None,
             wallet,
             path: path.to_owned(),
