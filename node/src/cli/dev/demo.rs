@@ -18,15 +18,14 @@ pub const WAIT: Duration = Duration::from_secs(30);
 /// Interval between checks whether the payment is in a block.
 const BLOCK_PERIOD: Duration = Duration::from_millis(50);
 
-/// A completed demo payment.
+/// A demo payment that is final.
 #[derive(Clone, Debug)]
 pub struct Demonstration {
     txid: Txid,
     final_in: Duration,
-    height: u64,
 }
 
-/// Pays 1 TIME from one account to the next, and waits for finality and for its block.
+/// Pays 1 TIME from one account to the next, and waits until the wallet has checked the proof of finality.
 pub async fn pay(client: &Client, devnet: &Devnet) -> Result<Demonstration, Failure> {
     let keys = funded_keys(&devnet.phrase);
     let to = keys.get(1).map_or(Owner([0; 20]), |key| Owner::from(&key.public()));
@@ -37,8 +36,29 @@ pub async fn pay(client: &Client, devnet: &Devnet) -> Result<Demonstration, Fail
     order.wait = WAIT;
     let mut started = Instant::now();
     let txid = Box::pin(wallet.pay_with(&order, |_| started = Instant::now())).await?.txid;
-    let final_in = started.elapsed();
-    Ok(Demonstration { txid, final_in, height: block_of(client, &txid).await? })
+    Ok(Demonstration { txid, final_in: started.elapsed() })
+}
+
+/// Prints the time of a payment once a block has it, or the reason for its failure.
+pub async fn report(client: &Client, paid: Result<Demonstration, Failure>, output: Output) {
+    let committed = match paid {
+        Ok(payment) => block_of(client, &payment.txid).await.map(|height| (payment, height)),
+        Err(failure) => Err(failure),
+    };
+    match committed {
+        Ok((Demonstration { txid, final_in }, height)) => {
+            let millis = u64::try_from(final_in.as_millis()).unwrap_or(u64::MAX);
+            let value = json!({"event": "payment", "txid": txid, "final_in_ms": millis, "block": height});
+            console::event(output, &value, || {
+                let figures = styled(GOOD, &format!("final in {millis} ms, block {height}"));
+                format!("payment of 1 TIME from account 1 to account 2: {figures}")
+            });
+        }
+        Err(failure) => {
+            let value = json!({"event": "payment_failed", "reason": failure.to_string()});
+            console::event(output, &value, || format!("no demonstration payment: {failure}"));
+        }
+    }
 }
 
 async fn block_of(client: &Client, txid: &Txid) -> Result<u64, Failure> {
@@ -52,16 +72,4 @@ async fn block_of(client: &Client, txid: &Txid) -> Result<u64, Failure> {
     };
     let late = Failure::Timeout { what: "a block with the first payment", seconds: WAIT.as_secs() };
     tokio::time::timeout(WAIT, wait).await.unwrap_or(Err(late))
-}
-
-impl Demonstration {
-    /// Prints the payment and its timing.
-    pub fn print(&self, output: Output) {
-        let millis = u64::try_from(self.final_in.as_millis()).unwrap_or(u64::MAX);
-        let value = json!({"event": "payment", "txid": self.txid, "final_in_ms": millis, "block": self.height});
-        console::event(output, &value, || {
-            let figures = styled(GOOD, &format!("final in {millis} ms, block {}", self.height));
-            format!("payment of 1 TIME from account 1 to account 2: {figures}")
-        });
-    }
 }

@@ -13,7 +13,7 @@ mod status;
 use super::devnet::{Devnet, EPOCH_BLOCKS, dev_phrase};
 use super::failure::{Failure, Misuse};
 use super::output::Output;
-use super::timed::console::{self, end_line};
+use super::timed::console::end_line;
 use super::timed::logging;
 use crate::config::LogConfig;
 use crate::exit::Exit;
@@ -127,22 +127,15 @@ impl DevArgs {
         let watch = status::Watch::new(network).ok_or(Misuse::Other("a network needs a node"))?;
         let client = Client::waiting(&endpoints.rpc()?, None, demo::WAIT)?;
         let mut payment = std::pin::pin!(futures::future::maybe_done(demo::pay(&client, devnet)));
-        // Scripts pay as soon as the network is announced; do not compete with them for coins.
-        tokio::select! {
-            () = &mut payment => {}
-            _ = tokio::time::timeout(DEMO_HEAD_START, watch.next_final()) => {}
-        }
+        // Scripts pay as soon as the network is announced, and would compete with this payment for coins.
+        // Writing the file and the banner would also count as its time, since they share its task.
+        let _ = tokio::time::timeout(DEMO_HEAD_START, &mut payment).await;
         endpoints.write(&file)?;
         banner::print(&endpoints, devnet, &file, output)?;
         let show = async {
             payment.as_mut().await;
-            match payment.take_output() {
-                Some(Ok(payment)) => payment.print(output),
-                Some(Err(failure)) => {
-                    let value = serde_json::json!({"event": "payment_failed", "reason": failure.to_string()});
-                    console::event(output, &value, || format!("no demonstration payment: {failure}"));
-                }
-                None => {}
+            if let Some(paid) = payment.take_output() {
+                demo::report(&client, paid, output).await;
             }
             watch.show(output).await
         };

@@ -13,6 +13,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use timecoin_protocol::engine::Signing;
 use timecoin_protocol::genesis::Genesis;
 
 /// Time allowed for the nodes to find one another.
@@ -59,12 +60,16 @@ impl RunningNetwork {
         Ok(network)
     }
 
-    /// Waits until all nodes are connected to one another and in sync.
+    /// Waits until all nodes are connected to one another, in sync, and able to vote.
+    ///
+    /// After each start, a validator asks a quorum what its key has signed, and signs nothing until then
+    /// (D-18). That outlasts connecting by up to half a second, for which a payment would wait.
     pub async fn ready(&self) -> Result<(), Failure> {
         let others = self.nodes.len().saturating_sub(1);
         let is_ready = |node: &Node| {
             let is_level = node.view.synced.load(Ordering::Relaxed) && Heard::of(&node.view).is_quorum();
-            node.view.peers.load().len() >= others && (others == 0 || is_level)
+            let is_recovering = matches!(node.view.gauges.load().signing, Signing::Recovering { .. });
+            node.view.peers.load().len() >= others && (others == 0 || (is_level && !is_recovering))
         };
         let wait = async {
             while !self.nodes.iter().all(is_ready) {
@@ -128,4 +133,27 @@ fn options(
         keep_epochs: None,
         ..NodeOptions::local(genesis.clone(), directory.join("data"), keypair(&keys.node)?)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::devnet::dev_phrase;
+    use clap::{Args as _, FromArgMatches as _};
+    use timecoin_harness::{Dev, PATIENCE};
+
+    /// Regression test: the first payment waited up to 200 ms for validators that did not sign yet.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn all_validators_of_a_ready_network_sign_d_18() {
+        let home = tempfile::tempdir().unwrap();
+        let devnet = Devnet::found("dev", dev_phrase().unwrap(), 4, 1_000, 60);
+        devnet.create(home.path()).unwrap();
+        let flags = Servers::augment_args(clap::Command::new("dev").no_binary_name(true));
+        let servers = Servers::from_arg_matches(&flags.get_matches_from(Dev::ANY_PORTS)).unwrap();
+        let network = Box::pin(RunningNetwork::start(home.path(), &devnet, &servers)).await.unwrap();
+        network.ready().await.unwrap();
+        let signing: Vec<Signing> = network.nodes.iter().map(|node| node.view.gauges.load().signing).collect();
+        network.stop(PATIENCE).await;
+        assert_eq!(signing, [Signing::Enabled; 4]);
+    }
 }

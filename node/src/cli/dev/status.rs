@@ -112,16 +112,6 @@ impl<'a> Watch<'a> {
         Some(Self { node, news: node.view.subscribe(), recent: Recent::default() })
     }
 
-    /// Resolves when the next payment becomes final.
-    pub async fn next_final(&self) {
-        let mut news = self.news.resubscribe();
-        while let Ok(news) = news.recv().await {
-            if matches!(news, News::Status { outcome: Outcome { status: Status::Final(_), .. }, .. }) {
-                return;
-            }
-        }
-    }
-
     /// Shows the status line for as long as the future is polled.
     pub async fn show(mut self, output: Output) -> Infallible {
         let mut ticks = tokio::time::interval(output.update_period());
