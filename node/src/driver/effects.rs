@@ -97,9 +97,9 @@ impl EffectHandler {
         // Commands leave in a row, so they share packets. Transactions precede the votes and
         // queries that name them.
         self.gossip(now);
-        let failed = for_peers.into_iter().filter_map(|effect| self.carry_out(effect)).collect();
+        let failed = for_peers.into_iter().filter_map(|effect| self.carry_out(now, effect)).collect();
         bundles.into_iter().for_each(|bundle| self.send(Command::Publish(Topic::Votes, bundle)));
-        for_readers.into_iter().for_each(|effect| _ = self.carry_out(effect));
+        for_readers.into_iter().for_each(|effect| _ = self.carry_out(now, effect));
         self.readers.catch_up(now);
         failed
     }
@@ -110,7 +110,7 @@ impl EffectHandler {
         for effect in effects {
             match effect {
                 Effect::PublishTransactions(transactions) => self.publish(now, transactions),
-                effect => _ = self.carry_out(effect),
+                effect => _ = self.carry_out(now, effect),
             }
         }
         self.send_payments(now, Vec::new());
@@ -161,7 +161,7 @@ impl EffectHandler {
         Some(encode(vote)).filter(|vote| self.votes.insert(VoteName::of(vote), Instant::now()))
     }
 
-    fn carry_out(&mut self, effect: Effect) -> Option<RequestId> {
+    fn carry_out(&mut self, now: Time, effect: Effect) -> Option<RequestId> {
         match effect {
             Effect::PublishTransactions(_) | Effect::PublishVote(_) => {} // batched by `perform`
             Effect::PublishProposal(proposal) => self.send(Command::Publish(Topic::Blocks, encode(&*proposal))),
@@ -178,7 +178,7 @@ impl EffectHandler {
                     self.send(Command::Penalize(peer, offence));
                 }
             }
-            Effect::Event(event) => self.readers.tell_soon(event),
+            Effect::Event(event) => self.readers.tell_soon(now, event),
         }
         None
     }

@@ -139,10 +139,14 @@ impl Readers {
     }
 
     /// Applies one event of a turn. Statuses of a large block wait for [`catch_up`](Self::catch_up).
-    pub(super) fn tell_soon(&mut self, event: Event) {
+    ///
+    /// A status is dated `now`, when it may be shown. The engine gives all events of a turn the time at
+    /// which that turn began, which leaves out the signing and the disk sync. A sole validator admits and
+    /// finalizes a payment in one turn, and would claim to need no time at all.
+    pub(super) fn tell_soon(&mut self, now: Time, event: Event) {
         match event {
             Event::Status { txid, status, at } => {
-                let report = self.settled.pass((txid, status, self.date(at)));
+                let report = self.settled.pass((txid, status, self.date(now.max(at))));
                 report.into_iter().for_each(|report| self.status(report));
             }
             event => self.tell(event),

@@ -14,7 +14,8 @@ pub fn percent(part: u64, whole: u64) -> String {
 #[must_use]
 pub fn duration(micros: u64) -> String {
     match micros {
-        0..10_000 => format!("{}.{} ms", micros / 1_000, micros % 1_000 / 100),
+        0..100 => "< 0.1 ms".to_owned(),
+        100..10_000 => format!("{}.{} ms", micros / 1_000, micros % 1_000 / 100),
         10_000..1_000_000 => format!("{} ms", micros / 1_000),
         1_000_000..60_000_000 => format!("{}.{} s", micros / 1_000_000, micros % 1_000_000 / 100_000),
         60_000_000..7_200_000_000 => format!("{} min", micros / 60_000_000),
@@ -35,6 +36,7 @@ mod tests {
     #[test]
     fn shares_and_times_are_short() {
         assert_eq!([percent(2, 3), percent(1, 1), percent(0, 0)], ["66.6 %", "100 %", "0 %"]);
+        assert_eq!([99, 100].map(duration), ["< 0.1 ms", "0.1 ms"]);
         assert_eq!([8_490, 14_999, 1_250_000, 90_000_000].map(duration), ["8.4 ms", "14 ms", "1.2 s", "1 min"]);
     }
 }

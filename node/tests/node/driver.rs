@@ -239,7 +239,8 @@ fn readers_hear_of_a_payments_life_in_order_and_find_it_at_each_station() {
     assert_eq!(life, [Status::Pending, Status::Prepared, Status::Final(Path::Votes), Status::Committed(height)]);
     let outcome = solo.view.outcome(&txid).unwrap();
     assert_eq!(outcome.status, Status::Committed(height));
-    assert!(outcome.admitted_at.unwrap() <= outcome.final_at.unwrap());
+    // Regression test: the time left out the sync, and the overview of a sole validator said "0.0 ms".
+    assert!(outcome.admitted_at.unwrap() < outcome.final_at.unwrap());
     solo.queue.close();
     ended(running).unwrap();
     assert!(solo.view.pool.is_empty());
