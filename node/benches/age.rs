@@ -77,6 +77,7 @@ fn median(mut values: Vec<f64>) -> f64 {
 
 /// Returns the [`FIGURES`] of one turn.
 fn measure(dir: &Path) -> Vec<f64> {
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut child = Command::new(std::env::current_exe().unwrap());
     let mut child = child.arg("decide").arg(dir).stdout(Stdio::piped()).spawn().unwrap();
     let line = BufReader::new(child.stdout.take().unwrap()).lines().next().unwrap().unwrap();

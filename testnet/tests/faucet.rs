@@ -4,8 +4,7 @@
 use crate::support::{TESTNET, testnet, timed};
 use serde_json::{Value, json};
 use std::path::Path;
-use std::process::Command;
-use timecoin_harness::{Process, http};
+use timecoin_harness::{Process, command, http};
 
 const FIRST: &str = "dtime1qr8fs9lhha2wensjh2fs6shayhssfm70kc9c8vla";
 
@@ -26,7 +25,7 @@ struct Faucet {
 
 impl Faucet {
     fn start(rpc: &str, mnemonic: &Path, more: &[&str]) -> Self {
-        let mut command = Command::new(TESTNET);
+        let mut command = command(TESTNET);
         command.args(["faucet", "--listen", "127.0.0.1:0", "--proxy", "127.0.0.1", "--rpc", rpc, "--mnemonic-file"]);
         let mut process = Process::start(command.arg(mnemonic).args(more));
         let mut field = |name: &str| process.line().unwrap().strip_prefix(name).unwrap().trim().to_owned();
@@ -45,7 +44,7 @@ impl Faucet {
 fn a_faucet_pays_everybody_once() {
     let home = tempfile::tempdir().unwrap();
     let directory = home.path().join("network");
-    let mut up = Command::new(TESTNET);
+    let mut up = command(TESTNET);
     up.args(["up", "--nodes", "1", "--block-time", "200", "--dir"]).arg(&directory).arg("--timed").arg(timed());
     let mut up = Process::start(&mut up);
     while !up.line().expect("up ended by itself").contains("Ctrl-C") {}

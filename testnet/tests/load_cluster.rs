@@ -2,9 +2,8 @@
 
 use crate::support::{TESTNET, is_running, options, testnet, timed};
 use std::net::TcpListener;
-use std::process::Command;
 use std::time::Duration;
-use timecoin_harness::Process;
+use timecoin_harness::{Process, command};
 use timecoin_testnet::cluster::{Cluster, ClusterOptions};
 use timecoin_testnet::endpoints::Endpoints;
 use timecoin_testnet::load::{Connections, Shape, run};
@@ -40,7 +39,7 @@ async fn a_cluster_under_load_finishes_every_payment_and_settles_every_double_sp
 
 /// Runs `testnet load` on a new cluster, and returns its report.
 fn load(arguments: &str) -> serde_json::Value {
-    let mut command = Command::new(TESTNET);
+    let mut command = command(TESTNET);
     command.args(["load", "--seed=1", "--json=-"]).args(arguments.split(' ')).arg("--timed").arg(timed());
     timecoin_harness::run(&mut command).json()
 }
@@ -72,7 +71,7 @@ fn each_payment_of_a_flood_is_committed_or_refused_as_busy_p_8() {
 fn up_writes_its_endpoints_and_stops_every_node_when_it_is_told_to() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("endpoints.json");
-    let mut command = Command::new(TESTNET);
+    let mut command = command(TESTNET);
     command.args(["up", "--nodes", "3", "--block-time", "200", "--dir"]).arg(directory.path());
     let mut up = Process::start(command.arg("--timed").arg(timed()));
     // `up` prints this line last, once all nodes are ready.

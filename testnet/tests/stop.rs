@@ -5,13 +5,12 @@ use crate::support::{TESTNET, all_gone, processes_in, timed};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha12Rng;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
-use timecoin_harness::{Process, let_children_hang_up, until};
+use timecoin_harness::{Process, command, let_children_hang_up, until};
 
 /// Starts `testnet up`. Once it has created its directory, it is listening for signals.
 fn up(directory: &Path, nodes: &str) -> Process {
-    let mut command = Command::new(TESTNET);
+    let mut command = command(TESTNET);
     command.args(["up", "--nodes", nodes, "--block-time", "200", "--dir"]).arg(directory);
     let up = Process::start(command.arg("--timed").arg(timed()).stderr(std::process::Stdio::null()));
     until("the directory", || directory.exists());

@@ -1,10 +1,10 @@
 //! The programs under test, and the processes that they start.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 use std::sync::OnceLock;
 use sysinfo::{Pid, ProcessesToUpdate, System};
-use timecoin_harness::{build, output};
+use timecoin_harness::{build, command, output};
 use timecoin_testnet::cluster::ClusterOptions;
 
 pub const TESTNET: &str = env!("CARGO_BIN_EXE_testnet");
@@ -34,7 +34,7 @@ pub fn options(nodes: usize, directory: &Path, epoch_blocks: u64, setting: Optio
 
 /// Runs `testnet` to completion.
 pub fn testnet(arguments: &[&str]) -> Output {
-    output(Command::new(TESTNET).args(arguments))
+    output(command(TESTNET).args(arguments))
 }
 
 /// Returns whether the process is running.

@@ -1,6 +1,7 @@
 //! Support for tests that use processes, sockets or real time. `timecoin-testkit` has the pure fixtures.
 //!
 //! - [`until`], [`poll`], [`within`] and [`soon`] wait. Each fails after [`PATIENCE`], and says for what.
+//! - [`command`] is the only way to name a program. One beyond the base system needs [`has_programs`] first.
 //! - [`Process`] and [`run`] start programs, and kill them when the test passes or fails.
 //! - [`NetworkDirectory`], [`Node`] and [`Dev`] launch `timed` on free ports.
 //! - [`http`] and [`socket`] are clients that send exactly the given bytes.
@@ -17,20 +18,20 @@
 
 pub mod http;
 mod launch;
+mod outside;
 mod port;
 mod process;
 mod processor;
 mod programs;
-mod skipping;
 pub mod socket;
 mod wait;
 
 pub use launch::{Dev, EPOCH_BLOCKS, NetworkDirectory, Node, remove_bootstrap};
+pub use outside::{can_mount, has_programs, installed_path, skip};
 pub use port::Port;
 #[cfg(unix)]
 pub use process::let_children_hang_up;
 pub use process::{Process, output};
 pub use processor::{Heavy, heavy};
-pub use programs::{Ran, STOP_SECONDS, build, command, run, text};
-pub use skipping::{is_installed, skip};
+pub use programs::{Ran, STOP_SECONDS, build, command, compile_library, run, text};
 pub use wait::{PATIENCE, RUNTIME, block_on, poll, soon, until, within};

@@ -1,5 +1,6 @@
 //! Child processes, which are killed when their test passes or fails.
 
+use crate::programs::command;
 use crate::wait::{PATIENCE, pause};
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
@@ -47,7 +48,7 @@ impl Process {
     /// Sends a signal, named as `kill` names it.
     pub fn signal(&self, signal: &str) {
         // The shell has `kill` built in; minimal systems lack the program.
-        assert!(Command::new("sh").args(["-c", &format!("kill {signal} {}", self.id())]).status().unwrap().success());
+        assert!(command("sh").args(["-c", &format!("kill {signal} {}", self.id())]).status().unwrap().success());
     }
 
     /// Waits for the process to exit.

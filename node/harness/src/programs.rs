@@ -1,5 +1,6 @@
 //! Finds and runs the programs under test.
 
+use crate::outside::resolve;
 use crate::process::{output, wait};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -17,7 +18,7 @@ thread_local! {
 }
 
 /// Returns the directory of Cargo's profile, such as `target/debug`. Tests are in its `deps`.
-fn profile_directory() -> PathBuf {
+pub(crate) fn profile_directory() -> PathBuf {
     std::env::current_exe().unwrap().ancestors().nth(2).unwrap().to_owned()
 }
 
@@ -33,7 +34,7 @@ pub(crate) fn timed() -> PathBuf {
 /// Runs Cargo on the workspace, in the profile of this test. Returns the path of the program `name`.
 pub fn build(arguments: &[&str], name: &str) -> PathBuf {
     let directory = profile_directory();
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or("cargo".into()));
+    let mut cargo = command("cargo");
     cargo.args(arguments).args(["--quiet", "--workspace", "--target-dir"]).arg(directory.parent().unwrap());
     // Build scripts such as ring's watch the variables that Cargo sets for tests, and would run again.
     remove_variables(&mut cargo, ["CARGO_PKG_", "CARGO_MANIFEST_"]);
@@ -91,11 +92,15 @@ impl Ran {
 
 /// Returns a command with no terminal and no configuration in its environment. Tests of the node name
 /// its programs as `env!("CARGO_BIN_EXE_time-cli")`.
+///
+/// A program beyond the base system and the compilers must have passed
+/// [`has_programs`](crate::has_programs) in this test. That also holds for the programs of a script.
+#[track_caller]
 pub fn command(program: impl AsRef<Path>) -> Command {
-    // With a bare name and a changed PATH, `Command` would fork, which is slow in a large process.
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&path).map(|directory| directory.join(&program)).find(|file| file.is_file());
-    let mut command = Command::new(found.as_deref().unwrap_or(program.as_ref()));
+    let (file, path) = resolve(program.as_ref());
+    #[expect(clippy::disallowed_methods, reason = "the one place where tests name a program")]
+    let mut command = Command::new(file);
+    command.envs(path.map(|path| ("PATH", path)));
     remove_variables(&mut command, ["TIMED_", "TIME_CLI_"]);
     SCRATCH.with(|scratch| command.stdin(Stdio::null()).env("TIME_CLI_STATE_DIR", scratch.path()));
     command.env(STOP_SECONDS, "60");
@@ -105,11 +110,18 @@ pub fn command(program: impl AsRef<Path>) -> Command {
 /// Runs a command to completion.
 pub fn run(command: &mut Command) -> Ran {
     let Output { status, stdout, stderr } = output(command);
-    Ran {
-        code: status.code().unwrap(),
-        out: String::from_utf8(stdout).unwrap(),
-        err: String::from_utf8(stderr).unwrap(),
-    }
+    let err = String::from_utf8(stderr).unwrap();
+    // In a pipeline or a substitution, the shell would go on without the program.
+    assert!(!err.contains(": command not found"), "a script needs `has_programs` for its program: {err}");
+    Ran { code: status.code().unwrap(), out: String::from_utf8(stdout).unwrap(), err }
+}
+
+/// Compiles C source into a `library` for `LD_PRELOAD`, with which a test fakes a date or a disk.
+#[track_caller]
+pub fn compile_library(source: &str, library: &Path) {
+    let file = library.with_extension("c");
+    std::fs::write(&file, source).unwrap();
+    run(command("cc").args(["-shared", "-fPIC", "-o"]).arg(library).arg(file).arg("-ldl")).ok();
 }
 
 /// Returns a path as an argument.

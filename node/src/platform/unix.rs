@@ -132,6 +132,7 @@ fn is_hangup_ignored() -> bool {
         Some(mask) => mask & 1 == 1,
         None => {
             // Without procfs: a child inherits ignored signals, and then survives its own.
+            #[expect(clippy::disallowed_methods, reason = "not a test")]
             let child = std::process::Command::new("/bin/sh").args(["-c", "kill -HUP $$"]).status();
             child.is_ok_and(|status| status.success())
         }

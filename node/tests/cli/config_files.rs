@@ -246,8 +246,7 @@ fn all_dependencies_have_licences_that_deny_toml_allows() {
     assert!(!is_allowed("MIT AND GPL-3.0", &allowed) && !is_allowed("(GPL-3.0 OR AGPL-3.0) AND MIT", &allowed));
 
     let cargo = |arguments: &[&str]| {
-        let program = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
-        let output = std::process::Command::new(program).current_dir(&root).args(arguments).output().unwrap();
+        let output = timecoin_harness::command("cargo").current_dir(&root).args(arguments).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).unwrap()
     };

@@ -94,6 +94,9 @@ fn a_history_is_created_for_a_key_that_exists_only_with_an_assurance_d_16() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_key_that_is_a_quorum_is_warned_of_blocks_that_its_node_may_lack_d_16() {
+    if !timecoin_harness::has_programs(&["script"]) {
+        return;
+    }
     let network = NetworkDirectory::new(1);
     let node = Node::start(&mut network.timed("node-1"));
     node.await_height(2);

@@ -2,13 +2,17 @@
 #![cfg(unix)]
 
 use std::path::Path;
-use timecoin_harness::{Process, command, heavy, is_installed};
+use timecoin_harness::{Process, command, has_programs, heavy};
 
 const PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/client/js");
 
-/// Installs the package with its README's command, and runs `test/NAME.test.js`.
 fn passes(name: &str) {
-    if !is_installed("node") || !is_installed("npm") {
+    passes_with(&[], name);
+}
+
+/// Installs the package with its README's command, and runs `test/NAME.test.js`, which starts `programs`.
+fn passes_with(programs: &[&str], name: &str) {
+    if !has_programs(&[&["node", "npm"], programs].concat()) {
         return;
     }
     let project = tempfile::tempdir().unwrap();
@@ -72,33 +76,25 @@ fn records_outlast_kills() {
 #[test]
 fn tabs_share_their_records() {
     let _turn = heavy();
-    if is_installed("chromium") {
-        passes("browser");
-    }
+    passes_with(&["chromium"], "browser");
 }
 
 #[test]
 fn the_wallet_page_pays_once_whatever_happens() {
     let _turn = heavy();
-    if is_installed("chromium") && is_installed("zbarimg") {
-        passes("wallet");
-    }
+    passes_with(&["chromium", "zbarimg"], "wallet");
 }
 
 #[test]
 fn the_wallet_page_is_small_and_any_host_serves_it() {
     let _turn = heavy();
-    if is_installed("chromium") {
-        passes("hosting");
-    }
+    passes_with(&["chromium"], "hosting");
 }
 
 #[test]
 fn the_checkout_says_what_was_paid() {
     let _turn = heavy();
-    if is_installed("chromium") && is_installed("zbarimg") {
-        passes("checkout");
-    }
+    passes_with(&["chromium", "zbarimg"], "checkout");
 }
 
 #[test]

@@ -114,7 +114,7 @@ fn version_log_and_rpc_name_the_same_commit() {
 #[test]
 fn ipv4_and_ipv6_share_a_port() {
     if TcpListener::bind("[::1]:0").is_err() {
-        return skip("this machine has no IPv6 loopback address");
+        return skip("needs the IPv6 loopback address, ::1");
     }
     let (network, reserved) = (NetworkDirectory::new(1), Port::reserve());
     let port = reserved.address().port();
@@ -127,7 +127,7 @@ fn ipv4_and_ipv6_share_a_port() {
 #[test]
 fn the_default_form_of_listen_includes_ipv6_unless_that_is_taken() {
     if TcpListener::bind("[::1]:0").is_err() {
-        return skip("this machine has no IPv6 loopback address");
+        return skip("needs the IPv6 loopback address, ::1");
     }
     let network = NetworkDirectory::new(1);
     let listen = |port| format!("--listen=/ip4/0.0.0.0/tcp/{port},/ip4/0.0.0.0/udp/{port}/quic-v1");

@@ -11,8 +11,8 @@
 #![cfg(unix)]
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use timecoin_harness::{Port, Process, Ran, command, poll, run, text};
+use std::path::PathBuf;
+use timecoin_harness::{Port, Process, Ran, command, installed_path, poll, run, text};
 
 /// Commands that change nothing, and may be repeated.
 const SHOWING: [&str; 3] = ["timed validator status", "timed healthcheck", "time-cli balance"];
@@ -70,12 +70,10 @@ pub struct Reader {
 impl Reader {
     /// Puts the programs on the PATH.
     pub fn new(home: PathBuf) -> Self {
-        let programs = Path::new(env!("CARGO_BIN_EXE_timed")).parent().unwrap();
-        let path = format!("{}:{}", text(programs), std::env::var("PATH").unwrap());
         let passphrase = home.join("passphrase");
         std::fs::write(&passphrase, "correct horse\n").unwrap();
         let environment = [
-            ("PATH", path),
+            ("PATH", installed_path()),
             ("HOME", text(&home).to_owned()),
             ("TIMED_LOG__LEVEL", "error".to_owned()),
             ("TIME_CLI_PASSPHRASE_FILE", text(&passphrase).to_owned()),

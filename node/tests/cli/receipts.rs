@@ -2,7 +2,7 @@
 #![cfg(unix)]
 
 use std::path::Path;
-use timecoin_harness::{Dev, Ran, command, is_installed, run, text};
+use timecoin_harness::{Dev, Ran, command, has_programs, run, text};
 
 /// Runs `time-cli`.
 fn time_cli(arguments: &[&str]) -> Ran {
@@ -35,7 +35,7 @@ fn a_receipt_is_checked_without_a_node_and_by_a_client_written_from_the_document
     let code = time_cli(&["--rpc", rpc, "receipt", &first, "--qr"]);
     assert!(code.out.lines().count() > 20, "{}", code.err);
 
-    if is_installed("python3") {
+    if has_programs(&["python3"]) {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../protocol/tests/light_client/light_client.py");
         let followed = run(command("python3").args([text(&script), rpc, genesis, &first, &last])).ok();
         assert!(

@@ -3,7 +3,7 @@
 
 use serde_json::{Map, json};
 use std::fs;
-use timecoin_harness::{command, is_installed, run};
+use timecoin_harness::{command, has_programs, run};
 
 const DAY_MS: u64 = 86_400_000;
 /// The complaint of the first check after that of the dates.
@@ -39,7 +39,7 @@ fn refusal(released: &[u64], present: &[u64]) -> String {
 
 #[test]
 fn a_release_gives_two_weeks_notice_of_each_new_rule_set_u_1() {
-    if !is_installed("git") {
+    if !has_programs(&["git"]) {
         return;
     }
     let now = timecoin_node::clock::date().millis();

@@ -1,8 +1,7 @@
 //! Commands on the files of a stopped node, for operators who have no configuration file.
 
-use std::path::Path;
 use tempfile::TempDir;
-use timecoin_harness::{command, is_installed, run};
+use timecoin_harness::{command, run};
 
 const TIMED: &str = env!("CARGO_BIN_EXE_timed");
 
@@ -48,9 +47,10 @@ fn a_snapshot_export_refuses_a_wrong_directory_or_network() {
 }
 
 /// Regression test: a power failure could keep the ledger's new name and lose that of the blocks.
+#[cfg(target_os = "linux")]
 #[test]
 fn each_rename_of_an_imported_database_is_synced_before_the_next_d_20() {
-    if !cfg!(target_os = "linux") || !is_installed("strace") {
+    if !timecoin_harness::has_programs(&["strace"]) {
         return;
     }
     let home = stored_network();
@@ -62,7 +62,7 @@ fn each_rename_of_an_imported_database_is_synced_before_the_next_d_20() {
     let calls = std::fs::read_to_string(home.path().join("calls")).unwrap();
     let mut targets = Vec::new();
     for rename_and_syncs in calls.split(" rename").skip(1) {
-        let target = Path::new(rename_and_syncs.split('"').nth(3).unwrap());
+        let target = std::path::Path::new(rename_and_syncs.split('"').nth(3).unwrap());
         let synced = format!("/{}>)", target.parent().unwrap().display());
         assert!(rename_and_syncs.contains(&synced), "{target:?} is not synced:\n{calls}");
         targets.push(target.to_str().unwrap());

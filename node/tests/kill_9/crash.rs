@@ -4,8 +4,8 @@
 use crate::support::{Chain, Choices};
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use timecoin_harness::Process;
+use std::process::Stdio;
+use timecoin_harness::{Process, command};
 use timecoin_node::store::{Opened, Store};
 use timecoin_protocol::engine::{Journal, Ledger, Record};
 use timecoin_protocol::validator::{Height, Round};
@@ -89,7 +89,7 @@ fn child_that_appends_until_killed() {
 }
 
 fn start_child(dir: &Path) -> Process {
-    let mut child = Command::new(std::env::current_exe().unwrap());
+    let mut child = command(std::env::current_exe().unwrap());
     child.args(["--exact", "crash::child_that_appends_until_killed", "--ignored", "--nocapture"]);
     Process::start(child.env(DIR, dir).stderr(Stdio::null()))
 }

@@ -5,8 +5,8 @@ use crate::support::{COIN_UNITS, COINS, address, call};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Command, Output};
-use timecoin_harness::{PATIENCE, http, output};
+use std::process::Output;
+use timecoin_harness::{PATIENCE, command, http, output};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -56,7 +56,7 @@ async fn lie(mut stream: TcpStream, node: SocketAddr, units: u64) {
 async fn send(rpc: SocketAddr, state: &Path) -> Output {
     let (url, key, state) = (format!("http://{rpc}"), "02".repeat(32), state.to_owned());
     let run = move || {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_time-cli"));
+        let mut command = command(env!("CARGO_BIN_EXE_time-cli"));
         command.args(["--rpc", &url, "--from-key", &key, "send", &address(3), "0.001"]);
         command.env("TIME_CLI_STATE_DIR", state);
         output(&mut command)

@@ -3,13 +3,11 @@
 
 use std::path::Path;
 use std::time::{Duration, Instant};
-use timecoin_harness::{NetworkDirectory, Node, command, run, text};
+use timecoin_harness::{NetworkDirectory, Node, compile_library, text};
 
 /// Lets the directory `disk` of a validator hang, and expects a report about the path `named`.
 fn hang(network: &NetworkDirectory, disk: &Path, named: &Path) {
-    std::fs::write(network.path("hang.c"), include_str!("hang.c")).unwrap();
-    let arguments = ["-shared", "-fPIC", "-o", "hang.so", "hang.c", "-ldl"];
-    assert_eq!(run(command("cc").args(arguments).current_dir(network.path(""))).code, 0);
+    compile_library(include_str!("hang.c"), &network.path("hang.so"));
     let (switch, mut timed) = (network.path("hang"), network.timed("node-1"));
     timed.env("LD_PRELOAD", network.path("hang.so")).env("HANG_DISK", disk).env("HANG_SWITCH", &switch);
     let node = Node::start(timed.env("TIMED_VALIDATOR__HISTORY_FILE", network.path("votes/history")));

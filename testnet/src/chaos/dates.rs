@@ -18,6 +18,7 @@ impl DateShift {
         let directory = tempfile::tempdir().map_err(Failure::Runtime)?;
         let source = directory.path().join("shift.c");
         std::fs::write(&source, include_str!("shift_date.c")).map_err(Failure::io("write", &source))?;
+        #[expect(clippy::disallowed_methods, reason = "not a test")]
         let mut cc = Command::new("cc");
         cc.args(["-shared", "-fPIC", "-o", "shift.so", "shift.c", "-ldl"]).current_dir(&directory);
         let built = cc.output().await.and_then(|output| match output.status.success() {
@@ -51,7 +52,9 @@ mod tests {
     #[tokio::test]
     async fn a_process_sees_the_shifted_date() {
         let now = || std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
-        let (shift, mut date, before) = (DateShift::build().await.unwrap(), Command::new("date"), now());
+        let shift = DateShift::build().await.unwrap();
+        let mut date = Command::from(timecoin_harness::command("date"));
+        let before = now();
         shift.set(-7_200).unwrap();
         shift.apply(date.arg("+%s"));
         let seen = String::from_utf8(date.output().await.unwrap().stdout).unwrap();

@@ -92,6 +92,7 @@ async fn found(options: &ClusterOptions) -> Result<(), Failure> {
 
 /// Runs `timed init` with the arguments that `arguments` adds.
 pub(crate) async fn run_init(program: &Path, arguments: impl FnOnce(&mut Command)) -> Result<(), Failure> {
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut command = Command::new(program);
     arguments(command.arg("init").kill_on_drop(true));
     let output = command.output().await.map_err(Failure::io("start", program))?;

@@ -93,6 +93,7 @@ impl NodeProcess {
         let log = directory.join("node.log");
         let mut options = std::fs::OpenOptions::new();
         let file = options.create(true).append(true).open(&log).map_err(Failure::io("write", &log))?;
+        #[expect(clippy::disallowed_methods, reason = "not a test")]
         let mut command = Command::new(program);
         command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(file).kill_on_drop(true);
         // Use a separate process group, so that Ctrl-C reaches only this process, which stops the

@@ -1,6 +1,7 @@
 //! Runs the shipped Compose files, while killing, disconnecting and restarting their nodes. Needs
 //! Docker with Compose, root, `iptables`, `nsenter` and `script`; the fire drill needs more.
 #![cfg(target_os = "linux")]
+#![expect(clippy::disallowed_methods, reason = "these tests run only on request, and a missing program fails them")]
 
 mod cluster;
 mod engine;

@@ -9,9 +9,8 @@ use crate::support::{options, timed};
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
-use timecoin_harness::output;
+use timecoin_harness::{command, output};
 use timecoin_node::config::GenesisFile;
 use timecoin_testnet::cluster::{Cluster, ClusterOptions, NodeProcess, node_arguments};
 use timecoin_testnet::endpoints::Endpoints;
@@ -138,7 +137,7 @@ impl Network {
     async fn start(home: &Path, name: &'static str, nodes: usize, plan: &Plan) -> Self {
         let (directory, epoch_blocks) = (home.join(name), plan.epoch_blocks);
         let init = format!("init --validators {nodes} --block-time 1000 --epoch-blocks {epoch_blocks} --output");
-        assert!(output(Command::new(timed()).args(init.split(' ')).arg(&directory)).status.success());
+        assert!(output(command(timed()).args(init.split(' ')).arg(&directory)).status.success());
         // The genesis file names fixed ports, which tests must not dial.
         let path = directory.join("genesis.toml");
         let genesis = GenesisFile { bootstrap: Vec::new(), ..GenesisFile::read(&path).unwrap() };

@@ -3,8 +3,7 @@
 use crate::dashboards::directory;
 use crate::prometheus::has_prometheus;
 use std::fs::read_to_string;
-use std::process::Command;
-use timecoin_harness::output;
+use timecoin_harness::{command, output};
 
 fn read(name: &str) -> String {
     read_to_string(directory().join(name)).unwrap()
@@ -65,7 +64,7 @@ fn alerts_fire_when_they_should_and_only_then() {
         return;
     }
     for arguments in [["check", "rules", "alerts.yml"], ["test", "rules", "alerts_test.yml"]] {
-        let run = output(Command::new("promtool").args(arguments).current_dir(directory()));
+        let run = output(command("promtool").args(arguments).current_dir(directory()));
         let said = [run.stdout, run.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
         assert!(run.status.success(), "promtool {}:\n{said}", arguments.join(" "));
     }

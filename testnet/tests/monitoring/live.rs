@@ -8,9 +8,9 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
-use timecoin_harness::output;
+use timecoin_harness::{command, output};
 use timecoin_testnet::cluster::{Cluster, ClusterOptions};
 use timecoin_testnet::load::{Connections, Shape, run};
 
@@ -83,7 +83,7 @@ async fn start_cluster(nodes: usize, directory: &Path) -> Cluster {
     // Create the network first, so that its nodes can watch one of its validators.
     let directory = directory.join("cluster");
     let init = format!("init --validators {nodes} --block-time 500 --epoch-blocks 10 --output");
-    assert!(output(Command::new(timed()).args(init.split(' ')).arg(&directory)).status.success());
+    assert!(output(command(timed()).args(init.split(' ')).arg(&directory)).status.success());
     let key = timecoin_node::wallet::read_key(&directory.join("node-1/validator.key")).unwrap();
     let options = options(nodes, &directory, 10, Some(&format!("metrics.watch=first={}", key.public())));
     Cluster::start(&ClusterOptions { block_time_ms: 500, ..options }).await.unwrap()
@@ -130,7 +130,7 @@ fn names(query: &str) -> BTreeSet<String> {
 
 /// Checks metric names and units with `promtool`.
 fn check_names(shown: &str) {
-    let mut promtool = Command::new("promtool");
+    let mut promtool = command("promtool");
     let mut promtool =
         promtool.args(["check", "metrics"]).stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     promtool.stdin.take().unwrap().write_all(shown.as_bytes()).unwrap();

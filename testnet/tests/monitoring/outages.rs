@@ -3,8 +3,7 @@
 use crate::dashboards::{as_sent, queries_of};
 use crate::prometheus::has_prometheus;
 use serde_json::{Value, json};
-use std::process::Command;
-use timecoin_harness::output;
+use timecoin_harness::{command, output};
 
 /// The values of a series, one a minute, for ten hours.
 const ALWAYS_0: &str = "0x600";
@@ -33,7 +32,7 @@ fn assert_shows(dashboard: &str, title: &str, input: &[Value], expected: &[(&str
     let test = json!({ "interval": "1m", "input_series": input, "promql_expr_test": [case] });
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, json!({ "tests": [test] }).to_string()).unwrap();
-    let ran = output(Command::new("promtool").args(["test", "rules"]).arg(file.path()));
+    let ran = output(command("promtool").args(["test", "rules"]).arg(file.path()));
     let said = [ran.stdout, ran.stderr].concat();
     assert!(ran.status.success(), "{title}: {}", String::from_utf8_lossy(&said));
 }

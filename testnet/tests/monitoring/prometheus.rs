@@ -3,14 +3,13 @@
 use crate::dashboards::directory;
 use serde_json::Value;
 use std::path::Path;
-use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
-use timecoin_harness::{Process, http, is_installed, poll};
+use timecoin_harness::{Process, command, has_programs, http, poll};
 use timecoin_testnet::endpoints::Endpoints;
 
 /// Returns whether Prometheus and `promtool` are installed, and skips the test if not.
 pub fn has_prometheus() -> bool {
-    is_installed("prometheus") && is_installed("promtool")
+    has_programs(&["prometheus", "promtool"])
 }
 
 /// The name of a node, and the URL of its metrics.
@@ -46,7 +45,7 @@ impl Prometheus {
         std::fs::write(home.join("prometheus.yml"), settings).unwrap();
         // Prometheus picks a port and prints it on standard error.
         let line = "exec prometheus --config.file=prometheus.yml --storage.tsdb.path=data --web.listen-address=127.0.0.1:0 2>&1";
-        let mut process = Process::start(Command::new("sh").arg("-c").arg(line).current_dir(home));
+        let mut process = Process::start(command("sh").arg("-c").arg(line).current_dir(home));
         let mut said = String::new();
         let address = loop {
             let line = process.line().unwrap_or_else(|| panic!("Prometheus ended:\n{said}"));

@@ -10,8 +10,8 @@ mod wallets;
 use crate::support::{self, options};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
-use timecoin_harness::{PATIENCE, within};
+use std::process::Output;
+use timecoin_harness::{PATIENCE, command, within};
 use timecoin_testnet::chaos::{Fleet, Traffic, complaints};
 use timecoin_testnet::cluster::{Cluster, ClusterOptions};
 use timecoin_testnet::load::{Latency, Shape};
@@ -47,7 +47,7 @@ async fn receipt(fleet: &Fleet) -> String {
 }
 
 fn run(program: &Path, arguments: &[&str]) -> Output {
-    Command::new(program).args(arguments).output().unwrap()
+    command(program).args(arguments).output().unwrap()
 }
 
 /// Returns whether a release's `timed` is from before rule set 3. Two releases call themselves 0.2.0,

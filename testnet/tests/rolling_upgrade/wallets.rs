@@ -4,7 +4,6 @@
 use crate::support::{self, options};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use timecoin_harness::{Process, output, until, within};
 use timecoin_testnet::cluster::{Cluster, ClusterOptions};
 use timecoin_testnet::rpc::NodeClient;
@@ -32,8 +31,8 @@ async fn use_wallet(wallet: &Path, timed: &Path, is_public: bool) {
     within("three epochs", async || (height().await > 3 * EPOCH_BLOCKS).then_some(())).await;
 
     let command = |arguments: &[&str]| {
-        let mut command = Command::new(wallet);
-        command.env_clear().env("HOME", home.path()).env("PATH", std::env::var_os("PATH").unwrap()).current_dir(&home);
+        let mut command = timecoin_harness::command(wallet);
+        command.env_clear().env("HOME", home.path()).env("PATH", timecoin_harness::installed_path()).current_dir(&home);
         command.args(["--rpc", &url, "--mnemonic-file", "net/mnemonic.txt"]).args(arguments);
         command
     };

@@ -106,7 +106,7 @@ mod tests {
     async fn a_dead_thread_is_fatal_and_a_dead_task_is_not() {
         const CHILD: &str = "TIMECOIN_TEST_CHILD";
         if std::env::var_os(CHILD).is_none() {
-            let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+            let mut child = timecoin_harness::command(std::env::current_exe().unwrap());
             let ran = child.env(CHILD, "1").arg("a_dead_thread_is_fatal").output().unwrap();
             return assert!(String::from_utf8_lossy(&ran.stdout).contains("ok. 1 passed"), "{ran:?}");
         }
@@ -131,7 +131,7 @@ mod tests {
             }
             return;
         }
-        let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+        let mut child = timecoin_harness::command(std::env::current_exe().unwrap());
         let ran = child.env(CHILD, "1").env("RUST_BACKTRACE", "1").arg("panics_are_lines").output().unwrap();
         let log = String::from_utf8(ran.stderr).unwrap();
         let lines = log.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());

@@ -22,8 +22,8 @@ fn init_accepts_other_files_and_overwrites_none() {
 #[cfg(target_os = "linux")]
 #[test]
 fn init_in_a_volume_can_be_repeated_after_a_kill_at_any_rename() {
-    if !timecoin_harness::is_installed("strace") {
-        return timecoin_harness::skip("strace is not installed");
+    if !timecoin_harness::has_programs(&["strace"]) {
+        return;
     }
     let mut site = Site::of(&[]);
     let mut is_killed = |count: &u32| {

@@ -1,7 +1,7 @@
 //! The commands that `timed validator status` prints lead from a new node to a vote.
 
 use crate::remedies::site::{LONG, SHORT, Site, command_in};
-use timecoin_harness::{Port, Process};
+use timecoin_harness::{Port, Process, block_on, has_programs, http};
 
 const STATUS: &str = "timed validator status --config my-node/config.toml";
 
@@ -15,6 +15,10 @@ fn take(site: &mut Site, step: &str) {
 
 #[test]
 fn the_status_leads_to_a_vote_although_the_default_wallet_is_for_another_network() {
+    // The status prints a command that asks the faucet.
+    if !has_programs(&["curl"]) {
+        return;
+    }
     let (mut site, port) = (Site::of(&[]), Port::reserve());
     site.run(&format!("timed init --output net --validators 1 --block-time 200 --epoch-blocks {SHORT}"));
     site.run(&format!(
@@ -51,9 +55,10 @@ fn the_faucet_says_that_a_payment_is_not_final() {
     faucet.line().unwrap();
     site.stop("founder");
     let payee = "dtime1qr8fs9lhha2wensjh2fs6shayhssfm70kc9c8vla";
-    let answer = site.output(&format!("curl -s -d address={payee} http://{}", port.address()));
+    let form = ["Content-Type: application/x-www-form-urlencoded"];
+    let answer = block_on(http::post_with(port.address(), &form, &format!("address={payee}"))).body;
     assert!(answer.contains("but not final yet"), "{answer}");
     site.start("founder");
-    let txid = answer.rsplit(' ').next().unwrap();
+    let txid = answer.trim_end().rsplit(' ').next().unwrap();
     site.until(&format!("time-cli --cookie my-node/data/rpc.cookie receipt {txid}"), |it| it.contains("timereceipt1"));
 }

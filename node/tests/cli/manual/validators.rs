@@ -4,7 +4,7 @@
 use crate::page::{Reader, section};
 use crate::remedies::site::{Site, word_after};
 use serde_json::Value;
-use timecoin_harness::{Port, Process, run, until};
+use timecoin_harness::{Port, Process, compile_library, has_programs, run, until};
 use timecoin_node::config::read_genesis;
 
 const LAUNCH: &str = include_str!("../../../docs/LAUNCH.md");
@@ -17,9 +17,8 @@ fn no_step(_: &mut Reader, step: &str) {
 /// Returns a machine whose date is a year ahead, since testnets take a rule set only from its date on (U-1).
 fn machine() -> Site {
     let mut site = Site::of(&[]);
-    std::fs::write(site.path("shift.c"), include_str!("../../../../testnet/src/chaos/shift_date.c")).unwrap();
+    compile_library(include_str!("../../../../testnet/src/chaos/shift_date.c"), &site.path("shift.so"));
     std::fs::write(site.path("shift"), (365 * 86_400_i64).to_ne_bytes()).unwrap();
-    site.run("cc -shared -fPIC -o shift.so shift.c -ldl");
     let shift = site.path("shift").display().to_string();
     site.run(&format!("export SHIFT_DATE_FILE={shift}\nexport LD_PRELOAD={shift}.so"));
     site
@@ -52,6 +51,9 @@ fn launch(faucet_url: &str) -> [Site; 3] {
 
 #[test]
 fn every_command_of_the_pages_for_founders_and_validators_does_what_they_say() {
+    if !has_programs(&["curl"]) {
+        return;
+    }
     let port = Port::reserve();
     let url = format!("http://{}", port.address());
     let [founder, ..] = &mut launch(&url);

@@ -1,7 +1,7 @@
 //! Regression test: a follower without peers said for two minutes that a paid request was open.
 
 use crate::remedies::site::{LONG, Site};
-use timecoin_harness::{Port, Process};
+use timecoin_harness::{Port, Process, block_on, http, poll};
 
 const PAYEE: &str = "dtime1qr8fs9lhha2wensjh2fs6shayhssfm70kc9c8vla";
 const NOTICE: &str = "This node may not know the latest payments: it has no peers.";
@@ -13,12 +13,18 @@ fn a_node_that_is_cut_off_says_so_and_wallets_ask_the_next() {
     site.add_follower("cut");
     let flags = format!("--set rpc.unsafe_methods=true --set rpc.public_listen={}", public.address());
     site.start_with("cut", &flags);
-    let readyz = format!("curl -s -w '%{{http_code}}' http://{}/readyz", public.address());
-    let page = format!("curl -s http://$TIMED_WEB__LISTEN/address/{PAYEE} # cut/config.toml");
+    let await_readyz = |status: u16, body: &str| {
+        poll(|| {
+            let answer = block_on(http::get(public.address(), "/readyz"));
+            (answer.status == status && answer.body == body).then_some(()).ok_or(format!("{answer:?}"))
+        });
+    };
+    let pages = site.output("echo $TIMED_WEB__LISTEN # cut/config.toml").parse().unwrap();
+    let page = || block_on(http::get(pages, &format!("/address/{PAYEE}"))).body;
     let balance = format!("getbalance {PAYEE}");
-    site.until(&readyz, |answer| answer == "ok\n200");
+    await_readyz(200, "ok\n");
     assert_eq!(site.ask("cut", &balance)["current"], true);
-    assert!(!site.output(&page).contains(NOTICE));
+    assert!(!page().contains(NOTICE));
     let alone = "time-cli --cookie cut/data/rpc.cookie";
     let both = format!("{alone} --cookie founder/data/rpc.cookie --rpc $TIME_CLI_RPC,{good}");
     let watch = format!("exec {both} watch {PAYEE} --progress shop --from 1 --exec sh -c 'cat >> booked'");
@@ -26,7 +32,7 @@ fn a_node_that_is_cut_off_says_so_and_wallets_ask_the_next() {
     site.until("ls shop", |found| found == "shop");
 
     site.ask("cut", "setnetworkactive false");
-    site.until(&readyz, |answer| answer == "this node is not current: it has no peers\n503");
+    await_readyz(503, "this node is not current: it has no peers\n");
     let link = site.output(&format!("time-cli request {PAYEE} --amount 2 --reference order-17"));
     site.refused(&format!("{alone} status '{link}'"), 1, &["the answer is unknown", "cut off"]);
     let txid = site.output(&format!("{both} pay '{link}'")).lines().next().unwrap().to_owned();
@@ -39,17 +45,17 @@ fn a_node_that_is_cut_off_says_so_and_wallets_ask_the_next() {
         assert!(site.ran.err.contains("may not know later payments"), "{command}: {}", site.ran.err);
     }
     assert_eq!(site.ask("cut", "getblockchaininfo")["initialblockdownload"], true, "for wallets of earlier releases");
-    assert!(site.output(&page).contains(NOTICE));
+    assert!(page().contains(NOTICE));
     for call in [&balance, &format!("getaddresshistory {PAYEE}"), "getblockchaininfo"] {
         assert_eq!(site.ask("cut", call)["current"], false, "{call}");
     }
     let call = format!(r#"{{"id":1,"method":"getreceipt","params":["{txid}"]}}"#);
-    site.run(&format!("curl -s -H 'Content-Type: text/plain' -d '{call}' http://{}", public.address()));
-    assert_eq!(site.ran.json()["error"]["data"]["current"], false);
+    let answer = block_on(http::post_with(public.address(), &["Content-Type: text/plain"], &call));
+    assert_eq!(answer.json()["error"]["data"]["current"], false);
 
     site.ask("cut", "setnetworkactive true");
     site.until(&format!("{alone} status '{link}'"), |status| status.starts_with("paid"));
-    site.until(&readyz, |answer| answer == "ok\n200");
+    await_readyz(200, "ok\n");
 
     site.add_follower("never-synced");
     site.start_with("never-synced", "--set network.bootstrap=");

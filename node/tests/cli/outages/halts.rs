@@ -5,7 +5,7 @@ use super::{LONG_EPOCH, key_of, missing};
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::process::Command;
-use timecoin_harness::{NetworkDirectory, Node, command, run, until};
+use timecoin_harness::{NetworkDirectory, Node, compile_library, until};
 
 const HOUR_SECONDS: i64 = 3_600;
 
@@ -14,9 +14,7 @@ struct Date<'a>(&'a NetworkDirectory);
 
 impl<'a> Date<'a> {
     fn of(network: &'a NetworkDirectory) -> Self {
-        std::fs::write(network.path("shift.c"), include_str!("../../../../testnet/src/chaos/shift_date.c")).unwrap();
-        let arguments = ["-shared", "-fPIC", "-o", "shift.so", "shift.c", "-ldl"];
-        assert_eq!(run(command("cc").args(arguments).current_dir(network.path(""))).code, 0);
+        compile_library(include_str!("../../../../testnet/src/chaos/shift_date.c"), &network.path("shift.so"));
         let date = Self(network);
         date.shift(0);
         date

@@ -1,7 +1,7 @@
 //! Files and directories that keep a node from starting.
 
 use super::site::{START, Site, command_in, word_after};
-use timecoin_harness::{Process, is_installed, skip};
+use timecoin_harness::{Process, can_mount, has_programs, skip};
 
 #[test]
 fn a_node_starts_once_its_files_are_as_the_message_says() {
@@ -89,9 +89,9 @@ fn a_validator_goes_on_with_its_data_in_another_place() {
 fn the_suggested_chown_or_chmod_gives_a_node_its_files() {
     let mut site = Site::solo();
     if site.output("id -u") != "0" {
-        return skip("only root can give files to another user");
+        return skip("needs root, to give files to another user");
     }
-    if !is_installed("setpriv") {
+    if !has_programs(&["setpriv"]) {
         return;
     }
     // Without these capabilities, root is refused like any other user.
@@ -118,10 +118,11 @@ fn the_suggested_chown_or_chmod_gives_a_node_its_files() {
 
 #[test]
 fn a_node_goes_on_once_its_disk_has_room_d_23() {
-    let mut site = Site::solo();
-    if site.attempt("mkdir disk; unshare --mount mount -t tmpfs disk disk").code != 0 {
-        return skip("a small disk cannot be mounted");
+    if !can_mount() {
+        return;
     }
+    let mut site = Site::solo();
+    site.run("mkdir disk");
     site.set("my-node", "node.data_dir", "../disk/data");
     // The disk exists only for these commands.
     let script = format!(

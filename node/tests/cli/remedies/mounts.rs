@@ -1,17 +1,16 @@
 //! Read-only mounts and mount points, as containers have them.
 
 use super::site::{LONG, START, Site, time, word_after};
-use timecoin_harness::{Process, skip};
+use timecoin_harness::{Process, can_mount};
 use timecoin_testkit::{bond, devnet};
 
 /// Returns a site with the new validator `my-node`, unless this machine cannot mount.
 fn site() -> Option<Site> {
-    let mut site = Site::of(&["my-node"]);
-    site.launch(&["my-node"], devnet("solo", LONG, [bond(site.key("my-node"), time(1_000))]));
-    if site.attempt(&mounted("ro", "my-node", "true")).code != 0 {
-        skip("a directory cannot be mounted");
+    if !can_mount() {
         return None;
     }
+    let site = Site::of(&["my-node"]);
+    site.launch(&["my-node"], devnet("solo", LONG, [bond(site.key("my-node"), time(1_000))]));
     Some(site)
 }
 

@@ -4,6 +4,7 @@ use super::OPERATIONS;
 use super::site::{Site, toml_block, word_after};
 use crate::page::section;
 use std::net::TcpListener;
+use timecoin_harness::has_programs;
 
 #[test]
 fn the_flag_in_the_message_moves_a_server_off_a_port_in_use() {
@@ -76,15 +77,16 @@ fn the_recipe_for_prometheus_opens_the_metrics_to_other_addresses() {
     let setting = toml_block(page).replace("24102", &port).replace([' ', '"'], "");
     site.stop("my-node");
     site.start_with("my-node", &format!("--set metrics.{setting}"));
-    assert!(site.output(&format!("curl -s http://127.0.0.2:{port}/metrics")).contains("timecoin_build_info"));
+    let metrics = timecoin_harness::http::get(format!("127.0.0.2:{port}").parse().unwrap(), "/metrics");
+    assert!(timecoin_harness::block_on(metrics).body.contains("timecoin_build_info"));
 }
 
 #[test]
 fn the_commands_for_a_release_accept_only_its_signed_files() {
-    let mut site = Site::of(&[]);
-    if site.attempt("command -v ssh-keygen sha256sum").out.lines().count() < 2 {
-        return timecoin_harness::skip("ssh-keygen or sha256sum is not installed");
+    if !has_programs(&["ssh-keygen", "sha256sum"]) {
+        return;
     }
+    let mut site = Site::of(&[]);
     let page = section(include_str!("../../../docs/UPGRADES.md"), "Rolling upgrade");
     let script = page.split_once("```sh\n").unwrap().1.split_once("\n```").unwrap().0;
     site.run("ssh-keygen -q -t ed25519 -N '' -f releaser; echo program > timed; sha256sum timed > SHA256SUMS");

@@ -4,8 +4,7 @@ use crate::shop::net::{ANN, BOB, Net, RICH, SHOP, TIME, by, key};
 use crate::shop::proxy::{hoarder, is_sending, liar, two_faced};
 use serde_json::{Value, json};
 use std::path::PathBuf;
-use std::process::Command;
-use timecoin_harness::run;
+use timecoin_harness::{command, run};
 
 #[test]
 fn an_id_pays_once_for_ever_and_only_its_own_contents() {
@@ -64,7 +63,7 @@ fn damaged_files_of_a_paid_id_and_of_the_network_name_their_remedies() {
     let line = format!("send {} 5 --id a", net.address(SHOP));
     let txid = net.cli(&line).first_line();
     let only = |pattern: &str| {
-        let found = run(Command::new("find").arg(net.path(".timecoin")).args(["-type", "f", "-name", pattern]));
+        let found = run(command("find").arg(net.path(".timecoin")).args(["-type", "f", "-name", pattern]));
         let path = PathBuf::from(found.first_line());
         std::fs::write(&path, "{").unwrap();
         path

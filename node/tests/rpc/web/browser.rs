@@ -9,10 +9,10 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{Child, ChildStdin, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
-use timecoin_harness::{Dev, PATIENCE, command, is_installed, run};
+use timecoin_harness::{Dev, PATIENCE, command, has_programs, run};
 
 /// Width of a small phone screen, in pixels.
 const NARROW: u32 = 360;
@@ -33,7 +33,7 @@ pub struct Browser {
 impl Browser {
     /// Starts a browser, or returns `None` if it is not installed.
     pub fn start() -> Option<Self> {
-        if !is_installed("chromium") {
+        if !has_programs(&["chromium"]) {
             return None;
         }
         let home = tempfile::tempdir().unwrap();
@@ -41,7 +41,7 @@ impl Browser {
         let line = "exec chromium --headless=new --no-sandbox --disable-gpu --no-first-run --disable-background-networking \
                     --disable-component-update --disable-sync --hide-scrollbars --host-resolver-rules='MAP * ~NOTFOUND, EXCLUDE 127.0.0.1' \
                     --user-data-dir=\"$0\" --remote-debugging-pipe 3<&0 4>&1 2>/dev/null";
-        let mut command = Command::new("sh");
+        let mut command = command("sh");
         command.args(["-c", line]).arg(home.path()).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = command.spawn().unwrap();
         let (input, answers) = (process.stdin.take().unwrap(), process.stdout.take().unwrap());

@@ -71,6 +71,7 @@ impl Receiver {
 
 /// Runs a program with a payment on its standard input.
 async fn run(program: &str, arguments: &[String], payment: &Value) -> Result<(), Declined> {
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut command = Command::new(program);
     let started = command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::inherit()).kill_on_drop(true).spawn();
     let mut child = started.map_err(|error| Declined::Unavailable(format!("{program} does not start: {error}")))?;

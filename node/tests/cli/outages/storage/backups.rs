@@ -4,7 +4,7 @@ use super::{Chain, Layout, flip};
 use crate::page::section;
 use crate::remedies::site::command_in;
 use serde_json::{Value, json};
-use timecoin_harness::{Node, run, skip, until};
+use timecoin_harness::{EPOCH_BLOCKS, Node, can_mount, run, until};
 
 const NAME: &str = "node-1";
 const BACK_UP: &str = "timed db backup ../backup";
@@ -83,8 +83,11 @@ fn a_later_run_copies_only_what_is_new_or_damaged_and_no_damage_of_the_node() {
 fn damage_in_unused_slots_of_a_backup_is_not_blamed_on_the_node() {
     let chain = Chain::stopped(Layout::Segments);
     back_up(&chain, 0);
-    let noise = "printf '%050d' 7 | dd of=blocks/0000000000.blocks bs=1 seek=20000 conv=notrunc";
-    chain.script("backup", noise, 0);
+    // A segment begins with an index of 32 bytes for each of its 1,024 blocks.
+    let segment = chain.last_block() / 1_024 * 1_024;
+    let last_slot = 32 * 1_023;
+    let noise = format!("printf '%032d' 7 | dd of=blocks/{segment:010}.blocks bs=1 seek={last_slot} conv=notrunc");
+    chain.script("backup", &noise, 0);
     let said = chain.script(NAME, BACK_UP, 4);
     assert!(said.contains("back up to a new directory") && !said.contains("db repair"), "{said}");
     chain.script(NAME, "timed db backup ../new", 0);
@@ -144,9 +147,11 @@ fn a_peer_that_is_behind_mends_a_restored_backup_without_loss() {
 #[test]
 fn a_pruned_node_without_its_ledger_still_adds_to_its_backup() {
     let chain = Chain::stopped(Layout::Table);
-    back_up(&chain, 0);
+    let backed_up = back_up(&chain, 0)["copied"][0]["last"].as_u64().unwrap();
     chain.export_later();
-    chain.script(NAME, "timed db prune --keep-epochs 12; rm data/ledger.redb", 0);
+    // Pruning must spare the blocks that the backup lacks, however many the validator has added.
+    let epochs = 12 + (chain.last_block() - backed_up) / EPOCH_BLOCKS;
+    chain.script(NAME, &format!("timed db prune --keep-epochs {epochs}; rm data/ledger.redb"), 0);
     assert!(chain.script(NAME, "timed db verify", 4).contains("restore a backup"));
     assert!(chain.script(NAME, "timed db backup new", 4).contains("the backup lacks blocks 1 to"));
     restore(&chain, back_up(&chain, 0)["copied"][0]["last"].as_u64().unwrap());
@@ -176,8 +181,8 @@ fn a_wrong_place_is_refused_with_its_cause() {
         assert!(said.contains(cause), "{said}");
     }
     let mounted = |script| format!("unshare --mount sh -ec 'mount -t tmpfs -o size=400m disk ../home; {script}'");
-    if run(&mut chain.shell(NAME, &mounted("true"))).code != 0 {
-        return skip("a directory cannot be mounted");
+    if !can_mount() {
+        return;
     }
     let beside = mounted("cp -r data ../home/; cd ../home; timed db backup backup");
     assert!(chain.script(NAME, &beside, 4).contains("a disk that the node needs"));

@@ -7,7 +7,7 @@ use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::PathBuf;
 use std::process::Command;
-use timecoin_harness::{Node, PATIENCE, Process, run, skip, until};
+use timecoin_harness::{Node, PATIENCE, Process, can_mount, compile_library, run, until};
 use timecoin_node::bounds::CHECKPOINT_LAYERS;
 
 const NAME: &str = "follower";
@@ -100,8 +100,7 @@ fn a_sole_validator_keeps_its_ledger_and_goes_on_after_losing_a_block_d_22() {
 fn an_unreadable_sector_fails_one_request_and_is_repaired_d_25() {
     for layout in [Layout::Table, Layout::Segments] {
         let (chain, height) = stopped(layout);
-        std::fs::write(chain.network.path("bad.c"), include_str!("bad_sector.c")).unwrap();
-        chain.script("", "cc -shared -fPIC -o bad.so bad.c -ldl", 0);
+        compile_library(include_str!("bad_sector.c"), &chain.network.path("bad.so"));
         // Only one copy of the block is left, and the inode is not used again.
         chain.script("node-1", "timed db compact; ln data/blocks.redb old.redb", 0);
         let (file, offsets) = chain.place_of("node-1", OLD);
@@ -225,9 +224,9 @@ fn a_copy_with_pages_of_two_moments_is_damage_with_a_cause() {
 fn a_repair_keeps_the_blocks_of_a_segment_whose_index_is_lost_d_22() {
     let chain = Chain::stopped(Layout::Segments);
     let segment = "data/blocks/0000000000.blocks";
-    std::fs::write(chain.network.path("node-1/bad.c"), include_str!("bad_sector.c")).unwrap();
-    chain.script("node-1", &format!("cc -shared -fPIC -o bad.so bad.c -ldl; cp {segment} before"), 0);
-    let bad_disk = format!("LD_PRELOAD=./bad.so BAD_OFFSET=4096 BAD_INODE=$(stat -c %i {segment})");
+    compile_library(include_str!("bad_sector.c"), &chain.network.path("bad.so"));
+    chain.script("node-1", &format!("cp {segment} before"), 0);
+    let bad_disk = format!("LD_PRELOAD=../bad.so BAD_OFFSET=4096 BAD_INODE=$(stat -c %i {segment})");
     let said = chain.script("node-1", &format!("{bad_disk} timed db repair; cmp before {segment}.saved-1"), 0);
     assert!(said.contains(&format!("kept as {segment}.saved-1")), "{said}");
     // Regression test: the repair cut off the blocks that a page of zeros no longer named.
@@ -237,11 +236,11 @@ fn a_repair_keeps_the_blocks_of_a_segment_whose_index_is_lost_d_22() {
 
 #[test]
 fn files_on_a_read_only_mount_are_verified_measured_and_exported() {
+    if !can_mount() {
+        return;
+    }
     let (chain, _) = stopped(Layout::Segments);
     let mounted = |script: &str| format!("unshare --mount sh -ec 'mount -o bind,ro data data; {script}'");
-    if run(&mut chain.shell(NAME, &mounted("true"))).code != 0 {
-        return skip("a directory cannot be mounted");
-    }
     assert!(chain.script(NAME, &mounted("timed db verify"), 0).contains("all files are in order"));
     assert!(chain.script(NAME, &mounted("timed db stats"), 0).contains("data/blocks, layout 12"));
     let export = run(&mut chain.shell(NAME, &mounted("timed snapshot export copy")));

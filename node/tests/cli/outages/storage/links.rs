@@ -3,7 +3,7 @@
 use super::{Chain, Layout, SHORT, START, flip};
 use crate::relaunch::stopped::Stopped;
 use crate::remedies::site::command_in;
-use timecoin_harness::{Node, run, skip, until};
+use timecoin_harness::{Node, can_mount, until};
 
 const NAME: &str = "node-1";
 
@@ -98,14 +98,15 @@ fn a_second_directory_cannot_use_the_segments_of_a_running_node() {
 /// Regression test: health reported the disk of `data/` until the node stopped.
 #[test]
 fn health_and_the_stop_follow_the_fullest_disk_d_23() {
+    if !can_mount() {
+        return;
+    }
     let chain = Chain::new(Layout::Segments);
     let start_on = |size: &str, prepare: &str| {
         let script = format!("mount -t tmpfs -o size={size} disk disk; {prepare}; exec \"$0\" \"$@\"");
         chain.network.wrapped(&["unshare", "--mount", "sh", "-ec", &script], NAME)
     };
-    if run(&mut chain.shell(NAME, "mkdir disk; unshare --mount mount -t tmpfs disk disk")).code != 0 {
-        return skip("a directory cannot be mounted");
-    }
+    chain.script(NAME, "mkdir disk", 0);
     let mut node = Node::start(&mut start_on("260m", "mkdir data; touch data/LOCK; ln -s ../disk data/blocks"));
     node.await_health(" MB are left for data/blocks; free some space");
     until("the metric", || node.get("/metrics").contains("\ntimecoin_disk_free_bytes 27"));

@@ -14,7 +14,7 @@ use base64::Engine;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use timecoin_harness::{NetworkDirectory, Node, Ran, command, http, run, until};
+use timecoin_harness::{NetworkDirectory, Node, Ran, command, http, installed_path, run, until};
 use timecoin_node::config::GenesisFile;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::codec::encode;
@@ -80,7 +80,15 @@ impl Chain {
         chain
     }
 
-    /// Adds blocks, and exports the validator's file `snapshot`. The last block of an epoch has none.
+    /// Returns the height at which the validator has stopped.
+    ///
+    /// A validator goes on while its test waits for the processor, so a stop comes any number of blocks
+    /// late. A test that needs an upper bound must derive it from this height.
+    fn last_block(&self) -> u64 {
+        run(&mut self.shell("node-1", "timed --json db stats")).ok().json()["last_block"].as_u64().unwrap()
+    }
+
+    /// Adds at least three blocks, and exports the validator's file `snapshot`. The last block of an epoch has none.
     fn export_later(&self) {
         loop {
             let validator = Node::start(&mut self.validator());
@@ -164,9 +172,8 @@ impl Chain {
 
     /// Returns a shell in the directory of the node `name`, which finds `timed` and the genesis file.
     fn shell(&self, name: &str, script: &str) -> Command {
-        let path = format!("{}:{}", Path::new(TIMED).parent().unwrap().display(), std::env::var("PATH").unwrap());
         let mut shell = command("bash");
-        shell.args(["-euc", script]).current_dir(self.network.path(name)).env("PATH", path);
+        shell.args(["-euc", script]).current_dir(self.network.path(name)).env("PATH", installed_path());
         shell.env("TIMED_NODE__GENESIS", self.network.path("genesis.toml"));
         shell
     }

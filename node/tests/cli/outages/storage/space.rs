@@ -4,7 +4,7 @@ use super::{Chain, Layout, START};
 use crate::remedies::site::command_in;
 use serde_json::json;
 use std::sync::OnceLock;
-use timecoin_harness::{EPOCH_BLOCKS, Node, run, skip, until};
+use timecoin_harness::{EPOCH_BLOCKS, Node, can_mount, until};
 
 const NAME: &str = "follower";
 /// Length of the chains: more than two segments.
@@ -75,6 +75,9 @@ fn a_node_prunes_while_it_catches_up_and_its_files_shrink_by_themselves_d_24() {
 
 #[test]
 fn the_command_in_the_message_prunes_a_node_whose_disk_is_full_d_24() {
+    if !can_mount() {
+        return;
+    }
     for layout in [Layout::Table, Layout::Segments] {
         let chain = long_chain(layout);
         // Regression test: without snapshots and free pages, pruning failed and freed nothing.
@@ -84,9 +87,6 @@ fn the_command_in_the_message_prunes_a_node_whose_disk_is_full_d_24() {
                         cat /dev/zero > data/.other 2> /dev/null || true";
             format!("unshare --mount bash -ec \"{fill}; {script}\"")
         };
-        if run(&mut chain.shell(NAME, &on_full_disk("true"))).code != 0 {
-            return skip("a directory cannot be mounted");
-        }
         let said = chain.script(NAME, &on_full_disk(START), 4);
         let said = chain.script(NAME, &on_full_disk(&command_in(&said, "timed db prune")), 2);
         let prune = command_in(&said, "timed db prune");

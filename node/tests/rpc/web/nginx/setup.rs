@@ -3,12 +3,13 @@
 use serde_json::Value;
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::process::Command;
 use std::sync::Arc;
 use tempfile::TempDir;
 use timecoin_harness::http::{Response, Stream, exchange, request};
 use timecoin_harness::socket::Socket;
-use timecoin_harness::{Node, Port, Process, block_on, command, output, remove_bootstrap, run, skip, soon, until};
+use timecoin_harness::{
+    Node, Port, Process, block_on, command, has_programs, output, remove_bootstrap, run, soon, until,
+};
 use tokio::net::TcpSocket;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
@@ -42,12 +43,9 @@ impl Proxied {
     /// Starts a node with the manual's settings and `arguments`, and nginx. Returns `None` if nginx is
     /// not installed.
     pub fn start(arguments: &[&str]) -> Option<Self> {
-        // Debian's is not on the path of ordinary users.
-        let runs = |program: &&str| Command::new(program).arg("-v").output().is_ok();
-        let Some(program) = ["nginx", "/usr/sbin/nginx"].into_iter().find(runs) else {
-            skip("nginx is not installed");
+        if !has_programs(&["nginx"]) {
             return None;
-        };
+        }
         let home = tempfile::tempdir().unwrap();
         let node = start_node(home.path(), arguments);
         let tls = certify(home.path());
@@ -56,7 +54,7 @@ impl Proxied {
         std::fs::write(home.path().join("timecoin.conf"), adapted_recipe(home.path(), address, &node.ready)).unwrap();
         std::fs::write(home.path().join("nginx.conf"), MAIN).unwrap();
 
-        let mut nginx = Command::new(program);
+        let mut nginx = command("nginx");
         nginx.args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(home.path());
         let nginx = Process::start(&mut nginx);
         until("a listening nginx", || TcpStream::connect(address).is_ok());
@@ -96,7 +94,7 @@ impl Proxied {
 
     /// Runs `time-cli` over https with the funded accounts, and returns its result.
     pub fn wallet(&self, arguments: &[&str]) -> Value {
-        let mut wallet = Command::new(env!("CARGO_BIN_EXE_time-cli"));
+        let mut wallet = command(env!("CARGO_BIN_EXE_time-cli"));
         wallet.env_clear().env("SSL_CERT_FILE", "fullchain.pem").current_dir(&self.home);
         wallet.args(["--json", "--rpc", &self.url("/rpc"), "--mnemonic-file", "net/mnemonic.txt"]);
         let ran = output(wallet.args(["--state-dir", "state"]).args(arguments));

@@ -53,7 +53,8 @@ fn pruning_the_table() {
 fn pruning_segments() {
     let chain = long_chain(Layout::Segments);
     // This leaves one segment to delete, and fewer changes to try.
-    chain.script(NAME, "timed db prune --keep-epochs 100; test -e data/blocks/0000001024.blocks", 0);
+    let epochs = (chain.last_block() - 1_700) / EPOCH_BLOCKS;
+    chain.script(NAME, &format!("timed db prune --keep-epochs {epochs}; test -e data/blocks/0000001024.blocks"), 0);
     try_on(&chain, pruning(PRUNE));
 }
 
