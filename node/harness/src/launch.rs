@@ -72,6 +72,20 @@ impl NetworkDirectory {
         await_text(line, || self.log(name));
     }
 
+    /// Waits until a running node has a snapshot of a block that it gets from now on.
+    ///
+    /// Snapshots are written at a low priority, and skipped if the chain outruns them. On a busy machine,
+    /// pruning may then remove the last one, so the node must not prune.
+    #[track_caller]
+    pub fn await_new_snapshot(&self, name: &str, node: &Node) {
+        let tip = node.height();
+        let height = |file: &str| file.strip_prefix("chain-")?.strip_suffix(".snapshot")?.parse::<u64>().ok();
+        until("a new snapshot", || {
+            let mut files = self.path(name).join("data/snapshots").read_dir().into_iter().flatten().flatten();
+            files.any(|file| height(&file.file_name().to_string_lossy()) > Some(tip))
+        });
+    }
+
     /// Returns the output of `timed validator status` for the node `name`.
     pub fn status(&self, name: &str, node: &Node) -> String {
         let mut status = command(timed());

@@ -94,20 +94,26 @@ pub fn has_programs(names: &[&str]) -> bool {
         names.iter().for_each(|name| programs.link(name));
         programs.asked.borrow_mut().extend(names.iter().map(|name| (*name).to_owned()));
     });
-    let missing: Vec<&str> = names.iter().copied().filter(|name| !starts(name)).collect();
-    if !missing.is_empty() {
+    let missing: Vec<&str> = names.iter().copied().filter(|name| find(name).is_none()).collect();
+    let problem = if missing.is_empty() {
+        names.iter().find_map(|name| why_broken(name))
+    } else {
         let mut packages: Vec<&str> = missing.iter().copied().map(debian_package).collect();
         packages.dedup();
-        skip(&format!("needs {} (on Debian: apt install {})", missing.join(", "), packages.join(" ")));
-    }
-    missing.is_empty()
+        Some(format!("needs {} (on Debian: apt install {})", missing.join(", "), packages.join(" ")))
+    };
+    problem.inspect(|problem| skip(problem)).is_none()
 }
 
-/// Returns whether a script can start a program. A file is no proof: version managers such as pyenv
-/// leave stubs, which exit with the shell's codes for a command that cannot be run or found.
-fn starts(name: &str) -> bool {
-    find(name).is_some()
-        && !matches!(output(command("sh").args(["-c", "\"$0\" --version", name])).status.code(), Some(126 | 127))
+/// Returns the reason for which a script cannot start a program that exists. Version managers such as
+/// pyenv leave stubs, which exit with the shell's codes for a command that cannot be run or found.
+fn why_broken(name: &str) -> Option<String> {
+    let file = find(name)?;
+    let ran = output(command("sh").args(["-c", "\"$0\" --version", name]));
+    let said = String::from_utf8_lossy(&ran.stderr);
+    let error = said.lines().next().unwrap_or_default();
+    matches!(ran.status.code(), Some(126 | 127))
+        .then(|| format!("needs {name}, but {} does not start: {error}", file.display()))
 }
 
 fn debian_package(program: &str) -> &str {
@@ -140,7 +146,8 @@ pub fn can_mount() -> bool {
 pub fn skip(reason: &str) {
     let thread = std::thread::current();
     let test = thread.name().unwrap_or("a test");
-    assert!(std::env::var_os("TIMECOIN_NO_SKIP").is_none(), "TIMECOIN_NO_SKIP is set, and {test} {reason}");
+    let may_skip = std::env::var_os("TIMECOIN_NO_SKIP").is_none_or(|value| value.is_empty() || value == "0");
+    assert!(may_skip, "TIMECOIN_NO_SKIP is set, and {test} {reason}");
     // The test runner counts the test as passed, and so would hide the output of `eprintln!`. A single
     // write keeps the line whole among those of other tests.
     std::io::stderr().write_all(format!("SKIPPED {test}: {reason}\n").as_bytes()).unwrap();

@@ -112,7 +112,10 @@ pub fn run(command: &mut Command) -> Ran {
     let Output { status, stdout, stderr } = output(command);
     let err = String::from_utf8(stderr).unwrap();
     // In a pipeline or a substitution, the shell would go on without the program.
-    assert!(!err.contains(": command not found"), "a script needs `has_programs` for its program: {err}");
+    assert!(
+        !err.contains(": command not found"),
+        "a script lacks a program; an outside one needs `has_programs`: {err}"
+    );
     Ran { code: status.code().unwrap(), out: String::from_utf8(stdout).unwrap(), err }
 }
 

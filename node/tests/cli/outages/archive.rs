@@ -18,6 +18,9 @@ fn an_archive_node_with_only_pruned_peers_says_why_and_both_remedies_work() {
     let pruned = validator.join(timed);
     let first_block = |node: &Node| fetch(&node.ready["web"], "GET /block/1 HTTP/1.0");
     until("pruning", || first_block(&pruned).contains("only later blocks"));
+    pruned.stop("-TERM");
+    let pruned = validator.join(network.timed("pruned"));
+    network.await_new_snapshot("pruned", &pruned);
     validator.stop("-TERM");
 
     let stuck = ["first", "second"].map(|name| (name, pruned.join(archive(name))));

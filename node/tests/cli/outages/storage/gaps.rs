@@ -25,6 +25,9 @@ fn the_own_blocks_stay_readable_after_a_snapshot_and_answers_name_the_gap_d_28()
         chain.ask_all(name, node, &[("getblockchaininfo", json!([]))]).map(|all| all[0]["result"].clone())
     };
     until("pruning", || info("node-1", &validator).unwrap()["first_block"].as_u64() > Some(missed));
+    validator.stop("-TERM");
+    let validator = Node::start(&mut chain.validator());
+    chain.network.await_new_snapshot("node-1", &validator);
 
     // A follower with a copy of its data holds the chain, so that no pruning overtakes the download.
     validator.stop("-TERM");
