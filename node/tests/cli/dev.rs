@@ -77,6 +77,20 @@ fn a_kept_network_continues_its_chain_with_the_same_keys() {
     dev.stop("-TERM");
 }
 
+/// Regression test: the network was "ready", stood still, and named no cause.
+#[test]
+fn a_validator_that_has_lost_its_vote_history_is_named() {
+    let directory = tempfile::tempdir().unwrap();
+    let kept = ["--data-dir", text(directory.path()), "--validators", "2"];
+    let mut dev = Dev::start(&kept);
+    dev.event("payment");
+    dev.stop("-TERM");
+    std::fs::remove_file(directory.path().join("node-2/validator.key.history")).unwrap();
+
+    let warning = Dev::start(&kept).event("not_signing");
+    assert!(warning["node"] == 2 && warning["reason"].as_str().unwrap().contains("history"), "{warning}");
+}
+
 #[test]
 fn a_directory_with_other_files_is_left_alone() {
     let directory = tempfile::tempdir().unwrap();

@@ -132,6 +132,7 @@ impl DevArgs {
         let _ = tokio::time::timeout(DEMO_HEAD_START, &mut payment).await;
         endpoints.write(&file)?;
         banner::print(&endpoints, devnet, &file, output)?;
+        status::warn_of_disabled(network, output);
         let show = async {
             payment.as_mut().await;
             if let Some(paid) = payment.take_output() {

@@ -1,7 +1,7 @@
 //! The network's status line: redrawn on a terminal, printed every 10 s otherwise.
 
 use super::network::RunningNetwork;
-use crate::cli::output::Output;
+use crate::cli::output::{Output, WARN, styled};
 use crate::cli::timed::console;
 use crate::node::Node;
 use crate::view::{News, Outcome};
@@ -94,6 +94,18 @@ impl Snapshot {
             "event": "status", "height": self.height, "peers": self.peers, "pool": self.pool,
             "tx_per_s": self.rate, "finality_p50_ms": self.median_ms,
         })
+    }
+}
+
+/// Names the validators that may not sign, as after the loss of a vote history. With too many of them,
+/// the network stands still, and the status line would not say why.
+pub fn warn_of_disabled(network: &RunningNetwork, output: Output) {
+    for (number, node) in (1..).zip(&network.nodes) {
+        let (_, Some(reason)) = node.view.signing() else { continue };
+        console::event(output, &json!({"event": "not_signing", "node": number, "reason": reason}), || {
+            let remedy = "If no blocks come, start a new network with an empty --data-dir.";
+            styled(WARN, &format!("node {number} does not sign: {reason}. {remedy}"))
+        });
     }
 }
 
