@@ -28,14 +28,14 @@ pub(super) fn decoded(bytes: &HexBytes) -> Result<Transaction, RpcError> {
 }
 
 pub(super) async fn send_raw_transaction(context: Arc<Context>, args: Args) -> Result<Txid, RpcError> {
-    send(&context, decoded(&args.required("hex")?)?, Terms::of(&args)?).await
+    send(&context, decoded(&args.required("hex")?)?, Terms::of(&args)?).await.map_err(NotSent::into_error)
 }
 
 pub(super) async fn send_and_wait(context: Arc<Context>, args: Args) -> Result<FinalityWithReceipt, RpcError> {
     let transaction = decoded(&args.required("hex")?)?;
     let timeout = timeout(&args)?;
     let txid = transaction.txid();
-    match send(&context, transaction, Terms::of(&args)?).await {
+    match send(&context, transaction, Terms::of(&args)?).await.map_err(NotSent::into_error) {
         Err(error) if error.code != code::ALREADY_IN_CHAIN => return Err(error),
         _ => {}
     }
@@ -80,13 +80,33 @@ impl Terms {
     }
 }
 
-/// Counts a refusal as busy, and returns its error.
-fn busy(context: &Context, txid: Txid) -> RpcError {
-    context.view.work.busy_refusals.inc();
-    RpcError::refused(&SubmitError::Busy, context.synced()).with("txid", txid.to_string())
+/// The reason for which a transaction was not admitted, with the caller's error.
+enum NotSent {
+    /// It was not checked, and may be sent again (P-8).
+    Busy(RpcError),
+    Refused(RpcError),
 }
 
-async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Result<Txid, RpcError> {
+impl NotSent {
+    fn into_error(self) -> RpcError {
+        let (Self::Busy(error) | Self::Refused(error)) = self;
+        error
+    }
+}
+
+impl From<RpcError> for NotSent {
+    fn from(error: RpcError) -> Self {
+        Self::Refused(error)
+    }
+}
+
+/// Counts a refusal as busy, and returns it.
+fn busy(context: &Context, txid: Txid) -> NotSent {
+    context.view.work.busy_refusals.inc();
+    NotSent::Busy(RpcError::refused(&SubmitError::Busy, context.synced()).with("txid", txid.to_string()))
+}
+
+async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Result<Txid, NotSent> {
     let txid = transaction.txid();
     context.check_not_holding()?;
     let (view, body) = (&context.view, &transaction.body);
@@ -118,9 +138,9 @@ async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Resu
     match submitted {
         // Clients resend to be safe, so this is not an error (as in Bitcoin).
         Ok(_) | Err(SubmitError::Refused(Refusal::Known)) => Ok(txid),
-        Err(_) if context.stop.is_cancelled() => Err(RpcError::stopping()),
+        Err(_) if context.stop.is_cancelled() => Err(RpcError::stopping().into()),
         Err(SubmitError::Busy) => Err(busy(context, txid)),
-        Err(error) => Err(RpcError::refused(&error, context.synced()).with("txid", txid.to_string())),
+        Err(error) => Err(RpcError::refused(&error, context.synced()).with("txid", txid.to_string()).into()),
     }
 }
 
@@ -132,9 +152,8 @@ pub(super) async fn send_raw_transactions(context: Arc<Context>, args: Args) -> 
     for transaction in transactions {
         let spends = |txids: &HashSet<Txid>| transaction.body.outpoints().any(|input| txids.contains(&input.txid));
         if spends(&parents) || sending.len() >= SENT_AT_ONCE_MAX {
-            let sent: Vec<(Txid, Result<Txid, RpcError>)> = join_all(std::mem::take(&mut sending)).await;
-            let refused =
-                sent.iter().filter(|(_, answer)| answer.as_ref().is_err_and(|error| error.reason() == "busy"));
+            let sent: Vec<(Txid, Result<Txid, NotSent>)> = join_all(std::mem::take(&mut sending)).await;
+            let refused = sent.iter().filter(|(_, answer)| matches!(answer, Err(NotSent::Busy(_))));
             postponed.extend(refused.map(|(txid, _)| *txid));
             answers.extend(sent);
             parents.clear();
@@ -148,8 +167,11 @@ pub(super) async fn send_raw_transactions(context: Arc<Context>, args: Args) -> 
         });
     }
     answers.extend(join_all(sending).await);
-    let refused = |error: RpcError| {
-        Submission::Refused(Failure { error: error.naming_blocks(&context.view.chain).to_api(), _more: () })
+    let refused = |not_sent: NotSent| {
+        Submission::Refused(Failure {
+            error: not_sent.into_error().naming_blocks(&context.view.chain).to_api(),
+            _more: (),
+        })
     };
     Ok(answers.into_iter().map(|(_, answer)| answer.map_or_else(refused, Submission::Accepted)).collect())
 }
