@@ -342,9 +342,6 @@ pub const DRIVER_BULK_BYTES_MAX: usize = 16 * 1024 * 1024;
 pub const TURN_BULK_BYTES_MAX: usize = 64 * 1024;
 /// Maximum size of the consensus inputs in one turn, in bytes. One input always fits.
 pub(crate) const TURN_URGENT_BYTES_MAX: usize = 256 * 1024;
-/// Maximum number of attempts to read the pool and the chain at the same height. The last attempt
-/// is used regardless.
-pub(crate) const READ_ATTEMPTS_MAX: usize = 3;
 /// Number of outputs per database read when summing a balance.
 pub(crate) const BALANCE_PAGE_OUTPUTS: usize = 1_000;
 /// Maximum number of RPC calls queued for the driver. Further calls get "busy".

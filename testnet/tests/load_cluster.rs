@@ -67,6 +67,15 @@ fn each_payment_of_a_flood_is_committed_or_refused_as_busy_p_8() {
     assert_eq!(counts["accepted"].as_u64().unwrap() + busy, counts["sent"], "{counts}");
 }
 
+/// Regression test: while a block of over 200 payments left the pool, balances counted money twice.
+#[test]
+fn every_answer_about_money_is_that_of_one_state_p_9() {
+    let _turn = timecoin_harness::heavy();
+    let report = load("--nodes=2 --rate=500 --seconds=5 --accounts=4 --chains=0.7 --double-spends=0.02 --readers=4");
+    let readers = &report["readers"];
+    assert!(readers["answers"].as_u64() > Some(0) && readers["faults"] == serde_json::json!({}), "{readers}");
+}
+
 #[test]
 fn up_writes_its_endpoints_and_stops_every_node_when_it_is_told_to() {
     let directory = tempfile::tempdir().unwrap();

@@ -140,7 +140,7 @@ impl EffectHandler {
             // A prepared transaction is already known to a quorum.
             pooled(txid).is_some_and(|(_, status)| matches!(status, Status::Pending | Status::Contested(_)))
         });
-        let again: Vec<_> = unnoticed.iter().filter_map(|txid| Some(Arc::clone(pooled(txid)?.0))).collect();
+        let again: Vec<_> = unnoticed.iter().filter_map(|txid| Some(pooled(txid)?.0)).collect();
         let repeated = if again.is_empty() { Vec::new() } else { pack(&again, now.0) };
         self.send_payments(now, repeated);
     }

@@ -72,7 +72,11 @@ impl Publisher {
     }
 
     pub fn write(&mut self, writer: &mut Writer, sealed: Sealed<Note>) -> Result<(), DriverError> {
-        let early = |effects| self.handler.perform_early(self.clock.now(), effects);
+        let view = Arc::clone(&self.handler.view);
+        let early = |effects| {
+            let _change = view.begin_change();
+            self.handler.perform_early(self.clock.now(), effects);
+        };
         let (effects, notes) = writer.write(sealed, early).map_err(TurnError::from)?;
         for effect in &effects {
             if let Effect::Event(Event::Fork(fork)) = effect {
@@ -81,12 +85,15 @@ impl Publisher {
         }
         let is_answer = |note: &Note| matches!(note, Note::Certificate(..) | Note::Support(..));
         let (answers, changes): (Vec<_>, Vec<_>) = notes.into_iter().partition(is_answer);
+        // Readers see the new chain state together with all that these turns did to the pool (P-9).
+        let change = view.begin_change();
         changes.into_iter().for_each(|note| self.apply(note, &effects));
         self.perform(effects);
+        drop(change);
         answers.into_iter().for_each(|note| self.apply(note, &[]));
         if let Some(held) = self.summary.hold.as_ref().filter(|_| !self.is_holding) {
             self.is_holding = true;
-            hold::begin(&self.handler.view, held, self.summary.state.rules).map_err(TurnError::from)?;
+            hold::begin(&view, held, self.summary.state.rules).map_err(TurnError::from)?;
         }
         Ok(())
     }

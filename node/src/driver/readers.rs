@@ -1,5 +1,5 @@
 //! Updates the view's pool, outcomes, gauges and events, in order and only after the changes are
-//! durable. It keeps its own record of what the publisher needs again, so the data flows one way.
+//! durable.
 
 use super::consensus::Consensus;
 use super::settled::{Report, Settled};
@@ -15,18 +15,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 use timecoin_protocol::block::CommittedBlock;
-use timecoin_protocol::engine::{Admitted, Event, RejectReason, Signing, Status, Time};
+use timecoin_protocol::engine::{Admitted, Event, Path, RejectReason, Signing, Status, Time};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::ValidatorSet;
-
-/// A transaction in the published pool.
-#[derive(Debug)]
-struct Pooled {
-    transaction: Arc<Transaction>,
-    outcome: Outcome,
-}
 
 /// The only writer of the view's pool, outcomes, state and gauges.
 #[derive(Debug)]
@@ -34,8 +27,8 @@ pub struct Readers {
     view: Arc<View>,
     /// The published chain state.
     state: Arc<ChainState>,
-    /// The published pool. The engine's limits on its own pool bound it.
-    pool: HashMap<Txid, Pooled>,
+    /// Final payments that are not shown as such yet, by the parent that they wait for. All are in the pool.
+    awaiting_parent: HashMap<Txid, Vec<Txid>>,
     lag: Lag,
     /// Outcomes in arrival order, for evicting the oldest.
     finished: VecDeque<Txid>,
@@ -57,7 +50,7 @@ impl Readers {
             view,
             signers: Arc::clone(&state.signers.validators),
             state,
-            pool: HashMap::new(),
+            awaiting_parent: HashMap::new(),
             lag: Lag::default(),
             finished: VecDeque::new(),
             just_final: None,
@@ -67,8 +60,8 @@ impl Readers {
     }
 
     /// Returns a transaction of the published pool, and its status.
-    pub(super) fn pooled(&self, txid: &Txid) -> Option<(&Arc<Transaction>, &Status)> {
-        self.pool.get(txid).map(|pooled| (&pooled.transaction, &pooled.outcome.status))
+    pub(super) fn pooled(&self, txid: &Txid) -> Option<(Arc<Transaction>, Status)> {
+        self.view.pool.get(txid).map(|entry| (Arc::clone(&entry.transaction), entry.status.clone()))
     }
 
     /// Returns the published distance from the peers.
@@ -146,7 +139,10 @@ impl Readers {
     pub(super) fn tell_soon(&mut self, now: Time, event: Event) {
         match event {
             Event::Status { txid, status, at } => {
-                let report = self.settled.pass((txid, status, self.date(now.max(at))));
+                // A payment of the pool must not look undecided once the ledger has it (P-9).
+                let is_urgent = matches!(status, Status::Final(_)) && self.view.pool.contains_key(&txid);
+                let report = (txid, status, self.date(now.max(at)));
+                let report = if is_urgent { Some(report) } else { self.settled.pass(report) };
                 report.into_iter().for_each(|report| self.status(report));
             }
             event => self.tell(event),
@@ -210,17 +206,46 @@ impl Readers {
             prepared_at: None,
             final_at: None,
         };
-        self.pool.insert(admitted.txid, Pooled { transaction: Arc::clone(&transaction), outcome: entry.outcome() });
         self.view.pool.insert(admitted.txid, entry);
         self.view.publish(News::Admitted(transaction, admitted));
     }
 
-    fn status(&mut self, (txid, status, at): Report) {
+    /// Applies a status, but shows no payment as final before its parents (P-9).
+    ///
+    /// Validators vote for a payment only once its parents are final (F-8), but its votes may reach this
+    /// node first, or overtake the parent's on their way to the disk (D-1). A sum of final money would
+    /// then have both the payment's outputs and the inputs of its parent.
+    fn status(&mut self, report: Report) {
+        let mut due = vec![report];
+        while let Some((txid, status, at)) = due.pop() {
+            if status == Status::Final(Path::Votes)
+                && let Some(parent) = self.undecided_parent(&txid)
+            {
+                self.awaiting_parent.entry(parent).or_default().push(txid);
+                continue;
+            }
+            let children = if is_undecided(&status) { None } else { self.awaiting_parent.remove(&txid) };
+            self.apply((txid, status, at));
+            let still_waiting = children.into_iter().flatten().filter(|child| self.is_undecided(child));
+            due.extend(still_waiting.map(|child| (child, Status::Final(Path::Votes), at)));
+        }
+    }
+
+    fn undecided_parent(&self, txid: &Txid) -> Option<Txid> {
+        let (transaction, _) = self.pooled(txid)?;
+        transaction.body.outpoints().map(|input| input.txid).find(|parent| self.is_undecided(parent))
+    }
+
+    /// Returns whether a payment is in the pool, and not shown as final.
+    fn is_undecided(&self, txid: &Txid) -> bool {
+        self.view.pool.get(txid).is_some_and(|entry| is_undecided(&entry.status))
+    }
+
+    fn apply(&mut self, (txid, status, at): Report) {
         // A block can finalize and commit a transaction at once, even one that was never in the
         // pool.
         let just_final = self.just_final.take_if(|(other, _)| *other == txid).map(|(_, outcome)| outcome);
-        let pooled = self.pool.get_mut(&txid);
-        let known = pooled.as_ref().map(|pooled| pooled.outcome.clone()).or(just_final);
+        let known = self.view.pool.get(&txid).map(|entry| entry.outcome()).or(just_final);
         let mut outcome = known.unwrap_or_else(|| Outcome::new(status.clone()));
         outcome.status = status;
         match outcome.status {
@@ -241,15 +266,9 @@ impl Readers {
                 if !self.finish(txid, outcome.clone()) {
                     return;
                 }
-                if let Some(pooled) = self.pool.remove(&txid) {
-                    self.view.pool.remove(&txid);
-                    self.view.pool_index.remove(&pooled.transaction);
-                }
+                self.view.pool.remove(&txid);
             }
             Status::Pending | Status::Contested(_) | Status::Prepared | Status::Final(_) => {
-                if let Some(pooled) = pooled {
-                    pooled.outcome = outcome.clone();
-                }
                 if let Some(mut entry) = self.view.pool.get_mut(&txid) {
                     entry.status = outcome.status.clone();
                     (entry.prepared_at, entry.final_at) = (outcome.prepared_at, outcome.final_at);
@@ -278,4 +297,8 @@ impl Readers {
         }
         true
     }
+}
+
+const fn is_undecided(status: &Status) -> bool {
+    matches!(status, Status::Pending | Status::Contested(_) | Status::Prepared)
 }

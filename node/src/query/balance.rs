@@ -2,11 +2,13 @@
 
 use super::coins::Unspent;
 use super::error::RpcError;
-use super::pool_view::{PoolView, entries_by_owner};
+use super::pool_view::PoolView;
 use super::reader::Reader;
 use crate::bounds::BALANCE_PAGE_OUTPUTS;
 use crate::store::{Rank, Total};
-use std::sync::Arc;
+use crate::view::{Pinned, PoolEntry, parties};
+use hashbrown::HashMap;
+use std::collections::BTreeSet;
 use timecoin_api::{Balance, BalanceSum};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -20,47 +22,49 @@ use timecoin_protocol::transaction::{Lock, Utxo};
 /// # Errors
 /// Storage failed.
 pub fn balance_of(reader: &Reader, owner: &Owner, outputs_max: usize) -> Result<(Balance, bool), RpcError> {
-    reader.at_one_height(|state| {
-        let (sums, is_whole) = sum_largest(reader, owner, state, PoolView::read(&reader.view, owner), outputs_max)?;
-        Ok((with_rewards(sums, reader, owner, state), is_whole))
-    })
+    let Pinned { state, pool, .. } = &*reader.pinned();
+    let (sums, is_whole) = sum_largest(reader, owner, state, &PoolView::read(pool, owner), outputs_max)?;
+    Ok((with_rewards(sums, reader, owner, state), is_whole))
 }
 
-/// Returns the sum of the owners' balances at one height, so that a payment between two of them
-/// counts once.
+/// Returns the sum of the owners' balances.
 ///
 /// # Errors
 /// Storage failed.
 pub fn sum_balances(reader: &Reader, owners: &[Owner]) -> Result<BalanceSum, RpcError> {
-    let chain = &reader.view.chain;
+    let Pinned { state, chain, pool } = &*reader.pinned();
     let mut distinct = owners.to_vec();
     distinct.sort_unstable();
     distinct.dedup();
-    reader.at_one_height(|state| {
-        let pooled = entries_by_owner(&reader.view, &distinct);
-        let mut total = Balance::default();
-        // The spendable money of each owner that has any balance or a transaction in the pool.
-        let mut active = hashbrown::HashMap::new();
-        for owner in &distinct {
-            let entries = pooled.get(owner);
-            let pool = PoolView::of(entries.into_iter().flatten().map(Arc::as_ref), owner);
-            let (sums, _) = sum_largest(reader, owner, state, pool, usize::MAX)?;
-            let balance = with_rewards(sums, reader, owner, state);
-            if entries.is_some() || balance != Balance::default() {
-                total = plus(total, balance);
-                active.insert(owner, balance.spendable);
-            }
+    // Any owner may have a part in these, so they are read once for all.
+    let mut unindexed: HashMap<Owner, Vec<&PoolEntry>> = HashMap::new();
+    for entry in pool.unindexed() {
+        let involved: BTreeSet<Owner> =
+            parties(&entry.transaction).filter(|party| distinct.binary_search(party).is_ok()).collect();
+        involved.into_iter().for_each(|owner| unindexed.entry(owner).or_default().push(entry));
+    }
+    let mut total = Balance::default();
+    // The spendable money of each owner that has any balance or a transaction in the pool.
+    let mut active = HashMap::new();
+    for owner in &distinct {
+        let mut entries = pool.indexed(Some(*owner)).chain(unindexed.remove(owner).unwrap_or_default()).peekable();
+        let is_in_pool = entries.peek().is_some();
+        let (sums, _) = sum_largest(reader, owner, state, &PoolView::of(entries, owner), usize::MAX)?;
+        let balance = with_rewards(sums, reader, owner, state);
+        if is_in_pool || balance != Balance::default() {
+            total = plus(total, balance);
+            active.insert(owner, balance.spendable);
         }
-        let mut used = owners.len();
-        for owner in owners.iter().rev() {
-            if active.contains_key(owner) || !chain.history_of(owner, None, 1)?.is_empty() {
-                break;
-            }
-            used -= 1;
+    }
+    let mut used = owners.len();
+    for owner in owners.iter().rev() {
+        if active.contains_key(owner) || !chain.history_of(owner, None, 1)?.is_empty() {
+            break;
         }
-        let spendable = owners.iter().map(|owner| active.get(owner).copied().unwrap_or_default()).collect();
-        Ok(BalanceSum { known_from: chain.known_from(), total, spendable, used, _more: () })
-    })
+        used -= 1;
+    }
+    let spendable = owners.iter().map(|owner| active.get(owner).copied().unwrap_or_default()).collect();
+    Ok(BalanceSum { known_from: chain.known_from(), total, spendable, used, _more: () })
 }
 
 fn with_rewards(sums: Balance, reader: &Reader, owner: &Owner, state: &ChainState) -> Balance {
@@ -87,24 +91,20 @@ fn plus(a: Balance, b: Balance) -> Balance {
     }
 }
 
-/// Returns an owner's balance at `state`, excluding amounts that spending would burn (L-12).
-pub fn balance_at(reader: &Reader, owner: &Owner, state: &ChainState) -> Result<Balance, RpcError> {
-    Ok(sum_largest(reader, owner, state, PoolView::read(&reader.view, owner), usize::MAX)?.0)
-}
-
-/// Adds up an owner's outputs. The `pool` is read before the chain, so that no payment is missed.
+/// Adds up an owner's outputs in the ledger and in its part of the `pool`.
 fn sum_largest(
     reader: &Reader,
     owner: &Owner,
     state: &ChainState,
-    mut pool: PoolView,
+    pool: &PoolView,
     outputs_max: usize,
 ) -> Result<(Balance, bool), RpcError> {
+    let chain = &reader.pinned().chain;
     let unbonding_blocks = reader.view.genesis.params.unbonding_blocks;
     let mut sums = Balance::default();
     let (mut after, mut counted) = (None, Total::default());
     let is_whole = loop {
-        let page = reader.view.chain.utxos_of(owner, after, BALANCE_PAGE_OUTPUTS)?;
+        let page = chain.utxos_of(owner, after, BALANCE_PAGE_OUTPUTS)?;
         for (outpoint, utxo) in &page {
             counted = counted.plus(Total::of(utxo));
             let can_spend = Unspent::Committed(*utxo).is_spendable(reader, state);
@@ -114,9 +114,6 @@ fn sum_largest(
             if !can_spend && matches!(utxo.output.lock, Lock::Unbonding { .. }) {
                 sums.unbonding_until = sums.unbonding_until.max(utxo.height.checked_add(unbonding_blocks));
             }
-            // The pool snapshot may still hold committed transactions. Do not count their outputs
-            // twice.
-            pool.forget(outpoint);
         }
         after = page.last().map(|(outpoint, utxo)| Rank::of(*outpoint, utxo));
         if page.len() < BALANCE_PAGE_OUTPUTS {
@@ -127,19 +124,18 @@ fn sum_largest(
         }
         // Smaller outputs are neither bonds nor withdrawn bonds (L-8), so their total is enough.
         if page.last().is_some_and(|(_, utxo)| utxo.output.amount.0 < UNBONDING_UNITS_MIN) {
-            for outpoint in pool.outpoints() {
+            for &outpoint in pool.spent() {
                 let is_uncounted =
                     |utxo: &Utxo| utxo.output.lock.owner() == owner && Some(Rank::of(outpoint, utxo)) > after;
-                let Some(utxo) = reader.view.chain.utxo(&outpoint)?.filter(is_uncounted) else { continue };
+                let Some(utxo) = chain.utxo(&outpoint)?.filter(is_uncounted) else { continue };
                 counted = counted.plus(Total::of(&utxo));
-                count_committed(&mut sums, &utxo, pool.spends(&outpoint), pool.spends_finally(&outpoint), true);
-                pool.forget(&outpoint);
+                count_committed(&mut sums, &utxo, true, pool.spends_finally(&outpoint), true);
             }
-            count_rest(&mut sums, reader.view.chain.total_of(owner)?, counted);
+            count_rest(&mut sums, chain.total_of(owner)?, counted);
             break true;
         }
     };
-    count_pool(&mut sums, &pool);
+    count_pool(&mut sums, pool);
     Ok((sums, is_whole))
 }
 

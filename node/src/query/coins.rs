@@ -4,6 +4,7 @@ use super::error::RpcError;
 use super::pool_view::PoolView;
 use super::reader::Reader;
 use crate::store::Rank;
+use crate::view::Pinned;
 use std::collections::{BTreeMap, BTreeSet};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -55,9 +56,8 @@ pub fn unspent_of(
     limit: usize,
     is_wanted: impl Fn(&Unspent) -> bool,
 ) -> Result<Vec<(OutPoint, Unspent)>, RpcError> {
-    // The pool is read first: a transaction that is committed in between is then still in this
-    // snapshot, and its output is replaced by the committed one below.
-    let pool = PoolView::read(&reader.view, owner);
+    let Pinned { chain, pool, .. } = &*reader.pinned();
+    let pool = PoolView::read(pool, owner);
     let mut found: BTreeMap<Rank, (OutPoint, Unspent)> = pool
         .final_outputs()
         .map(|(outpoint, output)| (Rank::new(output.amount, outpoint), (outpoint, Unspent::Final(output))))
@@ -65,7 +65,7 @@ pub fn unspent_of(
         .collect();
     let mut taken = 0;
     while taken < limit {
-        let utxos = reader.view.chain.utxos_of(owner, after, limit)?;
+        let utxos = chain.utxos_of(owner, after, limit)?;
         let has_more = utxos.len() == limit;
         after = utxos.last().map(|(outpoint, utxo)| Rank::of(*outpoint, utxo));
         for (outpoint, utxo) in utxos {

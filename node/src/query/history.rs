@@ -1,10 +1,10 @@
 //! The history of one or more addresses: incoming and outgoing transactions.
 
 use super::error::RpcError;
-use super::pool_view::{effect, entries_of, paid_to};
+use super::pool_view::{effect, paid_to};
 use super::reader::Reader;
 use crate::store::{StoreError, StoredTransaction};
-use crate::view::PoolEntry;
+use crate::view::{Pinned, Pool, PoolEntry};
 use std::collections::{BTreeMap, BTreeSet};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -135,35 +135,33 @@ pub fn history_of(
     before: Option<(Height, u32)>,
     extent: Extent,
 ) -> Result<History, RpcError> {
-    reader.at_one_height(|_| {
-        let mut outputs = extent.outputs;
-        let mut pool = Vec::new();
-        for found in if before.is_none() { of_pool(reader, owners, memo, extent.pool) } else { Vec::new() } {
-            let entry = Entry::new(reader, owners, found.admitted.txid, &found.transaction, &mut outputs)?;
-            pool.push(Entry { status: found.status, time_ms: found.admitted_at.millis(), ..entry });
+    let pinned = reader.pinned();
+    let mut outputs = extent.outputs;
+    let mut pool = Vec::new();
+    for found in if before.is_none() { of_pool(&pinned.pool, owners, memo, extent.pool) } else { Vec::new() } {
+        let entry = Entry::new(reader, owners, found.admitted.txid, &found.transaction, &mut outputs)?;
+        pool.push(Entry { status: found.status.clone(), time_ms: found.admitted_at.millis(), ..entry });
+    }
+    let mut merged = BTreeSet::new();
+    for owner in owners {
+        merged.extend(candidates(reader, owner, memo, before, extent.blocks)?);
+    }
+    let mut page: Vec<_> = merged.into_iter().rev().take(extent.blocks).collect();
+    // Programs add up the entries of a list, so it never crosses a gap.
+    let gaps = pinned.chain.gaps();
+    let gap = gaps.ranges().filter(|gap| before.is_none_or(|(height, _)| *gap.start() < height)).last();
+    page.retain(|(height, ..)| gap.as_ref().is_none_or(|gap| height > gap.end()));
+    let next = page.last().filter(|_| page.len() == extent.blocks).map(|(height, position, _)| (*height, *position));
+    let mut blocks = Vec::new();
+    for (_, _, txid) in &page {
+        let missing = || RpcError::internal(format!("transaction {txid} is listed, but not stored"));
+        let stored = pinned.chain.transaction(txid)?.ok_or_else(missing)?;
+        if has_memo(&stored.transaction, memo) {
+            blocks.push(Entry::committed(reader, owners, &stored, &mut outputs)?);
         }
-        let mut merged = BTreeSet::new();
-        for owner in owners {
-            merged.extend(candidates(reader, owner, memo, before, extent.blocks)?);
-        }
-        let mut page: Vec<_> = merged.into_iter().rev().take(extent.blocks).collect();
-        // Programs add up the entries of a list, so it never crosses a gap.
-        let gaps = reader.view.chain.gaps();
-        let gap = gaps.ranges().filter(|gap| before.is_none_or(|(height, _)| *gap.start() < height)).last();
-        page.retain(|(height, ..)| gap.as_ref().is_none_or(|gap| height > gap.end()));
-        let next =
-            page.last().filter(|_| page.len() == extent.blocks).map(|(height, position, _)| (*height, *position));
-        let mut blocks = Vec::new();
-        for (_, _, txid) in &page {
-            let missing = || RpcError::internal(format!("transaction {txid} is listed, but not stored"));
-            let stored = reader.view.chain.transaction(txid)?.ok_or_else(missing)?;
-            if has_memo(&stored.transaction, memo) {
-                blocks.push(Entry::committed(reader, owners, &stored, &mut outputs)?);
-            }
-        }
-        let earlier = gap.filter(|_| next.is_none()).map(|gap| (*gap.start(), 0));
-        Ok(History { pool, blocks, next, earlier })
-    })
+    }
+    let earlier = gap.filter(|_| next.is_none()).map(|gap| (*gap.start(), 0));
+    Ok(History { pool, blocks, next, earlier })
 }
 
 fn has_memo(transaction: &Transaction, memo: Option<&[u8]>) -> bool {
@@ -179,7 +177,7 @@ fn candidates(
     before: Option<(Height, u32)>,
     limit: usize,
 ) -> Result<Vec<(Height, u32, Txid)>, StoreError> {
-    let chain = &reader.view.chain;
+    let chain = &reader.pinned().chain;
     if let Some(memo) = memo
         && let Some(found) = chain.history_with_memo(owner, memo, before, limit)?
     {
@@ -189,13 +187,14 @@ fn candidates(
 }
 
 /// Returns the transactions of the pool that concern the owners, newest first.
-fn of_pool(reader: &Reader, owners: &BTreeSet<Owner>, memo: Option<&[u8]>, max: usize) -> Vec<PoolEntry> {
-    let of_owner = |owner| {
-        let entries = entries_of(&reader.view, owner).filter(|entry| has_memo(&entry.transaction, memo));
-        entries.filter(|entry| effect(&entry.transaction, owner).is_some())
+fn of_pool<'a>(pool: &'a Pool, owners: &BTreeSet<Owner>, memo: Option<&[u8]>, max: usize) -> Vec<&'a PoolEntry> {
+    let of_owner = |owner: Owner| {
+        let entries = pool.of_owner(owner).filter(|entry| has_memo(&entry.transaction, memo));
+        entries.filter(move |entry| effect(&entry.transaction, &owner).is_some())
     };
-    let by_txid: BTreeMap<_, _> = owners.iter().flat_map(of_owner).map(|entry| (entry.admitted.txid, entry)).collect();
-    let mut found: Vec<PoolEntry> = by_txid.into_values().collect();
+    let by_txid: BTreeMap<_, _> =
+        owners.iter().copied().flat_map(of_owner).map(|entry| (entry.admitted.txid, entry)).collect();
+    let mut found: Vec<&PoolEntry> = by_txid.into_values().collect();
     found.sort_by_key(|entry| std::cmp::Reverse(entry.admitted_at));
     found.truncate(max);
     found
@@ -203,6 +202,6 @@ fn of_pool(reader: &Reader, owners: &BTreeSet<Owner>, memo: Option<&[u8]>, max: 
 
 /// Returns whether a transaction in the pool or in a stored block pays to or spends from an owner.
 pub fn is_used(reader: &Reader, owner: &Owner) -> Result<bool, RpcError> {
-    // The pool is read first, so that a transaction committed in between is still found.
-    Ok(entries_of(&reader.view, owner).next().is_some() || !reader.view.chain.history_of(owner, None, 1)?.is_empty())
+    let Pinned { chain, pool, .. } = &*reader.pinned();
+    Ok(pool.of_owner(*owner).next().is_some() || !chain.history_of(owner, None, 1)?.is_empty())
 }

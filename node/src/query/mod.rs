@@ -1,7 +1,8 @@
 //! Questions about payments and addresses, answered from the [`View`](crate::view::View) and storage.
 //!
 //! RPC, the web pages and the metrics share them. Every query takes a [`Reader`], and knows nothing
-//! of HTTP or of parameters.
+//! of HTTP or of parameters. A query that needs several entries of the pool or the ledger takes them
+//! from [`Reader::pinned`], and never from the view, which changes meanwhile (`SPEC.md` P-9).
 
 mod balance;
 mod coins;
@@ -19,11 +20,11 @@ mod vote_fee;
 pub use error::{RpcError, code, reject_kind};
 pub use status::{fallback_name, path_name};
 
-pub(crate) use balance::{balance_at, balance_of, sum_balances};
+pub(crate) use balance::{balance_of, sum_balances};
 pub(crate) use coins::{Unspent, select_coins, unspent_of};
 pub(crate) use error::{address_reason, submit_reason};
 pub(crate) use history::{Entry, Extent, History, history_of, is_used};
-pub(crate) use pool_view::{effect, entries_of};
+pub(crate) use pool_view::effect;
 pub(crate) use progress::Progress;
 pub(crate) use reader::Reader;
 pub(crate) use receipts::{Issued, receipt, with_receipt};

@@ -1,15 +1,13 @@
 //! A wallet's view of the pool: the outputs it spends, and those it creates for one owner.
 
-use crate::view::{PoolEntry, View, parties};
-use std::borrow::Borrow;
+use crate::view::{Pool, PoolEntry};
 use std::collections::HashMap;
-use std::sync::Arc;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::transaction::{Lock, OutPoint, Output, Transaction};
 
-/// A snapshot of one owner's part of the pool.
+/// One owner's part of the pool.
 #[derive(Clone, Debug, Default)]
 pub struct PoolView {
     /// Outputs spent by pool transactions, and whether a spender is final.
@@ -21,14 +19,14 @@ pub struct PoolView {
 impl PoolView {
     /// Reads the transactions of the pool that `owner` pays or is paid by.
     #[must_use]
-    pub fn read(view: &View, owner: &Owner) -> Self {
-        Self::of(entries_of(view, owner), owner)
+    pub fn read(pool: &Pool, owner: &Owner) -> Self {
+        Self::of(pool.of_owner(*owner), owner)
     }
 
-    /// Builds the snapshot from the transactions that `owner` pays or is paid by.
-    pub(super) fn of(entries: impl Iterator<Item = impl Borrow<PoolEntry>>, owner: &Owner) -> Self {
+    /// Sums up the transactions that `owner` pays or is paid by. One that is given twice counts once.
+    pub(super) fn of<'a>(entries: impl Iterator<Item = &'a PoolEntry>, owner: &Owner) -> Self {
         let mut pool = Self::default();
-        entries.for_each(|entry| pool.add(entry.borrow(), owner));
+        entries.for_each(|entry| pool.add(entry, owner));
         pool
     }
 
@@ -54,9 +52,9 @@ impl PoolView {
         self.spent.contains_key(outpoint)
     }
 
-    /// Returns every output that the pool spends or creates for the owner, once each.
-    pub(super) fn outpoints(&self) -> Vec<OutPoint> {
-        self.spent.keys().chain(self.made.keys().filter(|made| !self.spends(made))).copied().collect()
+    /// Returns the outputs that these transactions spend.
+    pub(super) fn spent(&self) -> impl Iterator<Item = &OutPoint> {
+        self.spent.keys()
     }
 
     /// Returns whether a final pool transaction spends this output.
@@ -73,40 +71,10 @@ impl PoolView {
             .map(|(outpoint, (output, _))| (*outpoint, *output))
     }
 
-    /// Drops an output that is already in a block, since its transaction is about to leave the
-    /// pool.
-    pub fn forget(&mut self, outpoint: &OutPoint) {
-        self.made.remove(outpoint);
-    }
-
     /// Returns the owner's outputs from uncontested transactions, and whether each is final.
     pub fn made(&self) -> impl Iterator<Item = (&OutPoint, &Output, bool)> {
         self.made.iter().map(|(outpoint, (output, is_final))| (outpoint, output, *is_final))
     }
-}
-
-/// Returns the pool transactions that `owner` pays or is paid by.
-pub fn entries_of(view: &View, owner: &Owner) -> impl Iterator<Item = PoolEntry> {
-    let entries = view.pool_index.candidates(owner).into_iter().filter_map(|txid| Some(view.pool.get(&txid)?.clone()));
-    entries.filter(|entry| parties(&entry.transaction).any(|party| party == *owner))
-}
-
-/// Returns the pool transactions of each of the `owners` that has any, reading each transaction once.
-/// The owners must be sorted.
-pub(super) fn entries_by_owner(view: &View, owners: &[Owner]) -> HashMap<Owner, Vec<Arc<PoolEntry>>> {
-    let mut txids = view.pool_index.candidates_of(owners);
-    txids.sort_unstable();
-    txids.dedup();
-    let mut found: HashMap<Owner, Vec<Arc<PoolEntry>>> = HashMap::new();
-    for entry in txids.iter().filter_map(|txid| Some(Arc::new(view.pool.get(txid)?.clone()))) {
-        for owner in parties(&entry.transaction).filter(|party| owners.binary_search(party).is_ok()) {
-            let entries = found.entry(owner).or_default();
-            if entries.last().is_none_or(|last| !Arc::ptr_eq(last, &entry)) {
-                entries.push(Arc::clone(&entry));
-            }
-        }
-    }
-    found
 }
 
 /// Returns whether `owner` signed the transaction: each owner of an input does (L-6).
@@ -136,6 +104,7 @@ pub fn effect(transaction: &Transaction, owner: &Owner) -> Option<(Amount, bool)
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::sync::Arc;
     use timecoin_protocol::engine::{Admitted, Path, Time};
     use timecoin_protocol::hash::Txid;
     use timecoin_protocol::keys::PublicKey;
@@ -177,15 +146,6 @@ mod tests {
         pool.add(&entry(made, &[(ME, 9)], Status::Pending), &ME);
         assert!(pool.spends(&made) && !pool.spends_finally(&made));
         assert_eq!(pool.final_outputs().count(), 0);
-    }
-
-    #[test]
-    fn an_output_found_in_a_block_is_not_counted_a_second_time() {
-        let mut pool = PoolView::default();
-        let parent = entry(coin(1), &[(ME, 10)], Status::Final(Path::Votes));
-        pool.add(&parent, &ME);
-        pool.forget(&OutPoint { txid: parent.admitted.txid, index: 0 });
-        assert_eq!((pool.made().count(), pool.final_outputs().count()), (0, 0));
     }
 
     /// A payer signs many spends of one coin, of which at most one can succeed.

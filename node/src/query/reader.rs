@@ -1,9 +1,8 @@
 //! Access to the node's state for queries, with limits on the work that they cause at once.
 
 use super::error::{RpcError, address_reason, code};
-use crate::bounds::READ_ATTEMPTS_MAX;
 use crate::sync::SyncState;
-use crate::view::{Outcome, SubmitError, View};
+use crate::view::{Outcome, Pinned, SubmitError, View};
 use futures::future::OptionFuture;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,7 +10,6 @@ use timecoin_protocol::address::{NetworkKind, Owner, address_text, parse_address
 use timecoin_protocol::engine::{Admitted, Support};
 use timecoin_protocol::finality::Certificate;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::{OutPoint, Output, Transaction};
 use tokio::sync::{Mutex, Semaphore};
 use tokio_util::sync::CancellationToken;
@@ -27,13 +25,15 @@ pub struct Reader {
     driver_calls: Arc<Semaphore>,
     /// Held by the one read of a client that is queued or running.
     client_read: Option<Arc<Mutex<()>>>,
+    /// The state of the running read, if this reader belongs to one.
+    pinned: Option<Arc<Pinned>>,
 }
 
 impl Reader {
     /// Creates a reader with at most `reads_max` concurrent database reads.
     pub(crate) fn new(view: Arc<View>, stop: CancellationToken, reads_max: usize) -> Self {
         let driver_calls = Arc::new(Semaphore::new(Semaphore::MAX_PERMITS));
-        Self { view, stop, reads: Arc::new(Semaphore::new(reads_max)), driver_calls, client_read: None }
+        Self { view, stop, reads: Arc::new(Semaphore::new(reads_max)), driver_calls, client_read: None, pinned: None }
     }
 
     /// Limits the concurrent calls to the driver, whose queue all readers share.
@@ -72,7 +72,7 @@ impl Reader {
         }
     }
 
-    /// Runs a database read on a blocking thread.
+    /// Runs a database read on a blocking thread, with one [state](Self::pinned) throughout (P-9).
     ///
     /// # Errors
     /// `read` failed or panicked, or the node is stopping.
@@ -85,27 +85,17 @@ impl Reader {
         let reader = self.clone();
         tokio::task::spawn_blocking(move || {
             let _held = (turn, permit);
-            read(&reader)
+            // Pinned only now, so that reads in the queue keep no old state alive.
+            read(&Self { pinned: Some(reader.pinned()), ..reader })
         })
         .await
         .map_err(|_| RpcError::internal("the read did not end"))?
     }
 
-    /// Retries `read` until no block arrives during it, so that it sees the pool and the chain at
-    /// one height. Returns the last result after [`READ_ATTEMPTS_MAX`] attempts.
-    ///
-    /// # Errors
-    /// `read` failed.
-    pub fn at_one_height<T>(&self, read: impl Fn(&ChainState) -> Result<T, RpcError>) -> Result<T, RpcError> {
-        let mut attempts = 1;
-        loop {
-            let tip = self.view.chain.tip();
-            let answer = read(&self.view.state.load_full())?;
-            if self.view.chain.tip() == tip || attempts >= READ_ATTEMPTS_MAX {
-                return Ok(answer);
-            }
-            attempts += 1;
-        }
+    /// Returns the state that answers come from. All calls during one [`blocking`](Self::blocking) read
+    /// return the same. Elsewhere each call returns the current one, so an answer calls it once.
+    pub(crate) fn pinned(&self) -> Arc<Pinned> {
+        self.pinned.clone().unwrap_or_else(|| Arc::new(self.view.pin()))
     }
 
     /// Returns the kind of network.
@@ -150,7 +140,7 @@ impl Reader {
     /// Returns the number of blocks from `height` to the tip, inclusive, or 0 above the tip.
     #[must_use]
     pub fn confirmations(&self, height: u64) -> u64 {
-        (self.view.state.load().height.0 + 1).saturating_sub(height)
+        (self.pinned().state.height.0 + 1).saturating_sub(height)
     }
 
     /// Returns a transaction's status from the pool or recent outcomes, without reading storage.
@@ -166,16 +156,17 @@ impl Reader {
     /// Storage failed.
     pub fn output(&self, outpoint: &OutPoint) -> Result<Option<Output>, RpcError> {
         let index = usize::try_from(outpoint.index).unwrap_or(usize::MAX);
-        if let Some(entry) = self.view.pool.get(&outpoint.txid) {
+        let Pinned { pool, chain, .. } = &*self.pinned();
+        if let Some(entry) = pool.get(&outpoint.txid) {
             return Ok(entry.transaction.body.outputs.get(index).copied());
         }
         if outpoint.txid.0 == self.view.genesis_hash.0 {
             return Ok(self.view.genesis.outputs.get(index).copied());
         }
-        if let Some(utxo) = self.view.chain.utxo(outpoint)? {
+        if let Some(utxo) = chain.utxo(outpoint)? {
             return Ok(Some(utxo.output));
         }
-        let stored = self.view.chain.transaction(&outpoint.txid)?;
+        let stored = chain.transaction(&outpoint.txid)?;
         Ok(stored.and_then(|stored| stored.transaction.body.outputs.get(index).copied()))
     }
 }

@@ -2,11 +2,11 @@
 
 use super::error::RpcError;
 use super::reader::Reader;
+use crate::view::Pinned;
 use timecoin_api::{Finality, FinalityWithReceipt};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::finality::Certificate;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::receipt::{Receipt, ReceiptNetwork, ReceiptProof};
 use timecoin_protocol::transaction::TransactionBody;
 use timecoin_protocol::trust::{Checkpoint, TrustedSet};
@@ -40,11 +40,7 @@ pub async fn receipt(
         Some(body) => reader.certificate(txid).await.map(|certificate| (body, certificate)),
         None => None,
     };
-    reader
-        .blocking(move |reader| {
-            reader.at_one_height(|state| build(reader, state, txid, certified.as_ref(), with_description, checkpoint))
-        })
-        .await
+    reader.blocking(move |reader| build(reader, txid, certified.as_ref(), with_description, checkpoint)).await
 }
 
 /// Adds a payment's receipt to its status, if `is_wanted`.
@@ -61,14 +57,14 @@ pub async fn with_receipt(
 
 fn build(
     reader: &Reader,
-    state: &ChainState,
     txid: Txid,
     certified: Option<&(TransactionBody, Certificate)>,
     with_description: bool,
     checkpoint: Option<Height>,
 ) -> Result<Option<Issued>, RpcError> {
     let view = &reader.view;
-    let (payment, proof, height) = match (view.chain.transaction(&txid)?, certified) {
+    let Pinned { state, chain, .. } = &*reader.pinned();
+    let (payment, proof, height) = match (chain.transaction(&txid)?, certified) {
         (Some(stored), _) => {
             let path = stored.path().ok_or_else(|| RpcError::internal("the block has no such position"))?;
             (stored.transaction.body.clone(), ReceiptProof::Block(path), Some(stored.height))
@@ -86,15 +82,15 @@ fn build(
     let is_mainnet = view.genesis.network == NetworkKind::Mainnet;
     let checkpoint = checkpoint.or(is_mainnet.then_some(last)).filter(|checkpoint| checkpoint.0 > 0);
     if let Some(checkpoint) = checkpoint
-        && view.chain.block(checkpoint)?.is_none()
+        && chain.block(checkpoint)?.is_none()
     {
         return Err(RpcError::block_not_stored());
     }
     let first = TrustedSet::of_genesis(&view.genesis);
-    let path = view.chain.path_to(last, &first, checkpoint);
+    let path = chain.path_to(last, &first, checkpoint);
     // The blocks may have just been pruned, or a gap may lie between them.
     let from = checkpoint.unwrap_or(last);
-    if from > Height(0) && view.chain.kept().range_with(from).is_none_or(|run| *run.end() < last) {
+    if from > Height(0) && chain.kept().range_with(from).is_none_or(|run| *run.end() < last) {
         return Err(RpcError::block_not_stored());
     }
     let network = if with_description {

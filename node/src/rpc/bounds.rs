@@ -74,9 +74,8 @@ pub const HEADERS_MAX: u64 = 1_000;
 pub const HEADERS_DEFAULT: u64 = 100;
 /// Size at which a `getheaders` page ends early, in bytes of JSON.
 pub const HEADERS_BYTES_TARGET: usize = 4 * 1024 * 1024;
-/// Maximum number of attempts to read the pool and the chain at the same height. The last attempt
-/// is used regardless.
-pub const READ_ATTEMPTS_MAX: usize = crate::bounds::READ_ATTEMPTS_MAX;
+/// Unused: an answer reads pool and chain at one height in its first attempt.
+pub const READ_ATTEMPTS_MAX: usize = 3;
 /// Number of txids up to which a subscription is routed. One with more reads all events itself.
 pub(super) const ROUTED_TXIDS_MAX: usize = 1_000;
 /// Maximum number of events queued per routed subscription. Beyond this, it has lagged.

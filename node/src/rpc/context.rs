@@ -71,7 +71,7 @@ impl Context {
         self.audience == Audience::Public
     }
 
-    /// Runs a database read on a blocking thread.
+    /// Runs a database read on a blocking thread, with one state throughout (P-9).
     ///
     /// # Errors
     /// `read` failed or panicked, or the node is stopping.
@@ -80,7 +80,9 @@ impl Context {
         read: impl FnOnce(&Self) -> Result<T, RpcError> + Send + 'static,
     ) -> Result<T, RpcError> {
         let context = Arc::clone(self);
-        self.reader.blocking(move |_| read(&context)).await
+        self.reader
+            .blocking(move |reader| read(&Self { reader: reader.clone(), ..Arc::unwrap_or_clone(context) }))
+            .await
     }
 }
 

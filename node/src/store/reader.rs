@@ -56,6 +56,8 @@ pub struct ChainReader {
     lock: Option<Arc<DirectoryLock>>,
     /// It changes only while the node is stopped.
     began_with: Height,
+    /// The ledger of all calls, if this reader is pinned.
+    pinned: Option<Arc<Overlay>>,
 }
 
 impl ChainReader {
@@ -65,18 +67,33 @@ impl ChainReader {
         lock: Option<Arc<DirectoryLock>>,
     ) -> Result<Self, StoreError> {
         let began_with = StoreFile::Ledger.read(|| published.overlay().base().begin())?;
-        Ok(Self { published, blocks, lock, began_with })
+        Ok(Self { published, blocks, lock, began_with, pinned: None })
+    }
+
+    /// Returns a reader whose calls all see the ledger that this one sees now (P-9).
+    pub(crate) fn pinned(&self) -> Self {
+        Self {
+            published: Arc::clone(&self.published),
+            blocks: Arc::clone(&self.blocks),
+            lock: self.lock.clone(),
+            began_with: self.began_with,
+            pinned: Some(self.ledger()),
+        }
+    }
+
+    fn ledger(&self) -> Arc<Overlay> {
+        self.pinned.clone().unwrap_or_else(|| self.published.overlay().clone())
     }
 
     /// Returns the height of the last block; 0 is genesis.
     #[must_use]
     pub fn tip(&self) -> Height {
-        self.published.overlay().tip()
+        self.ledger().tip()
     }
 
     /// Returns the epoch of the next block.
     pub(super) fn last_epoch(&self) -> Epoch {
-        self.published.overlay().state().epoch
+        self.ledger().state().epoch
     }
 
     /// Returns the block at a height above 0, if this node keeps it.
@@ -179,12 +196,12 @@ impl ChainReader {
             return Ok(Some(0));
         }
         // The first block is that of the snapshot or a later one, and times rise with the height (B-5).
-        StoreFile::Ledger.read(|| self.published.overlay().base().first_block_ms())
+        StoreFile::Ledger.read(|| self.ledger().base().first_block_ms())
     }
 
     /// Returns the ledger after the block at `height`, unless it is too far back.
     pub(super) fn ledger_at(&self, height: Height) -> Option<Overlay> {
-        self.published.overlay().at(height)
+        self.ledger().at(height)
     }
 
     /// Returns an epoch, or `None` if it is in the future or before this node's initial snapshot.
@@ -192,7 +209,7 @@ impl ChainReader {
     /// # Errors
     /// Storage failed.
     pub fn epoch(&self, epoch: Epoch) -> Result<Option<StoredEpoch>, StoreError> {
-        StoreFile::Ledger.read(|| self.published.overlay().epoch(epoch))
+        StoreFile::Ledger.read(|| self.ledger().epoch(epoch))
     }
 
     /// Returns the header path to `height` (T-5), starting from the genesis validators in `first`
@@ -208,6 +225,7 @@ impl ChainReader {
     ) -> Result<Vec<SignedHeader>, StoreError> {
         loop {
             let begin = self.first_block();
+            // Not the pinned ledger, which lacks the headers of blocks that were pruned since.
             let ledger = self.published.overlay().clone();
             let path = headers::path_to(height, first, checkpoint, &ledger, |height| self.blocks.block(height));
             // Retry if blocks were pruned meanwhile; the ledger now has headers in their place.
@@ -246,7 +264,7 @@ impl ChainReader {
 
     /// Checks all unspent outputs against the hash in the last header (H-4). Reads the whole set.
     pub(crate) fn check_outputs(&self) -> Result<(), StoreError> {
-        let (file, ledger) = (StoreFile::Ledger, self.published.overlay().clone());
+        let (file, ledger) = (StoreFile::Ledger, self.ledger());
         if file.read(|| set_of(ledger.outputs()?))?.is_of(ledger.state()) {
             return Ok(());
         }
@@ -264,7 +282,7 @@ impl ChainReader {
     /// # Errors
     /// Storage failed.
     pub fn height_of(&self, hash: &BlockHash) -> Result<Option<Height>, StoreError> {
-        StoreFile::Ledger.read(|| self.published.overlay().height_of(hash))
+        StoreFile::Ledger.read(|| self.ledger().height_of(hash))
     }
 
     /// Returns a transaction in a block.
@@ -272,7 +290,7 @@ impl ChainReader {
     /// # Errors
     /// Storage failed.
     pub fn transaction(&self, txid: &Txid) -> Result<Option<StoredTransaction>, StoreError> {
-        let place = StoreFile::Ledger.read(|| self.published.overlay().place_of(txid))?;
+        let place = StoreFile::Ledger.read(|| self.ledger().place_of(txid))?;
         let Some((height, position)) = place else { return Ok(None) };
         let missing = || StoreFile::Blocks.corrupt(format!("block {height} lacks transaction {position}"));
         let Some(block) = self.blocks.block(height)? else { return Ok(None) };
@@ -285,7 +303,7 @@ impl ChainReader {
     /// # Errors
     /// Storage failed.
     pub fn utxo(&self, outpoint: &OutPoint) -> Result<Option<Utxo>, StoreError> {
-        StoreFile::Ledger.read(|| self.published.overlay().utxo(outpoint))
+        StoreFile::Ledger.read(|| self.ledger().utxo(outpoint))
     }
 
     /// Returns up to `limit` unspent outputs of an owner (bonds and unbonding ones too), the
@@ -299,12 +317,12 @@ impl ChainReader {
         after: Option<Rank>,
         limit: usize,
     ) -> Result<Vec<(OutPoint, Utxo)>, StoreError> {
-        StoreFile::Ledger.read(|| self.published.overlay().utxos_of(owner, after, limit))
+        StoreFile::Ledger.read(|| self.ledger().utxos_of(owner, after, limit))
     }
 
     /// Returns the number and sum of an owner's outputs.
     pub(crate) fn total_of(&self, owner: &Owner) -> Result<Total, StoreError> {
-        let ledger = self.published.overlay();
+        let ledger = self.ledger();
         Ok(StoreFile::Ledger.read(|| ledger.base().total_of(owner))?.after(ledger.layers(), owner))
     }
 
@@ -313,7 +331,7 @@ impl ChainReader {
     /// # Errors
     /// Storage failed.
     pub fn next_block_of(&self, owner: &Owner, from: Height) -> Result<Option<Height>, StoreError> {
-        StoreFile::Ledger.read(|| self.published.overlay().next_block_of(owner, from))
+        StoreFile::Ledger.read(|| self.ledger().next_block_of(owner, from))
     }
 
     /// Returns up to `limit` transactions that paid or spent outputs of an owner, newest first,
@@ -327,7 +345,7 @@ impl ChainReader {
         before: Option<(Height, u32)>,
         limit: usize,
     ) -> Result<Vec<(Height, u32, Txid)>, StoreError> {
-        let mut found = StoreFile::Ledger.read(|| self.published.overlay().transactions_of(owner, before, limit))?;
+        let mut found = StoreFile::Ledger.read(|| self.ledger().transactions_of(owner, before, limit))?;
         // Pruning leaves a marker for each owner.
         found.retain(|(height, ..)| self.blocks.has(*height));
         Ok(found)
@@ -345,7 +363,7 @@ impl ChainReader {
         before: Option<(Height, u32)>,
         limit: usize,
     ) -> Result<Option<Vec<Listed>>, StoreError> {
-        let (file, ledger) = (StoreFile::Ledger, self.published.overlay());
+        let (file, ledger) = (StoreFile::Ledger, self.ledger());
         if file.read(|| ledger.base().memos_end())? < ledger.base().height() {
             return Ok(None);
         }

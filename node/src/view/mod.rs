@@ -2,10 +2,11 @@
 //!
 //! Several components write it: the driver, the swarm, the verifiers, validator discovery and the
 //! tasks of `sync`. The fields of [`View`] are grouped by writer. Readers load whole values, so they
-//! never block consensus; two fields may therefore be from different moments.
+//! never block consensus; two fields may therefore be from different moments. An answer about money
+//! needs pool and ledger of one moment, and takes them from `pinned.rs`.
 //!
-//! The driver keeps the pool, the chain state and the sync state that it works with, and only
-//! publishes them here. It reads them back only for the text of log lines.
+//! The engine keeps the pool, the chain state and the sync state that it works with. They are only
+//! published here, and no decision of consensus depends on this copy.
 
 mod backlog;
 mod calls;
@@ -15,7 +16,8 @@ mod last_votes;
 mod news;
 mod omissions;
 mod payments;
-mod pool_index;
+mod pinned;
+mod pool;
 mod queued_gossip;
 mod tip;
 mod weights;
@@ -26,7 +28,8 @@ pub use counters::{Counter, Overload};
 pub(crate) use disks::{DataRead, DiskRead};
 pub use news::News;
 pub use payments::{Outcome, PoolEntry};
-pub(crate) use pool_index::{PoolIndex, parties};
+pub(crate) use pinned::Pinned;
+pub(crate) use pool::{Pool, parties};
 pub(crate) use queued_gossip::QueuedGossip;
 pub(crate) use tip::{Arrival, TipAge};
 pub(crate) use weights::{real_total, real_weight};
@@ -159,10 +162,10 @@ pub struct View {
     pub(crate) awaited_tip: AtomicU64,
     /// The epochs whose blocks left this validator out (V-8).
     pub(crate) omissions: omissions::Omissions,
-    /// The pool, by txid.
+    /// The pool, by txid. It changes while it is read, and may have payments of the last block.
     pub pool: DashMap<Txid, PoolEntry>,
-    /// The pool by address. A transaction enters it when its admission is published.
-    pub(crate) pool_index: PoolIndex,
+    /// The pool and the ledger that readers pin. They follow the published events.
+    current: pinned::Current,
     /// Recent outcomes, by txid (bounded by `OUTCOMES_MAX`).
     pub outcomes: DashMap<Txid, Outcome>,
     news: broadcast::Sender<News>,
@@ -278,6 +281,7 @@ impl View {
         Self {
             genesis_hash: genesis.hash(),
             snapshots: KeptSnapshots::new(Arc::clone(&chain), Arc::clone(&genesis)),
+            current: pinned::Current::new(&chain),
             fetching: ArcSwapOption::empty(),
             prefers_snapshot: AtomicBool::new(false),
             hold: ArcSwapOption::empty(),
@@ -298,7 +302,6 @@ impl View {
             state: ArcSwap::from_pointee(state),
             chain,
             pool: DashMap::new(),
-            pool_index: PoolIndex::default(),
             outcomes: DashMap::new(),
             gauges: ArcSwap::from_pointee(Gauges::default()),
             participation: ArcSwap::from_pointee(Vec::new()),
@@ -393,12 +396,19 @@ impl View {
         self.blocks.subscribe()
     }
 
-    /// Sends an event to all subscribers, if any.
+    /// Shows an event to queries, and sends it to all subscribers. [`pool`](Self::pool) and
+    /// [`chain`](Self::chain) must already have the change that it reports.
     pub fn publish(&self, news: News) {
         match &news {
-            News::Admitted(transaction, _) => self.pool_index.insert(transaction),
-            News::Block(..) => drop(self.blocks.send(news.clone())),
-            News::Status { .. } | News::FinalityLost => {}
+            News::Admitted(_, Admitted { txid, .. }) | News::Status { txid, .. } => {
+                let entry = self.pool.get(txid).map(|entry| entry.clone());
+                self.current.set(*txid, entry);
+            }
+            News::Block(_, delta) => {
+                self.current.add_block(&delta.txids, &self.chain);
+                let _ = self.blocks.send(news.clone());
+            }
+            News::FinalityLost => {}
         }
         let _ = self.news.send(news);
     }
@@ -439,6 +449,7 @@ impl View {
             return Some(outcome.clone());
         }
         let height = self.chain.transaction(txid).ok().flatten()?.height;
-        Some(Outcome::new(Status::Committed(height)))
+        // The ledger has a block before balances do, and the next answer must show a final payment (P-9).
+        (height <= self.state.load().height).then(|| Outcome::new(Status::Committed(height)))
     }
 }

@@ -14,6 +14,7 @@ mod memos;
 mod methods;
 mod metrics;
 mod node;
+mod one_state;
 mod public;
 mod reference;
 mod replay;

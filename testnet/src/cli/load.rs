@@ -7,7 +7,8 @@ use crate::cluster::Cluster;
 use crate::endpoints::Endpoints;
 use crate::failure::{Failure, Misuse};
 use crate::load::{
-    Connections, Limits, Measured, PAYMENTS_MAX, RATE_MAX, Report, Search, Shape, Step, holds, measure, svg,
+    Connections, GROUP_ACCOUNTS_MAX, Limits, Measured, PAYMENTS_MAX, RATE_MAX, Report, Search, Shape, Step, holds,
+    measure, svg,
 };
 use clap::Args;
 use serde_json::json;
@@ -49,6 +50,10 @@ pub struct LoadArgs {
     /// Number of keys that pay and are paid.
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=ACCOUNTS_MAX))]
     accounts: u32,
+    /// Clients that check the answers about money during the load, spread over the nodes; at most 100
+    /// accounts then pay.
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=64), conflicts_with = "find_max")]
+    readers: u8,
     /// Seed for timing, nodes and keys; random by default.
     #[arg(long)]
     seed: Option<u64>,
@@ -115,7 +120,8 @@ impl LoadArgs {
         self.note(&format!("{} tx/s for {} s (seed {})", shape.rate, shape.seconds, shape.seed));
         let measured = self.one(connections, endpoints, &shape).await?;
         write_report(self.json.as_deref(), &measured, &measured)?;
-        Ok(if measured.report.violations.is_empty() { Exit::Ok } else { Exit::Runtime })
+        let are_answers_right = measured.readers.is_none_or(|readings| readings.faults.is_empty());
+        Ok(if measured.report.violations.is_empty() && are_answers_right { Exit::Ok } else { Exit::Runtime })
     }
 
     async fn search(&self, connections: &Connections, endpoints: &Endpoints) -> Result<Exit, Failure> {
@@ -169,15 +175,16 @@ impl LoadArgs {
     }
 
     async fn one(&self, connections: &Connections, endpoints: &Endpoints, shape: &Shape) -> Result<Measured, Failure> {
-        Box::pin(measure(connections, endpoints, shape, Duration::from_secs(self.settle))).await
+        Box::pin(measure(connections, endpoints, shape, Duration::from_secs(self.settle), self.readers.into())).await
     }
 
     fn shape(&self, rate: f64, endpoints: &Endpoints) -> Shape {
+        let accounts_max = if self.readers > 0 { GROUP_ACCOUNTS_MAX } else { usize::MAX };
         Shape {
             rate,
             seconds: self.seconds,
             nodes: endpoints.nodes.len(),
-            accounts: self.accounts.try_into().unwrap_or(usize::MAX),
+            accounts: self.accounts.try_into().unwrap_or(usize::MAX).min(accounts_max),
             double_spends: self.double_spends,
             chains: self.chains,
             seed: self.seed.unwrap_or_else(rand::random),

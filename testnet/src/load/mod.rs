@@ -2,9 +2,10 @@
 //!
 //! The stages are `plan` (drawn from a seed) → `funding` (one coin per payment) → `sign` → `send`
 //! (an open loop) → `gather` → `check` → `stats` and `report`. During sending, `watch` records
-//! notifications on the `board`, `sample` measures pools and processes, and `work` reads metrics. [`Run`]
-//! ties the stages together, and [`find_max`] repeats runs at different rates.
+//! notifications on the `board`, `sample` measures pools and processes, `work` reads metrics, and `bank`
+//! checks answers about money. [`Run`] ties the stages together, and [`find_max`] repeats runs at different rates.
 
+mod bank;
 pub(crate) mod board;
 pub(crate) mod check;
 mod find_max;
@@ -21,6 +22,7 @@ mod usage;
 pub(crate) mod watch;
 mod work;
 
+pub(crate) use bank::GROUP_ACCOUNTS_MAX;
 pub use check::{SETTLE_MS_MAX, SETTLED_SHARE_MIN, Violation};
 pub use find_max::{Hold, Limits, Search, Step, holds, svg};
 pub use plan::{PAYMENTS_MAX, RATE_MAX, Shape};

@@ -1,5 +1,6 @@
 //! The report of a run, as JSON or as tables.
 
+use super::bank::Readings;
 use super::check::Violation;
 use super::plan::Shape;
 use super::sample::{PoolSample, Samples};
@@ -110,10 +111,15 @@ pub(crate) struct Measured {
     pub(crate) work: Work,
     /// Reasons for which the times and the rate do not describe the nodes.
     pub(crate) unreliable: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) readers: Option<Readings>,
 }
 
 impl fmt::Display for Measured {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(readings) = &self.readers {
+            writeln!(f, "{readings}")?;
+        }
         write!(f, "{}\n{}", self.work, self.report)
     }
 }

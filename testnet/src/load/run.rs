@@ -1,5 +1,6 @@
 //! Runs a load test from funding to the final checks.
 
+use super::bank::{Group, Readers};
 use super::board::Board;
 use super::check::{judge, unexplained};
 use super::funding;
@@ -14,10 +15,12 @@ use super::work::{Scrape, Work};
 use crate::endpoints::Endpoints;
 use crate::failure::Failure;
 use crate::rpc::{ChainInfo, NodeClient};
-use futures::future::try_join_all;
+use futures::future::{OptionFuture, try_join_all};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use timecoin_protocol::address::{Owner, address_text};
+use timecoin_protocol::transaction::Input;
 use tokio::task::JoinSet;
 
 /// Interval between checks whether all payments are settled.
@@ -69,19 +72,23 @@ pub async fn run(
     run.finish(settle).await
 }
 
-/// Like [`run`], and counts the work of the nodes from the first payment until all are settled.
+/// Like [`run`], and counts the work of the nodes from the first payment until all are settled. Meanwhile
+/// `readers` clients check the answers about money.
 pub(crate) async fn measure(
     connections: &Connections,
     endpoints: &Endpoints,
     shape: &Shape,
     settle: Duration,
+    readers: usize,
 ) -> Result<Measured, Failure> {
     let mut run = Run::prepare(connections, endpoints, shape, 1).await?;
+    let readers = if readers > 0 { run.start_readers(readers).await? } else { None };
     let before = Scrape::of(endpoints).await;
     run.send().await;
     let report = run.finish(settle).await?;
     let work = Work::between(&before, &Scrape::of(endpoints).await, report.counts.accepted);
-    Ok(Measured { unreliable: report.unreliable(), report, work })
+    let readers = OptionFuture::from(readers.map(Readers::finish)).await.transpose()?;
+    Ok(Measured { unreliable: report.unreliable(), report, work, readers })
 }
 
 /// A run split into stages, so that the caller can act between them.
@@ -91,6 +98,8 @@ pub struct Run<'a> {
     endpoints: &'a Endpoints,
     shape: &'a Shape,
     signed: Vec<Signed>,
+    coins: Vec<Input>,
+    fee_rate: u64,
     board: Arc<Board>,
     first_height: u64,
     /// Subscription tasks, aborted on drop.
@@ -121,7 +130,19 @@ impl<'a> Run<'a> {
             watch::listen(&mut news, client, node, &board).await?;
         }
         let samples = Samples::default();
-        Ok(Self { connections, endpoints, shape, signed, board, first_height, _news: news, samples })
+        Ok(Self { connections, endpoints, shape, signed, coins, fee_rate, board, first_height, _news: news, samples })
+    }
+
+    /// Starts the readers of the bank test, unless there is no node to read from.
+    async fn start_readers(&self, count: usize) -> Result<Option<Readers>, Failure> {
+        let Some(client) = self.connections.calls.first() else { return Ok(None) };
+        let info: timecoin_api::NetworkInfo = client.call("getnetworkinfo", json!([])).await?;
+        let keys = account_keys(self.shape.seed, self.shape.accounts);
+        let addresses = keys.iter().map(|key| address_text(&Owner::from(&key.public()), info.network)).collect();
+        let group =
+            Group::read(&self.connections.calls, Arc::clone(&self.board), addresses, &self.coins, self.fee_rate)
+                .await?;
+        Ok(Some(Readers::start(group, self.endpoints, count, self.shape.seed).await?))
     }
 
     /// Sends all payments on schedule, and returns when every call is answered.

@@ -20,11 +20,11 @@ use timecoin_protocol::transaction::{Input, Lock, OutPoint, Output, Transaction,
 /// with the rate.
 pub const COIN_UNITS: u64 = 1_000_000;
 /// Amount of each payment, in units at a fee rate of 1.
-const PAID_UNITS: u64 = 10_000;
+pub(super) const PAID_UNITS: u64 = 10_000;
 /// Fee of each payment, in units at a fee rate of 1: the minimum size plus one new output (L-5).
-const FEE_UNITS: u64 = priced_bytes(0, 1);
+pub(super) const FEE_UNITS: u64 = priced_bytes(0, 1);
 /// Index of a payment's change output.
-const CHANGE_INDEX: u32 = 1;
+pub(super) const CHANGE_INDEX: u32 = 1;
 
 const _: () = assert!(
     COIN_UNITS > super::plan::CHAIN_LENGTH_MAX as u64 * (PAID_UNITS + FEE_UNITS) + DUST_UNITS,

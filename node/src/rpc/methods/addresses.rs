@@ -132,20 +132,17 @@ fn balance(context: &Context, args: &Args) -> Result<Balance, RpcError> {
 
 fn balances(context: &Context, args: &Args) -> Result<Balances, RpcError> {
     let owners = owners(context, args, "addresses")?;
-    // One height for all, so that a payment between two of them counts once.
-    context.at_one_height(|_| {
-        let mut addresses = Vec::new();
-        for owner in &owners {
-            let (balance, _) = balance_of(context, owner, usize::MAX)?;
-            let used = if balance != Balance::default() || is_used(context, owner)? {
-                Some(true)
-            } else {
-                (context.view.chain.known_from() <= Height(1)).then_some(false)
-            };
-            addresses.push(AddressBalance { address: context.address(owner), balance, used, _more: () });
-        }
-        Ok(Balances { known_from: context.view.chain.known_from(), addresses, _more: () })
-    })
+    let mut addresses = Vec::new();
+    for owner in &owners {
+        let (balance, _) = balance_of(context, owner, usize::MAX)?;
+        let used = if balance != Balance::default() || is_used(context, owner)? {
+            Some(true)
+        } else {
+            (context.view.chain.known_from() <= Height(1)).then_some(false)
+        };
+        addresses.push(AddressBalance { address: context.address(owner), balance, used, _more: () });
+    }
+    Ok(Balances { known_from: context.view.chain.known_from(), addresses, _more: () })
 }
 
 fn balance_sum(context: &Context, args: &Args) -> Result<BalanceSum, RpcError> {

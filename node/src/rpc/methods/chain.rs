@@ -249,16 +249,16 @@ fn find(context: &Context, args: &Args) -> Result<Found, RpcError> {
     let height = match args.required::<BlockId>("block")? {
         BlockId::Height(height) => within_chain(context, "block", height)?,
         BlockId::Hash(hash) if hash.0 == context.view.genesis_hash.0 => Height(0),
-        BlockId::Hash(hash) => context.view.chain.height_of(&hash)?.ok_or_else(unknown)?,
+        BlockId::Hash(hash) => context.pinned().chain.height_of(&hash)?.ok_or_else(unknown)?,
     };
     if height == Height(0) {
         return Ok(Found::Genesis);
     }
-    context.view.chain.block(height)?.map(Found::Block).ok_or_else(RpcError::block_not_stored)
+    context.pinned().chain.block(height)?.map(Found::Block).ok_or_else(RpcError::block_not_stored)
 }
 
 fn within_chain(context: &Context, name: &str, height: Height) -> Result<Height, RpcError> {
-    let tip = context.view.state.load().height;
+    let tip = context.pinned().state.height;
     if height > tip {
         return Err(RpcError::out_of_range(name, &format!("a height from 0 to {tip}")).with("blocks", tip.0));
     }
@@ -269,7 +269,7 @@ fn hash_at(context: &Context, height: Height) -> Result<Option<BlockHash>, RpcEr
     if height == Height(0) {
         return Ok(Some(BlockHash(context.view.genesis_hash.0)));
     }
-    Ok(context.view.chain.block(height)?.map(|found| found.commit.block))
+    Ok(context.pinned().chain.block(height)?.map(|found| found.commit.block))
 }
 
 fn block_hash(context: &Context, args: &Args) -> Result<BlockHash, RpcError> {
@@ -323,7 +323,7 @@ fn chain_header(context: &Context, committed: &CommittedBlock) -> Result<ChainHe
 }
 
 fn next_hash(context: &Context, height: Height) -> Result<Option<BlockHash>, RpcError> {
-    if height < context.view.state.load().height { hash_at(context, height.next()) } else { Ok(None) }
+    if height < context.pinned().state.height { hash_at(context, height.next()) } else { Ok(None) }
 }
 
 fn genesis<T>(context: &Context, verbosity: Verbosity) -> Result<AtHeight<T>, RpcError> {

@@ -4,7 +4,7 @@ use super::define::{cost, methods};
 use super::headers::validator;
 use super::own_status::Facts;
 use crate::clock;
-use crate::query::{RpcError, balance_at};
+use crate::query::{RpcError, balance_of};
 use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args};
 use crate::status::health::Margin;
@@ -13,7 +13,9 @@ use crate::status::signing::Outlook;
 use crate::status::standing::{Place, Standings};
 use crate::status::sync_state::{SyncState, lost_blocks};
 use crate::view::MasternodeEntry;
+use crate::view::{Pinned, View};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use timecoin_api::{self as api, ConsensusInfo, ListedMasternode, Masternode, MasternodeStatus, Offender};
 use timecoin_protocol::amount::Amount;
@@ -79,10 +81,9 @@ struct Changes {
 }
 
 impl Changes {
-    fn of(context: &Context, state: &ChainState) -> Self {
-        let view = &context.view;
+    fn of(view: &View, Pinned { state, pool, .. }: &Pinned) -> Self {
         let mut bonds = BTreeMap::new();
-        for entry in view.pool_index.withdrawal_candidates().iter().filter_map(|txid| view.pool.get(txid)) {
+        for entry in pool.unindexed() {
             bonds.extend(
                 entry.transaction.body.outpoints().filter_map(|input| Some((*input, state.bonds.get(input)?.output))),
             );
@@ -99,10 +100,10 @@ impl Changes {
 }
 
 fn masternode_list(context: &Context, _: &Args) -> Result<Vec<ListedMasternode>, RpcError> {
-    let state = context.view.state.load_full();
-    let all = Standings::of(&state, &context.view.genesis.params);
-    let changes = Changes::of(context, &state);
-    Ok(all.validators().iter().map(|member| masternode(context, &state, &all, &changes, member)).collect())
+    let pinned = context.pinned();
+    let all = Standings::of(&pinned.state, &context.view.genesis.params);
+    let changes = Changes::of(&context.view, &pinned);
+    Ok(all.validators().iter().map(|member| masternode(context, &pinned.state, &all, &changes, member)).collect())
 }
 
 fn masternode(
@@ -165,13 +166,13 @@ fn participation(&Participation { blocks, signed, .. }: &Participation) -> api::
 
 fn masternode_status(context: &Context, _: &Args) -> Result<MasternodeStatus, RpcError> {
     let view = &context.view;
-    let state = view.state.load_full();
+    let state = Arc::clone(&context.pinned().state);
     let all = Standings::of(&state, &view.genesis.params);
     let key = view.validator;
     let standing = key.and_then(|key| all.standing(&key));
     let index = key.and_then(|key| state.validators.index_of(&key));
     let member = index.and_then(|index| state.validators.at(index));
-    let last = if member.is_some() && state.height.0 > 0 { view.chain.block(state.height)? } else { None };
+    let last = if member.is_some() && state.height.0 > 0 { context.pinned().chain.block(state.height)? } else { None };
     let outlook = view.outlook();
     let suspension = if let Signing::Disabled(suspension) = outlook.signing { Some(suspension) } else { None };
     let (signing, signing_reason) = view.signing();
@@ -244,7 +245,7 @@ fn status_sentence(
 /// Returns whether a transaction in the pool makes or spends a bond for `key`.
 fn bond_changes(context: &Context, state: &ChainState, key: &PublicKey) -> bool {
     let is_own = |output: &Output| matches!(output.lock, Lock::Bond { validator, .. } if validator == *key);
-    context.view.pool.iter().any(|entry| {
+    context.pinned().pool.iter().any(|entry| {
         let body = &entry.transaction.body;
         let spent = body.outpoints().filter_map(|input| state.bonds.get(input));
         body.outputs.iter().any(is_own) || spent.into_iter().any(|utxo| is_own(&utxo.output))
@@ -262,7 +263,7 @@ fn bond_free(
     let sets = [&state.validators, &all.next];
     let payout = sets.iter().find_map(|set| Some(set.at(set.index_of(key)?)?.payout)).filter(|_| is_leaving);
     match payout {
-        Some(payout) => Ok(balance_at(context, &payout, state)?.unbonding_until),
+        Some(payout) => Ok(balance_of(context, &payout, usize::MAX)?.0.unbonding_until),
         None => Ok(None),
     }
 }

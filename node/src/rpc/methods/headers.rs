@@ -53,7 +53,7 @@ pub(super) fn validator(context: &Context, validator: &Validator) -> api::Valida
 }
 
 fn validators(context: &Context, args: &Args) -> Result<Validators, RpcError> {
-    let state = context.view.state.load_full();
+    let state = &context.pinned().state;
     let next = state.height.next();
     let height = args.optional("height")?.unwrap_or(next);
     if !(Height(1)..=next).contains(&height) {
@@ -62,10 +62,10 @@ fn validators(context: &Context, args: &Args) -> Result<Validators, RpcError> {
     let epoch = if height == next {
         state.epoch
     } else {
-        context.view.chain.block(height)?.ok_or_else(RpcError::block_not_stored)?.block.header.epoch
+        context.pinned().chain.block(height)?.ok_or_else(RpcError::block_not_stored)?.block.header.epoch
     };
-    let found = context.view.chain.epoch(epoch)?.ok_or_else(RpcError::block_not_stored)?;
-    let after = context.view.chain.epoch(epoch.next())?;
+    let found = context.pinned().chain.epoch(epoch)?.ok_or_else(RpcError::block_not_stored)?;
+    let after = context.pinned().chain.epoch(epoch.next())?;
     let set = &found.validators;
     Ok(Validators {
         height,
@@ -83,7 +83,7 @@ fn validators(context: &Context, args: &Args) -> Result<Validators, RpcError> {
 
 fn headers(context: &Context, args: &Args) -> Result<Vec<SignedHeader>, RpcError> {
     let from = args.required::<Height>("from")?;
-    let tip = context.view.chain.tip();
+    let tip = context.pinned().chain.tip();
     if from == Height(0) || from > tip.next() {
         return Err(RpcError::out_of_range("from", &format!("a height from 1 to {}", tip.next())));
     }
@@ -102,10 +102,10 @@ fn headers(context: &Context, args: &Args) -> Result<Vec<SignedHeader>, RpcError
 }
 
 fn header(context: &Context, height: Height) -> Result<SignedHeader, RpcError> {
-    let block = context.view.chain.block(height)?.ok_or_else(RpcError::block_not_stored)?;
+    let block = context.pinned().chain.block(height)?.ok_or_else(RpcError::block_not_stored)?;
     let header = &block.block.header;
     let next_validators = if header.closes_epoch() {
-        let next = context.view.chain.epoch(header.epoch.next())?.ok_or_else(RpcError::block_not_stored)?;
+        let next = context.pinned().chain.epoch(header.epoch.next())?.ok_or_else(RpcError::block_not_stored)?;
         Some(hex_of(&*next.validators))
     } else {
         None

@@ -3,14 +3,14 @@
 use super::addresses::{ADDRESSES, owners};
 use super::build::{outpoint, stated_amount};
 use super::define::{cost, methods};
-use crate::query::{RpcError, Unspent, code, entries_of, select_coins, status_name, unspent_of};
+use crate::query::{RpcError, Unspent, code, select_coins, status_name, unspent_of};
 use crate::rpc::bounds::{UNSPENT_LIMIT_DEFAULT, UNSPENT_LIMIT_MAX};
 use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args, optional, required};
 use crate::rpc::params::FromParam;
 use crate::rpc::shape;
 use crate::store::Rank;
-use crate::view::PoolEntry;
+use crate::view::{Pinned, PoolEntry};
 use serde_json::Value;
 use timecoin_api::{self as api, Coin, Selection, StatusName, TxOut};
 use timecoin_protocol::amount::Amount;
@@ -102,24 +102,16 @@ fn txout(context: &Context, args: &Args) -> Result<Option<TxOut>, RpcError> {
     let txid: Txid = args.required("txid")?;
     let outpoint = OutPoint { txid, index: args.required("n")? };
     let with_pool = args.optional("include_mempool")?.unwrap_or(true);
-    context.at_one_height(|state| one_output(context, &outpoint, with_pool, state))
-}
-
-fn one_output(
-    context: &Context,
-    outpoint: &OutPoint,
-    with_pool: bool,
-    state: &ChainState,
-) -> Result<Option<TxOut>, RpcError> {
+    let Pinned { state, chain, pool } = &*context.pinned();
     let pooled = || {
-        let entry = with_pool.then(|| context.view.pool.get(&outpoint.txid))??;
+        let entry = with_pool.then(|| pool.get(&outpoint.txid))??;
         let output = *entry.transaction.body.outputs.get(usize::try_from(outpoint.index).ok()?)?;
         Some((Unspent::Final(output), status_name(&entry.status)))
     };
-    let committed = context.view.chain.utxo(outpoint)?.map(|utxo| (Unspent::Committed(utxo), StatusName::Committed));
+    let committed = chain.utxo(&outpoint)?.map(|utxo| (Unspent::Committed(utxo), StatusName::Committed));
     let Some((unspent, status)) = committed.or_else(pooled) else { return Ok(None) };
-    let spends = |entry: PoolEntry| entry.transaction.body.outpoints().any(|input| input == outpoint);
-    if with_pool && entries_of(&context.view, unspent.output().lock.owner()).any(spends) {
+    let spends = |entry: &PoolEntry| entry.transaction.body.outpoints().any(|input| *input == outpoint);
+    if with_pool && pool.of_owner(*unspent.output().lock.owner()).any(spends) {
         return Ok(None);
     }
     Ok(Some(TxOut { coin: Coin { status, ..coin(context, &unspent, state) }, bestblock: state.hash, _more: () }))
@@ -155,10 +147,8 @@ fn list_unspent(context: &Context, args: &Args) -> Result<Vec<api::Unspent>, Rpc
     if page.limit == 0 || u64::try_from(page.limit).is_ok_and(|limit| limit > UNSPENT_LIMIT_MAX) {
         return Err(RpcError::out_of_range("limit", &format!("1 to {UNSPENT_LIMIT_MAX}")));
     }
-    context.at_one_height(|state| {
-        let found = unspent_of(context, &owner, page.after, page.limit, |_| true)?;
-        Ok(entries(context, &found, state))
-    })
+    let found = unspent_of(context, &owner, page.after, page.limit, |_| true)?;
+    Ok(entries(context, &found, &context.pinned().state))
 }
 
 fn select(context: &Context, args: &Args) -> Result<Selection, RpcError> {
@@ -167,8 +157,7 @@ fn select(context: &Context, args: &Args) -> Result<Selection, RpcError> {
     if amount == Amount::ZERO {
         return Err(RpcError::out_of_range("amount", "at least 1 unit"));
     }
-    context.at_one_height(|state| {
-        let (found, total) = select_coins(context, state, &owners, amount)?;
-        Ok(Selection { coins: entries(context, &found, state), total, enough: total >= amount, _more: () })
-    })
+    let state = &context.pinned().state;
+    let (found, total) = select_coins(context, state, &owners, amount)?;
+    Ok(Selection { coins: entries(context, &found, state), total, enough: total >= amount, _more: () })
 }

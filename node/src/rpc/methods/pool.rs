@@ -5,7 +5,7 @@ use crate::query::{RpcError, code, status_of};
 use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args, optional, required};
 use crate::rpc::params::Verbosity;
-use crate::view::PoolEntry;
+use crate::view::{self, PoolEntry};
 use timecoin_api::{self as api, FeeEstimate, MinimumFees, Pool, PoolInfo};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
@@ -96,30 +96,29 @@ pub(super) fn fee_rate(context: &Context) -> u64 {
 
 fn raw_mempool(context: &Context, args: &Args) -> Result<Pool, RpcError> {
     let verbose = args.optional::<Verbosity>("verbose")?.unwrap_or(Verbosity(0)) > Verbosity(0);
+    let pool = &context.pinned().pool;
     if !verbose {
-        let mut txids: Vec<Txid> = context.view.pool.iter().map(|entry| *entry.key()).collect();
+        let mut txids: Vec<Txid> = pool.iter().map(|entry| entry.admitted.txid).collect();
         txids.sort_unstable();
         return Ok(Pool::Txids(txids));
     }
-    // Copy the entries first: the pool must not be searched while a shard of the map is locked.
-    let entries: Vec<PoolEntry> = context.view.pool.iter().map(|entry| entry.value().clone()).collect();
-    let by_txid = entries.iter().map(|entry| (entry.admitted.txid.to_string(), pool_entry(context, entry)));
+    let by_txid = pool.iter().map(|entry| (entry.admitted.txid.to_string(), pool_entry(pool, entry)));
     Ok(Pool::Entries(by_txid.collect()))
 }
 
 fn mempool_entry(context: &Context, args: &Args) -> Result<api::PoolEntry, RpcError> {
     let txid: Txid = args.required("txid")?;
-    let entry = context.view.pool.get(&txid).map(|entry| entry.value().clone());
+    let pool = &context.pinned().pool;
     let hint = "`gettransactionfinality` says whether it is in a block or was rejected";
-    let entry = entry.ok_or_else(|| RpcError::not_found("pool-transaction", hint))?;
-    Ok(pool_entry(context, &entry))
+    let entry = pool.get(&txid).ok_or_else(|| RpcError::not_found("pool-transaction", hint))?;
+    Ok(pool_entry(pool, entry))
 }
 
-fn pool_entry(context: &Context, entry: &PoolEntry) -> api::PoolEntry {
+fn pool_entry(pool: &view::Pool, entry: &PoolEntry) -> api::PoolEntry {
     let mut depends: Vec<Txid> = entry.transaction.body.outpoints().map(|input| input.txid).collect();
     depends.sort_unstable();
     depends.dedup();
-    depends.retain(|txid| context.view.pool.contains_key(txid));
+    depends.retain(|txid| pool.get(txid).is_some());
     let time_ms = entry.admitted_at.millis();
     let mut status = status_of(&entry.status);
     status.conflict.get_or_insert(entry.admitted.conflict);
@@ -133,7 +132,7 @@ fn estimate_fee(context: &Context, args: &Args) -> Result<FeeEstimate, RpcError>
     let rate = |entry: &PoolEntry| {
         limits.fee_rate_milli(entry.admitted.fee, entry.admitted.bytes, entry.transaction.body.new_outputs())
     };
-    let waiting = context.view.pool.iter().map(|entry| (rate(&entry), entry.admitted.bytes)).collect();
+    let waiting = context.pinned().pool.iter().map(|entry| (rate(entry), entry.admitted.bytes)).collect();
     let least = fee_rate(context);
     let rate_milli = rate_to_beat_milli(limits, waiting, size).max(least.saturating_mul(1_000));
     let minimum = limits.fee_at(least, size, 1); // a payment with change from one coin

@@ -9,7 +9,9 @@ use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args, Param, optional, required};
 use crate::rpc::params::Verbosity;
 use crate::rpc::shape::{self, hex_of};
+use crate::view::{Outcome, Pinned};
 use timecoin_api::{self as api, Inputs, KnownTransaction, Location, RawTransaction, StatusName, TransactionDetails};
+use timecoin_protocol::engine::Status;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::Signature;
 use timecoin_protocol::transaction::{OutPoint, Transaction};
@@ -165,7 +167,8 @@ methods![
 
 /// Looks up a transaction in the pool or a block.
 fn find(context: &Context, txid: &Txid) -> Result<KnownTransaction, RpcError> {
-    if let Some(entry) = context.view.pool.get(txid).map(|entry| entry.value().clone()) {
+    let Pinned { chain, pool, .. } = &*context.pinned();
+    if let Some(entry) = pool.get(txid) {
         let location =
             Location { confirmations: 0, blockhash: None, position: None, time: None, time_ms: None, _more: () };
         let transaction = shape::transaction(&entry.transaction, context.network(), false);
@@ -177,7 +180,7 @@ fn find(context: &Context, txid: &Txid) -> Result<KnownTransaction, RpcError> {
             _more: (),
         });
     }
-    let stored = context.view.chain.transaction(txid)?.ok_or_else(RpcError::unknown_transaction)?;
+    let stored = chain.transaction(txid)?.ok_or_else(RpcError::unknown_transaction)?;
     let time_ms = stored.block.block.header.time_ms;
     let location = Location {
         confirmations: context.confirmations(stored.height.0),
@@ -212,9 +215,15 @@ fn transaction(context: &Context, args: &Args) -> Result<TransactionDetails, Rpc
     if let Inputs::Payment(inputs) = &mut transaction.vin {
         inputs.iter_mut().try_for_each(|input| add_owner(context, input))?;
     }
-    let outcome = context.view.outcome(&txid).ok_or_else(RpcError::unknown_transaction)?;
-    let api::Finality { mut status, times, .. } = current_finality(context, txid, &outcome);
-    status.height = status.height.or(height);
+    let outcome = match height {
+        // Its times are in the pool or in the recent outcomes, which may not know of the block yet.
+        Some(height) => {
+            let committed = Status::Committed(height);
+            Outcome { status: committed.clone(), ..context.recent_outcome(&txid).unwrap_or(Outcome::new(committed)) }
+        }
+        None => context.pinned().pool.get(&txid).ok_or_else(RpcError::unknown_transaction)?.outcome(),
+    };
+    let api::Finality { status, times, .. } = current_finality(context, txid, &outcome);
     Ok(TransactionDetails { transaction, location, status, times, _more: () })
 }
 

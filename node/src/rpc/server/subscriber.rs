@@ -32,7 +32,7 @@ type ReadBlock = (Arc<CommittedBlock>, Vec<Txid>);
 /// Returns the first block at or above `from` with its txids, or `None` if there is none yet. Given
 /// an owner, skips blocks that do not involve it.
 fn next_block(context: &Context, owner: Option<&Owner>, from: Height) -> Result<Option<ReadBlock>, RpcError> {
-    let chain = &context.view.chain;
+    let chain = &context.pinned().chain;
     let height = match owner {
         // This node cannot know whether an earlier block involved the owner.
         Some(_) if from <= chain.began_with()? => return Err(RpcError::block_not_stored()),

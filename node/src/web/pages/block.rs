@@ -84,7 +84,7 @@ pub async fn show(
         return Ok(page(StatusCode::OK, &genesis(&site, root, tip)));
     }
     let from = parameter(query.as_deref(), "from").and_then(|from| from.parse().ok()).unwrap_or_default();
-    let Some(found) = site.context.blocking(move |context| Ok(context.view.chain.block(height)?)).await? else {
+    let Some(found) = site.context.blocking(move |context| Ok(context.pinned().chain.block(height)?)).await? else {
         let gaps = site.context.view.chain.gaps();
         let said = match gaps.range_with(height) {
             Some(_) => format!("This node lacks {gaps}, since it took a snapshot instead. Others may have this one."),
@@ -102,7 +102,7 @@ pub fn height_of(context: &Reader, hash: &BlockHash) -> std::result::Result<Opti
     if hash.0 == context.view.genesis_hash.0 {
         return Ok(Some(Height(0)));
     }
-    Ok(context.view.chain.height_of(hash)?)
+    Ok(context.pinned().chain.height_of(hash)?)
 }
 
 fn block(frame: Frame, found: &CommittedBlock, tip: Height, from: usize, is_member: bool) -> Block {

@@ -110,7 +110,7 @@ fn payment(payment: &FinalPayment) -> Payment {
 }
 
 fn latest_blocks(context: &Reader) -> std::result::Result<Vec<Block>, RpcError> {
-    let tip = context.view.state.load().height.0;
+    let tip = context.pinned().state.height.0;
     let mut blocks: Vec<Block> = Vec::with_capacity(LATEST);
     for height in (1..=tip).rev().take(BLOCKS_READ_MAX) {
         // A node that began with a snapshot has no older blocks.

@@ -174,10 +174,10 @@ struct Found {
 }
 
 fn find(context: &Reader, txid: &Txid) -> std::result::Result<Option<Found>, RpcError> {
-    let pooled = context.view.pool.get(txid).map(|entry| Arc::clone(&entry.transaction));
+    let pooled = context.pinned().pool.get(txid).map(|entry| Arc::clone(&entry.transaction));
     let (transaction, is_reward) = match pooled {
         Some(transaction) => (transaction, false),
-        None => match context.view.chain.transaction(txid)? {
+        None => match context.pinned().chain.transaction(txid)? {
             Some(stored) => (Arc::new(stored.transaction), stored.position == 0),
             None => return Ok(None),
         },

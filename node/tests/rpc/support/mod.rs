@@ -21,7 +21,7 @@ use timecoin_protocol::finality::{Certificate, Phase, VoteBatch};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::keys::SecretKey;
-use timecoin_protocol::ledger::{BlockParts, build_block};
+use timecoin_protocol::ledger::{BlockDelta, BlockParts, build_block};
 use timecoin_protocol::transaction::{OutPoint, Transaction};
 use timecoin_protocol::validator::{Epoch, Round};
 use timecoin_testkit::{bond, coin, devnet, genesis_output, spend};
@@ -170,8 +170,8 @@ impl Node {
         self.view.publish(News::Status { txid, outcome, text: Arc::default() });
     }
 
-    /// Commits a block with these transfers, durably, and tells readers.
-    pub fn commit(&mut self, transactions: &[Transaction]) -> Arc<CommittedBlock> {
+    /// Puts a block with these transfers into the ledger, durably, but tells no reader.
+    pub fn write_block(&mut self, transactions: &[Transaction]) -> (Arc<CommittedBlock>, Arc<BlockDelta>) {
         let (genesis, state) = (Arc::clone(&self.view.genesis), self.view.state.load_full());
         let transfers: Vec<_> = transactions.iter().cloned().map(Arc::new).collect();
         let time_ms = state.time_ms + 1_000;
@@ -197,6 +197,12 @@ impl Node {
         self.ledger.push(&delta);
         self.journal.append(&[Record::Block(Arc::clone(&block))]).unwrap();
         self.ledger.publish().unwrap();
+        (block, delta)
+    }
+
+    /// Commits a block with these transfers, durably, and tells readers.
+    pub fn commit(&mut self, transactions: &[Transaction]) -> Arc<CommittedBlock> {
+        let (block, delta) = self.write_block(transactions);
         self.view.state.store(Arc::new(delta.state.clone()));
         for txid in &delta.txids {
             self.view.pool.remove(txid);

@@ -1,0 +1,137 @@
+//! The pool as readers pin it. An index by address spares a wallet's call the payments of others.
+
+use super::PoolEntry;
+use crate::bounds::INDEXED_PARTIES_MAX;
+use rpds::{HashTrieMapSync, RedBlackTreeSetSync};
+use std::collections::HashSet;
+use std::sync::Arc;
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::{Lock, Transaction};
+
+/// The payments that are in no block. A clone shares all memory, and does not see later changes.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Pool {
+    entries: HashTrieMapSync<Txid, PoolEntry>,
+    /// The txids by payer and payee. Withdrawals, and payments with too many parties, are under `None`.
+    by_party: RedBlackTreeSetSync<(Option<Owner>, Txid)>,
+    /// The payments of the last block. Those of a large one are removed in portions, so that new
+    /// payments do not wait for that. Until then they are hidden, since the ledger has them.
+    last_block: Arc<HashSet<Txid>>,
+}
+
+impl Pool {
+    /// Adds or replaces a payment, or removes it if there is no `entry`.
+    pub(super) fn set(&mut self, txid: Txid, entry: Option<PoolEntry>) {
+        match (self.entries.get(&txid), entry) {
+            (Some(_), Some(entry)) => self.entries.insert_mut(txid, entry),
+            (None, Some(entry)) => {
+                keys(&entry.transaction).into_iter().for_each(|key| self.by_party.insert_mut((key, txid)));
+                self.entries.insert_mut(txid, entry);
+            }
+            (Some(old), None) => {
+                keys(&old.transaction).into_iter().for_each(|key| _ = self.by_party.remove_mut(&(key, txid)));
+                self.entries.remove_mut(&txid);
+            }
+            (None, None) => {}
+        }
+    }
+
+    /// Hides the payments of a new block, and removes any that are left of the block before.
+    pub(super) fn set_last_block(&mut self, txids: &[Txid]) {
+        let before = std::mem::replace(&mut self.last_block, Arc::new(txids.iter().copied().collect()));
+        before.iter().for_each(|txid| self.set(*txid, None));
+    }
+
+    pub(crate) fn get(&self, txid: &Txid) -> Option<&PoolEntry> {
+        self.entries.get(txid).filter(|_| !self.last_block.contains(txid))
+    }
+
+    /// Returns all payments, in no order.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &PoolEntry> {
+        self.entries.iter().filter(|(txid, _)| !self.last_block.contains(txid)).map(|(_, entry)| entry)
+    }
+
+    /// Returns the payments that `owner` pays or is paid by.
+    pub(crate) fn of_owner(&self, owner: Owner) -> impl Iterator<Item = &PoolEntry> {
+        let involves = move |entry: &&PoolEntry| parties(&entry.transaction).any(|party| party == owner);
+        self.indexed(Some(owner)).chain(self.unindexed().filter(involves))
+    }
+
+    /// Returns the payments that the index lists under `key`.
+    pub(crate) fn indexed(&self, key: Option<Owner>) -> impl Iterator<Item = &PoolEntry> {
+        let listed = self.by_party.range((key, Txid([0; 32]))..=(key, Txid([u8::MAX; 32])));
+        listed.filter_map(|(_, txid)| self.get(txid))
+    }
+
+    /// Returns the payments that may involve any owner. All withdrawals of bonds are among them.
+    pub(crate) fn unindexed(&self) -> impl Iterator<Item = &PoolEntry> {
+        self.indexed(None)
+    }
+}
+
+/// Returns the payees and payers of a transaction, possibly with duplicates.
+pub(crate) fn parties(transaction: &Transaction) -> impl Iterator<Item = Owner> {
+    let payees = transaction.body.outputs.iter().map(|output| *output.lock.owner());
+    payees.chain(transaction.body.signers.iter().map(Owner::from))
+}
+
+fn keys(transaction: &Transaction) -> Vec<Option<Owner>> {
+    let count = transaction.body.outputs.len() + transaction.body.signers.len();
+    let is_withdrawal = transaction.body.outputs.iter().any(|output| matches!(output.lock, Lock::Unbonding { .. }));
+    if is_withdrawal || count > INDEXED_PARTIES_MAX { vec![None] } else { parties(transaction).map(Some).collect() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use timecoin_protocol::amount::Amount;
+    use timecoin_protocol::engine::{Admitted, Status, Time};
+    use timecoin_protocol::hash::GenesisHash;
+    use timecoin_testkit::{coin, genesis_output, key, spend};
+
+    /// Adds a payment from owner 0 to the first `payees` owners.
+    fn add(pool: &mut Pool, payees: usize) -> Txid {
+        let genesis = GenesisHash([1; 32]);
+        let outputs: Vec<_> = (0..payees).map(|to| coin(&key(2, to).public(), 5_000)).collect();
+        let payment = spend([(genesis_output(&genesis, 0), 1_000_000)], outputs, "", &[&key(2, 0)], &genesis);
+        let txid = payment.txid();
+        let entry = PoolEntry {
+            transaction: Arc::new(payment),
+            admitted: Admitted { txid, fee: Amount(1_000), bytes: 100, conflict: None },
+            admitted_at: Time(0),
+            status: Status::Pending,
+            prepared_at: None,
+            final_at: None,
+        };
+        pool.set(txid, Some(entry));
+        txid
+    }
+
+    fn listed(pool: &Pool) -> [usize; 3] {
+        [0, 1, 2].map(|number| pool.of_owner(Owner::from(&key(2, number).public())).count())
+    }
+
+    #[test]
+    fn a_payment_is_listed_once_for_each_party_and_leaves_nothing_behind() {
+        let mut pool = Pool::default();
+        let small = add(&mut pool, 2);
+        assert_eq!(listed(&pool), [1, 1, 0]);
+        let large = add(&mut pool, INDEXED_PARTIES_MAX);
+        assert_eq!((listed(&pool), pool.by_party.size()), ([2, 2, 1], 3));
+        pool.set(small, None);
+        pool.set(large, None);
+        assert!(pool.by_party.is_empty() && pool.entries.is_empty());
+    }
+
+    #[test]
+    fn a_block_hides_its_payments_at_once_but_not_from_an_earlier_clone() {
+        let mut pool = Pool::default();
+        let txid = add(&mut pool, 2);
+        let before = pool.clone();
+        pool.set_last_block(&[txid]);
+        assert!(pool.get(&txid).is_none() && pool.iter().count() == 0 && listed(&pool) == [0; 3]);
+        pool.set(txid, None);
+        assert!(before.get(&txid).is_some() && before.iter().count() == 1 && listed(&before) == [1, 1, 0]);
+    }
+}
