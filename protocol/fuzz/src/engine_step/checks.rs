@@ -52,15 +52,17 @@ pub struct Checks {
 struct Promises {
     committed: BTreeMap<OutPoint, Txid>,
     promised: BTreeMap<OutPoint, Txid>,
+    /// Payments with a Commit vote of this epoch that a block has closed, by spending one of their inputs.
+    /// Compacting the log writes that vote again, which does not reopen them.
+    closed: BTreeSet<Txid>,
 }
 
 impl Promises {
     fn note(&mut self, record: &Record) {
         match record {
             Record::Committing { payments, .. } => {
-                for (txid, input) in
-                    payments.iter().flat_map(|(txid, inputs)| inputs.iter().map(move |input| (txid, input)))
-                {
+                let open = payments.iter().filter(|(txid, _)| !self.closed.contains(txid));
+                for (txid, input) in open.flat_map(|(txid, inputs)| inputs.iter().map(move |input| (txid, input))) {
                     let promised = self.promised.get(input).unwrap_or(txid);
                     assert_eq!(promised, txid, "a Commit vote against a block that was prevoted (B-11)");
                     let first = self.committed.insert(*input, *txid).unwrap_or(*txid);
@@ -80,10 +82,12 @@ impl Promises {
                     // Payments that lost to a block are no longer binding.
                     if let Some(loser) = self.committed.get(input).copied() {
                         self.committed.retain(|_, txid| *txid != loser);
+                        self.closed.insert(loser);
                     }
                 }
                 if block.block.closing.closes() {
                     self.committed.clear();
+                    self.closed.clear();
                 }
             }
             _ => {}
