@@ -29,14 +29,15 @@ impl ValidatorCommand {
         let client = Client::new(&url, cookie.as_deref())?;
         let mut status = client.call("masternodestatus", json!([])).await?;
         let mut text = status.get("status").and_then(Value::as_str).unwrap_or_default().to_owned();
-        let advice = format!(" {}", bond_advice());
+        let is_set = |flag: &str| status.get(flag).and_then(Value::as_bool).unwrap_or(false);
         let next = match status.get("vote").and_then(Value::as_str) {
-            _ if text.contains(&advice) => next_step::to_bond(&config, client).await,
-            Some("waiting" | "seat") if status.get("synced") == Some(&json!(true)) => next_step::backup(&config),
+            _ if is_set("needs_bond") => next_step::to_bond(&config, client).await,
+            Some("waiting" | "seat") if is_set("synced") => next_step::backup(&config),
             _ => None,
         };
         if let Some((next, fields)) = next.zip(status.as_object_mut()) {
-            text = format!("{} {next}", text.replace(&advice, ""));
+            // The step for this machine takes the place of the node's general advice.
+            text = format!("{} {next}", text.replace(&format!(" {}", bond_advice()), ""));
             fields.insert("next".to_owned(), next.into());
         }
         output.result(&status, || text);

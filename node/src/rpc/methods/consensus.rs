@@ -2,7 +2,7 @@
 
 use super::define::{cost, methods};
 use super::headers::validator;
-use super::own_status::Facts;
+use super::own_status::{Facts, OwnStatus};
 use crate::clock;
 use crate::query::{RpcError, balance_of};
 use crate::rpc::context::Context;
@@ -164,7 +164,7 @@ fn participation(&Participation { blocks, signed, .. }: &Participation) -> api::
     api::Participation { blocks, signed, share_ppm: share_ppm(signed.into(), blocks.into()), _more: () }
 }
 
-fn masternode_status(context: &Context, _: &Args) -> Result<MasternodeStatus, RpcError> {
+fn masternode_status(context: &Context, _: &Args) -> Result<OwnStatus, RpcError> {
     let view = &context.view;
     let state = Arc::clone(&context.pinned().state);
     let all = Standings::of(&state, &view.genesis.params);
@@ -176,10 +176,11 @@ fn masternode_status(context: &Context, _: &Args) -> Result<MasternodeStatus, Rp
     let outlook = view.outlook();
     let suspension = if let Signing::Disabled(suspension) = outlook.signing { Some(suspension) } else { None };
     let (signing, signing_reason) = view.signing();
-    Ok(MasternodeStatus {
+    let (sentence, needs_bond) = status_sentence(context, &state, &all, outlook)?;
+    let status = MasternodeStatus {
         validator: key,
         active: member.is_some(),
-        status: status_sentence(context, &state, &all, outlook)?,
+        status: sentence,
         synced: context.synced(),
         peer_id: view.peer_id.to_string(),
         signing: signing.to_owned(),
@@ -199,16 +200,18 @@ fn masternode_status(context: &Context, _: &Args) -> Result<MasternodeStatus, Rp
         rewards_from: member.map(|_| state.closes_from(&view.genesis.params)),
         signed_last_block: member.map(|member| signed(last.as_ref()?, &state, &member.key)),
         _more: (),
-    })
+    };
+    Ok(OwnStatus { status, needs_bond })
 }
 
-/// Returns whether this node votes, and any warnings, as text for its operator.
+/// Returns whether this node votes, and any warnings, as text for its operator. The flag says whether
+/// that text advises a first bond.
 fn status_sentence(
     context: &Context,
     state: &ChainState,
     all: &Standings<'_>,
     outlook: Outlook,
-) -> Result<String, RpcError> {
+) -> Result<(String, bool), RpcError> {
     let key = context.view.validator;
     let synced = context.synced();
     let bond_free = key.and_then(|key| bond_free(context, state, all, &key).transpose()).transpose()?;
@@ -219,12 +222,13 @@ fn status_sentence(
     let has_quorum = heard.is_quorum();
     // The sentence about signing describes lost blocks in more detail.
     let is_awaiting = |sync: &SyncState| matches!(sync, SyncState::Stuck(reason) if lost_blocks(&context.view).as_ref() == Some(reason));
-    let mut status = match (SyncState::of(&context.view), launch(&context.view, &heard)) {
+    let facts = Facts { key, state, params, synced, has_peers, has_quorum, outlook, bond_free, bond_changes };
+    let (mut status, needs_bond) = match (SyncState::of(&context.view), launch(&context.view, &heard)) {
         (sync @ (SyncState::Holding(_) | SyncState::Stuck(_)), _) if !is_awaiting(&sync) => {
-            format!("This node does not vote. It is {sync}.")
+            (format!("This node does not vote. It is {sync}."), false)
         }
-        (_, Some(launch)) => format!("This node waits for the first block: {launch}."),
-        _ => Facts { key, state, params, synced, has_peers, has_quorum, outlook, bond_free, bond_changes }.sentence(),
+        (_, Some(launch)) => (format!("This node waits for the first block: {launch}."), false),
+        _ => (facts.sentence(), facts.needs_bond(all)),
     };
     let ahead_ms = context.view.clock_ahead_ms.load(Ordering::Relaxed);
     if let Some(problem) = clock::problem(ahead_ms, clock::block_date_ms(state), clock::date().millis()) {
@@ -239,7 +243,7 @@ fn status_sentence(
     if let Some(warning) = crate::status::health::margin_warning(&context.view) {
         status.push_str(&format!(" Warning: {warning}."));
     }
-    Ok(status)
+    Ok((status, needs_bond))
 }
 
 /// Returns whether a transaction in the pool makes or spends a bond for `key`.

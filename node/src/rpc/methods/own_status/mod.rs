@@ -3,12 +3,26 @@
 use crate::status::signing::Outlook;
 use crate::status::standing::{Place, Standing, Standings, Vote};
 use crate::view::{real_total, real_weight};
+use schemars::JsonSchema;
+use serde::Serialize;
+use timecoin_api::MasternodeStatus;
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::bounds::{BOND_UNITS_MIN, SEATS, SEATS_FOR_NEW_BONDS, VALIDATOR_SHARE_DIVISOR};
 use timecoin_protocol::genesis::Params;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::validator::Weight;
+
+// The result of `masternodestatus`. The released type has public fields only, so it cannot grow.
+/// The role of this node.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(super) struct OwnStatus {
+    #[serde(flatten)]
+    pub(super) status: MasternodeStatus,
+    /// Whether the next step towards a vote is to bond money for its key, which has none.
+    pub(super) needs_bond: bool,
+}
 
 /// Facts that decide whether this node votes.
 #[derive(Clone, Copy, Debug)]
@@ -41,31 +55,16 @@ impl Facts<'_> {
                     --validator-key FILE` and set validator.key_file."
                 .to_owned();
         };
-        if let Some(sentence) = self.not_signing().filter(|_| self.outlook.awaited_tip.is_some()) {
+        if let Some(sentence) = self.uncertainty() {
             return sentence;
         }
-        let needs_no_peers = self.synced && self.has_quorum;
-        if !self.has_peers && !needs_no_peers {
-            return "This node does not vote at the moment: it has no peers. `timed healthcheck` says why.".to_owned();
-        }
-        if !self.synced {
-            return format!(
-                "This node does not vote at the moment: it is behind the network, at block {}, and is catching up.",
-                self.state.height
-            );
-        }
-        if self.bond_changes {
-            return "The bond for this node's key changes with the next block: ask again then.".to_owned();
-        }
         let all = Standings::of(self.state, self.params);
-        let Some(standing) = all.standing(key) else { return without_bond(key, &all) };
-        let has_weight = [&*self.state.validators, &*all.next].iter().any(|set| real_weight(set, key).0 > 0);
+        let Some(standing) = self.standing(key, &all) else { return without_bond(key, &all) };
         match (standing.place, self.not_signing()) {
             (Place::Removed, _) => "This node lost its vote for good, because its key signed messages that contradict \
                                     each other. Withdraw the bond with `time-cli unbond`, and bond it for a new key; a \
                                     tenth of it burns."
                 .to_owned(),
-            (Place::Leaving, _) if !has_weight => without_bond(key, &all),
             _ if standing.vote == Some(Vote::Waiting) => self.joining(key, &standing, &all),
             (_, Some(sentence)) => sentence,
             _ if !self.has_quorum => "This node signs, but hears too few other validators, so nothing becomes final. \
@@ -75,6 +74,39 @@ impl Facts<'_> {
             (Place::Leaving, _) => self.leaving(&standing),
             (Place::Active, _) => self.voting(key, &standing, &all),
         }
+    }
+
+    /// Returns whether the next step towards a vote is a first bond.
+    pub fn needs_bond(&self, all: &Standings<'_>) -> bool {
+        let has_none = |key: PublicKey| all.bond(&key).0 == 0 && self.standing(&key, all).is_none();
+        self.key.is_some_and(has_none) && self.uncertainty().is_none()
+    }
+
+    /// Returns the reason why this node cannot tell the present state of its bond, if there is one.
+    fn uncertainty(&self) -> Option<String> {
+        if let Some(sentence) = self.not_signing().filter(|_| self.outlook.awaited_tip.is_some()) {
+            return Some(sentence);
+        }
+        let needs_no_peers = self.synced && self.has_quorum;
+        if !self.has_peers && !needs_no_peers {
+            return Some(
+                "This node does not vote at the moment: it has no peers. `timed healthcheck` says why.".to_owned(),
+            );
+        }
+        if !self.synced {
+            return Some(format!(
+                "This node does not vote at the moment: it is behind the network, at block {}, and is catching up.",
+                self.state.height
+            ));
+        }
+        self.bond_changes
+            .then(|| "The bond for this node's key changes with the next block: ask again then.".to_owned())
+    }
+
+    /// Returns the standing of a key, unless it has none, or is leaving and has no weight any more.
+    fn standing(&self, key: &PublicKey, all: &Standings<'_>) -> Option<Standing> {
+        let has_weight = [&*self.state.validators, &*all.next].iter().any(|set| real_weight(set, key).0 > 0);
+        all.standing(key).filter(|standing| has_weight || !matches!(standing.place, Place::Leaving))
     }
 
     /// Describes a key whose bond has no weight yet.

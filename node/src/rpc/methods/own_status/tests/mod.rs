@@ -101,6 +101,23 @@ fn a_node_that_has_just_bonded_is_not_told_to_bond_again() {
 }
 
 #[test]
+fn the_flag_for_a_first_bond_is_set_exactly_when_the_text_advises_one() {
+    let (state, bonded) = (state(), with_bond(&state(), 9));
+    let newcomer = facts(9, &state);
+    for (facts, expected) in [
+        (newcomer, true),
+        (facts(1, &state), false),
+        (facts(9, &bonded), false),
+        (Facts { key: None, ..newcomer }, false),
+        (Facts { synced: false, ..newcomer }, false),
+        (Facts { bond_changes: true, ..newcomer }, false),
+    ] {
+        let needs_bond = facts.needs_bond(&Standings::of(facts.state, facts.params));
+        assert_eq!((needs_bond, facts.sentence().contains(&bond_advice())), (expected, expected));
+    }
+}
+
+#[test]
 fn a_key_that_is_in_use_elsewhere_needs_its_operator() {
     let suspension = Suspension { cause: Cause::OwnSignature, after_epoch: Epoch(3), after_ms: 0 };
     let said = Facts { outlook: outlook(Signing::Disabled(suspension)), ..facts(1, &state()) }.sentence();
