@@ -139,8 +139,9 @@ impl Readers {
     pub(super) fn tell_soon(&mut self, now: Time, event: Event) {
         match event {
             Event::Status { txid, status, at } => {
-                // A payment of the pool must not look undecided once the ledger has it (P-9).
-                let is_urgent = matches!(status, Status::Final(_)) && self.view.pool.contains_key(&txid);
+                // Once the ledger has a payment, it must look neither undecided nor evicted (P-9).
+                let is_urgent = (matches!(status, Status::Final(_)) && self.view.pool.contains_key(&txid))
+                    || (!is_undecided(&status) && self.view.outcomes.contains_key(&txid));
                 let report = (txid, status, self.date(now.max(at)));
                 let report = if is_urgent { Some(report) } else { self.settled.pass(report) };
                 report.into_iter().for_each(|report| self.status(report));
@@ -301,4 +302,35 @@ impl Readers {
 
 const fn is_undecided(status: &Status) -> bool {
     matches!(status, Status::Pending | Status::Contested(_) | Status::Prepared)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::Store;
+    use timecoin_protocol::bounds::BOND_UNITS_MIN;
+    use timecoin_protocol::engine::Fallback;
+    use timecoin_protocol::validator::Height;
+    use timecoin_testkit::{bond, devnet, key};
+
+    /// Regression test: its status said "rejected" for up to 100 ms, while balances had its money.
+    #[test]
+    fn an_evicted_payment_of_a_large_block_is_committed_at_once_p_9() {
+        let dir = tempfile::tempdir().unwrap();
+        let genesis = Arc::new(devnet("evicted", 60, [bond(key(1, 0).public(), BOND_UNITS_MIN)]));
+        let opened = Store::open(dir.path(), &genesis).unwrap();
+        let calls = tokio::sync::mpsc::channel(1).0;
+        let view = View::new(genesis, None, libp2p::PeerId::random(), opened.state, opened.reader, Time(0), calls);
+        let mut readers = Readers::new(Arc::new(view));
+        let [evicted, other] = [1, 2].map(|byte| Txid([byte; 32]));
+        readers.tell(Event::Status { txid: evicted, status: Status::Rejected(RejectReason::Evicted), at: Time(0) });
+        readers.settled.next_block(1_000);
+        for txid in [other, evicted] {
+            for status in [Status::Final(Path::Block(Fallback::Unseen)), Status::Committed(Height(1))] {
+                readers.tell_soon(Time(0), Event::Status { txid, status, at: Time(0) });
+            }
+        }
+        let status = |txid| readers.view.outcomes.get(&txid).map(|outcome| outcome.status.clone());
+        assert_eq!([evicted, other].map(status), [Some(Status::Committed(Height(1))), None]);
+    }
 }

@@ -2,7 +2,7 @@
 
 use super::coins::Unspent;
 use super::error::RpcError;
-use super::pool_view::PoolView;
+use super::pool_view::{Contests, PoolView};
 use super::reader::Reader;
 use crate::bounds::BALANCE_PAGE_OUTPUTS;
 use crate::store::{Rank, Total};
@@ -43,13 +43,15 @@ pub fn sum_balances(reader: &Reader, owners: &[Owner]) -> Result<BalanceSum, Rpc
             parties(&entry.transaction).filter(|party| distinct.binary_search(party).is_ok()).collect();
         involved.into_iter().for_each(|owner| unindexed.entry(owner).or_default().push(entry));
     }
+    let mut contests = Contests::new(pool);
     let mut total = Balance::default();
     // The spendable money of each owner that has any balance or a transaction in the pool.
     let mut active = HashMap::new();
     for owner in &distinct {
         let mut entries = pool.indexed(Some(*owner)).chain(unindexed.remove(owner).unwrap_or_default()).peekable();
         let is_in_pool = entries.peek().is_some();
-        let (sums, _) = sum_largest(reader, owner, state, &PoolView::of(entries, owner), usize::MAX)?;
+        let own_part = PoolView::of(entries, owner, &mut contests);
+        let (sums, _) = sum_largest(reader, owner, state, &own_part, usize::MAX)?;
         let balance = with_rewards(sums, reader, owner, state);
         if is_in_pool || balance != Balance::default() {
             total = plus(total, balance);

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::Status;
+use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::{Lock, OutPoint, Output, Transaction};
 
 /// One owner's part of the pool.
@@ -20,22 +21,26 @@ impl PoolView {
     /// Reads the transactions of the pool that `owner` pays or is paid by.
     #[must_use]
     pub fn read(pool: &Pool, owner: &Owner) -> Self {
-        Self::of(pool.of_owner(*owner), owner)
+        Self::of(pool.of_owner(*owner), owner, &mut Contests::new(pool))
     }
 
     /// Sums up the transactions that `owner` pays or is paid by. One that is given twice counts once.
-    pub(super) fn of<'a>(entries: impl Iterator<Item = &'a PoolEntry>, owner: &Owner) -> Self {
+    pub(super) fn of<'a>(
+        entries: impl Iterator<Item = &'a PoolEntry>,
+        owner: &Owner,
+        contests: &mut Contests<'a>,
+    ) -> Self {
         let mut pool = Self::default();
-        entries.for_each(|entry| pool.add(entry, owner));
+        entries.for_each(|entry| pool.add(entry, owner, contests.affects(entry)));
         pool
     }
 
-    fn add(&mut self, entry: &PoolEntry, owner: &Owner) {
+    fn add(&mut self, entry: &PoolEntry, owner: &Owner, is_contested: bool) {
         let is_final = matches!(entry.status, Status::Final(_));
         for input in entry.transaction.body.outpoints() {
             *self.spent.entry(*input).or_default() |= is_final;
         }
-        if matches!(entry.status, Status::Contested(_)) {
+        if is_contested {
             return; // at most one of the conflicting payments will pay
         }
         let txid = entry.admitted.txid;
@@ -77,6 +82,49 @@ impl PoolView {
     }
 }
 
+/// Finds the payments that are contested, or spend the money of a contested one.
+///
+/// A child of each side of a double spend is merely pending, although at most one of them can pay.
+pub(super) struct Contests<'a> {
+    pool: &'a Pool,
+    /// The results so far, so that a long chain is walked once.
+    known: HashMap<Txid, bool>,
+}
+
+impl<'a> Contests<'a> {
+    pub(super) fn new(pool: &'a Pool) -> Self {
+        Self { pool, known: HashMap::new() }
+    }
+
+    fn affects(&mut self, entry: &'a PoolEntry) -> bool {
+        if let Some(is_affected) = self.verdict(entry) {
+            return is_affected;
+        }
+        let pool = self.pool;
+        let mut open = vec![entry];
+        while let Some(&child) = open.last() {
+            let parents = || child.transaction.body.outpoints().filter_map(|input| pool.get(&input.txid));
+            let depth = open.len();
+            open.extend(parents().filter(|parent| self.verdict(parent).is_none()));
+            if open.len() == depth {
+                let is_affected = parents().any(|parent| self.verdict(parent) == Some(true));
+                self.known.insert(child.admitted.txid, is_affected);
+                open.pop();
+            }
+        }
+        self.verdict(entry) == Some(true)
+    }
+
+    /// Returns whether a payment is affected, or `None` if that depends on parents that are not visited yet.
+    fn verdict(&self, entry: &PoolEntry) -> Option<bool> {
+        match entry.status {
+            Status::Contested(_) => Some(true),
+            Status::Final(_) => Some(false),
+            _ => self.known.get(&entry.admitted.txid).copied(),
+        }
+    }
+}
+
 /// Returns whether `owner` signed the transaction: each owner of an input does (L-6).
 #[must_use]
 pub fn is_spender(transaction: &Transaction, owner: &Owner) -> bool {
@@ -106,7 +154,6 @@ mod tests {
     use super::*;
     use std::sync::Arc;
     use timecoin_protocol::engine::{Admitted, Path, Time};
-    use timecoin_protocol::hash::Txid;
     use timecoin_protocol::keys::PublicKey;
     use timecoin_protocol::transaction::{Input, TransactionBody};
 
@@ -122,6 +169,10 @@ mod tests {
         PoolEntry { transaction, admitted, admitted_at: Time(0), status, prepared_at: None, final_at: None }
     }
 
+    fn add(pool: &mut PoolView, entry: &PoolEntry) {
+        pool.add(entry, &ME, Contests::new(&Pool::default()).affects(entry));
+    }
+
     fn coin(byte: u8) -> OutPoint {
         OutPoint { txid: Txid([byte; 32]), index: 0 }
     }
@@ -130,8 +181,8 @@ mod tests {
     fn only_outputs_of_final_transactions_can_be_built_on() {
         let mut pool = PoolView::default();
         let certain = entry(coin(1), &[(ME, 10), (Owner([2; 20]), 20)], Status::Final(Path::Votes));
-        pool.add(&certain, &ME);
-        pool.add(&entry(coin(2), &[(ME, 30)], Status::Pending), &ME);
+        add(&mut pool, &certain);
+        add(&mut pool, &entry(coin(2), &[(ME, 30)], Status::Pending));
         let outputs: Vec<_> = pool.final_outputs().collect();
         assert_eq!(outputs.len(), 1);
         assert_eq!(outputs[0].0, OutPoint { txid: certain.admitted.txid, index: 0 });
@@ -142,8 +193,8 @@ mod tests {
         let mut pool = PoolView::default();
         let parent = entry(coin(1), &[(ME, 10)], Status::Final(Path::Votes));
         let made = OutPoint { txid: parent.admitted.txid, index: 0 };
-        pool.add(&parent, &ME);
-        pool.add(&entry(made, &[(ME, 9)], Status::Pending), &ME);
+        add(&mut pool, &parent);
+        add(&mut pool, &entry(made, &[(ME, 9)], Status::Pending));
         assert!(pool.spends(&made) && !pool.spends_finally(&made));
         assert_eq!(pool.final_outputs().count(), 0);
     }
@@ -153,7 +204,7 @@ mod tests {
     fn payments_that_exclude_each_other_are_not_added_up() {
         let mut pool = PoolView::default();
         for units in 10..20 {
-            pool.add(&entry(coin(1), &[(ME, units)], Status::Contested(Txid([9; 32]))), &ME);
+            add(&mut pool, &entry(coin(1), &[(ME, units)], Status::Contested(Txid([9; 32]))));
         }
         assert_eq!(pool.made().count(), 0);
         assert!(pool.spends(&coin(1)));
@@ -175,8 +226,8 @@ mod tests {
     #[test]
     fn of_two_conflicting_payments_the_final_one_spends_finally() {
         let mut pool = PoolView::default();
-        pool.add(&entry(coin(1), &[(ME, 10)], Status::Final(Path::Votes)), &ME);
-        pool.add(&entry(coin(1), &[(ME, 11)], Status::Contested(Txid([9; 32]))), &ME);
+        add(&mut pool, &entry(coin(1), &[(ME, 10)], Status::Final(Path::Votes)));
+        add(&mut pool, &entry(coin(1), &[(ME, 11)], Status::Contested(Txid([9; 32]))));
         assert!(pool.spends_finally(&coin(1)));
     }
 }

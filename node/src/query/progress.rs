@@ -236,7 +236,7 @@ fn facts<'a>(
     support: Option<&'a Support>,
     state: &'a ChainState,
 ) -> Facts<'a> {
-    let pool = &reader.view.pool;
+    let pool = &reader.pinned().pool;
     let (spent, admitted_at) = pool.get(txid).map(|entry| (Arc::clone(&entry.transaction), entry.admitted_at)).unzip();
     let mut parents: Vec<Txid> =
         spent.iter().flat_map(|transaction| transaction.body.outpoints()).map(|input| input.txid).collect();

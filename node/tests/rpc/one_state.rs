@@ -78,3 +78,31 @@ async fn a_payment_is_shown_as_final_only_after_its_ancestors_p_9() {
         assert_eq!(last["final"], shown == 3);
     }
 }
+
+/// Regression test: a payer could show a shop one coin as pending many times, each behind a double spend.
+#[tokio::test]
+async fn descendants_of_a_double_spend_are_not_pending_until_their_side_has_won_p_9() {
+    let node = Node::new();
+    let server = node.serve().await;
+    let sides = [1, 2].map(|fees| {
+        let mut input = (node.coin(0), COIN_UNITS);
+        [2, 2, 3].map(|payee| {
+            let rest = input.1 - fees * FEE_UNITS;
+            let payment = spend([input], [coin(&key(payee).public(), rest)], "", &[&key(2)], &node.view.genesis_hash);
+            input = (OutPoint { txid: payment.txid(), index: 0 }, rest);
+            payment
+        })
+    });
+    for (side, rival) in [(&sides[0], &sides[1]), (&sides[1], &sides[0])] {
+        node.admit(&side[0], Status::Contested(rival[0].txid()));
+        side[1..].iter().for_each(|payment| _ = node.admit(payment, Status::Pending));
+    }
+    let pending = async || {
+        let one = call(&server, "getbalance", json!([address(3)])).await.unwrap();
+        let sum = call(&server, "sumbalances", json!([[address(2), address(3)]])).await.unwrap();
+        [one["pending"].clone(), sum["total"]["pending"].clone()]
+    };
+    assert_eq!(pending().await, [0, 0]);
+    node.set_status(sides[0][0].txid(), Status::Final(Path::Votes));
+    assert_eq!(pending().await, [COIN_UNITS - 3 * FEE_UNITS; 2]);
+}
