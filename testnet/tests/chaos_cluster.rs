@@ -94,3 +94,42 @@ async fn blocks_go_on_after_a_bond_without_a_node_and_after_strangers_vanish_and
     assert_eq!(report.payments.committed, report.payments.planned - report.payments.pairs, "{report}");
     all_gone(directory.path());
 }
+
+/// Regression test: the generator gave up on a child, and sent its lost parent again only after the run.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_payment_is_delivered_although_the_only_node_that_had_its_parent_lost_it() {
+    use serde_json::{Value, json};
+    use timecoin_testnet::chaos::{Fleet, Traffic};
+    use timecoin_testnet::cluster::Cluster;
+    use timecoin_testnet::load::Shape;
+    let directory = tempfile::tempdir().unwrap();
+    let options = ClusterOptions { epoch_blocks: 10_000, ..cluster(directory.path()) };
+    let started = Cluster::start(&options).await.unwrap();
+    let endpoints = started.endpoints().clone();
+    let mut fleet = Fleet::new(started, &options).await.unwrap();
+    let shape = Shape { rate: 40.0, seconds: 6, nodes: 4, accounts: 10, double_spends: 0.0, chains: 1.0, seed: 5 };
+    let traffic = Traffic::start(fleet.doors(), &endpoints, &shape).await.unwrap();
+
+    let last = fleet.client().unwrap();
+    last.call::<Value>("setnetworkactive", json!([false])).await.unwrap();
+    timecoin_harness::within("payments that only one node has", async || {
+        (last.call::<Vec<Value>>("getrawmempool", json!([])).await.unwrap().len() >= 4).then_some(())
+    })
+    .await;
+    fleet.restart(3, |_| std::fs::remove_dir_all(directory.path().join("node-4/data")).unwrap()).await.unwrap();
+
+    let outcome = traffic.finish(Duration::from_secs(120)).await.unwrap();
+    assert_eq!(outcome.violations, [] as [String; 0]);
+    assert_eq!(outcome.payments.committed, outcome.payments.planned);
+    assert!(fleet.stop().await);
+}
+
+#[test]
+fn answers_about_money_are_those_of_one_state_while_nodes_are_killed_p_9() {
+    let _turn = timecoin_harness::heavy();
+    let mut chaos = timecoin_harness::command(crate::support::TESTNET);
+    chaos.args("chaos --seconds=8 --kills=2 --rate=50 --block-time=300 --readers=4 --seed=5 --json=-".split(' '));
+    let report = timecoin_harness::run(chaos.arg("--timed").arg(crate::support::timed())).json();
+    let readers = &report["readers"];
+    assert!(readers["answers"].as_u64() > Some(0) && readers["faults"] == serde_json::json!({}), "{readers}");
+}

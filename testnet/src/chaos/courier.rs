@@ -3,6 +3,7 @@
 
 use super::fleet::Doors;
 use crate::load::board::Board;
+use crate::load::plan::Source;
 use crate::load::sign::Signed;
 use crate::rpc::{CallError, NodeClient, Params};
 use serde::de::IgnoredAny;
@@ -92,12 +93,36 @@ impl Couriers {
                 Answer::Taken => return record.accepted.set(self.board.now_us()),
                 // Keep only the first reason.
                 Answer::Never(reason) => return drop(record.refusal.set(reason)),
-                Answer::NotNow { coin_unknown } => unknown += u32::from(coin_unknown),
+                Answer::NotNow { coin_unknown: false } => {}
+                Answer::NotNow { coin_unknown: true } => {
+                    let may_come = self.offer_ancestors(index, payment.node + attempt).await;
+                    unknown += u32::from(!may_come);
+                }
             }
             if unknown > UNKNOWN_COIN_MAX {
                 return drop(record.refusal.set("missing-input".to_owned()));
             }
         }
+    }
+
+    /// Sends the payments whose change a payment spends, oldest first. Returns whether its coin may still come.
+    ///
+    /// A node that accepted a parent can be killed before it has passed it on. Then nobody has the parent,
+    /// and the child would be refused for as long as its wallet sends nothing else.
+    async fn offer_ancestors(&self, index: usize, node: usize) -> bool {
+        let parent = |child: &usize| match self.board.plan.payments.get(*child)?.source {
+            Source::ChangeOf(parent) => Some(parent),
+            Source::Coin(_) => None,
+        };
+        let ancestors: Vec<usize> = std::iter::successors(parent(&index), parent).collect();
+        for ancestor in ancestors.iter().rev() {
+            match self.offer(*ancestor, node).await {
+                Answer::Taken => {}
+                Answer::Never(_) | Answer::NotNow { coin_unknown: true } => return false,
+                Answer::NotNow { coin_unknown: false } => return true,
+            }
+        }
+        false
     }
 
     async fn offer(&self, index: usize, node: usize) -> Answer {

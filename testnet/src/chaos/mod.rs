@@ -1,8 +1,8 @@
 //! Kills, pauses and disconnects real nodes under load, then checks that nothing was lost.
 //!
 //! `faults` draws the faults from a seed, and `fleet` injects them. Meanwhile `traffic` runs a
-//! `courier` that retries each payment and a `witness` that records every claim of finality. Then
-//! `settle` waits for all payments, the checks of [`load`](crate::load) run, and `report`
+//! `courier` that retries each payment and a `witness` that records every claim of finality.
+//! Optional `readers` check the answers about money. Then `settle` waits for all payments, the checks of [`load`](crate::load) run, and `report`
 //! summarizes. [`run`](run()) ties these together.
 
 mod courier;
@@ -12,6 +12,7 @@ mod faults;
 mod fleet;
 mod halts;
 mod logs;
+mod readers;
 mod report;
 mod run;
 mod settle;
@@ -25,5 +26,6 @@ pub use fleet::{Doors, Fleet, greatest_height};
 pub use halts::Accident;
 pub use logs::complaints;
 pub use report::{Payments, Report};
+pub(crate) use run::run_with_readers;
 pub use run::{Options, run, run_with_any_drills, run_with_drills};
 pub use traffic::{Outcome, Traffic};

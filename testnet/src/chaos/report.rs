@@ -4,6 +4,7 @@ use super::drills::{AnyDrill, Drill};
 use super::faults::Kind;
 use super::halts::Accident;
 use crate::load::Latency;
+use crate::load::bank::Readings;
 use comfy_table::{Table, presets::UTF8_BORDERS_ONLY};
 use serde::Serialize;
 use std::fmt;
@@ -172,6 +173,24 @@ pub struct Report {
     pub blocks: u64,
     /// Violations found; empty on success.
     pub violations: Vec<String>,
+}
+
+/// A report with the field that [`Report`] cannot gain.
+#[derive(Debug, Serialize)]
+pub(crate) struct WithReadings {
+    #[serde(flatten)]
+    pub(crate) report: Report,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) readers: Option<Readings>,
+}
+
+impl fmt::Display for WithReadings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(readings) = &self.readers {
+            writeln!(f, "{readings}")?;
+        }
+        self.report.fmt(f)
+    }
 }
 
 impl fmt::Display for Report {

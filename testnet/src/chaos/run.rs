@@ -4,18 +4,21 @@ use super::drills::{AnyDrill, Drill};
 use super::faults::Faults;
 use super::fleet::Fleet;
 use super::logs::complaints;
-use super::report::{Report, Tally};
+use super::report::{Report, Tally, WithReadings};
 use super::traffic::{Outcome, Traffic};
 use crate::cluster::{Cluster, ClusterOptions};
 use crate::endpoints::Endpoints;
 use crate::failure::Failure;
 use crate::load::Shape;
+use crate::load::bank::{GROUP_ACCOUNTS_MAX, Readers, Readings};
+use futures::future::OptionFuture;
 use std::time::{Duration, Instant};
 
 /// Share of payments that spend an output that is not yet in a block.
 const CHAINED: f64 = 0.1;
 /// Number of keys that pay and are paid.
 const ACCOUNTS: usize = 100;
+const _: () = assert!(ACCOUNTS <= GROUP_ACCOUNTS_MAX, "readers ask for all accounts at once");
 /// A run fails if reaching its kill count takes more than this multiple of its planned duration.
 const SECONDS_FACTOR_MAX: u32 = 4;
 
@@ -62,6 +65,16 @@ pub async fn run_with_any_drills(
     options: &Options,
     drills: &[AnyDrill],
 ) -> Result<Report, Failure> {
+    Ok(run_with_readers(cluster, options, drills, 0).await?.report)
+}
+
+/// Like [`run_with_any_drills`], while `readers` clients check the answers about money.
+pub(crate) async fn run_with_readers(
+    cluster: &ClusterOptions,
+    options: &Options,
+    drills: &[AnyDrill],
+    readers: usize,
+) -> Result<WithReadings, Failure> {
     // Drills use short epochs, and the checks need all blocks: validators must not skip any.
     let archive = (!drills.is_empty()).then(|| "node.archive=true".to_owned());
     let settings = cluster.settings.iter().cloned().chain(archive).collect();
@@ -69,7 +82,7 @@ pub async fn run_with_any_drills(
     let started = Cluster::start(cluster).await?;
     let endpoints = started.endpoints().clone();
     let fleet = Fleet::new(started, cluster).await?;
-    Box::pin(Run::new(fleet, endpoints, *options).await?.finish(cluster, drills)).await
+    Box::pin(Run::new(fleet, endpoints, *options, readers).await?.finish(cluster, drills)).await
 }
 
 struct Run {
@@ -77,12 +90,13 @@ struct Run {
     fleet: Fleet,
     tally: Tally,
     traffic: Traffic,
+    readers: Option<Readers>,
     endpoints: Endpoints,
 }
 
 impl Run {
     /// Begins to send payments.
-    async fn new(fleet: Fleet, endpoints: Endpoints, options: Options) -> Result<Self, Failure> {
+    async fn new(fleet: Fleet, endpoints: Endpoints, options: Options, readers: usize) -> Result<Self, Failure> {
         let nodes = endpoints.nodes.len();
         let shape = Shape {
             rate: options.rate,
@@ -93,22 +107,24 @@ impl Run {
             chains: CHAINED,
             seed: options.seed,
         };
-        let traffic = Traffic::start(fleet.doors(), &endpoints, &shape).await?;
-        Ok(Self { options, fleet, tally: Tally::default(), traffic, endpoints })
+        let (traffic, readers) = Traffic::start_with_readers(fleet.doors(), &endpoints, &shape, readers).await?;
+        Ok(Self { options, fleet, tally: Tally::default(), traffic, readers, endpoints })
     }
 
-    async fn finish(mut self, cluster: &ClusterOptions, drills: &[AnyDrill]) -> Result<Report, Failure> {
+    async fn finish(mut self, cluster: &ClusterOptions, drills: &[AnyDrill]) -> Result<WithReadings, Failure> {
         let begin = Instant::now();
         self.faults(begin, cluster, drills).await?;
         let seconds = begin.elapsed().as_secs_f64();
 
         let Outcome { payments, blocks, mut violations } = self.traffic.finish(self.options.settle).await?;
+        let readers = OptionFuture::from(self.readers.map(Readers::finish)).await.transpose()?;
+        violations.extend(readers.iter().flat_map(Readings::violations));
         for (log, node) in self.fleet.logs().iter().zip(1..) {
             violations.extend(complaints(node, log)?);
         }
         let clean = self.fleet.stop().await;
         violations.extend((!clean).then(|| "a node did not stop cleanly".to_owned()));
-        Ok(Report {
+        let report = Report {
             nodes: self.endpoints.nodes.len(),
             seconds,
             rate: self.options.rate,
@@ -118,7 +134,8 @@ impl Run {
             payments,
             blocks,
             violations,
-        })
+        };
+        Ok(WithReadings { report, readers })
     }
 
     /// Runs episodes until both the duration and the kill count are reached.

@@ -3,10 +3,11 @@
 use super::courier::Couriers;
 use super::fleet::{Doors, clients, greatest_height};
 use super::report::Payments;
-use super::{settle, witness};
+use super::{readers, settle, witness};
 use crate::endpoints::Endpoints;
 use crate::failure::Failure;
 use crate::load::Shape;
+use crate::load::bank::{Group, Readers};
 use crate::load::board::Board;
 use crate::load::check::{Evidence, judge_outcome};
 use crate::load::funding;
@@ -47,6 +48,16 @@ impl Traffic {
     /// # Errors
     /// A node does not answer, or the funded accounts are too poor.
     pub async fn start(doors: Doors, endpoints: &Endpoints, shape: &Shape) -> Result<Self, Failure> {
+        Ok(Self::start_with_readers(doors, endpoints, shape, 0).await?.0)
+    }
+
+    /// Like [`start`](Self::start), and returns `count` running readers, unless that is 0.
+    pub(super) async fn start_with_readers(
+        doors: Doors,
+        endpoints: &Endpoints,
+        shape: &Shape,
+        count: usize,
+    ) -> Result<(Self, Option<Readers>), Failure> {
         let plan = Plan::new(shape);
         let keys = account_keys(shape.seed, shape.accounts);
         let nodes = clients(&doors)?;
@@ -57,9 +68,15 @@ impl Traffic {
         let couriers = Couriers::new(Arc::clone(&board), Arc::clone(&doors), &signed);
         let first_height = greatest_height(&doors).await + 1;
         let witnesses = witness::listen(&doors, &board);
+        let readers = if count > 0 {
+            let group = Group::read(&nodes, Arc::clone(&board), &keys, &coins, fee_rate).await?;
+            Some(readers::start(group, &doors, count, shape.seed))
+        } else {
+            None
+        };
         board.begin();
         let sending = tokio::spawn(Arc::clone(&couriers).run());
-        Ok(Self { doors, board, couriers, sending, witnesses, first_height })
+        Ok((Self { doors, board, couriers, sending, witnesses, first_height }, readers))
     }
 
     /// Returns the records of the payments.

@@ -2,7 +2,7 @@
 
 use super::up::{ClusterArgs, Home};
 use super::write_report;
-use crate::chaos::{AnyDrill, Options, run_with_any_drills};
+use crate::chaos::{AnyDrill, Options, run_with_readers};
 use crate::cluster::ClusterOptions;
 use crate::failure::{Failure, Misuse};
 use crate::load::{PAYMENTS_MAX, RATE_MAX};
@@ -44,6 +44,9 @@ pub struct ChaosArgs {
     /// Share of arrivals that are double spends, from 0 to 1.
     #[arg(long, value_name = "SHARE", default_value_t = 0.05)]
     double_spends: f64,
+    /// Clients that check the answers about money during the faults, spread over the nodes.
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=64))]
+    readers: u8,
     /// Seed for faults and load; random by default.
     #[arg(long)]
     seed: Option<u64>,
@@ -66,15 +69,15 @@ impl ChaosArgs {
         let cluster = ClusterOptions { settings, ..self.cluster.options(home.path())? };
         eprintln!("{} nodes, {} s, seed {}", cluster.nodes, options.seconds, options.seed);
         let report = tokio::select! {
-            report = Box::pin(run_with_any_drills(&cluster, &options, &self.drills)) => report,
+            report = Box::pin(run_with_readers(&cluster, &options, &self.drills, self.readers.into())) => report,
             () = stop.requested() => return Err(Failure::Interrupted),
         };
-        if report.as_ref().map_or(true, |report| !report.violations.is_empty()) {
+        if report.as_ref().map_or(true, |checked| !checked.report.violations.is_empty()) {
             home.keep();
         }
-        let report = report?;
-        write_report(self.json.as_deref(), &report, &report)?;
-        Ok(if report.violations.is_empty() { Exit::Ok } else { Exit::Runtime })
+        let checked = report?;
+        write_report(self.json.as_deref(), &checked, &checked)?;
+        Ok(if checked.report.violations.is_empty() { Exit::Ok } else { Exit::Runtime })
     }
 
     fn options(&self) -> Result<Options, Misuse> {

@@ -6,9 +6,9 @@ use super::write_report;
 use crate::cluster::Cluster;
 use crate::endpoints::Endpoints;
 use crate::failure::{Failure, Misuse};
+use crate::load::bank::GROUP_ACCOUNTS_MAX;
 use crate::load::{
-    Connections, GROUP_ACCOUNTS_MAX, Limits, Measured, PAYMENTS_MAX, RATE_MAX, Report, Search, Shape, Step, holds,
-    measure, svg,
+    Connections, Limits, Measured, PAYMENTS_MAX, RATE_MAX, Report, Search, Shape, Step, holds, measure, svg,
 };
 use clap::Args;
 use serde_json::json;
@@ -120,8 +120,7 @@ impl LoadArgs {
         self.note(&format!("{} tx/s for {} s (seed {})", shape.rate, shape.seconds, shape.seed));
         let measured = self.one(connections, endpoints, &shape).await?;
         write_report(self.json.as_deref(), &measured, &measured)?;
-        let are_answers_right = measured.readers.is_none_or(|readings| readings.faults.is_empty());
-        Ok(if measured.report.violations.is_empty() && are_answers_right { Exit::Ok } else { Exit::Runtime })
+        Ok(if measured.report.violations.is_empty() { Exit::Ok } else { Exit::Runtime })
     }
 
     async fn search(&self, connections: &Connections, endpoints: &Endpoints) -> Result<Exit, Failure> {

@@ -8,9 +8,10 @@
 use super::board::Board;
 use super::plan::Source;
 use super::sign::{CHANGE_INDEX, FEE_UNITS, PAID_UNITS};
+use super::watch::standing;
 use crate::endpoints::Endpoints;
 use crate::failure::Failure;
-use crate::rpc::{CallError, NodeClient, Standing, Word};
+use crate::rpc::{CallError, NodeClient};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha12Rng;
 use serde::Serialize;
@@ -19,8 +20,10 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
-use timecoin_api::{Balance, BalanceSum, Balances, History, Selection, StatusName, TxOut, Unspent};
+use timecoin_api::{Balance, BalanceSum, Balances, History, NetworkInfo, Selection, StatusName, TxOut, Unspent};
+use timecoin_protocol::address::{Owner, address_text};
 use timecoin_protocol::hash::Txid;
+use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::transaction::{Input, OutPoint};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -31,17 +34,15 @@ pub(crate) const GROUP_ACCOUNTS_MAX: usize = 100;
 const RECENT_PAYMENTS: usize = 200;
 /// Number of coins and of history entries that a reader asks for.
 const LISTED_MAX: usize = 50;
-/// Time allowed for the coins of a run to reach a block.
-const BLOCK_TIMEOUT: Duration = Duration::from_secs(60);
-/// Interval between checks whether they have.
-const BLOCK_PERIOD: Duration = Duration::from_millis(50);
+/// Interval between checks whether a node has the coins of the run.
+const START_PERIOD: Duration = Duration::from_millis(50);
 
 /// The answers that readers have checked.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Readings {
     pub(crate) answers: u64,
     /// The wrong answers, by the rule that they break.
-    pub(crate) faults: BTreeMap<&'static str, Fault>,
+    faults: BTreeMap<&'static str, Fault>,
 }
 
 /// The answers that break one rule.
@@ -52,13 +53,22 @@ pub(crate) struct Fault {
 }
 
 impl Readings {
-    fn expect(&mut self, holds: bool, rule: &'static str, answer: impl FnOnce() -> String) {
+    /// Notes a fault against `rule`, unless it `holds`.
+    pub(crate) fn expect(&mut self, holds: bool, rule: &'static str, answer: impl FnOnce() -> String) {
         if !holds {
             self.faults.entry(rule).or_insert_with(|| Fault { count: 0, first: answer() }).count += 1;
         }
     }
 
-    fn add(&mut self, other: Self) {
+    /// Returns a line for each broken rule. A run without answers has checked nothing, and fails too.
+    pub(crate) fn violations(&self) -> impl Iterator<Item = String> {
+        let line = |(rule, Fault { count, first }): (_, &Fault)| {
+            format!("{count} answers break the rule \"{rule}\"; the first: {first}")
+        };
+        self.faults.iter().map(line).chain((self.answers == 0).then(|| "the readers got no answer".to_owned()))
+    }
+
+    pub(crate) fn add(&mut self, other: Self) {
         self.answers += other.answers;
         for (rule, Fault { count, first }) in other.faults {
             self.faults.entry(rule).or_insert(Fault { count: 0, first }).count += count;
@@ -69,16 +79,13 @@ impl Readings {
 impl fmt::Display for Readings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let broken: u64 = self.faults.values().map(|fault| fault.count).sum();
-        write!(f, "readers: {} answers, {broken} failed checks", self.answers)?;
-        self.faults.iter().try_for_each(|(rule, Fault { count, first })| {
-            write!(f, "\n  {count} times not \"{rule}\", first: {first}")
-        })
+        write!(f, "readers: {} answers, {broken} failed checks", self.answers)
     }
 }
 
 /// The accounts of a run, and all that may happen to their money.
 #[derive(Debug)]
-pub(super) struct Group {
+pub(crate) struct Group {
     board: Arc<Board>,
     addresses: Vec<String>,
     /// The input of each payment.
@@ -86,26 +93,27 @@ pub(super) struct Group {
     fee_units: u64,
     /// The money and the number of outputs of the group before the first payment.
     start: Balance,
+    /// A height at which the group had that money.
+    start_height: u64,
     /// The money of each account if it paid nothing, and got all payments that are planned for it.
     most_units: Vec<u64>,
 }
 
 impl Group {
-    /// Reads the money of the accounts. The `coins` of the run must be final, and no payment sent.
-    pub(super) async fn read(
+    /// Reads the money of the accounts. The `coins` of the run must be in blocks, and no payment sent.
+    pub(crate) async fn read(
         clients: &[Arc<NodeClient>],
         board: Arc<Board>,
-        addresses: Vec<String>,
+        keys: &[SecretKey],
         coins: &[Input],
         fee_rate: u64,
     ) -> Result<Self, Failure> {
-        // The equations start from a state with all coins in blocks. An empty pool does not show that,
-        // since `getmempoolinfo` has gauges that may be older than the coins.
-        for txid in coins.iter().map(|coin| coin.outpoint.txid).collect::<HashSet<_>>() {
-            await_block(clients, txid).await?;
-        }
         let first = clients.first().ok_or(Failure::Funds { found: 0, needed: coins.len() })?;
+        let NetworkInfo { network, .. } = first.call("getnetworkinfo", json!([])).await?;
+        let addresses: Vec<String> =
+            keys.iter().map(|key| address_text(&Owner::from(&key.public()), network)).collect();
         let start: BalanceSum = first.call("sumbalances", json!([addresses])).await?;
+        let start_height = first.call("getblockcount", json!([])).await?;
         let mut most_units: Vec<u64> = start.spendable.iter().map(|amount| amount.0).collect();
         let mut inputs = HashMap::new();
         for (payment, txid) in board.plan.payments.iter().zip(&board.txids) {
@@ -120,7 +128,15 @@ impl Group {
                 *most += PAID_UNITS * fee_rate;
             }
         }
-        Ok(Self { board, addresses, inputs, fee_units: FEE_UNITS * fee_rate, start: start.total, most_units })
+        Ok(Self {
+            board,
+            addresses,
+            inputs,
+            fee_units: FEE_UNITS * fee_rate,
+            start: start.total,
+            start_height,
+            most_units,
+        })
     }
 
     /// Returns whether a balance of the whole group is that of some state.
@@ -148,58 +164,40 @@ impl Group {
     }
 }
 
-/// Waits until all nodes have a payment in a block.
-async fn await_block(clients: &[Arc<NodeClient>], txid: Txid) -> Result<(), Failure> {
-    let wait = async {
-        for client in clients {
-            while status(client, txid).await? != Some(Word::Committed) {
-                tokio::time::sleep(BLOCK_PERIOD).await;
-            }
-        }
-        Ok(())
-    };
-    let late = Failure::Timeout { what: "a block with the coins of the run", seconds: BLOCK_TIMEOUT.as_secs() };
-    tokio::time::timeout(BLOCK_TIMEOUT, wait).await.unwrap_or(Err(late))
-}
-
-/// Returns the status of a payment, or `None` if the node does not know it.
-async fn status(client: &NodeClient, txid: Txid) -> Result<Option<Word>, CallError> {
-    match client.call::<Standing>("gettransactionfinality", json!([txid])).await {
-        Ok(standing) => Ok(Some(standing.status)),
-        Err(error) if error.reason() == "unknown-transaction" => Ok(None),
-        Err(error) => Err(error),
-    }
-}
-
 /// The readers of a run, which stop when they are dropped.
-#[derive(Debug)]
-pub(super) struct Readers {
+#[derive(Debug, Default)]
+pub(crate) struct Readers {
     tasks: JoinSet<Result<Readings, CallError>>,
     stop: CancellationToken,
 }
 
 impl Readers {
-    /// Starts `count` readers, spread over the nodes. Each stays with its node.
+    /// Starts `count` readers, spread over the nodes. Each stays with its node, which must keep running.
     pub(super) async fn start(group: Group, endpoints: &Endpoints, count: usize, seed: u64) -> Result<Self, CallError> {
         let group = Arc::new(group);
-        let mut readers = Self { tasks: JoinSet::new(), stop: CancellationToken::new() };
-        let sockets: Vec<&str> = endpoints.sockets().collect();
-        for (url, number) in sockets.into_iter().cycle().take(count).zip(0..) {
-            let reader = Reader {
-                client: NodeClient::connect(url).await?,
-                group: Arc::clone(&group),
-                rng: ChaCha12Rng::seed_from_u64(seed.wrapping_add(number)),
-                readings: Readings::default(),
-                final_units: u64::MAX,
-                last_final: None,
-            };
-            readers.tasks.spawn(reader.run(readers.stop.clone()));
+        let mut readers = Self::default();
+        let sockets: Vec<(usize, &str)> = endpoints.sockets().enumerate().collect();
+        for ((node, url), number) in sockets.into_iter().cycle().take(count).zip(0..) {
+            let client = Arc::new(NodeClient::connect(url).await?);
+            let group = Arc::clone(&group);
+            readers.spawn(async move |stop| {
+                let mut reader = Reader::new(client, node, group, seed.wrapping_add(number));
+                reader.run(&stop).await.map(|()| reader.readings)
+            });
         }
         Ok(readers)
     }
 
+    /// Adds a task that reads until its token is cancelled.
+    pub(crate) fn spawn<F>(&mut self, read: impl FnOnce(CancellationToken) -> F)
+    where
+        F: Future<Output = Result<Readings, CallError>> + Send + 'static,
+    {
+        self.tasks.spawn(read(self.stop.clone()));
+    }
+
     /// Stops the readers, and returns what they have found.
-    pub(super) async fn finish(self) -> Result<Readings, CallError> {
+    pub(crate) async fn finish(self) -> Result<Readings, CallError> {
         self.stop.cancel();
         let mut all = Readings::default();
         for readings in self.tasks.join_all().await {
@@ -209,12 +207,16 @@ impl Readers {
     }
 }
 
-/// A client that asks one node, one call at a time, so that each answer is later than the one before.
-struct Reader {
-    client: NodeClient,
+/// A client that asks one running node, one call at a time, so that each answer is later than the one before.
+pub(crate) struct Reader {
+    client: Arc<NodeClient>,
+    /// The index of the node.
+    node: usize,
+    /// The time of the reader's start. Earlier notifications may be from before a restart of the node.
+    since_us: u64,
     group: Arc<Group>,
     rng: ChaCha12Rng,
-    readings: Readings,
+    pub(crate) readings: Readings,
     /// The final money of the group in the last answer.
     final_units: u64,
     /// The last payment that the node has reported as final.
@@ -222,18 +224,43 @@ struct Reader {
 }
 
 impl Reader {
-    async fn run(mut self, stop: CancellationToken) -> Result<Readings, CallError> {
-        while !stop.is_cancelled() {
-            let board = Arc::clone(&self.group.board);
+    pub(crate) fn new(client: Arc<NodeClient>, node: usize, group: Arc<Group>, seed: u64) -> Self {
+        Self {
+            client,
+            node,
+            since_us: group.board.now_us(),
+            group,
+            rng: ChaCha12Rng::seed_from_u64(seed),
+            readings: Readings::default(),
+            final_units: u64::MAX,
+            last_final: None,
+        }
+    }
+
+    /// Checks answers until `stop`, or until a call fails.
+    pub(crate) async fn run(&mut self, stop: &CancellationToken) -> Result<(), CallError> {
+        stop.run_until_cancelled(self.check_all()).await.unwrap_or(Ok(()))
+    }
+
+    async fn check_all(&mut self) -> Result<(), CallError> {
+        // A node that lost its data goes through the states before the run once more.
+        while self.client.call::<u64>("getblockcount", json!([])).await? < self.group.start_height {
+            tokio::time::sleep(START_PERIOD).await;
+        }
+        let board = Arc::clone(&self.group.board);
+        loop {
             let now_us = board.now_us();
             let due = board.plan.payments.partition_point(|payment| payment.due_us <= now_us);
             let picked = due.saturating_sub(self.rng.random_range(1..=RECENT_PAYMENTS));
-            let Some((payment, txid)) = board.plan.payments.get(picked).zip(board.txids.get(picked)) else { break };
-            self.check_finality(*txid).await?;
+            let Some((payment, txid)) = board.plan.payments.get(picked).zip(board.txids.get(picked)) else {
+                return Ok(());
+            };
+            let notified_us = board.records.get(picked).and_then(|record| record.finished.at_us());
+            let is_notified = payment.node == self.node && notified_us > Some(self.since_us);
+            self.check_finality(*txid, is_notified).await?;
             self.check_account(payment.payer).await?;
             self.check_group().await?;
         }
-        Ok(self.readings)
     }
 
     async fn ask<T: serde::de::DeserializeOwned>(
@@ -247,15 +274,18 @@ impl Reader {
 
     async fn is_final(&mut self, txid: Txid) -> Result<bool, CallError> {
         self.readings.answers += 1;
-        Ok(status(&self.client, txid).await?.is_some_and(Word::is_final))
+        Ok(standing(&self.client, &txid).await?.is_some_and(|standing| standing.status.is_final()))
     }
 
-    async fn check_finality(&mut self, txid: Txid) -> Result<(), CallError> {
+    /// Checks a payment, of whose finality the node may have notified another connection.
+    async fn check_finality(&mut self, txid: Txid, is_notified: bool) -> Result<(), CallError> {
         if let Some(earlier) = self.last_final.take() {
             let is_final = self.is_final(earlier).await?;
             self.readings.expect(is_final, "what was final stays final", || earlier.to_string());
         }
-        if self.is_final(txid).await? {
+        let is_final = self.is_final(txid).await?;
+        self.readings.expect(is_final || !is_notified, "what was notified as final is final", || txid.to_string());
+        if is_final {
             self.last_final = Some(txid);
             // The plan never spends the payee's output.
             let paid: Option<TxOut> = self.ask("gettxout", json!([txid, 0])).await?;

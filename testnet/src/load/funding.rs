@@ -2,9 +2,10 @@
 //! that are committed before the run.
 
 use super::sign::COIN_UNITS;
+use super::watch::standing;
 use crate::endpoints::Endpoints;
 use crate::failure::Failure;
-use crate::rpc::{CallError, NodeClient, PoolInfo};
+use crate::rpc::{CallError, NodeClient, PoolInfo, Word};
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde_json::json;
 use std::sync::Arc;
@@ -67,7 +68,7 @@ pub async fn fee_rate(clients: &[Arc<NodeClient>]) -> Result<u64, Failure> {
 }
 
 /// Makes `count` coins for payments at `fee_rate`; coin `k` belongs to key `k % keys`. Returns when
-/// all pools are empty.
+/// all nodes have them in blocks, and empty pools.
 ///
 /// # Errors
 /// The funded accounts are too poor, or a node refuses or does not finish a transaction.
@@ -88,8 +89,11 @@ pub async fn fund(
         .buffer_unordered(AT_ONCE)
         .try_collect()
         .await?;
-    drained(clients, Instant::now() + DRAIN_TIMEOUT).await?;
     let mut made: Vec<(Batch, Txid)> = made.into_iter().flatten().collect();
+    // Empty pools alone would not show it: a node may have yet to hear of a transaction.
+    let committed = tokio::time::timeout(DRAIN_TIMEOUT, committed(clients, &made)).await;
+    committed.map_err(|_| Failure::Timeout { what: "a block with the coins", seconds: DRAIN_TIMEOUT.as_secs() })??;
+    drained(clients, Instant::now() + DRAIN_TIMEOUT).await?;
     made.sort_by_key(|(batch, _)| batch.first);
     let coin = Amount(COIN_UNITS.saturating_mul(fee_rate));
     let coins = made.iter().flat_map(|(batch, txid)| {
@@ -97,6 +101,18 @@ pub async fn fund(
         indices.map(|index| Input { outpoint: OutPoint { txid: *txid, index }, amount: coin })
     });
     Ok(coins.collect())
+}
+
+/// Waits until all nodes have the funding transactions in blocks.
+async fn committed(clients: &[Arc<NodeClient>], made: &[(Batch, Txid)]) -> Result<(), CallError> {
+    for client in clients {
+        for (_, txid) in made {
+            while standing(client, txid).await?.is_none_or(|standing| standing.status != Word::Committed) {
+                tokio::time::sleep(DRAIN_PERIOD).await;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Returns the largest coin of each funded account.

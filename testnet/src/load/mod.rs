@@ -5,7 +5,7 @@
 //! notifications on the `board`, `sample` measures pools and processes, `work` reads metrics, and `bank`
 //! checks answers about money. [`Run`] ties the stages together, and [`find_max`] repeats runs at different rates.
 
-mod bank;
+pub(crate) mod bank;
 pub(crate) mod board;
 pub(crate) mod check;
 mod find_max;
@@ -22,7 +22,6 @@ mod usage;
 pub(crate) mod watch;
 mod work;
 
-pub(crate) use bank::GROUP_ACCOUNTS_MAX;
 pub use check::{SETTLE_MS_MAX, SETTLED_SHARE_MIN, Violation};
 pub use find_max::{Hold, Limits, Search, Step, holds, svg};
 pub use plan::{PAYMENTS_MAX, RATE_MAX, Shape};

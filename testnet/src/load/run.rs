@@ -1,6 +1,6 @@
 //! Runs a load test from funding to the final checks.
 
-use super::bank::{Group, Readers};
+use super::bank::{Group, Readers, Readings};
 use super::board::Board;
 use super::check::{judge, unexplained};
 use super::funding;
@@ -19,7 +19,6 @@ use futures::future::{OptionFuture, try_join_all};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use timecoin_protocol::address::{Owner, address_text};
 use timecoin_protocol::transaction::Input;
 use tokio::task::JoinSet;
 
@@ -82,12 +81,13 @@ pub(crate) async fn measure(
     readers: usize,
 ) -> Result<Measured, Failure> {
     let mut run = Run::prepare(connections, endpoints, shape, 1).await?;
-    let readers = if readers > 0 { run.start_readers(readers).await? } else { None };
+    let readers = if readers > 0 { Some(run.start_readers(readers).await?) } else { None };
     let before = Scrape::of(endpoints).await;
     run.send().await;
-    let report = run.finish(settle).await?;
+    let mut report = run.finish(settle).await?;
     let work = Work::between(&before, &Scrape::of(endpoints).await, report.counts.accepted);
     let readers = OptionFuture::from(readers.map(Readers::finish)).await.transpose()?;
+    report.violations.extend(readers.iter().flat_map(Readings::violations));
     Ok(Measured { unreliable: report.unreliable(), report, work, readers })
 }
 
@@ -133,16 +133,12 @@ impl<'a> Run<'a> {
         Ok(Self { connections, endpoints, shape, signed, coins, fee_rate, board, first_height, _news: news, samples })
     }
 
-    /// Starts the readers of the bank test, unless there is no node to read from.
-    async fn start_readers(&self, count: usize) -> Result<Option<Readers>, Failure> {
-        let Some(client) = self.connections.calls.first() else { return Ok(None) };
-        let info: timecoin_api::NetworkInfo = client.call("getnetworkinfo", json!([])).await?;
+    /// Starts the readers of the bank test.
+    async fn start_readers(&self, count: usize) -> Result<Readers, Failure> {
         let keys = account_keys(self.shape.seed, self.shape.accounts);
-        let addresses = keys.iter().map(|key| address_text(&Owner::from(&key.public()), info.network)).collect();
-        let group =
-            Group::read(&self.connections.calls, Arc::clone(&self.board), addresses, &self.coins, self.fee_rate)
-                .await?;
-        Ok(Some(Readers::start(group, self.endpoints, count, self.shape.seed).await?))
+        let board = Arc::clone(&self.board);
+        let group = Group::read(&self.connections.calls, board, &keys, &self.coins, self.fee_rate).await?;
+        Ok(Readers::start(group, self.endpoints, count, self.shape.seed).await?)
     }
 
     /// Sends all payments on schedule, and returns when every call is answered.

@@ -3,7 +3,7 @@
 
 use super::board::Board;
 use crate::failure::Failure;
-use crate::rpc::{NodeClient, Standing};
+use crate::rpc::{CallError, NodeClient, Standing};
 use futures::StreamExt as _;
 use jsonrpsee::core::client::Subscription;
 use serde_json::json;
@@ -87,10 +87,10 @@ pub async fn catch_up(clients: &[Arc<NodeClient>], board: &Board) -> Result<(), 
 }
 
 /// Returns a payment's status at a node, or `None` if it is unknown there.
-pub async fn standing(client: &NodeClient, txid: &Txid) -> Result<Option<Standing>, Failure> {
+pub async fn standing(client: &NodeClient, txid: &Txid) -> Result<Option<Standing>, CallError> {
     match client.call("gettransactionfinality", json!([txid])).await {
         Ok(standing) => Ok(Some(standing)),
         Err(error) if error.reason() == "unknown-transaction" => Ok(None),
-        Err(error) => Err(error.into()),
+        Err(error) => Err(error),
     }
 }
