@@ -8,5 +8,6 @@ mod load_cluster;
 mod rolling_upgrade;
 mod scale;
 mod simulation;
+mod slower_link;
 mod stop;
 mod support;

@@ -1,12 +1,20 @@
 //! The payments that this node works on, and its decision to refuse more (`SPEC.md` P-8).
 //!
-//! Recent finality measures the capacity of the whole network. So a fast node also refuses for slow
-//! validators, and no setting depends on the machine.
+//! This is congestion control with a window, as in TCP BBR. The window, here the *limit*, is the rate
+//! at which payments become final, times their usual time to finality plus a short queue. Recent
+//! finality measures the capacity of the whole network. So a fast node also refuses for slow
+//! validators, and no setting depends on the machine. `usual.rs` estimates the usual time.
+//!
+//! Payments in the pool are work for everybody, and count against all callers. A payment that is not
+//! verified yet may be forged, so it counts only against the [`Entrance`] through which it came.
+
+mod usual;
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use timecoin_protocol::engine::Time;
 use timecoin_protocol::hash::Txid;
+use usual::UsualTime;
 
 /// Work that may wait in an overloaded node, beyond the usual time to finality, in milliseconds.
 const QUEUED_MS_MAX: f64 = 100.0;
@@ -27,26 +35,42 @@ const HIGHER_FEE: f64 = 1.5;
 /// Number of recent payments over which fee rates and times are averaged.
 const AVERAGED: f64 = 64.0;
 
-/// The backlog, shared between the driver and the callers.
+/// The admitted payments that are not final, shared between the driver and the callers.
 #[derive(Debug, Default)]
 pub(crate) struct Backlog(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// Number of callers' payments on their way to the pool.
-    queued: usize,
-    /// Uncontested payments that are not final, each with its admission if the node was calm then.
-    open: HashMap<Txid, Option<Time>>,
+    /// Uncontested payments that are not final.
+    open: HashMap<Txid, Admission>,
     /// The admissions within [`AGE_MS_MAX`], oldest first.
     admissions: VecDeque<(Time, Txid)>,
     /// The times of finality within [`WINDOW_MS`], oldest first.
     finals: VecDeque<Time>,
     final_at: Option<Time>,
-    /// Mean time to finality of a calm node.
-    usual_ms: Option<f64>,
+    usual: UsualTime,
     /// Mean logarithm of the fee rates, on which one huge fee has little effect.
     log_fee_rate: Option<f64>,
-    /// Time since which all callers have found the backlog above its limit.
+    /// Time of the last refusal at any entrance.
+    refused_at: Option<Time>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Admission {
+    at: Time,
+    /// Whether the backlog was at most [`CALM_MAX`].
+    is_calm: bool,
+}
+
+/// The submissions of one group of callers, such as those of the public endpoint.
+#[derive(Debug, Default)]
+pub(crate) struct Entrance(Mutex<Callers>);
+
+#[derive(Debug, Default)]
+struct Callers {
+    /// Number of their payments on the way to the pool.
+    queued: usize,
+    /// Time since which all of them have found the backlog above its limit.
     excess_since: Time,
     asked_at: Time,
     refused_at: Option<Time>,
@@ -54,58 +78,66 @@ struct State {
 
 /// The place of a caller's payment, until the pool has judged it.
 #[derive(Debug)]
-pub(crate) struct Place<'a>(&'a Backlog);
+pub(crate) struct Place<'a>(&'a Entrance);
 
 impl Drop for Place<'_> {
     fn drop(&mut self) {
-        self.0.state().queued -= 1;
+        lock(&self.0.0).queued -= 1;
     }
 }
 
 impl Backlog {
     /// Returns a place for a caller's payment, or `None` if the node is too busy for its fee rate.
     /// `unreported` is the number of events that the caller's server has yet to pass on.
-    pub(crate) fn enter(&self, fee_rate: u64, unreported: usize, now: Time) -> Option<Place<'_>> {
-        let mut state = self.state();
+    pub(crate) fn enter<'a>(
+        &self,
+        entrance: &'a Entrance,
+        fee_rate: u64,
+        unreported: usize,
+        now: Time,
+    ) -> Option<Place<'a>> {
+        let mut callers = lock(&entrance.0);
+        let mut state = lock(&self.0);
         state.expire(now);
         let pays_more = state.log_fee_rate.is_some_and(|mean| log(fee_rate) >= mean + HIGHER_FEE.ln());
-        if !state.has_room(unreported, now) && !pays_more {
+        if !state.has_room(&mut callers, unreported, now) && !pays_more {
+            callers.refused_at = Some(now);
             state.refused_at = Some(now);
             return None;
         }
-        state.queued += 1;
-        Some(Place(self))
+        callers.queued += 1;
+        Some(Place(entrance))
     }
 
     /// Notes that a payment of a caller or a peer has entered the pool.
     pub(crate) fn admitted(&self, txid: Txid, fee_rate: u64, now: Time) {
-        let mut state = self.state();
+        let mut state = lock(&self.0);
         state.expire(now);
-        let is_calm = state.open.len() + state.queued <= CALM_MAX;
-        state.open.insert(txid, is_calm.then_some(now));
+        let is_calm = state.open.len() <= CALM_MAX;
+        state.open.insert(txid, Admission { at: now, is_calm });
         state.admissions.push_back((now, txid));
         average(&mut state.log_fee_rate, log(fee_rate));
     }
 
     /// Notes that a payment has become final.
     pub(crate) fn finished(&self, txid: &Txid, now: Time) {
-        let mut state = self.state();
+        let mut state = lock(&self.0);
         state.expire(now);
         state.finals.push_back(now);
         state.final_at = Some(now);
-        if let Some(Some(admitted_at)) = state.open.remove(txid) {
-            average(&mut state.usual_ms, (now.micros_since(admitted_at) / 1_000).min(WINDOW_MS) as f64);
+        if let Some(Admission { at, is_calm }) = state.open.remove(txid) {
+            let time_ms = millis_between(at, now);
+            if is_calm {
+                state.usual.add_calm(time_ms);
+            }
+            let is_refusing = state.refused_at.is_some_and(|at| is_recent(at, now));
+            state.usual.add(time_ms, is_refusing, now);
         }
     }
 
     /// Stops counting a contested or rejected payment.
     pub(crate) fn forget(&self, txid: &Txid) {
-        self.state().open.remove(txid);
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        // Nothing in this file panics while it holds the lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0).open.remove(txid);
     }
 }
 
@@ -115,26 +147,38 @@ impl State {
             self.open.remove(txid);
             self.admissions.pop_front();
         }
-        while self.finals.front().is_some_and(|at| at.plus_ms(WINDOW_MS) <= now) {
+        while self.finals.front().is_some_and(|at| !is_recent(*at, now)) {
             self.finals.pop_front();
         }
     }
 
-    fn has_room(&mut self, unreported: usize, now: Time) -> bool {
-        let is_recent = |at: Time| now < at.plus_ms(WINDOW_MS);
-        let is_overloaded = self.refused_at.is_some_and(is_recent);
+    fn has_room(&self, callers: &mut Callers, unreported: usize, now: Time) -> bool {
+        let is_overloaded = callers.refused_at.is_some_and(|at| is_recent(at, now));
         // An overloaded network may stall for longer without being halted.
         let (slack, halt_ms) = if is_overloaded { (1.0, AGE_MS_MAX) } else { (SLACK, WINDOW_MS) };
-        let allowed_ms = self.usual_ms.unwrap_or_default() + slack * QUEUED_MS_MAX;
+        let allowed_ms = self.usual.allowed_ms() + slack * QUEUED_MS_MAX;
         let limit = (self.finals.len() as f64 * allowed_ms / WINDOW_MS as f64).max(slack * LIMIT_MIN) as usize;
-        let backlog = self.queued + self.open.len();
+        let backlog = callers.queued + self.open.len();
         // Without finality the node is idle, or the network is halted. Then only the pool's limits apply.
         let is_within = backlog + unreported < limit || self.final_at.is_none_or(|at| now >= at.plus_ms(halt_ms));
-        if !is_recent(std::mem::replace(&mut self.asked_at, now)) || is_within {
-            self.excess_since = now;
+        if !is_recent(std::mem::replace(&mut callers.asked_at, now), now) || is_within {
+            callers.excess_since = now;
         }
-        is_within || (!is_overloaded && is_recent(self.excess_since) && backlog < limit + BURST_MAX)
+        is_within || (!is_overloaded && is_recent(callers.excess_since, now) && backlog < limit + BURST_MAX)
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // Nothing in this module panics while it holds a lock.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn is_recent(at: Time, now: Time) -> bool {
+    now < at.plus_ms(WINDOW_MS)
+}
+
+fn millis_between(earlier: Time, later: Time) -> f64 {
+    later.micros_since(earlier) as f64 / 1_000.0
 }
 
 fn log(fee_rate: u64) -> f64 {

@@ -23,6 +23,7 @@ mod tip;
 mod weights;
 mod work;
 
+pub(crate) use backlog::Entrance;
 pub use calls::{Call, Question, SubmitError};
 pub use counters::{Counter, Overload};
 pub(crate) use disks::{DataRead, DiskRead};
@@ -258,7 +259,7 @@ pub struct View {
     /// Counts of messages dropped because a queue was full.
     /// Each sender counts its own; the metrics task counts the events that it missed.
     pub overload: Overload,
-    /// The payments in progress (P-8). RPC adds those of callers, and the driver those of the pool.
+    /// The payments in progress (P-8), which the driver adds and RPC consults.
     pub(crate) backlog: backlog::Backlog,
     /// Gossip that waits in a queue. The intake adds it, and the publisher or a verifier removes it.
     pub(crate) queued_gossip: QueuedGossip,

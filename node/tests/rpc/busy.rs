@@ -3,14 +3,17 @@
 use crate::support::{COIN_UNITS, FEE_UNITS, Node, call, key};
 use serde_json::json;
 use std::sync::Arc;
+use timecoin_harness::http::post_with;
 use timecoin_harness::within;
 use timecoin_node::driver::Readers;
+use timecoin_node::rpc::{Calls, PublicOptions, serve_public};
 use timecoin_node::view::Call;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::{Admitted, Event, Path, Status, Time};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::{OutPoint, Transaction};
 use timecoin_testkit::{coin, spend};
+use tokio::task::JoinSet;
 
 fn admitted(payment: &Transaction, txid: Txid) -> Admitted {
     Admitted { txid, fee: payment.body.fee().unwrap(), bytes: payment.encoded_len(), conflict: None }
@@ -55,4 +58,47 @@ async fn a_full_node_refuses_new_payments_and_their_children_but_takes_known_and
         assert!(data["reason"] == "busy" && data["retry_after"] == 1, "{answers}");
     }
     assert_eq!([&answers[2], &answers[3]], [&json!(known.txid()), &json!(dearer.txid())]);
+}
+
+/// Regression test: payments that waited at the public endpoint for their check counted against the operator.
+#[tokio::test]
+async fn a_flood_of_forged_payments_at_the_public_endpoint_leaves_the_operator_alone_p_8() {
+    let mut node = Node::new();
+    let [honest, forged] = [2, 3].map(|signer| {
+        let outputs = [coin(&key(2).public(), COIN_UNITS - FEE_UNITS)];
+        spend([(node.coin(0), COIN_UNITS)], outputs, "", &[&key(signer)], &node.view.genesis_hash)
+    });
+    let operator = node.serve().await;
+    let mut options = PublicOptions::new("127.0.0.1:0".parse().unwrap()).behind([127, 0, 0, 1].into());
+    options.points_per_second = 1_000_000;
+    let public = serve_public(options, Arc::clone(&node.view), Calls::default(), node.stop.clone()).await.unwrap();
+    let mut readers = Readers::new(Arc::clone(&node.view));
+    let honest_txid = honest.txid();
+    tokio::spawn(async move {
+        let mut unchecked = Vec::new();
+        while let Some(Call::Submit(payment, reply)) = node.calls.recv().await {
+            if payment.txid() == honest_txid {
+                reply.send(Ok(admitted(&payment, honest_txid))).unwrap();
+            } else {
+                unchecked.push(reply);
+            }
+        }
+    });
+
+    // Only a refused batch is ever answered.
+    let batch = vec![hex::encode(encode(&forged)); 30];
+    let request = json!({"jsonrpc": "2.0", "id": 1, "method": "sendrawtransactions", "params": [batch]}).to_string();
+    let mut flood = JoinSet::new();
+    let refusal = within("a refusal", async || {
+        readers.tell(Event::Status { txid: Txid([1; 32]), status: Status::Final(Path::Votes), at: Time(0) });
+        for _ in 0..5 {
+            let (client, request) = (format!("X-Forwarded-For: 192.0.2.{}", flood.len() % 250), request.clone());
+            flood.spawn(async move { post_with(public.address, &[&client], &request).await });
+        }
+        flood.try_join_next()
+    })
+    .await;
+    assert_eq!(refusal.unwrap().json()["result"][0]["error"]["data"]["reason"], "busy");
+    let sent = call(&operator, "sendrawtransaction", json!([hex::encode(encode(&honest))])).await;
+    assert_eq!(sent, Ok(json!(honest_txid)));
 }

@@ -116,7 +116,7 @@ async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Resu
         body.new_outputs(),
     );
     // A payment that was accepted before gets the same answer under load (P-8).
-    let place = view.backlog.enter(fee_rate, context.router.lag(), view.now());
+    let place = view.backlog.enter(&context.entrance, fee_rate, context.router.lag(), view.now());
     if place.is_none() && !view.pool.contains_key(&txid) && !view.outcomes.contains_key(&txid) {
         return Err(busy(context, txid));
     }
