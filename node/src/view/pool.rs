@@ -2,8 +2,8 @@
 
 use super::PoolEntry;
 use crate::bounds::INDEXED_PARTIES_MAX;
+use hashbrown::{DefaultHashBuilder, HashSet};
 use rpds::{HashTrieMapSync, RedBlackTreeSetSync};
-use std::collections::HashSet;
 use std::sync::Arc;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::hash::Txid;
@@ -12,9 +12,10 @@ use timecoin_protocol::transaction::{Lock, Transaction};
 /// The payments that are in no block. A clone shares all memory, and does not see later changes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pool {
-    entries: HashTrieMapSync<Txid, PoolEntry>,
+    entries: HashTrieMapSync<Txid, PoolEntry, DefaultHashBuilder>,
     /// The txids by payer and payee. Withdrawals, and payments with too many parties, are under `None`.
-    by_party: RedBlackTreeSetSync<(Option<Owner>, Txid)>,
+    /// One tree for all parties would be deep, and each change would miss the processor's cache many times.
+    by_party: HashTrieMapSync<Option<Owner>, RedBlackTreeSetSync<Txid>, DefaultHashBuilder>,
     /// The payments of the last block. Those of a large one are removed in portions, so that new
     /// payments do not wait for that. Until then they are hidden, since the ledger has them.
     last_block: Arc<HashSet<Txid>>,
@@ -23,17 +24,32 @@ pub(crate) struct Pool {
 impl Pool {
     /// Adds or replaces a payment, or removes it if there is no `entry`.
     pub(super) fn set(&mut self, txid: Txid, entry: Option<PoolEntry>) {
-        match (self.entries.get(&txid), entry) {
-            (Some(_), Some(entry)) => self.entries.insert_mut(txid, entry),
+        match (self.entries.get_mut(&txid), entry) {
+            (Some(old), Some(entry)) => *old = entry,
             (None, Some(entry)) => {
-                keys(&entry.transaction).into_iter().for_each(|key| self.by_party.insert_mut((key, txid)));
+                keys(&entry.transaction).into_iter().for_each(|key| self.list(key, txid));
                 self.entries.insert_mut(txid, entry);
             }
             (Some(old), None) => {
-                keys(&old.transaction).into_iter().for_each(|key| _ = self.by_party.remove_mut(&(key, txid)));
+                keys(&old.transaction).into_iter().for_each(|key| self.unlist(key, &txid));
                 self.entries.remove_mut(&txid);
             }
             (None, None) => {}
+        }
+    }
+
+    fn list(&mut self, key: Option<Owner>, txid: Txid) {
+        match self.by_party.get_mut(&key) {
+            Some(txids) => txids.insert_mut(txid),
+            None => self.by_party.insert_mut(key, RedBlackTreeSetSync::from_iter([txid])),
+        }
+    }
+
+    fn unlist(&mut self, key: Option<Owner>, txid: &Txid) {
+        let Some(txids) = self.by_party.get_mut(&key) else { return };
+        txids.remove_mut(txid);
+        if txids.is_empty() {
+            self.by_party.remove_mut(&key);
         }
     }
 
@@ -49,7 +65,7 @@ impl Pool {
 
     /// Returns all payments, in no order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &PoolEntry> {
-        self.entries.iter().filter(|(txid, _)| !self.last_block.contains(txid)).map(|(_, entry)| entry)
+        self.entries.iter().filter(|(txid, _)| !self.last_block.contains(*txid)).map(|(_, entry)| entry)
     }
 
     /// Returns the payments that `owner` pays or is paid by.
@@ -60,8 +76,7 @@ impl Pool {
 
     /// Returns the payments that the index lists under `key`.
     pub(crate) fn indexed(&self, key: Option<Owner>) -> impl Iterator<Item = &PoolEntry> {
-        let listed = self.by_party.range((key, Txid([0; 32]))..=(key, Txid([u8::MAX; 32])));
-        listed.filter_map(|(_, txid)| self.get(txid))
+        self.by_party.get(&key).into_iter().flatten().filter_map(|txid| self.get(txid))
     }
 
     /// Returns the payments that may involve any owner. All withdrawals of bonds are among them.
@@ -76,10 +91,18 @@ pub(crate) fn parties(transaction: &Transaction) -> impl Iterator<Item = Owner> 
     payees.chain(transaction.body.signers.iter().map(Owner::from))
 }
 
+/// Returns the keys under which the index lists a transaction.
 fn keys(transaction: &Transaction) -> Vec<Option<Owner>> {
     let count = transaction.body.outputs.len() + transaction.body.signers.len();
     let is_withdrawal = transaction.body.outputs.iter().any(|output| matches!(output.lock, Lock::Unbonding { .. }));
-    if is_withdrawal || count > INDEXED_PARTIES_MAX { vec![None] } else { parties(transaction).map(Some).collect() }
+    if is_withdrawal || count > INDEXED_PARTIES_MAX {
+        return vec![None];
+    }
+    // The payer usually gets the change.
+    let mut keys: Vec<_> = parties(transaction).map(Some).collect();
+    keys.sort_unstable();
+    keys.dedup();
+    keys
 }
 
 #[cfg(test)]
