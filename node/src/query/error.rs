@@ -114,8 +114,8 @@ impl RpcError {
 
     /// Creates the error for a transaction that this node does not know.
     pub(crate) fn unknown_transaction() -> Self {
-        let hint =
-            "it may never have been sent, was rejected and forgotten, or is in a block that this node does not have";
+        let hint = "it may never have been sent, was rejected and forgotten, or is in a block that this node does not \
+                    have; a node that has just started may learn of it only with the next block";
         Self::not_found("transaction", hint)
     }
 

@@ -51,7 +51,7 @@ pub struct LoadArgs {
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=ACCOUNTS_MAX))]
     accounts: u32,
     /// Clients that check the answers about money during the load, spread over the nodes; at most 100
-    /// accounts then pay.
+    /// accounts then pay. Nothing else may pay those, such as a simultaneous run with the same seed.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=64), conflicts_with = "find_max")]
     readers: u8,
     /// Seed for timing, nodes and keys; random by default.
