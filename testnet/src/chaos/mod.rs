@@ -2,8 +2,8 @@
 //!
 //! `faults` draws the faults from a seed, and `fleet` injects them. Meanwhile `traffic` runs a
 //! `courier` that retries each payment and a `witness` that records every claim of finality.
-//! Optional `readers` check the answers about money. Then `settle` waits for all payments, the checks of [`load`](crate::load) run, and `report`
-//! summarizes. [`run`](run()) ties these together.
+//! Optional `readers` check the answers about money. Then `settle` waits for all payments, the checks
+//! of [`load`](crate::load) run, and `report` summarizes. [`run`](run()) ties these together.
 
 mod courier;
 mod dates;

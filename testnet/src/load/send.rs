@@ -10,6 +10,8 @@ use futures::stream::FuturesUnordered;
 use serde::de::IgnoredAny;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Instant;
+use tokio::sync::Notify;
 
 /// Refusal reason for a payment that was skipped because its parent was not accepted.
 pub const PARENT_REFUSED: &str = "parent-not-accepted";
@@ -19,7 +21,7 @@ pub struct Sender {
     client: Arc<NodeClient>,
     board: Arc<Board>,
     /// Index and parameters of the unsent payments, in time order.
-    queue: std::iter::Peekable<std::vec::IntoIter<(usize, Params)>>,
+    queue: std::vec::IntoIter<(usize, Params)>,
     /// Due payments waiting for their parent to be accepted.
     waiting: HashMap<usize, (usize, Params)>,
 }
@@ -30,17 +32,18 @@ impl Sender {
         let payments = board.plan.payments.iter().zip(signed).enumerate();
         let own = payments.filter(|(_, (payment, _))| payment.node == node);
         let queue: Vec<_> = own.map(|(index, (_, one))| (index, one.params.clone())).collect();
-        Self { client, board, queue: queue.into_iter().peekable(), waiting: HashMap::new() }
+        Self { client, board, queue: queue.into_iter(), waiting: HashMap::new() }
     }
 
     /// Sends all payments, and returns when every call is answered.
     pub async fn run(mut self) {
         let mut in_flight = FuturesUnordered::new();
+        let alarm = alarm(self.queue.as_slice().iter().map(|(index, _)| self.due(*index)).collect());
         loop {
             while let Some((index, params)) = self.next_due(in_flight.len()) {
                 in_flight.push(self.send(index, params));
             }
-            let due = self.queue.peek().map(|(index, _)| *index).map(|index| self.due(index));
+            let can_send = !self.queue.as_slice().is_empty() && in_flight.len() < CALLS_IN_FLIGHT_MAX;
             tokio::select! {
                 biased;
                 Some((index, result)) = in_flight.next() => {
@@ -48,13 +51,13 @@ impl Sender {
                         in_flight.push(self.send(child, params));
                     }
                 }
-                () = wait_until(due), if due.is_some() && in_flight.len() < CALLS_IN_FLIGHT_MAX => {}
+                () = alarm.notified(), if can_send => {}
                 else => return,
             }
         }
     }
 
-    fn due(&self, index: usize) -> std::time::Instant {
+    fn due(&self, index: usize) -> Instant {
         self.board.instant(self.board.plan.payments.get(index).map_or(0, |payment| payment.due_us))
     }
 
@@ -63,9 +66,9 @@ impl Sender {
         if in_flight >= CALLS_IN_FLIGHT_MAX {
             return None;
         }
-        let now = std::time::Instant::now();
+        let now = Instant::now();
         loop {
-            let next = self.queue.peek().map(|(index, _)| *index)?;
+            let next = self.queue.as_slice().first().map(|(index, _)| *index)?;
             if self.due(next) > now {
                 return None;
             }
@@ -138,8 +141,19 @@ impl Sender {
     }
 }
 
-async fn wait_until(due: Option<std::time::Instant>) {
-    if let Some(due) = due {
-        tokio::time::sleep_until(due.into()).await;
-    }
+/// Returns an alarm that rings at each of the ascending `times`, until it is dropped.
+///
+/// Tokio's timers count whole milliseconds. They would send each payment about 1 ms late, which counts as
+/// time to finality. A thread's sleep is ten times as exact.
+fn alarm(times: Vec<Instant>) -> Arc<Notify> {
+    let alarm = Arc::new(Notify::new());
+    let weak = Arc::downgrade(&alarm);
+    std::thread::spawn(move || {
+        for time in times {
+            std::thread::sleep(time.saturating_duration_since(Instant::now()));
+            let Some(alarm) = weak.upgrade() else { return };
+            alarm.notify_one();
+        }
+    });
+    alarm
 }
