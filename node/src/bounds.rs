@@ -7,18 +7,15 @@ pub const NETWORK_COMMANDS_MAX: usize = 8_192;
 pub const DRIVER_INPUTS_MAX: usize = 4_096;
 /// Maximum number of inputs per turn, and so per group commit.
 pub const TURN_INPUTS_MAX: usize = 256;
-/// Window in which the driver counts admitted payments as its load, in milliseconds.
+/// Window in which the driver measures its load and its waits for a processor, in milliseconds.
 pub(crate) const TURN_LOAD_WINDOW_MS: u64 = 100;
-/// Payments per window up to which turns follow each other without a pause.
-pub(crate) const TURN_LOAD_FREE: u64 = 20;
-/// Growth of the interval between turns with each further payment per window, in microseconds.
-pub(crate) const TURN_INTERVAL_US_PER_PAYMENT: u64 = 75;
-/// Shortest interval between turns that is worth waiting for, in microseconds.
-pub(crate) const TURN_INTERVAL_US_MIN: u64 = 1_000;
+/// Pause between turns, as a multiple of the driver's mean wait for a processor. Measured with 4 and 12, the
+/// rate and the time to finality hardly differ.
+pub(crate) const TURN_PAUSE_PER_WAIT: u32 = 8;
+/// Maximum pause between turns. Twice as much gives no higher rate.
+pub(crate) const TURN_PAUSE_MAX: std::time::Duration = std::time::Duration::from_millis(8);
 /// Number of transactions from which a block is executed beside the driver.
 pub(crate) const EXECUTOR_TRANSACTIONS_MIN: usize = 32;
-/// Maximum interval between two turns while inputs wait, in microseconds.
-pub(crate) const TURN_INTERVAL_US_MAX: u64 = 16_000;
 /// Bytes in a lane of the driver's queue up to which the driver verifies small messages itself.
 pub(crate) const DRIVER_VERIFY_BYTES_MAX: usize = 16 * 1024;
 /// Minimum size charged for an unverified message, so tiny ones cannot fill the driver's queue.

@@ -1,37 +1,53 @@
-//! Spaces turns under load, so that inputs share a signature batch, a disk sync and a message.
+//! Spaces turns while the machine lacks processor time, so that inputs share a signature batch, a disk
+//! sync and a message.
 //!
-//! Only admitted payments count as load, so junk cannot make a quiet node pause.
+//! This is interrupt coalescing, as in a network card. A pause is pure loss while a core is free: batches
+//! then form by themselves, from the inputs that arrive while a stage is busy. On full cores, many small
+//! turns cost a seventh of the highest rate. So the pause follows the time for which the driver's thread
+//! waits for a processor after each wake-up. Longer pauses lower the load and with it that wait, so the
+//! pause settles by itself, on any machine.
+//!
+//! Only Linux reports such waits. On other systems there is no pause.
 
-use crate::bounds::{
-    TURN_INTERVAL_US_MAX, TURN_INTERVAL_US_MIN, TURN_INTERVAL_US_PER_PAYMENT, TURN_LOAD_FREE, TURN_LOAD_WINDOW_MS,
-};
+use crate::bounds::{TURN_LOAD_WINDOW_MS, TURN_PAUSE_MAX, TURN_PAUSE_PER_WAIT};
+use crate::platform::ProcessorWaits;
 use std::time::Duration;
 use timecoin_protocol::engine::Time;
 
-/// The recent load, in admitted payments.
+/// The pause between turns, and the measurements for the next one.
 #[derive(Debug, Default)]
 pub(super) struct Pace {
-    window: u64,
-    /// Payments admitted in the current window and in the one before.
-    admitted: (u64, u64),
+    pause: Option<Duration>,
+    /// The start of the current window.
+    since: Time,
+    /// Number of payments admitted since then.
+    payments: u32,
+    /// The waits of the driver's thread up to then, if the node had load.
+    waits: Option<ProcessorWaits>,
 }
 
 impl Pace {
-    /// Notes a turn that began at `now` and admitted `payments`.
-    pub fn note(&mut self, now: Time, payments: usize) {
-        let window = now.millis() / TURN_LOAD_WINDOW_MS;
-        let (current, previous) = match window.saturating_sub(self.window) {
-            0 => self.admitted,
-            1 => (0, self.admitted.0),
-            _ => (0, 0),
-        };
-        (self.window, self.admitted) = (window, (current + payments as u64, previous));
+    /// Notes a turn that began at `now` and admitted `payments`. Calls `measure` once per window with load.
+    pub fn note(&mut self, now: Time, payments: usize, measure: impl FnOnce() -> Option<ProcessorWaits>) {
+        self.payments = self.payments.saturating_add(u32::try_from(payments).unwrap_or(u32::MAX));
+        if now < self.since.plus_ms(TURN_LOAD_WINDOW_MS) {
+            return;
+        }
+        // A shorter pause than this gathers no second payment. Only admitted payments count, so junk
+        // cannot make a quiet node pause.
+        let gap = Duration::from_micros(now.micros_since(self.since)).checked_div(self.payments);
+        let is_useful = |pause: &Duration| gap.is_some_and(|gap| *pause >= gap);
+        let waits = if is_useful(&TURN_PAUSE_MAX) { measure() } else { None };
+        let mean_wait = waits.zip(self.waits).and_then(|(waits, before)| waits.mean_since(before));
+        // Going only half of the way keeps pause and load from swinging.
+        let halfway = |wait: Duration| (self.pause.unwrap_or_default() + wait * TURN_PAUSE_PER_WAIT) / 2;
+        let pause = mean_wait.map(|wait| halfway(wait).min(TURN_PAUSE_MAX)).filter(is_useful);
+        *self = Self { pause, since: now, payments: 0, waits };
     }
 
-    /// Returns the interval between turns, or `None` if each input starts one at once.
-    pub fn interval(&self) -> Option<Duration> {
-        let micros = self.admitted.1.saturating_sub(TURN_LOAD_FREE) * TURN_INTERVAL_US_PER_PAYMENT;
-        (micros >= TURN_INTERVAL_US_MIN).then(|| Duration::from_micros(micros.min(TURN_INTERVAL_US_MAX)))
+    /// Returns the pause between turns, or `None` if each input starts one at once.
+    pub const fn pause(&self) -> Option<Duration> {
+        self.pause
     }
 }
 
@@ -39,18 +55,58 @@ impl Pace {
 mod tests {
     use super::*;
 
-    fn interval_us(payments: usize, windows_later: u64) -> u64 {
-        let (mut pace, now) = (Pace::default(), Time(0).plus_ms(windows_later * TURN_LOAD_WINDOW_MS));
-        (0..payments).for_each(|_| pace.note(Time(0), 1));
-        pace.note(now, 0);
-        pace.interval().unwrap_or_default().as_micros() as u64
+    #[derive(Default)]
+    struct Driver {
+        pace: Pace,
+        now: Time,
+        waits: ProcessorWaits,
+        measurements: usize,
+    }
+
+    impl Driver {
+        /// Runs for a second, in which each wake-up waits `wait_us` for a processor. Returns the pause.
+        fn second(&mut self, payments_per_second: usize, wait_us: u64) -> Option<Duration> {
+            for _ in 0..10 {
+                self.now = self.now.plus_ms(100);
+                self.waits.total += Duration::from_micros(100 * wait_us);
+                self.waits.count += 100;
+                self.pace.note(self.now, payments_per_second / 10, || {
+                    self.measurements += 1;
+                    Some(self.waits)
+                });
+            }
+            self.pace.pause()
+        }
     }
 
     #[test]
-    fn the_interval_grows_with_the_load_up_to_a_bound_and_ends_with_it() {
-        assert_eq!(interval_us(15, 1), 0);
-        assert!((1..TURN_INTERVAL_US_MAX).contains(&interval_us(50, 1)));
-        assert_eq!(interval_us(10_000, 1), TURN_INTERVAL_US_MAX);
-        assert_eq!(interval_us(10_000, 2), 0);
+    fn a_node_with_a_free_core_does_not_pause() {
+        assert_eq!([1_000, 10_000].map(|rate| Driver::default().second(rate, 20)), [None; 2]);
+    }
+
+    #[test]
+    fn the_pause_grows_with_the_lack_of_processor_time_up_to_a_bound_and_ends_with_it() {
+        let mut driver = Driver::default();
+        let short = driver.second(3_000, 200).unwrap();
+        assert!(short < driver.second(3_000, 500).unwrap());
+        assert_eq!(driver.second(3_000, 100_000), Some(TURN_PAUSE_MAX));
+        assert_eq!(driver.second(3_000, 20), None);
+    }
+
+    #[test]
+    fn a_node_with_few_payments_neither_pauses_nor_measures_on_a_starved_machine() {
+        let mut driver = Driver::default();
+        assert_eq!([0, 100].map(|rate| driver.second(rate, 100_000)), [None; 2]);
+        assert_eq!(driver.measurements, 0);
+        driver.second(3_000, 100_000).unwrap();
+        assert_eq!(driver.second(0, 100_000), None);
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn linux_counts_the_wake_ups_of_a_thread() {
+        let before = crate::platform::processor_waits().unwrap();
+        std::thread::sleep(Duration::from_millis(1));
+        assert!(crate::platform::processor_waits().unwrap().mean_since(before).is_some());
     }
 }

@@ -10,8 +10,9 @@ use super::surplus::{Surplus, is_surplus};
 use super::tags::{self, PeerTags};
 use crate::clock::Clock;
 use crate::network::GossipId;
-use crate::platform::thread_cpu_time;
+use crate::platform::{processor_waits, thread_cpu_time};
 use crate::sync::Level;
+use crate::verify::lanes::Lane;
 use crate::verify::{DriverInput, Job};
 use crate::view::{Question, View};
 use std::sync::Arc;
@@ -82,9 +83,10 @@ impl<'a> Turns<'a> {
         let mut has_ordered = false;
         loop {
             let until = self.deadline().map(|time| self.clock.instant(time));
+            has_ordered = has_ordered || self.order_batch(&links, None);
             let items = if has_ordered { links.batches.recv().ok() } else { self.inbox.take(until) };
             let Some(items) = items else { return Ok(()) };
-            has_ordered = self.pace.interval().is_some_and(|interval| links.orders.send(interval).is_ok());
+            has_ordered = self.order_batch(&links, self.pace.pause());
             let (begin, cpu_before) = (Instant::now(), thread_cpu_time());
             self.turn(items, &links)?;
             self.view.work.turns.observe(begin.elapsed().as_secs_f64());
@@ -92,6 +94,17 @@ impl<'a> Turns<'a> {
                 self.view.work.turns_cpu.observe(after.saturating_sub(before).as_secs_f64());
             }
         }
+    }
+
+    /// Lets the verifier's thread take the next inputs, if there is a `pause` or payments wait. Returns whether
+    /// it does.
+    ///
+    /// An idle driver verifies an input itself, which saves two wake-ups. Payments that have arrived while it
+    /// was busy are verified beside its next turn, so that more cores give more payments. Without inputs and
+    /// a pause there is no order, since both threads would spin.
+    fn order_batch(&self, links: &Links, pause: Option<Duration>) -> bool {
+        let pause = pause.or_else(|| (self.inbox.queue.bytes(Lane::Bulk) > 0).then_some(Duration::ZERO));
+        pause.is_some_and(|pause| links.orders.send(pause).is_ok())
     }
 
     fn deadline(&self) -> Option<Time> {
@@ -109,12 +122,12 @@ impl<'a> Turns<'a> {
             inputs.extend(self.input(item, &mut questions));
         }
         if inputs.is_empty() && questions.is_empty() && self.deadline().is_none_or(|at| at > now) {
-            self.pace.note(now, 0);
+            self.pace.note(now, 0, processor_waits);
             return Ok(()); // a small message yielded no input
         }
         self.view.work.admissions.inc_by(inputs.iter().map(payments_in).sum::<usize>() as u64);
         let sealed = self.decider.turn(now, inputs)?;
-        self.pace.note(now, sealed.admissions());
+        self.pace.note(now, sealed.admissions(), processor_waits);
         let engine = &self.decider.engine;
         self.notes.extend(questions.into_iter().map(|question| match question {
             Question::Certificate(txid, reply) => Note::Certificate(engine.certificate(&txid), reply),

@@ -12,10 +12,11 @@ pub use disk_space::{DiskSpace, free_bytes};
 pub use signals::StopSignals;
 pub(crate) use system::{
     create_link, create_private_file, disable_huge_pages, is_same_disk, make_public, notify_service, open_files_max,
-    ownership, reuse_address, thread_cpu_time,
+    ownership, processor_waits, reuse_address, thread_cpu_time,
 };
 
 use std::fmt;
+use std::time::Duration;
 
 /// Niceness of the threads that serve clients, execute blocks or write checkpoints.
 pub const BEHIND_CONSENSUS: i32 = 5;
@@ -27,6 +28,22 @@ pub const BEHIND_EVERYBODY: i32 = 19;
 pub(crate) enum ServiceState {
     Ready,
     Stopping,
+}
+
+/// The waits of a thread that was ready to run, but had no processor.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ProcessorWaits {
+    pub(crate) total: Duration,
+    /// Number of times that the thread got a processor.
+    pub(crate) count: u64,
+}
+
+impl ProcessorWaits {
+    /// Returns the mean of the waits since an earlier measurement, if there were any.
+    pub(crate) fn mean_since(self, before: Self) -> Option<Duration> {
+        let count = u32::try_from(self.count.checked_sub(before.count)?).ok()?;
+        self.total.checked_sub(before.total)?.checked_div(count)
+    }
 }
 
 /// A Unix user.

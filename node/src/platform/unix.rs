@@ -1,6 +1,6 @@
 //! Linux and macOS.
 
-use super::{Ownership, ServiceState, User};
+use super::{Ownership, ProcessorWaits, ServiceState, User};
 use rustix::process::{Resource, geteuid, getrlimit};
 use std::ffi::OsStr;
 use std::fs::{File, Metadata, Permissions};
@@ -137,6 +137,14 @@ fn is_hangup_ignored() -> bool {
             child.is_ok_and(|status| status.success())
         }
     }
+}
+
+/// Returns the waits of the current thread for a processor, or `None` on other systems than Linux.
+pub(crate) fn processor_waits() -> Option<ProcessorWaits> {
+    // The fields are nanoseconds of running, nanoseconds of waiting, and the number of time slices.
+    let text = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
+    let mut numbers = text.split_whitespace().skip(1).map(|field| field.parse().ok());
+    Some(ProcessorWaits { total: std::time::Duration::from_nanos(numbers.next()??), count: numbers.next()?? })
 }
 
 /// Returns the CPU time that the current thread has used.

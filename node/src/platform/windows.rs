@@ -1,6 +1,6 @@
 //! Windows. New files inherit the access list of their directory.
 
-use super::{Ownership, ServiceState};
+use super::{Ownership, ProcessorWaits, ServiceState};
 use std::fs::{File, Metadata};
 use std::io;
 use std::os::windows::fs::{symlink_dir, symlink_file};
@@ -79,6 +79,11 @@ pub(super) fn forward_stop_signals(requests: &Arc<Notify>) -> io::Result<()> {
         }
     });
     Ok(())
+}
+
+/// Returns `None`: Windows does not report the waits of a thread for a processor.
+pub(crate) const fn processor_waits() -> Option<ProcessorWaits> {
+    None
 }
 
 /// Returns `None`: Windows counts the CPU time of a thread too coarsely.
