@@ -1,7 +1,8 @@
 //! A wallet's view of the pool: the outputs it spends, and those it creates for one owner.
 
 use crate::view::{Pool, PoolEntry};
-use std::collections::HashMap;
+use std::cell::OnceCell;
+use std::collections::{HashMap, HashSet};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::Status;
@@ -35,12 +36,12 @@ impl PoolView {
         pool
     }
 
-    fn add(&mut self, entry: &PoolEntry, owner: &Owner, is_contested: bool) {
+    fn add(&mut self, entry: &PoolEntry, owner: &Owner, is_left_out: bool) {
         let is_final = matches!(entry.status, Status::Final(_));
         for input in entry.transaction.body.outpoints() {
             *self.spent.entry(*input).or_default() |= is_final;
         }
-        if is_contested {
+        if is_left_out {
             return; // at most one of the conflicting payments will pay
         }
         let txid = entry.admitted.txid;
@@ -82,32 +83,36 @@ impl PoolView {
     }
 }
 
-/// Finds the payments that are contested, or spend the money of a contested one.
+/// Finds the payments whose outputs a balance leaves out, because they could pay the same money twice.
 ///
-/// A child of each side of a double spend is merely pending, although at most one of them can pay.
+/// Those are the contested payments. Their children are merely pending, although at most one side of a double
+/// spend can pay. So they are left out too, with all descendants, if another side has outputs that may count.
 pub(super) struct Contests<'a> {
     pool: &'a Pool,
-    /// The results so far, so that a long chain is walked once.
+    /// The results for the descendants of each payment visited so far, so that a long chain is walked once.
     known: HashMap<Txid, bool>,
+    /// The number of sides that count, by the output that they spend. Made when a contested parent is met.
+    claims: OnceCell<HashMap<OutPoint, usize>>,
 }
 
 impl<'a> Contests<'a> {
     pub(super) fn new(pool: &'a Pool) -> Self {
-        Self { pool, known: HashMap::new() }
+        Self { pool, known: HashMap::new(), claims: OnceCell::new() }
     }
 
     fn affects(&mut self, entry: &'a PoolEntry) -> bool {
-        if let Some(is_affected) = self.verdict(entry) {
-            return is_affected;
+        if is_contested(entry) {
+            return true;
         }
         let pool = self.pool;
-        let mut open = vec![entry];
+        let mut open = Vec::from_iter(self.verdict(entry).is_none().then_some(entry));
         while let Some(&child) = open.last() {
             let parents = || child.transaction.body.outpoints().filter_map(|input| pool.get(&input.txid));
             let depth = open.len();
             open.extend(parents().filter(|parent| self.verdict(parent).is_none()));
             if open.len() == depth {
-                let is_affected = parents().any(|parent| self.verdict(parent) == Some(true));
+                let is_inherited = parents().any(|parent| self.verdict(parent) == Some(true));
+                let is_affected = is_inherited || (is_contested(child) && self.has_counting_rival(child));
                 self.known.insert(child.admitted.txid, is_affected);
                 open.pop();
             }
@@ -115,14 +120,30 @@ impl<'a> Contests<'a> {
         self.verdict(entry) == Some(true)
     }
 
-    /// Returns whether a payment is affected, or `None` if that depends on parents that are not visited yet.
+    /// Returns whether the descendants of a payment are left out, or `None` if it is not visited yet.
     fn verdict(&self, entry: &PoolEntry) -> Option<bool> {
         match entry.status {
-            Status::Contested(_) => Some(true),
             Status::Final(_) => Some(false),
             _ => self.known.get(&entry.admitted.txid).copied(),
         }
     }
+
+    /// Returns whether a contested parent has a rival that is a parent too, or is no longer contested.
+    fn has_counting_rival(&self, parent: &PoolEntry) -> bool {
+        let claims = self.claims.get_or_init(|| {
+            let inputs = |entry: &'a PoolEntry| entry.transaction.body.outpoints();
+            let parents: HashSet<Txid> = self.pool.iter().flat_map(inputs).map(|input| input.txid).collect();
+            let counts = |entry: &&PoolEntry| !is_contested(entry) || parents.contains(&entry.admitted.txid);
+            let mut claims = HashMap::new();
+            self.pool.iter().filter(counts).flat_map(inputs).for_each(|input| *claims.entry(*input).or_default() += 1);
+            claims
+        });
+        parent.transaction.body.outpoints().any(|input| claims.get(input).is_some_and(|sides| *sides > 1))
+    }
+}
+
+const fn is_contested(entry: &PoolEntry) -> bool {
+    matches!(entry.status, Status::Contested(_))
 }
 
 /// Returns whether `owner` signed the transaction: each owner of an input does (L-6).

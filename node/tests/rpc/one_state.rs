@@ -81,7 +81,7 @@ async fn a_payment_is_shown_as_final_only_after_its_ancestors_p_9() {
 
 /// Regression test: a payer could show a shop one coin as pending many times, each behind a double spend.
 #[tokio::test]
-async fn descendants_of_a_double_spend_are_not_pending_until_their_side_has_won_p_9() {
+async fn descendants_of_both_sides_of_a_double_spend_are_not_added_up_p_9() {
     let node = Node::new();
     let server = node.serve().await;
     let sides = [1, 2].map(|fees| {
@@ -93,16 +93,16 @@ async fn descendants_of_a_double_spend_are_not_pending_until_their_side_has_won_
             payment
         })
     });
-    for (side, rival) in [(&sides[0], &sides[1]), (&sides[1], &sides[0])] {
-        node.admit(&side[0], Status::Contested(rival[0].txid()));
-        side[1..].iter().for_each(|payment| _ = node.admit(payment, Status::Pending));
-    }
     let pending = async || {
         let one = call(&server, "getbalance", json!([address(3)])).await.unwrap();
         let sum = call(&server, "sumbalances", json!([[address(2), address(3)]])).await.unwrap();
         [one["pending"].clone(), sum["total"]["pending"].clone()]
     };
-    assert_eq!(pending().await, [0, 0]);
+    for (side, rival, expected) in [(0, 1, COIN_UNITS - 3 * FEE_UNITS), (1, 0, 0)] {
+        node.admit(&sides[side][0], Status::Contested(sides[rival][0].txid()));
+        sides[side][1..].iter().for_each(|payment| _ = node.admit(payment, Status::Pending));
+        assert_eq!(pending().await, [expected; 2]);
+    }
     node.set_status(sides[0][0].txid(), Status::Final(Path::Votes));
     assert_eq!(pending().await, [COIN_UNITS - 3 * FEE_UNITS; 2]);
 }
