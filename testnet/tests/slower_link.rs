@@ -71,7 +71,7 @@ async fn linked_pair(options: &ClusterOptions, delay_ms: &Arc<AtomicU64>) -> (Ve
 
 fn refusals(endpoints: &Endpoints) -> u64 {
     let of_node = |url: &String| {
-        let metrics = fetch(&url.trim_end_matches("/metrics").into(), "GET /metrics");
+        let metrics = fetch(&url.as_str().into(), "GET /metrics HTTP/1.0");
         metrics
             .lines()
             .find_map(|line| line.strip_prefix("timecoin_busy_refusals_total ")?.parse::<u64>().ok())
