@@ -3,7 +3,7 @@
 //!
 //! This is interrupt coalescing, as in a network card. A pause is pure loss while a core is free: batches
 //! then form by themselves, from the inputs that arrive while a stage is busy. On full cores, many small
-//! turns cost a seventh of the highest rate. So the pause follows the time for which the driver's thread
+//! turns take processor time from payments. So the pause follows the time for which the driver's thread
 //! waits for a processor after each wake-up. Longer pauses lower the load and with it that wait, so the
 //! pause settles by itself, on any machine.
 //!
@@ -20,9 +20,9 @@ pub(super) struct Pace {
     pause: Option<Duration>,
     /// The start of the current window.
     since: Time,
-    /// Number of payments admitted since then.
+    /// Number of payments admitted in the current window.
     payments: u32,
-    /// The waits of the driver's thread up to then, if the node had load.
+    /// The waits of the driver's thread before the current window, if the node had load.
     waits: Option<ProcessorWaits>,
 }
 

@@ -85,8 +85,8 @@ impl PoolView {
 
 /// Finds the payments whose outputs a balance leaves out, because they could pay the same money twice.
 ///
-/// Those are the contested payments. Their children are merely pending, although at most one side of a double
-/// spend can pay. So they are left out too, with all descendants, if another side has outputs that may count.
+/// A contested payment is always left out, since at most one side of a double spend can pay. Its descendants
+/// have the status "pending", and are left out too if another side has outputs that may count.
 pub(super) struct Contests<'a> {
     pool: &'a Pool,
     /// The results for the descendants of each payment visited so far, so that a long chain is walked once.

@@ -68,9 +68,9 @@ pub(crate) struct Entrance(Mutex<Callers>);
 
 #[derive(Debug, Default)]
 struct Callers {
-    /// Number of their payments on the way to the pool.
+    /// Number of the group's payments on the way to the pool.
     queued: usize,
-    /// Time since which all of them have found the backlog above its limit.
+    /// Time since which all callers of the group have found the backlog above its limit.
     excess_since: Time,
     asked_at: Time,
     refused_at: Option<Time>,

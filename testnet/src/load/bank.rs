@@ -93,7 +93,7 @@ pub(crate) struct Group {
     fee_units: u64,
     /// The money and the number of outputs of the group before the first payment.
     start: Balance,
-    /// A height at which the group had that money.
+    /// A height at which the group had the money of `start`.
     start_height: u64,
     /// The money of each account if it paid nothing, and got all payments that are planned for it.
     most_units: Vec<u64>,

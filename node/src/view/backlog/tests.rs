@@ -144,7 +144,7 @@ fn lasting_overload_is_not_taken_for_a_longer_path_p_8() {
     for (capacity, nodes, delay_ms) in [(1, 1, 10), (3, 4, 10), (3, 2, 600)] {
         let mut network = Network::new(capacity, delay_ms);
         network.offer(1, 2_000);
-        // These nodes start under load, so their estimates differ from that of the first.
+        // Nodes that join under load estimate the usual time differently from the first node.
         network.nodes.resize_with(nodes, Node::default);
         network.offer(3 * capacity, 10_000);
         let allowed_ms = (delay_ms + 105).max(256 / capacity as u64);

@@ -63,7 +63,7 @@ struct Probe {
 impl UsualTime {
     /// Returns the time for which the limit has room, apart from the allowed queue, in milliseconds.
     ///
-    /// That is the usual time, and up to twice as much while payments show no queue. The rate can then
+    /// The result is the usual time, and up to twice as much while payments show no queue. The rate can then
     /// double with each round trip, as in TCP's slow start. With the allowed queue alone, it would grow
     /// by a tenth on a path of one second.
     pub(super) fn allowed_ms(&self) -> f64 {
@@ -78,7 +78,7 @@ impl UsualTime {
 
     /// Notes the time of a payment that found the node calm.
     pub(super) fn add_calm(&mut self, time_ms: f64) {
-        // One halt must not have much effect.
+        // Payments that waited out a halt would raise the estimate, and with it the queue under overload.
         let most_ms = self.usual_ms.unwrap_or_default() + WINDOW_MS as f64;
         average(&mut self.usual_ms, time_ms.min(most_ms).min(USUAL_MS_MAX));
     }
@@ -108,7 +108,7 @@ impl UsualTime {
         let shortest_ms = self.means_ms.iter().copied().fold(mean_ms, f64::min);
         let longest_ms = self.means_ms.iter().copied().fold(mean_ms, f64::max);
         if longest_ms < usual_ms {
-            // No payment is faster than its path, so that has become shorter.
+            // No payment is faster than its path, so the path has become shorter.
             self.usual_ms = Some(longest_ms);
         }
         if !is_refusing {
