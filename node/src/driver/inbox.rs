@@ -66,3 +66,28 @@ impl Inbox<'_> {
         }
     }
 }
+
+/// Returns the order for [`Inbox::serve`] if there is a `pause` or payments wait, and `None` if the driver
+/// takes its next inputs itself.
+///
+/// An idle driver verifies an input itself, which saves two wake-ups. Payments that have arrived while it
+/// was busy are verified beside its next turn, so that more cores give more payments. Without inputs and
+/// a pause there is no order, since both threads would spin.
+pub(super) fn next_order(queue: &Lanes<DriverInput>, pause: Option<Duration>) -> Option<Duration> {
+    pause.or_else(|| (queue.bytes(Lane::Bulk) > 0).then_some(Duration::ZERO))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn waiting_payments_are_verified_off_the_driver_without_a_pause_and_an_idle_node_orders_nothing() {
+        let (queue, pause) = (crate::driver::queue(), Some(Duration::from_millis(3)));
+        assert_eq!([None, pause].map(|pause| next_order(&queue, pause)), [None, pause]);
+        assert!(queue.try_push(Lane::Urgent, DriverInput::Input(Input::Wake), 200).is_ok());
+        assert_eq!(next_order(&queue, None), None, "a lone vote is not worth two wake-ups");
+        assert!(queue.try_push(Lane::Bulk, DriverInput::Input(Input::Wake), 200).is_ok());
+        assert_eq!(next_order(&queue, None), Some(Duration::ZERO));
+    }
+}

@@ -1,7 +1,7 @@
 //! The driver's own thread: passes inputs to the engine, and the sealed turns to the writer.
 
 use super::consensus::TurnError;
-use super::inbox::Inbox;
+use super::inbox::{Inbox, next_order};
 use super::pace::Pace;
 use super::publisher::Note;
 use super::stages::{Decider, Execution, Sealed};
@@ -12,7 +12,6 @@ use crate::clock::Clock;
 use crate::network::GossipId;
 use crate::platform::{processor_waits, thread_cpu_time};
 use crate::sync::Level;
-use crate::verify::lanes::Lane;
 use crate::verify::{DriverInput, Job};
 use crate::view::{Question, View};
 use std::sync::Arc;
@@ -96,15 +95,9 @@ impl<'a> Turns<'a> {
         }
     }
 
-    /// Lets the verifier's thread take the next inputs, if there is a `pause` or payments wait. Returns whether
-    /// it does.
-    ///
-    /// An idle driver verifies an input itself, which saves two wake-ups. Payments that have arrived while it
-    /// was busy are verified beside its next turn, so that more cores give more payments. Without inputs and
-    /// a pause there is no order, since both threads would spin.
+    /// Lets the verifier's thread take the next inputs, if that is due. Returns whether it does.
     fn order_batch(&self, links: &Links, pause: Option<Duration>) -> bool {
-        let pause = pause.or_else(|| (self.inbox.queue.bytes(Lane::Bulk) > 0).then_some(Duration::ZERO));
-        pause.is_some_and(|pause| links.orders.send(pause).is_ok())
+        next_order(self.inbox.queue, pause).is_some_and(|pause| links.orders.send(pause).is_ok())
     }
 
     fn deadline(&self) -> Option<Time> {
