@@ -168,6 +168,8 @@ pub const AHEAD_BATCHES_MAX: usize = 1_024;
 pub const AHEAD_BATCH_VOTES_MAX: usize = 65_536;
 /// Number of transactions remembered after losing a conflict, to answer queries about them.
 pub const LOSERS_MAX: usize = 16_384;
+/// Number of transactions in blocks of this epoch for which a vote history remembers that it has voted (D-17).
+pub(crate) const SETTLED_VOTES_MAX: usize = 16_384;
 /// Number of recently spent outpoints whose spender is remembered, at about 100 bytes each.
 pub const RECENT_SPENDS_MAX: usize = 65_536;
 /// Number of transactions from recent blocks remembered to answer queries.

@@ -57,8 +57,8 @@ pub enum Record {
     Evidence(Arc<Evidence>),
     /// Signing is disabled from here on; `None` ends the suspension (D-15).
     Suspension(Option<Suspension>),
-    /// Transactions that this validator voted for in an epoch and that left the pool without a
-    /// block (D-17).
+    /// Transactions that this validator voted for in an epoch and that left the pool: all those without a
+    /// block, and the latest with one (D-17).
     Forgone {
         /// Epoch of the votes.
         epoch: Epoch,

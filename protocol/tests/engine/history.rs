@@ -364,5 +364,5 @@ fn own_votes_for_a_payment_that_lost_are_known_to_a_ledger_that_is_ahead_of_the_
         Record::Forgone { txids, .. } => Some(txids),
         _ => None,
     });
-    assert_eq!(forgone, Some(vec![loser.txid()]));
+    assert_eq!(forgone, Some(vec![loser.txid(), winner.txid()]));
 }

@@ -27,7 +27,9 @@ impl Payments {
         match record {
             Record::Votes(batch) if batch.epoch == self.epoch => self.restore_votes(&batch, cx),
             Record::Locked { epoch, locks } if epoch == self.epoch => locks.iter().for_each(|lock| _ = pool.lock(lock)),
-            Record::Forgone { epoch, txids } if epoch == self.epoch => txids.iter().for_each(|txid| pool.forgo(txid)),
+            Record::Forgone { epoch, txids } if epoch == self.epoch => {
+                txids.into_iter().for_each(|txid| self.restore_past_vote(txid, cx));
+            }
             Record::Promised(height, spends) if height == cx.chain.next_height() => pool.promise(&spends),
             Record::Committing { epoch, payments } if epoch == self.epoch => {
                 // The chain may be ahead of the record (D-5), so it decides which are still open.
@@ -49,11 +51,20 @@ impl Payments {
             return;
         }
         for (phase, txid) in &batch.votes {
-            if !self.pool.contains(txid) && cx.committed_at(txid).is_none() {
-                self.pool.forgo(txid); // a block in the ledger may have spent its inputs (D-17)
+            if !self.pool.contains(txid) {
+                self.restore_past_vote(*txid, cx);
             } else if *phase == Phase::Prepare {
                 self.pool.advance(txid, Stage::Accepted);
             }
+        }
+    }
+
+    /// Remembers that we have voted for a payment that has left the pool (D-17).
+    fn restore_past_vote(&mut self, txid: Txid, cx: &mut StepContext<'_>) {
+        if cx.committed_at(&txid).is_some() {
+            self.batches.note_settled(txid);
+        } else {
+            self.pool.forgo(&txid); // a block has spent its inputs, or a snapshot hides its block
         }
     }
 
@@ -90,7 +101,8 @@ impl Payments {
     /// Returns the records that validator `own` needs for a restart (D-4).
     pub fn live_records(&self, own: Option<ValidatorIndex>, next_height: Height) -> Vec<Record> {
         let (pool, epoch, mut records) = (&self.pool, self.epoch, Vec::new());
-        let (locks, txids, payments, promises) = (pool.locks(), pool.forgone(), pool.commits(), pool.promises());
+        let (locks, payments, promises) = (pool.locks(), pool.commits(), pool.promises());
+        let txids: Vec<Txid> = pool.forgone().into_iter().chain(self.batches.settled.iter().copied()).collect();
         records.extend((!locks.is_empty()).then_some(Record::Locked { epoch, locks }));
         records.extend((!txids.is_empty()).then_some(Record::Forgone { epoch, txids }));
         // Our votes are kept even without a body (D-13), because a seal lists them (E-4).

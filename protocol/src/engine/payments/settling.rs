@@ -36,6 +36,9 @@ impl Payments {
         };
         self.reject_conflicts(transaction, cx);
         let entry = self.pool.settle(transaction);
+        if entry.as_ref().is_some_and(|entry| entry.recorded) {
+            self.batches.note_settled(txid);
+        }
         if entry.as_ref().is_none_or(|entry| entry.stage < Stage::Final) {
             cx.status(txid, Status::Final(Path::Block(fallback)));
         }
@@ -76,6 +79,7 @@ impl Payments {
         let (state, ended) = (&cx.chain.state, self.epoch);
         (self.epoch, self.validators) = (state.epoch, Arc::clone(&state.validators));
         self.pool.end_epoch();
+        self.batches.settled.clear();
         self.polls.cancel(cx);
         self.outgoing.clear();
         self.reminders.clear();

@@ -3,8 +3,8 @@
 
 use super::{Payments, Stage};
 use crate::bounds::{
-    AHEAD_BATCH_VOTES_MAX, AHEAD_BATCHES_MAX, DEFERRED_VOTES_MAX, REQUEST_CERTIFICATES_MAX, STATUS_BATCHES_BYTES_MAX,
-    STATUS_BATCHES_MAX,
+    AHEAD_BATCH_VOTES_MAX, AHEAD_BATCHES_MAX, DEFERRED_VOTES_MAX, REQUEST_CERTIFICATES_MAX, SETTLED_VOTES_MAX,
+    STATUS_BATCHES_BYTES_MAX, STATUS_BATCHES_MAX,
 };
 use crate::engine::api::{Destination, Effect, Offence, Path, Status};
 use crate::engine::comparing::Unhashed;
@@ -37,6 +37,11 @@ pub(super) struct Batches {
     ahead_votes: usize,
     /// The newest batches of each voter, as long as a tally keeps them.
     newest: Unhashed<BTreeMap<ValidatorIndex, VecDeque<Weak<VoteBatch>>>>,
+    /// The latest payments with our vote that blocks of this epoch have taken, oldest first.
+    ///
+    /// The ledger knows them too, but it may be lost and replaced with a snapshot, which names no payments. A peer
+    /// that still holds such a vote would then seem to prove that our history is old (D-17).
+    pub settled: Unhashed<VecDeque<Txid>>,
 }
 
 impl Batches {
@@ -48,6 +53,13 @@ impl Batches {
             Kept::new("votes in these", self.ahead_votes, AHEAD_BATCH_VOTES_MAX),
             Kept::new("newest vote batches of one validator", newest, STATUS_BATCHES_MAX),
         ]
+    }
+
+    pub fn note_settled(&mut self, txid: Txid) {
+        if self.settled.len() >= SETTLED_VOTES_MAX {
+            self.settled.pop_front();
+        }
+        self.settled.push_back(txid);
     }
 
     fn keep_ahead(&mut self, batch: Arc<VoteBatch>) {
