@@ -35,7 +35,13 @@ impl BlockServer {
 
     /// Answers a request for a piece of a snapshot (D-21).
     pub fn serve_snapshot(&self, id: InboundId, request: SnapshotRequest) {
-        self.answer(id, move |view| view.snapshots.answer(request));
+        self.answer(id, move |view| {
+            let answer = view.snapshots.answer(request);
+            if answer.is_none() && request == SnapshotRequest::Latest {
+                view.snapshot_wanted.notify_one(); // the peer asks again (D-21)
+            }
+            answer
+        });
     }
 
     /// Answers on a blocking thread. Refuses if the server is busy or has no data.

@@ -104,7 +104,7 @@ impl Readers {
         let (at, signers) = (Instant::now(), &state.signers.validators);
         // A validator that is a quorum by itself may have no peers to compare with.
         let is_own = is_own_quorum(signers, self.view.validator) && level.height() < Some(state.height);
-        Arrival { at, made_after: if is_own { Some(at) } else { level.none_ahead_at() } }
+        Arrival { at, made_after: if is_own { Some(at) } else { level.none_ahead_at() }, is_since_start: true }
     }
 
     /// Notes the precommits that come with a block. `state` is the chain state after it.

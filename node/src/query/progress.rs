@@ -4,10 +4,11 @@
 use super::error::{RpcError, reject_reason};
 use super::reader::Reader;
 use super::rejection;
-use super::status::{RESTARTING_HINT, is_restarting, is_terminal};
+use super::status::{RESTARTING_HINT, STALLED_HINT, is_restarting, is_terminal};
 use super::text::{duration, percent};
 use super::vote_fee::{Shortfall, WAITING_HINT};
 use crate::clock::date;
+use crate::status::liveness::Liveness;
 use crate::status::quorum::Heard;
 use crate::view::{Outcome, real_total, real_weight};
 use std::sync::Arc;
@@ -67,6 +68,8 @@ struct Facts<'a> {
     is_sealing: bool,
     is_restarting: bool,
     is_late: bool,
+    /// Whether a block is overdue.
+    is_stalled: bool,
     shortfall: Option<Shortfall>,
 }
 
@@ -88,11 +91,12 @@ impl Facts<'_> {
             causes.push(Cause { validators: self.heard.missing.clone(), ..cause("validators", text, hint) });
         } else if !self.is_synced {
             let hint = "wait until it has caught up; other nodes know more";
-            causes.push(cause("syncing", "this node is behind the network", hint));
+            causes.push(cause("syncing", "this node is behind the network", self.unless_stalled(hint)));
         }
         if let Status::Contested(other) = self.status {
             let hint =
                 "nothing needs to be done: validators agree on one of the two, with the next blocks at the latest";
+            let hint = self.unless_stalled(hint);
             causes
                 .push(Cause { txid: Some(*other), ..cause("conflict", "another payment spends the same money", hint) });
         }
@@ -109,10 +113,10 @@ impl Facts<'_> {
         }
         // Some validators may have voted before their room became short.
         if let Some(shortfall) = self.shortfall.filter(|_| *self.status != Status::Prepared) {
-            causes.push(cause("fee", shortfall.to_string(), WAITING_HINT));
+            causes.push(cause("fee", shortfall.to_string(), self.unless_stalled(WAITING_HINT)));
         }
         if self.is_sealing {
-            let hint = "nothing needs to be done: it is voted on in a few seconds";
+            let hint = self.unless_stalled("nothing needs to be done: it is voted on in a few seconds");
             causes.push(cause("epoch", "the epoch ends, and payments wait for the next one", hint));
         }
         if causes.is_empty() {
@@ -121,13 +125,18 @@ impl Facts<'_> {
         causes
     }
 
+    /// Returns a hint that advises waiting for a block, unless none is coming.
+    const fn unless_stalled(&self, hint: &'static str) -> &'static str {
+        if self.is_stalled { STALLED_HINT } else { hint }
+    }
+
     /// Returns the default cause: the votes are still arriving.
     fn votes(&self) -> Cause {
         let (text, hint) = if self.is_late {
             let hint = "the missing validators may be busy with payments that pay higher fees, or \
                         may not be signing (see `masternodestatus` on their nodes); a later block \
                         settles it";
-            ("too few validators have voted for it so far", hint)
+            ("too few validators have voted for it so far", self.unless_stalled(hint))
         } else {
             ("validators are voting on it", "this takes a few milliseconds")
         };
@@ -254,6 +263,7 @@ fn facts<'a>(
         is_synced: reader.synced(),
         is_sealing: state.is_sealing(&reader.view.genesis.params),
         is_late: admitted_at.is_some_and(|at| date().micros_since(at) > LATE_MICROS),
+        is_stalled: Liveness::of(&reader.view) == Liveness::Stalled,
     }
 }
 
@@ -289,6 +299,7 @@ mod tests {
             is_sealing: false,
             is_restarting: false,
             is_late: false,
+            is_stalled: false,
             shortfall: None,
         }
     }
@@ -345,6 +356,17 @@ mod tests {
                 [reason]
             );
         }
+    }
+
+    /// Regression test: a halted network said that nothing needed to be done.
+    #[test]
+    fn no_hint_advises_waiting_for_a_block_that_is_not_coming() {
+        let (validators, status) = (validators(), Status::Contested(OTHER));
+        let waiting = Facts { is_sealing: true, shortfall: Some(Shortfall::Room), ..facts(&status, &validators) };
+        assert!(waiting.causes().iter().all(|cause| cause.hint.starts_with("nothing needs")));
+        let hints: Vec<_> =
+            Facts { is_stalled: true, ..waiting }.causes().into_iter().map(|cause| cause.hint).collect();
+        assert_eq!(hints, [STALLED_HINT; 3]);
     }
 
     #[test]

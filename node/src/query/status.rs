@@ -3,6 +3,7 @@
 use super::reader::Reader;
 use super::rejection;
 use super::vote_fee::{Shortfall, WAITING_HINT};
+use crate::status::liveness::Liveness;
 use crate::view::Outcome;
 use timecoin_api::{self as api, Finality, StatusName, Times};
 use timecoin_protocol::engine::{Fallback, Path, Status, Time};
@@ -10,6 +11,9 @@ use timecoin_protocol::hash::Txid;
 
 /// Advice for a payment that [`is_restarting`].
 pub(super) const RESTARTING_HINT: &str = "wait, and do not pay again: it may have been final before the restart";
+/// Advice for a payment that needs a block while none is coming.
+pub(super) const STALLED_HINT: &str =
+    "it needs a new block, and this node sees none; `timed healthcheck` on the node names the cause";
 
 /// Returns the API name of a status.
 pub const fn status_name(status: &Status) -> StatusName {
@@ -84,7 +88,8 @@ pub fn current_finality(reader: &Reader, txid: Txid, outcome: &Outcome) -> Final
     {
         status.reason = Some("fee".to_owned());
         status.reason_text = Some(shortfall.to_string());
-        status.hint = Some(WAITING_HINT.to_owned());
+        let is_stalled = Liveness::of(&reader.view) == Liveness::Stalled;
+        status.hint = Some(if is_stalled { STALLED_HINT } else { WAITING_HINT }.to_owned());
     }
     finality
 }

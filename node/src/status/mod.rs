@@ -2,6 +2,7 @@
 //!
 //! | module | question |
 //! |---|---|
+//! | `liveness` | Does the chain move, so that waiting can help? |
 //! | `signing` | Does the validator key sign, and if not, when will it? |
 //! | `standing` | How much weight has each bonded key, now and later? |
 //! | `quorum` | Which validators are online, and are they enough? |
@@ -10,6 +11,7 @@
 //! | `health` | Is this node ready and current, by all of these? |
 
 pub(crate) mod health;
+pub(crate) mod liveness;
 pub mod quorum;
 pub mod signing;
 pub(crate) mod standing;

@@ -1,14 +1,12 @@
 //! The signing state of this node's validator key in words, for logs, health checks, RPC and the
 //! command line (`SPEC.md` D-15, D-18).
 
-use crate::clock::{BEHIND_MS_MAX, date, date_text};
+use super::liveness::Liveness;
+use crate::clock::{date, date_text};
 use crate::view::View;
 use std::sync::atomic::Ordering;
 use timecoin_protocol::engine::{Cause, Signing, Suspension};
 use timecoin_protocol::validator::Height;
-
-/// Time that absent proposers may add to the age of a new block, in milliseconds.
-const ROUNDS_MS: u64 = 5_000;
 
 impl View {
     /// Returns the name of the signing state, and the reason if signing is not enabled.
@@ -22,15 +20,12 @@ impl View {
 
     /// Returns the facts that decide whether waiting brings signing back.
     pub(crate) fn outlook(&self) -> Outlook {
-        let date_ms = date().millis();
-        let age_ms = date_ms.checked_sub(self.state.load().time_ms.saturating_sub(BEHIND_MS_MAX));
-        let is_since_start = age_ms.is_some_and(|age_ms| age_ms < self.uptime_ms());
         Outlook {
             signing: self.gauges.load().signing,
             awaited_tip: Some(self.awaited_tip.load(Ordering::Relaxed)).filter(|tip| *tip > 0).map(Height),
             peers_height: Height(self.peers_height.load(Ordering::Relaxed)),
-            is_advancing: is_since_start && self.has_new_block(date_ms.saturating_sub(ROUNDS_MS)),
-            date_ms,
+            liveness: Liveness::of(self),
+            date_ms: date().millis(),
         }
     }
 }
@@ -72,7 +67,8 @@ pub const fn remedy(signing: &Signing) -> &'static str {
         Signing::NoKey | Signing::Enabled => "Nothing needs to be done.",
         Signing::Recovering { .. } => {
             "This takes seconds once enough validators can be reached; if too few are connected, \
-             `timed healthcheck --verbose` names the missing ones."
+             `timed healthcheck --verbose` names the missing ones. A validator that is still fetching its own \
+             blocks cannot answer; its status says why."
         }
         Signing::Disabled(Suspension { cause: Cause::OwnSignature, .. }) => {
             "Stop every other node that has this key. Then waiting helps only while blocks are decided; otherwise \
@@ -90,26 +86,39 @@ pub(crate) struct Outlook {
     pub awaited_tip: Option<Height>,
     /// The height that peers claim.
     pub peers_height: Height,
-    /// Whether the network has just decided a block.
-    pub is_advancing: bool,
+    pub liveness: Liveness,
     /// The date, in milliseconds since 1970 UTC.
     pub date_ms: u64,
 }
 
 impl Outlook {
-    /// Returns why signing is not enabled; see [`reason`].
+    /// Returns why signing is not enabled. It says that signing resumes only if waiting is known to help.
     pub fn reason(&self) -> Option<String> {
-        let Some(tip) = self.awaited_tip else { return reason(&self.signing) };
-        Some(format!(
-            "the data directory is empty or older than the vote history, which is intact; signing resumes once block \
-             {tip} is fetched"
-        ))
+        const BLOCKS_LOST: &str = "the data directory is empty or older than the vote history, which is intact";
+        match (self.awaited_tip, self.signing) {
+            (Some(tip), _) if self.is_fetching(tip) => {
+                Some(format!("{BLOCKS_LOST}; signing resumes once block {tip} is fetched"))
+            }
+            (Some(tip), _) => Some(format!("{BLOCKS_LOST}; signing needs block {tip}")),
+            (None, Signing::Disabled(suspension)) if self.liveness != Liveness::Deciding => {
+                Some(format!("{}; {}, and this node sees no new blocks", why(suspension.cause), needs(&suspension)))
+            }
+            (None, signing) => reason(&signing),
+        }
+    }
+
+    /// Returns whether the blocks up to `tip` are arriving.
+    fn is_fetching(&self, tip: Height) -> bool {
+        self.peers_height >= tip && matches!(self.liveness, Liveness::Deciding | Liveness::Fetching)
     }
 
     /// Returns what the operator has to do. It says "nothing" only if waiting is known to help.
     pub fn advice(&self) -> &'static str {
         match (self.awaited_tip, self.signing) {
-            (Some(tip), _) if self.peers_height >= tip => "Nothing needs to be done.",
+            (Some(tip), _) if self.is_fetching(tip) => "Nothing needs to be done.",
+            (Some(tip), _) if self.peers_height >= tip => {
+                "Peers claim that block, but nothing is arriving. If that lasts for a minute, this status names the cause."
+            }
             (Some(_), _) => {
                 "If no peer has that block, waiting does not help: stop this node and put its data directory back \
                  (RECOVERY.md)."
@@ -117,7 +126,7 @@ impl Outlook {
             (None, Signing::Disabled(suspension)) if suspension.after_ms > self.date_ms.saturating_add(WAIT_MS_MAX) => {
                 "A wrong date has made this wait long; RECOVERY.md has shorter ways."
             }
-            (None, Signing::Disabled(suspension)) if self.is_advancing => match suspension.cause {
+            (None, Signing::Disabled(suspension)) if self.liveness == Liveness::Deciding => match suspension.cause {
                 Cause::OwnSignature => "Stop every other node that has this key; if there is none, wait.",
                 _ => "Nothing needs to be done.",
             },
@@ -140,7 +149,16 @@ pub const fn why(cause: Cause) -> &'static str {
     }
 }
 
-/// Returns when signing resumes.
+/// Returns the epoch that signing waits for, without a promise that it will come.
+pub(crate) fn needs(suspension: &Suspension) -> String {
+    let epoch = suspension.after_epoch.next();
+    match suspension.after_ms {
+        0 => format!("signing needs epoch {epoch} to begin"),
+        date_ms => format!("signing needs an epoch from {epoch} on that begins after {}", date_text(date_ms)),
+    }
+}
+
+/// Returns when signing resumes, if the network decides blocks.
 #[must_use]
 pub fn until(suspension: &Suspension) -> String {
     let epoch = suspension.after_epoch.next();
@@ -154,6 +172,7 @@ pub fn until(suspension: &Suspension) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::Liveness::{Deciding, Fetching, Stalled, Uncertain};
     use super::*;
     use timecoin_protocol::validator::{Epoch, Weight};
 
@@ -163,18 +182,22 @@ mod tests {
         let disabled = |cause, after_ms| Signing::Disabled(Suspension { cause, after_epoch: Epoch(3), after_ms });
         let recovering = Signing::Recovering { heard: Weight(1), total: Weight(4) };
         let cases = [
-            (disabled(Cause::Missing, 10_000), None, true, "Nothing needs"),
-            (disabled(Cause::Missing, 10_000), None, false, "Waiting helps only while blocks are decided"),
-            (disabled(Cause::Missing, 2 * WAIT_MS_MAX), None, true, "A wrong date"),
-            (disabled(Cause::OwnSignature, 0), None, true, "Stop every other node"),
-            (disabled(Cause::OwnSignature, 0), None, false, "Stop every other node"),
-            (recovering, None, true, "This takes seconds once"),
-            (recovering, Some(Height(7)), false, "Nothing needs"),
-            (recovering, Some(Height(8)), true, "If no peer has that block"),
+            (disabled(Cause::Missing, 10_000), None, Deciding, "Nothing needs"),
+            (disabled(Cause::Missing, 10_000), None, Fetching, "Waiting helps only while blocks are decided"),
+            (disabled(Cause::Missing, 10_000), None, Uncertain, "Waiting helps only while blocks are decided"),
+            (disabled(Cause::Missing, 2 * WAIT_MS_MAX), None, Deciding, "A wrong date"),
+            (disabled(Cause::OwnSignature, 0), None, Deciding, "Stop every other node"),
+            (disabled(Cause::OwnSignature, 0), None, Stalled, "Stop every other node"),
+            (recovering, None, Deciding, "This takes seconds once"),
+            (recovering, Some(Height(7)), Fetching, "Nothing needs"),
+            (recovering, Some(Height(7)), Stalled, "Peers claim that block"),
+            (recovering, Some(Height(8)), Fetching, "If no peer has that block"),
         ];
-        for (signing, awaited_tip, is_advancing, expected) in cases {
-            let outlook = Outlook { signing, awaited_tip, peers_height: Height(7), is_advancing, date_ms: 0 };
+        for (signing, awaited_tip, liveness, expected) in cases {
+            let outlook = Outlook { signing, awaited_tip, peers_height: Height(7), liveness, date_ms: 0 };
             assert!(outlook.advice().starts_with(expected), "{outlook:?}: {}", outlook.advice());
+            let is_promised = outlook.reason().unwrap().contains("resumes");
+            assert!(!is_promised || liveness == Deciding || expected == "Nothing needs", "{outlook:?}");
         }
     }
 }

@@ -63,17 +63,30 @@ impl fmt::Display for SyncState {
     }
 }
 
-/// Returns the reason and the remedies if this is an archive node whose peers lack its next block.
-/// Other nodes fetch a snapshot instead.
+/// Returns the reason and the remedies if peers are ahead, and this node gets neither blocks nor a snapshot.
 pub(crate) fn missing_source(view: &View) -> Option<String> {
-    let is_stuck = view.is_archive.load(Ordering::Relaxed) && view.lacks_source.load(Ordering::Relaxed);
-    (is_stuck && !view.peers.load().is_empty()).then(|| {
-        format!(
-            "no peer has block {}, since they keep only later blocks; name an archive peer in network.bootstrap, or \
-             set node.archive = false to start from a snapshot",
-            view.state.load().height.next()
-        )
-    })
+    if view.peers.load().is_empty() || view.fetching.load().is_some() || view.hold.load().is_some() {
+        return None;
+    }
+    let next = view.state.load().height.next();
+    let [is_archive, lacks_source, is_starved] =
+        [&view.is_archive, &view.lacks_source, &view.is_starved].map(|flag| flag.load(Ordering::Relaxed));
+    match (lacks_source, is_starved) {
+        // An archive takes no snapshot, so it has nothing to wait for.
+        (true, _) if is_archive => Some(format!(
+            "no peer has block {next}, since they keep only later blocks; name an archive peer in network.bootstrap, \
+             or set node.archive = false to start from a snapshot"
+        )),
+        (true, true) => Some(format!(
+            "no peer has block {next}, or offers a snapshot; name a peer with all blocks in network.bootstrap, or \
+             restore a peer's backup (SYNC.md)"
+        )),
+        (false, true) => Some(format!(
+            "peers claim block {next}, but none has sent it; check this node's connection, or name another peer in \
+             network.bootstrap"
+        )),
+        (_, false) => None,
+    }
 }
 
 /// Returns the reason and the remedy if the vote history knows blocks that the peers do not claim (D-16).

@@ -81,7 +81,7 @@ impl ChainReader {
         }
     }
 
-    fn ledger(&self) -> Arc<Overlay> {
+    pub(super) fn ledger(&self) -> Arc<Overlay> {
         self.pinned.clone().unwrap_or_else(|| self.published.overlay().clone())
     }
 

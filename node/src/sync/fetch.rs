@@ -119,25 +119,32 @@ impl Fetcher {
         let view = self.view();
         let (mut attempts, mut peers_max) = (0, SNAPSHOT_PEERS_MAX);
         let mut last = (Height(0), Instant::now());
+        let mut was_abandoned = false;
+        let mut reported_at = None;
         while view.hold.load().is_none() {
             let height = view.state.load().height;
             is_new &= attempts < SNAPSHOT_ATTEMPTS_MAX && (self.has_few_blocks() || view.is_far_behind());
-            if height != last.0 || !view.is_far_behind() {
+            // Peers that began with an imported snapshot lack the next block without being far ahead.
+            let lacks_source = view.lacks_source.load(Ordering::Relaxed);
+            if height != last.0 || !(view.is_far_behind() || lacks_source) {
                 last = (height, Instant::now());
             }
-            if !(is_new && view.is_far_behind() || last.1.elapsed() >= self.blockless_max) {
+            // Once all peers have said that they lack the block, no request for it is under way.
+            let patience = if lacks_source { self.blockless_max / 2 } else { self.blockless_max };
+            if !(is_new && view.is_far_behind() || last.1.elapsed() >= patience) {
                 sleep(if is_new { LOOK_INTERVAL } else { self.blockless_max / 5 }).await;
                 continue;
             }
             let stuck_at = (!is_new).then_some(height);
-            if stuck_at.is_some() {
+            if stuck_at.is_some() && reported_at.replace(height) != stuck_at {
                 tracing::warn!(%height, "no peer has the next block; fetching a snapshot, which leaves a gap after the local blocks");
             }
-            match Arc::clone(self).fetch(stuck_at, peers_max).await {
+            match Arc::clone(self).fetch(stuck_at, peers_max, was_abandoned).await {
                 Ok(Some(SnapshotSummary { block, outputs })) => {
                     tracing::info!(height = %block.height, outputs, "the snapshot is complete");
                     return self.fetched.cancel();
                 }
+                // The request makes a peer write one, so the next attempt follows soon.
                 Ok(None) => {}
                 Err(SnapshotError::Unneeded) => tracing::info!("blocks arrive again; the snapshot is not needed"),
                 Err(error) => {
@@ -145,6 +152,8 @@ impl Fetcher {
                     view.prefers_snapshot.store(false, Ordering::Relaxed);
                     // The link may be too slow for this many concurrent responses.
                     peers_max = (peers_max / 2).max(1);
+                    was_abandoned = true;
+                    last.1 = Instant::now();
                 }
             }
             view.fetching.store(None);
@@ -152,7 +161,6 @@ impl Fetcher {
             if is_new && attempts == SNAPSHOT_ATTEMPTS_MAX {
                 tracing::info!("no snapshot is available; fetching all blocks");
             }
-            last.1 = Instant::now();
             sleep(RETRY_PAUSE * attempts).await;
         }
     }
@@ -173,21 +181,22 @@ impl Fetcher {
         peers
     }
 
-    /// Fetches the latest snapshot on offer from at most `peers_max` peers at once. Returns `None`
-    /// if no offer is useful.
-    ///
-    /// Honest peers keep only recent snapshots, so choosing an old one would let a dishonest peer
-    /// stall the download. A stuck node abandons the download if a block arrives.
+    /// Fetches a snapshot on offer from at most `peers_max` peers at once. Returns `None` if no offer is
+    /// useful. A stuck node abandons the download if a block arrives.
     async fn fetch(
         self: Arc<Self>,
         stuck_at: Option<Height>,
         peers_max: usize,
+        was_abandoned: bool,
     ) -> Result<Option<SnapshotSummary>, SnapshotError> {
         let peers = self.peers().into_iter().take(SNAPSHOT_OFFERS_MAX);
-        let offers: Vec<Handover> = join_all(peers.map(|peer| self.offer(peer))).await.into_iter().flatten().collect();
-        let best = offers.into_iter().max_by_key(|offer| offer.block.block.header.height);
-        let best = best.filter(|offer| offer.block.block.header.height > self.view().state.load().height);
-        let Some(handover) = best.map(Arc::new) else { return Ok(None) };
+        let mut offers: Vec<_> = join_all(peers.map(|peer| self.offer(peer))).await.into_iter().flatten().collect();
+        offers.retain(|offer| offer.block.block.header.height > self.view().state.load().height);
+        let regular_height = |offer: &Handover| {
+            let header = &offer.block.block.header;
+            KeptSnapshots::is_due(header, offer.state.epoch_start).then_some(header.height)
+        };
+        let Some(handover) = choose(offers, regular_height, was_abandoned).map(Arc::new) else { return Ok(None) };
         self.view().prefers_snapshot.store(stuck_at.is_none(), Ordering::Relaxed);
 
         let (checked, mut parts) = mpsc::channel(PARTS_WAITING_MAX);
@@ -214,8 +223,7 @@ impl Fetcher {
         completed.and(made).map(Some)
     }
 
-    /// Returns a peer's snapshot if it is ahead of this node, on the chain, and at a height that
-    /// other peers serve too.
+    /// Returns a peer's snapshot if it is ahead of this node and on the chain.
     async fn offer(&self, peer: PeerId) -> Option<Handover> {
         let body = self.requests.ask(peer, SnapshotRequest::Latest).await?;
         let (view, checkpoints, now_ms) = (Arc::clone(self.view()), self.checkpoints.clone(), date().millis());
@@ -228,9 +236,6 @@ impl Fetcher {
                 }
                 return None;
             };
-            if !KeptSnapshots::is_due(&handover.block.block.header, handover.state.epoch_start) {
-                return None;
-            }
             let state = view.state.load_full();
             let trust =
                 Trust { block: None, checkpoints: &checkpoints, known: Some(&TrustedSet::after(&state)), now_ms };
@@ -379,6 +384,16 @@ impl Download {
     }
 }
 
+/// Chooses among `offers`, which are in random order. `regular_height` is `None` for a snapshot that was
+/// written on demand.
+///
+/// All honest peers keep the latest regular snapshot, so a dishonest one cannot stall its download. Any other
+/// may be held by one peer alone. Such offers are taken by chance and not by height, and so are all offers after
+/// an abandoned download: otherwise a peer could win every time, and never deliver.
+fn choose<T>(offers: Vec<T>, regular_height: impl Fn(&T) -> Option<Height>, was_abandoned: bool) -> Option<T> {
+    offers.into_iter().max_by_key(|offer| regular_height(offer).filter(|_| !was_abandoned))
+}
+
 /// Returns the maximum number of pieces per part. All genesis outputs share a txid, so they are in
 /// one part.
 fn pieces_max(genesis: &Genesis) -> u32 {
@@ -408,6 +423,16 @@ mod tests {
     use super::*;
     use timecoin_protocol::keys::PublicKey;
     use timecoin_testkit::{bond, devnet};
+
+    #[test]
+    fn the_latest_regular_snapshot_is_chosen_until_a_download_is_abandoned_d_21() {
+        let regular_height = |height: &u64| height.is_multiple_of(10).then_some(Height(*height));
+        assert_eq!(choose(vec![10, 20, 25, 10], regular_height, false), Some(20));
+        for offers in [vec![25, 15], vec![15, 25]] {
+            assert_eq!(choose(offers.clone(), regular_height, false), offers.last().copied());
+        }
+        assert_eq!(choose(vec![20, 15], regular_height, true), Some(15));
+    }
 
     /// Regression test: the part with the genesis outputs exceeded the size limit, so a new node
     /// fetched it forever.

@@ -5,13 +5,19 @@ use crate::store::{KeptSnapshots, SnapshotError};
 use crate::view::{News, View};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 use timecoin_protocol::validator::Height;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
+/// Minimum time between two snapshots that peers have asked for. Requests cost a peer nothing, and a write
+/// that fails would otherwise be repeated for each of them.
+const ON_DEMAND_PAUSE: Duration = Duration::from_secs(10);
+
 /// Writes each snapshot when it is due, and prunes blocks older than `keep_epochs` epochs then and at
-/// the start. Indexes the memos of old blocks at the same times. Runs until stopped.
+/// the start. Indexes the memos of old blocks at the same times. A node that lacks old blocks and has no
+/// snapshot also writes one when a peer asks. Runs until stopped.
 pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationToken) {
     let mut news = view.subscribe_blocks();
     let prune = move |view: &View| match keep_epochs.map(|epochs| view.snapshots.prune(epochs)) {
@@ -26,7 +32,19 @@ pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationT
         index_memos(view, &stopped);
     })
     .await;
-    while let Some(item) = stop.run_until_cancelled(news.recv()).await {
+    let mut on_demand_from = Instant::now();
+    loop {
+        let item = tokio::select! {
+            () = stop.cancelled() => return,
+            item = news.recv() => item,
+            () = view.snapshot_wanted.notified() => {
+                if Instant::now() >= on_demand_from {
+                    in_background(&view, write_on_demand).await;
+                    on_demand_from = Instant::now() + ON_DEMAND_PAUSE;
+                }
+                continue;
+            }
+        };
         let snapshot = match item {
             // No peer fetches a snapshot from a node that is catching up.
             Ok(News::Block(block, delta)) if KeptSnapshots::is_due(&block.block.header, delta.state.epoch_start) => {
@@ -64,6 +82,16 @@ fn write_snapshot(view: &View, height: Height) {
         // The checkpoint passes a block quickly while the node fetches the last ones.
         Err(SnapshotError::Stopped | SnapshotError::NoBlock) => {}
         Err(error) => tracing::warn!(%height, %error, "no snapshot was written"),
+    }
+}
+
+fn write_on_demand(view: &View) {
+    match view.snapshots.keep_one() {
+        Ok(Some(height)) => tracing::info!(%height, "wrote a snapshot for a peer, since this node lacks old blocks"),
+        Ok(None) | Err(SnapshotError::Stopped) => {}
+        Err(error) => {
+            tracing::warn!(%error, "a peer needs a snapshot to catch up from this node, and none was written")
+        }
     }
 }
 

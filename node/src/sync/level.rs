@@ -14,6 +14,10 @@ use timecoin_protocol::validator::Height;
 /// finding peers.
 const SOURCE_PATIENCE: Duration = Duration::from_secs(5);
 
+/// Time for which peers must have claimed later blocks in vain before this node counts as stuck. By then it
+/// has asked them for a snapshot (`fetch.rs`).
+const BLOCK_PATIENCE: Duration = Duration::from_secs(50);
+
 /// The peers that answered a request for blocks with none.
 #[derive(Clone, Debug)]
 struct Lacking {
@@ -39,6 +43,8 @@ pub struct Level {
     /// Last time at which the peers had no block that this node lacked.
     none_ahead_at: Option<Instant>,
     lacking: Option<Lacking>,
+    /// This node's height, and the time since which it has been behind its peers at that height.
+    behind: Option<(Height, Instant)>,
 }
 
 impl Level {
@@ -51,10 +57,10 @@ impl Level {
         let peers_height = self.height().unwrap_or_default();
         view.peers_height.store(peers_height.0, Ordering::Relaxed);
         view.synced.store(is_synced, Ordering::Relaxed);
-        let lacks_source = self.lacks_source(state.height, Instant::now());
-        if !view.lacks_source.swap(lacks_source, Ordering::Relaxed)
-            && let Some(reason) = missing_source(view)
-        {
+        let was_stuck = missing_source(view).is_some();
+        view.lacks_source.store(self.lacks_source(state.height, Instant::now()), Ordering::Relaxed);
+        view.is_starved.store(!is_synced && self.is_starved(state.height, Instant::now()), Ordering::Relaxed);
+        if let Some(reason) = missing_source(view).filter(|_| !was_stuck) {
             tracing::warn!("this node is stuck: {reason}");
         }
         Lag { is_synced, is_far_behind: view.is_far_below(state.height, peers_height) }
@@ -71,6 +77,8 @@ impl Level {
     ) {
         let is_first = !self.tips.contains_key(&peer);
         self.note(peer, tip, is_connected);
+        let since = self.behind.filter(|(height, _)| *height == own).map_or(now, |(_, since)| since);
+        self.behind = (self.height() > Some(own)).then_some((own, since));
         if tip <= own && self.height() <= Some(own) {
             self.none_ahead_at = Some(now);
         } else if tip > own && is_first {
@@ -100,6 +108,12 @@ impl Level {
         now.saturating_duration_since(lacking.since) >= SOURCE_PATIENCE
             && ahead.peek().is_some()
             && ahead.all(|(peer, _)| lacking.peers.contains(peer))
+    }
+
+    /// Returns whether peers have long claimed blocks above `own`, without sending one.
+    fn is_starved(&self, own: Height, now: Instant) -> bool {
+        self.behind
+            .is_some_and(|(height, since)| height == own && now.saturating_duration_since(since) >= BLOCK_PATIENCE)
     }
 
     /// Notes the height that a peer claims, and forgets the claims of peers that are no longer
@@ -190,6 +204,18 @@ mod tests {
         level.note_no_blocks(PeerTag(2), own, start);
         assert!(level.lacks_source(own, later) && !level.lacks_source(own, start));
         assert!(!level.lacks_source(own.next(), later), "a block has arrived");
+    }
+
+    #[test]
+    fn a_node_is_starved_once_it_has_long_been_behind_at_one_height() {
+        let (mut level, own, start) = (Level::default(), Height(10), Instant::now());
+        let [halfway, later] = [BLOCK_PATIENCE / 2, BLOCK_PATIENCE].map(|time| start + time);
+        level.note_status(PeerTag(1), Height(50), own, start, |_| true);
+        level.note_status(PeerTag(1), Height(60), own, halfway, |_| true);
+        assert!(level.is_starved(own, later) && !level.is_starved(own, halfway));
+        assert!(!level.is_starved(own.next(), later), "a block has arrived");
+        level.note_status(PeerTag(1), own, own, halfway, |_| true);
+        assert!(!level.is_starved(own, later), "the claim was withdrawn");
     }
 
     /// Regression test: after a long partition, stale claims from departed peers made a node think

@@ -59,7 +59,7 @@ use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::{Height, Weight};
-use tokio::sync::{broadcast, mpsc, oneshot, watch};
+use tokio::sync::{Notify, broadcast, mpsc, oneshot, watch};
 
 /// A node counts as in sync if its last block is at most this many block intervals old.
 const NEW_BLOCK_INTERVALS: u64 = 2;
@@ -184,6 +184,8 @@ pub struct View {
     pub peers_height: AtomicU64,
     /// Whether all peers that are ahead lack the next block.
     pub(crate) lacks_source: AtomicBool,
+    /// Whether peers have long claimed later blocks, and none has arrived.
+    pub(crate) is_starved: AtomicBool,
 
     // Written by the swarm (`network/peers`). `node/wiring.rs` shares these with it.
     /// Connected peers, refreshed each second.
@@ -232,6 +234,8 @@ pub struct View {
     /// Snapshots of the chain for nodes that join.
     /// The snapshot writer (`sync/keep.rs`) and the RPC method `exportsnapshot` write them.
     pub snapshots: KeptSnapshots,
+    /// Tells the snapshot writer that a peer has asked for a snapshot in vain.
+    pub(crate) snapshot_wanted: Notify,
     /// Whether the node is in sync with its peers.
     /// The driver writes it. The snapshot fetcher also clears it when it sets `hold`.
     pub synced: AtomicBool,
@@ -282,6 +286,7 @@ impl View {
         Self {
             genesis_hash: genesis.hash(),
             snapshots: KeptSnapshots::new(Arc::clone(&chain), Arc::clone(&genesis)),
+            snapshot_wanted: Notify::new(),
             current: pinned::Current::new(&chain),
             fetching: ArcSwapOption::empty(),
             prefers_snapshot: AtomicBool::new(false),
@@ -289,7 +294,8 @@ impl View {
             is_archive: AtomicBool::new(false),
             mended_blocks: Counter::default(),
             lacks_source: AtomicBool::new(false),
-            arrival: ArcSwap::from_pointee(Arrival { at: Instant::now(), made_after: None }),
+            is_starved: AtomicBool::new(false),
+            arrival: ArcSwap::from_pointee(Arrival { at: Instant::now(), made_after: None, is_since_start: false }),
             last_votes: last_votes::LastVotes::of(&state),
             disks: disks::Disks::default(),
             awaited_tip: AtomicU64::new(0),

@@ -12,6 +12,8 @@ pub(crate) struct Arrival {
     pub(crate) at: Instant,
     /// Latest time at which the block is known not to have existed.
     pub(crate) made_after: Option<Instant>,
+    /// Whether the block has arrived during this run.
+    pub(crate) is_since_start: bool,
 }
 
 /// The age of the last block by each available measure, in milliseconds.

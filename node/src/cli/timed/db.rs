@@ -267,7 +267,10 @@ fn described(remedy: Remedy) -> (String, String) {
 fn backup(arguments: &BackupArgs, output: Output) -> Result<Exit, Failure> {
     let config = arguments.files.read()?;
     let genesis = read_genesis(&config.genesis)?;
-    let result = back_up(&config.data_dir, &arguments.directory, &genesis, &|text| output.detail(text));
+    let configured = config.validator_key_file.as_ref().and(config.history_file.clone());
+    let history = configured.or_else(|| super::role::last_history(&config.data_dir));
+    let progress = |text: &str| output.detail(text);
+    let result = back_up(&config.data_dir, history.as_deref(), &arguments.directory, &genesis, &progress);
     let Backup { blocks, copied, missing, last } = result.map_err(|error| match error {
         BackupError::Refused(text) => Failure::from(Misuse::Other(text)),
         BackupError::Store(error) => error.into(),

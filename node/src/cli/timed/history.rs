@@ -170,7 +170,7 @@ fn signing_after_start(summary: &HistorySummary) -> (&'static str, Option<String
             ("disabled", Some(format!("{}; {wait}", signing::why(doubt))))
         }
         (_, None, Some(suspension)) => {
-            ("disabled", Some(format!("{}; {}", signing::why(suspension.cause), signing::until(suspension))))
+            ("disabled", Some(format!("{}; {}", signing::why(suspension.cause), signing::needs(suspension))))
         }
         (_, None, None) => ("enabled", None),
     }

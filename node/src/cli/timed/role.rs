@@ -1,5 +1,5 @@
-//! Keeps a validator from running without its key by accident. Its blocks would outrun its vote
-//! history, which disables signing until a later epoch (`SPEC.md` D-16).
+//! Keeps a validator from running without its key by accident. The network would miss its votes, while
+//! the node looks healthy.
 
 use crate::cli::failure::Misuse;
 use crate::config::{Effective, NodeConfig, Origin};
@@ -30,6 +30,11 @@ impl Role {
     }
 }
 
+/// Returns the vote history with which the node in `dir` was last started.
+pub(super) fn last_history(dir: &Path) -> Option<PathBuf> {
+    Role::of(dir)?.history
+}
+
 /// Refuses a validator's data directory if the configuration says nothing about a validator.
 pub(super) fn check(effective: &Effective, config: &NodeConfig, genesis: &Genesis) -> Result<(), Misuse> {
     if config.validator_key_file.is_some() {
@@ -48,14 +53,12 @@ pub(super) fn check(effective: &Effective, config: &NodeConfig, genesis: &Genesi
     let is_on_purpose =
         ["validator.key_file", "validator.history_file"].iter().any(|key| effective.origin(key) != Origin::Default);
     if is_validator && is_on_purpose {
-        tracing::warn!(
-            "validator.key_file is empty, so this validator only follows; its key cannot sign again before a later epoch"
-        );
+        tracing::warn!("validator.key_file is empty, so this validator only follows until it is started with its key");
     } else if is_validator {
         return Err(Misuse::Other(
             "this data directory belongs to a validator, but no validator key is configured. Name its configuration \
              with --config, or its key with validator.key_file or --validator-key. To follow without voting, pass \
-             --validator-key= instead: the key then cannot sign again before a later epoch",
+             --validator-key= instead",
         ));
     }
     Ok(())

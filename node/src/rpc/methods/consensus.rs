@@ -230,6 +230,9 @@ fn status_sentence(
         (_, Some(launch)) => (format!("This node waits for the first block: {launch}."), false),
         _ => (facts.sentence(), facts.needs_bond(all)),
     };
+    if let Some(warning) = crate::status::health::halt_warning(&context.view) {
+        status.push_str(&format!(" Warning: {warning}."));
+    }
     let ahead_ms = context.view.clock_ahead_ms.load(Ordering::Relaxed);
     if let Some(problem) = clock::problem(ahead_ms, clock::block_date_ms(state), clock::date().millis()) {
         status.push_str(&format!(" Its clock is {problem}."));

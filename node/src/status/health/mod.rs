@@ -9,6 +9,7 @@ pub(crate) use margin::{Margin, margin_warning};
 use crate::bounds::RELAYS_WANTED;
 use crate::clock;
 use crate::network::Reach;
+use crate::status::liveness::Liveness;
 use crate::status::quorum::{Heard, is_alone, is_cut_off, names, unconnected};
 use crate::status::sync_state::SyncState;
 use crate::view::{TipAge, View};
@@ -184,6 +185,17 @@ pub(crate) fn why_not_current(view: &View) -> Option<String> {
     Facts::of(view).why_not_current()
 }
 
+/// Returns the cause and the remedy if this node is level with its peers, and no block is being decided.
+pub(crate) fn halt_warning(view: &View) -> Option<String> {
+    let facts = Facts::of(view);
+    if Liveness::of(view) != Liveness::Stalled || facts.sync != SyncState::Following {
+        return None;
+    }
+    let cause = if facts.heard.is_quorum() { facts.too_few_sign() } else { facts.quorum().text };
+    let age = clock::span_text(facts.tip_age.millis());
+    Some(format!("no block has been decided for {age}, so no epoch ends and no bond changes; {cause}"))
+}
+
 /// Reports a network whose start time lies ahead.
 fn launch(view: &View) -> Option<Check> {
     let text = crate::status::quorum::launch(view, &Heard::of(view))?;
@@ -273,13 +285,20 @@ impl Facts {
         if !passed {
             text.push_str(&format!(", a new one was due after {} s", self.interval_ms.div_ceil(1_000)));
             if self.heard.is_quorum() && self.sync == SyncState::Following {
-                text.push_str("; too few validators sign (RECOVERY.md)");
-                if !self.silent.is_empty() {
-                    text.push_str(&format!("; online, but not voting: {}", self.silent));
-                }
+                text.push_str(&format!("; {}", self.too_few_sign()));
             }
         }
         Check::new("tip", passed, text)
+    }
+
+    /// Explains a halt in which a quorum is online.
+    fn too_few_sign(&self) -> String {
+        let cause = "too few validators sign (RECOVERY.md)";
+        if self.silent.is_empty() {
+            cause.to_owned()
+        } else {
+            format!("{cause}; online, but not voting: {}", self.silent)
+        }
     }
 
     fn connected(&self) -> Check {

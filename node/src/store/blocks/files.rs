@@ -13,8 +13,9 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{PoisonError, RwLock};
 use timecoin_protocol::block::CommittedBlock;
-use timecoin_protocol::codec::encode;
+use timecoin_protocol::codec::{Decode, Encode, encode};
 use timecoin_protocol::hash::GenesisHash;
+use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::validator::Height;
 
@@ -28,6 +29,24 @@ pub struct Written {
     pub last: Height,
     /// Height of the first block of the last turn that wrote any.
     pub batch: Option<Height>,
+}
+
+impl Written {
+    /// Returns the last of these blocks that is certainly in a journal, given that `known` is. A turn begins
+    /// only after the one before it is complete, so only the last one is in doubt (D-3).
+    pub fn recorded(self, known: Height) -> Height {
+        let before_last_turn = self.batch.map_or(self.last, |first| Height(first.0.saturating_sub(1)));
+        before_last_turn.max(known).min(self.last)
+    }
+}
+
+/// The validator key of the latest start. It is stored with the blocks, so that their copies have it too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Signer {
+    /// `None` for a node that only follows.
+    pub key: Option<PublicKey>,
+    /// The lowest tip of a journal that fitted the blocks at the first start with this key.
+    pub since: Height,
 }
 
 /// `blocks.redb` and `blocks/`.
@@ -140,6 +159,16 @@ impl BlockFiles {
                 _ => return Ok(written),
             }
         }
+    }
+
+    /// Returns the key of the latest start, unless no node or only an earlier release has run on these blocks.
+    pub fn signer(&self) -> Result<Option<Signer>, StoreError> {
+        self.read_table(|database| table::meta(database, table::META_SIGNER)?.map(|row| decode(&row)).transpose())
+    }
+
+    /// Durably stores the key of this start.
+    pub fn set_signer(&self, signer: Signer) -> Result<(), StoreError> {
+        self.write_table(|database| table::set_meta(database, table::META_SIGNER, &encode(&signer)))
     }
 
     /// Returns the lowest stored height at or above `from`.

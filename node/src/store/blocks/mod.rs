@@ -12,7 +12,7 @@ pub(super) mod segment;
 pub(super) mod segments;
 pub(super) mod table;
 
-pub use files::{BlockFiles, Written};
+pub use files::{BlockFiles, Signer, Written};
 pub use heights::Heights;
 
 use super::StoreError;

@@ -13,7 +13,9 @@ use timecoin_protocol::validator::Height;
 /// Height → canonical `CommittedBlock`.
 pub const BLOCKS: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("blocks");
 /// Key in [`META`]: height of the first block of the last write, 8 bytes little-endian.
-const META_BATCH: &str = "batch";
+pub const META_BATCH: &str = "batch";
+/// Key in [`META`]: the validator key of the latest start. Earlier releases do not update it.
+pub const META_SIGNER: &str = "signer";
 
 /// Creates the empty table.
 pub fn fill(database: &Database, network: GenesisHash) -> Result<(), redb::Error> {
@@ -46,8 +48,24 @@ pub fn read(database: &Database, height: Height) -> Result<Option<Vec<u8>>, redb
 
 /// Returns the first height of the last turn that wrote blocks.
 pub fn batch(database: &Database) -> Result<Option<Height>, redb::Error> {
-    let batch = database.begin_read()?.open_table(META)?.get(META_BATCH)?;
-    Ok(batch.and_then(|bytes| bytes.value().try_into().ok()).map(u64::from_le_bytes).map(Height))
+    Ok(meta(database, META_BATCH)?.and_then(batch_in))
+}
+
+/// Decodes the value of [`META_BATCH`].
+pub fn batch_in(value: Vec<u8>) -> Option<Height> {
+    value.try_into().ok().map(u64::from_le_bytes).map(Height)
+}
+
+/// Returns a value of [`META`].
+pub fn meta(database: &Database, key: &str) -> Result<Option<Vec<u8>>, redb::Error> {
+    Ok(database.begin_read()?.open_table(META)?.get(key)?.map(|bytes| bytes.value().to_vec()))
+}
+
+/// Stores a value of [`META`].
+pub fn set_meta(database: &Database, key: &str, value: &[u8]) -> Result<(), redb::Error> {
+    let transaction = durable_write(database)?;
+    transaction.open_table(META)?.insert(key, value)?;
+    Ok(transaction.commit()?)
 }
 
 /// Returns the lowest stored height at or above `from`.

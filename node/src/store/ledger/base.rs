@@ -2,10 +2,11 @@
 
 use super::tables::{
     self, BLOCK_HASHES, EPOCHS, MEMOS, META_BEGIN, META_COMMIT, META_EARLIER, META_MEMOS, META_PATH, META_PRUNED,
-    META_SPARSE, META_STATE, OWNER_TRANSACTIONS, OWNER_UTXOS, Rank, TRANSACTIONS, UTXOS, VALIDATOR_SETS, outpoint_key,
-    outpoint_of, owner_key, owner_transaction_key, place_of_key,
+    META_SPARSE, META_STATE, META_UNDO, OWNER_TRANSACTIONS, OWNER_UTXOS, Rank, TRANSACTIONS, UTXOS, VALIDATOR_SETS,
+    outpoint_key, outpoint_of, owner_key, owner_transaction_key, place_of_key,
 };
 use super::totals::{Total, Totals};
+use super::undo::Undo;
 use crate::store::blocks::{BlockFiles, BlockStore, Heights};
 use crate::store::database::schema::{META, rules_after};
 use crate::store::{StoreError, StoreFile};
@@ -164,6 +165,12 @@ impl Base {
     /// Returns the height below which pruning has removed the index rows.
     pub fn pruned(&self) -> Result<Height, redb::Error> {
         self.height_in(META_PRUNED)
+    }
+
+    /// Returns the undo data of the checkpoint's block, if it has any.
+    pub fn undo(&self) -> Result<Option<Undo>, redb::Error> {
+        // An earlier release or a snapshot moves the checkpoint, and leaves the row as it is.
+        Ok(self.value::<Undo>(META_UNDO)?.filter(|undo| undo.state.height.next() == self.height()))
     }
 
     /// Returns whether pruning has left most of the file unused.

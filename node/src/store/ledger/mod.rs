@@ -15,6 +15,7 @@ pub(super) mod published;
 pub(super) mod rebuild;
 pub(super) mod tables;
 pub(super) mod totals;
+pub(super) mod undo;
 
 use crate::store::blocks::BlockStore;
 use crate::store::directory::DirectoryLock;

@@ -4,6 +4,7 @@ use super::base::Base;
 use super::checkpoint;
 use super::layer::Layer;
 use super::overlay::Overlay;
+use super::undo::Undo;
 use crate::bounds::{CHECKPOINT_LAYERS, CHECKPOINT_ROWS, LAYERS_MAX, ROWS_MAX};
 use crate::platform::{BEHIND_CONSENSUS, stand_back};
 use crate::store::database::DatabaseFile;
@@ -92,7 +93,10 @@ impl Published {
         if overlay.layers().is_empty() {
             return Ok(());
         }
-        self.write(alone, |transaction| checkpoint::write(transaction, overlay.layers()))
+        self.write(alone, |transaction| {
+            checkpoint::write(transaction, overlay.layers())?;
+            Undo::write(transaction, &overlay)
+        })
     }
 
     /// Modifies the tables in one transaction, and switches readers to the result.

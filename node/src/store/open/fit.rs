@@ -5,7 +5,6 @@ use crate::store::journal::{JournalHead, Origin, Owner, StoredJournal};
 use crate::store::{ChainReader, StoreError, StoreFile};
 use timecoin_protocol::engine::{Cause, has_unrecorded_precommit};
 use timecoin_protocol::keys::PublicKey;
-use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::validator::Height;
 
 /// The relation of a journal to the stored blocks.
@@ -20,21 +19,19 @@ pub(super) enum Fit {
 }
 
 /// Returns the relation of a journal to the blocks, and the last usable height. A journal that
-/// cannot be continued is reset, which disables signing. `state` is that of the checkpoint, and
-/// `begin` the height of the ledger's initial snapshot, or 0.
+/// cannot be continued is reset, which disables signing. `are_from_others` says that the
+/// journal's key took no part in the later blocks of this directory, so that it counts as imported.
 pub(super) fn fit(
     journal: &mut StoredJournal,
     written: Written,
-    state: &ChainState,
-    begin: Height,
+    checkpoint: Height,
+    are_from_others: bool,
 ) -> Result<(Fit, Height), StoreError> {
     let head = journal.filled_head()?;
     let is_complete = head.history().is_some_and(|history| history.doubt.is_none());
-    // The blocks of a snapshot are newer only because they came from others (D-21).
-    let is_snapshot = begin.0 > 0 && begin == state.height && begin == written.last;
-    let origin = journal.origin().or(is_snapshot.then_some(Origin::Imported));
-    let tip = last_durable(head.tip, written, state.height);
-    let fit = match (mismatch(head.tip, written, state.height), origin) {
+    let origin = journal.origin().or(are_from_others.then_some(Origin::Imported));
+    let tip = last_durable(head.tip, written, checkpoint);
+    let fit = match (mismatch(head.tip, written, checkpoint), origin) {
         (None, _) => Fit::Level,
         (Some(Cause::NewerThanBlocks), _) if is_complete => Fit::Ahead,
         (Some(Cause::OlderThanBlocks), Some(origin)) if is_complete => return Ok((Fit::Moved(origin), tip)),
@@ -54,7 +51,14 @@ pub(super) fn fit(
 pub(super) fn adopt(journal: &mut StoredJournal, chain: &ChainReader, origin: Origin) -> Result<(), StoreError> {
     let stale_at = match (origin, journal.filled_head()?) {
         (Origin::Imported, JournalHead { owner: Owner::Validator(history), tip }) => {
-            unrecorded_precommit(journal, chain, &history.key, tip.next())?
+            match unrecorded_precommit(journal, chain, &history.key, tip.next()) {
+                // Only a running node mends a damaged block (D-27), so the start must go on without the proof.
+                Err(error) if error.damaged() == Some(StoreFile::Blocks) => {
+                    tracing::warn!(%error, "cannot check the vote history against the later blocks");
+                    return journal.reset(chain.tip(), Cause::OlderThanBlocks);
+                }
+                found => found?,
+            }
         }
         _ => None,
     };
@@ -74,11 +78,17 @@ fn unrecorded_precommit(
     let records: Vec<_> = journal.records().cloned().collect();
     // Signatures from before a suspension are expected (D-15).
     let excused_ms = journal.suspension().map_or(0, |suspension| suspension.after_ms);
-    for height in (from.max(chain.first_block()).0..=chain.tip().0).map(Height) {
+    let mut height = from.max(chain.first_block());
+    while height <= chain.tip() {
         let missing = || StoreFile::Blocks.corrupt(format!("block {height} or its validators are missing"));
         let block = chain.block(height)?.ok_or_else(missing)?;
         let epoch = chain.epoch(block.block.header.epoch)?.ok_or_else(missing)?;
-        let Some(own) = epoch.validators.index_of(key) else { continue };
+        let Some(own) = epoch.validators.index_of(key) else {
+            // A new key on an old node would otherwise wait for every block to be read.
+            let Some(next) = chain.epoch(block.block.header.epoch.next())? else { break };
+            height = next.first;
+            continue;
+        };
         // The next block carries the late precommits, too.
         let next = chain.block(height.next())?;
         let mut commits = next.iter().flat_map(|next| &next.block.parent_commit).chain([&block.commit]);
@@ -87,6 +97,7 @@ fn unrecorded_precommit(
         {
             return Ok(Some(height));
         }
+        height = height.next();
     }
     Ok(None)
 }

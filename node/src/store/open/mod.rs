@@ -1,8 +1,10 @@
 //! Opening a data directory (`SPEC.md` D-5, D-8).
 
 mod fit;
+mod signer;
 
 pub(super) use fit::{last_durable, mismatch};
+pub(super) use signer::usable_blocks;
 
 use super::blocks::folder::{FOLDER, InDirectory, SegmentFolder, segment_files};
 use super::blocks::{BlockFiles, BlockStore, damage};
@@ -259,7 +261,12 @@ impl Files {
                  peer has the later ones, restart the node then"
             );
         }
-        let (fit, tip) = fit::fit(&mut journal, written, base.state(), begin)?;
+        let written = usable_blocks(&files, written, base.height(), journal.head.as_ref())?;
+        // The blocks of a snapshot are newer than a journal only because they came from others (D-21).
+        let is_snapshot = begin.0 > 0 && begin == base.height() && begin == written.last;
+        let are_from_others = is_snapshot || signer::was_away(files.signer()?, journal.filled_head()?);
+        let lowest_fitting_tip = if is_snapshot { Height(0) } else { written.recorded(base.height()) };
+        let (fit, tip) = fit::fit(&mut journal, written, base.height(), are_from_others)?;
         let blocks = base.blocks(files, tip)?;
         if let Some(file) = suspect {
             check_ledger(&database, &blocks, genesis)?;
@@ -278,6 +285,7 @@ impl Files {
         if let Fit::Moved(origin) = fit {
             fit::adopt(&mut journal, &reader, origin)?;
         }
+        signer::record(blocks.files(), journal.filled_head()?, lowest_fitting_tip)?;
         let mut past = past_of(journal.filled_head()?.history());
         if fit == Fit::Ahead {
             past.doubt = Some(Cause::NewerThanBlocks);

@@ -2,7 +2,6 @@
 //! snapshot requests (D-21).
 
 use crate::store::database::checksum;
-use crate::store::ledger::overlay::Overlay;
 use crate::store::{StoreError, StoreFile};
 use redb::Error as DatabaseError;
 use std::fs::File;
@@ -105,18 +104,18 @@ pub struct Summary {
     pub outputs: u64,
 }
 
-/// Writes a ledger to a new file. Aborts if `stopped` becomes true.
+/// Writes a handover and its outputs, in order of outpoint, to a new file. Aborts if `stopped` becomes true.
 pub(in crate::store) fn write_snapshot(
-    ledger: &Overlay,
+    outputs: impl Iterator<Item = Result<Output, DatabaseError>>,
     handover: Handover,
     path: &Path,
     stopped: &AtomicBool,
-) -> Result<Summary, SnapshotError> {
+) -> Result<(), SnapshotError> {
     let writing = SnapshotError::of_file("write", path);
     let mut file = BufWriter::new(File::create_new(path).map_err(&writing)?);
     file.write_all(MAGIC).map_err(&writing)?;
     write_value(&mut file, &SnapshotPiece::Handover(Box::new(handover))).map_err(&writing)?;
-    let mut outputs = StoreFile::Ledger.read(|| ledger.outputs())?.peekable();
+    let mut outputs = outputs.peekable();
     for part in 0..=u8::MAX {
         loop {
             if stopped.load(Ordering::Relaxed) {
@@ -132,9 +131,7 @@ pub(in crate::store) fn write_snapshot(
         file.write_all(&[0; 4]).map_err(&writing)?;
     }
     let written = file.into_inner().map_err(io::IntoInnerError::into_error).and_then(|file| file.sync_all());
-    written.map_err(&writing)?;
-    let state = ledger.state();
-    Ok(Summary { block: Checkpoint::of(state), outputs: state.utxo_count })
+    written.map_err(&writing)
 }
 
 type Output = (OutPoint, Utxo);

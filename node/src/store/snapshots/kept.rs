@@ -2,7 +2,8 @@
 
 use super::file::{SnapshotError, SnapshotFile, Summary, write_snapshot};
 use super::trust::Trust;
-use crate::bounds::SNAPSHOTS_KEPT;
+use crate::bounds::{DISK_FREE_BYTES_MIN, SNAPSHOTS_KEPT};
+use crate::platform::free_bytes;
 use crate::store::blocks::BlockFiles;
 use crate::store::database::DatabaseFile;
 use crate::store::database::schema::layout_of;
@@ -10,10 +11,12 @@ use crate::store::directory::DirectoryLock;
 use crate::store::ledger::base::Base;
 use crate::store::ledger::headers;
 use crate::store::ledger::overlay::Overlay;
+use crate::store::ledger::undo::Undo;
 use crate::store::rename::rename_durably;
 use crate::store::{ChainReader, StoreError, StoreFile, StoredEpoch};
 use arc_swap::ArcSwap;
 use std::cmp::Reverse;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,7 +24,7 @@ use timecoin_protocol::block::{CommittedBlock, Header};
 use timecoin_protocol::bounds::SNAPSHOT_EPOCHS;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::snapshot::Handover;
-use timecoin_protocol::trust::TrustedSet;
+use timecoin_protocol::trust::{Checkpoint, TrustedSet};
 use timecoin_protocol::validator::{Epoch, Height};
 use timecoin_protocol::wire::SnapshotRequest;
 
@@ -31,6 +34,8 @@ const FOLDER: &str = "snapshots";
 const SUFFIX: &str = "snapshot";
 /// File extension of snapshots being written.
 pub(in crate::store) const SUFFIX_UNFINISHED: &str = "part";
+/// Upper bound on the size of an ordinary output in a snapshot, in bytes.
+const OUTPUT_BYTES: u64 = 80;
 
 /// The latest snapshots. All nodes snapshot the same blocks, so a joining node can fetch each part
 /// from a different peer.
@@ -130,12 +135,36 @@ impl KeptSnapshots {
         let before = self.files.load_full();
         let (file, _) = self.write(height, &self.folder())?;
         let mut files = vec![Arc::new(SnapshotFile::open(&file)?)];
-        files.extend(before.iter().cloned());
+        files.extend(before.iter().filter(|file| file.height() != height).cloned());
         for old in files.split_off(files.len().min(SNAPSHOTS_KEPT)) {
             let _ = std::fs::remove_file(old.path());
         }
         self.files.store(Arc::new(files));
         Ok(())
+    }
+
+    /// Writes a snapshot of the latest block that can have one, if this node has neither a snapshot nor all
+    /// blocks. Returns its height.
+    ///
+    /// Without it, a peer that lost its data could not catch up from this node. The next regular snapshot needs
+    /// new blocks, which may in turn need that peer's vote.
+    ///
+    /// # Errors
+    /// [`SnapshotError`], also if the file would bring the node close to stopping (D-23).
+    #[doc(hidden)]
+    pub fn keep_one(&self) -> Result<Option<Height>, SnapshotError> {
+        if self.chain.first_block() <= Height(1) || !self.files.load().is_empty() {
+            return Ok(None);
+        }
+        let ledger = self.chain.ledger();
+        let (state, folder) = (ledger.state(), self.folder());
+        let needed = state.utxo_count.saturating_mul(OUTPUT_BYTES).saturating_add(DISK_FREE_BYTES_MIN);
+        if free_bytes(&folder).or_else(|| free_bytes(self.chain.dir()?)).is_some_and(|free| free < needed) {
+            return Err(SnapshotError::of_file("write into", &folder)(ErrorKind::StorageFull.into()));
+        }
+        let closes_epoch = state.epoch_start == state.height.next();
+        let height = Height(state.height.0.saturating_sub(u64::from(closes_epoch)));
+        self.keep(height).map(|()| Some(height))
     }
 
     /// Prunes blocks older than `epochs` epochs, while the node keeps running.
@@ -179,7 +208,7 @@ impl KeptSnapshots {
         let files = std::fs::read_dir(dir).into_iter().flatten().flatten();
         let exports = files.filter(|file| file.path().extension().is_some_and(|suffix| suffix == SUFFIX));
         let bytes: u64 = exports.filter_map(|file| Some(file.metadata().ok()?.len())).sum();
-        crate::platform::free_bytes(dir).is_none_or(|free| bytes < free)
+        free_bytes(dir).is_none_or(|free| bytes < free)
     }
 
     /// Cancels any write in progress, at shutdown.
@@ -191,15 +220,25 @@ impl KeptSnapshots {
         self.chain.dir().unwrap_or(Path::new("")).join(FOLDER)
     }
 
+    /// Returns the ledger after a block, or the one after the next block with the way back from it.
+    fn ledger_at(&self, height: Height) -> Result<Option<(Overlay, Option<Undo>)>, StoreError> {
+        if let Some(ledger) = self.chain.ledger_at(height) {
+            return Ok(Some((ledger, None)));
+        }
+        let Some(later) = self.chain.ledger_at(height.next()) else { return Ok(None) };
+        let undo = StoreFile::Ledger.read(|| later.base().undo())?.filter(|undo| undo.state.height == height);
+        Ok(undo.map(|undo| (later, Some(undo))))
+    }
+
     fn write(&self, height: Height, dir: &Path) -> Result<(PathBuf, Summary), SnapshotError> {
         // Concurrent snapshots of one height would write the same file.
         let _one = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
-        let ledger = self.chain.ledger_at(height).ok_or(SnapshotError::NoBlock)?;
+        let (ledger, undo) = self.ledger_at(height)?.ok_or(SnapshotError::NoBlock)?;
         std::fs::create_dir_all(dir).map_err(SnapshotError::of_file("create", dir))?;
         let file = dir.join(format!("chain-{height}.{SUFFIX}"));
         let part = file.with_extension(SUFFIX_UNFINISHED);
         let _ = std::fs::remove_file(&part); // left over from a killed process
-        let written = write(&ledger, |height| self.chain.block(height), &self.genesis, &part, &self.stopped);
+        let written = write(&ledger, undo, |height| self.chain.block(height), &self.genesis, &part, &self.stopped);
         if written.is_err() {
             let _ = std::fs::remove_file(&part);
         }
@@ -232,24 +271,32 @@ pub fn export_snapshot(dir: &Path, genesis: &Genesis, file: &Path) -> Result<Sum
     layout_of(StoreFile::Ledger, &database, genesis.hash())?; // refuses another network
     let base = Base::of(&database)?;
     let blocks = base.blocks(BlockFiles::look_at(dir, genesis.hash())?.ok_or_else(no_data)?, base.height())?;
-    let written = write(&Overlay::new(base), |height| blocks.block(height), genesis, file, &AtomicBool::new(false));
+    let written =
+        write(&Overlay::new(base), None, |height| blocks.block(height), genesis, file, &AtomicBool::new(false));
     if matches!(written, Err(SnapshotError::Store(_))) {
         let _ = std::fs::remove_file(file);
     }
     written
 }
 
-/// Writes a ledger into a file; `block` returns the blocks of the chain.
+/// Writes a ledger into a file, as of the block before if there is `undo`. `block` returns the blocks of the chain.
 fn write(
     ledger: &Overlay,
+    undo: Option<Undo>,
     block: impl Fn(Height) -> Result<Option<Arc<CommittedBlock>>, StoreError>,
     genesis: &Genesis,
     file: &Path,
     stopped: &AtomicBool,
 ) -> Result<Summary, SnapshotError> {
-    let last = block(ledger.tip())?.ok_or(SnapshotError::NoBlock)?;
+    let state = undo.as_ref().map_or_else(|| ledger.state(), |undo| &undo.state);
+    let last = block(state.height)?.ok_or(SnapshotError::NoBlock)?;
     let first = TrustedSet::of_genesis(genesis);
-    let mut path = headers::path_to(ledger.tip(), &first, None, ledger, block)?;
+    let mut path = headers::path_to(state.height, &first, None, ledger, block)?;
     path.pop(); // the block's own header
-    write_snapshot(ledger, Handover::new(last, ledger.state(), path)?, file, stopped)
+    let handover = Handover::new(last, state, path)?;
+    match &undo {
+        Some(undo) => write_snapshot(StoreFile::Ledger.read(|| undo.outputs(ledger.base()))?, handover, file, stopped)?,
+        None => write_snapshot(StoreFile::Ledger.read(|| ledger.outputs())?, handover, file, stopped)?,
+    }
+    Ok(Summary { block: Checkpoint::of(state), outputs: state.utxo_count })
 }

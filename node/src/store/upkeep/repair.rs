@@ -10,7 +10,7 @@ use crate::store::directory::remove;
 use crate::store::ledger::base::Base;
 use crate::store::ledger::checkpoint;
 use crate::store::ledger::rebuild::bring_up;
-use crate::store::open::last_durable;
+use crate::store::open::{last_durable, usable_blocks};
 use crate::store::{DAMAGE_FILE, Heights, StoreError, StoreFile};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::ledger::genesis_state;
@@ -136,9 +136,9 @@ impl Upkeep {
         let ledger = DatabaseFile::create(StoreFile::Ledger, &self.path(StoreFile::Ledger))?;
         let state = genesis_state(genesis)?;
         StoreFile::Ledger.tried(|| checkpoint::write_genesis(&ledger, genesis, &state))?;
-        let written = files.written(Height(0))?;
         // Stop at the journal's tip, or the journal would look like an old copy (D-16).
         let head = self.read_journal()?.and_then(|journal| journal.head);
+        let written = usable_blocks(&files, files.written(Height(0))?, Height(0), head.as_ref())?;
         let tip = head.map_or(written.last, |head| last_durable(head.tip, written, Height(0)));
         let base = Base::of(&ledger)?;
         let blocks = base.blocks(files, tip)?;

@@ -11,7 +11,7 @@ use crate::store::journal::{JournalHead, Owner};
 use crate::store::ledger::base::Base;
 use crate::store::ledger::published::Published;
 use crate::store::ledger::rebuild::bring_up;
-use crate::store::open::{is_far_behind, last_durable};
+use crate::store::open::{is_far_behind, last_durable, usable_blocks};
 use crate::store::{Heights, StoreError, StoreFile};
 use std::sync::Arc;
 use timecoin_protocol::genesis::Genesis;
@@ -193,6 +193,7 @@ impl Check<'_> {
             Ok(_) if waiting.is_some() => self.note_damage(next, files.fault(next, "it is missing")),
             _ => {}
         }
+        let written = usable_blocks(files, written, checkpoint, head.as_ref())?;
         Ok(journal_tip.map_or(written.last, |tip| last_durable(tip, written, checkpoint)))
     }
 

@@ -8,6 +8,7 @@ mod halts;
 mod margin;
 mod sentries;
 mod storage;
+mod two_events;
 mod wrong_starts;
 
 use timecoin_harness::{NetworkDirectory, Node};

@@ -217,21 +217,25 @@ fn heights(records: &[Record]) -> Vec<u64> {
     records.iter().filter_map(height).collect()
 }
 
-/// A follower gets a key. Its history is older than its blocks, but the node still starts.
+/// The history was older than the blocks before the run without a key, but the node still starts.
 #[test]
 fn a_follower_that_becomes_a_validator_keeps_its_blocks_d_16() {
-    let data = tempfile::tempdir().unwrap();
+    let (earlier_keys, data) = validator();
     let mut chain = Chain::new();
-    let mut opened = Store::open(data.path(), &genesis()).unwrap();
-    for _ in 0..3 {
+    let mut opened = open(&earlier_keys, &data);
+    for _ in 0..2 {
         grow(&mut opened, &mut chain, Vec::new());
     }
+    opened.ledger.checkpoint().unwrap();
+    drop(opened);
+    let mut opened = Store::open(data.path(), &genesis()).unwrap();
+    grow(&mut opened, &mut chain, Vec::new());
     drop(opened);
     let keys = tempfile::tempdir().unwrap();
     create_history(&at(keys.path())).unwrap();
     let opened = open(&keys, &data);
     assert_eq!(opened.past.doubt, Some(Cause::OlderThanBlocks));
-    assert_eq!(heights(&opened.records), [1, 2, 3]);
+    assert_eq!((opened.state.height, heights(&opened.records)), (Height(2), vec![3]));
 }
 
 #[test]

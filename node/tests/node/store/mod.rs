@@ -8,6 +8,7 @@ mod memos;
 mod mending;
 mod model;
 mod moved;
+mod on_demand;
 mod power_loss;
 mod pruning;
 mod rebuild;

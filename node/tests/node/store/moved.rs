@@ -3,7 +3,7 @@
 use crate::store::support::solo::{Running, Stopped};
 use std::fs;
 use timecoin_node::store::{HistoryAt, Store, Trust, export_history, export_snapshot, import_history, import_snapshot};
-use timecoin_protocol::engine::{Cause, Signing};
+use timecoin_protocol::engine::{Cause, Journal, Record, Signing};
 use timecoin_protocol::validator::Height;
 
 fn start(stopped: &Stopped) -> Running {
@@ -84,5 +84,29 @@ fn only_the_first_start_after_an_import_accepts_newer_blocks_d_19() {
     import_history(&standby, genesis.hash(), &file).unwrap();
     assert_eq!((doubt(), doubt()), (None, None));
     run_to(&stopped, 6);
+    // The key runs here with another history, so nothing but the import could excuse the first one.
+    let other = HistoryAt { path: stopped.data.with_extension("other"), ..standby.clone() };
+    drop(Store::open_with(&stopped.data, genesis, Some(&other)).unwrap());
     assert_eq!(doubt(), Some(Cause::OlderThanBlocks));
+}
+
+/// Returns a data directory that has got the blocks of `stopped` without a key.
+fn follower_of(stopped: &Stopped) -> std::path::PathBuf {
+    let (dir, source) = (stopped.data.with_extension("follower"), start(stopped).reader);
+    let blocks = (1..=source.tip().0).map(|height| Record::Block(source.block(Height(height)).unwrap().unwrap()));
+    let mut journal = Store::open(&dir, &stopped.solo.genesis).unwrap().journal;
+    blocks.for_each(|block| journal.append(&[block]).unwrap());
+    dir
+}
+
+#[test]
+fn a_follower_that_gets_a_key_keeps_its_blocks_and_signs_unless_they_show_that_key_d_16() {
+    for (number, doubt) in [(1, None), (0, Some(Cause::OlderThanBlocks))] {
+        let stopped = Stopped::at(3);
+        let key = timecoin_testkit::key(1, number).public();
+        let history = HistoryAt { path: stopped.data.with_extension("history"), key };
+        timecoin_node::store::create_history(&history).unwrap();
+        let opened = Store::open_with(&follower_of(&stopped), &stopped.solo.genesis, Some(&history)).unwrap();
+        assert_eq!((opened.past.doubt, opened.reader.tip()), (doubt, Height(3)));
+    }
 }

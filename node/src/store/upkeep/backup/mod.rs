@@ -16,7 +16,7 @@ use crate::store::disks::reserve_of;
 use crate::store::ledger::base::Base;
 use crate::store::ledger::tables::decode;
 use crate::store::rename::rename_durably;
-use crate::store::{DirectoryLock, Heights, SEGMENT_FOLDER, StoreError, StoreFile, disks_of};
+use crate::store::{DirectoryLock, Heights, SEGMENT_FOLDER, Store, StoreError, StoreFile, disks_of};
 use crate::wallet::directory_of;
 use source::Source;
 use std::io;
@@ -48,14 +48,16 @@ pub(crate) enum BackupError {
     Store(#[from] StoreError),
 }
 
-/// Copies the blocks of the data directory `from` that `to` lacks, and verifies all of `to`.
+/// Copies the blocks of the data directory `from` that `to` lacks, and verifies all of `to`. `history` is
+/// the vote history of a validator, which tells whether its last block counts.
 pub(crate) fn back_up(
     from: &Path,
+    history: Option<&Path>,
     to: &Path,
     genesis: &Genesis,
     progress: Progress<'_>,
 ) -> Result<Backup, BackupError> {
-    let source = Source::open(from, genesis.hash())?;
+    let source = Source::open(from, history, genesis.hash())?;
     check_place(from, to)?;
     let lock = DirectoryLock::acquire(to).map_err(|error| match error {
         StoreError::InUse { .. } => {
@@ -95,6 +97,18 @@ pub(crate) fn back_up(
     }
     let missing = missing.ranges().chain(found.damaged.ranges()).collect();
     Ok(Backup { blocks: wanted.without(&missing), copied: run.copied, missing, last })
+}
+
+impl Store {
+    /// Runs a backup for a simulation, and returns its last block.
+    ///
+    /// # Errors
+    /// The backup was refused, has failed or is incomplete.
+    #[doc(hidden)]
+    pub fn back_up(from: &Path, history: &Path, to: &Path, genesis: &Genesis) -> Result<Height, String> {
+        let backup = back_up(from, Some(history), to, genesis, &|_| {}).map_err(|error| error.to_string())?;
+        if backup.missing.is_empty() { Ok(backup.last) } else { Err(format!("the backup lacks {}", backup.missing)) }
+    }
 }
 
 /// Refuses a directory that is part of a node, or leads back to one.
@@ -150,9 +164,16 @@ impl Run<'_> {
         let height = had.min(self.source.last()?);
         let of_node = self.source.block(height)?.and_then(|stored| decode::<CommittedBlock>(&stored.bytes).ok());
         match of_node.zip(files.read(height).ok().flatten()) {
-            Some((of_node, own)) if of_node.commit.block != own.commit.block => Err(BackupError::Refused(
-                "the backup has another history of this network than the node; keep it, and choose a new directory",
-            )),
+            Some((of_node, own)) if of_node.commit.block != own.commit.block => {
+                let is_last_alone = height == had && of_node.block.header.parent == own.block.header.parent;
+                Err(BackupError::Refused(if is_last_alone {
+                    "the last block of the backup differs from the node's, and all earlier ones agree. Version 0.3.0 \
+                     and other tools can copy a block that a crashed validator never recorded. Do not restore this \
+                     backup, since that block would stop the nodes that see it; back up to a new directory"
+                } else {
+                    "the backup has another history of this network than the node; keep it, and choose a new directory"
+                }))
+            }
             _ => Ok(()),
         }
     }

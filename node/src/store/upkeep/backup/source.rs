@@ -1,17 +1,22 @@
 //! Reads the blocks of a node without its lock. Every read is checked, so the node may be running.
 
+use crate::store::blocks::Written;
 use crate::store::blocks::folder::InDirectory;
 use crate::store::blocks::segment::Stored;
 use crate::store::blocks::segments::Segments;
-use crate::store::blocks::table::BLOCKS;
+use crate::store::blocks::table::{BLOCKS, META_BATCH, META_SIGNER, batch_in};
 use crate::store::database::LiveFile;
 use crate::store::database::schema::{META_GENESIS, META_SCHEMA};
 use crate::store::directory::{check_links, is_missing};
+use crate::store::journal::StoredJournal;
 use crate::store::ledger::base::first_of;
 use crate::store::ledger::tables::{META_PATH, META_STATE, decode};
 use crate::store::{LOCK_FILE, StoreError, StoreFile};
-use redb::TableHandle;
-use std::path::Path;
+use redb::backends::InMemoryBackend;
+use redb::{StorageBackend, TableHandle};
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
 use timecoin_protocol::codec::{Decode, Encode};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::ledger::ChainState;
@@ -22,19 +27,22 @@ use timecoin_protocol::validator::Height;
 pub struct Source {
     table: LiveFile,
     segments: Segments,
+    /// The places at which the node may have its journal.
+    journals: Vec<PathBuf>,
     /// `None` if the ledger is missing or damaged. The blocks are then worth all the more.
     pub ledger: Option<LiveFile>,
 }
 
 impl Source {
-    pub fn open(dir: &Path, network: GenesisHash) -> Result<Self, StoreError> {
+    pub fn open(dir: &Path, history: Option<&Path>, network: GenesisHash) -> Result<Self, StoreError> {
         if is_missing(&dir.join(LOCK_FILE)) {
             return Err(StoreError::NoData { dir: dir.to_owned() });
         }
         check_links(dir)?;
         let table = open(StoreFile::Blocks, dir, network)?;
         let segments = Segments::new(Box::new(InDirectory::new(dir)), network);
-        Ok(Self { table, segments, ledger: open(StoreFile::Ledger, dir, network).ok() })
+        let journals = history.map(Path::to_owned).into_iter().chain([dir.join(StoreFile::Journal.name())]).collect();
+        Ok(Self { table, segments, journals, ledger: open(StoreFile::Ledger, dir, network).ok() })
     }
 
     /// Returns the height from which on the node keeps all blocks.
@@ -42,12 +50,31 @@ impl Source {
         Ok(first_of(&self.of_ledger::<Vec<_>>(META_PATH)?.unwrap_or_default()))
     }
 
-    /// Returns the height of the last block. The checkpoint counts, so that lost segments are noticed.
+    /// Returns the height of the last block that the node has recorded. The checkpoint counts, so that lost
+    /// segments are noticed.
+    ///
+    /// A block is written before its journal entry (D-3). A validator that dies in between signs another block
+    /// at that height, so a backup with the first one would prove two histories.
     pub fn last(&self) -> Result<Height, StoreError> {
-        let checkpoint = self.of_ledger::<ChainState>(META_STATE)?.map(|state| state.height);
+        let checkpoint = self.of_ledger::<ChainState>(META_STATE)?.map(|state| state.height).unwrap_or_default();
+        let written = self.written()?;
+        let journal_tip = self.journals.iter().filter_map(|path| durable_tip(path)).max();
+        // A backup of a backup has neither, and only recorded blocks.
+        let has_node_run = journal_tip.is_some() || self.table.meta(META_SIGNER)?.is_some();
+        let last = if has_node_run { written.recorded(journal_tip.unwrap_or_default()) } else { written.last };
+        Ok(last.max(checkpoint))
+    }
+
+    /// Returns the last stored block with its turn, whether or not it is recorded.
+    fn written(&self) -> Result<Written, StoreError> {
         let in_segments = self.segments.last(|read| read.is_ok())?;
         let in_table = self.table.last(BLOCKS.name()).or_else(|error| in_segments.map(|_| None).ok_or(error))?;
-        Ok(checkpoint.max(in_segments).max(in_table.map(Height)).unwrap_or_default())
+        let last = in_segments.max(in_table.map(Height)).unwrap_or_default();
+        let batch = match in_segments {
+            Some(height) if height == last => self.segments.read(last)?.and_then(|stored| stored.batch),
+            _ => self.table.meta(META_BATCH)?.and_then(batch_in),
+        };
+        Ok(Written { last, batch })
     }
 
     /// Returns a block, unless it is missing or damaged.
@@ -69,6 +96,22 @@ impl Source {
         let bytes = self.ledger.as_ref().map_or(Ok(None), |ledger| ledger.meta(key))?;
         bytes.map(|bytes| StoreFile::Ledger.tried(|| decode(&bytes))).transpose()
     }
+}
+
+/// Returns a tip that a journal has durably reached, or `None` if it cannot be read.
+///
+/// A lock would keep the node from starting, so this reads a copy. A running node may be changing the file
+/// meanwhile, but entries have checksums, so the copy is at worst old or unreadable.
+fn durable_tip(path: &Path) -> Option<Height> {
+    // Windows syncs only files that are open for writing.
+    let mut file = File::options().read(true).write(true).open(path).or_else(|_| File::open(path)).ok()?;
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes).ok()?;
+    // The node may not have synced its last entry yet.
+    file.sync_data().ok()?;
+    let copy = InMemoryBackend::new();
+    copy.set_len(bytes.len() as u64).and_then(|()| copy.write(0, &bytes)).ok()?;
+    Some(StoredJournal::read(StoreFile::Journal, copy).ok()?.head?.tip)
 }
 
 /// Opens a database, which must be of this network and have a current layout.

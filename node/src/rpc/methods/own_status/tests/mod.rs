@@ -43,7 +43,13 @@ fn said(byte: u8, state: &ChainState) -> String {
 }
 
 fn outlook(signing: Signing) -> Outlook {
-    Outlook { signing, awaited_tip: None, peers_height: Height(0), is_advancing: true, date_ms: 0 }
+    Outlook {
+        signing,
+        awaited_tip: None,
+        peers_height: Height(0),
+        liveness: crate::status::liveness::Liveness::Deciding,
+        date_ms: 0,
+    }
 }
 
 fn facts(byte: u8, state: &ChainState) -> Facts<'_> {
