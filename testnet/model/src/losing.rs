@@ -2,6 +2,9 @@
 //!
 //! The validator is a quorum by itself, so no peer can stop it from contradicting itself. It gets
 //! two payments of one coin, decides up to three blocks, and has one accident at any moment.
+//!
+//! The standby also stands for the original node after a failover: it has followed without its key while
+//! a copy signed, and then starts with its old history. D-16 treats that history as an import.
 #![allow(clippy::expect_used, reason = "ledgers in memory do not fail")]
 
 use crate::print::print;

@@ -31,6 +31,9 @@ pub struct Accidents {
     pub strangers: Vec<Vec<Step>>,
     /// Newest rule set that any node's program knows. `None` is [`RuleSet::NEWEST`].
     pub rules_max: Option<RuleSet>,
+    /// Number of times that several validators go down, and their operators prune, back up or run them without
+    /// the key. Together with `lost_data`, some also lose their data directory or restore a backup.
+    pub upkeep_jobs: u32,
 }
 
 impl Accidents {
@@ -53,6 +56,7 @@ impl Accidents {
             long_memos: if count(204, 2) > 0 { 3 } else { 0 },
             strangers: strangers::draw(seed),
             rules_max: None,
+            upkeep_jobs: 2 * count(208, 3),
         }
     }
 }

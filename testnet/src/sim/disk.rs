@@ -9,16 +9,23 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use timecoin_node::store::{Disks, SegmentFolder};
 
-/// One of a node's three files. The segments belong to `Blocks`.
+/// One of a node's files. The segments belong to `Blocks`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FileName {
+    /// The vote history.
     Journal,
     Blocks,
     Ledger,
+    /// The journal of a run without the key.
+    FollowerJournal,
+}
+
+impl FileName {
+    pub const ALL: [Self; 4] = [Self::Journal, Self::Blocks, Self::Ledger, Self::FollowerJournal];
 }
 
 /// A file, or the number of one of its segments.
-type Name = (FileName, Option<u64>);
+pub(super) type Name = (FileName, Option<u64>);
 
 /// The fate of unsynced writes in a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +59,8 @@ struct State {
     incarnation: u64,
     /// Writes and syncs until the power fails.
     left: Option<u64>,
+    /// The file whose next write brings the power failure closer, if that is to follow a block.
+    awaited_write: Option<FileName>,
     without_power: bool,
     is_full: bool,
     forgets_syncs: bool,
@@ -64,8 +73,8 @@ struct State {
 pub(super) struct Disk(Arc<Mutex<State>>);
 
 /// The durable bytes of all files at one moment.
-#[derive(Clone, Debug)]
-pub(super) struct Backup(BTreeMap<Name, Vec<u8>>);
+#[derive(Clone, Debug, Default)]
+pub(super) struct Backup(pub BTreeMap<Name, Vec<u8>>);
 
 impl Disk {
     fn state(&self) -> MutexGuard<'_, State> {
@@ -85,9 +94,15 @@ impl Disk {
         self.state().left = Some(operations);
     }
 
+    /// Lets the power fail at the journal entry that follows the next block.
+    pub fn fail_power_after_block(&self) {
+        self.state().awaited_write = Some(FileName::Blocks);
+    }
+
     /// Cancels a scheduled power failure.
     pub fn keep_power(&self) {
-        self.state().left = None;
+        let mut state = self.state();
+        (state.left, state.awaited_write) = (None, None);
     }
 
     /// Returns whether the power has failed.
@@ -104,7 +119,7 @@ impl Disk {
     pub fn recover(&self, loss: Loss, mut below: impl FnMut(u64) -> u64) {
         let mut state = self.state();
         state.incarnation += 1;
-        (state.left, state.without_power) = (None, false);
+        (state.left, state.awaited_write, state.without_power) = (None, None, false);
         for image in state.images.values_mut() {
             image.recover(loss, &mut below);
         }
@@ -237,6 +252,11 @@ pub(super) struct File {
 }
 
 impl File {
+    /// Returns the same process's handle to another file.
+    pub fn beside(&self, file: FileName) -> Self {
+        Self { name: (file, None), ..self.clone() }
+    }
+
     fn with<T>(&self, act: impl FnOnce(&mut State, Name) -> io::Result<T>) -> io::Result<T> {
         let mut state = self.disk.state();
         if state.without_power || state.incarnation != self.incarnation {
@@ -314,6 +334,11 @@ impl StorageBackend for File {
             state.writes += 1;
             if state.is_refused() {
                 return Err(io::ErrorKind::StorageFull.into());
+            }
+            match state.awaited_write.take_if(|awaited| *awaited == file.0) {
+                Some(FileName::Blocks) => state.awaited_write = Some(FileName::Journal),
+                Some(_) => state.left = Some(0),
+                None => {}
             }
             let spent = state.spend();
             let image = state.image(file);

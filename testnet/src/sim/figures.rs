@@ -28,6 +28,16 @@ pub struct SetFigures {
     pub returned: u64,
     /// Turns that were in flight behind another one when their node failed.
     pub turns_lost: u64,
+    /// Times that pruning removed blocks.
+    pub prunes: u64,
+    /// Backups that operators made.
+    pub backups: u64,
+    /// Backups that operators restored.
+    pub restores: u64,
+    /// Runs of a validator without its key.
+    pub keyless_runs: u64,
+    /// Snapshots that nodes fetched, since their peers had pruned the next block.
+    pub snapshots: u64,
     /// Largest share of a set in force that had no node or had vanished, in parts per thousand.
     pub absent_permille: u64,
     /// Seeds in which liars came to hold a third of a set. Such a run ends when the set takes effect.
@@ -48,6 +58,11 @@ impl SetFigures {
         self.vanished += other.vanished;
         self.returned += other.returned;
         self.turns_lost += other.turns_lost;
+        self.prunes += other.prunes;
+        self.backups += other.backups;
+        self.restores += other.restores;
+        self.keyless_runs += other.keyless_runs;
+        self.snapshots += other.snapshots;
         self.absent_permille = self.absent_permille.max(other.absent_permille);
         self.lost_to_liars.extend(other.lost_to_liars);
         self.lost_to_liars.sort_unstable();
@@ -61,7 +76,7 @@ impl SetFigures {
         self.lost_to_liars.len() + self.without_quorum.len()
     }
 
-    fn rows(&self) -> [(&'static str, u64); 12] {
+    fn rows(&self) -> [(&'static str, u64); 17] {
         [
             ("epochs under rule set 3", self.epochs),
             ("steps of weight gained", self.steps_up),
@@ -72,6 +87,11 @@ impl SetFigures {
             ("nodes that vanished", self.vanished),
             ("nodes that returned", self.returned),
             ("turns that nodes lost in flight", self.turns_lost),
+            ("nodes pruned", self.prunes),
+            ("backups", self.backups),
+            ("backups restored", self.restores),
+            ("runs without the key", self.keyless_runs),
+            ("snapshots fetched", self.snapshots),
             ("most absent weight, per thousand", self.absent_permille),
             ("runs ended: a third lies", self.lost_to_liars.len() as u64),
             ("runs halted: a third is faulty", self.without_quorum.len() as u64),

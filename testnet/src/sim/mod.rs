@@ -7,7 +7,7 @@
 //! the real driver, a turn takes all waiting inputs, and its effects are released after the sync.
 //!
 //! The parts are [`Scenario`] and [`Accidents`] (parameters), `world` (the event queue), `node`, `disk`, `network`,
-//! `byzantine`, `workload` (payments), [`strangers`], `checks` (invariants), [`Report`], `trace` and
+//! `byzantine`, `workload` (payments), `workbench` (the operator's commands), [`strangers`], `checks` (invariants), [`Report`], `trace` and
 //! [`seeds`] (parallel runs). [`life`] runs the same nodes for a thousand epochs. [`regions`] has
 //! measured network delays. [`scale`] is a separate simulation of hundreds of validators.
 //!
@@ -32,6 +32,7 @@ mod scenario;
 pub mod seeds;
 pub mod strangers;
 mod trace;
+mod workbench;
 mod workload;
 #[expect(clippy::indexing_slicing, reason = "a simulation indexes only what it made itself")]
 mod world;

@@ -138,6 +138,29 @@ fn blocks_resume_when_any_number_of_validators_lose_their_data_d_16() {
     assert!(report.count(Fault::OldImage) > 15 && report.count(Fault::SigningDisabled) == 0, "{report}");
 }
 
+/// Regression test: pruning, a backup and a run without the key have each halted or forked a network.
+#[test]
+fn blocks_resume_after_any_pair_of_an_outage_and_upkeep_d_3_d_16_d_21() {
+    let _turn = heavy();
+    let mut accidents = Accidents::default();
+    (accidents.upkeep_jobs, accidents.lost_data) = (12, 1);
+    let sets = Mutex::new(SetFigures::default());
+    let run_seed = |seed| {
+        // One, three and four validators: a sole one, all needed, and one to spare.
+        let weights = vec![1; [1, 3, 4][seed as usize % 3]];
+        let scenario = Scenario { weights, faulty_ms: 30_000, settle_ms: 90_000, ..Scenario::calm(seed) };
+        let (report, figures) = run_with_sets(&scenario, &accidents, None)?;
+        sets.lock().unwrap().add(figures);
+        Ok(report)
+    };
+    let outcome = run_each(0..12, 2, run_seed, |_| {});
+    assert!(outcome.violations.is_empty(), "{:#?}", outcome.violations);
+    assert_eq!(outcome.report.count(Fault::SigningDisabled), 0);
+    let sets = sets.into_inner().unwrap();
+    let counts = [sets.prunes, sets.backups, sets.restores, sets.keyless_runs, sets.snapshots];
+    assert!(counts.iter().all(|count| *count > 0) && sets.runs_outside() == 0, "{sets}");
+}
+
 /// Regression test: the validator waited for the block, and the two others for its precommit.
 #[test]
 fn blocks_resume_when_the_only_copy_of_the_last_block_is_lost_d_16() {

@@ -39,7 +39,8 @@ pub(super) struct Checks {
     bodies: BTreeMap<Txid, Arc<Transaction>>,
     winners: BTreeMap<OutPoint, Txid>,
     finals: BTreeSet<Txid>,
-    blocks: BTreeMap<Height, BlockHash>,
+    /// The hash and the payments of each block.
+    blocks: BTreeMap<Height, (BlockHash, Vec<Txid>)>,
     pub sets: Sets,
     said: Said,
     accusations: Accusations,
@@ -204,7 +205,8 @@ impl Checks {
     fn has_block(&mut self, node: usize, block: &CommittedBlock) -> Checked {
         let (height, hash) = (block.block.header.height, block.commit.block);
         self.report.check(Invariant::Agreement);
-        let first = *self.blocks.entry(height).or_insert(hash);
+        let txids = || block.block.transactions.iter().map(Transaction::txid).collect();
+        let first = self.blocks.entry(height).or_insert_with(|| (hash, txids())).0;
         if first != hash {
             return Err(format!("node {node} has block {hash} at {height}, another has {first}"));
         }
@@ -294,7 +296,12 @@ impl Checks {
     /// Checks blocks that a node stored but crashed before reporting.
     pub fn catch_up(&mut self, index: usize, node: &Node) -> Checked {
         let told = self.told.get(&index).copied().unwrap_or_default();
-        for height in (told.next().0..=node.height().0).map(Height) {
+        // The node has the effect of the blocks that a snapshot or pruning took from it.
+        let first = told.next().max(node.first_block());
+        for txid in self.blocks.range(told.next()..first).flat_map(|(_, (_, txids))| txids) {
+            self.committed.entry(*txid).or_default().insert(index);
+        }
+        for height in (first.0..=node.height().0).map(Height) {
             match node.block(height) {
                 Ok(Some(block)) => self.has_block(index, &block)?,
                 Ok(None) => return Err(format!("node {index} is at {} and has no block {height}", node.height())),

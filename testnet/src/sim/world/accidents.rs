@@ -9,7 +9,8 @@ use crate::sim::report::Fault;
 use timecoin_node::store::Store;
 use timecoin_protocol::validator::Height;
 
-const DATA: [FileName; 2] = [FileName::Ledger, FileName::Blocks];
+/// The files of the data directory.
+pub(super) const DATA: [FileName; 3] = [FileName::Ledger, FileName::Blocks, FileName::FollowerJournal];
 /// Sizes of a wrong date, in milliseconds: a year or two hours ahead, and two hours behind.
 const STEPS_MS: [i64; 3] = [365 * 86_400_000, 7_200_000, -7_200_000];
 /// Maximum duration of a wrong date, in milliseconds.
@@ -130,7 +131,7 @@ impl World {
         Ok(())
     }
 
-    fn lose_data(&mut self, index: usize) {
+    pub(super) fn lose_data(&mut self, index: usize) {
         self.checks.report.fault(Fault::OldImage);
         let is_whole = self.nodes[index].awaited_tip().is_none();
         self.crash(index, Loss::Nothing);

@@ -1,5 +1,6 @@
 //! Injects scheduled faults, and heals them at the end of the run.
 
+use super::accidents::DATA;
 use super::{Happening, START_MS, World};
 use crate::sim::disk::{Backup, FileName, Loss};
 use crate::sim::network::Cut;
@@ -70,8 +71,8 @@ impl SetBack {
     const fn files(self) -> &'static [FileName] {
         match self {
             Self::Ledger => &[FileName::Ledger],
-            Self::Data => &[FileName::Ledger, FileName::Blocks],
-            Self::Machine => &[FileName::Ledger, FileName::Blocks, FileName::Journal],
+            Self::Data => &DATA,
+            Self::Machine => &FileName::ALL,
         }
     }
 
@@ -138,8 +139,7 @@ impl World {
             NodeFault::HistoryLost(all) => {
                 self.checks.report.fault(Fault::HistoryLost);
                 self.set_back(index);
-                let files = [FileName::Journal, FileName::Ledger, FileName::Blocks];
-                self.nodes[index].disk.lose(if all { &files } else { &files[..1] });
+                self.nodes[index].disk.lose(if all { &FileName::ALL } else { &[FileName::Journal] });
                 self.nodes[index].is_bare = true;
                 self.history_set_back(index, None);
             }
@@ -282,6 +282,7 @@ impl World {
         if self.nodes[index].is_up() || !self.online.contains(&index) {
             return Ok(());
         }
+        self.run_commands(index)?;
         let faults = &self.scenario.network;
         let (skew_us, drift_ppm) = (faults.skew_ms * 1_000, faults.drift_ppm);
         let clock = LocalClock {

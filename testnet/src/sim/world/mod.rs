@@ -9,6 +9,7 @@ mod plan;
 mod strangers;
 mod turns;
 mod upgrades;
+mod upkeep;
 
 use super::accidents::Accidents;
 use super::byzantine::{Habits, Knowledge, Liar};
@@ -36,6 +37,7 @@ use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::Verified;
 use timecoin_protocol::validator::Epoch;
+use upkeep::{Command, Outage};
 
 /// Start time of each run, in milliseconds since 1970 UTC.
 const START_MS: u64 = 1_700_000_000_000;
@@ -78,6 +80,8 @@ enum Happening {
     Submit(usize),
     Strike(usize, NodeFault),
     Accident(Accident),
+    Upkeep(usize, Outage, Vec<Command>),
+    SnapshotSearch,
     Cut(Cut),
     Mend,
     Start(usize),
@@ -98,6 +102,8 @@ pub(super) struct World {
     /// The nodes that have not vanished, in ascending order. They may be down for a fault.
     online: Vec<usize>,
     scripts: Vec<Script>,
+    /// The commands that each node's operator runs before its next start.
+    commands: BTreeMap<usize, Vec<Command>>,
     purse: Option<Purse>,
     habits: BTreeMap<usize, Habits>,
     knowledge: Knowledge,
@@ -142,6 +148,7 @@ impl World {
             nodes,
             online: (0..count).collect(),
             scripts: accidents.strangers.iter().map(|steps| Script::new(steps)).collect(),
+            commands: BTreeMap::new(),
             purse,
             workload,
             queue: BTreeMap::new(),
@@ -185,6 +192,7 @@ impl World {
         self.plan_faults();
         self.plan_upgrades();
         self.plan_accidents();
+        self.plan_upkeep();
         self.after_ms(WARM_UP_MS + self.scenario.faulty_ms, Happening::HealAll);
         self.now = start;
         let late = self.scenario.spare().first().copied();
@@ -289,6 +297,8 @@ impl World {
             Happening::Start(node) => return self.start(node),
             Happening::Strike(node, fault) => return self.strike(node, fault),
             Happening::Accident(accident) => return self.suffer(accident),
+            Happening::Upkeep(node, outage, commands) => return self.begin_upkeep(node, outage, commands),
+            Happening::SnapshotSearch => return self.search_snapshots(),
             Happening::Unanswered { node, request, serial } => self.unanswered(node, request, serial),
             Happening::Submit(index) => self.submit(index),
             Happening::Cut(cut) => self.cut(cut),

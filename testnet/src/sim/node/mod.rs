@@ -1,5 +1,7 @@
 //! A simulated node: real consensus and storage, with a simulated disk, a clock and an inbox.
 
+mod keyless;
+
 use super::disk::{Backup, Disk};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -124,6 +126,10 @@ pub(super) struct Node {
     pub unmounted_data: Option<Box<Backup>>,
     /// The files from before its vote history was left behind, until its key signs again.
     pub real_history: Option<Box<Backup>>,
+    /// The result of its operator's last `timed db backup`.
+    pub last_backup: Option<Box<Backup>>,
+    /// The last block that it has ever stored without its key.
+    pub followed_to: Height,
     /// Its date minus its clock, in milliseconds.
     date_offset_ms: i64,
     /// Whether it has lost files that are not yet recreated.
@@ -173,6 +179,8 @@ impl Node {
             has_lost_blocks: false,
             unmounted_data: None,
             real_history: None,
+            last_backup: None,
+            followed_to: Height(0),
             date_offset_ms: 0,
             is_bare: false,
             believes_all: false,
@@ -255,6 +263,11 @@ impl Node {
         self.left = live;
         self.kill();
         Ok(())
+    }
+
+    /// Notes that its files change while it is down, so that the next start may find other records.
+    pub fn forget_clean_stop(&mut self) {
+        self.left = None;
     }
 
     /// Starts the process from the disk, as `timed` does.
@@ -360,6 +373,11 @@ impl Node {
     /// Returns the height of its last durable block.
     pub fn height(&self) -> Height {
         self.life.as_ref().map_or(Height(0), |life| life.reader.tip())
+    }
+
+    /// Returns the height from which on it keeps all blocks.
+    pub fn first_block(&self) -> Height {
+        self.life.as_ref().map_or(Height(1), |life| life.reader.first_block())
     }
 
     /// Returns a stored block.
