@@ -1,7 +1,7 @@
 //! Batches outgoing transactions. The first is gossiped at once, and those that follow within a few
 //! milliseconds share a message (`SPEC.md` N-3).
 //!
-//! Every node handles every message, so the saving grows with the network, and the wait with it.
+//! Every node handles every message, so batching saves more in a large network. A small one waits less.
 
 use crate::bounds::{GOSSIP_INTERVAL_MS, VALIDATORS_PER_GOSSIP_INTERVAL_MS};
 use std::sync::Arc;

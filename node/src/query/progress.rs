@@ -4,7 +4,7 @@
 use super::error::{RpcError, reject_reason};
 use super::reader::Reader;
 use super::rejection;
-use super::status::{RESTARTING_HINT, STALLED_HINT, is_restarting, is_terminal};
+use super::status::{RESTARTING_HINT, is_restarting, is_terminal, unless_stalled};
 use super::text::{duration, percent};
 use super::vote_fee::{Shortfall, WAITING_HINT};
 use crate::clock::date;
@@ -91,12 +91,12 @@ impl Facts<'_> {
             causes.push(Cause { validators: self.heard.missing.clone(), ..cause("validators", text, hint) });
         } else if !self.is_synced {
             let hint = "wait until it has caught up; other nodes know more";
-            causes.push(cause("syncing", "this node is behind the network", self.unless_stalled(hint)));
+            causes.push(cause("syncing", "this node is behind the network", unless_stalled(self.is_stalled, hint)));
         }
         if let Status::Contested(other) = self.status {
             let hint =
                 "nothing needs to be done: validators agree on one of the two, with the next blocks at the latest";
-            let hint = self.unless_stalled(hint);
+            let hint = unless_stalled(self.is_stalled, hint);
             causes
                 .push(Cause { txid: Some(*other), ..cause("conflict", "another payment spends the same money", hint) });
         }
@@ -113,10 +113,10 @@ impl Facts<'_> {
         }
         // Some validators may have voted before their room became short.
         if let Some(shortfall) = self.shortfall.filter(|_| *self.status != Status::Prepared) {
-            causes.push(cause("fee", shortfall.to_string(), self.unless_stalled(WAITING_HINT)));
+            causes.push(cause("fee", shortfall.to_string(), unless_stalled(self.is_stalled, WAITING_HINT)));
         }
         if self.is_sealing {
-            let hint = self.unless_stalled("nothing needs to be done: it is voted on in a few seconds");
+            let hint = unless_stalled(self.is_stalled, "nothing needs to be done: it is voted on in a few seconds");
             causes.push(cause("epoch", "the epoch ends, and payments wait for the next one", hint));
         }
         if causes.is_empty() {
@@ -125,18 +125,13 @@ impl Facts<'_> {
         causes
     }
 
-    /// Returns a hint that advises waiting for a block, unless none is coming.
-    const fn unless_stalled(&self, hint: &'static str) -> &'static str {
-        if self.is_stalled { STALLED_HINT } else { hint }
-    }
-
     /// Returns the default cause: the votes are still arriving.
     fn votes(&self) -> Cause {
         let (text, hint) = if self.is_late {
             let hint = "the missing validators may be busy with payments that pay higher fees, or \
                         may not be signing (see `masternodestatus` on their nodes); a later block \
                         settles it";
-            ("too few validators have voted for it so far", self.unless_stalled(hint))
+            ("too few validators have voted for it so far", unless_stalled(self.is_stalled, hint))
         } else {
             ("validators are voting on it", "this takes a few milliseconds")
         };
@@ -269,6 +264,7 @@ fn facts<'a>(
 
 #[cfg(test)]
 mod tests {
+    use super::super::status::STALLED_HINT;
     use super::*;
     use timecoin_protocol::address::Owner;
     use timecoin_protocol::amount::Amount;

@@ -15,6 +15,11 @@ pub(super) const RESTARTING_HINT: &str = "wait, and do not pay again: it may hav
 pub(super) const STALLED_HINT: &str =
     "it needs a new block, and this node sees none; `timed healthcheck` on the node names the cause";
 
+/// Returns a hint that advises waiting for a block, unless none is coming.
+pub(super) const fn unless_stalled(is_stalled: bool, hint: &'static str) -> &'static str {
+    if is_stalled { STALLED_HINT } else { hint }
+}
+
 /// Returns the API name of a status.
 pub const fn status_name(status: &Status) -> StatusName {
     match status {
@@ -89,7 +94,7 @@ pub fn current_finality(reader: &Reader, txid: Txid, outcome: &Outcome) -> Final
         status.reason = Some("fee".to_owned());
         status.reason_text = Some(shortfall.to_string());
         let is_stalled = Liveness::of(&reader.view) == Liveness::Stalled;
-        status.hint = Some(if is_stalled { STALLED_HINT } else { WAITING_HINT }.to_owned());
+        status.hint = Some(unless_stalled(is_stalled, WAITING_HINT).to_owned());
     }
     finality
 }

@@ -1,4 +1,5 @@
-//! Judges whether the chain moves. Every text that advises waiting for a block or an epoch asks here first.
+//! Judges whether the chain moves, so that the status and the hints for payments do not advise waiting for a
+//! block or an epoch that is not coming.
 
 use crate::clock::{BEHIND_MS_MAX, date};
 use crate::view::View;

@@ -117,7 +117,7 @@ impl Outlook {
         match (self.awaited_tip, self.signing) {
             (Some(tip), _) if self.is_fetching(tip) => "Nothing needs to be done.",
             (Some(tip), _) if self.peers_height >= tip => {
-                "Peers claim that block, but nothing is arriving. If that lasts for a minute, this status names the cause."
+                "Peers claim that block, but nothing is arriving. After a minute of that, `timed healthcheck` names the cause."
             }
             (Some(_), _) => {
                 "If no peer has that block, waiting does not help: stop this node and put its data directory back \

@@ -52,7 +52,7 @@ pub use ledger::tables::Rank;
 pub(crate) use ledger::totals::Total;
 pub(crate) use ledger::{Changes, FrozenLedger, LedgerPublisher};
 pub use open::{Disks, Opened, Store};
-pub(crate) use open::{is_unused, suspect_ledger};
+pub(crate) use open::{confirm_last_block, is_unused, suspect_ledger};
 pub use reader::{ChainReader, StoredTransaction};
 pub(crate) use remains::{LINKED_EPOCHS, Remains, last_block};
 pub use snapshots::adoption::{import_snapshot, remove_unfinished};

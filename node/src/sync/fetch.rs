@@ -387,9 +387,9 @@ impl Download {
 /// Chooses among `offers`, which are in random order. `regular_height` is `None` for a snapshot that was
 /// written on demand.
 ///
-/// All honest peers keep the latest regular snapshot, so a dishonest one cannot stall its download. Any other
-/// may be held by one peer alone. Such offers are taken by chance and not by height, and so are all offers after
-/// an abandoned download: otherwise a peer could win every time, and never deliver.
+/// Honest peers keep the latest regular snapshot, so many can serve it. Any other may be held by one peer alone,
+/// which could always offer the highest block and never deliver. So the choice among those is random, as is
+/// every choice after an abandoned download. (Of equal offers, `max_by_key` takes the last.)
 fn choose<T>(offers: Vec<T>, regular_height: impl Fn(&T) -> Option<Height>, was_abandoned: bool) -> Option<T> {
     offers.into_iter().max_by_key(|offer| regular_height(offer).filter(|_| !was_abandoned))
 }

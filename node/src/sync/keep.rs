@@ -90,7 +90,8 @@ fn write_on_demand(view: &View) {
         Ok(Some(height)) => tracing::info!(%height, "wrote a snapshot for a peer, since this node lacks old blocks"),
         Ok(None) | Err(SnapshotError::Stopped) => {}
         Err(error) => {
-            tracing::warn!(%error, "a peer needs a snapshot to catch up from this node, and none was written")
+            tracing::warn!(%error, "a peer needs a snapshot to catch up from this node, and none was written; if that stays so, \
+                 give it a backup of this node (SYNC.md)")
         }
     }
 }

@@ -59,7 +59,7 @@ struct State {
     incarnation: u64,
     /// Writes and syncs until the power fails.
     left: Option<u64>,
-    /// The file whose next write brings the power failure closer, if that is to follow a block.
+    /// Progress of [`Disk::fail_power_after_block`]: it awaits a write of the blocks, then one of the journal.
     awaited_write: Option<FileName>,
     without_power: bool,
     is_full: bool,

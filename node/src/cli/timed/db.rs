@@ -87,8 +87,7 @@ pub struct Repair {
 
 fn open(files: &FileFlags) -> Result<(NodeConfig, Upkeep), Failure> {
     let config = files.read()?;
-    let history = config.validator_key_file.as_ref().and(config.history_file.clone());
-    let upkeep = Upkeep::of(&config.data_dir, history)?;
+    let upkeep = Upkeep::of(&config.data_dir, super::role::configured_history(&config))?;
     Ok((config, upkeep))
 }
 
@@ -267,8 +266,7 @@ fn described(remedy: Remedy) -> (String, String) {
 fn backup(arguments: &BackupArgs, output: Output) -> Result<Exit, Failure> {
     let config = arguments.files.read()?;
     let genesis = read_genesis(&config.genesis)?;
-    let configured = config.validator_key_file.as_ref().and(config.history_file.clone());
-    let history = configured.or_else(|| super::role::last_history(&config.data_dir));
+    let history = super::role::configured_history(&config).or_else(|| super::role::last_history(&config.data_dir));
     let progress = |text: &str| output.detail(text);
     let result = back_up(&config.data_dir, history.as_deref(), &arguments.directory, &genesis, &progress);
     let Backup { blocks, copied, missing, last } = result.map_err(|error| match error {

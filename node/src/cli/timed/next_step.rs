@@ -28,7 +28,9 @@ pub(super) async fn to_bond(config: &NodeConfig, client: Client) -> Option<Strin
     let chain = Chain::connect(client, Trust::default()).await.ok()?;
     if chain.network().is_behind {
         return Some(
-            "Next: wait, since this node does not see the network running; `timed healthcheck` says why.".to_owned(),
+            "Next: run `timed healthcheck`, since this node does not see the network running. If the node had a vote \
+             before, check that validator.key_file names the right key."
+                .to_owned(),
         );
     }
     let (file, mut command) = wallet_file(&chain, key)?;

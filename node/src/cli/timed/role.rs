@@ -1,9 +1,12 @@
 //! Keeps a validator from running without its key by accident. The network would miss its votes, while
 //! the node looks healthy.
+//!
+//! The file that records the last start also names the vote history. Backups and runs without the key
+//! look there to learn whether the validator has recorded its last block (`STORE.md` D-3).
 
 use crate::cli::failure::Misuse;
 use crate::config::{Effective, NodeConfig, Origin};
-use crate::store::{HistoryHead, StoreFile, peek_history};
+use crate::store::{HistoryHead, StoreFile, confirm_last_block, peek_history};
 use crate::wallet::replace_private;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -28,6 +31,11 @@ impl Role {
         let was_moved = !role.dir.exists() && role.history.as_ref().is_some_and(|history| history.exists());
         (was_moved || role.dir == dir.canonicalize().ok()?).then_some(role)
     }
+}
+
+/// Returns the vote history that a configuration uses. Without a key, it uses none.
+pub(super) fn configured_history(config: &NodeConfig) -> Option<PathBuf> {
+    config.validator_key_file.as_ref().and(config.history_file.clone())
 }
 
 /// Returns the vote history with which the node in `dir` was last started.
@@ -64,6 +72,16 @@ pub(super) fn check(effective: &Effective, config: &NodeConfig, genesis: &Genesi
     Ok(())
 }
 
+/// Lets a start without a key offer all blocks that the directory's validator has recorded (D-3).
+pub(super) fn prepare_following(config: &NodeConfig, genesis: &Genesis) {
+    if let Some(history) = last_history(&config.data_dir).filter(|_| config.validator_key_file.is_none())
+        && let Err(error) = confirm_last_block(&config.data_dir, &history, genesis.hash())
+    {
+        // The start reports a directory that is in use or damaged, with its remedy.
+        tracing::debug!(%error, "the last block stays unconfirmed");
+    }
+}
+
 /// Returns whether the network may count on the key of a vote history.
 fn counts(head: &HistoryHead, genesis: &Genesis) -> bool {
     let is_its_bond = |lock: &Lock| matches!(lock, Lock::Bond { validator, .. } if *validator == head.key);
@@ -72,7 +90,7 @@ fn counts(head: &HistoryHead, genesis: &Genesis) -> bool {
 
 /// Records the role of a node that has started.
 pub(super) fn record(config: &NodeConfig) -> Result<(), Box<dyn std::error::Error>> {
-    let history = config.validator_key_file.as_ref().and(config.history_file.as_ref());
+    let history = configured_history(config);
     let role = Role { dir: config.data_dir.canonicalize()?, history: history.map(std::path::absolute).transpose()? };
     if Role::of(&role.dir).as_ref() != Some(&role) {
         replace_private(&role.dir.join(FILE), &serde_json::to_vec(&role)?)?;

@@ -66,6 +66,7 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
     };
     join::check_pin("the genesis file", &network.file.genesis, args.genesis_hash)?;
     role::check(&effective, &config, &network.file.genesis)?;
+    role::prepare_following(&config, &network.file.genesis);
     let unwritten = is_fetched.then(|| network.clone());
     allow_many_files();
     // Installed before the start, so that a signal during the start is not lost.

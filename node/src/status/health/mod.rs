@@ -187,10 +187,10 @@ pub(crate) fn why_not_current(view: &View) -> Option<String> {
 
 /// Returns the cause and the remedy if this node is level with its peers, and no block is being decided.
 pub(crate) fn halt_warning(view: &View) -> Option<String> {
-    let facts = Facts::of(view);
-    if Liveness::of(view) != Liveness::Stalled || facts.sync != SyncState::Following {
+    if Liveness::of(view) != Liveness::Stalled || SyncState::of(view) != SyncState::Following {
         return None;
     }
+    let facts = Facts::of(view);
     let cause = if facts.heard.is_quorum() { facts.too_few_sign() } else { facts.quorum().text };
     let age = clock::span_text(facts.tip_age.millis());
     Some(format!("no block has been decided for {age}, so no epoch ends and no bond changes; {cause}"))

@@ -7,8 +7,9 @@ use crate::store::rename::rename_durably;
 use crate::store::{StoreError, StoreFile};
 use crate::wallet::{PrivateFileError, directory_of, read_private};
 use redb::StorageBackend;
-use std::fs::{OpenOptions, TryLockError};
-use std::io::Write;
+use redb::backends::InMemoryBackend;
+use std::fs::{File, OpenOptions, TryLockError};
+use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use timecoin_protocol::engine::{Cause, Suspension};
 use timecoin_protocol::hash::GenesisHash;
@@ -76,6 +77,22 @@ pub(crate) fn peek_history(path: &Path) -> Option<HistoryHead> {
 
 fn peek(path: &Path) -> Option<StoredJournal> {
     StoredJournal::read(StoreFile::History, Scratch::open(path).ok()??).ok()
+}
+
+/// Returns a state that a journal has durably reached, or `None` if it cannot be read.
+///
+/// A lock would keep the node from starting, so this reads a copy. A running node may be changing the file
+/// meanwhile, but entries have checksums, so the copy is at worst old or unreadable.
+pub(in crate::store) fn durable_head(path: &Path) -> Option<JournalHead> {
+    // Windows syncs only files that are open for writing.
+    let mut file = File::options().read(true).write(true).open(path).or_else(|_| File::open(path)).ok()?;
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes).ok()?;
+    // The node may not have synced its last entry yet.
+    file.sync_data().ok()?;
+    let copy = InMemoryBackend::new();
+    copy.set_len(bytes.len() as u64).and_then(|()| copy.write(0, &bytes)).ok()?;
+    StoredJournal::read(StoreFile::Journal, copy).ok()?.head
 }
 
 /// Exports a history to a new file and retires the original permanently.

@@ -40,13 +40,18 @@ pub fn write(transaction: &WriteTransaction, layers: &[Arc<Layer>]) -> Result<()
     memos::extend(transaction, first.changes().height(), last.changes().height(), memo_keys)?;
     write_blocks(transaction, layers)?;
     for state in layers.iter().map(|layer| &layer.changes().delta().state) {
-        if state.epoch_start == state.height.next() {
+        if has_closed_epoch(state) {
             write_epoch(transaction, state)?;
         }
     }
     let state = &last.changes().delta().state;
     write_commit(transaction, last.commit(), state)?;
     write_state(transaction, state)
+}
+
+/// Returns whether the block that led to `state` has closed an epoch.
+pub fn has_closed_epoch(state: &ChainState) -> bool {
+    state.epoch_start == state.height.next()
 }
 
 /// Resets the ledger to genesis, whose state is `state`.

@@ -4,6 +4,7 @@
 //! keeps undo data, with which a snapshot of the block before it is still possible.
 
 use super::base::Base;
+use super::checkpoint::has_closed_epoch;
 use super::overlay::Overlay;
 use super::tables::{META_UNDO, ROW_BYTES_MAX};
 use crate::store::database::schema::META;
@@ -25,7 +26,7 @@ impl Undo {
     /// Returns the undo data of the last layer, if its block closes an epoch.
     fn of(ledger: &Overlay) -> Option<Self> {
         let mut deltas = ledger.layers().iter().rev().map(|layer| layer.changes().delta());
-        let last = deltas.next().filter(|last| last.state.epoch_start == last.state.height.next())?;
+        let last = deltas.next().filter(|last| has_closed_epoch(&last.state))?;
         let state = deltas.next().map_or_else(|| ledger.base().state(), |before| &before.state).clone();
         let mut spent = last.spent.clone();
         spent.sort_unstable_by_key(|(outpoint, _)| *outpoint);

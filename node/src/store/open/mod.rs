@@ -4,6 +4,7 @@ mod fit;
 mod signer;
 
 pub(super) use fit::{last_durable, mismatch};
+pub(crate) use signer::confirm_last_block;
 pub(super) use signer::usable_blocks;
 
 use super::blocks::folder::{FOLDER, InDirectory, SegmentFolder, segment_files};

@@ -9,6 +9,7 @@ use crate::store::database::DatabaseFile;
 use crate::store::database::schema::layout_of;
 use crate::store::directory::DirectoryLock;
 use crate::store::ledger::base::Base;
+use crate::store::ledger::checkpoint::has_closed_epoch;
 use crate::store::ledger::headers;
 use crate::store::ledger::overlay::Overlay;
 use crate::store::ledger::undo::Undo;
@@ -37,8 +38,8 @@ pub(in crate::store) const SUFFIX_UNFINISHED: &str = "part";
 /// Upper bound on the size of an ordinary output in a snapshot, in bytes.
 const OUTPUT_BYTES: u64 = 80;
 
-/// The latest snapshots. All nodes snapshot the same blocks, so a joining node can fetch each part
-/// from a different peer.
+/// The latest snapshots. All nodes take their regular ones at the same blocks, so a joining node can fetch
+/// each part from a different peer.
 #[derive(Debug)]
 pub struct KeptSnapshots {
     chain: Arc<ChainReader>,
@@ -162,8 +163,7 @@ impl KeptSnapshots {
         if free_bytes(&folder).or_else(|| free_bytes(self.chain.dir()?)).is_some_and(|free| free < needed) {
             return Err(SnapshotError::of_file("write into", &folder)(ErrorKind::StorageFull.into()));
         }
-        let closes_epoch = state.epoch_start == state.height.next();
-        let height = Height(state.height.0.saturating_sub(u64::from(closes_epoch)));
+        let height = Height(state.height.0.saturating_sub(u64::from(has_closed_epoch(state))));
         self.keep(height).map(|()| Some(height))
     }
 
@@ -220,7 +220,7 @@ impl KeptSnapshots {
         self.chain.dir().unwrap_or(Path::new("")).join(FOLDER)
     }
 
-    /// Returns the ledger after a block, or the one after the next block with the way back from it.
+    /// Returns the ledger after a block, or the one after the next block with its undo data.
     fn ledger_at(&self, height: Height) -> Result<Option<(Overlay, Option<Undo>)>, StoreError> {
         if let Some(ledger) = self.chain.ledger_at(height) {
             return Ok(Some((ledger, None)));

@@ -22,6 +22,15 @@ fn key_of(network: &NetworkDirectory, name: &str) -> String {
     read_key(&network.path(name).join("validator.key")).unwrap().public().to_string()
 }
 
+/// Returns a shell in the directory of the node `name`, which finds `timed` and the genesis file.
+#[cfg(target_os = "linux")]
+fn shell(network: &NetworkDirectory, name: &str, script: &str) -> std::process::Command {
+    let mut shell = timecoin_harness::command("bash");
+    shell.args(["-euc", script]).current_dir(network.path(name)).env("PATH", timecoin_harness::installed_path());
+    shell.env("TIMED_NODE__GENESIS", network.path("genesis.toml"));
+    shell
+}
+
 /// Returns the samples of `timecoin_validator_missing`, as key and name.
 fn missing(node: &Node) -> Vec<(String, String)> {
     let metrics = node.get("/metrics");

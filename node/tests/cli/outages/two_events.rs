@@ -3,9 +3,7 @@
 
 use super::LONG_EPOCH;
 use std::process::Command;
-use timecoin_harness::{
-    EPOCH_BLOCKS, NetworkDirectory, Node, Ran, command, compile_library, installed_path, run, until,
-};
+use timecoin_harness::{EPOCH_BLOCKS, NetworkDirectory, Node, Ran, compile_library, run, until};
 
 /// Kills the process at its first write to the vote history that follows a write of a block, once `cut` exists.
 const DIE_AFTER_BLOCK: &str = r#"
@@ -29,9 +27,7 @@ ssize_t pwrite64(int file, const void *bytes, size_t length, off64_t at) {
 
 /// Runs a script in the directory of a node.
 fn script(network: &NetworkDirectory, name: &str, script: &str) -> Ran {
-    let mut shell = command("bash");
-    shell.args(["-euc", script]).current_dir(network.path(name)).env("PATH", installed_path());
-    run(shell.env("TIMED_NODE__GENESIS", network.path("genesis.toml")))
+    run(&mut super::shell(network, name, script))
 }
 
 fn without_key(network: &NetworkDirectory, name: &str) -> Command {
@@ -88,6 +84,20 @@ fn a_start_without_the_key_passes_on_no_unrecorded_block_d_3() {
     validator.join(network.timed("follower")).await_height(recorded + 5);
 }
 
+/// Regression test: the node withheld its last block, which the other validators waited for.
+#[test]
+fn a_start_without_the_key_after_a_kill_offers_every_recorded_block_d_3() {
+    let network = NetworkDirectory::with_epochs(2, LONG_EPOCH);
+    let mut first = Node::start(&mut network.timed("node-1"));
+    let second = first.join(network.timed("node-2"));
+    first.await_blocks(3);
+    second.stop("-TERM");
+    first.await_health("[!] peers");
+    let halted_at = first.height();
+    first.process.kill();
+    assert_eq!(Node::start(&mut without_key(&network, "node-1")).height(), halted_at);
+}
+
 /// Starts four validators, and stops the first once it has signed. Returns the others.
 fn three_of_four(network: &NetworkDirectory) -> [Node; 3] {
     let second = Node::start(&mut network.timed("node-2"));
@@ -136,7 +146,7 @@ fn a_run_without_the_key_excuses_neither_a_restored_history_nor_an_exported_one_
     let network = NetworkDirectory::with_epochs(4, LONG_EPOCH);
     let [second, _third, _fourth] = three_of_four(&network);
     script(&network, "node-1", "cp -p validator.key.history old").ok();
-    // Alone, it signs nothing more, so only the heights can show that the copy is old.
+    // The key signs nothing from here on, so only the heights can show that the copy is old.
     let keyless = second.join(without_key(&network, "node-1"));
     keyless.await_height(second.height() + 5);
     keyless.stop("-TERM");

@@ -52,7 +52,8 @@ impl Facts<'_> {
     pub fn sentence(&self) -> String {
         let Some(key) = &self.key else {
             return "This node does not vote: it has no validator key. To make one, run `timed keys --generate \
-                    --validator-key FILE` and set validator.key_file."
+                    --validator-key FILE` and set validator.key_file. A validator that was started without its key \
+                    only needs that setting back."
                 .to_owned();
         };
         if let Some(sentence) = self.uncertainty() {

@@ -8,14 +8,11 @@ use crate::store::blocks::table::{BLOCKS, META_BATCH, META_SIGNER, batch_in};
 use crate::store::database::LiveFile;
 use crate::store::database::schema::{META_GENESIS, META_SCHEMA};
 use crate::store::directory::{check_links, is_missing};
-use crate::store::journal::StoredJournal;
+use crate::store::journal::history_files::durable_head;
 use crate::store::ledger::base::first_of;
 use crate::store::ledger::tables::{META_PATH, META_STATE, decode};
 use crate::store::{LOCK_FILE, StoreError, StoreFile};
-use redb::backends::InMemoryBackend;
-use redb::{StorageBackend, TableHandle};
-use std::fs::File;
-use std::io::Read;
+use redb::TableHandle;
 use std::path::{Path, PathBuf};
 use timecoin_protocol::codec::{Decode, Encode};
 use timecoin_protocol::hash::GenesisHash;
@@ -58,7 +55,7 @@ impl Source {
     pub fn last(&self) -> Result<Height, StoreError> {
         let checkpoint = self.of_ledger::<ChainState>(META_STATE)?.map(|state| state.height).unwrap_or_default();
         let written = self.written()?;
-        let journal_tip = self.journals.iter().filter_map(|path| durable_tip(path)).max();
+        let journal_tip = self.journals.iter().filter_map(|path| durable_head(path)).map(|head| head.tip).max();
         // A backup of a backup has neither, and only recorded blocks.
         let has_node_run = journal_tip.is_some() || self.table.meta(META_SIGNER)?.is_some();
         let last = if has_node_run { written.recorded(journal_tip.unwrap_or_default()) } else { written.last };
@@ -96,22 +93,6 @@ impl Source {
         let bytes = self.ledger.as_ref().map_or(Ok(None), |ledger| ledger.meta(key))?;
         bytes.map(|bytes| StoreFile::Ledger.tried(|| decode(&bytes))).transpose()
     }
-}
-
-/// Returns a tip that a journal has durably reached, or `None` if it cannot be read.
-///
-/// A lock would keep the node from starting, so this reads a copy. A running node may be changing the file
-/// meanwhile, but entries have checksums, so the copy is at worst old or unreadable.
-fn durable_tip(path: &Path) -> Option<Height> {
-    // Windows syncs only files that are open for writing.
-    let mut file = File::options().read(true).write(true).open(path).or_else(|_| File::open(path)).ok()?;
-    let mut bytes = Vec::new();
-    file.read_to_end(&mut bytes).ok()?;
-    // The node may not have synced its last entry yet.
-    file.sync_data().ok()?;
-    let copy = InMemoryBackend::new();
-    copy.set_len(bytes.len() as u64).and_then(|()| copy.write(0, &bytes)).ok()?;
-    Some(StoredJournal::read(StoreFile::Journal, copy).ok()?.head?.tip)
 }
 
 /// Opens a database, which must be of this network and have a current layout.

@@ -14,7 +14,7 @@ use base64::Engine;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use timecoin_harness::{NetworkDirectory, Node, Ran, command, http, installed_path, run, until};
+use timecoin_harness::{NetworkDirectory, Node, Ran, http, run, until};
 use timecoin_node::config::GenesisFile;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::codec::encode;
@@ -170,12 +170,8 @@ impl Chain {
         self.network.path(name).join("data")
     }
 
-    /// Returns a shell in the directory of the node `name`, which finds `timed` and the genesis file.
     fn shell(&self, name: &str, script: &str) -> Command {
-        let mut shell = command("bash");
-        shell.args(["-euc", script]).current_dir(self.network.path(name)).env("PATH", installed_path());
-        shell.env("TIMED_NODE__GENESIS", self.network.path("genesis.toml"));
-        shell
+        super::shell(&self.network, name, script)
     }
 
     /// Runs a script in the directory of a node, and expects an exit code. Returns all that it printed.
