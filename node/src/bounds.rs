@@ -363,9 +363,6 @@ pub const BLOCK_READS_MAX: usize = 4;
 /// Maximum batching delay for gossiped transactions, in milliseconds. The first one after an idle
 /// interval is sent at once.
 pub const GOSSIP_INTERVAL_MS: u64 = 5;
-/// Validators per millisecond of that delay. In a network of four, payments were as fast with
-/// 1 ms as without any delay.
-pub(crate) const VALIDATORS_PER_GOSSIP_INTERVAL_MS: usize = 4;
 /// Maximum batching delay for relayed votes, in milliseconds. The first ones after an idle interval
 /// are sent at once.
 pub const RELAY_INTERVAL_MS: u64 = 10;

@@ -147,8 +147,7 @@ impl EffectHandler {
 
     /// Gossips the outbox's due messages, and then the `repeated` ones.
     fn send_payments(&mut self, now: Time, repeated: Vec<Vec<u8>>) {
-        let validators = self.view.state.load().validators.len();
-        for message in self.outbox.due_among(validators, now).into_iter().chain(repeated) {
+        for message in self.outbox.due(now).into_iter().chain(repeated) {
             self.send(Command::Publish(Topic::Transactions, message));
         }
     }

@@ -1,16 +1,14 @@
 //! Batches outgoing transactions. The first is gossiped at once, and those that follow within a few
 //! milliseconds share a message (`SPEC.md` N-3).
-//!
-//! Every node handles every message, so batching saves more in a large network. A small one waits less.
 
-use crate::bounds::{GOSSIP_INTERVAL_MS, VALIDATORS_PER_GOSSIP_INTERVAL_MS};
+use crate::bounds::GOSSIP_INTERVAL_MS;
 use std::sync::Arc;
 use timecoin_protocol::bounds::{GOSSIP_TRANSACTIONS_BYTES_TARGET, GOSSIP_TRANSACTIONS_MAX};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::Time;
 use timecoin_protocol::transaction::Transaction;
 
-/// Transactions waiting to be batched. They are sent at the end of the first turn after at most
+/// Transactions waiting to be batched. They are sent at the end of the first turn after
 /// [`GOSSIP_INTERVAL_MS`], which bounds their number.
 #[derive(Debug, Default)]
 pub struct Outbox {
@@ -32,16 +30,10 @@ impl Outbox {
 
     /// Returns the encoded messages that are due, each a `TransactionBatch`.
     pub fn due(&mut self, now: Time) -> Vec<Vec<u8>> {
-        self.due_among(usize::MAX, now)
-    }
-
-    /// Like [`due`](Self::due), with the shorter interval of a network with few `validators`.
-    pub(super) fn due_among(&mut self, validators: usize, now: Time) -> Vec<Vec<u8>> {
         if self.waiting.is_empty() || now < self.free_at {
             return Vec::new();
         }
-        let interval_ms = validators.div_ceil(VALIDATORS_PER_GOSSIP_INTERVAL_MS) as u64;
-        self.free_at = now.plus_ms(interval_ms.min(GOSSIP_INTERVAL_MS));
+        self.free_at = now.plus_ms(GOSSIP_INTERVAL_MS);
         pack(&std::mem::take(&mut self.waiting), 0)
     }
 }
@@ -101,17 +93,6 @@ mod tests {
         assert_eq!(batches.len(), 1);
         assert_eq!(batches[0].transactions, [(*transaction(2, 0)).clone(), (*transaction(3, 0)).clone()]);
         assert_eq!(outbox.deadline(), None);
-    }
-
-    #[test]
-    fn the_interval_grows_with_the_network_n_3() {
-        let interval_ms = |validators| {
-            let mut outbox = Outbox::default();
-            outbox.add(vec![transaction(1, 0)]);
-            outbox.due_among(validators, Time(0));
-            outbox.free_at.millis()
-        };
-        assert_eq!([1, 4, 16, 100].map(interval_ms), [1, 1, 4, GOSSIP_INTERVAL_MS]);
     }
 
     /// Regression test: a payment rebroadcast during a partition was dropped as a duplicate

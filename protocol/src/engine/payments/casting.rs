@@ -14,10 +14,9 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Size of a set from which batches are at least 1 ms per validator apart. Each batch costs every
-/// other node a signature check. A smaller set can afford many more, and a payment would meet the
-/// interval in both phases, so there it shrinks with the square of the size: 1 ms for four.
-const SMALL_SET_VALIDATORS: u64 = 16;
+/// Minimum interval between batches per validator, in milliseconds. Each batch costs every other
+/// node a signature check.
+const VOTE_INTERVAL_MS_PER_VALIDATOR: u64 = 1;
 /// Validators per millisecond of interval in large sets, which then send at most 10,000 batches per
 /// phase and second.
 const VALIDATORS_PER_VOTE_INTERVAL_MS: u64 = 10;
@@ -61,10 +60,9 @@ impl Paced {
     fn take(&mut self, cx: &StepContext<'_>) -> Vec<Txid> {
         let members = u64::try_from(cx.chain.validators().weighted_len()).unwrap_or(u64::MAX);
         let (usual, large) = (cx.tuning.vote_interval_ms, members / VALIDATORS_PER_VOTE_INTERVAL_MS);
-        let by_size = members.saturating_mul(members.min(SMALL_SET_VALIDATORS)).div_ceil(SMALL_SET_VALIDATORS);
-        let least = by_size.min(usual.max(large));
+        let least = members.saturating_mul(VOTE_INTERVAL_MS_PER_VALIDATOR).min(usual.max(large));
         // Small sets check few batches, so waiting longer would only delay finality.
-        let most = usual.max(large.saturating_mul(2)).min(members.saturating_mul(2));
+        let most = usual.max(large.saturating_mul(2)).min(least.saturating_mul(2));
         let before = self.interval_ms.max(least);
         self.interval_ms = match self.txids.len() {
             0 => return Vec::new(),
