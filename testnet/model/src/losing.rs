@@ -1,4 +1,4 @@
-//! A validator that loses its blocks, or moves to a standby with a stale export (D-16).
+//! A validator that loses its blocks, runs without its key, or moves to a standby with a stale export (D-16).
 //!
 //! The validator is a quorum by itself, so no peer can stop it from contradicting itself. It gets
 //! two payments of one coin, decides up to three blocks, and has one accident at any moment.
@@ -56,6 +56,8 @@ struct Facts {
     /// The lost blocks, until they are fetched.
     lost: Vec<Arc<CommittedBlock>>,
     has_fetched: bool,
+    /// Whether it fetched blocks in a run without its key.
+    was_away: bool,
     signed_after_fetching: bool,
     said: BTreeSet<Message>,
 }
@@ -140,8 +142,26 @@ impl Losing {
         let (known, blocks) = (blocks_of(export).len(), blocks_of(&local.host.journal));
         let later = blocks.get(known..).filter(|later| !later.is_empty())?;
         let is_stale = later.iter().any(|block| has_unrecorded_precommit(&block.commit, 0, export));
-        let records = export.iter().filter(|record| !matches!(record, Record::Block(_))).cloned();
-        (!is_stale).then(|| blocks.iter().cloned().map(Record::Block).chain(records).collect())
+        (!is_stale).then(|| imported(export, blocks))
+    }
+
+    /// Lets the validator follow without its key for one block, and start with its history again.
+    ///
+    /// An engine that has only the blocks stands for the other validators, so its votes are not this one's.
+    fn follow_without_key(&self, next: &mut Local) -> Vec<Effect> {
+        let known = blocks_of(&next.host.journal);
+        let mut others = Host::new(self.engine(), next.host.now);
+        others.journal = imported(&[], known.clone());
+        others.restart(self.engine()).expect("in memory");
+        while blocks_of(&others.journal).len() == known.len() {
+            pass_ms(&mut others, self.network.genesis.params.block_interval_ms);
+        }
+        let facts = &mut next.facts;
+        facts.intervals += 1;
+        (facts.had_accident, facts.has_fetched, facts.was_away) = (true, true, true);
+        next.host.now = others.now;
+        next.host.journal = imported(&next.host.journal, blocks_of(&others.journal));
+        next.host.restart(self.engine()).expect("in memory")
     }
 }
 
@@ -184,6 +204,9 @@ impl product::Host for Losing {
                 next.facts.export = Some(next.host.journal.clone());
                 Vec::new()
             });
+            if *intervals < INTERVALS_MAX {
+                step("runs without its key while others decide a block", &|next| self.follow_without_key(next));
+            }
             step("loses its blocks", &|next| {
                 (next.facts.had_accident, next.facts.lost) = (true, blocks_of(&next.host.journal));
                 next.host.restart_without_blocks(self.engine()).expect("in memory")
@@ -214,10 +237,21 @@ impl product::Host for Losing {
                 heights.iter().collect::<BTreeSet<_>>().len() == heights.len()
             }),
             Property::sometimes("it signs again in the same epoch (D-16)", |network: &Product<Self>, state| {
-                network.locals(state)[0].facts.signed_after_fetching
+                let facts = &network.locals(state)[0].facts;
+                facts.signed_after_fetching && !facts.was_away
+            }),
+            Property::sometimes("it signs after a run without its key (D-16)", |network: &Product<Self>, state| {
+                let facts = &network.locals(state)[0].facts;
+                facts.signed_after_fetching && facts.was_away
             }),
         ]
     }
+}
+
+/// Returns the journal of a node that imports `history`: its records are replayed after the last block (D-16).
+fn imported(history: &[Record], blocks: Vec<Arc<CommittedBlock>>) -> Vec<Record> {
+    let records = history.iter().filter(|record| !matches!(record, Record::Block(_))).cloned();
+    blocks.into_iter().map(Record::Block).chain(records).collect()
 }
 
 fn blocks_of(journal: &[Record]) -> Vec<Arc<CommittedBlock>> {

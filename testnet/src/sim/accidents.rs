@@ -59,4 +59,9 @@ impl Accidents {
             upkeep_jobs: 2 * count(208, 3),
         }
     }
+
+    /// Returns whether all operators prune or delete their data at once. That needs both kinds of event.
+    pub(super) const fn has_full_disks(&self) -> bool {
+        self.upkeep_jobs > 0 && self.lost_data > 0
+    }
 }

@@ -1,7 +1,7 @@
 //! The parameters of a simulation run.
 
 use super::chance::mix;
-use super::strangers;
+use super::{Accidents, strangers};
 
 /// The parameters of a run. The seed determines everything else.
 #[derive(Clone, Debug, PartialEq)]
@@ -148,19 +148,20 @@ impl Scenario {
     #[must_use]
     pub fn from_seed(seed: u64) -> Self {
         let drawn = Self::draw(seed);
-        if !strangers::come_in(seed) {
-            return drawn;
+        if strangers::come_in(seed) {
+            // The faults last until weights have moved, and founders outweigh the smaller strangers.
+            let weights = drawn.weights.iter().map(|weight| weight * 10).collect();
+            return Self { weights, upgrade_ms: drawn.upgrade_ms.min(4_000), ..drawn.over_several_epochs() };
         }
-        // The faults last until weights have moved, and founders outweigh the smaller strangers.
-        let epoch_blocks = 2 + drawn.epoch_blocks % 3;
-        Self {
-            weights: drawn.weights.iter().map(|weight| weight * 10).collect(),
-            epoch_blocks,
-            late_half_ms: 2_000 * epoch_blocks,
-            upgrade_ms: drawn.upgrade_ms.min(4_000),
-            faulty_ms: 8_000 * epoch_blocks,
-            ..drawn
-        }
+        // Pruning needs old epochs. The other half of these seeds keep their denser faults.
+        let needs_old_blocks = Accidents::from_seed(seed).has_full_disks() && mix(seed, 210).is_multiple_of(2);
+        if needs_old_blocks { drawn.over_several_epochs() } else { drawn }
+    }
+
+    /// Shortens the epochs, and lets the faults last for several of them.
+    fn over_several_epochs(self) -> Self {
+        let epoch_blocks = 2 + self.epoch_blocks % 3;
+        Self { epoch_blocks, late_half_ms: 2_000 * epoch_blocks, faulty_ms: 8_000 * epoch_blocks, ..self }
     }
 
     fn draw(seed: u64) -> Self {

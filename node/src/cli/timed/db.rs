@@ -327,7 +327,10 @@ fn prune(arguments: &Prune, output: Output) -> Result<Exit, Failure> {
     output.result(&json!({"event": "pruned", "removed": removed, "free_bytes": free}), || {
         let free = free.map(|free| format!("; {} are free on the disk", size(free))).unwrap_or_default();
         match removed.is_empty() {
-            true => format!("no further block can be removed while the last {epochs} epochs stay{free}"),
+            true => format!(
+                "no further block can be removed: the last {epochs} epochs stay, and so do all blocks that a crash has \
+                 left after the ledger's checkpoint{free}"
+            ),
             false => format!("removed {removed}{free}"),
         }
     });

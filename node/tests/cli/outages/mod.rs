@@ -6,6 +6,7 @@ mod cut_off;
 mod descriptors;
 mod halts;
 mod margin;
+mod no_source;
 mod sentries;
 mod storage;
 mod two_events;

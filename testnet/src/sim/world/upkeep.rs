@@ -67,8 +67,26 @@ impl World {
                 self.after_ms(at_ms, Happening::Upkeep(node, outage, commands));
             }
         }
+        if self.accidents.has_full_disks() {
+            self.plan_full_disks(&mut chance);
+        }
         if self.accidents.upkeep_jobs > 0 {
             self.after_ms(SNAPSHOT_INTERVAL_MS, Happening::SnapshotSearch);
+        }
+    }
+
+    /// Lets all operators make room at once: some delete their data, and the others prune. A node then needs a
+    /// snapshot, since no peer has its next block. Independent jobs almost never come together like this.
+    fn plan_full_disks(&mut self, chance: &mut Chance) {
+        // Only a chain of several epochs has blocks to remove, so this comes late.
+        let faulty_ms = self.scenario.faulty_ms;
+        let at_ms = WARM_UP_MS + faulty_ms - 1 - chance.below(faulty_ms / 4);
+        let honest = self.scenario.honest();
+        let first = chance.index(honest);
+        let deleting = 1 + chance.index(honest.div_ceil(2));
+        for (place, node) in (0..honest).cycle().skip(first).take(honest).enumerate() {
+            let outage = if place < deleting { Outage::DataLost } else { Outage::Stop };
+            self.after_ms(at_ms, Happening::Upkeep(node, outage, vec![Command::Prune]));
         }
     }
 

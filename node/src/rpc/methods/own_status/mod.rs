@@ -1,5 +1,6 @@
 //! The sentences of `timed validator status`: whether this node votes, and what comes next.
 
+use crate::status::liveness::Liveness;
 use crate::status::signing::Outlook;
 use crate::status::standing::{Place, Standing, Standings, Vote};
 use crate::view::{real_total, real_weight};
@@ -199,14 +200,18 @@ impl Facts<'_> {
         format!("from epoch {epoch} on, in about {}", self.minutes_to(epoch))
     }
 
-    /// Returns the minimum time until an epoch starts.
+    /// Returns the minimum time until an epoch starts. During a halt no time is known, only the blocks.
     fn minutes_to(&self, epoch: u64) -> String {
         let ChainState { height, epoch: present, epoch_start, .. } = self.state;
         let length = self.params.epoch_blocks;
         let rest = epoch_start.0.saturating_add(length).saturating_sub(height.0.saturating_add(1));
         let more = epoch.saturating_sub(present.0 + 1).saturating_mul(length);
         let blocks = rest.saturating_add(more).max(1);
-        crate::clock::span_text(blocks.saturating_mul(self.params.block_interval_ms))
+        match self.outlook.liveness {
+            Liveness::Stalled if blocks == 1 => "1 block".to_owned(),
+            Liveness::Stalled => format!("{blocks} blocks"),
+            _ => crate::clock::span_text(blocks.saturating_mul(self.params.block_interval_ms)),
+        }
     }
 }
 

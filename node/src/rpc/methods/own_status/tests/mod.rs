@@ -43,13 +43,7 @@ fn said(byte: u8, state: &ChainState) -> String {
 }
 
 fn outlook(signing: Signing) -> Outlook {
-    Outlook {
-        signing,
-        awaited_tip: None,
-        peers_height: Height(0),
-        liveness: crate::status::liveness::Liveness::Deciding,
-        date_ms: 0,
-    }
+    Outlook { signing, awaited_tip: None, peers_height: Height(0), liveness: Liveness::Deciding, date_ms: 0 }
 }
 
 fn facts(byte: u8, state: &ChainState) -> Facts<'_> {
@@ -64,6 +58,16 @@ fn facts(byte: u8, state: &ChainState) -> Facts<'_> {
         bond_free: None,
         bond_changes: false,
     }
+}
+
+/// Regression test: a halted chain promised the rewards "in about 1 s".
+#[test]
+fn no_time_is_promised_during_a_halt() {
+    let payout = state().validators.members().iter().find(|member| member.key == key(1)).unwrap().payout;
+    let earned = ChainState { rewards: Arc::new([(payout, Amount(150_000_000))].into()), ..state() };
+    let halted = Outlook { liveness: Liveness::Stalled, ..outlook(Signing::Enabled) };
+    let sentence = Facts { outlook: halted, ..facts(1, &earned) }.sentence();
+    assert!(sentence.ends_with("when the epoch ends, in about 600 blocks."), "{sentence}");
 }
 
 #[test]
