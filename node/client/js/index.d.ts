@@ -59,6 +59,11 @@ export class TimeCoinError extends Error {
   constructor(code: ErrorCode, message: string, txid?: string | null);
   /** A stable word for programs. Later versions may add codes, and change messages. */
   readonly code: ErrorCode;
+  /**
+   * A finer word for some errors. `too-many-coins`: an estimate fails since coins must be merged first.
+   * `network-replaced`: the node is `unreachable` since it is on another network now. Later versions may add words.
+   */
+  readonly reason?: "too-many-coins" | "network-replaced";
   /** The payment that the error is about. */
   readonly txid: string | null;
 }
@@ -191,11 +196,18 @@ export interface RequestStatus {
   /** The sum of the payments whose receipts were checked. */
   received: bigint;
   txids: string[];
+  /**
+   * Payments with the reference in the hour before the request's date, if there are any. They do not count: they are
+   * an earlier customer's, unless the clock that dated the request was fast.
+   */
+  earlier?: string[];
 }
 
 export interface WaitOptions extends Abortable {
   /** Gets the first status, and each change. */
   onStatus?: (status: RequestStatus) => void;
+  /** Gets the error of each look that has failed, and `null` when the node answers again. */
+  onOutage?: (error: TimeCoinError | null) => void;
 }
 
 export interface PayOptions extends Abortable {
@@ -210,7 +222,7 @@ export interface PayOptions extends Abortable {
   /** Pays despite `already-paid` or `paid-by-copy`. It needs an id, which still pays only once. */
   again?: boolean;
   /** After `paid-by-copy`: records that payment as the one of this id, and pays nothing. */
-  paidBy?: string;
+  paidBy?: string | null;
 }
 
 export interface Order extends PayOptions {
@@ -305,9 +317,10 @@ export interface Wallet {
   payRequest(link: string, options?: PartOptions): Promise<Paid>;
   /**
    * Returns the fee that {@link Wallet.payRequest} would cost now. An id adds less than 8,192 units. It fails with
-   * `invalid-input` if the payment would have to merge coins first.
+   * `invalid-input` if the payment would have to merge coins first. With `"all"`, it is the fee for spending all coins
+   * that fit a transaction.
    */
-  estimateFee(link: string, options?: Abortable & { amount?: bigint }): Promise<bigint>;
+  estimateFee(link: string, options?: Abortable & { amount?: bigint | "all" }): Promise<bigint>;
   /** Returns the amount that a voucher's link would bring, according to the node. */
   voucherAmount(link: string, options?: Abortable): Promise<bigint>;
   /** Takes a voucher's money. Fails with `already-paid` if this wallet has it, and with `insufficient-funds` if it is gone. */
@@ -325,7 +338,10 @@ export interface Wallet {
 /** Connects to the first node that is on the expected network. */
 export function connect(options: ConnectOptions): Promise<Client>;
 
-/** Returns a `timecoin:` link that asks for money. */
+/**
+ * Returns a `timecoin:` link that asks for money. If it has a reference and a lifetime, the node of the latest
+ * {@link connect} dates it. Without an answer within two seconds, this machine's clock does.
+ */
 export function createRequest(fields: RequestFields): Promise<string>;
 export function parseRequest(link: string): Promise<PaymentRequest>;
 

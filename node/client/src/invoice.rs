@@ -1,10 +1,10 @@
 //! Payment requests with a deadline, and their state.
 //!
 //! The link holds everything, so a shop stores nothing else. `time` is the date of the request in
-//! seconds since 1970 and `exp` its lifetime in seconds. Older wallets ignore both.
+//! seconds since 1970 and `exp` its lifetime in seconds. Older wallets ignore both, and the `checksum`.
+//! `history/first_look.rs` decides which payments are older than their request.
 
-use crate::client::View;
-use crate::history::{Extent, Query, Sighting, Sightings, income};
+use crate::history::{CLOCK_SLACK_MS, Entry, Extent, Query, Sighting, Sightings, income};
 use crate::host::Stopwatch;
 use crate::wallet::{PaymentRequest, link_parameters};
 use crate::{Chain, Error};
@@ -13,15 +13,12 @@ use std::fmt;
 use std::ops::Range;
 use std::str::FromStr;
 use std::time::Duration;
+use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 
 /// Time after the deadline in which a payment still counts as punctual.
 const GRACE_MS: u64 = 10_000;
-/// Time before the date of a request from which payments count, since clocks differ.
-const CLOCK_SLACK_MS: u64 = 2_000;
-/// Time before the date of a request in which payments are listed as earlier ones.
-pub(crate) const EARLIER_MS: u64 = 3_600_000;
 /// Interval between looks at the address while waiting. A checkout then shows a payment within 300 ms.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -62,20 +59,13 @@ pub struct InvoiceStatus {
     pub received: Amount,
     /// The payments, oldest first.
     pub txids: Vec<Txid>,
-    /// Payments with the reference in the hour before the request. They do not count.
+    /// Payments with the reference in the hour before the request's date. They do not count: they are an earlier
+    /// customer's, unless the clock that dated the request was fast.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Txid>,
 }
 
 impl Chain {
-    /// Returns the time from which payments count for a request of the date `issued_ms`. If this
-    /// machine's clock is ahead of the chain, so was that date.
-    pub(crate) fn counted_from_ms(&self, issued_ms: u64, view: &View) -> u64 {
-        let ahead_ms = self.now_ms().saturating_sub(view.info.time_ms).saturating_sub(self.block_delay_ms());
-        let slack_ms = CLOCK_SLACK_MS + if self.ensure_recent(view).is_ok() { ahead_ms } else { 0 };
-        issued_ms.saturating_sub(slack_ms)
-    }
-
     /// Returns the longest usual wait for a block: the first of an epoch takes two intervals.
     fn block_delay_ms(&self) -> u64 {
         self.genesis().params.block_interval_ms.saturating_mul(2)
@@ -88,6 +78,34 @@ impl Invoice {
     pub fn issued_at(request: PaymentRequest, now_ms: u64, lifetime: Option<Duration>) -> Self {
         let now = now_ms / 1_000;
         Self { request, period: lifetime.map(|lifetime| now..now.saturating_add(lifetime.as_secs())) }
+    }
+
+    /// Returns a request that expires after `lifetime`. The chain dates it, so this machine's clock may be wrong.
+    /// No payment that the node already has counts for it.
+    ///
+    /// # Errors
+    /// The request has no reference or is for another network, or no node is up to date.
+    pub async fn issued_on(chain: &Chain, request: PaymentRequest, lifetime: Duration) -> Result<Self, Error> {
+        let payee = checked_payee(chain, &request)?;
+        let memo = request.reference.as_bytes();
+        let list = || async {
+            let owners = [payee];
+            let query = Query { memo, ..Query::new(&owners, Extent::ALL) };
+            let listing = chain.list_hour_before(chain.now_ms(), query).await?;
+            chain.ensure_recent(&listing.view).map(|()| listing)
+        };
+        let listing = chain.client().at_any_node(list).await?;
+        // The present lies between the last block and the next. Within that span, this clock is the best guess.
+        let tip_ms = listing.view.info.time_ms;
+        let now_ms = chain.now_ms().clamp(tip_ms, tip_ms.saturating_add(chain.block_delay_ms()));
+        // Other devices have only the date, so it lies beyond the block of each earlier payment. The further
+        // second makes up for the rounding of the date.
+        let block_ms = |entry: &Entry| entry.time_ms.unwrap_or_else(|| now_ms.saturating_add(chain.block_delay_ms()));
+        let beyond_ms = listing.entries.iter().map(|entry| block_ms(entry).saturating_add(CLOCK_SLACK_MS + 1_000));
+        let issued_ms = beyond_ms.fold(now_ms, u64::max);
+        let invoice = Self::issued_at(request.clone(), issued_ms, Some(lifetime));
+        chain.note_first_look(payee, memo, invoice.issued_ms(), &listing).await;
+        Ok(invoice)
     }
 
     pub(crate) fn issued_ms(&self) -> u64 {
@@ -118,30 +136,28 @@ impl Invoice {
 
     /// Returns the status, and whether waiting for a change is pointless.
     pub(crate) async fn poll(&self, chain: &Chain, known: &Sightings) -> Result<(InvoiceStatus, bool), Error> {
-        let PaymentRequest { to, network, reference, .. } = &self.request;
-        if reference.is_empty() {
-            return Err(Error::input("the request has no reference, so its payments cannot be told from others"));
-        }
-        chain.owner((*to, *network))?;
+        checked_payee(chain, &self.request)?;
         chain.client().at_any_node(|| self.look(chain, known)).await
     }
 
     /// Polls one node.
     async fn look(&self, chain: &Chain, known: &Sightings) -> Result<(InvoiceStatus, bool), Error> {
         let (to, memo) = (self.request.to, self.request.reference.as_bytes());
-        let extent = Extent { since_ms: self.issued_ms().saturating_sub(EARLIER_MS), ..Extent::ALL };
-        let listing = chain.list(Query { memo, ..Query::new(&[to], extent) }).await?;
+        let owners = [to];
+        let query = Query { memo, ..Query::new(&owners, Extent::ALL) };
+        let (listing, start) = chain.list_for_request(to, self.issued_ms(), query).await?;
         let finals = listing.entries.iter().filter(|entry| entry.is_final());
         let sightings = known.check(chain, finals.collect(), memo).await?;
 
-        let from_ms = chain.counted_from_ms(self.issued_ms(), &listing.view);
         let last_arrival_ms = self.deadline_ms().saturating_add(GRACE_MS);
         let last_block_ms = last_arrival_ms.saturating_add(chain.block_delay_ms());
         // Only the chain's time closes a request, so no later payment can be in time.
         let is_over = listing.view.info.time_ms > last_block_ms;
         let (mut txids, mut earlier) = (Vec::new(), Vec::new());
         let (mut received, mut in_time) = (0_u64, 0_u64);
-        for Sighting { txid, body, proven, time_ms } in sightings {
+        for sighting in sightings {
+            let is_earlier = !start.admits(&sighting);
+            let Sighting { txid, body, proven, time_ms } = sighting;
             let units = income(&body, to).units();
             let is_in_block = proven.is_some_and(|proven| proven.height.is_some());
             let is_in_time = time_ms <= if is_in_block { last_block_ms } else { last_arrival_ms };
@@ -149,7 +165,7 @@ impl Invoice {
                 // The date of its block will show whether it came in time.
                 continue;
             }
-            if time_ms < from_ms {
+            if is_earlier {
                 earlier.push(txid);
                 continue;
             }
@@ -159,7 +175,7 @@ impl Invoice {
         }
         let due = self.request.amount.map_or(1, Amount::units).max(1);
         if in_time < due {
-            chain.ensure_complete(&listing, 0, from_ms).await?;
+            chain.ensure_complete(&listing, 0, start.from_ms).await?;
         }
         if received < due {
             chain.ensure_recent(&listing.view)?;
@@ -176,9 +192,17 @@ impl Invoice {
     }
 }
 
+/// Returns the payee of a request whose payments can be found on `chain`.
+fn checked_payee(chain: &Chain, request: &PaymentRequest) -> Result<Owner, Error> {
+    if request.reference.is_empty() {
+        return Err(Error::input("the request has no reference, so its payments cannot be told from others"));
+    }
+    chain.owner((request.to, request.network))
+}
+
 impl fmt::Display for Invoice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let link = self.request.to_string();
+        let link = self.request.link_with_checksum();
         let Some(Range { start, end }) = self.period else { return f.write_str(&link) };
         write!(f, "{link}{}time={start}&exp={}", if link.contains('?') { '&' } else { '?' }, end.saturating_sub(start))
     }
@@ -188,7 +212,12 @@ impl FromStr for Invoice {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
-        let request = text.parse()?;
+        let request = PaymentRequest::parse_unchecked(text)?;
+        if !request.fits_checksum_in(text) {
+            return Err(Error::input(
+                "the payment request was cut off or changed; copy the whole link and nothing else, or ask for it again",
+            ));
+        }
         let seconds = |wanted: &str| {
             let found = link_parameters(text).find(|(name, _)| name.eq_ignore_ascii_case(wanted));
             found.map(|(_, value)| value.parse::<u64>())

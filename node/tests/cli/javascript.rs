@@ -41,6 +41,13 @@ fn the_package_has_the_version_of_the_programs() {
     assert_eq!(manifest["version"], env!("CARGO_PKG_VERSION"));
 }
 
+/// npm packs no symbolic links, so the package has copies.
+#[test]
+fn the_package_has_the_licences_of_the_project() {
+    assert_eq!(include_str!("../../client/js/LICENSE-MIT"), include_str!("../../../LICENSE-MIT"));
+    assert_eq!(include_str!("../../client/js/LICENSE-APACHE"), include_str!("../../../LICENSE-APACHE"));
+}
+
 #[test]
 fn the_readme_and_the_shop_work() {
     passes("readme");
@@ -83,6 +90,17 @@ fn tabs_share_their_records() {
 fn the_wallet_page_pays_once_whatever_happens() {
     let _turn = heavy();
     passes_with(&["chromium", "zbarimg"], "wallet");
+}
+
+#[test]
+fn the_wallet_page_serves_as_a_till() {
+    let _turn = heavy();
+    passes_with(&["chromium"], "till");
+}
+
+#[test]
+fn no_status_rests_on_a_clock() {
+    passes("clocks");
 }
 
 #[test]

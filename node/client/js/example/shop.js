@@ -19,8 +19,13 @@ const [to, rpc = "http://127.0.0.1:24104", port = "8017"] = process.argv.slice(2
 const client = await connect({ rpc, genesis: process.env.GENESIS, storage: "records", onNotice: console.error });
 // This fails now, and not at the first order, if the address is wrong.
 await client.history(to, { limit: 1 });
-// The shop serves the package's checkout, whose code opens the network's wallet page.
-const network = { ...(await (await fetch(`${rpc}/wallet/network.json`)).json()), rpc, genesis: client.genesis };
+// The shop serves the package's checkout. Its code opens the network's wallet page, or else that of the node.
+const nodePage = `${rpc.replace(/\/+$/, "")}/wallet/`;
+const settings = await fetch(`${nodePage}network.json`).then((response) => response.json()).catch(() => {
+  console.error(`${nodePage} is no wallet page; name the node's public endpoint (rpc.public_listen)`);
+  process.exit(2);
+});
+const network = { ...settings, wallet: settings.wallet ?? nodePage, rpc, genesis: client.genesis };
 let openOrders = 0;
 
 /**

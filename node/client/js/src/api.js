@@ -19,6 +19,8 @@ export { TimeCoinError };
 export const TIME = 100_000_000n;
 export const DEV_PHRASE = "inner enter flock short walk require light million island industry fringe drill";
 
+/** Longest wait for the node that dates a request, in milliseconds. */
+const DATING_MS = 2000;
 const WEBHOOK_HEADERS = ["webhook-id", "webhook-timestamp", "webhook-signature"];
 
 /** @type {typeof Api.formatAmount} */
@@ -28,7 +30,7 @@ export function formatAmount(units) {
   return `${units / TIME}.${String(units % TIME).padStart(8, "0")}`.replace(/\.?0*$/, "");
 }
 
-/** @param {Parameters<typeof Api.load>[0] & {}} source */
+/** @param {Parameters<typeof Api.load>[0] & {} | Promise<Response | BufferSource>} source */
 async function compile(source) {
   try {
     const file = await source;
@@ -53,11 +55,15 @@ export function functionsOn(platform) {
   let module;
   /** @type {Core | undefined} The instance for calls without a node. Each client has one of its own. */
   let shared;
+  /** @type {Core | undefined} The instance of the latest client, whose node dates requests. */
+  let connected;
+  // In a bundle this URL may be invalid. That must fail as a missing module does, with its advice.
+  const readModule = async () => await platform.readModule(new URL("../timecoin.wasm", import.meta.url));
 
   /** @param {Parameters<typeof Api.load>[0]} [source] */
   function compiled(source) {
     if (source || !module) {
-      module = compile(source ?? platform.readModule(new URL("../timecoin.wasm", import.meta.url)));
+      module = compile(source ?? readModule());
       // The next call tries again.
       module.catch(() => (module = undefined));
     }
@@ -100,10 +106,19 @@ export function functionsOn(platform) {
       const [store, code] = await Promise.all([opened, compiled()]);
       const world = { nodes: nodes.map((node) => node.post), store, onNotice };
       const core = new Core(await WebAssembly.instantiate(code), world);
-      return clientOf(core, await core.call("connect", { ...args, rpc: nodes.map((node) => node.url) }));
+      const facts = await core.call("connect", { ...args, rpc: nodes.map((node) => node.url) });
+      connected = core;
+      return clientOf(core, facts);
     },
 
-    createRequest: (fields) => offline("createRequest", fields),
+    async createRequest(fields) {
+      const { reference, lifetimeSeconds } = named(fields);
+      const node = reference && lifetimeSeconds ? connected : undefined;
+      const dated = node?.call("datedRequest", { ...fields, signal: AbortSignal.timeout(DATING_MS) });
+      // This machine's clock dates it if the node fails. Wrong arguments fail once more.
+      return await dated?.catch(() => undefined) ?? await offline("createRequest", fields);
+    },
+
     parseRequest: (link) => offline("parseRequest", {}, { link }),
     parseAmount: (text) => offline("parseAmount", {}, { text }),
     qrCode: (text) => offline("qrCode", {}, { text }),

@@ -1,6 +1,6 @@
 // The client and its wallets. They only name calls of the module, which checks all arguments.
 
-import { invalid } from "./error.js";
+import { errorOf, invalid } from "./error.js";
 
 /** @import * as Api from "../index.d.ts" */
 /** @import { Core } from "./core.js" */
@@ -56,9 +56,16 @@ export function clientOf(core, facts) {
     payments: (address, options) => iterate("payments", options, { address }),
     requestStatus: (link, options) => call("requestStatus", options, { link }),
     async waitForRequest(link, options) {
-      const { onStatus, ...others } = named(options);
+      const { onStatus, onOutage, ...others } = named(options);
       let status;
-      for await (status of iterate("waitForRequest", others, { link })) onStatus?.(status);
+      for await (const news of iterate("waitForRequest", others, { link })) {
+        if ("outage" in news) {
+          onOutage?.(news.outage && errorOf(news.outage));
+        } else {
+          status = news;
+          onStatus?.(status);
+        }
+      }
       return status;
     },
     receipt: (txid, options) => call("receipt", options, { txid }),

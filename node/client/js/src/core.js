@@ -3,7 +3,7 @@
 // The module does no I/O. Each event is one turn, which returns effects: requests, storage operations, timers and
 // results. The answer to an effect is a further event. `src/bridge/` of the Rust crate is the other half.
 
-import { describe, invalid, TimeCoinError } from "./error.js";
+import { describe, errorOf, invalid, TimeCoinError } from "./error.js";
 
 /**
  * A tree of small text files. A change is durable when its promise resolves.
@@ -124,9 +124,7 @@ export class Core {
         const effect = inbox.shift();
         // A result counts as reported, so an abort that comes with it must not hide it.
         if (effect?.kind === "return") return effect.value;
-        if (effect?.kind === "throw") {
-          throw new TimeCoinError(effect.value.code, effect.value.message, effect.value.txid);
-        }
+        if (effect?.kind === "throw") throw errorOf(effect.value);
         if (!effect || signal?.aborted) throw signal?.reason;
         yield effect.value;
         this.#answer(effect.id, DONE);

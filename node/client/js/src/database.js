@@ -1,60 +1,31 @@
 // The records in IndexedDB, for browsers.
 //
-// Plain HTTP has no Web Locks, so a lock is a row that names its tab. Each tab keeps an empty database open as its
-// sign of life: a request to delete that database succeeds only when the tab is gone.
+// Plain HTTP has no Web Locks, so a lock is a row that names its tab. Another tab takes it over once that tab is closed
+// or frozen. A frozen tab wakes up believing that it has its locks, so each change checks them in its own transaction,
+// as with a fencing token. That tab may still send a payment that it has saved. So might a node after a crash, and
+// the wallet already allows for that.
+
+import { hasStopped, ownTab, result } from "./tabs.js";
 
 /** @import { Store } from "./core.js" */
 
-const TAB_PREFIX = "timecoin-tab-";
-/** Time allowed for the deletion of a dead tab's database, in milliseconds. Later tries see a slower one. */
-const PROBE_MS = 250;
+/** Time after which a transaction is given up, in milliseconds. */
+const BLOCKED_MS = 10_000;
 
 /**
- * @template T
- * @param {IDBRequest<T>} request
- * @returns {Promise<T>}
+ * The locks that this tab believes it has, in any store. None is taken a second time, since the row would then
+ * vouch for a call that had lost it.
+ * @type {Set<string>}
  */
-const result = (request) =>
-  new Promise((resolve, reject) => {
-    request.onsuccess = () => resolve(request.result);
-    request.onerror = () => reject(request.error);
-  });
+const claimed = new Set();
 
-/** @type {Map<string, Promise<unknown>>} The first answer to the deletion of each other tab's database. */
-const probes = new Map();
-/** @type {Set<string>} */
-const deadTabs = new Set();
-
-/** @param {string} tab */
-function probe(tab) {
-  const answered = probes.get(tab) ?? new Promise((resolve) => {
-    const request = indexedDB.deleteDatabase(tab);
-    request.onsuccess = () => resolve(deadTabs.add(tab));
-    request.onblocked = resolve;
-    request.onerror = () => resolve(probes.delete(tab));
-    // Behind another tab's request, this one gets no event while the tab lives.
-    setTimeout(resolve, PROBE_MS);
-  });
-  probes.set(tab, answered);
-  return answered;
-}
-
-/** @type {Promise<IDBDatabase> | undefined} */
-let signOfLife;
-
-/** Returns the name of this tab. */
-async function ownTab() {
-  signOfLife ??= result(indexedDB.open(TAB_PREFIX + crypto.getRandomValues(new BigUint64Array(2)).join("-")));
-  const own = await signOfLife.catch((error) => {
-    signOfLife = undefined;
-    throw error;
-  });
-  own.onclose = () => (signOfLife = undefined);
-  // Earlier tabs have left their databases behind.
-  indexedDB.databases?.().then((all) => {
-    for (const { name } of all) if (name?.startsWith(TAB_PREFIX) && name !== own.name) probe(name);
-  }, () => {});
-  return own.name;
+/** @param {string} storage */
+async function connect(storage) {
+  const opening = indexedDB.open(storage, 1);
+  opening.onupgradeneeded = () => ["files", "locks"].forEach((name) => opening.result.createObjectStore(name));
+  const database = await result(opening);
+  if (!database.objectStoreNames.contains("locks")) throw new Error(`the database ${storage} has other contents`);
+  return database;
 }
 
 /**
@@ -62,12 +33,43 @@ async function ownTab() {
  * @returns {Promise<Store>}
  */
 export async function openDatabase(storage = "timecoin") {
-  const opening = indexedDB.open(storage, 1);
-  opening.onupgradeneeded = () => ["files", "locks"].forEach((name) => opening.result.createObjectStore(name));
-  const [database, tab] = await Promise.all([result(opening), ownTab()]);
-  if (!database.objectStoreNames.contains("locks")) throw new Error(`the database ${storage} has other contents`);
-  /** @type {Set<string>} The paths that this store has locked. */
-  const held = new Set();
+  let [database] = await Promise.all([connect(storage), ownTab()]);
+  /** @type {Map<string, string>} The paths that this store has locked, with the tab's name at that time. */
+  const held = new Map();
+
+  /**
+   * Runs `use` in a new transaction. Browsers close connections when they suspend a tab or delete its storage.
+   * @template T
+   * @param {IDBTransactionMode} mode
+   * @param {IDBTransactionDurability} durability
+   * @param {(transaction: IDBTransaction) => Promise<T>} use
+   */
+  async function transact(mode, durability, use) {
+    const begin = () => database.transaction(["files", "locks"], mode, { durability });
+    /** @type {IDBTransaction} */
+    let transaction;
+    try {
+      transaction = begin();
+    } catch {
+      database = await connect(storage);
+      transaction = begin();
+    }
+    // A tab that was frozen within a transaction blocks all others, and no script can take that away from it.
+    let isBlocked = false;
+    const timer = setTimeout(() => {
+      try {
+        transaction.abort();
+        isBlocked = true;
+      } catch { /* It is being committed, so it was only slow. */ }
+    }, BLOCKED_MS);
+    try {
+      return await use(transaction);
+    } catch (error) {
+      throw isBlocked ? new Error("another tab blocks the records; open or close it, and repeat the call") : error;
+    } finally {
+      clearTimeout(timer);
+    }
+  }
 
   /**
    * Runs a transaction, and returns once it is committed.
@@ -75,46 +77,52 @@ export async function openDatabase(storage = "timecoin") {
    * @param {IDBTransactionDurability} durability
    * @param {(files: IDBObjectStore, locks: IDBObjectStore) => Promise<T>} run
    */
-  async function change(durability, run) {
-    const transaction = database.transaction(["files", "locks"], "readwrite", { durability });
-    const committed = new Promise((resolve, reject) => {
-      transaction.oncomplete = resolve;
-      transaction.onabort = () => reject(transaction.error);
+  const change = (durability, run) =>
+    transact("readwrite", durability, async (transaction) => {
+      const committed = new Promise((resolve, reject) => {
+        transaction.oncomplete = resolve;
+        transaction.onabort = () => reject(transaction.error);
+      });
+      const [value] = await Promise.all([
+        run(transaction.objectStore("files"), transaction.objectStore("locks")),
+        committed,
+      ]);
+      return value;
     });
-    const [value] = await Promise.all([
-      run(transaction.objectStore("files"), transaction.objectStore("locks")),
-      committed,
-    ]);
-    return value;
-  }
 
   /**
-   * Changes files durably. A browser may close the sign of life of a tab that it suspends, and wake the tab later.
+   * Changes files durably, unless this store has lost a lock.
    * @param {(files: IDBObjectStore) => unknown} run
    */
   const changeFiles = (run) =>
     change("strict", async (files, locks) => {
-      const holders = await Promise.all([...held].map((path) => result(locks.get(path))));
-      if (holders.some((holder) => holder !== tab)) throw new Error("another tab has taken over; repeat the call");
+      const areKept = await Promise.all([...held].map(async ([path, tab]) => await result(locks.get(path)) === tab));
+      if (areKept.includes(false)) throw new Error("another tab has taken over; repeat the call");
       await run(files);
     });
 
   /**
-   * Takes a lock that is free, or a dead tab's. Returns the tab that holds it otherwise.
+   * Takes a lock that is free, or held by the tab `stopped`. Returns the tab that holds it otherwise.
    * @param {string} path
+   * @param {string} tab
+   * @param {string} stopped
    * @returns {Promise<string | undefined>}
    */
-  const take = (path) =>
+  const take = (path, tab, stopped) =>
     change("relaxed", async (_, locks) => {
       const holder = await result(locks.get(path));
-      if (holder !== undefined && !deadTabs.has(holder)) return holder;
+      if (holder !== undefined && holder !== stopped) return holder;
       locks.put(tab, path);
     });
 
-  const files = () => database.transaction("files").objectStore("files");
+  /**
+   * @template T
+   * @param {(files: IDBObjectStore) => IDBRequest<T>} ask
+   */
+  const look = (ask) => transact("readonly", "default", (transaction) => result(ask(transaction.objectStore("files"))));
 
   return {
-    read: async (path) => (await result(files().get(path))) ?? null,
+    read: async (path) => (await look((files) => files.get(path))) ?? null,
     write: (path, text) => changeFiles((files) => files.put(text, path)),
     append: (path, text) =>
       changeFiles(async (files) => files.put(((await result(files.get(path))) ?? "") + text, path)),
@@ -124,7 +132,7 @@ export async function openDatabase(storage = "timecoin") {
       const names = [];
       // "0" follows "/". Each step skips the rest of a directory.
       for (let from = `${path}/`;;) {
-        const key = await result(files().getKey(IDBKeyRange.bound(from, `${path}0`, false, true)));
+        const key = await look((files) => files.getKey(IDBKeyRange.bound(from, `${path}0`, false, true)));
         if (typeof key !== "string") return names;
         const [name, inner] = key.slice(path.length + 1).split("/");
         names.push(name);
@@ -133,19 +141,26 @@ export async function openDatabase(storage = "timecoin") {
     },
 
     async lock(path) {
-      let holder = await take(path);
-      if (holder !== undefined && holder !== tab) {
-        await probe(holder);
-        if (deadTabs.has(holder)) holder = await take(path);
+      const claim = `${storage}\0${path}`;
+      if (claimed.has(claim)) return null;
+      claimed.add(claim);
+      try {
+        const tab = await ownTab();
+        // A row with this tab's name is left from a release that failed.
+        let holder = await take(path, tab, tab);
+        if (holder !== undefined && await hasStopped(holder)) holder = await take(path, tab, holder);
+        if (holder !== undefined) return null;
+        held.set(path, tab);
+        return () => {
+          held.delete(path);
+          const release = change("relaxed", async (_, locks) => {
+            if ((await result(locks.get(path))) === tab) locks.delete(path);
+          });
+          return release.finally(() => claimed.delete(claim));
+        };
+      } finally {
+        if (!held.has(path)) claimed.delete(claim);
       }
-      if (holder !== undefined) return null;
-      held.add(path);
-      return () => {
-        held.delete(path);
-        return change("relaxed", async (_, locks) => {
-          if ((await result(locks.get(path))) === tab) locks.delete(path);
-        });
-      };
     },
   };
 }

@@ -16,6 +16,13 @@ export class TimeCoinError extends Error {
 }
 
 /**
+ * Returns the error that the module describes.
+ * @param {Pick<Api.TimeCoinError, "code" | "message" | "txid" | "reason">} failure
+ */
+export const errorOf = ({ code, message, txid, reason }) =>
+  Object.assign(new TimeCoinError(code, message, txid), reason && { reason });
+
+/**
  * Returns the error for a wrong argument.
  * @param {string} message
  */

@@ -98,6 +98,49 @@ test("a tab that has lost its lock saves and sends nothing", async () => {
   assert.deepEqual([code, await net.money(to)], ["storage", 0n]);
 });
 
+// Regression test: all other tabs got `busy` for as long as the phone kept that tab.
+test("another tab takes over from a frozen one, which pays nothing more when it wakes", async () => {
+  const [first, to] = [await funded(), await net.address()];
+  const kept = [];
+  const frozen = await open(first.phrase, await hoarder(net.rpc, kept));
+  const outcome = frozen.pay("a", to, { timeoutMs: 5000 });
+  await until("a payment", () => kept.length);
+  await frozen.freeze();
+  const txid = await first.pay("a", to);
+  assert.match(txid, /^\w{64}$/);
+  await frozen.call("Page.setWebLifecycleState", { state: "active" });
+  assert.match(await outcome, new RegExp(`not-final|storage|${txid}`));
+  assert.deepEqual([await frozen.pay("a", to), await net.money(to)], [txid, 1000n]);
+});
+
+test("a tab that is stuck within a transaction is named, and closing it helps", async () => {
+  const [first, to] = [await funded(), await net.address()];
+  const stuck = await open(first.phrase);
+  await stuck.run(() =>
+    new Promise((resolve) => {
+      indexedDB.open("timecoin").onsuccess = ({ target: { result } }) => {
+        const files = result.transaction("files", "readwrite").objectStore("files");
+        const goOn = () => resolve(void (files.get("").onsuccess = goOn));
+        goOn();
+      };
+    })
+  );
+  const message = await first.run((to) => wallet.pay({ id: "a", to, amount: 1000n }).catch(String), to);
+  assert.match(message, /another tab blocks the records; open or close it/);
+  await stuck.close();
+  assert.match(await first.pay("a", to), /^\w{64}$/);
+});
+
+test("a client goes on after the browser has closed its database", async () => {
+  const [tab, to] = [await funded(), await net.address()];
+  await tab.pay("a", to);
+  await tab.call("Storage.clearDataForOrigin", { origin: site, storageTypes: "indexeddb" });
+  // The records are gone too, so the earlier payment is that of a copy.
+  await until("a new database", async () => await tab.pay("a", to) === "paid-by-copy");
+  assert.match(await tab.pay("b", to, { memo: "b" }), /^\w{64}$/);
+  assert.equal(await net.money(to), 2000n);
+});
+
 test("ids outlast a killed browser, and dead tabs leave no databases", async () => {
   const [first, to] = [await funded(), await net.address()];
   const txid = await first.pay("a", to);

@@ -44,6 +44,17 @@ export function chromium(profile = directory()) {
       context,
       events,
       close: () => send("Target.closeTarget", { targetId }),
+      /** Freezes the page between two of its transactions, as a phone does with a tab in the background. */
+      async freeze() {
+        await this.run(() =>
+          new Promise((resolve) => {
+            indexedDB.open("timecoin").onsuccess = ({ target: { result } }) => {
+              result.transaction(["files", "locks"], "readwrite").oncomplete = () => resolve(result.close());
+            };
+          })
+        );
+        await call("Page.setWebLifecycleState", { state: "frozen" });
+      },
       /** Loads a page, or reloads the present one. */
       async open(url) {
         // A visit to the present URL would keep the state of its history entry.

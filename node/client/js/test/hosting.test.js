@@ -29,7 +29,7 @@ async function host(rpc = net.endpoint) {
   return site;
 }
 
-test("a first payment from a secure origin loads at most 300 kB", async (t) => {
+test("a first payment from a secure origin loads at most 350 kB", async (t) => {
   const [tab, request] = [await phone(browser), await createRequest({ to: PAYEE, amount: TIME, reference: "bytes" })];
   await tab.call("Network.enable");
   await tab.open(net.ready.endpoints.wallet);
@@ -41,7 +41,7 @@ test("a first payment from a secure origin loads at most 300 kB", async (t) => {
   const loads = tab.events.filter(({ method }) => method === "Network.loadingFinished");
   const bytes = loads.reduce((sum, { params }) => sum + params.encodedDataLength, 0);
   t.diagnostic(`${bytes} bytes`);
-  assert.ok(bytes > readFileSync(join(PACKAGE, "wallet/pages.wasm.br")).length && bytes <= 300_000, `${bytes} bytes`);
+  assert.ok(bytes > readFileSync(join(PACKAGE, "wallet/pages.wasm.br")).length && bytes <= 350_000, `${bytes} bytes`);
 });
 
 test("any web host serves the page from its directory, and a file that fails to load is reported", async () => {

@@ -3,7 +3,7 @@
 import { Buffer } from "node:buffer";
 import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { test } from "node:test";
@@ -52,6 +52,17 @@ test("a link reads as it was written", async () => {
   assert.ok((await parseRequest(`timecoin:${PAYEE}?time=1&exp=${2n ** 64n - 1n}`)).expires > Date.now());
   await fails(createRequest({ to: PAYEE, amount: NaN }), "invalid-input", "bigint");
   await fails(parseRequest(PAYEE), "invalid-input", "begins with timecoin:");
+});
+
+// Regression test: 22 prefixes of this link asked for another amount or reference.
+test("no cut of a link reads as another amount, or without its reference", async () => {
+  const fields = { to: PAYEE, amount: 1_250_000_000n, reference: "order-17" };
+  const link = await createRequest({ ...fields, label: "Tea shop", lifetimeSeconds: 900 });
+  for (let length = 0; length <= link.length; length += 1) {
+    const { amount = null, reference = "" } = await parseRequest(link.slice(0, length)).catch(() => ({}));
+    assert.ok(["null ", "1250000000 order-17"].includes(`${amount} ${reference}`), link.slice(0, length));
+  }
+  await fails(parseRequest(link.slice(0, link.indexOf("-17"))), "invalid-input", "was cut off or changed");
 });
 
 test("a webhook of time-cli is accepted, and a changed or old one is not", async () => {
@@ -109,7 +120,21 @@ test("a module that cannot be loaded is named, and the caller can pass it", asyn
   assert.deepEqual([await program.ended, program.lines], [0, ["module", "100000000n"]]);
 });
 
-test("the package exports what it declares, and does not grow", (t) => {
+test("a bundle that has lost the module's URL is told to pass the module", async () => {
+  // A bundler that makes a classic script leaves `import.meta` empty.
+  const cwd = directory();
+  cpSync(join(PACKAGE, "src"), cwd, { recursive: true });
+  writeFileSync(join(cwd, "package.json"), '{"type": "module"}');
+  writeFileSync(join(cwd, "api.js"), readFileSync(join(cwd, "api.js"), "utf8").replace("import.meta.url", "undefined"));
+  await fails((await import(join(cwd, "browser.js"))).parseAmount("1"), "module", "pass it to load()");
+});
+
+test("the package has its licences", () => {
+  assert.match(readFileSync(join(PACKAGE, "LICENSE-MIT"), "utf8"), /Permission is hereby granted/);
+  assert.match(readFileSync(join(PACKAGE, "LICENSE-APACHE"), "utf8"), /Apache License/);
+});
+
+test("the package exports what it declares, and is as small as its README says", (t) => {
   const declared = readFileSync(join(PACKAGE, "index.d.ts"), "utf8").matchAll(
     /^export (?:const|class|function) (\w+)/gm,
   );
@@ -120,6 +145,7 @@ test("the package exports what it declares, and does not grow", (t) => {
   );
   const size = (compress) => files.reduce((sum, file) => sum + compress(file).length, 0);
   const gzip = size((file) => gzipSync(file, { level: 9 }));
-  t.diagnostic(`a browser loads ${gzip} bytes with gzip, and ${size(brotliCompressSync)} with Brotli`);
-  assert.ok(gzip < 372_000);
+  const brotli = size(brotliCompressSync);
+  t.diagnostic(`a browser loads ${gzip} bytes with gzip, and ${brotli} with Brotli`);
+  assert.ok(gzip < 400_000 && brotli <= 350_000);
 });

@@ -90,6 +90,16 @@ test("a request is paid once, also by a restored wallet, and its parts add up", 
   assert.equal((await client.waitForRequest(`timecoin:${to}?reference=c&time=1&exp=1`)).state, "expired");
 });
 
+// Regression test: it paid twice without a word.
+test("a payment with the contents of a paid request has a warning", async () => {
+  const [{ wallet }, to] = [await net.funded(), await net.address()];
+  const { txid } = await wallet.payRequest(await link(to));
+  const order = { to, amount: 2n * TIME, memo: "a" };
+  assert.match((await wallet.pay({ ...order, id: "same", paidBy: null })).warnings.join(), new RegExp(txid));
+  assert.deepEqual((await wallet.pay({ ...order, id: "other", memo: "b" })).warnings, []);
+  assert.equal(await net.money(to), 6n * TIME);
+});
+
 // Regression test: the coins could be newer than the search, so the copy's change paid the order again.
 test("a request or an id is paid once, whenever a copy pays it", async () => {
   for (const method of ["listunspent", "getaddresshistory"]) {

@@ -60,11 +60,11 @@ export async function phone(browser, context) {
     async submit(...values) {
       await until(
         "a form",
-        () => tab.run(() => Boolean(document.querySelector("form button:enabled"))).catch(() => false),
+        () => tab.run(() => Boolean(document.querySelector("form > button:enabled"))).catch(() => false),
       );
       await tab.run((values) => {
         values.forEach((value, at) => (document.forms[0].elements[at].value = value));
-        document.querySelector("form button").focus();
+        document.querySelector("form > button").focus();
       }, values);
       await tab.press();
     },

@@ -73,6 +73,13 @@ test("the public endpoint serves each file of the pages, compressed and with a p
   }
 });
 
+test("the node leads a link whose # was encoded to the wallet page", async () => {
+  for (const link of ["#voucher=00", "checkout.html?back=/a/b#timecoin:dtime1?amount=1&label=a%23b"]) {
+    const { headers, url } = await fetch(net.page + link.replace("#", "%23"), { redirect: "manual" });
+    assert.equal(new URL(headers.get("location"), url).href, net.page + link);
+  }
+});
+
 test("the public endpoint compresses only those answers that gain from it, and only for browsers", async () => {
   const ask = async (url, headers, method, count = 1) => {
     const calls = Array.from({ length: count }, (_, id) => ({ jsonrpc: "2.0", id, method, params: [] }));

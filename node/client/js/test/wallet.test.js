@@ -5,54 +5,9 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { checkReceipt, createRequest, TIME } from "timecoin";
-import { chromium } from "./chromium.js";
 import { phone } from "./phone.js";
-import { dev, directory, operated, PAYEE, serve, until } from "./support.js";
-
-const net = await dev("--validators=1");
-const browser = chromium();
-const page = net.page.replace("127.0.0.1", "wallet.test");
-let count = 0;
-
-/** Returns a phone whose wallet has taken the money of the link that `timed dev` prints. */
-async function funded() {
-  const tab = await phone(browser);
-  await tab.open(net.ready.endpoints.wallet.replace(net.page, page));
-  await tab.tap("Add to my wallet");
-  await tab.see(/Added\s+100 TIME/);
-  return tab;
-}
-
-/** Returns a request of a new seller, and a check that it has got exactly `times` payments. */
-async function sale(fields) {
-  const to = await net.address();
-  const link = await createRequest({
-    to,
-    amount: 250_000_000n,
-    reference: `order-${++count}`,
-    label: "Tea shop",
-    lifetimeSeconds: 900,
-    ...fields,
-  });
-  return {
-    to,
-    link,
-    url: `${page}#${link}`,
-    paid: async (times) => assert.equal(await net.money(to), times * 250_000_000n),
-  };
-}
-
-/** Makes the tab's connection fail from its next payment on. With `hasLeft`, that payment reaches the node. */
-const cutAtPayment = (tab, hasLeft) =>
-  tab.run((hasLeft) => {
-    const post = fetch;
-    globalThis.fetch = async (url, options) => {
-      if (!globalThis.isCut && !options.body.includes("sendandwait")) return post(url, options);
-      if (hasLeft && !globalThis.isCut) await post(url, options);
-      globalThis.isCut = true;
-      throw new TypeError("offline");
-    };
-  }, hasLeft);
+import { browser, cutAtPayment, funded, net, page, sale } from "./shopping.js";
+import { directory, operated, PAYEE, serve, until } from "./support.js";
 
 async function phraseOf(tab) {
   await tab.open(page);
@@ -93,14 +48,14 @@ test("a voucher becomes a proved payment, by keyboard, and no link pays by itsel
   await order.paid(0n);
   await tab.press("Tab");
   await tab.press();
-  await tab.see(/Paid\s+2.5 TIME/, "paid");
+  await tab.see(/Paid\s+2.5 TIME.*Time\s+.*\d:\d\d/s, "paid");
   assert.equal(await tab.run(() => document.activeElement.textContent), "Paid");
   await order.paid(1n);
 
   await tab.tap("Done");
   await tab.see(/2.49989 TIME.*Write down your recovery phrase.*−2.5.*\+5/s, "home");
-  await tab.tap("order-");
-  await tab.see(/Payment\s+\w{64}/, "entry");
+  await tab.tap("Tea shop");
+  await tab.see(/Name\s+Tea shop.*Note\s+order-.*Payment\s+\w{64}/s, "entry");
   const downloadPath = directory();
   await tab.call("Browser.setDownloadBehavior", { behavior: "allow", downloadPath, ...tab.context });
   await tab.tap("Save the receipt");
@@ -123,7 +78,9 @@ test("two tabs, a double tap, the back button and a reload pay once", async () =
     for (const tab of [first, second]) await tab.open(order.url);
     for (const tab of [first, second]) await tab.see(/Fee\s+0.0/);
     await Promise.all([first, second].map((tab) => tab.tap("Pay 2.5", 2)));
-    const texts = await Promise.all([first, second].map((tab) => tab.see(/\n(Paid|Already paid|Not sent again)\n/)));
+    const texts = await Promise.all(
+      [first, second].map((tab) => tab.see(/\n(Paid|Already paid|Is this a new purchase\?)\n/)),
+    );
     assert.equal(texts.filter((text) => text.includes("Nothing was sent now")).length, 1);
     const [payer, other] = texts[0].includes("Nothing was sent now") ? [second, first] : [first, second];
     await payer.tap("Done");
@@ -136,9 +93,12 @@ test("two tabs, a double tap, the back button and a reload pay once", async () =
 
     // Only the user's own choice pays again, and that too only once.
     await other.see(/Nothing was sent now/, fields.reference === "" ? "equal" : "paid-before");
-    await other.tap("Pay a second time");
+    await other.tap(fields.reference === "" ? "Yes, pay again" : "Pay a second time");
     await other.tap("Pay 2.5", 2);
     await other.open();
+    // The reload may come at any step, and sends nothing by itself.
+    const seen = await other.see(/\nPaid\n|Not confirmed yet|Pay once more/);
+    if (!seen.includes("\nPaid\n")) await other.tap(seen.includes("Not confirmed") ? "Try again" : "Pay 2.5");
     await other.see(/\nPaid\n/);
     await order.paid(2n);
   }
@@ -183,7 +143,7 @@ test("a payment that was cut off is reported if it has arrived, and can be cance
     await tab.open(page);
     await tab.see(hasLeft ? /2.5 TIME has arrived/ : /2.5 TIME may still arrive/);
     await tab.tap(action);
-    await tab.see(/^(?!.*(arrive|ancelling|cancelled)).*History/s);
+    await tab.see(/^(?!.*(arrive|Cancelling|not cancelled)).*History/s);
     await order.paid(hasLeft ? 1n : 0n);
   }
 });
@@ -265,7 +225,7 @@ test("two tabs that open at once make one wallet, and its code receives", async 
   await payer.see(/address/, "pay-by-text");
   await payer.submit(link);
   await payer.see(/Amount in TIME/, "choose");
-  await payer.submit("1,250");
+  await payer.submit("1.250,00");
   await payer.see(/like 2.50 or 2,50/);
   await payer.submit("2,50");
   await payer.tap("Pay 2.5");
@@ -287,7 +247,7 @@ test("markup in labels and memos stays text, and requests that cannot be paid sa
   ]);
 
   const part = await sale();
-  await net.cli("send", part.to, "1", "--memo", `order-${count}`);
+  await net.cli("send", part.to, "1", "--memo", part.reference);
   await tab.open(part.url);
   await tab.see(/Paid so far: 1 TIME/, "rest");
   await tab.tap("Pay the remaining 1.5");
@@ -337,7 +297,7 @@ test("a wallet with many small coins merges them, and knows how much it has", as
     await net.cli("send-many", list, "--yes");
   }
   await tab.open((await sale({ amount: 7n * TIME })).url);
-  await tab.see(/Not enough money.*needed with fee, 6 TIME available/s);
+  await tab.see(/Not enough money.*needs 7 TIME and a fee, and you have 6 TIME/s);
   const { url, to } = await sale({ amount: 5n * TIME });
   await tab.open(url);
   await tab.see(/At most 0.1 TIME\s+Many small coins/, "merging");

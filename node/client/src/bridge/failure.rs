@@ -1,6 +1,7 @@
 //! Errors as JavaScript gets them: a stable code, and a message with advice in the package's terms.
 
 use super::values::{object, text};
+use crate::chain::REPLACED;
 use crate::wallet::{BuildError, SelectionError};
 use crate::{Error, RpcFailure};
 use serde_json::Value;
@@ -12,6 +13,8 @@ const TERMS: [(&str, &str); 3] =
 
 pub(super) struct Failure {
     code: &'static str,
+    /// A finer word, for the few errors that callers handle unlike others of their code.
+    reason: Option<&'static str>,
     message: String,
     /// The payment that the error is about.
     txid: Option<Txid>,
@@ -19,7 +22,7 @@ pub(super) struct Failure {
 
 impl Failure {
     pub(super) fn new(code: &'static str, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), txid: None }
+        Self { code, reason: None, message: message.into(), txid: None }
     }
 
     pub(super) fn about(self, txid: Txid) -> Self {
@@ -27,7 +30,12 @@ impl Failure {
     }
 
     pub(super) fn to_json(&self) -> Value {
-        object([("code", self.code.into()), ("message", text(&self.message)), ("txid", self.txid.map(text).into())])
+        object([
+            ("code", self.code.into()),
+            ("reason", self.reason.into()),
+            ("message", text(&self.message)),
+            ("txid", self.txid.map(text).into()),
+        ])
     }
 }
 
@@ -66,6 +74,14 @@ const fn classify(error: &Error) -> (&'static str, &'static str) {
     }
 }
 
+fn reason(error: &Error) -> Option<&'static str> {
+    match error {
+        Error::Build(BuildError::Coins(SelectionError::TooManyPieces { .. })) => Some("too-many-coins"),
+        Error::Rpc(RpcFailure::Unreachable { why, .. }) if why.starts_with(REPLACED) => Some("network-replaced"),
+        _ => None,
+    }
+}
+
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let (code, advice) = classify(&error);
@@ -79,6 +95,6 @@ impl From<Error> for Failure {
             | Error::PartlyPaid { txid, .. } => Some(txid),
             _ => None,
         };
-        Self { code, message, txid }
+        Self { code, reason: reason(&error), message, txid }
     }
 }

@@ -26,7 +26,8 @@ pub(super) fn amount(mut arguments: Arguments) -> Result<Value, Error> {
     Ok(values::amount(read_amount(&arguments.text("text")?)?))
 }
 
-pub(super) fn create_request(mut arguments: Arguments) -> Result<Value, Error> {
+/// Returns the request that the arguments describe, and its lifetime.
+pub(super) fn request_of(mut arguments: Arguments) -> Result<(PaymentRequest, Option<Duration>), Error> {
     let (to, network) = arguments.parsed::<Address>("to")?.into();
     let amount = arguments.amount("amount")?;
     let reference = arguments.optional_text("reference")?.unwrap_or_default();
@@ -35,6 +36,11 @@ pub(super) fn create_request(mut arguments: Arguments) -> Result<Value, Error> {
     arguments.finish()?;
     let request = PaymentRequest { to, network, amount, reference, label };
     request.uri()?;
+    Ok((request, lifetime))
+}
+
+pub(super) fn create_request(arguments: Arguments) -> Result<Value, Error> {
+    let (request, lifetime) = request_of(arguments)?;
     Ok(text(Invoice::issued_at(request, now_ms(), lifetime)))
 }
 

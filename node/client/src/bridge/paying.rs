@@ -39,10 +39,15 @@ fn timeout(arguments: &mut Arguments) -> Result<Option<Duration>, Error> {
     Ok(arguments.count("timeoutMs")?.map(|ms| Duration::from_millis(ms.max(1))))
 }
 
-fn request_order(wallet: &Wallet, arguments: &mut Arguments) -> Result<Order, Error> {
+/// Returns the request in the argument `link`, which must be for the wallet's network.
+fn request(wallet: &Wallet, arguments: &mut Arguments) -> Result<Invoice, Error> {
     let invoice: Invoice = arguments.parsed("link")?;
     Address::new(invoice.request.to, invoice.request.network).on(wallet.chain().network().kind)?;
-    Order::for_request(&invoice, arguments.amount("amount")?)
+    Ok(invoice)
+}
+
+fn request_order(wallet: &Wallet, arguments: &mut Arguments) -> Result<Order, Error> {
+    Order::for_request(&request(wallet, arguments)?, arguments.amount("amount")?)
 }
 
 fn plain_order(wallet: &Wallet, arguments: &mut Arguments) -> Result<Order, Error> {
@@ -110,7 +115,13 @@ fn result(paid: &Paid, warnings: Vec<String>) -> Value {
 
 pub(super) async fn estimate_fee(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
     let wallet = session.wallet(&mut arguments)?;
-    let order = with_options(request_order(&wallet, &mut arguments)?, &mut arguments)?;
+    let order = if arguments.is_word("amount", "all") {
+        let request = request(&wallet, &mut arguments)?.request;
+        Order::everything(request.to).with_memo(request.reference)
+    } else {
+        request_order(&wallet, &mut arguments)?
+    };
+    let order = with_options(order, &mut arguments)?;
     arguments.finish()?;
     // The payment will need these keys, and deriving them takes as long as the round trip.
     let derive = async {

@@ -1,9 +1,10 @@
 //! The calls that report money and payments.
 
+use super::failure::Failure;
 use super::host::Operation;
-use super::offline::facts;
+use super::offline::{facts, request_of};
 use super::session::Session;
-use super::values::{Arguments, amount, date, incoming, object, payee, text, units};
+use super::values::{Arguments, amount, date, incoming, object, payee, required, text, units};
 use crate::account::{self, Network};
 use crate::balance::ADDRESSES_MAX;
 use crate::history::{Entry, Extent, Sightings};
@@ -115,11 +116,21 @@ pub(super) async fn new_address(session: &Session, mut arguments: Arguments) -> 
 }
 
 fn status(status: &InvoiceStatus) -> Value {
-    object([
+    let mut value = object([
         ("state", json!(status.state)),
         ("received", amount(status.received)),
         ("txids", status.txids.iter().map(text).collect()),
-    ])
+    ]);
+    if let Some(fields) = value.as_object_mut().filter(|_| !status.earlier.is_empty()) {
+        fields.insert("earlier".to_owned(), status.earlier.iter().map(text).collect());
+    }
+    value
+}
+
+/// Makes a request that the chain dates.
+pub(super) async fn dated_request(session: &Session, arguments: Arguments) -> Result<Value, Error> {
+    let (request, lifetime) = request_of(arguments)?;
+    Invoice::issued_on(&session.chain, request, required("lifetimeSeconds", lifetime)?).await.map(text)
 }
 
 pub(super) async fn request_status(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
@@ -128,15 +139,20 @@ pub(super) async fn request_status(session: &Session, mut arguments: Arguments) 
     Ok(status(&invoice.poll(&session.chain, &Sightings::default()).await?.0))
 }
 
-/// Hands over each new status of a request, until it is paid in full or over.
+/// Hands over each new status of a request, until it is paid in full or over. It also hands over each failed look as
+/// an `outage`, and an empty one at the next success.
 pub(super) async fn wait_for_request(session: &Session, call: u64, mut arguments: Arguments) -> Result<Value, Error> {
     let invoice: Invoice = arguments.parsed("link")?;
     arguments.finish()?;
     let (host, known) = (session.chain.host(), Sightings::default());
     let mut last = None;
+    let mut has_failed = false;
     loop {
         match invoice.poll(&session.chain, &known).await {
             Ok((found, is_over)) => {
+                if std::mem::take(&mut has_failed) {
+                    hand_over(call, object([("outage", Value::Null)])).await;
+                }
                 if last.replace(found.clone()).is_none_or(|last| last != found) {
                     hand_over(call, status(&found)).await;
                 }
@@ -150,6 +166,8 @@ pub(super) async fn wait_for_request(session: &Session, call: u64, mut arguments
                 let doubt =
                     if matches!(error, Error::Behind { .. }) { ", or this machine's clock is wrong" } else { "" };
                 host.notify(&format!("{error}{doubt}; trying again"));
+                has_failed = true;
+                hand_over(call, object([("outage", Failure::from(error).to_json())])).await;
                 host.sleep(RETRY_DELAY).await;
             }
             Err(error) => return Err(error),

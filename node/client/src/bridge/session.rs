@@ -6,6 +6,7 @@
 //! | `wallets/` | the wallets' [journals](crate::journal) |
 //! | `dev/` | the same for networks of `timed dev`, whose payments count nowhere else |
 //! | `payments/` | the progress of each watcher |
+//! | `requests/` | the first look at each request whose date alone does not tell its payments |
 
 use super::host::JavaScript;
 use super::values::{Arguments, network, object, text};
@@ -41,7 +42,8 @@ impl Session {
         let file = genesis.map_or_else(|| "network.json".to_owned(), |hash| format!("network-{hash}.json"));
         let trust = Trust { genesis, checkpoints, file: Some(file.into()) };
         let client = Client::with_host(Arc::new(JavaScript(urls.clone())), urls)?;
-        let chain = Chain::connect(client, trust.clone()).await?;
+        let mut chain = Chain::connect(client, trust.clone()).await?;
+        chain.first_looks.directory = Some("requests".into());
         let hash = chain.network().genesis_hash;
         let facts = object([
             ("genesis", text(hash)),

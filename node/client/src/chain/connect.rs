@@ -3,6 +3,7 @@
 use super::{Chain, decoded, from_hex};
 use crate::account::Network;
 use crate::client::View;
+use crate::history::FirstLooks;
 use crate::host::Host;
 use crate::networks::is_disposable;
 use crate::{Client, Error, RpcFailure};
@@ -145,7 +146,16 @@ impl Chain {
         // The file changes only if the connection succeeds.
         let file = trust.file.take();
         let first = TrustedSet::of_genesis(&genesis);
-        let mut chain = Self { client, genesis, network, trust, first, latest: Mutex::new(latest.clone()), before };
+        let mut chain = Self {
+            client,
+            genesis,
+            network,
+            trust,
+            first,
+            latest: Mutex::new(latest.clone()),
+            before,
+            first_looks: FirstLooks::default(),
+        };
         chain.apply_checkpoint().await?;
         if network.kind == NetworkKind::Mainnet && network.blocks > 0 {
             let renewal_ms = trust_period_ms(&chain.genesis.params) / RENEWAL_DIVISOR;

@@ -10,6 +10,7 @@ pub use connect::Trust;
 
 use crate::account::{Network, network};
 use crate::client::{Answer, View};
+use crate::history::FirstLooks;
 use crate::host::Host;
 use crate::mend::{Mend, is_removed};
 use crate::{Address, Client, Error, RpcFailure};
@@ -33,6 +34,9 @@ const HEADERS_PER_CALL: u64 = 1_000;
 /// Age of its last block, beyond four block intervals, from which a node lags. It allows for clocks
 /// that differ.
 const LAG_MS_MAX: u64 = 120_000;
+
+/// Start of the reason why a node that has changed its network counts as unreachable.
+pub(crate) const REPLACED: &str = "it is on another network";
 
 /// A final transaction, and the facts of its proof.
 pub(crate) type Final = (TransactionBody, Proven);
@@ -59,6 +63,7 @@ pub struct Chain {
     latest: Mutex<Option<SignedHeader>>,
     /// The network that the trust file remembered before.
     pub(crate) before: Option<GenesisHash>,
+    pub(crate) first_looks: FirstLooks,
 }
 
 /// Decodes canonical bytes in hexadecimal.
@@ -87,6 +92,7 @@ impl Chain {
             first: self.first.clone(),
             latest: Mutex::new(self.latest()),
             before: self.before,
+            first_looks: self.first_looks.clone(),
         }
     }
 
@@ -258,7 +264,7 @@ impl Chain {
         if found == self.network.genesis_hash || is_removed(Mend::ProgressNetwork) {
             return Ok(());
         }
-        Err(RpcFailure::Unreachable { url: self.client.distrust(), why: format!("it is on another network, {found}") })
+        Err(RpcFailure::Unreachable { url: self.client.distrust(), why: format!("{REPLACED}, {found}") })
     }
 
     /// Fails if a node is behind the network, so that it does not know the latest payments.

@@ -189,7 +189,7 @@ async fn dispatch(line: TimeCli, output: Output) -> Result<ExitCode, Error> {
         Command::Sign(args) => args.run(&node, &wallet, output),
         Command::Submit(args) => args.run(&node, &wallet, output).await,
         Command::Pay(args) => args.run(&node, &wallet, output).await,
-        Command::Request(args) => args.run(output),
+        Command::Request(args) => args.run(&node, &wallet, output).await,
         Command::History(args) => args.run(&node, &wallet, output).await,
         Command::Receipt(args) => args.run(&node, &wallet, output).await,
         Command::Verify(args) => args.run(&node, output),

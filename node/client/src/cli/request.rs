@@ -5,9 +5,10 @@ use super::output::{Output, checked};
 use super::paying::{FeeArgs, Printer, amount, free_text};
 use super::receipt::qr_code;
 use super::source::WalletSource;
+use super::state::home;
 use crate::exit::Exit;
 use crate::wallet::{PaymentRequest, format_time, read_address};
-use crate::{Error, Invoice, InvoiceState, Order};
+use crate::{Chain, Error, Invoice, InvoiceState, Order};
 use clap::Args;
 use serde_json::json;
 use std::process::ExitCode;
@@ -16,6 +17,32 @@ use timecoin_protocol::amount::Amount;
 
 /// Exit code of `status --exit-code` for a request that was not paid in full and in time.
 const UNPAID: u8 = 6;
+/// Longest wait for the node that dates a request. The command also works without one.
+const DATING_WAIT: Duration = Duration::from_secs(2);
+
+/// Connects to the node. The first look at each request is kept, since the next command may be the second.
+async fn connect(node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Chain, Error> {
+    let mut chain = source.chain(node, output).await?;
+    let state = source.state_dir.clone().or_else(|| Some(home()?.join("state")));
+    chain.first_looks.directory = state.map(|state| state.join("requests"));
+    Ok(chain)
+}
+
+/// Dates a request by the chain if a node answers, and otherwise by this machine's clock.
+async fn dated(
+    request: PaymentRequest,
+    lifetime: Duration,
+    node: &NodeArgs,
+    source: &WalletSource,
+    output: Output,
+) -> Invoice {
+    let by_chain = async { Invoice::issued_on(&connect(node, source, output).await?, request.clone(), lifetime).await };
+    if let Ok(Ok(invoice)) = tokio::time::timeout(DATING_WAIT, by_chain).await {
+        return invoice;
+    }
+    output.detail("no node has given the time, so this machine's clock dates the request");
+    Invoice::new(request, Some(lifetime))
+}
 
 /// Arguments of `request`.
 #[derive(Clone, Debug, Args)]
@@ -31,7 +58,7 @@ pub struct RequestArgs {
     /// Text shown to the payer, such as the name of a shop.
     #[arg(long, default_value = "", hide_default_value = true, allow_hyphen_values = true, value_parser = free_text)]
     label: String,
-    /// Lifetime of the request, such as 15m, 2h or 7d.
+    /// Lifetime of the request, such as 15m, 2h or 7d. The node gives the date, if one answers.
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     expires: Option<Duration>,
     /// Show a QR code as well.
@@ -40,12 +67,16 @@ pub struct RequestArgs {
 }
 
 impl RequestArgs {
-    pub fn run(self, output: Output) -> Result<Exit, Error> {
+    pub async fn run(self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let (to, network) = read_address(&self.address)?;
         let Self { amount, reference, label, .. } = self;
         let request = PaymentRequest { to, network, amount, reference, label };
         request.uri()?;
-        let uri = Invoice::new(request, self.expires).to_string();
+        let invoice = match self.expires {
+            Some(lifetime) if !request.reference.is_empty() => dated(request, lifetime, node, source, output).await,
+            lifetime => Invoice::new(request, lifetime),
+        };
+        let uri = invoice.to_string();
         let code = if self.qr { Some(qr_code(&uri)?) } else { None };
         output.result(&json!({"uri": uri}), || code.map_or_else(|| uri.clone(), |code| format!("{code}\n{uri}")));
         Ok(Exit::Ok)
@@ -110,7 +141,7 @@ pub struct StatusArgs {
 
 impl StatusArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<ExitCode, Error> {
-        let status = self.request.status(&source.chain(node, output).await?, Duration::from_secs(self.wait)).await?;
+        let status = self.request.status(&connect(node, source, output).await?, Duration::from_secs(self.wait)).await?;
         output.result(&json!(status), || {
             let due = self.request.request.amount.map(|due| format!(" of {}", format_time(due))).unwrap_or_default();
             let state = json!(status.state);
@@ -119,7 +150,10 @@ impl StatusArgs {
             status.txids.iter().fold(line, |text, txid| format!("{text}\n{txid}"))
         });
         for txid in &status.earlier {
-            output.note(&format!("{txid} has the reference too, but is older than the request and does not count"));
+            output.note(&format!(
+                "{txid} has the reference too, but is older than the request and does not count. It is an earlier \
+                 customer's, unless the clock that dated the request was fast"
+            ));
         }
         let is_paid = matches!(status.state, InvoiceState::Paid | InvoiceState::Overpaid);
         Ok(if self.exit_code && !is_paid { UNPAID.into() } else { checked(Exit::Ok).into() })

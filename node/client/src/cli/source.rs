@@ -29,7 +29,7 @@ pub struct WalletSource {
     /// Directory for the remembered network, ids and unfinished payments [default: KEYSTORE.state, or
     /// else ~/.timecoin/state].
     #[arg(long, value_name = "DIR", env = "TIME_CLI_STATE_DIR", global = true, help_heading = "Wallet")]
-    state_dir: Option<PathBuf>,
+    pub(super) state_dir: Option<PathBuf>,
     /// Use the accounts of `timed dev` instead of a keystore; anyone can spend from them.
     #[arg(long, global = true, help_heading = "Development", conflicts_with_all = ["keystore", "mnemonic_file", "from_key"])]
     dev: bool,

@@ -6,8 +6,7 @@
 use super::step::{Earlier, Run, Step, unfinished};
 use super::wallet::Wallet;
 use crate::balance::GAP;
-use crate::history::{Entry, Extent, Query, Sighting, income};
-use crate::invoice::EARLIER_MS;
+use crate::history::{Entry, Extent, Query, Sighting, Start, income};
 use crate::journal::{Open, Record};
 use crate::mend::{Mend, is_removed};
 use crate::order::{Kind, refunded_by};
@@ -73,13 +72,13 @@ impl Wallet {
         let mut owners = run.owners.clone();
         owners.extend((order.kind == Kind::Once && !owners.contains(&payee)).then_some(payee));
         let count = if is_strict { usize::MAX } else { SEARCHED_MAX };
-        let since_ms = order.since_ms.saturating_sub(if order.kind == Kind::Once { EARLIER_MS } else { 0 });
-        let extent = Extent { count, since_ms, rewards: false };
-        let listing = self.chain.list(Query { memo: &order.memo, ..Query::new(&owners, extent) }).await?;
-        let from_ms = match order.kind {
-            Kind::Once => self.chain.counted_from_ms(order.since_ms, &listing.view),
-            _ => since_ms,
+        let extent = Extent { count, since_ms: order.since_ms, rewards: false };
+        let query = Query { memo: &order.memo, ..Query::new(&owners, extent) };
+        let (listing, start) = match order.kind {
+            Kind::Once => self.chain.list_for_request(payee, order.since_ms, query).await?,
+            _ => (self.chain.list(query).await?, Start::default()),
         };
+        let from_ms = if order.kind == Kind::Once { start.from_ms } else { order.since_ms };
         if is_strict {
             self.chain.ensure_complete(&listing, 0, from_ms).await?;
             self.chain.ensure_recent(&listing.view)?;
@@ -93,9 +92,9 @@ impl Wallet {
         let is_wanted = |entry: &&Entry| entry.spent != Some(0) || entry.is_final() && incoming.next().is_some();
         let entries = listing.entries.iter().filter(is_wanted).collect();
         let mut sightings = run.sightings.check(&self.chain, entries, &order.memo).await?;
-        sightings.retain(|Sighting { body, time_ms, .. }| {
-            let is_equal = self.is_own(body) && order.is_paid_by(body);
-            is_equal || income(body, payee) > Amount::ZERO && (*time_ms >= from_ms || order.kind == Kind::Refund)
+        sightings.retain(|seen| {
+            let is_equal = self.is_own(&seen.body) && order.is_paid_by(&seen.body);
+            is_equal || income(&seen.body, payee) > Amount::ZERO && start.admits(seen)
         });
         let is_found = sightings.iter().any(|seen| self.is_own(&seen.body) && order.is_paid_by(&seen.body));
         if is_strict || is_found || order.again || is_removed(Mend::RequestBlocks) {
@@ -246,6 +245,18 @@ pub(super) async fn refuse_repeat(order: &Order, open: &Open<'_>, resumed: Optio
     // The whole amount and its rest have different keys.
     let is_related = |record: &&Record| record.facts.topic == order.topic() && !record.live().is_empty();
     open.records.iter().find(is_related).map_or(Ok(()), |record| Err(unfinished(record, "pays the same request")))
+}
+
+/// Returns a warning if a plain order has the payee, amount and reference of a request that the wallet has paid.
+/// It is not refused, since plain orders may be paid any number of times.
+pub(super) async fn warning_of_repeat(order: &Order, open: &Open<'_>) -> Option<String> {
+    if order.kind != Kind::Plain || order.memo.is_empty() || order.again {
+        return None;
+    }
+    let txid = open.payment_of(&order.released_key()).await.ok()??;
+    Some(format!(
+        "this wallet has paid a request with the same payee, amount and reference, by {txid}; this pays again"
+    ))
 }
 
 /// Returns the step that awaits the wallet's pending payment for the same order.

@@ -95,7 +95,9 @@ impl Wallet {
     /// addresses can pay.
     #[cfg(target_family = "wasm")]
     pub(crate) async fn quote(&self, order: &Order) -> Result<Amount, Error> {
-        match self.estimate(&self.start(order).await?).await {
+        // An order of everything would search all addresses first, which takes seconds.
+        let plain = Order { kind: Kind::Plain, ..order.clone() };
+        match self.estimate(&Run { order, ..self.start(&plain).await? }).await {
             Err(Error::Build(BuildError::Coins(_))) => self.estimate_fee(order).await,
             selection => Ok(selection?.fee),
         }

@@ -1,6 +1,6 @@
 //! Decides, under the journal's lock, whether an order is new, a retry, or paid.
 
-use super::earlier::refuse_repeat;
+use super::earlier::{refuse_repeat, warning_of_repeat};
 use super::funding::{is_anchor_busy, reserved};
 use super::step::{Run, Step, unfinished};
 use super::wallet::Wallet;
@@ -51,6 +51,7 @@ impl Wallet {
             refuse_doubt(order, &key, &open)?;
         }
         refuse_repeat(order, &open, resumed.as_ref()).await?;
+        run.warnings.extend(warning_of_repeat(order, &open).await);
         if is_anchor_busy(&open, resumed.as_ref()) {
             return Ok(Step::Wait(Error::Busy));
         }

@@ -29,7 +29,7 @@ pub trait Observer {
     /// the payment.
     fn merged(&mut self, _merge: &Paid, _gathered: Amount, _needed: Amount) {}
 
-    /// Learns that a copy of the wallet may have paid this order. The payment goes on.
+    /// Learns that this order may have been paid before, as a request or by a copy of the wallet. The payment goes on.
     fn warning(&mut self, _text: &str) {}
 
     /// Sees each attempt before it leaves.

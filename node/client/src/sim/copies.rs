@@ -1,18 +1,19 @@
 //! A wallet with copies: two machines and a watch-only twin, whose states are restored or lost.
 //!
 //! An id or a request is paid twice only if the wallet has warned, or a node lacks the block of the id's
-//! payment. Each success is a payment of its own. Transactions arrive between two steps, since no
-//! wallet can know of one that is still under way.
+//! payment. Each success is a payment of its own, unless two copies drew the same salt (`WALLETS.md`).
+//! Transactions arrive between two steps, since no wallet can know of one that is still under way.
 
 use super::host::Process;
 use super::ledger::{KEYS, Ledger, TIME, own, pay};
 use super::node::Mode;
 use super::world::World;
+use crate::payer::SALTS;
 use crate::wallet::Payment;
 use crate::{Chain, Error, Observer, Order, Paid, Stage, Trust, Wallet};
 use futures::future::join;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 use timecoin_protocol::address::Owner;
@@ -49,6 +50,9 @@ impl Observer for Screen {
 struct Attempt {
     /// The position of its order.
     order: usize,
+    /// Another order for which a copy has built the same transaction, since it drew the same salt. Each copy
+    /// then takes it for its own order's, and sees no payment of the other order.
+    twin: Option<usize>,
     /// Whether it may be a second payment.
     is_excused: bool,
 }
@@ -57,6 +61,8 @@ struct Copies<'a> {
     world: &'a World,
     orders: Vec<Order>,
     attempts: RefCell<BTreeMap<Txid, Attempt>>,
+    /// The salts that the commands of each order have drawn.
+    salts: RefCell<BTreeMap<usize, BTreeSet<u64>>>,
     backup: BTreeMap<PathBuf, String>,
 }
 
@@ -69,7 +75,13 @@ pub async fn run(world: &World) {
         state.files.clear();
         state.is_calm = state.one_in(3);
     }
-    let mut copies = Copies { world, orders: Vec::new(), attempts: RefCell::default(), backup: BTreeMap::new() };
+    let mut copies = Copies {
+        world,
+        orders: Vec::new(),
+        attempts: RefCell::default(),
+        salts: RefCell::default(),
+        backup: BTreeMap::new(),
+    };
     for _ in 0..6 {
         copies.pay_something().await;
         world.sleep_ms(PAUSE_MS).await;
@@ -113,7 +125,10 @@ impl Copies<'_> {
             5 => {
                 self.world.state().count("two at once");
                 let [one, other] = [self.order(whole), self.order(whole)];
+                let common_salt = self.world.one_in(8).then(|| self.world.below(SALTS));
+                self.world.state().common_salt = common_salt;
                 Box::pin(join(self.pay(one, "first"), self.pay(other, "second"))).await;
+                self.world.state().common_salt = None;
                 return;
             }
             6 | 7 => self.order(None),
@@ -122,12 +137,12 @@ impl Copies<'_> {
         self.pay(order, self.machine()).await;
     }
 
-    /// Returns the heights of an order's payments, and whether each may be a second one.
+    /// Returns the heights of the payments of an order alone, and whether each may be a second one.
     fn payments(&self, order: usize) -> Vec<(u64, bool)> {
         let (state, attempts) = (self.world.state(), self.attempts.borrow());
         let all =
             state.ledger.finals.iter().filter_map(|done| Some((done.height, attempts.get(&done.transaction.txid())?)));
-        all.filter(|(_, attempt)| attempt.order == order)
+        all.filter(|(_, attempt)| attempt.order == order && attempt.twin.is_none())
             .map(|(height, attempt)| (height, attempt.is_excused))
             .collect()
     }
@@ -145,13 +160,20 @@ impl Copies<'_> {
             if screen.is_warned {
                 state.count("warned");
             }
+            let mut salts = self.salts.borrow_mut();
+            salts.entry(order).or_default().extend(process.salts.lock().unwrap().iter());
             for txid in screen.sent {
-                let attempt = attempts.entry(txid).or_insert(Attempt { order, is_excused: false });
+                let attempt = attempts.entry(txid).or_insert(Attempt { order, twin: None, is_excused: false });
                 attempt.is_excused |= screen.is_warned || is_pruned && wanted.id.is_some();
+                if attempt.order != order && !salts[&attempt.order].is_disjoint(&salts[&order]) {
+                    attempt.twin = Some(order);
+                    state.count("one transaction for two orders");
+                }
             }
             match result {
                 Some(Ok(Paid { txid, .. }) | Err(Error::AlreadyPaid(txid))) => {
-                    let is_own = state.ledger.find(txid).is_some() && attempts[&txid].order == order;
+                    let is_its = |attempt: &Attempt| attempt.order == order || attempt.twin == Some(order);
+                    let is_own = state.ledger.find(txid).is_some() && is_its(&attempts[&txid]);
                     return state
                         .check(is_own, || format!("order {order} is called paid by {txid}, which is another's"));
                 }

@@ -6,10 +6,11 @@ use crate::host::{Claim, Host, Reply, Task};
 use crate::payer::SALTS;
 use crate::{Client, Error, RpcFailure};
 use futures::future::{Either, select};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -20,6 +21,8 @@ pub struct Process {
     steps: Arc<AtomicI64>,
     /// The node that is first in its list.
     first_node: usize,
+    /// The salts of a fee that its random numbers have given, or would have.
+    pub salts: Arc<Mutex<BTreeSet<u64>>>,
 }
 
 impl fmt::Debug for Process {
@@ -35,7 +38,7 @@ impl Process {
         let steps = if state.is_calm || state.one_in(2) { i64::MAX } else { state.below(steps) as i64 };
         let count = state.nodes.len() as u64;
         let first_node = if state.is_calm { 0 } else { state.below(count) as usize };
-        Self { world: world.clone(), steps: Arc::new(AtomicI64::new(steps)), first_node }
+        Self { world: world.clone(), steps: Arc::new(AtomicI64::new(steps)), first_node, salts: Arc::default() }
     }
 
     pub fn client(&self) -> Client {
@@ -162,12 +165,12 @@ impl Host for Process {
         Box::pin(self.world.sleep_ms(duration.as_millis() as u64 + self.world.below(100)))
     }
 
-    /// Returns a number whose salt differs from the last 8,191. Equal salts are a documented limit of
-    /// copies, which a few of 20,000 seeds would draw.
     fn random(&self) -> u64 {
         let mut state = self.world.state();
-        state.salt = (state.salt + 1) % SALTS;
-        state.below(u64::MAX) / SALTS * SALTS + state.salt
+        let drawn = state.below(u64::MAX - SALTS);
+        let salt = state.common_salt.unwrap_or(drawn % SALTS);
+        self.salts.lock().unwrap().insert(salt);
+        drawn / SALTS * SALTS + salt
     }
 }
 

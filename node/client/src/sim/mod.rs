@@ -67,6 +67,7 @@ fn seeds() {
             "restored",
             "state lost",
             "two at once",
+            "one transaction for two orders",
             "stopped by a copy",
             "warned",
             "final and forgotten",

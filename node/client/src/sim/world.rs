@@ -20,8 +20,8 @@ pub struct State {
     /// The earliest time for which a task waits.
     wake_ms: u64,
     chance: u64,
-    /// The last salt of a fee that a process drew.
-    pub salt: u64,
+    /// The salt of a fee that all processes draw for now. By chance alone, few seeds would have equal ones.
+    pub common_salt: Option<u64>,
     /// Whether processes and messages are safe.
     pub is_calm: bool,
     pub files: BTreeMap<PathBuf, String>,
@@ -84,7 +84,7 @@ impl World {
             skipped_ms: 0,
             wake_ms: u64::MAX,
             chance: timecoin_testkit::mix(seed, 37),
-            salt: 0,
+            common_salt: None,
             is_calm: true,
             files: BTreeMap::new(),
             claims: BTreeSet::new(),

@@ -3,10 +3,14 @@
 //!
 //! It follows BIP 321. The reference becomes the memo of the payment, so one address serves all
 //! customers.
+//!
+//! Chat programs and shells cut links, and most of a link's prefixes are links too, with another amount or
+//! reference. So a link may begin with a `checksum` of both. It comes first, because a cut must not remove it.
 
 use super::{AmountError, format_time, parse_amount};
 use crate::text::clean_text;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use sha2::{Digest, Sha256};
 use std::fmt;
 use std::str::FromStr;
 use timecoin_protocol::address::{AddressError, NetworkKind, Owner, address_text, parse_any_address};
@@ -18,6 +22,8 @@ use timecoin_protocol::rules::RuleSet;
 const MEMO_BYTES_MAX: usize = RuleSet::NEWEST.limits().memo_bytes_max;
 /// The URI scheme.
 const SCHEME: &str = "timecoin";
+/// Name of the parameter with the checksum. Without `req-`, wallets that do not know it ignore it.
+const CHECKSUM: &str = "checksum";
 /// Characters to percent-encode: all except the unreserved ones of RFC 3986.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
@@ -63,7 +69,7 @@ pub enum RequestError {
         Amount(DUST_UNITS)
     )]
     TooSmall,
-    /// A parameter is not valid UTF-8.
+    /// A parameter is not valid UTF-8, or the link does not fit its checksum.
     #[error("the payment request is damaged: \"{0}\" is not a text")]
     NotText(String),
 }
@@ -79,6 +85,28 @@ impl PaymentRequest {
         }
         let uri = self.to_string();
         uri.parse::<Self>().map(|_| uri)
+    }
+
+    /// Returns the URI with a checksum, unless it has nothing that a cut could change.
+    pub(crate) fn link_with_checksum(&self) -> String {
+        let uri = self.to_string();
+        if self.amount.is_none() && self.reference.is_empty() {
+            return uri;
+        }
+        uri.replacen('?', &format!("?{CHECKSUM}={}&", self.checksum()), 1)
+    }
+
+    /// Returns whether `link` has this request's checksum, or none.
+    pub(crate) fn fits_checksum_in(&self, link: &str) -> bool {
+        let mut stated = link_parameters(link).filter(|(name, _)| name.eq_ignore_ascii_case(CHECKSUM));
+        stated.all(|(_, checksum)| checksum.eq_ignore_ascii_case(&self.checksum()))
+    }
+
+    /// Returns the checksum. It covers decoded values, since programs on the way may encode a link differently.
+    fn checksum(&self) -> String {
+        let units = self.amount.map(|amount| amount.units().to_string()).unwrap_or_default();
+        let [a, b, c, d, ..]: [u8; 32] = Sha256::digest(format!("{units}:{}", self.reference)).into();
+        hex::encode([a, b, c, d])
     }
 }
 
@@ -127,6 +155,15 @@ impl FromStr for PaymentRequest {
     type Err = RequestError;
 
     fn from_str(text: &str) -> Result<Self, RequestError> {
+        let request = Self::parse_unchecked(text)?;
+        // The released error type cannot grow, and this variant says that the link is damaged.
+        if request.fits_checksum_in(text) { Ok(request) } else { Err(RequestError::NotText(CHECKSUM.to_owned())) }
+    }
+}
+
+impl PaymentRequest {
+    /// Reads a link without regard to its checksum.
+    pub(crate) fn parse_unchecked(text: &str) -> Result<Self, RequestError> {
         let (scheme, rest) = bare(text).split_once(':').ok_or(RequestError::Scheme)?;
         if !scheme.eq_ignore_ascii_case(SCHEME) {
             return Err(RequestError::Scheme);
@@ -220,6 +257,18 @@ mod tests {
         }
     }
 
+    /// Other wallets compute it too: `printf '1250000000:order 17' | sha256sum`.
+    #[test]
+    fn the_checksum_comes_first_and_covers_the_decoded_values() {
+        let request = read("?amount=12.5&reference=order%2017").unwrap();
+        assert_eq!(
+            request.link_with_checksum(),
+            format!("timecoin:{ADDRESS}?checksum=d7868db8&amount=12.5&reference=order%2017")
+        );
+        assert_eq!(read("?CHECKSUM=D7868DB8&amp;reference=%6Frder 17&amp;amount=12.50"), Ok(request));
+        assert!(read("?checksum=d7868db8&amount=12.5&reference=order%2017.").is_err());
+    }
+
     #[test]
     fn an_amount_may_begin_with_its_point() {
         assert_eq!(read("?amount=.5").unwrap().amount, Some(Amount(50_000_000)));
@@ -231,6 +280,22 @@ mod tests {
             let (to, network) = parse_any_address(ADDRESS).unwrap();
             let request = PaymentRequest { to, network, amount: Some(Amount(units)), reference, label };
             prop_assert_eq!(request.to_string().parse(), Ok(request));
+        }
+
+        /// Regression test: 22 prefixes of one link asked for another amount or reference.
+        #[test]
+        fn no_cut_of_a_link_changes_its_amount_or_reference(
+            units in proptest::option::of(1..u64::MAX),
+            reference in "\\PC{0,20}",
+        ) {
+            let (to, network) = parse_any_address(ADDRESS).unwrap();
+            let request = PaymentRequest { to, network, amount: units.map(Amount), reference, label: "Tea".to_owned() };
+            let link = request.link_with_checksum();
+            prop_assert_eq!(link.parse(), Ok(request.clone()));
+            for cut in (0..link.len()).filter_map(|length| link[..length].parse::<PaymentRequest>().ok()) {
+                let asked = (cut.amount, cut.reference.as_str());
+                prop_assert!(asked == (None, "") || asked == (request.amount, request.reference.as_str()), "{cut}");
+            }
         }
     }
 }

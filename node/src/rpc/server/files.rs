@@ -31,6 +31,7 @@ const EMBEDDED: &[(&str, &[u8])] = embedded![
     "src/database.js",
     "src/endpoint.js",
     "src/error.js",
+    "src/tabs.js",
     "wallet/checkout.html",
     "wallet/checkout.js",
     "wallet/icon.svg",
@@ -128,6 +129,16 @@ impl File {
         headers.extend(HeaderValue::from_str(&self.tag).ok().map(|tag| (ETAG, tag)));
         response
     }
+}
+
+/// Returns the relative link for a request target in which a mail or chat program has written `#` as `%23`.
+/// The target may hold a voucher's key, so it must not be logged.
+pub(super) fn with_fragment(target: &str) -> Option<String> {
+    let (page, fragment) = target.split_once("%23").filter(|(page, _)| page.starts_with("/wallet"))?;
+    let is_link = ["voucher", "timecoin"].iter().any(|start| fragment.starts_with(start));
+    let path = page.split('?').next()?;
+    let file = page.get(path.rfind('/')? + 1..)?;
+    is_link.then(|| format!("./{file}#{fragment}"))
 }
 
 /// Returns a page that loads its files, except the settings, from the directory of this version.

@@ -2,7 +2,7 @@
 
 use super::dispatch::{Caller, Exchange};
 use super::encoding::{GZIP, accepts, gzip};
-use super::files::File;
+use super::files::{File, with_fragment};
 use super::gate::{Admission, Gate, Refused};
 use super::sink::Held;
 use super::websocket;
@@ -155,6 +155,9 @@ fn readiness(caller: &Caller) -> HttpResponse {
 async fn file(request: Parts, caller: &Caller) -> HttpResponse {
     if request.uri.path() == "/wallet" {
         return Redirect::to("wallet/").into_response();
+    }
+    if let Some(link) = request.uri.path_and_query().and_then(|target| with_fragment(target.as_str())) {
+        return Redirect::to(&link).into_response();
     }
     let Some(file) = File::find(request.uri.path(), &caller.context.view).await else { return only_post() };
     // A refusal would leave a browser without a page.

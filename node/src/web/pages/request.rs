@@ -13,6 +13,7 @@ use axum::response::Response;
 use qrcodegen::{DataTooLong, QrCode, QrCodeEcc, QrSegment, Version};
 use std::fmt::Write as _;
 use std::sync::Arc;
+use timecoin_client::Invoice;
 use timecoin_protocol::address::{Owner, parse_address};
 
 #[derive(Debug, Template)]
@@ -51,6 +52,8 @@ enum Problem {
     Request(#[from] RequestError),
     #[error("the reference has {0} bytes, a payment can carry {1}")]
     Reference(usize, usize),
+    #[error("is {0} meant as thousands, or with decimals? Write {1} or {0}0")]
+    Ambiguous(String, String),
     #[error("the texts are too long for a QR code")]
     TooLong(#[from] DataTooLong),
 }
@@ -74,18 +77,31 @@ pub async fn show(
 }
 
 fn make(site: &Site, to: Owner, amount: &str, reference: &str, label: &str) -> Result<Made, Problem> {
+    if may_be_thousands(amount) {
+        return Err(Problem::Ambiguous(amount.to_owned(), amount.replace(['.', ','], "")));
+    }
     let amount = if amount.is_empty() { None } else { Some(read_amount(amount).map_err(RequestError::from)?) };
     let memo_bytes_max = site.context.view.state.load().rules.limits().memo_bytes_max;
     if reference.len() > memo_bytes_max {
         return Err(Problem::Reference(reference.len(), memo_bytes_max));
     }
     let (reference, label) = (reference.to_owned(), label.to_owned());
-    let uri = PaymentRequest { to, network: site.context.network(), amount, reference, label }.uri()?;
+    let request = PaymentRequest { to, network: site.context.network(), amount, reference, label };
+    request.uri()?;
+    let uri = Invoice::new(request, None).to_string();
     let page = site.context.view.invitation.wallet.get();
     // A phone's camera opens only web links.
     let code = Picture::of(&page.map_or_else(|| uri.clone(), |page| format!("{page}#{uri}")))?;
     let checkout = page.map(|page| format!("{page}checkout.html#{uri}"));
     Ok(Made { amount: amount.map(Money), code, uri, checkout })
+}
+
+/// Returns whether an amount such as `1.250` means a thousand times as much in some countries as in others.
+fn may_be_thousands(amount: &str) -> bool {
+    amount.split_once(['.', ',']).is_some_and(|(whole, fraction)| {
+        let is_digits = whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit());
+        is_digits && (1..=3).contains(&whole.len()) && !whole.starts_with('0') && fraction.len() == 3
+    })
 }
 
 impl Picture {

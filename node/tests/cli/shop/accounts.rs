@@ -28,8 +28,8 @@ fn a_request_shows_each_of_its_states() {
     net.cli(&format!("{} pay {old}", by(ANN))).fails_with("expired");
     net.send(ANN, &shop, "2 --memo b");
     assert!(status(&format!("{old} --wait 60")).starts_with("late"));
-    let codes =
-        [&link, &old, &link.replace("=a", "=c")].map(|link| net.cli(&format!("status {link} --exit-code")).code);
+    let unpaid = net.cli(&format!("request {shop} --amount 2 --reference c --expires 1h")).first_line();
+    let codes = [&link, &old, &unpaid].map(|link| net.cli(&format!("status {link} --exit-code")).code);
     assert_eq!(codes, [0, 6, 6]);
     net.cli(&format!("status timecoin:{shop}?amount=2")).fails_with("no reference");
 }
@@ -56,6 +56,42 @@ fn a_payment_from_before_the_request_does_not_count() {
     let link = net.cli(&format!("request {shop} --amount 2 --reference a --expires 1h")).first_line();
     let status = net.cli(&format!("status {link}")).ok();
     assert!(status.out.starts_with("open") && status.err.contains(&txid), "{}{}", status.out, status.err);
+}
+
+/// Makes the date of a process fast by 100 s.
+#[cfg(target_os = "linux")]
+const FAST_CLOCK: &str = r"
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+int clock_gettime(clockid_t clock, struct timespec *time) {
+    int result = syscall(SYS_clock_gettime, clock, time);
+    if (clock == CLOCK_REALTIME) time->tv_sec += 100;
+    return result;
+}
+";
+
+/// Regression test: on any other machine, a prompt payment looked older than its request.
+#[test]
+#[cfg(target_os = "linux")]
+fn a_machine_with_a_fast_clock_lets_the_chain_date_its_requests() {
+    let net = Net::new();
+    timecoin_harness::compile_library(FAST_CLOCK, &net.path("fast.so"));
+    let request = |rest: &str| {
+        let line = format!("request {} --amount 2 --expires 1h {rest}", net.address(SHOP));
+        run(net.command(&line).env("LD_PRELOAD", net.path("fast.so"))).ok()
+    };
+    let link = request("--reference a").first_line();
+    net.cli(&format!("{} pay {link}", by(ANN))).ok();
+    net.cli(&format!("status {link} --exit-code --state-dir elsewhere")).ok();
+
+    let closed = timecoin_harness::Port::reserve();
+    let offline = request(&format!("--reference b --rpc http://{}", closed.address()));
+    assert!(offline.err.contains("this machine's clock dates the request"), "{}", offline.err);
+    let link = offline.first_line();
+    let txid = net.cli(&format!("{} pay {link}", by(ANN))).first_line();
+    let doubt = net.cli(&format!("status {link}")).ok();
+    assert!(doubt.out.starts_with("open") && doubt.err.contains(&txid) && doubt.err.contains("clock"), "{}", doubt.err);
 }
 
 #[test]

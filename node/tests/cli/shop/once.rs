@@ -99,6 +99,19 @@ fn a_request_that_was_only_sent_and_then_forgotten_is_sent_again() {
     net.cli(&line).fails_with("already paid");
 }
 
+/// Regression test: it paid twice without a word.
+#[test]
+fn sending_the_contents_of_a_paid_request_brings_a_warning() {
+    let net = Net::new();
+    let shop = net.address(SHOP);
+    let txid = net.cli(&format!("{} pay timecoin:{shop}?amount=2&reference=a", by(ANN))).first_line();
+    for (rest, warns) in [("2 --memo a", true), ("2 --memo a --again", false), ("3 --memo a", false)] {
+        let said = net.cli(&format!("{} send {shop} {rest}", by(ANN))).ok().err;
+        assert_eq!(said.contains(&txid), warns, "{rest}: {said}");
+    }
+    assert_eq!(net.money(&shop), 9 * TIME);
+}
+
 /// Regression test: the payment of an earlier command passed for a new one.
 #[test]
 fn a_payment_that_is_sent_again_is_called_earlier() {

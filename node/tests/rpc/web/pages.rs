@@ -122,11 +122,17 @@ async fn a_payment_request_is_a_link_and_a_code_that_wallets_understand() {
     let request: PaymentRequest = format!("timecoin:{}", link.replace("&#38;", "&")).parse().unwrap();
     assert_eq!((request.amount, request.reference.as_str()), (Some(Amount(150_000_000)), "order 17"));
     assert_eq!(request.label, "Tea & more");
+    assert!(link.contains("?checksum="), "{link}");
+    for clear in ["0.250", "1250", "1.2500", "1,2500"] {
+        assert_eq!(site.get(&format!("{path}?amount={clear}")).await.status, 200, "{clear}");
+    }
     assert!(page.body.contains("<svg viewBox=\"-4 -4.5 "), "{}", page.body);
 
     let long = "x".repeat(1_300);
     for (query, said) in [
         ("amount=-1".to_owned(), "amount"),
+        ("amount=1.250".to_owned(), "Is 1.250 meant as thousands, or with decimals? Write 1250 or 1.2500."),
+        ("amount=1,250".to_owned(), "Write 1250 or 1,2500."),
         (format!("reference={}", &long[..81]), "The reference has 81 bytes, a payment can carry 80."),
         (format!("label={long}"), "too long for a QR code."),
         ("label=%22%3E%3Cscript%3E&amount=x".to_owned(), "value=\"&#34;&#62;&#60;script&#62;\""),

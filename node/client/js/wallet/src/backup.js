@@ -1,9 +1,10 @@
 // The views about recovery phrases.
 
 import { deriveAddresses } from "./package.js";
+import { form } from "./controls.js";
 import { backButton } from "./home.js";
 import { chooseKey, markKey, readKeys } from "./keys.js";
-import { button, el, form, hash } from "./page.js";
+import { button, el, hash } from "./page.js";
 
 /** @import { App } from "./wallet.js" */
 

@@ -3,23 +3,23 @@
 // A request without an amount gets the seller's form. `?back=PATH` names a page of this site to go on to.
 
 import { createRequest, parseRequest } from "./package.js";
+import { amountField, copyButtons, form, readAmount } from "./controls.js";
 import {
   amount,
-  amountField,
   button,
   code,
   el,
+  explain,
   fill,
   foreign,
-  form,
   hash,
   outcome,
-  readAmount,
   readFragment,
-  replacement,
+  reasonOf,
   show,
   start,
   time,
+  when,
 } from "./page.js";
 
 /** @import { Client, PaymentRequest, RequestStatus } from "../../index.d.ts" */
@@ -27,8 +27,40 @@ import {
 
 /** Lifetime of the requests that this page makes. */
 const LIFETIME_SECONDS = 900;
+/** Interval between looks for a late payment, in milliseconds. */
+const LATE_POLL_MS = 3000;
 
 const outage = el("p", { className: "note trouble", role: "alert" });
+
+/** @param {unknown} error The failure of the last look, or `null` if it had none. */
+function showOutage(error) {
+  const usual = "The network gives no current answer, so a payment would not show yet.";
+  fill(outage, error !== null && (reasonOf(error) === "network-replaced" ? explain(error) : usual));
+}
+
+/**
+ * Returns the note about payments that are older than the request, if there are any.
+ * @param {RequestStatus} status
+ */
+function earlierNote({ earlier }) {
+  return earlier && el(
+    "p",
+    { className: "note trouble", role: "alert" },
+    "A payment with this reference arrived before the request's date, and is not counted: ",
+    hash(earlier.map((txid) => `${txid.slice(0, 16)}…`).join(" ")),
+    " It is an earlier customer's, unless the clock that dated the request is fast. Check that before paying again.",
+  );
+}
+
+/**
+ * Returns the date of a request's last payment, unless that is not in a block yet.
+ * @param {Client} client
+ * @param {RequestStatus} status
+ */
+async function dateOfPayment(client, { txids }) {
+  const receipt = txids.length > 0 ? await client.receipt(txids[txids.length - 1]).catch(() => null) : null;
+  return receipt?.height ? receipt.date : null;
+}
 
 /** @param {{ to: string, amount: bigint, label: string, reference?: string }} fields */
 function newRequest({ to, amount, label, reference }) {
@@ -59,8 +91,10 @@ function showForm({ to, label, reference }) {
 /**
  * @param {PaymentRequest & { amount: bigint }} request
  * @param {RequestStatus} status
+ * @param {Date | null} date The date of the last payment.
  */
-function showEnd(request, { state, received }) {
+function showEnd(request, status, date) {
+  const { state, received, earlier } = status;
   const due = time(request.amount);
   /** @type {[boolean, string, string]} */
   const [isPaid, title, text] = state === "paid"
@@ -71,6 +105,8 @@ function showEnd(request, { state, received }) {
     ? [false, "Paid late", "The money arrived after the deadline. The seller decides whether to accept it."]
     : state === "underpaid"
     ? [false, "Underpaid", `That is all that arrived of ${due}, and the time is up.`]
+    : earlier
+    ? [false, "Check the payment", `The time for ${due} is up.`]
     : [false, "Expired", `Nothing was paid of ${due}.`];
   const next = async () => (location.hash = await createRequest({ to: request.to, label: request.label }));
   document.title = title;
@@ -79,7 +115,10 @@ function showEnd(request, { state, received }) {
     ...outcome(isPaid, title),
     received > 0n && amount(received),
     name,
+    date && el("p", "soft", when(date)),
     el("p", {}, text),
+    received < request.amount && earlierNote(status),
+    received < request.amount && outage,
     backLink("button primary") || button("New request", next),
   );
 }
@@ -97,19 +136,22 @@ async function checkout(client, settings) {
   // Without a reference, its payment could not be told from others.
   if (!order.reference) return location.replace(`#${await newRequest(order)}`);
 
-  const target = `${settings.wallet ?? new URL(".", location.href)}#${link}`;
+  const page = settings.wallet ?? new URL(".", location.href);
+  const target = `${page}#${link}`;
   const clock = el("p", { className: "center soft", role: "timer" });
   const part = el("p", { className: "note trouble", role: "status" });
+  const doubt = el("div", "stack");
   const picture = el(
     "div",
     "stack",
     await code(target),
     el("p", "center soft", "Scan it with your phone's camera."),
-    el("a", { className: "button", href: target }, "Pay on this device"),
+    el("a", { className: "button", href: `${page}?from=checkout#${link}` }, "Pay on this device"),
+    copyButtons({ link: target }, target),
   );
   const sum = amount(order.amount);
   sum.classList.add("center");
-  show(el("h1", "center", foreign(order.label || "Payment")), sum, clock, outage, part, picture);
+  show(el("h1", "center", foreign(order.label || "Payment")), sum, clock, outage, part, doubt, picture);
   const tick = () => {
     const seconds = order.expires ? Math.ceil((order.expires.getTime() - Date.now()) / 1000) : Infinity;
     const left = `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, "0")} left`;
@@ -122,29 +164,37 @@ async function checkout(client, settings) {
   };
   tick();
   const timer = setInterval(tick, 1000);
+  /** @type {bigint | undefined} */
+  let receivedAtFirst;
   /** @param {RequestStatus} status */
-  const onStatus = ({ state, received }) =>
+  const onStatus = (status) => {
+    const { state, received } = status;
+    receivedAtFirst ??= received;
     fill(
       part,
-      state === "underpaid" &&
-        `Underpaid. Received: ${time(received)}. Missing: ${time(order.amount - received)}.`,
+      state === "underpaid" && `Underpaid. Received: ${time(received)}. Missing: ${time(order.amount - received)}.`,
     );
-  const status = await client.waitForRequest(link, { onStatus }).finally(() => clearInterval(timer));
-  showEnd(order, status);
+    fill(doubt, earlierNote(status));
+  };
+  let status = await client.waitForRequest(link, { onStatus, onOutage: showOutage })
+    .finally(() => clearInterval(timer));
+  // A payment that this page has just seen arrive has no block yet, and so no date of its own.
+  showEnd(order, status, status.received === receivedAtFirst ? await dateOfPayment(client, status) : new Date());
+
+  // A customer may still pay from a code that was scanned in time.
+  while (status.received < order.amount) {
+    await new Promise((resolve) => setTimeout(resolve, LATE_POLL_MS));
+    try {
+      const before = status.received;
+      if (!document.hidden) status = await client.requestStatus(link);
+      showOutage(null);
+      if (status.received !== before) showEnd(order, status, new Date());
+    } catch (error) {
+      showOutage(error);
+    }
+  }
 }
 
 addEventListener("hashchange", () => location.reload());
 
-/** @type {ReturnType<typeof setTimeout> | undefined} */
-let quiet;
-
-/** @param {string} notice */
-function onNotice(notice) {
-  // Notices repeat each second while the node fails.
-  if (!notice.endsWith("trying again")) return;
-  fill(outage, replacement(notice) ?? "The network gives no current answer, so a payment would not show yet.");
-  clearTimeout(quiet);
-  quiet = setTimeout(() => fill(outage), 3000);
-}
-
-start(checkout, { onNotice });
+start(checkout);

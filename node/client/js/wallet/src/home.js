@@ -1,8 +1,8 @@
-// The views about the wallet's money: balance, history, receipts, and its own QR code.
+// The views about the wallet's money: balance, history and receipts.
 
-import { createRequest, formatAmount } from "./package.js";
-import { readKeys } from "./keys.js";
-import { amount, button, code, codeOf, el, explain, facts, fill, foreign, hash, time } from "./page.js";
+import { formatAmount } from "./package.js";
+import { notePayment, readKey } from "./keys.js";
+import { amount, button, codeOf, el, explain, facts, fill, foreign, hash, time, when } from "./page.js";
 
 /** @import { HistoryEntry, Unfinished } from "../../index.d.ts" */
 /** @import { App } from "./wallet.js" */
@@ -14,9 +14,6 @@ export const WAIT_MS = 10_000;
 /** Number of payments that are shown at first, and added at each request for more. */
 const ENTRIES = 20;
 
-/** @param {Date | null} date */
-const when = (date) => date?.toLocaleString(undefined, { dateStyle: "medium", timeStyle: "short" }) ?? "";
-
 /** @param {App} app */
 export const backButton = (app) => button("Back to the wallet", () => app.replace({ view: "home" }));
 
@@ -25,28 +22,52 @@ export const backButton = (app) => button("Back to the wallet", () => app.replac
  * @param {App} app
  * @param {() => Promise<void>} look
  */
-async function poll({ signal }, look) {
+export async function poll({ signal }, look) {
   for (let isFirst = true; !signal.aborted; isFirst = false) {
     if (isFirst || !document.hidden) await look();
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
 }
 
+/**
+ * Returns the advice to back up a wallet that has money, unless that is done. It also asks the browser to keep its
+ * storage. Many customers never open the home screen, so each view that learns of money shows this.
+ * @param {App} app
+ */
+export async function backupAdvice(app) {
+  navigator.storage?.persist?.().catch(() => {});
+  const key = await readKey(app.wallet.phrase()).catch(() => undefined);
+  const text = "Only this browser has your keys, and browsers can forget. Write down your recovery phrase.";
+  const backUp = button("Back up now", () => app.go({ view: "backup" }));
+  return !key?.isBackedUp && el("div", "note stack", el("p", {}, text), backUp);
+}
+
 /** @param {HistoryEntry} payment */
-const titleOf = (payment) => (payment.amount ?? 0n) > 0n ? "Received" : "Paid";
+export const isIncome = (payment) => (payment.amount ?? 0n) > 0n;
+
+/**
+ * Returns whether this wallet has spent coins back to itself, in order to stop a payment.
+ * @param {HistoryEntry} payment
+ */
+const isCancellation = ({ memo, amount, fee }) => memo === "cancel" && amount === 0n && fee > 0n;
+
+/** @param {HistoryEntry} payment */
+const titleOf = (payment) => isCancellation(payment) ? "Cancelled" : isIncome(payment) ? "Received" : "Paid";
 
 /**
  * @param {App} app
  * @param {HistoryEntry} payment
+ * @param {string} [label] The name in the link that was paid.
  */
-function row(app, payment) {
-  const units = payment.amount;
+function row(app, payment, label) {
+  const units = isCancellation(payment) ? -payment.fee : payment.amount;
   const sum = units === null ? "?" : formatAmount(units).replace("-", "−").replace(/^(?=\d)/, "+");
+  const name = isCancellation(payment) ? "Fee for cancelling" : label || payment.memo || "Payment";
   const detail = payment.final ? `${titleOf(payment)} ${when(payment.date)}` : "Not final yet";
   const open = el(
     "button",
-    { onclick: () => app.go({ view: "entry", payment }) },
-    el("span", {}, foreign(payment.memo || "Payment"), el("small", {}, detail)),
+    { onclick: () => app.go({ view: "entry", payment, label }) },
+    el("span", {}, foreign(name), el("small", {}, detail)),
     el("strong", payment.final && sum.startsWith("+") ? "good" : "", sum),
   );
   return el("li", {}, open);
@@ -56,11 +77,16 @@ function row(app, payment) {
  * @param {App} app
  * @param {Unfinished} payment
  */
-function unfinishedNote(app, { txid, stage, payees: [payee], memo }) {
-  const subject = `A payment of ${time(payee.amount)}`;
+function unfinishedNote(app, payment) {
+  const { txid, stage, payees: [payee], memo } = payment;
+  const subject = `Your payment of ${time(payee.amount)}`;
   const reference = memo && el("small", {}, foreign(memo));
   if (stage === "proved") {
-    const dismiss = () => app.wallet.forget(txid).catch(() => {}).then(() => app.replace(app.state));
+    const dismiss = async () => {
+      const paid = { to: payee.address, amount: payee.amount, reference: memo, date: Date.now(), txid };
+      await Promise.allSettled([notePayment(app.wallet.phrase(), "payments", paid), app.wallet.forget(txid)]);
+      app.replace(app.state);
+    };
     return el("div", "note stack", el("p", {}, `${subject} has arrived.`, reference), button("OK", dismiss));
   }
   const text = el(
@@ -69,25 +95,30 @@ function unfinishedNote(app, { txid, stage, payees: [payee], memo }) {
     `${subject} may still arrive. To finish it, open its link again.`,
     reference,
   );
-  return el("div", "note trouble stack", text, cancelButton(app, txid, text, () => app.replace(app.state)));
+  return el("div", "note trouble stack", text, cancelButton(app, payment, text, () => app.replace(app.state)));
 }
 
 /**
  * Returns the button that stops an unfinished payment.
  * @param {App} app
- * @param {string} txid
+ * @param {Unfinished} payment
  * @param {HTMLElement} status The place for the progress.
- * @param {(isCancelled: boolean) => void} onOutcome Gets `false` if the payment has arrived instead.
+ * @param {() => void} onOutcome It is called once the payment is cancelled, or has arrived instead.
  */
-export function cancelButton(app, txid, status, onOutcome) {
+export function cancelButton(app, { txid, payees: [payee], memo }, status, onOutcome) {
   const cancel = button("Cancel the payment", async () => {
     cancel.disabled = true;
     fill(status, "Cancelling…");
-    await app.wallet.cancel(txid, { timeoutMs: WAIT_MS }).then(
-      () => onOutcome(true),
-      (error) =>
-        codeOf(error) === "already-paid" ? onOutcome(false) : fill(status, "It is not cancelled yet. Try again later."),
-    );
+    try {
+      await app.wallet.cancel(txid, { timeoutMs: WAIT_MS });
+      // The package keeps no record of a cancelled payment. The note lets the tab that began it say what happened.
+      const cancelled = { to: payee.address, amount: payee.amount, reference: memo, date: Date.now() };
+      await notePayment(app.wallet.phrase(), "cancelled", cancelled).catch(() => {});
+      onOutcome();
+    } catch (error) {
+      if (codeOf(error) === "already-paid") onOutcome();
+      else fill(status, "It is not cancelled yet. Try again later.");
+    }
     cancel.disabled = false;
   });
   return cancel;
@@ -121,7 +152,7 @@ export async function home(app) {
       button("Restore", () => app.go({ view: "restore" })),
     ),
   );
-  const key = (await readKeys()).find((key) => key.phrase === wallet.phrase());
+  const key = await readKey(wallet.phrase());
   let shown = "";
 
   await poll(app, async () => {
@@ -134,29 +165,26 @@ export async function home(app) {
       }
       if (shown === `${total} ${pending}`) return;
       fill(sum, amount(total), pending > 0n && el("p", "soft", `${time(pending)} on the way`));
-      const [payments, unfinished] = await Promise.all([
+      const [payments, unfinished, advice, noted] = await Promise.all([
         wallet.history({ limit, signal }),
         wallet.unfinished({ signal }),
+        total > 0n && backupAdvice(app),
+        readKey(wallet.phrase()),
       ]);
-      const advice = el(
-        "p",
-        {},
-        "Only this browser has your keys, and browsers can forget. Write down your recovery phrase.",
-      );
-      const needsBackup = total > 0n && !key?.isBackedUp;
+      const labels = new Map(noted?.payments?.map(({ txid, label }) => [txid, label]));
       fill(
         notes,
         ...unfinished.filter((payment) => !payment.running && payment.stage !== "failed").map((payment) =>
           unfinishedNote(app, payment)
         ),
-        needsBackup && el("div", "note stack", advice, button("Back up now", () => app.go({ view: "backup" }))),
+        advice,
         total === 0n && settings.faucet && el("a", { className: "button", href: settings.faucet }, "Get test money"),
       );
       fill(
         list,
         el("h2", {}, "History"),
         payments.length > 0
-          ? el("ul", "entries", ...payments.map((payment) => row(app, payment)))
+          ? el("ul", "entries", ...payments.map((payment) => row(app, payment, labels.get(payment.txid))))
           : el("p", "soft", "No payments yet."),
         payments.length === limit && button("Show more", () => app.replace({ view: "home", limit: limit + ENTRIES })),
       );
@@ -164,7 +192,6 @@ export async function home(app) {
       shown = payments.every((payment) => payment.final) && !unfinished.some((payment) => payment.running)
         ? `${total} ${pending}`
         : "";
-      if (total > 0n) navigator.storage?.persist?.().catch(() => {});
     } catch (error) {
       fill(trouble, explain(error));
     }
@@ -190,53 +217,31 @@ export function receiptButton(app, txid) {
   );
 }
 
+/** @param {string} label */
+export const claimedName = (label) =>
+  el("span", {}, foreign(label), el("small", {}, "The link claims this name. Nobody has checked it."));
+
 /** @param {App} app */
 export function entry(app) {
   /** @type {HistoryEntry} */
   const payment = app.state.payment;
-  const isIncome = titleOf(payment) === "Received";
+  const { label } = app.state;
+  const isTransfer = !isCancellation(payment);
+  const others = isIncome(payment) ? payment.payers : payment.payees.map((payee) => payee.address);
   app.show(
     el("h1", {}, payment.final ? titleOf(payment) : "Not final yet"),
-    payment.amount !== null && amount(isIncome ? payment.amount : -payment.amount),
+    isTransfer
+      ? payment.amount !== null && amount(isIncome(payment) ? payment.amount : -payment.amount)
+      : el("p", {}, "This stopped an unfinished payment. Only the fee was spent."),
     facts({
       Date: when(payment.date),
-      Note: payment.memo && foreign(payment.memo),
-      [isIncome ? "From" : "To"]: hash(
-        (isIncome ? payment.payers : payment.payees.map((payee) => payee.address)).join(" "),
-      ),
+      Name: label && claimedName(label),
+      Note: isTransfer && payment.memo && foreign(payment.memo),
+      [isIncome(payment) ? "From" : "To"]: isTransfer && hash(others.join(" ")),
       Fee: payment.fee > 0n && time(payment.fee),
       Payment: hash(payment.txid),
     }),
     payment.final && receiptButton(app, payment.txid),
     backButton(app),
   );
-}
-
-/** @param {App} app */
-export async function receive(app) {
-  const { wallet, settings, signal } = app;
-  const request = await createRequest({ to: wallet.address });
-  const news = el("p", { className: "note", role: "status" });
-  app.show(
-    el("h1", {}, "Receive"),
-    el("p", "soft", "Let the payer point a phone's camera at this code."),
-    await code(`${settings.wallet ?? new URL(".", location.href)}#${request}`),
-    el("p", "center", hash(wallet.address)),
-    news,
-    el(
-      "a",
-      { className: "button primary", href: `checkout.html?back=${location.pathname}#${request}` },
-      "Ask for an amount",
-    ),
-    backButton(app),
-  );
-  /** @type {Set<string> | undefined} */
-  let known;
-  await poll(app, async () => {
-    const payments = await app.client.history(wallet.address, { limit: 5, signal }).catch(() => undefined);
-    const finals = payments?.filter((payment) => payment.final && titleOf(payment) === "Received");
-    const fresh = finals?.find((payment) => known && !known.has(payment.txid));
-    if (fresh) fill(news, `Received ${time(fresh.amount ?? 0n)}.`);
-    if (finals) known = new Set(finals.map((payment) => payment.txid));
-  });
 }

@@ -7,12 +7,13 @@
  * @property {boolean} isBackedUp
  * @property {boolean} isSearched Whether all its addresses were searched for money.
  * @property {Payment[]} [payments] Its latest payments from this browser, newest first.
+ * @property {Payment[]} [cancelled] Its latest cancelled payments, newest first.
  *
- * @typedef {{ to: string, amount: bigint, reference: string, date: number }} Payment
+ * @typedef {{ to: string, amount: bigint, reference: string, date: number, txid?: string, label?: string }} Payment
  */
 
-/** Number of payments that a key remembers. */
-const PAYMENTS = 10;
+/** Number of payments that a key remembers. The history shows older ones without the shop's name. */
+const PAYMENTS = 200;
 
 /** @type {Promise<IDBDatabase> | undefined} */
 let database;
@@ -59,6 +60,9 @@ async function update(change) {
 
 export const readKeys = () => update(() => undefined);
 
+/** @param {string} phrase */
+export const readKey = async (phrase) => (await readKeys()).find((key) => key.phrase === phrase);
+
 /**
  * Saves a new phrase, unless another tab was faster.
  * @param {string} phrase
@@ -103,7 +107,8 @@ export const markKey = (phrase, flag) => changeKey(phrase, () => ({ [flag]: true
 
 /**
  * @param {string} phrase
+ * @param {"payments" | "cancelled"} list
  * @param {Payment} payment
  */
-export const notePayment = (phrase, payment) =>
-  changeKey(phrase, ({ payments = [] }) => ({ payments: [payment, ...payments].slice(0, PAYMENTS) }));
+export const notePayment = (phrase, list, payment) =>
+  changeKey(phrase, (key) => ({ [list]: [payment, ...key[list] ?? []].slice(0, PAYMENTS) }));

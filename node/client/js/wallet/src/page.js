@@ -1,6 +1,6 @@
 // The parts that wallet and checkout share. Text reaches the page only as text nodes, never as markup.
 
-import { connect, formatAmount, parseAmount, qrCode, TimeCoinError } from "./package.js";
+import { connect, formatAmount, qrCode, TimeCoinError } from "./package.js";
 
 /** @import { Client } from "../../index.d.ts" */
 /** @typedef {Node | string | false | null | undefined} Child */
@@ -68,6 +68,12 @@ export const facts = (rows) =>
     ...Object.entries(rows).flatMap(([name, value]) => value ? [el("dt", {}, name), el("dd", {}, value)] : []),
   );
 
+/** @param {Date} date */
+export const timeOfDay = (date) => date.toLocaleTimeString();
+
+/** @param {Date | null | undefined} date */
+export const when = (date) => date?.toLocaleString(undefined, { dateStyle: "medium", timeStyle: "short" }) ?? "";
+
 /** @param {string} text */
 export const hash = (text) => el("span", "hash", text);
 
@@ -110,46 +116,12 @@ export async function code(link) {
   return svg;
 }
 
-/**
- * Returns a form. An exception of `submit` is shown as the reason why the input is refused.
- * @param {Record<string, HTMLInputElement | HTMLTextAreaElement>} fields Their labels are the keys.
- * @param {string} action
- * @param {(...values: string[]) => Promise<unknown>} submit
- */
-export function form(fields, action, submit) {
-  const problem = el("p", { className: "note trouble", role: "alert" });
-  const send = el("button", "primary", action);
-  /** @param {Event} event */
-  const onsubmit = async (event) => {
-    event.preventDefault();
-    send.disabled = true;
-    await submit(...Object.values(fields).map((field) => field.value)).catch((error) => fill(problem, explain(error)));
-    send.disabled = false;
-  };
-  for (const field of Object.values(fields)) {
-    Object.assign(field, { autocomplete: "off", autocapitalize: "none", spellcheck: false });
-  }
-  const labels = Object.entries(fields).map(([label, field]) => el("label", {}, label, field));
-  return el("form", { onsubmit }, ...labels, problem, send);
-}
-
-export const amountField = () => el("input", { inputMode: "decimal", required: true, maxLength: 30 });
-
-/** @param {string} text */
-export const readAmount = (text) =>
-  parseAmount(text).catch(() =>
-    Promise.reject(new Error("write the amount like 2.50 or 2,50, with no thousands separator and at most 8 decimals"))
-  );
-
 /** @param {unknown} error */
 export const codeOf = (error) => (error instanceof TimeCoinError ? error.code : undefined);
 
-/**
- * Returns the advice for a message about a node that has changed its network, as `timed dev` does at each start.
- * @param {string} message
- */
-export const replacement = (message) =>
-  message.includes("it is on another network") ? "The node is on another network now. Reload the page." : undefined;
+/** @param {unknown} error */
+export const reasonOf = (error) =>
+  codeOf(error) && /** @type {import("../../index.d.ts").TimeCoinError} */ (error).reason;
 
 /** Returns the URL's fragment. Some programs encode a link in it once more. */
 export function readFragment() {
@@ -166,6 +138,8 @@ export function readFragment() {
  * @param {unknown} error
  */
 export function explain(error) {
+  // `timed dev` is a new network at each start.
+  if (reasonOf(error) === "network-replaced") return "The node is on another network now. Reload the page.";
   const known = {
     unreachable: "The network cannot be reached. Check your connection.",
     behind: "The network is not up to date, or this device's clock is wrong.",
@@ -174,19 +148,23 @@ export function explain(error) {
     "missing-blocks": "The node lacks the old blocks that the answer depends on.",
     module: "A part of this page could not be loaded or run. It needs a connection, and WebAssembly.",
     "other-network": "The node is not on the network that this site's network.json names.",
-    storage: "This browser cannot save the wallet's records.",
+    storage: "This browser cannot save the wallet's records. If the wallet is open in another tab, close that one.",
     unproven: "The node's answer could not be proved.",
   }[/** @type {string} */ (codeOf(error))];
   const text = (error instanceof Error ? error.message : String(error)).replace(/^`\w+`: |\.$/g, "");
-  return replacement(text) ?? known ?? `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
+  return known ?? `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 }
 
 /**
  * Warns if this device's clock differs from the server's. Deadlines and the checks of a node depend on it.
  * @param {Headers} headers
  */
-function warnOfClock(headers) {
-  const minutes = (Date.now() - Date.parse(headers.get("date") ?? "") - 1000 * Number(headers.get("age"))) / 60_000;
+async function warnOfClock(headers) {
+  const minutesFast = (/** @type {Headers} */ headers) =>
+    (Date.now() - Date.parse(headers.get("date") ?? "") - 1000 * Number(headers.get("age"))) / 60_000;
+  if (!(Math.abs(minutesFast(headers)) >= 2)) return;
+  // A copy from the browser's cache has the date of its download, so only a new answer counts.
+  const minutes = minutesFast((await fetch("network.json", { cache: "no-store" })).headers);
   if (!(Math.abs(minutes) >= 2)) return;
   const text = `This device's clock is ${Math.round(Math.abs(minutes))} minutes ${
     minutes > 0 ? "fast" : "slow"
@@ -197,7 +175,7 @@ function warnOfClock(headers) {
 /** Returns the settings in `network.json`, which no link can change. */
 async function readSettings() {
   const response = await fetch("network.json");
-  warnOfClock(response.headers);
+  warnOfClock(response.headers).catch(() => {});
   /** @type {Settings} */
   const settings = await response.json().catch(() => Promise.reject(new Error("this site has no valid network.json")));
   const isUrl = (/** @type {unknown} */ url) => /^https?:\/\//i.test(String(url));
@@ -213,16 +191,16 @@ const misconfigured = (why) => new Error(`this site's network.json is wrong: ${w
 /**
  * Connects to the site's network, and runs the page.
  * @param {(client: Client, settings: Settings) => Promise<unknown>} run
- * @param {{ onNotice?: (text: string) => void, onFailure?: () => Promise<Child> }} hooks `onFailure` adds a control.
+ * @param {() => Promise<Child>} [onFailure] It returns a further control for the page that reports a failure.
  */
-export async function start(run, { onNotice, onFailure }) {
+export async function start(run, onFailure) {
   // Not every web host sends the header that forbids frames.
   const isFramed = top !== self;
   try {
     if (isFramed) throw new Error("this page does not run inside another one");
     const settings = await readSettings();
     const { rpc, genesis, checkpoints } = settings;
-    const client = await connect({ rpc, genesis, checkpoints, onNotice }).catch((error) =>
+    const client = await connect({ rpc, genesis, checkpoints }).catch((error) =>
       Promise.reject(codeOf(error) === "invalid-input" ? misconfigured(error.message) : error)
     );
     if (client.network === "mainnet" && !isSecureContext) {

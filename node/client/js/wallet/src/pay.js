@@ -1,29 +1,28 @@
-// The views that move money: a request from its link to its proof, and a voucher.
+// The views that pay a request, from its link to its proof.
 //
 // The package pays a request once, whatever tabs and reloads do. A second payment of it needs the user's own choice,
-// whose id is kept in the history entry.
+// whose id is kept in the history entry. That entry outlives the payment, which another tab may finish or cancel.
+// So it only says what the user chose: the wallet's records say what became of it, and only a tap sends anything.
 
 import { createRequest, parseRequest, TIME } from "./package.js";
-import { backButton, cancelButton, receiptButton, WAIT_MS } from "./home.js";
-import { notePayment, readKeys } from "./keys.js";
+import { amountField, form, readAmount } from "./controls.js";
+import { backButton, WAIT_MS } from "./home.js";
+import { notePayment, readKey } from "./keys.js";
 import {
-  amount,
-  amountField,
-  button,
-  codeOf,
-  el,
-  explain,
-  facts,
-  fill,
-  foreign,
-  form,
-  hash,
-  outcome,
-  readAmount,
-  time,
-} from "./page.js";
+  isExpired,
+  isForOneOrder,
+  payeeFacts,
+  showCancelled,
+  showDoubt,
+  showExpired,
+  showPaid,
+  showPaidBefore,
+  stop,
+} from "./outcomes.js";
+import { amount, button, codeOf, el, explain, facts, fill, outcome, reasonOf, time } from "./page.js";
 
-/** @import { PaymentRequest, TimeCoinError } from "../../index.d.ts" */
+/** @import { PaymentRequest, RequestStatus } from "../../index.d.ts" */
+/** @import { Payment } from "./keys.js" */
 /** @import { App } from "./wallet.js" */
 
 /** Units that a payment may add to the fee that was shown. A retry needs some, to differ from earlier tries. */
@@ -32,11 +31,14 @@ const FEE_SLACK = 100n;
 const MERGING_FEE_MAX = TIME / 10n;
 /** Time for which a payment is mentioned before an equal one, in milliseconds. */
 const RECENT_MS = 3_600_000;
+/** Number of characters of a shop's name that the history keeps. */
+const LABEL_LENGTH_MAX = 80;
 
 /** @param {App} app */
 export function enterLink(app) {
   const field = el("input", { required: true, maxLength: 2000 });
-  const open = async (/** @type {string} */ text) => {
+  const open = async (/** @type {string} */ pasted) => {
+    const text = pasted.replace(/^(\s*http[^#]*?)%23(?=voucher=|timecoin:)/, "$1#");
     if (text.includes("#voucher=")) return app.replace({ view: "voucher", link: text });
     const link = text.includes(":") ? text : await createRequest({ to: text });
     await parseRequest(link);
@@ -50,13 +52,6 @@ export function enterLink(app) {
   );
 }
 
-/** @param {PaymentRequest} request */
-const payeeFacts = ({ to, label, reference }) => ({
-  To: hash(to),
-  Name: label && el("span", {}, foreign(label), el("small", {}, "The link claims this name. Nobody has checked it.")),
-  Reference: reference && foreign(reference),
-});
-
 /**
  * Returns warnings of a damaged reference. A seller misses a payment that has one, and asks to be paid again.
  * @param {App} app
@@ -65,7 +60,7 @@ const payeeFacts = ({ to, label, reference }) => ({
  */
 async function referenceNotes({ state, wallet }, { to, reference }, units) {
   const [sign] = state.link.match(/[.,;:!?)\]>"']$/) ?? [];
-  const key = (await readKeys()).find((key) => key.phrase === wallet.phrase());
+  const key = await readKey(wallet.phrase());
   const twin = key?.payments?.find((paid) =>
     paid.to === to && paid.amount === units && paid.reference !== reference && paid.date > Date.now() - RECENT_MS
   );
@@ -81,6 +76,108 @@ async function referenceNotes({ state, wallet }, { to, reference }, units) {
 }
 
 /**
+ * Returns the notes about other payments of a request.
+ * @param {PaymentRequest} request
+ * @param {RequestStatus | null} status
+ */
+function statusNotes({ amount }, status) {
+  const received = status?.received ?? 0n;
+  const notes = [
+    amount !== null && received > 0n && received < amount && `Paid so far: ${time(received)}.`,
+    amount !== null && received >= amount && "This code was paid before. Pay only if this is a new purchase.",
+    status?.earlier && "A payment with this reference is older than the request. Ask the seller if it may be yours.",
+  ];
+  return notes.flatMap((text) => text ? [el("p", "note", text)] : []);
+}
+
+/**
+ * Returns whether a payment of these units may be the one that this view makes.
+ * @param {App} app
+ * @param {PaymentRequest} request
+ * @param {bigint} units
+ */
+const isItsAmount = ({ state }, request, units) => units === (request.amount ?? state.amount) || Boolean(state.rest);
+
+/**
+ * Returns the record of a request's payment whose result no tab has shown yet.
+ * @param {App} app
+ * @param {PaymentRequest} request
+ */
+async function unfinishedPayment(app, request) {
+  const { wallet, state, signal } = app;
+  return (await wallet.unfinished({ signal })).find(({ id, payees: [payee], memo, stage }) =>
+    payee.address === request.to && memo === request.reference && isItsAmount(app, request, payee.amount) &&
+    id === (state.id ?? null) && stage !== "failed"
+  );
+}
+
+/**
+ * Shows what has become of the payment that the user confirmed, or the request again if the records have none.
+ * @param {App} app
+ * @param {PaymentRequest} request
+ * @param {boolean} isTapped Whether the user has just asked to try again.
+ */
+async function resume(app, request, isTapped) {
+  let payment;
+  try {
+    payment = await unfinishedPayment(app, request);
+  } catch {
+    return showDoubt(app, request, undefined, () => resume(app, request, true));
+  }
+  // For a proved payment, the call only fetches the result.
+  if (payment && (isTapped || payment.stage === "proved")) return pay(app, request, payment.date);
+  if (payment) return showDoubt(app, request, payment, () => resume(app, request, true));
+  if (!await showEnded(app, request)) app.replace({ ...app.state, confirmedBy: null });
+}
+
+/**
+ * Shows the end of a payment that another view or tab has cancelled or finished. Returns whether one has.
+ * @param {App} app
+ * @param {PaymentRequest} request
+ */
+async function showEnded(app, request) {
+  const key = await readKey(app.wallet.phrase()).catch(() => undefined);
+  const isThis = (/** @type {Payment} */ { to, reference, amount, date }) =>
+    to === request.to && reference === request.reference && isItsAmount(app, request, amount) &&
+    date >= (app.state.confirmedAt ?? 0);
+  // It may have been cancelled, and then paid anew.
+  if (key?.payments?.some(isThis)) showPaidBefore(app, request);
+  else if (key?.cancelled?.some(isThis)) showCancelled(app);
+  else return false;
+  return true;
+}
+
+/**
+ * Asks for the amount of a request that names none.
+ * @param {App} app
+ * @param {PaymentRequest} request
+ */
+function askForAmount(app, request) {
+  const { wallet, state, signal } = app;
+  const choose = async (/** @type {string} */ text) => app.replace({ ...state, amount: await readAmount(text) });
+  const problem = el("p", { className: "note trouble", role: "alert" });
+  const chooseAll = async () => {
+    const { spendable } = await wallet.balance({ search: 1, signal });
+    if (spendable === 0n) throw new Error("this wallet has no money to send");
+    const rest = spendable - await wallet.estimateFee(state.link, { amount: "all", signal });
+    // One transaction may not hold all coins. The fees for merging them then have to remain.
+    const fits = await wallet.estimateFee(state.link, { amount: rest, signal }).then(() => true, (error) => {
+      if (reasonOf(error) === "too-many-coins" || codeOf(error) === "insufficient-funds") return false;
+      throw error;
+    });
+    app.replace({ ...state, amount: fits || spendable <= MERGING_FEE_MAX ? rest : spendable - MERGING_FEE_MAX });
+  };
+  app.show(
+    el("h1", {}, "Pay"),
+    facts(payeeFacts(request)),
+    form({ "Amount in TIME": amountField() }, "Continue", choose),
+    problem,
+    button("Send everything…", () => chooseAll().catch((error) => fill(problem, explain(error)))),
+    backButton(app),
+  );
+}
+
+/**
  * Shows a request, or its outcome. Only the tap on its button pays.
  * @param {App} app
  */
@@ -93,18 +190,14 @@ export async function confirm(app) {
   const units = request.amount ?? state.amount;
   if (state.txid) return showPaid(app, request);
   // A restore may have opened another wallet since.
-  if (state.confirmedBy === wallet.address) return pay(app, request);
+  if (state.confirmedBy === wallet.address) return resume(app, request, false);
   if (request.network !== client.network) {
     return stop(app, "Another network", "This request is not for this wallet's money.");
   }
   if (request.to === wallet.address) {
     return stop(app, "Your own request", "Let somebody else pay it, with another wallet.");
   }
-  if (units === undefined) {
-    const choose = async (/** @type {string} */ text) => app.replace({ ...state, amount: await readAmount(text) });
-    const fields = form({ "Amount in TIME": amountField() }, "Continue", choose);
-    return app.show(el("h1", {}, "Pay"), facts(payeeFacts(request)), fields, backButton(app));
-  }
+  if (units === undefined) return askForAmount(app, request);
 
   const feeText = el("span", {}, "…");
   const send = Object.assign(button(`Pay ${time(units)}`, () => {}, "primary"), { disabled: true });
@@ -118,28 +211,29 @@ export async function confirm(app) {
   );
   // The status only spares a tap. The package checks by itself whether this wallet has paid.
   const asked = request.reference && !state.id ? client.requestStatus(state.link, { signal }).catch(() => null) : null;
-  const [fee, status, notes] = await Promise.all([
+  const [fee, status, notes, unfinished] = await Promise.all([
     wallet.estimateFee(state.link, { amount: state.amount, signal }).catch((error) => error),
     asked,
     referenceNotes(app, request, units),
+    // Paying would only finish that payment, although the user may mean a further purchase.
+    isForOneOrder(request) ? undefined : unfinishedPayment(app, request),
   ]);
-  if (status && request.amount && status.received >= request.amount) return showPaidBefore(app, request);
+  const received = request.amount === null ? 0n : status?.received ?? 0n;
+  if (isForOneOrder(request) ? received >= units : unfinished?.stage === "proved") return showPaidBefore(app, request);
   if (isExpired(request)) {
-    const tries = await wallet.unfinished({ signal });
-    const earlier = tries.find(({ payees, memo, stage }) =>
-      payees[0].address === request.to && memo === request.reference && ["signed", "sent"].includes(stage)
-    );
-    return earlier ? showDoubt(app, earlier.txid, request) : showExpired(app);
+    if (!await unfinishedPayment(app, request)) return showExpired(app);
+    return app.replace({ ...state, confirmedBy: wallet.address, confirmedAt: Date.now() });
   }
-  if (codeOf(fee) === "insufficient-funds") return stop(app, "Not enough money", explain(fee).replace(/^.*?: /, ""));
-  const isMerging = /in too many pieces/.test(fee.message);
+  if (codeOf(fee) === "insufficient-funds") {
+    const { spendable } = await wallet.balance({ search: 1, signal });
+    return stop(app, "Not enough money", `This needs ${time(units)} and a fee, and you have ${time(spendable)}.`);
+  }
+  const isMerging = reasonOf(fee) === "too-many-coins";
   if (typeof fee !== "bigint" && !isMerging) throw fee;
-  send.before(...notes);
-  const isPart = status !== null && request.amount !== null && status.received > 0n;
-  if (isPart) {
-    send.before(el("p", "note", `Paid so far: ${time(status.received)}.`));
-    fill(send, `Pay the remaining ${time(units - status.received)}`);
-  }
+  send.before(...notes, ...statusNotes(request, status));
+  if (unfinished) send.before(el("p", "note", "This finishes your earlier payment here. It is not a further one."));
+  const isPart = received > 0n && received < units;
+  if (isPart) fill(send, `Pay the remaining ${time(units - received)}`);
   if (isMerging) {
     fill(feeText, `At most ${time(MERGING_FEE_MAX)}`, el("small", {}, "Many small coins are merged first."));
   } else fill(feeText, time(fee));
@@ -147,7 +241,7 @@ export async function confirm(app) {
   send.onclick = () => {
     send.disabled = true;
     const maxFee = isMerging ? MERGING_FEE_MAX : fee + FEE_SLACK;
-    app.remember({ confirmedBy: wallet.address, maxFee, rest: isPart, isMerging });
+    app.remember({ confirmedBy: wallet.address, confirmedAt: Date.now(), maxFee, rest: isPart, isMerging });
     pay(app, request);
   };
 }
@@ -156,161 +250,32 @@ export async function confirm(app) {
  * Makes or resumes the payment that the user has confirmed.
  * @param {App} app
  * @param {PaymentRequest} request
+ * @param {Date | null} [tried] The date of an earlier try.
  */
-async function pay(app, request) {
+async function pay(app, request, tried) {
   const { link, id, maxFee, rest, amount: chosen } = app.state;
   app.show(el("h1", {}, "Paying…"), amount(request.amount ?? chosen), facts(payeeFacts(request)));
   try {
     // It goes on if the user leaves the view.
-    const paid = await app.wallet.payRequest(link, {
-      amount: chosen,
-      id,
-      again: Boolean(id),
-      maxFee,
-      rest,
-      timeoutMs: WAIT_MS,
-    });
-    app.remember({ txid: paid.txid, paid: paid.amount, fee: paid.fee });
-    showPaid(app, request);
-    const { to, reference } = request;
-    notePayment(app.wallet.phrase(), { to, amount: paid.amount, reference, date: Date.now() }).catch(() => {});
+    const options = { amount: chosen, id, again: Boolean(id), maxFee, rest, timeoutMs: WAIT_MS };
+    const { txid, amount, fee, earlier } = await app.wallet.payRequest(link, options);
+    app.remember({ txid, paid: amount, fee, date: earlier ? tried : new Date() });
+    const { to, reference, label } = request;
+    const noted = { to, amount, reference, date: Date.now(), txid, label: label.slice(0, LABEL_LENGTH_MAX) };
+    notePayment(app.wallet.phrase(), "payments", noted).catch(() => {});
+    await showPaid(app, request);
   } catch (error) {
-    const { code, txid } = /** @type {TimeCoinError} */ (error);
+    const code = codeOf(error);
     if (code === "already-paid" || code === "paid-by-copy") return showPaidBefore(app, request);
-    const doubted = txid ?? app.state.unfinished;
-    if (code === "not-final" || code === "unfinished" || doubted && code !== "partly-paid" && code !== "rejected") {
-      app.remember({ unfinished: doubted });
-      return showDoubt(app, doubted, request);
-    }
-    app.remember({ confirmedBy: null, unfinished: null });
+    // Whatever has failed, an earlier try may have left without an answer.
+    const payment = await unfinishedPayment(app, request).catch(() => undefined);
+    if (!payment && await showEnded(app, request)) return;
+    const isInDoubt = code === "not-final" || code === "unfinished" || tried && code !== "rejected";
+    if (payment || isInDoubt) return showDoubt(app, request, payment, () => resume(app, request, true));
+    app.remember({ confirmedBy: null });
     if (code === "invalid-input" && isExpired(request)) return showExpired(app);
-    // An earlier try, before a reload, may have left without an answer.
     const next = "It is safe to try again: this request is paid only once.";
     const retry = button("Try again", () => app.replace(app.state), "primary");
     app.show(...outcome(false, "Not confirmed"), el("p", {}, explain(error), " ", next), retry, backButton(app));
   }
-}
-
-/**
- * @param {App} app
- * @param {string} txid
- * @param {PaymentRequest} request
- */
-function showDoubt(app, txid, request) {
-  const next = isExpired(request) ? "The request has expired, so it is not sent again." : "It is safe to try again.";
-  const problem = el("p", { className: "note trouble", role: "alert" });
-  const settled = (/** @type {boolean} */ isCancelled) => {
-    if (!isCancelled) return app.replace(app.state);
-    app.remember({ confirmedBy: null, unfinished: null });
-    stop(app, "Cancelled", "The payment was not made.");
-  };
-  app.show(
-    ...outcome(false, "Not confirmed yet"),
-    el("p", {}, "The payment may still arrive, so do not pay in another way. ", next),
-    problem,
-    button(isExpired(request) ? "Check again" : "Try again", () => app.replace(app.state), "primary"),
-    cancelButton(app, txid, problem, settled),
-    backButton(app),
-  );
-}
-
-/**
- * @param {App} app
- * @param {PaymentRequest} request
- */
-function showPaid(app, request) {
-  const { txid, paid, fee, isMerging } = app.state;
-  const merges = isMerging && el("small", {}, "The history shows the fees for merging coins.");
-  const done = button("Done", () => app.go({ view: "home" }), "primary");
-  app.show(
-    ...outcome(true, "Paid"),
-    amount(paid),
-    facts({ ...payeeFacts(request), Fee: el("span", {}, time(fee), merges) }),
-    done,
-    receiptButton(app, txid),
-  );
-}
-
-/**
- * @param {App} app
- * @param {PaymentRequest} request
- */
-function showPaidBefore(app, request) {
-  const { link, amount: chosen } = app.state;
-  const again = () =>
-    app.replace({ view: "confirm", link, amount: chosen, id: crypto.getRandomValues(new BigUint64Array(2)).join("-") });
-  // An equal payment without a reference may have been for something else, so it must not look like a success.
-  const text = request.reference
-    ? "You or another payer have paid this request."
-    : "You have paid this amount to this address before.";
-  app.show(
-    ...outcome(request.reference !== "", request.reference ? "Already paid" : "Not sent again"),
-    el("p", {}, text, " Nothing was sent now."),
-    facts({ Amount: time(request.amount ?? chosen), ...payeeFacts(request) }),
-    button("Done", () => app.go({ view: "home" }), "primary"),
-    !isExpired(request) && button("Pay a second time…", again),
-  );
-}
-
-/**
- * @param {App} app
- * @param {string} title
- * @param {string} text
- */
-const stop = (app, title, text) => app.show(...outcome(false, title), el("p", {}, text), backButton(app));
-
-/** @param {PaymentRequest} request */
-const isExpired = ({ expires }) => expires !== null && expires.getTime() < Date.now();
-
-/** @param {App} app */
-const showExpired = (app) => stop(app, "Expired", "Nothing was sent now. Ask the seller for a new code.");
-
-/** @param {App} app */
-const showEmpty = (app) =>
-  stop(
-    app,
-    "This voucher is empty",
-    "You or somebody else have used it, it was taken back, or it is for another network.",
-  );
-
-/**
- * Offers a voucher's money. It waits for a tap, since link previews open pages too.
- * @param {App} app
- */
-export async function voucher(app) {
-  const { wallet, signal, state } = app;
-  const done = button("Open the wallet", () => app.go({ view: "home" }), "primary");
-  if (!state.link) {
-    return app.show(...outcome(true, "Added"), amount(state.added), el("p", {}, "The money is in your wallet."), done);
-  }
-  const sum = el("div", { role: "status" }, el("p", "amount", "…"));
-  const problem = el("p", { className: "note trouble", role: "alert" });
-  const take = async () => {
-    add.disabled = true;
-    try {
-      app.replace({ view: "voucher", added: (await wallet.redeem(state.link)).amount });
-    } catch (error) {
-      if (codeOf(error) === "already-paid") {
-        app.show(...outcome(true, "Already added"), el("p", {}, "This voucher's money went into this wallet."), done);
-      } else if (codeOf(error) === "insufficient-funds") {
-        showEmpty(app);
-      } else {fill(
-          problem,
-          codeOf(error) === "not-final" ? "The money has not arrived yet." : explain(error),
-          " It is safe to try again.",
-        );}
-      add.disabled = false;
-    }
-  };
-  const add = button("Add to my wallet", take, "primary");
-  const text =
-    "This page keeps your wallet in this browser. If it has opened inside another app, open the link in your usual browser.";
-  app.show(el("h1", {}, "Money for you"), sum, problem, add, el("p", "soft", text));
-  await wallet.voucherAmount(state.link, { signal }).then((units) => {
-    if (units > 0n) fill(sum, amount(units));
-    else if (!add.disabled) showEmpty(app);
-  }, (error) => {
-    if (codeOf(error) === "invalid-input") stop(app, "This link does not work", explain(error));
-    else fill(problem, explain(error));
-  });
 }

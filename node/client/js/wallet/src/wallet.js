@@ -4,11 +4,13 @@
 // payment, and the address bar shows no secret.
 
 import { backup, restore } from "./backup.js";
-import { entry, home, receive } from "./home.js";
+import { entry, home } from "./home.js";
 import { addFirstKey, markKey, readKeys, storage } from "./keys.js";
 import { button, el, explain, fill, find, outcome, readFragment, show, start } from "./page.js";
-import { confirm, enterLink, voucher } from "./pay.js";
+import { confirm, enterLink } from "./pay.js";
+import { receive } from "./receive.js";
 import { backupButton, recover } from "./rescue.js";
+import { voucher } from "./voucher.js";
 
 /** @import { Client, Wallet } from "../../index.d.ts" */
 /** @import { Settings } from "./page.js" */
@@ -41,7 +43,9 @@ function takeFragment() {
   const fragment = readFragment();
   const link = `${location.origin}${location.pathname}#${fragment}`;
   if (fragment) {
-    const named = ["pay", "receive"].includes(fragment) ? { view: fragment } : { view: "confirm", link: fragment };
+    // A checkout on this device adds the query. It is then the previous entry of the browser's history.
+    const request = { view: "confirm", link: fragment, isFromCheckout: location.search === "?from=checkout" };
+    const named = ["pay", "receive"].includes(fragment) ? { view: fragment } : request;
     history.replaceState(fragment.startsWith("voucher=") ? { view: "voucher", link } : named, "", location.pathname);
   }
   return /** @type {State} */ (history.state ?? { view: "home" });
@@ -122,4 +126,4 @@ start(async (client, settings) => {
     isClosed = true;
     render();
   });
-}, { onFailure: backupButton });
+}, backupButton);

@@ -103,6 +103,17 @@ fn the_wallet_page_has_a_host_name_apart_from_the_explorer() {
 }
 
 #[test]
+fn a_link_whose_hash_sign_was_encoded_opens_the_wallet_and_stays_out_of_the_log() {
+    let Some(site) = Proxied::start(&[]) else { return };
+    for link in ["/wallet/#voucher=5ec7e7", "/wallet/checkout.html?back=/a#timecoin:dtime1?amount=1&label=a%205ec7e7"] {
+        assert_eq!(site.at_wallet("GET", &link.replace('#', "%23"), "").header("location"), Some(link));
+    }
+    site.at_wallet("GET", "/wallet/icon.svg", "");
+    timecoin_harness::until("a logged request", || site.access_log().contains("icon.svg"));
+    assert!(!site.access_log().contains("5ec7e7"), "{}", site.access_log());
+}
+
+#[test]
 fn a_browser_gets_updates_and_checks_a_receipt_under_the_sub_path() {
     let Some(site) = Proxied::start(&[]) else { return };
     let Some(mut browser) = Browser::start() else { return };

@@ -23,7 +23,7 @@ const NAME: &str = "node.example.org";
 /// Stands in for the distribution's main file. Without a master process, no worker outlives a kill.
 const MAIN: &str = "daemon off; master_process off; pid nginx.pid; events {}
     http {
-        access_log off;
+        access_log access.log;
         client_body_temp_path temp; proxy_temp_path temp;
         fastcgi_temp_path temp; scgi_temp_path temp; uwsgi_temp_path temp;
         include timecoin.conf;
@@ -59,6 +59,11 @@ impl Proxied {
         let nginx = Process::start(&mut nginx);
         until("a listening nginx", || TcpStream::connect(address).is_ok());
         Some(Self { address, tls, _nginx: nginx, _node: node, _port: port, home })
+    }
+
+    /// Returns the requests that nginx has logged.
+    pub fn access_log(&self) -> String {
+        std::fs::read_to_string(self.home.path().join("access.log")).unwrap()
     }
 
     pub fn url(&self, path: &str) -> String {
