@@ -2,7 +2,7 @@
 //!
 //! The link holds everything, so a shop stores nothing else. `time` is the date of the request in
 //! seconds since 1970 and `exp` its lifetime in seconds. Older wallets ignore both, and the `checksum`.
-//! `history/first_look.rs` decides which payments are older than their request.
+//! `history/cutoff.rs` decides which payments are older than their request.
 
 use crate::history::{CLOCK_SLACK_MS, Entry, Extent, Query, Sighting, Sightings, income};
 use crate::host::Stopwatch;
@@ -95,16 +95,16 @@ impl Invoice {
             chain.ensure_recent(&listing.view).map(|()| listing)
         };
         let listing = chain.client().at_any_node(list).await?;
-        // The present lies between the last block and the next. Within that span, this clock is the best guess.
+        // The present lies between the last block and the next, also if the node does not state its time.
         let tip_ms = listing.view.info.time_ms;
-        let now_ms = chain.now_ms().clamp(tip_ms, tip_ms.saturating_add(chain.block_delay_ms()));
+        let now_ms = chain.client().network_time_ms().clamp(tip_ms, tip_ms.saturating_add(chain.block_delay_ms()));
         // Other devices have only the date, so it lies beyond the block of each earlier payment. The further
         // second makes up for the rounding of the date.
         let block_ms = |entry: &Entry| entry.time_ms.unwrap_or_else(|| now_ms.saturating_add(chain.block_delay_ms()));
         let beyond_ms = listing.entries.iter().map(|entry| block_ms(entry).saturating_add(CLOCK_SLACK_MS + 1_000));
         let issued_ms = beyond_ms.fold(now_ms, u64::max);
         let invoice = Self::issued_at(request.clone(), issued_ms, Some(lifetime));
-        chain.note_first_look(payee, memo, invoice.issued_ms(), &listing).await;
+        chain.fix_cutoff(payee, memo, invoice.issued_ms(), &listing).await;
         Ok(invoice)
     }
 
@@ -145,7 +145,7 @@ impl Invoice {
         let (to, memo) = (self.request.to, self.request.reference.as_bytes());
         let owners = [to];
         let query = Query { memo, ..Query::new(&owners, Extent::ALL) };
-        let (listing, start) = chain.list_for_request(to, self.issued_ms(), query).await?;
+        let (listing, cutoff) = chain.list_for_request(to, self.issued_ms(), query).await?;
         let finals = listing.entries.iter().filter(|entry| entry.is_final());
         let sightings = known.check(chain, finals.collect(), memo).await?;
 
@@ -156,7 +156,7 @@ impl Invoice {
         let (mut txids, mut earlier) = (Vec::new(), Vec::new());
         let (mut received, mut in_time) = (0_u64, 0_u64);
         for sighting in sightings {
-            let is_earlier = !start.admits(&sighting);
+            let is_earlier = !cutoff.admits(&sighting);
             let Sighting { txid, body, proven, time_ms } = sighting;
             let units = income(&body, to).units();
             let is_in_block = proven.is_some_and(|proven| proven.height.is_some());
@@ -175,7 +175,7 @@ impl Invoice {
         }
         let due = self.request.amount.map_or(1, Amount::units).max(1);
         if in_time < due {
-            chain.ensure_complete(&listing, 0, start.from_ms).await?;
+            chain.ensure_complete(&listing, 0, cutoff.from_ms).await?;
         }
         if received < due {
             chain.ensure_recent(&listing.view)?;
@@ -204,7 +204,12 @@ impl fmt::Display for Invoice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let link = self.request.link_with_checksum();
         let Some(Range { start, end }) = self.period else { return f.write_str(&link) };
-        write!(f, "{link}{}time={start}&exp={}", if link.contains('?') { '&' } else { '?' }, end.saturating_sub(start))
+        let period = format!("time={start}&exp={}", end.saturating_sub(start));
+        // The period comes right after the checksum. A cut that shortens it then also removes what the checksum covers.
+        match link.split_once('&') {
+            Some((with_checksum, rest)) => write!(f, "{with_checksum}&{period}&{rest}"),
+            None => write!(f, "{link}{}{period}", if link.contains('?') { '&' } else { '?' }),
+        }
     }
 }
 

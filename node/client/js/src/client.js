@@ -38,13 +38,15 @@ function caller(core, fixed) {
 
 /**
  * @param {Core} core
- * @param {Pick<Api.Client, "genesis" | "network" | "name">} facts
+ * @param {Pick<Api.Client, "genesis" | "network" | "name"> & { now: Date }} facts
  * @returns {Api.Client}
  */
 export function clientOf(core, facts) {
   const { call, iterate } = caller(core);
+  const correctionMs = facts.now.getTime() - Date.now();
   return {
     ...facts,
+    now: () => new Date(Date.now() + correctionMs),
     async createWallet() {
       const bytes = crypto.getRandomValues(new Uint8Array(ENTROPY_BYTES));
       const entropy = Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");

@@ -1,9 +1,10 @@
 // The status of requests on devices whose clocks are wrong, with short blocks and long ones.
 
 import assert from "node:assert/strict";
+import process from "node:process";
 import { test } from "node:test";
 import { createRequest, parseRequest, TIME } from "timecoin";
-import { dev, directory, serve, until } from "./support.js";
+import { dev, directory, fails, proxy, run, serve, until } from "./support.js";
 
 const net = await dev("--validators=1");
 
@@ -79,6 +80,31 @@ test("with long blocks, a payment from before the link does not count once it is
   await until("a block", async () => (await client.history(to))[0].height);
   for (const request of requests) assert.deepEqual((await client.requestStatus(request)).earlier, [earlier]);
   assert.equal((await (await slow.connect()).requestStatus(requests[0])).state, "open");
+});
+
+// Regression test: the payer's own clock decided.
+test("the node's clock decides whether a request has expired", async () => {
+  const [{ wallet }, to] = [await net.funded(), await net.address()];
+  const [open, expired] = [unchecked(to, -840), unchecked(await net.address(), -910)];
+  await withClock(-100, () => fails(wallet.payRequest(expired), "invalid-input", "expired"));
+  await withClock(100, async () => {
+    assert.ok(Math.abs(Date.now() - (await net.connect()).now() - 100_000) < 20_000);
+    await wallet.payRequest(open);
+  });
+  assert.equal(await net.money(to), 2n * TIME);
+});
+
+test("time-cli asks the node before it calls a request expired", async () => {
+  const slowNode = await proxy(net.rpc, async ({ method }, honest) => {
+    const answer = await honest();
+    if (method === "getblockchaininfo") answer.result.now_ms -= 100_000;
+    return answer;
+  });
+  const to = await net.address();
+  const pay = (rpc) => run(process.env.TIME_CLI, ["--dev", "--rpc", rpc, "pay", unchecked(to, -910)]);
+  await assert.rejects(pay(net.rpc), /has expired/);
+  await pay(slowNode);
+  assert.equal(await net.money(to), 2n * TIME);
 });
 
 test("a link is made although the node hangs", async () => {

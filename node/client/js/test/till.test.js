@@ -199,3 +199,61 @@ test("the address is copied, with and without HTTPS, and the link is shared", as
     );
   }
 });
+
+// Regression test: the checkout hid its code, and the wallet said "Expired".
+test("a phone whose clock is fast shows the time that is left, and pays", async () => {
+  const [tab, order] = [await funded(), await sale({ lifetimeSeconds: 100 })];
+  await beforeLoad(tab, () => {
+    const now = Date.now;
+    Date.now = () => now() + 110_000;
+  });
+  await tab.open(`${page}checkout.html#${order.link}`);
+  await tab.see(/\n[01]:\d\d left.*Copy link/s, "checkout-copy");
+  await tab.open(order.url);
+  await tab.tap("Pay 2.5");
+  await tab.see(/\nPaid\n/);
+  const shown = await tab.run(() => history.state.date.getTime());
+  assert.ok(Math.abs(shown - Date.now()) < 60_000);
+});
+
+// Regression test: it spent the coins of that payment without a word.
+test("everything is not sent while another payment is unfinished", async () => {
+  const tab = await funded();
+  await payInVain(tab, await sale());
+  await tab.open("about:blank");
+  await tab.open(`${page}#timecoin:${await net.address()}`);
+  await tab.tap("Send everything");
+  await tab.see(/earlier payment is not finished/, "everything-unfinished");
+});
+
+// Regression test: the page called the voucher empty.
+test("a voucher whose answer was lost is shown as added", async () => {
+  const [tab, { link }] = [await phone(browser), await net.cli("voucher", "create", "lost", "5", "--page", page)];
+  await tab.open(link);
+  await tab.see(/5 TIME/);
+  await cutAtPayment(tab, true);
+  await tab.tap("Add to my wallet");
+  await until("the cut", () => tab.run(() => globalThis.isCut));
+  await tab.open("about:blank");
+  await tab.open(link);
+  await tab.see(/\n(Added|Already added)\n/);
+});
+
+test("a tab that blocks the keys is named", async () => {
+  const blocker = await funded();
+  await blocker.run(() =>
+    new Promise((resolve) => {
+      indexedDB.open("timecoin-keys").onsuccess = ({ target }) => {
+        const store = target.result.transaction("keys", "readwrite").objectStore("keys");
+        const hold = () => (store.count().onsuccess = () => (resolve(), hold()));
+        hold();
+      };
+    })
+  );
+  const tab = await phone(browser, blocker.context);
+  await tab.open(page);
+  await tab.see(/Another tab blocks this wallet/, "keys-blocked");
+  await blocker.close();
+  await tab.tap("Try again");
+  await tab.see(/Your wallet\s+100 TIME/);
+});

@@ -256,9 +256,12 @@ test("markup in labels and memos stays text, and requests that cannot be paid sa
   const slow = await sale();
   await tab.open(slow.url);
   await tab.see(/Fee\s+0.0/);
+  // An hour passes, for this device and for the node.
   await tab.run(() => {
-    const now = Date.now;
+    const [now, post] = [Date.now, fetch];
     Date.now = () => now() + 3_600_000;
+    globalThis.fetch = async (...args) =>
+      new Response((await (await post(...args)).text()).replace(/"now_ms":\d+/, `"now_ms":${Date.now()}`));
   });
   await tab.tap("Pay 2.5");
   await tab.see(/Expired\s+Nothing was sent/);

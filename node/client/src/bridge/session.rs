@@ -6,10 +6,10 @@
 //! | `wallets/` | the wallets' [journals](crate::journal) |
 //! | `dev/` | the same for networks of `timed dev`, whose payments count nowhere else |
 //! | `payments/` | the progress of each watcher |
-//! | `requests/` | the first look at each request whose date alone does not tell its payments |
+//! | `requests/` | the cutoff of each request whose date alone does not tell its payments |
 
 use super::host::JavaScript;
-use super::values::{Arguments, network, object, text};
+use super::values::{Arguments, date, network, object, text};
 use crate::networks::is_disposable;
 use crate::wallet::Phrase;
 use crate::{Chain, Client, Error, Trust, Wallet};
@@ -43,12 +43,13 @@ impl Session {
         let trust = Trust { genesis, checkpoints, file: Some(file.into()) };
         let client = Client::with_host(Arc::new(JavaScript(urls.clone())), urls)?;
         let mut chain = Chain::connect(client, trust.clone()).await?;
-        chain.first_looks.directory = Some("requests".into());
+        chain.cutoffs.directory = Some("requests".into());
         let hash = chain.network().genesis_hash;
         let facts = object([
             ("genesis", text(hash)),
             ("network", network(chain.network().kind)),
             ("name", text(&chain.genesis().name)),
+            ("now", date(chain.client().network_time_ms())),
         ]);
         let session = Self { chain, trust: Trust { genesis: Some(hash), ..trust }, wallets: RefCell::default() };
         SESSION.with(|cell| cell.set(Rc::new(session))).map_err(|_| Error::input("the module is connected already"))?;

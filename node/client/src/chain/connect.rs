@@ -3,7 +3,7 @@
 use super::{Chain, decoded, from_hex};
 use crate::account::Network;
 use crate::client::View;
-use crate::history::FirstLooks;
+use crate::history::Cutoffs;
 use crate::host::Host;
 use crate::networks::is_disposable;
 use crate::{Client, Error, RpcFailure};
@@ -154,7 +154,7 @@ impl Chain {
             first,
             latest: Mutex::new(latest.clone()),
             before,
-            first_looks: FirstLooks::default(),
+            cutoffs: Cutoffs::default(),
         };
         chain.apply_checkpoint().await?;
         if network.kind == NetworkKind::Mainnet && network.blocks > 0 {

@@ -10,7 +10,7 @@ pub use connect::Trust;
 
 use crate::account::{Network, network};
 use crate::client::{Answer, View};
-use crate::history::FirstLooks;
+use crate::history::Cutoffs;
 use crate::host::Host;
 use crate::mend::{Mend, is_removed};
 use crate::{Address, Client, Error, RpcFailure};
@@ -63,7 +63,7 @@ pub struct Chain {
     latest: Mutex<Option<SignedHeader>>,
     /// The network that the trust file remembered before.
     pub(crate) before: Option<GenesisHash>,
-    pub(crate) first_looks: FirstLooks,
+    pub(crate) cutoffs: Cutoffs,
 }
 
 /// Decodes canonical bytes in hexadecimal.
@@ -92,7 +92,7 @@ impl Chain {
             first: self.first.clone(),
             latest: Mutex::new(self.latest()),
             before: self.before,
-            first_looks: self.first_looks.clone(),
+            cutoffs: self.cutoffs.clone(),
         }
     }
 

@@ -35,7 +35,9 @@ fn check_deadline(draft: &Draft, is_forced: bool, output: Output) -> Result<(), 
         (false, _) => output.detail(&format!("the request expires at {deadline}")),
         (true, true) => output.warn(&format!("the request expired at {deadline}")),
         (true, false) => {
-            return Err(Error::input(format!("the request expired at {deadline}; --force pays it anyway")));
+            return Err(Error::input(format!(
+                "the request expired at {deadline}, by this machine's clock; --force pays it anyway"
+            )));
         }
     }
     Ok(())

@@ -5,7 +5,6 @@ use super::output::{Output, checked};
 use super::paying::{FeeArgs, Printer, amount, free_text};
 use super::receipt::qr_code;
 use super::source::WalletSource;
-use super::state::home;
 use crate::exit::Exit;
 use crate::wallet::{PaymentRequest, format_time, read_address};
 use crate::{Chain, Error, Invoice, InvoiceState, Order};
@@ -17,14 +16,13 @@ use timecoin_protocol::amount::Amount;
 
 /// Exit code of `status --exit-code` for a request that was not paid in full and in time.
 const UNPAID: u8 = 6;
-/// Longest wait for the node that dates a request. The command also works without one.
+/// Longest wait for a node's time. Without it, this machine's clock is used.
 const DATING_WAIT: Duration = Duration::from_secs(2);
 
-/// Connects to the node. The first look at each request is kept, since the next command may be the second.
+/// Connects to the node. The cutoffs of requests are kept, so that later commands count the same payments.
 async fn connect(node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Chain, Error> {
     let mut chain = source.chain(node, output).await?;
-    let state = source.state_dir.clone().or_else(|| Some(home()?.join("state")));
-    chain.first_looks.directory = state.map(|state| state.join("requests"));
+    chain.cutoffs.directory = source.shared_state().map(|state| state.join("requests"));
     Ok(chain)
 }
 
@@ -42,6 +40,16 @@ async fn dated(
     }
     output.detail("no node has given the time, so this machine's clock dates the request");
     Invoice::new(request, Some(lifetime))
+}
+
+/// Returns whether a request has expired. A node is asked only if this machine's clock says so.
+async fn has_expired(invoice: &Invoice, node: &NodeArgs, output: Output) -> bool {
+    if !invoice.is_expired() {
+        return false;
+    }
+    let Ok(client) = node.client(output) else { return true };
+    let _ = tokio::time::timeout(DATING_WAIT, client.batch(Vec::new())).await;
+    client.network_time_ms() > invoice.deadline_ms()
 }
 
 /// Arguments of `request`.
@@ -102,7 +110,7 @@ impl PayArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let PaymentRequest { to, network, label, .. } = &self.request.request;
         // An id that was paid in time still has its result.
-        if self.request.is_expired() && self.fee.id.is_none() {
+        if self.fee.id.is_none() && has_expired(&self.request, node, output).await {
             return Err(Error::input(
                 "the payment request has expired; if you have not tried to pay it before, ask for a new one. `time-cli \
                  status` shows whether it was paid",

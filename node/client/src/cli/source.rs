@@ -69,6 +69,11 @@ impl WalletSource {
         file.ok_or_else(|| Error::input("there is no home directory; name the wallet with --keystore FILE"))
     }
 
+    /// Returns the directory for state that belongs to no wallet.
+    pub(super) fn shared_state(&self) -> Option<PathBuf> {
+        self.state_dir.clone().or_else(|| Some(home()?.join("state")))
+    }
+
     /// Reads the wallet's file without unlocking it.
     pub fn read(&self) -> Result<WalletFile, Error> {
         WalletFile::read(&self.file()?)
@@ -203,8 +208,7 @@ impl WalletSource {
                     .await
                     .is_ok_and(|known| known.is_some_and(|known| known.genesis == genesis))
                 {
-                    let shared = self.state_dir.clone().or_else(|| Some(home()?.join("state")));
-                    let shared = shared.filter(|place| make_writable(place).is_ok());
+                    let shared = self.shared_state().filter(|place| make_writable(place).is_ok());
                     trust.file = shared.map(|place| place.join(format!("{genesis}.json")));
                 }
             }

@@ -116,7 +116,11 @@ impl Client {
             let left = calls.get(answers.len()..).unwrap_or_default();
             let mut requests = vec![(0, info.as_str())];
             requests.extend((answers.len() + 1..).zip(left).map(|(id, (_, text))| (id, text.as_str())));
+            let sent_ms = self.host().now_ms();
             let results = self.results(&requests).await?;
+            if let Some(node_ms) = results.first().and_then(|info| info.as_ref().ok()?.get("now_ms")?.as_u64()) {
+                self.note_node_time(sent_ms, node_ms);
+            }
             let mut limited = None;
             for (at, result) in results.into_iter().enumerate() {
                 match (result, at.checked_sub(1).and_then(|at| left.get(at))) {

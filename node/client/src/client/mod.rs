@@ -3,6 +3,7 @@
 //! A client stays with one node until that fails, hangs or throttles, and then turns to the next.
 
 mod batch;
+mod clock;
 
 pub(crate) use batch::{Answer, Call, View};
 
@@ -16,7 +17,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 /// Timeout of a call, on top of any wait that the call requests.
@@ -42,6 +43,8 @@ pub struct Client {
     urls: Arc<[String]>,
     /// Number of times that the client has turned to the next node.
     turns: Arc<AtomicUsize>,
+    /// The network's time minus this machine's, in milliseconds.
+    clock_correction_ms: Arc<AtomicI64>,
     pub(crate) timeout: Duration,
     /// The host, if it is the operating system.
     #[cfg(not(target_family = "wasm"))]
@@ -76,6 +79,7 @@ impl Client {
             host,
             urls: urls.into(),
             turns: Arc::default(),
+            clock_correction_ms: Arc::default(),
             timeout: CALL_TIMEOUT,
             #[cfg(not(target_family = "wasm"))]
             system: None,

@@ -3,12 +3,12 @@
 //! The node supplies the list of txids. Amounts, payees and finality come from checked receipts.
 
 mod csv;
-mod first_look;
+mod cutoff;
 mod listing;
 mod sightings;
 
 pub use csv::to_csv;
-pub(crate) use first_look::{CLOCK_SLACK_MS, FirstLooks, Start};
+pub(crate) use cutoff::{CLOCK_SLACK_MS, Cutoff, Cutoffs};
 pub(crate) use listing::{Listing, Query};
 pub(crate) use sightings::{Sighting, Sightings};
 

@@ -6,7 +6,7 @@
 use super::step::{Earlier, Run, Step, unfinished};
 use super::wallet::Wallet;
 use crate::balance::GAP;
-use crate::history::{Entry, Extent, Query, Sighting, Start, income};
+use crate::history::{Cutoff, Entry, Extent, Query, Sighting, income};
 use crate::journal::{Open, Record};
 use crate::mend::{Mend, is_removed};
 use crate::order::{Kind, refunded_by};
@@ -74,11 +74,11 @@ impl Wallet {
         let count = if is_strict { usize::MAX } else { SEARCHED_MAX };
         let extent = Extent { count, since_ms: order.since_ms, rewards: false };
         let query = Query { memo: &order.memo, ..Query::new(&owners, extent) };
-        let (listing, start) = match order.kind {
+        let (listing, cutoff) = match order.kind {
             Kind::Once => self.chain.list_for_request(payee, order.since_ms, query).await?,
-            _ => (self.chain.list(query).await?, Start::default()),
+            _ => (self.chain.list(query).await?, Cutoff::default()),
         };
-        let from_ms = if order.kind == Kind::Once { start.from_ms } else { order.since_ms };
+        let from_ms = if order.kind == Kind::Once { cutoff.from_ms } else { order.since_ms };
         if is_strict {
             self.chain.ensure_complete(&listing, 0, from_ms).await?;
             self.chain.ensure_recent(&listing.view)?;
@@ -94,7 +94,7 @@ impl Wallet {
         let mut sightings = run.sightings.check(&self.chain, entries, &order.memo).await?;
         sightings.retain(|seen| {
             let is_equal = self.is_own(&seen.body) && order.is_paid_by(&seen.body);
-            is_equal || income(&seen.body, payee) > Amount::ZERO && start.admits(seen)
+            is_equal || income(&seen.body, payee) > Amount::ZERO && cutoff.admits(seen)
         });
         let is_found = sightings.iter().any(|seen| self.is_own(&seen.body) && order.is_paid_by(&seen.body));
         if is_strict || is_found || order.again || is_removed(Mend::RequestBlocks) {

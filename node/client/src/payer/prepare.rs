@@ -66,7 +66,7 @@ impl Wallet {
             Break(step) => return Ok(step),
             Continue(outputs) => outputs,
         };
-        if self.chain.now_ms() > order.deadline_ms {
+        if self.chain.client().network_time_ms() > order.deadline_ms {
             let expired = "the payment request has expired";
             return Err(match resumed.filter(|record| !record.live().is_empty()) {
                 Some(record) => unfinished(&record, expired),

@@ -166,7 +166,7 @@ impl<'a> Server<'a> {
             "chain": "devnet", "name": "", "genesis_hash": ledger.hash, "blocks": blocks, "first_block": self.node.first_block,
             "bestblockhash": zeros, "time": 0, "time_ms": ledger.blocks[tip as usize].time_ms, "checkpoint": "", "epoch": 0,
             "validators": 1, "utxo_set": zeros, "txouts": 0, "supply": 0,
-            "initialblockdownload": matches!(self.node.mode, Mode::Lagging(_, true)),
+            "initialblockdownload": matches!(self.node.mode, Mode::Lagging(_, true)), "now_ms": self.state.now_ms(),
         });
         info["rules"] = rules;
         info

@@ -230,7 +230,7 @@ impl Invoice {
         Self::issued_at(request, now_ms(), lifetime)
     }
 
-    /// Returns whether the deadline has passed.
+    /// Returns whether the deadline has passed by this machine's clock.
     #[must_use]
     pub fn is_expired(&self) -> bool {
         now_ms() > self.deadline_ms()

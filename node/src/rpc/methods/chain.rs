@@ -11,6 +11,8 @@ use crate::status::quorum::is_cut_off;
 use crate::store::SnapshotSummary;
 use crate::sync::SyncState;
 use crate::view;
+use schemars::JsonSchema;
+use serde::Serialize;
 use std::sync::Arc;
 use timecoin_api::{self as api, AtHeight, Block, BlockTransactions, ChainHeader, ChainInfo, OutputSet, Snapshot};
 use timecoin_protocol::amount::Amount;
@@ -127,7 +129,18 @@ methods![
     },
 ];
 
-fn chain_info(context: &Context, _: &Args) -> Result<ChainInfo, RpcError> {
+/// The state of the chain.
+// The released `ChainInfo` cannot gain a field.
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct DatedChainInfo {
+    #[serde(flatten)]
+    info: ChainInfo,
+    /// The present time by this node's clock, in milliseconds. Wallets check deadlines against it.
+    now_ms: u64,
+}
+
+fn chain_info(context: &Context, _: &Args) -> Result<DatedChainInfo, RpcError> {
     let view = &context.view;
     let state = view.state.load();
     let mut warnings = warnings(view);
@@ -137,7 +150,7 @@ fn chain_info(context: &Context, _: &Args) -> Result<ChainInfo, RpcError> {
             "peers: this node has too few peers".clone_into(warning);
         }
     }
-    Ok(ChainInfo {
+    let info = ChainInfo {
         chain: view.genesis.network,
         name: view.genesis.name.clone(),
         genesis_hash: view.genesis_hash,
@@ -161,7 +174,8 @@ fn chain_info(context: &Context, _: &Args) -> Result<ChainInfo, RpcError> {
         upgrade: view.upgrade.load().as_deref().map(upgrade),
         warnings,
         _more: (),
-    })
+    };
+    Ok(DatedChainInfo { info, now_ms: crate::clock::date().millis() })
 }
 
 const fn fetching(&view::Fetching { height, parts, fetched, bytes }: &view::Fetching) -> api::Fetching {

@@ -153,7 +153,7 @@ async function checkout(client, settings) {
   sum.classList.add("center");
   show(el("h1", "center", foreign(order.label || "Payment")), sum, clock, outage, part, doubt, picture);
   const tick = () => {
-    const seconds = order.expires ? Math.ceil((order.expires.getTime() - Date.now()) / 1000) : Infinity;
+    const seconds = order.expires ? Math.ceil((order.expires.getTime() - client.now().getTime()) / 1000) : Infinity;
     const left = `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, "0")} left`;
     const until = order.expires ? `Valid until ${order.expires.toLocaleString()}` : "Waiting for the payment";
     picture.hidden = seconds <= 0;
@@ -179,7 +179,7 @@ async function checkout(client, settings) {
   let status = await client.waitForRequest(link, { onStatus, onOutage: showOutage })
     .finally(() => clearInterval(timer));
   // A payment that this page has just seen arrive has no block yet, and so no date of its own.
-  showEnd(order, status, status.received === receivedAtFirst ? await dateOfPayment(client, status) : new Date());
+  showEnd(order, status, status.received === receivedAtFirst ? await dateOfPayment(client, status) : client.now());
 
   // A customer may still pay from a code that was scanned in time.
   while (status.received < order.amount) {
@@ -188,7 +188,7 @@ async function checkout(client, settings) {
       const before = status.received;
       if (!document.hidden) status = await client.requestStatus(link);
       showOutage(null);
-      if (status.received !== before) showEnd(order, status, new Date());
+      if (status.received !== before) showEnd(order, status, client.now());
     } catch (error) {
       showOutage(error);
     }

@@ -14,6 +14,8 @@
 
 /** Number of payments that a key remembers. The history shows older ones without the shop's name. */
 const PAYMENTS = 200;
+/** Time after which the user is told that a transaction does not end, in milliseconds. */
+const BLOCKED_MS = 10_000;
 
 /** @type {Promise<IDBDatabase> | undefined} */
 let database;
@@ -23,7 +25,7 @@ export const storage = new EventTarget();
 
 /**
  * Saves the key that `change` returns, in one transaction with reading the others. Returns all, the open one first.
- * @param {(keys: Key[]) => Key | undefined} change
+ * @param {(keys: Key[]) => Key | undefined} [change] Without it, the keys are only read.
  * @returns {Promise<Key[]>}
  */
 async function update(change) {
@@ -43,22 +45,27 @@ async function update(change) {
       reject(request.error);
     };
   });
-  const transaction = (await database).transaction("keys", "readwrite", { durability: "strict" });
+  const transaction = (await database).transaction("keys", change ? "readwrite" : "readonly", { durability: "strict" });
   const store = transaction.objectStore("keys");
   let all = store.getAll();
   all.onsuccess = () => {
-    const key = change(all.result);
-    if (key) store.put(key);
+    const key = change?.(all.result);
+    if (!key) return;
+    store.put(key);
     all = store.getAll();
   };
+  // A tab that was frozen within a transaction blocks all others, until it is opened or closed.
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  let timer;
   await new Promise((resolve, reject) => {
     transaction.oncomplete = resolve;
     transaction.onabort = () => reject(transaction.error);
-  });
+    timer = setTimeout(() => reject(new Error("another tab blocks this wallet; open or close it")), BLOCKED_MS);
+  }).finally(() => clearTimeout(timer));
   return all.result.sort((one, other) => other.chosen - one.chosen);
 }
 
-export const readKeys = () => update(() => undefined);
+export const readKeys = () => update();
 
 /** @param {string} phrase */
 export const readKey = async (phrase) => (await readKeys()).find((key) => key.phrase === phrase);

@@ -13,8 +13,11 @@ export const payeeFacts = ({ to, label, reference }) => ({
   Reference: reference && foreign(reference),
 });
 
-/** @param {PaymentRequest} request */
-export const isExpired = ({ expires }) => expires !== null && expires.getTime() < Date.now();
+/**
+ * @param {App} app
+ * @param {PaymentRequest} request
+ */
+export const isExpired = ({ client }, { expires }) => expires !== null && expires < client.now();
 
 /**
  * Returns whether a link is for one order. Any other may be a printed code, which many customers pay many times.
@@ -64,13 +67,15 @@ export function showCancelled(app) {
  * @param {() => void} retry
  */
 export function showDoubt(app, request, payment, retry) {
-  const next = isExpired(request) ? "The request has expired, so it is not sent again." : "It is safe to try again.";
+  const next = isExpired(app, request)
+    ? "The request has expired, so it is not sent again."
+    : "It is safe to try again.";
   const problem = el("p", { className: "note trouble", role: "alert" });
   app.show(
     ...outcome(false, "Not confirmed yet"),
     el("p", {}, "The payment may still arrive, so do not pay in another way. ", next),
     problem,
-    button(isExpired(request) ? "Check again" : "Try again", retry, "primary"),
+    button(isExpired(app, request) ? "Check again" : "Try again", retry, "primary"),
     payment && cancelButton(app, payment, problem, () => app.replace(app.state)),
     backButton(app),
   );
@@ -106,7 +111,7 @@ export function showPaidBefore(app, request) {
       el("p", {}, "You or another payer have paid this request. Nothing was sent now."),
       details,
       doneButton(app),
-      !isExpired(request) && button("Pay a second time…", again),
+      !isExpired(app, request) && button("Pay a second time…", again),
     );
   }
   // The earlier payment may have been for something else, so this is neither a success nor a failure.
@@ -114,7 +119,7 @@ export function showPaidBefore(app, request) {
     el("h1", {}, "Is this a new purchase?"),
     el("p", {}, "You have paid this amount to this address before. Nothing was sent now."),
     details,
-    !isExpired(request) && button("Yes, pay again…", again, "primary"),
+    !isExpired(app, request) && button("Yes, pay again…", again, "primary"),
     doneButton(app, "No", ""),
   );
 }

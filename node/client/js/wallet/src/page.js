@@ -156,7 +156,7 @@ export function explain(error) {
 }
 
 /**
- * Warns if this device's clock differs from the server's. Deadlines and the checks of a node depend on it.
+ * Warns if this device's clock differs from the server's. It decides whether a node counts as up to date.
  * @param {Headers} headers
  */
 async function warnOfClock(headers) {
@@ -168,7 +168,7 @@ async function warnOfClock(headers) {
   if (!(Math.abs(minutes) >= 2)) return;
   const text = `This device's clock is ${Math.round(Math.abs(minutes))} minutes ${
     minutes > 0 ? "fast" : "slow"
-  }. Set it and reload, or payments and deadlines will show wrongly.`;
+  }. Set it and reload, or payments may not show.`;
   find("header").after(el("p", { className: "note trouble", role: "alert" }, text));
 }
 

@@ -53,6 +53,12 @@ export function enterLink(app) {
 }
 
 /**
+ * @param {(string | false | undefined)[]} texts Empty ones are left out.
+ * @param {Partial<HTMLParagraphElement>} properties
+ */
+const paragraphs = (texts, properties) => texts.flatMap((text) => text ? [el("p", properties, text)] : []);
+
+/**
  * Returns warnings of a damaged reference. A seller misses a payment that has one, and asks to be paid again.
  * @param {App} app
  * @param {PaymentRequest} request
@@ -72,7 +78,7 @@ async function referenceNotes({ state, wallet }, { to, reference }, units) {
       new Date(twin.date).toLocaleTimeString([], { timeStyle: "short" })
     }. Pay only if this is another purchase.`,
   ];
-  return notes.flatMap((text) => text ? [el("p", { className: "note trouble", role: "alert" }, text)] : []);
+  return paragraphs(notes, { className: "note trouble", role: "alert" });
 }
 
 /**
@@ -87,7 +93,7 @@ function statusNotes({ amount }, status) {
     amount !== null && received >= amount && "This code was paid before. Pay only if this is a new purchase.",
     status?.earlier && "A payment with this reference is older than the request. Ask the seller if it may be yours.",
   ];
-  return notes.flatMap((text) => text ? [el("p", "note", text)] : []);
+  return paragraphs(notes, { className: "note" });
 }
 
 /**
@@ -157,7 +163,14 @@ function askForAmount(app, request) {
   const choose = async (/** @type {string} */ text) => app.replace({ ...state, amount: await readAmount(text) });
   const problem = el("p", { className: "note trouble", role: "alert" });
   const chooseAll = async () => {
-    const { spendable } = await wallet.balance({ search: 1, signal });
+    const [{ spendable }, unfinished] = await Promise.all([
+      wallet.balance({ search: 1, signal }),
+      wallet.unfinished({ signal }),
+    ]);
+    // Spending its coins would stop that payment, which the user may still expect to arrive.
+    if (unfinished.some(({ stage }) => stage === "signed" || stage === "sent")) {
+      throw new Error("an earlier payment is not finished. Go back to the wallet, and finish or cancel it first");
+    }
     if (spendable === 0n) throw new Error("this wallet has no money to send");
     const rest = spendable - await wallet.estimateFee(state.link, { amount: "all", signal });
     // One transaction may not hold all coins. The fees for merging them then have to remain.
@@ -211,17 +224,18 @@ export async function confirm(app) {
   );
   // The status only spares a tap. The package checks by itself whether this wallet has paid.
   const asked = request.reference && !state.id ? client.requestStatus(state.link, { signal }).catch(() => null) : null;
+  const hasExpired = isExpired(app, request);
   const [fee, status, notes, unfinished] = await Promise.all([
     wallet.estimateFee(state.link, { amount: state.amount, signal }).catch((error) => error),
     asked,
     referenceNotes(app, request, units),
-    // Paying would only finish that payment, although the user may mean a further purchase.
-    isForOneOrder(request) ? undefined : unfinishedPayment(app, request),
+    // A printed code may be meant as a further purchase, and an expired request may have a payment in doubt.
+    isForOneOrder(request) && !hasExpired ? undefined : unfinishedPayment(app, request),
   ]);
   const received = request.amount === null ? 0n : status?.received ?? 0n;
   if (isForOneOrder(request) ? received >= units : unfinished?.stage === "proved") return showPaidBefore(app, request);
-  if (isExpired(request)) {
-    if (!await unfinishedPayment(app, request)) return showExpired(app);
+  if (hasExpired) {
+    if (!unfinished) return showExpired(app);
     return app.replace({ ...state, confirmedBy: wallet.address, confirmedAt: Date.now() });
   }
   if (codeOf(fee) === "insufficient-funds") {
@@ -259,7 +273,7 @@ async function pay(app, request, tried) {
     // It goes on if the user leaves the view.
     const options = { amount: chosen, id, again: Boolean(id), maxFee, rest, timeoutMs: WAIT_MS };
     const { txid, amount, fee, earlier } = await app.wallet.payRequest(link, options);
-    app.remember({ txid, paid: amount, fee, date: earlier ? tried : new Date() });
+    app.remember({ txid, paid: amount, fee, date: earlier ? tried : app.client.now() });
     const { to, reference, label } = request;
     const noted = { to, amount, reference, date: Date.now(), txid, label: label.slice(0, LABEL_LENGTH_MAX) };
     notePayment(app.wallet.phrase(), "payments", noted).catch(() => {});
@@ -273,7 +287,7 @@ async function pay(app, request, tried) {
     const isInDoubt = code === "not-final" || code === "unfinished" || tried && code !== "rejected";
     if (payment || isInDoubt) return showDoubt(app, request, payment, () => resume(app, request, true));
     app.remember({ confirmedBy: null });
-    if (code === "invalid-input" && isExpired(request)) return showExpired(app);
+    if (code === "invalid-input" && isExpired(app, request)) return showExpired(app);
     const next = "It is safe to try again: this request is paid only once.";
     const retry = button("Try again", () => app.replace(app.state), "primary");
     app.show(...outcome(false, "Not confirmed"), el("p", {}, explain(error), " ", next), retry, backButton(app));

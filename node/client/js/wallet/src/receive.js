@@ -69,7 +69,7 @@ export async function receive(app) {
   function add(payments) {
     const incomes = payments.filter((payment) => isIncome(payment) && !known?.has(payment.txid));
     if (known) {
-      arrivals.prepend(...incomes.map((payment) => line(payment, timeOfDay(payment.date ?? new Date()))));
+      arrivals.prepend(...incomes.map((payment) => line(payment, timeOfDay(payment.date ?? client.now()))));
     } else if (incomes.length > 0) {
       // The first look may come late, so a customer can be among these.
       const lines = incomes.slice(0, EARLIER).map((payment) => line(payment, when(payment.date)));

@@ -1,10 +1,19 @@
 // The view that takes a voucher's money.
 
-import { backupAdvice } from "./home.js";
+import { backupAdvice, isIncome } from "./home.js";
 import { stop } from "./outcomes.js";
 import { amount, button, codeOf, el, explain, fill, outcome } from "./page.js";
 
 /** @import { App } from "./wallet.js" */
+
+/** Number of the wallet's latest payments that are searched for a voucher. */
+const SEARCHED = 20;
+
+/** @param {App} app */
+const hasTakenVoucher = async ({ wallet, signal }) =>
+  (await wallet.history({ limit: SEARCHED, signal })).some((payment) =>
+    isIncome(payment) && payment.memo === "voucher"
+  );
 
 /** @param {App} app */
 const showEmpty = (app) =>
@@ -48,10 +57,13 @@ export async function voucher(app) {
   const text =
     "This page keeps your wallet in this browser. If it has opened inside another app, open the link in your usual browser.";
   app.show(el("h1", {}, "Money for you"), sum, problem, add, el("p", "soft", text));
-  await wallet.voucherAmount(state.link, { signal }).then((units) => {
-    if (units > 0n) fill(sum, amount(units));
-    else if (!add.disabled) showEmpty(app);
-  }, (error) => {
+  await wallet.voucherAmount(state.link, { signal }).then(async (units) => {
+    if (units > 0n) return fill(sum, amount(units));
+    // This wallet may have emptied it, and lost the answer. Only redeeming tells, which a link preview must never
+    // do, but a preview's wallet is new.
+    const mayHaveIt = await hasTakenVoucher(app);
+    if (!add.disabled) return mayHaveIt ? take() : showEmpty(app);
+  }).catch((error) => {
     if (codeOf(error) === "invalid-input") stop(app, "This link does not work", explain(error));
     else fill(problem, explain(error));
   });

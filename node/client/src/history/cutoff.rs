@@ -4,8 +4,8 @@
 //! its request. A wide allowance is no cure, since the previous customer's payment would then pay this order.
 //! A payment's own date is coarse too: once it is in a block, only the later date of that block is known.
 //!
-//! So the first look at a request draws the line. The request exists by then, so whatever arrives later counts,
-//! and whatever was already there and too old never does.
+//! So the first query about a request fixes its cutoff. The request exists by then, so a payment that arrives later
+//! counts. One that the node already has counts only if it is not older than the request's date.
 
 use super::{Entry, Extent, Listing, Query, Sighting};
 use crate::order::digest;
@@ -22,26 +22,26 @@ use timecoin_protocol::hash::Txid;
 pub(crate) const CLOCK_SLACK_MS: u64 = 2_000;
 /// Time before the date of a request in which payments are listed as earlier ones.
 const EARLIER_MS: u64 = 3_600_000;
-/// Number of requests whose start is kept in memory.
+/// Number of requests whose cutoff is kept in memory.
 const REMEMBERED_MAX: usize = 10_000;
 
-/// The line between the payments of a request and earlier ones.
+/// The rule that separates the payments of a request from earlier ones.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Start {
+pub(crate) struct Cutoff {
     /// The date from which payments count, in milliseconds since 1970 UTC.
     pub(crate) from_ms: u64,
     /// Payments that came before the request, although their blocks may be later than `from_ms`.
     earlier: Vec<Txid>,
 }
 
-impl Start {
-    /// Returns the start that the request's date alone gives.
+impl Cutoff {
+    /// Returns the cutoff that the request's date alone gives.
     fn of_date(issued_ms: u64) -> Self {
         Self { from_ms: issued_ms.saturating_sub(CLOCK_SLACK_MS), earlier: Vec::new() }
     }
 
-    /// Returns the start that follows from the first look at a request.
-    fn of_first_look(issued_ms: u64, listing: &Listing) -> Self {
+    /// Returns the cutoff that follows from the answer to the first query about a request.
+    fn of_first_listing(issued_ms: u64, listing: &Listing) -> Self {
         let dated_ms = Self::of_date(issued_ms).from_ms;
         let from_ms = dated_ms.min(listing.view.info.time_ms);
         let needs_exclusion = |entry: &&Entry| match entry.time_ms {
@@ -57,41 +57,41 @@ impl Start {
     }
 }
 
-/// The starts of the requests that a program has looked at.
+/// The cutoffs of the requests that a program has asked about.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct FirstLooks {
+pub(crate) struct Cutoffs {
     /// The directory that keeps them for later processes and tabs.
     pub(crate) directory: Option<PathBuf>,
-    memory: Arc<Mutex<BTreeMap<String, Start>>>,
+    memory: Arc<Mutex<BTreeMap<String, Cutoff>>>,
 }
 
-impl FirstLooks {
-    fn memory(&self) -> MutexGuard<'_, BTreeMap<String, Start>> {
+impl Cutoffs {
+    fn memory(&self) -> MutexGuard<'_, BTreeMap<String, Cutoff>> {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Chain {
     /// Lists the transactions that may pay a request to `payee`, with those of the hour before it, and returns its
-    /// start. The query has the reference as its memo. `issued_ms` is 0 for a request without a date.
+    /// cutoff. The query has the reference as its memo. `issued_ms` is 0 for a request without a date.
     pub(crate) async fn list_for_request(
         &self,
         payee: Owner,
         issued_ms: u64,
         query: Query<'_>,
-    ) -> Result<(Listing, Start), Error> {
+    ) -> Result<(Listing, Cutoff), Error> {
         if issued_ms == 0 {
-            return Ok((self.list(query).await?, Start::default()));
+            return Ok((self.list(query).await?, Cutoff::default()));
         }
         let name = self.name_of_request(payee, query.memo, issued_ms);
-        let known = self.known_start(&name).await;
-        let since_ms = known.as_ref().map_or(issued_ms.min(self.now_ms()), |start| start.from_ms);
+        let known = self.known_cutoff(&name).await;
+        let since_ms = known.as_ref().map_or(issued_ms.min(self.now_ms()), |cutoff| cutoff.from_ms);
         let listing = self.list_hour_before(since_ms, query).await?;
-        let start = match known {
-            Some(start) => start,
-            None => self.note_first_look(payee, query.memo, issued_ms, &listing).await,
+        let cutoff = match known {
+            Some(cutoff) => cutoff,
+            None => self.fix_cutoff(payee, query.memo, issued_ms, &listing).await,
         };
-        Ok((listing, start))
+        Ok((listing, cutoff))
     }
 
     /// Lists the transactions from an hour before `time_ms` on.
@@ -100,34 +100,34 @@ impl Chain {
         self.list(Query { extent, ..query }).await
     }
 
-    /// Returns the start of a request, and remembers it.
-    pub(crate) async fn note_first_look(&self, payee: Owner, memo: &[u8], issued_ms: u64, listing: &Listing) -> Start {
-        let dated = Start::of_date(issued_ms);
+    /// Returns the cutoff of a request, and remembers it.
+    pub(crate) async fn fix_cutoff(&self, payee: Owner, memo: &[u8], issued_ms: u64, listing: &Listing) -> Cutoff {
+        let dated = Cutoff::of_date(issued_ms);
         // A node that is behind would show the previous customer's payment later, as if it were new.
         if self.ensure_recent(&listing.view).is_err() {
             return dated;
         }
         let name = self.name_of_request(payee, memo, issued_ms);
-        let start = Start::of_first_look(issued_ms, listing);
-        // With short blocks and a good clock the date says it all, and no file is needed.
-        let is_news = start.from_ms < dated.from_ms || !start.earlier.is_empty();
-        if let Some(directory) = self.first_looks.directory.as_ref().filter(|_| is_news) {
-            // Without the file, a later process has the date to go by. That is no reason to give no status.
-            let _ = self.host().write(directory.join(&name), json!(start).to_string()).await;
+        let cutoff = Cutoff::of_first_listing(issued_ms, listing);
+        // With short blocks and a good clock, the date gives the same cutoff, and no file is needed.
+        let differs_from_date = cutoff.from_ms < dated.from_ms || !cutoff.earlier.is_empty();
+        if let Some(directory) = self.cutoffs.directory.as_ref().filter(|_| differs_from_date) {
+            // A failure is ignored, since a later process can fall back on the date.
+            let _ = self.host().write(directory.join(&name), json!(cutoff).to_string()).await;
         }
-        let mut memory = self.first_looks.memory();
+        let mut memory = self.cutoffs.memory();
         if memory.len() >= REMEMBERED_MAX {
             memory.pop_first();
         }
-        memory.entry(name).or_insert(start).clone()
+        memory.entry(name).or_insert(cutoff).clone()
     }
 
-    async fn known_start(&self, name: &str) -> Option<Start> {
-        let remembered = self.first_looks.memory().get(name).cloned();
+    async fn known_cutoff(&self, name: &str) -> Option<Cutoff> {
+        let remembered = self.cutoffs.memory().get(name).cloned();
         if remembered.is_some() {
             return remembered;
         }
-        let file = self.first_looks.directory.as_ref()?.join(name);
+        let file = self.cutoffs.directory.as_ref()?.join(name);
         crate::json::parse(&self.host().read(file).await.ok()??)
     }
 
