@@ -40,6 +40,8 @@ COPY --from=programs /image/system/ /
 COPY --from=programs --chown=10001:10001 /image/writable/ /
 USER 10001:10001
 WORKDIR /data
+# Keys outlive their container even if nobody has named a volume for them.
+VOLUME /keys
 # Only other containers reach these addresses until a port is published. RPC requires the cookie.
 ENV TIMED_NODE__DATA_DIR=/data \
     TIME_CLI_COOKIE=/data/rpc.cookie \

@@ -325,6 +325,12 @@ pub const TRANSACTIONS_ROOM_BYTES_MIN: usize = 4 * TRANSACTIONS_PEER_BYTES_MAX /
 pub const VOTES_ROOM_BYTES_MIN: usize = 4 * 1024;
 /// Time after which a gossip message without a verdict is ignored, in milliseconds (N-13).
 pub const VERDICT_MS_MAX: u64 = 7_000;
+/// Minimum number of blocks over which a validator's misses are judged.
+pub(crate) const MISSED_BLOCKS_PERIOD_BLOCKS_MIN: u64 = 12;
+/// Minimum duration of those blocks, in milliseconds.
+pub(crate) const MISSED_BLOCKS_PERIOD_MS_MIN: u64 = 15_000;
+/// The operator is warned if one in this many of them is missed.
+pub(crate) const MISSED_BLOCKS_DIVISOR: u64 = 4;
 /// Maximum number of general verifier threads. One more thread handles only consensus messages.
 pub const VERIFY_THREADS_MAX: usize = 8;
 /// Minimum time a vote or proposal is remembered, in milliseconds. The maximum is twice that.

@@ -102,6 +102,15 @@ impl ValidatorDates {
         self.offsets_ms.insert(validator, offset_ms);
     }
 
+    /// Notes a jump of the own date. If the machine has slept, the monotonic clock stood still, and all offsets are
+    /// outdated. So one that now lags counts only once the next announcement confirms it.
+    pub(crate) fn note_jump(&mut self, now: Time, own_offset_ms: i64) {
+        let lags =
+            |_: &PublicKey, offset_ms: &mut i64| offset_ms.saturating_add_unsigned(BEHIND_MS_MAX) < own_offset_ms;
+        let lagging = self.offsets_ms.extract_if(lags);
+        self.doubtful.extend(lagging.map(|(validator, offset_ms)| (validator, (offset_ms, now))));
+    }
+
     /// Returns the milliseconds by which the own date is ahead of more than a third of the weight,
     /// or the negative number by which it is behind. Forgets former validators.
     pub(crate) fn ahead_ms(&mut self, own_offset_ms: i64, validators: &ValidatorSet) -> i64 {
@@ -228,6 +237,22 @@ mod tests {
         };
         assert_eq!([(0, 14_000), (250, 14_010), (4_000, 16_000), (30_000, 41_000)].map(&mut ahead_ms), [0; 4]);
         assert_eq!([(60_000, 71_050), (90_000, 90_010)].map(ahead_ms), [11_050, 10]);
+    }
+
+    /// Regression test: after a sleep, the node said that its clock was ahead.
+    #[test]
+    fn a_jump_ahead_is_blamed_only_once_a_validator_confirms_it() {
+        let key = PublicKey([1; 32]);
+        let genesis = timecoin_testkit::devnet("dates", 2, [timecoin_testkit::bond(key, 1)]);
+        let validators = timecoin_protocol::ledger::validators_from_bonds(genesis.utxos());
+        for (slept_ms, ahead_ms) in [(75_000, 0), (0, 75_000)] {
+            let mut dates = ValidatorDates::default();
+            dates.note(key, 0, Time(0), 0);
+            dates.note_jump(Time(0).plus_ms(1_000), 75_000);
+            assert_eq!(dates.ahead_ms(75_000, &validators), 0);
+            dates.note(key, 9_000 + slept_ms, Time(0).plus_ms(9_000), 75_000);
+            assert_eq!(dates.ahead_ms(75_000, &validators), ahead_ms);
+        }
     }
 
     #[test]

@@ -27,6 +27,7 @@ impl Faucet {
     fn start(rpc: &str, mnemonic: &Path, more: &[&str]) -> Self {
         let mut command = command(TESTNET);
         command.args(["faucet", "--listen", "127.0.0.1:0", "--proxy", "127.0.0.1", "--rpc", rpc, "--mnemonic-file"]);
+        command.stderr(std::fs::File::create(mnemonic.with_extension("log")).unwrap());
         let mut process = Process::start(command.arg(mnemonic).args(more));
         let mut field = |name: &str| process.line().unwrap().strip_prefix(name).unwrap().trim().to_owned();
         let host = field("faucet http://");
@@ -62,6 +63,7 @@ fn a_faucet_pays_everybody_once() {
 
     let (status, answer) = faucet.ask(FIRST, "192.0.2.1");
     assert!(status == 200 && answer.contains(&format!("2.50000000 TIME sent to {FIRST}")), "{answer}");
+    assert!(std::fs::read_to_string(mnemonic.with_extension("log")).unwrap().contains(&answer));
     let (status, answer) = faucet.ask(FIRST, "192.0.2.2");
     assert!(status == 429 && answer.contains("this address was paid already"), "{answer}");
     let (status, answer) = faucet.ask(accounts[1], "192.0.2.1");
@@ -85,6 +87,8 @@ fn a_faucet_pays_everybody_once() {
         let (status, answer) = greedy.ask(accounts[5], "192.0.2.9");
         assert!(status == 503 && answer.contains("the faucet is empty"), "a failed payment counts as none: {answer}");
     }
+    let (_, page) = request(&greedy.host, "GET /", "", "");
+    assert!(page.contains("The faucet is empty") && page.contains(accounts[0]) && !page.contains("<form"), "{page}");
     greedy.process.stop("-TERM");
 
     // This is the first format of the file. Only the second claim is recent.

@@ -25,12 +25,48 @@ use crate::store::is_panic_caught;
 use output::Output;
 use std::process::ExitCode;
 use std::time::Duration;
-use timecoin_client::cli::{completions, output, program};
+use timecoin_client::cli::{completions, output, program, threads};
+use tokio::runtime::{Builder, Runtime};
+
+/// Maximum number of threads of a server's main runtime. A node's busy tasks have runtimes of their own.
+const WORKER_THREADS_MAX: usize = 4;
+/// Maximum number of threads for blocking calls. Each scrape takes one, and tokio's 512 exceed what containers allow.
+const BLOCKING_THREADS_MAX: usize = 64;
+/// Number of threads for the output and the first blocking calls.
+const SIDE_THREADS: usize = 4;
+
+/// The kind of a command, which decides its threads.
+#[derive(Clone, Copy, Debug)]
+enum Workload {
+    /// It ends soon, and runs on the main thread.
+    Short,
+    /// It ends soon, and needs a thread for lookups or requests.
+    Asking,
+    /// It serves until it is stopped, and starts this many threads of its own.
+    Server(usize),
+}
+
+impl Workload {
+    fn runtime(self) -> std::io::Result<Runtime> {
+        let mut builder = match self {
+            Self::Short => Builder::new_current_thread(),
+            Self::Asking => threads::check(2).map(|()| Builder::new_current_thread())?,
+            Self::Server(own_threads) => {
+                let workers = std::thread::available_parallelism().map_or(1, usize::from).min(WORKER_THREADS_MAX);
+                threads::check(workers + SIDE_THREADS + own_threads)?;
+                let mut builder = Builder::new_multi_thread();
+                builder.worker_threads(workers);
+                builder
+            }
+        };
+        builder.max_blocking_threads(BLOCKING_THREADS_MAX).enable_all().build()
+    }
+}
 
 /// Runs a command on a new runtime, prints any error, and returns the exit code.
-fn run_to_exit(output: Output, command: impl Future<Output = Result<Exit, Failure>>) -> ExitCode {
+fn run_to_exit(output: Output, workload: Workload, command: impl Future<Output = Result<Exit, Failure>>) -> ExitCode {
     hide_caught_panics();
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let runtime = match workload.runtime() {
         Ok(runtime) => runtime,
         Err(source) => return fail(output, &Failure::Runtime(source)),
     };

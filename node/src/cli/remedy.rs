@@ -8,7 +8,9 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 /// Beginnings of the commands that act on the same node as the one that failed.
-const SAME_NODE: [&str; 3] = ["timed db ", "timed history show", "timed history import"];
+const SAME_NODE: [&str; 4] = ["timed db ", "timed history show", "timed history import", "timed validator status"];
+/// A further one, which takes no flag about files but `--config`.
+const HEALTHCHECK: &str = "timed healthcheck";
 
 /// The node that the command line of this process names.
 #[derive(Debug)]
@@ -28,10 +30,11 @@ impl NamedNode {
     }
 
     fn complete(&self, message: &str) -> String {
-        let flags: String = self.flags.iter().map(|(flag, value)| format!(" {flag} {}", quoted(value))).collect();
-        let parts = message.split('`').map(|part| match SAME_NODE.iter().any(|command| part.starts_with(command)) {
-            true => format!("{part}{flags}"),
-            false => part.to_owned(),
+        let parts = message.split('`').map(|part| {
+            let is_same_node = SAME_NODE.iter().any(|command| part.starts_with(command));
+            let takes = |flag: &str| is_same_node || part.starts_with(HEALTHCHECK) && flag == "--config";
+            let flags = self.flags.iter().filter(|(flag, _)| takes(flag));
+            flags.fold(part.to_owned(), |command, (flag, value)| format!("{command} {flag} {}", quoted(value)))
         });
         parts.collect::<Vec<_>>().join("`")
     }
@@ -59,5 +62,12 @@ mod tests {
             node.complete("run `timed db repair`, or `timed history export` on the old machine"),
             "run `timed db repair --config 'my node/config.toml'`, or `timed history export` on the old machine"
         );
+    }
+
+    #[test]
+    fn the_health_check_gets_only_the_flag_that_it_takes() {
+        let flags = vec![("--config", "a.toml".to_owned()), ("--data-dir", "b".to_owned())];
+        let completed = NamedNode { flags, validator_key: None }.complete("`timed healthcheck --verbose` says why");
+        assert_eq!(completed, "`timed healthcheck --verbose --config a.toml` says why");
     }
 }

@@ -8,6 +8,8 @@ use timecoin_client::text::clean_text;
 
 /// Characters that surround an address in a page, a script or a list in another syntax.
 const WRAPPERS: [char; 10] = ['"', '\'', '`', '“', '”', '‘', '’', '<', '>', ']'];
+/// The end of the message for a WebSocket address.
+const NO_WEBSOCKET: &str = ": it is a WebSocket address, which peers do not use; ask for one with /tcp/PORT/p2p/ID";
 
 /// Splits a list at commas, semicolons, blanks and line ends, and drops quotes and bullets.
 pub(super) fn split_list(text: &str) -> Vec<&str> {
@@ -129,6 +131,9 @@ fn has_transport(address: &Multiaddr) -> bool {
 /// Returns the end of the message for a text that is no multiaddr.
 pub(super) fn syntax_hint(text: &str) -> String {
     let parts = parts(text);
+    if matches!(parts.first(), Some(&("ws:" | "wss:"))) {
+        return NO_WEBSOCKET.to_owned();
+    }
     let mut values = parts.iter().skip(1).copied().chain([""]);
     let wrong = parts.iter().find_map(|kind| wrong_value(kind, values.next()?));
     wrong.map_or_else(|| "; one looks like /ip4/0.0.0.0/tcp/24100".to_owned(), |why| format!(": {why}"))
@@ -150,6 +155,7 @@ fn wrong_value(kind: &str, value: &str) -> Option<String> {
 /// Returns the end of the message for a multiaddr that is neither TCP nor QUIC.
 pub(super) fn transport_hint(text: &str) -> &'static str {
     match parts(text).as_slice() {
+        parts if parts.iter().skip(2).any(|part| matches!(*part, "ws" | "wss")) => NO_WEBSOCKET,
         [_, _, "udp", _, "quic", ..] => ": write /quic-v1 instead of /quic",
         [_, _, "udp", _] | [_, _, "udp", _, "p2p", ..] => ": add /quic-v1 after the UDP port",
         [_, _, "tcp", _, "quic" | "quic-v1", ..] => ": QUIC needs /udp instead of /tcp",
@@ -210,6 +216,9 @@ mod tests {
             ("/ip4/192.0.2.1/udp/1/p2p/ID", "add /quic-v1 after the UDP port"),
             ("/ip4/192.0.2.1/udp/1/quic/p2p/ID", "write /quic-v1 instead of /quic"),
             ("/ip4/192.0.2.1/p2p/ID", "the port is missing"),
+            ("/dns4/seed.test/tcp/443/wss/p2p/ID", "it is a WebSocket address"),
+            ("/dns4/seed.test/tcp/443/tls/ws/p2p/ID", "it is a WebSocket address"),
+            ("wss://seed.test:443", "it is a WebSocket address"),
             ("ID@seed.test", "the port is missing"),
             ("ID@seed.test:70000", "the port \"70000\""),
             ("ID@192.0.2.256:1", "\"192.0.2.256\" is not an IP address"),

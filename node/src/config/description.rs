@@ -12,8 +12,8 @@ use timecoin_protocol::genesis::Genesis;
 
 /// Maximum length of a network's name and of a URL, in bytes.
 const TEXT_BYTES_MAX: usize = 200;
-/// Maximum number of peers in the command for joining.
-const COMMAND_PEERS_MAX: usize = 2;
+/// Maximum number of peers in the command for joining. It outlives most of them, and one that answers is enough.
+const COMMAND_PEERS_MAX: usize = 4;
 const BOOTSTRAP: &str = "bootstrap";
 const FAUCET: &str = "faucet";
 const WALLET: &str = "wallet";
@@ -51,9 +51,12 @@ impl Description {
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
         let (genesis, texts): Encoded =
             decode_file(bytes, DESCRIPTION_BYTES_MAX).map_err(|_| "its description is malformed")?;
-        // The hash covers the name, so it cannot be cleaned.
-        let is_plain = |letter: char| letter.is_alphanumeric() || " +-._".contains(letter);
-        if genesis.name.len() > TEXT_BYTES_MAX || !genesis.name.chars().all(is_plain) {
+        // The hash covers the name, so it cannot be cleaned of what steers a terminal, or hides and reorders text.
+        let steers = |letter: char| {
+            letter.is_control()
+                || matches!(letter, '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
+        };
+        if genesis.name.len() > TEXT_BYTES_MAX || genesis.name.contains(steers) {
             return Err("the name of its network is too long, or has unusual characters".to_owned());
         }
         genesis.check().map_err(|error| format!("its network is invalid: {error}"))?;

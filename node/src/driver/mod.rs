@@ -26,6 +26,7 @@ mod body_requests;
 mod idle;
 mod inbox;
 mod local_payments;
+mod missed_blocks;
 mod outbox;
 mod pace;
 mod publisher;
@@ -148,7 +149,7 @@ impl Driver {
     /// # Errors
     /// Storage failed or a fork was detected. Nothing that rests on the failed turn was released.
     pub fn run(self) -> Result<(), DriverError> {
-        let Self { mut consensus, queue, verifier, handler, clock } = self;
+        let Self { mut consensus, queue, verifier, mut handler, clock } = self;
         let view = Arc::clone(&handler.view);
         if let Some(block) = hold::saved(&view) {
             consensus.restore_hold(block)?;
@@ -157,6 +158,7 @@ impl Driver {
             hold::forget(&view);
         }
         local_payments::restore(&view, &mut consensus)?;
+        handler.readers.missed_blocks.syncs = consensus.syncs();
         let (decider, mut writer) = consensus.into_stages();
         let inbox = Inbox { queue: &queue, verifier: &verifier };
         let mut turns = Turns::new(decider, inbox, &view, Arc::clone(&handler.peers), clock);

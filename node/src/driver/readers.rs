@@ -2,6 +2,7 @@
 //! durable.
 
 use super::consensus::Consensus;
+use super::missed_blocks::MissedBlocks;
 use super::settled::{Report, Settled};
 use super::summary::Summary;
 use crate::bounds::OUTCOMES_MAX;
@@ -39,6 +40,7 @@ pub struct Readers {
     signers: Arc<ValidatorSet>,
     /// The date minus the time of the engine, in milliseconds.
     pub(super) date_offset_ms: i64,
+    pub(super) missed_blocks: MissedBlocks,
 }
 
 impl Readers {
@@ -56,6 +58,7 @@ impl Readers {
             just_final: None,
             settled: Settled::default(),
             date_offset_ms: 0,
+            missed_blocks: MissedBlocks::default(),
         }
     }
 
@@ -114,6 +117,7 @@ impl Readers {
             self.view.last_votes.note_commit(commit, &parent_signers);
         }
         self.view.last_votes.note_commit(&block.commit, &self.signers);
+        self.missed_blocks.note(&self.view, block, &parent_signers);
     }
 
     /// Converts a time of the engine to a date.

@@ -2,7 +2,9 @@
 
 use crate::verify::DriverInput;
 use crate::verify::lanes::Lanes;
+use std::panic::resume_unwind;
 use std::thread::{Builder, Scope, ScopedJoinHandle};
+use timecoin_client::cli::threads::REMEDY;
 
 /// Closes the driver's queue when dropped, which ends the driver.
 struct Closer<'a>(&'a Lanes<DriverInput>);
@@ -26,10 +28,10 @@ pub(super) fn spawn<'scope, T: Send + 'scope>(
     };
     let spawned = Builder::new().name(name.to_owned()).spawn_scoped(scope, guarded);
     // `DriverError` has no variant for this; the node reports it like a panic.
-    spawned.unwrap_or_else(|error| std::panic::resume_unwind(Box::new(format!("cannot start a thread: {error}"))))
+    spawned.unwrap_or_else(|error| resume_unwind(Box::new(format!("cannot start a thread: {error}; {REMEDY}"))))
 }
 
 /// Waits for a thread, and passes its panic on.
 pub(super) fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {
-    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    thread.join().unwrap_or_else(|panic| resume_unwind(panic))
 }

@@ -9,7 +9,7 @@ pub(crate) use proxies::{FORWARDED_FOR, forwarded_for, is_proxy};
 use crate::bounds::{
     HTTP_CONNECTION_MS_MAX, HTTP_CONNECTIONS_MAX, HTTP_HEADERS_BYTES_MAX, HTTP_HEADERS_MS_MAX, HTTP_LAST_ANSWER_MS_MAX,
 };
-use crate::platform::{has_free_descriptors, open_files_max};
+use crate::platform::{Visitor, open_files_max};
 use axum::serve::Listener;
 use axum::{BoxError, Router};
 use hyper::body::{Body, Incoming};
@@ -20,13 +20,27 @@ use hyper_util::service::TowerToHyperService;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::io::{AsyncWriteExt, copy, sink};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+/// The answer to a client for which no descriptor is left.
+const NO_ROOM: &[u8] = b"HTTP/1.1 429 Too Many Requests\r\nRetry-After: 1\r\nConnection: close\r\n\
+    Content-Type: text/plain\r\n\r\nthis node has too many connections for its limit on open files; try again later\n";
+/// Maximum number of a listener's clients that are getting [`NO_ROOM`]. Each holds a descriptor meanwhile.
+const REFUSALS_MAX: usize = 4;
+/// Time that a refused client has to read the answer and hang up.
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Serves `router` until `stop`.
 pub async fn run(listener: TcpListener, router: Router, stop: CancellationToken) {
+    run_for(Visitor::Client, listener, router, stop).await;
+}
+
+/// Like [`run`], with the share of descriptors that `visitor` has.
+pub(crate) async fn run_for(visitor: Visitor, listener: TcpListener, router: Router, stop: CancellationToken) {
     let connect = |stream| {
         let (router, stop) = (router.clone(), stop.clone());
         async move {
@@ -35,25 +49,39 @@ pub async fn run(listener: TcpListener, router: Router, stop: CancellationToken)
         }
     };
     // Visitors must leave file descriptors for the other servers and for peers.
-    accept(listener, HTTP_CONNECTIONS_MAX.min(open_files_max() / 8), connect, &stop).await;
+    accept_from(visitor, listener, HTTP_CONNECTIONS_MAX.min(open_files_max() / 8), connect, &stop).await;
 }
 
 /// Serves up to `most` concurrent connections with `connect` until `stop`. Closes new connections
-/// beyond that, or when file descriptors run low.
+/// beyond that. When file descriptors run low, they get HTTP 429.
 pub async fn accept<C: Future<Output = ()> + Send + 'static>(
+    listener: TcpListener,
+    most: usize,
+    connect: impl Fn(TcpStream) -> C,
+    stop: &CancellationToken,
+) {
+    accept_from(Visitor::Client, listener, most, connect, stop).await;
+}
+
+async fn accept_from<C: Future<Output = ()> + Send + 'static>(
+    visitor: Visitor,
     mut listener: TcpListener,
     most: usize,
     connect: impl Fn(TcpStream) -> C,
     stop: &CancellationToken,
 ) {
     let room = Arc::new(Semaphore::new(most));
+    let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
     loop {
         let (stream, _) = tokio::select! {
             () = stop.cancelled() => return,
             accepted = Listener::accept(&mut listener) => accepted,
         };
         let Ok(place) = Arc::clone(&room).try_acquire_owned() else { continue };
-        if !has_free_descriptors() {
+        if !visitor.has_room() {
+            if let Ok(place) = Arc::clone(&refusals).try_acquire_owned() {
+                tokio::spawn(refuse(stream, place));
+            }
             continue;
         }
         let _ = stream.set_nodelay(true);
@@ -63,6 +91,17 @@ pub async fn accept<C: Future<Output = ()> + Send + 'static>(
             drop(place);
         });
     }
+}
+
+/// Sends [`NO_ROOM`]. It also reads the request, since closing with unread bytes resets the connection.
+async fn refuse(mut stream: TcpStream, place: OwnedSemaphorePermit) {
+    let answer = async {
+        stream.write_all(NO_ROOM).await?;
+        stream.shutdown().await?;
+        copy(&mut stream, &mut sink()).await
+    };
+    let _ = timeout(REFUSAL_TIMEOUT, answer).await;
+    drop(place);
 }
 
 /// Serves one connection, accepting no new requests after `life`. Errors are the client's: it

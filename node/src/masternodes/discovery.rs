@@ -209,6 +209,7 @@ impl ValidatorDiscovery {
         let now = self.clock.now();
         if self.clock.take_jump().is_some() {
             self.announcing.restart(now);
+            self.dates.note_jump(now, self.clock.date_offset_ms());
         }
         self.follow_addresses(now);
         self.announce(now);

@@ -16,7 +16,7 @@ pub type KnownPeer = (PeerId, Vec<Multiaddr>);
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
 struct Entry {
     peer_id: String,
-    addresses: Vec<Multiaddr>,
+    addresses: Vec<String>,
 }
 
 /// The known peers file of a data directory.
@@ -36,7 +36,8 @@ impl KnownPeers {
     #[must_use]
     pub fn read(&self) -> Vec<KnownPeer> {
         let path = self.dir.join(FILE);
-        let entries: Vec<Entry> = match fs::read(&path).map(|bytes| serde_json::from_slice(&bytes)) {
+        // Entries and addresses are parsed one by one, so that a wrong one does not hide the others.
+        let entries: Vec<serde_json::Value> = match fs::read(&path).map(|bytes| serde_json::from_slice(&bytes)) {
             Ok(Ok(entries)) => entries,
             Ok(Err(error)) => {
                 tracing::warn!(path = %path.display(), %error, "the file of known peers is ignored");
@@ -48,7 +49,10 @@ impl KnownPeers {
                 return Vec::new();
             }
         };
-        let peer = |entry: Entry| Some((entry.peer_id.parse().ok()?, entry.addresses));
+        let peer = |entry: serde_json::Value| {
+            let Entry { peer_id, addresses } = serde_json::from_value(entry).ok()?;
+            Some((peer_id.parse().ok()?, addresses.iter().filter_map(|text| text.parse().ok()).collect()))
+        };
         entries.into_iter().take(KNOWN_NODES_MAX).filter_map(peer).collect()
     }
 
@@ -60,7 +64,10 @@ impl KnownPeers {
         let entries: Vec<Entry> = peers
             .iter()
             .take(KNOWN_NODES_MAX)
-            .map(|(peer, addresses)| Entry { peer_id: peer.to_string(), addresses: addresses.clone() })
+            .map(|(peer, addresses)| Entry {
+                peer_id: peer.to_string(),
+                addresses: addresses.iter().map(ToString::to_string).collect(),
+            })
             .collect();
         let new = self.dir.join(NEW_FILE);
         let mut file = File::create(&new)?;
@@ -97,6 +104,14 @@ mod tests {
         assert_eq!(file.read(), peers);
         file.forget();
         assert!(file.read().is_empty());
+    }
+
+    #[test]
+    fn a_wrong_entry_or_address_does_not_hide_the_others() {
+        let (dir, peer) = (tempfile::tempdir().unwrap(), PeerId::random());
+        let good = format!(r#"{{"peer_id": "{peer}", "addresses": ["/later/1", "/ip4/10.0.0.1/tcp/7"]}}"#);
+        fs::write(dir.path().join(FILE), format!(r#"[7, {{"peer_id": "x", "addresses": []}}, {good}]"#)).unwrap();
+        assert_eq!(KnownPeers::new(dir.path()).read(), [(peer, vec!["/ip4/10.0.0.1/tcp/7".parse().unwrap()])]);
     }
 
     #[test]

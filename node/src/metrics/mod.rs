@@ -14,6 +14,7 @@ pub(crate) mod watched;
 
 use crate::http_server;
 use crate::network::Counters;
+use crate::platform::Visitor;
 use crate::status::health::Report;
 pub use crate::status::health::warnings;
 use crate::view::View;
@@ -49,7 +50,8 @@ pub fn register(root: &mut Registry, view: &Arc<View>, network: Counters, databa
     let registry = root.sub_registry_with_prefix("timecoin");
     let build = vec![
         ("version", env!("CARGO_PKG_VERSION").to_owned()),
-        ("network", view.genesis.name.clone()),
+        // The library writes label values as they are.
+        ("network", view.genesis.name.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n")),
         ("genesis_hash", view.genesis_hash.to_string()),
     ];
     registry.register("build", "The running program and its network", Info::new(build));
@@ -93,7 +95,7 @@ pub async fn serve(
         .route("/readyz", get(readyz))
         .route("/healthz", get(healthz))
         .with_state(Arc::new(Shared { registry, view }));
-    tokio::spawn(http_server::run(listener, router, stop));
+    tokio::spawn(http_server::run_for(Visitor::Probe, listener, router, stop));
     Ok(address)
 }
 

@@ -46,7 +46,7 @@ pub use behaviour::{Behaviour, Notice};
 pub(crate) use config::Extras;
 pub use config::{NetworkConfig, NetworkError};
 pub use counters::Counters;
-pub(crate) use description::{FetchError, fetch_description};
+pub(crate) use description::{FetchError, fetch_descriptions};
 pub(crate) use gossip::GossipBytes;
 pub(crate) use gossip::lone_batch;
 pub use gossip::{Bundle, RelayNeeds, ShortIds};

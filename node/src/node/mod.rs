@@ -13,6 +13,7 @@ mod workers;
 pub use builder::{NodeBuilder, NodeError};
 pub(crate) use builder::{credentials_warning, keypair, random_key, read_credentials};
 pub use embedded::{NodeEvent, NodeHandle};
+pub(crate) use workers::threads_at_start;
 
 use crate::driver::consensus::TurnError;
 use crate::failure::{Failure, Reason};
@@ -172,7 +173,7 @@ pub enum StartError {
         hours_max: u64,
     },
     /// A thread could not be spawned.
-    #[error("cannot start a thread: {0}")]
+    #[error("cannot start a thread: {0}; {remedy}", remedy = timecoin_client::cli::threads::REMEDY)]
     Thread(std::io::Error),
     /// The network layer could not be set up.
     #[error("the network cannot be set up: {0}")]

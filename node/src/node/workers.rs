@@ -19,6 +19,14 @@ fn threads(max: usize) -> usize {
     (std::thread::available_parallelism().map_or(1, usize::from) / 2).clamp(1, max)
 }
 
+/// Returns the number of threads that a node with all servers starts, without those for blocking calls.
+pub(crate) fn threads_at_start() -> usize {
+    // The driver, its three stages, the ledger's checkpoints, and a probe of the disk.
+    const FIXED: usize = 6;
+    let verifiers = crate::verify::general_threads() + 1;
+    FIXED + verifiers + threads(PEER_THREADS_MAX) + 2 * threads(CLIENT_THREADS_MAX)
+}
+
 /// A runtime that may be dropped in an async task.
 #[derive(Debug)]
 pub(super) struct Workers {

@@ -2,12 +2,15 @@
 //!
 //! `unix.rs` and `windows.rs` have the same functions. No other module asks which system it runs on.
 
+mod descriptors;
 mod disk_space;
 mod signals;
 #[cfg_attr(unix, path = "unix.rs")]
 #[cfg_attr(windows, path = "windows.rs")]
 mod system;
 
+pub(crate) use descriptors::Visitor;
+pub use descriptors::has_free_descriptors;
 pub use disk_space::{DiskSpace, free_bytes};
 pub use signals::StopSignals;
 pub(crate) use system::{
@@ -86,11 +89,4 @@ pub fn allow_many_files() {
         // The current limit may still be enough.
         Err(error) => tracing::warn!(%error, "cannot raise the limit on open files"),
     }
-}
-
-/// Returns whether enough descriptors are left for another incoming connection. Always true if
-/// there is no limit.
-#[must_use]
-pub fn has_free_descriptors() -> bool {
-    system::has_free_descriptors()
 }

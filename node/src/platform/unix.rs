@@ -1,5 +1,6 @@
 //! Linux and macOS.
 
+use super::signals::Requests;
 use super::{Ownership, ProcessorWaits, ServiceState, User};
 use rustix::process::{Resource, geteuid, getrlimit};
 use std::ffi::OsStr;
@@ -12,10 +13,6 @@ use std::path::Path;
 use std::sync::Arc;
 use tokio::net::TcpSocket;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::Notify;
-
-/// One in this many descriptors is reserved for outgoing connections and files.
-const RESERVED_PART: u64 = 4;
 
 /// Creates a file that only its owner can read. Fails if the path exists, even as a link.
 pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
@@ -54,11 +51,9 @@ pub(crate) fn open_files_max() -> usize {
     getrlimit(Resource::Nofile).current.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX)
 }
 
-pub(super) fn has_free_descriptors() -> bool {
-    let Some(limit) = getrlimit(Resource::Nofile).current else { return true };
-    // The system assigns the lowest free descriptor.
-    let Ok(next) = File::open("/dev/null") else { return false };
-    u64::try_from(next.as_raw_fd()).is_ok_and(|number| number < limit - limit / RESERVED_PART)
+/// Returns the lowest free descriptor, if there is one.
+pub(super) fn next_descriptor() -> Option<usize> {
+    File::open("/dev/null").ok()?.as_raw_fd().try_into().ok()
 }
 
 /// Lets a listener bind its port again right after a restart.
@@ -105,13 +100,13 @@ fn socket_address(socket: &OsStr) -> io::Result<SocketAddr> {
 }
 
 /// Notifies `requests` of SIGINT, SIGTERM and SIGHUP. Under `nohup`, SIGHUP stays ignored.
-pub(super) fn forward_stop_signals(requests: &Arc<Notify>) -> io::Result<()> {
-    for kind in [SignalKind::interrupt(), SignalKind::terminate()] {
+pub(super) fn forward_stop_signals(requests: &Arc<Requests>) -> io::Result<()> {
+    for (kind, name) in [(SignalKind::interrupt(), "SIGINT"), (SignalKind::terminate(), "SIGTERM")] {
         let mut signal = signal(kind)?;
         let requests = Arc::clone(requests);
         tokio::spawn(async move {
             while signal.recv().await.is_some() {
-                requests.notify_one();
+                requests.add(name);
             }
         });
     }
@@ -119,7 +114,20 @@ pub(super) fn forward_stop_signals(requests: &Arc<Notify>) -> io::Result<()> {
         let mut hangup = signal(SignalKind::hangup())?;
         let requests = Arc::clone(requests);
         // Counted once: shell and kernel both send it, and a second request aborts the stop.
-        tokio::spawn(async move { hangup.recv().await.map(|()| requests.notify_one()) });
+        tokio::spawn(async move { hangup.recv().await.map(|()| requests.add("SIGHUP")) });
+    }
+    Ok(())
+}
+
+/// Logs SIGUSR1 and SIGUSR2 in place of their default action.
+pub(super) fn ignore_user_signals() -> io::Result<()> {
+    for (kind, name) in [(SignalKind::user_defined1(), "SIGUSR1"), (SignalKind::user_defined2(), "SIGUSR2")] {
+        let mut signal = signal(kind)?;
+        tokio::spawn(async move {
+            while signal.recv().await.is_some() {
+                tracing::info!("{name} is ignored; the log goes to standard error, so rotate it with copytruncate");
+            }
+        });
     }
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! Windows. New files inherit the access list of their directory.
 
+use super::signals::Requests;
 use super::{Ownership, ProcessorWaits, ServiceState};
 use std::fs::{File, Metadata};
 use std::io;
@@ -8,7 +9,6 @@ use std::path::Path;
 use std::sync::Arc;
 use tokio::net::TcpSocket;
 use tokio::signal::windows::{ctrl_break, ctrl_c, ctrl_close, ctrl_shutdown};
-use tokio::sync::Notify;
 
 /// Creates a file. Fails if the path exists, even as a link.
 pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
@@ -30,8 +30,9 @@ pub(crate) fn ownership(_file: &Metadata) -> Option<Ownership> {
     None
 }
 
-pub(super) fn has_free_descriptors() -> bool {
-    true
+/// Returns 0, since sockets do not run out here.
+pub(super) const fn next_descriptor() -> Option<usize> {
+    Some(0)
 }
 
 /// Returns whether two existing paths are on the same drive.
@@ -62,22 +63,26 @@ pub(crate) fn disable_huge_pages() {}
 pub(crate) fn notify_service(_state: ServiceState) {}
 
 /// Notifies `requests` of Ctrl-C, Ctrl-Break, a closed console and a shutdown.
-pub(super) fn forward_stop_signals(requests: &Arc<Notify>) -> io::Result<()> {
+pub(super) fn forward_stop_signals(requests: &Arc<Requests>) -> io::Result<()> {
     let (mut interrupt, mut pause) = (ctrl_c()?, ctrl_break()?);
     let (mut close, mut shutdown) = (ctrl_close()?, ctrl_shutdown()?);
     let requests = Arc::clone(requests);
     tokio::spawn(async move {
         loop {
-            tokio::select! {
-                Some(()) = interrupt.recv() => {}
-                Some(()) = pause.recv() => {}
-                Some(()) = close.recv() => {}
-                Some(()) = shutdown.recv() => {}
+            requests.add(tokio::select! {
+                Some(()) = interrupt.recv() => "Ctrl-C",
+                Some(()) = pause.recv() => "Ctrl-Break",
+                Some(()) = close.recv() => "a closed console",
+                Some(()) = shutdown.recv() => "a shutdown",
                 else => return,
-            }
-            requests.notify_one();
+            });
         }
     });
+    Ok(())
+}
+
+/// Does nothing, since Windows has no such signals.
+pub(super) fn ignore_user_signals() -> io::Result<()> {
     Ok(())
 }
 

@@ -167,7 +167,7 @@ impl Verifiers {
         driver: &Arc<Lanes<DriverInput>>,
         failure: &Failure,
     ) -> std::io::Result<Self> {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from).min(VERIFY_THREADS_MAX);
+        let cores = general_threads();
         let mut verifiers = Self { jobs, threads: Vec::with_capacity(cores + 1) };
         for number in 0..=cores {
             let worker = Worker {
@@ -195,6 +195,11 @@ impl Verifiers {
             let _ = thread.join();
         }
     }
+}
+
+/// Returns the number of verifiers that take any job.
+pub(crate) fn general_threads() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from).min(VERIFY_THREADS_MAX)
 }
 
 /// One thread of the pool.

@@ -163,6 +163,8 @@ pub struct View {
     pub(crate) awaited_tip: AtomicU64,
     /// The epochs whose blocks left this validator out (V-8).
     pub(crate) omissions: omissions::Omissions,
+    /// The warning with the likely cause, while this validator misses many blocks.
+    pub(crate) missed_blocks: ArcSwapOption<String>,
     /// The pool, by txid. It changes while it is read, and may have payments of the last block.
     pub pool: DashMap<Txid, PoolEntry>,
     /// The pool and the ledger that readers pin. They follow the published events.
@@ -301,6 +303,7 @@ impl View {
             awaited_tip: AtomicU64::new(0),
             upgrade: ArcSwapOption::empty(),
             omissions: omissions::Omissions::default(),
+            missed_blocks: ArcSwapOption::empty(),
             peer_rules: Arc::default(),
             clock: Clock::start(),
             genesis,

@@ -3,6 +3,7 @@
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
+use std::sync::atomic::AtomicU64;
 
 /// The work since the start.
 #[derive(Debug)]
@@ -13,6 +14,7 @@ pub(crate) struct Work {
     pub(crate) busy_refusals: Counter,
     pub(crate) turns: Histogram,
     pub(crate) turns_cpu: Histogram,
+    pub(crate) writer_waits: Counter<f64, AtomicU64>,
 }
 
 impl Default for Work {
@@ -25,6 +27,7 @@ impl Default for Work {
             busy_refusals: Counter::default(),
             turns: seconds(),
             turns_cpu: seconds(),
+            writer_waits: Counter::default(),
         }
     }
 }
@@ -42,5 +45,7 @@ impl Work {
         registry.register_with_unit("driver_turn", about, Unit::Seconds, self.turns.clone());
         let about = "CPU time of the turns of the consensus thread, except on Windows";
         registry.register_with_unit("driver_turn_cpu", about, Unit::Seconds, self.turns_cpu.clone());
+        let about = "Time that the thread that writes votes has waited for a processor, on Linux";
+        registry.register_with_unit("writer_cpu_wait", about, Unit::Seconds, self.writer_waits.clone());
     }
 }

@@ -29,7 +29,8 @@ const EXPECTED: [(&str, &str); 8] = [
 /// The command of the page's table that needs a registry's image.
 const NEEDS_IMAGE: &str = "build";
 /// Removes the node that runs without Compose.
-const REMOVE_SINGLE: &str = "docker rm --force timecoin-single; docker volume rm timecoin-single";
+const REMOVE_SINGLE: &str =
+    "docker rm --force --volumes timecoin-single; docker volume rm timecoin-single timecoin-single-keys";
 
 /// A copy of the repository's `docker/`. Its containers and images are removed when it is dropped.
 struct Reader {
@@ -84,9 +85,7 @@ impl Reader {
         );
         if block.starts_with("docker run") {
             let block = block.replace("docker run", "docker run --network timecoin-cluster_default");
-            return format!(
-                "{published}\n{block}until docker exec timecoin-single timed healthcheck; do sleep 0.2; done\n{REMOVE_SINGLE}"
-            );
+            return format!("{published}\n{}\n{REMOVE_SINGLE}", upgrades_of_single(&block));
         }
         format!(
             "{published}\nexport TIMECOIN_NETWORK=timecoin-cluster_default\n{block}\
@@ -102,6 +101,31 @@ impl Drop for Reader {
                       docker image rm timecoin timecoin:packed";
         output(&mut self.command(remove));
     }
+}
+
+/// Returns a script that recreates the container of `run_line` twice, and compares its wallet and validator key. The
+/// first container has no volume for them, so the page's commands have to carry them over.
+fn upgrades_of_single(run_line: &str) -> String {
+    let in_page = |start: &str| PAGE.split('`').find(|command| command.starts_with(start)).unwrap();
+    let (save, restore) = (in_page("docker cp timecoin-single:"), in_page("docker cp --archive"));
+    let without_volume = run_line.replace("-v timecoin-single-keys:/keys", "");
+    let exec = "docker exec timecoin-single";
+    let keys = "timed keys --validator-key /keys/validator.key";
+    format!(
+        "{without_volume}
+        {exec} {keys} --generate
+        docker exec -it timecoin-single time-cli wallet create --network devnet
+        secrets() {{ {exec} time-cli address && {exec} {keys}; }}
+        before=$(secrets)
+        {save}
+        docker stop timecoin-single; docker rm --volumes timecoin-single
+        {run_line}
+        {restore}
+        docker stop timecoin-single; docker rm --volumes timecoin-single
+        {run_line}
+        until {exec} timed healthcheck; do sleep 0.2; done
+        test \"$(secrets)\" = \"$before\""
+    )
 }
 
 fn blocks() -> impl Iterator<Item = &'static str> {

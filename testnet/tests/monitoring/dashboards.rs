@@ -218,7 +218,6 @@ impl Panel {
             "targets": targets.collect::<Vec<_>>(),
             "fieldConfig": { "defaults": self.defaults(), "overrides": self.overrides() },
             "options": self.options(),
-            "transformations": self.transformations(),
         })
     }
 
@@ -289,13 +288,6 @@ impl Panel {
             })
         };
         self.colors.iter().map(color).collect()
-    }
-
-    /// Returns transformations that shorten 64-digit validator keys to their first digits.
-    fn transformations(&self) -> Vec<Value> {
-        let has_keys = self.queries.iter().any(|(_, legend)| legend == "{{validator}}");
-        let options = json!({ "regex": "^([0-9a-f]{8})[0-9a-f]{56}$", "renamePattern": "$1…" });
-        has_keys.then(|| json!({ "id": "renameByRegex", "options": options })).into_iter().collect()
     }
 
     fn text_mode(&self) -> &'static str {

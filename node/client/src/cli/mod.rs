@@ -21,6 +21,9 @@ mod send;
 mod source;
 mod state;
 mod terminal;
+// Public only for `timed`.
+#[doc(hidden)]
+pub mod threads;
 mod unfinished;
 mod voucher;
 mod wallet_file;

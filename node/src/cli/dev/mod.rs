@@ -89,7 +89,7 @@ impl DevArgs {
     pub async fn run(&self, output: Output) -> Result<Exit, Failure> {
         logging::start(&LogConfig::new(&self.log_level, output.json).map_err(Misuse::LogLevel)?)?;
         crate::platform::allow_many_files();
-        let mut signals = StopSignals::listen().map_err(Failure::Runtime)?;
+        let mut signals = StopSignals::for_server().map_err(Failure::Runtime)?;
         let home = self.home()?;
         let devnet = self.devnet(home.path())?;
         let network = tokio::select! {

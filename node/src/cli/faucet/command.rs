@@ -55,7 +55,7 @@ impl FaucetArgs {
     /// A file, the node or the port cannot be used.
     pub async fn run(self, json: bool) -> Result<Exit, Failure> {
         let output = Output { json };
-        let mut stop = StopSignals::listen().map_err(Failure::Runtime)?;
+        let mut stop = StopSignals::for_server().map_err(Failure::Runtime)?;
         let Self { mnemonic_file, rpc, cookie, amount, hours, listen, proxy, claims_file } = self;
         let mut beside = mnemonic_file.clone().into_os_string();
         beside.push(".claims");

@@ -23,11 +23,11 @@ use axum::routing::get;
 use claims_file::ClaimsFile;
 use ipnet::IpNet;
 use limits::{Limits, Refusal};
-use page::Page;
+use page::{Offer, Page};
 use payer::Payer;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 use timecoin_client::text::clean_text;
 use timecoin_protocol::address::{Owner, parse_address};
 use timecoin_protocol::amount::Amount;
@@ -38,6 +38,8 @@ use tokio::sync::Semaphore;
 const REQUEST_BYTES_MAX: usize = 1_024;
 /// Maximum number of requests that wait for their payment; further ones are refused.
 const WAITING_MAX: usize = 64;
+/// Time for which the page relies on the last balance, so that visitors cause no load at the node.
+const BALANCE_AGE_MAX: Duration = Duration::from_secs(2);
 
 /// A faucet that is open to the public.
 #[derive(Debug)]
@@ -49,6 +51,8 @@ pub struct Faucet {
     limits: Mutex<Limits>,
     file: Option<ClaimsFile>,
     waiting: Semaphore,
+    /// The time of the last look at the balance, and whether the faucet was empty.
+    was_empty: tokio::sync::Mutex<Option<(Instant, bool)>>,
 }
 
 impl Faucet {
@@ -57,7 +61,8 @@ impl Faucet {
     pub fn new(payer: Payer, hours: u64, proxies: Vec<IpAddr>) -> Self {
         let limits = Mutex::new(Limits::new(Duration::from_secs(hours * 3_600)));
         let proxies = proxies.into_iter().map(|proxy| proxy.to_canonical().into()).collect();
-        Self { payer, hours, proxies, limits, file: None, waiting: Semaphore::new(WAITING_MAX) }
+        let waiting = Semaphore::new(WAITING_MAX);
+        Self { payer, hours, proxies, limits, file: None, waiting, was_empty: tokio::sync::Mutex::default() }
     }
 
     /// Serves the page until `stop` resolves.
@@ -120,7 +125,9 @@ impl Faucet {
         match paid.await {
             Ok((txid, is_final)) => {
                 let doubt = if is_final { "" } else { ", but not final yet; the network may be paused" };
-                (StatusCode::OK, format!("{} sent to {text}{doubt}: payment {txid}", self.payer.amount()))
+                let answer = format!("{} sent to {text}{doubt}: payment {txid}", self.payer.amount());
+                log(&answer);
+                (StatusCode::OK, answer)
             }
             Err(failure) => {
                 self.limits().release(owner, ip);
@@ -144,11 +151,31 @@ impl Faucet {
         self.limits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn page(&self, answer: Option<&str>) -> String {
+    async fn is_empty(&self) -> bool {
+        let mut last = self.was_empty.lock().await;
+        if let Some((_, is_empty)) = last.filter(|(at, _)| at.elapsed() < BALANCE_AGE_MAX) {
+            return is_empty;
+        }
+        let is_empty = self.payer.is_empty().await;
+        *last = Some((Instant::now(), is_empty));
+        is_empty
+    }
+
+    async fn page(&self, answer: Option<&str>) -> String {
+        let offer = match self.payer.page {
+            _ if self.is_empty().await => Offer::Nothing,
+            Some(_) => Offer::MoneyOrWallet,
+            None => Offer::Money,
+        };
         let (amount, interval, refill) =
             (self.payer.amount().to_string(), format!("{} h", self.hours), self.payer.address());
-        Page { amount: &amount, interval: &interval, refill: &refill, answer }.offering(self.payer.page.is_some())
+        Page { amount: &amount, interval: &interval, refill: &refill, answer }.offering(offer)
     }
+}
+
+/// Logs a payout. The line has neither the visitor's IP address nor a voucher's key.
+fn log(payout: &str) {
+    Output { json: false }.detail(&format!("{} {payout}", humantime::format_rfc3339_seconds(SystemTime::now())));
 }
 
 type Response = (StatusCode, [(HeaderName, String); 1], String);
@@ -158,7 +185,7 @@ fn html(status: StatusCode, page: String) -> Response {
 }
 
 async fn show(State(faucet): State<Arc<Faucet>>) -> Response {
-    html(StatusCode::OK, faucet.page(None))
+    html(StatusCode::OK, faucet.page(None).await)
 }
 
 /// Answers a browser with the page, and any other program with one line.
@@ -181,7 +208,7 @@ async fn claim(
     }
     let is_browser = headers.get(ACCEPT).is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"));
     if is_browser {
-        return html(status, faucet.page(Some(&answer)));
+        return html(status, faucet.page(Some(&answer)).await);
     }
     (status, [(CONTENT_TYPE, "text/plain; charset=utf-8".to_owned())], format!("{answer}\n"))
 }

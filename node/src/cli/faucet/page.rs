@@ -15,6 +15,17 @@ pub struct Page<'a> {
     pub answer: Option<&'a str>,
 }
 
+/// The forms of the page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Offer {
+    /// The faucet is empty.
+    Nothing,
+    /// Money for an address.
+    Money,
+    /// Also a voucher that opens the network's wallet page.
+    MoneyOrWallet,
+}
+
 /// The look of the wallet page, in both colour schemes.
 const STYLE: &str = ":root{color-scheme:light dark;--paper:#fff;--wash:#f5f7f6;--soft:#5a6561;--ink:#121715;--accent:#0b7a58}\
     @media(prefers-color-scheme:dark){:root{--paper:#0e1211;--wash:#161c1a;--soft:#98a5a0;--ink:#e8edeb;--accent:#4cd3a2}}\
@@ -29,14 +40,14 @@ impl Page<'_> {
     /// Returns the HTML text.
     #[must_use]
     pub fn html(&self) -> String {
-        self.offering(false)
+        self.offering(Offer::Money)
     }
 
-    /// Returns the HTML text. With `has_wallet`, it offers to open the network's wallet page.
-    pub(super) fn offering(&self, has_wallet: bool) -> String {
+    /// Returns the HTML text with the forms of `offer`.
+    pub(super) fn offering(&self, offer: Offer) -> String {
         let button = "<form method=\"post\"><p><button name=\"address\" value=\"wallet\">Open a wallet with this \
                       money</button></p></form>";
-        let wallet = if has_wallet { button } else { "" };
+        let wallet = if offer == Offer::MoneyOrWallet { button } else { "" };
         let Page { amount, interval, refill, answer } = self;
         let mut html = format!(
             "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\">\
@@ -46,6 +57,12 @@ impl Page<'_> {
         if let Some(answer) = answer {
             // Writing to a string cannot fail.
             let _ = write!(html, "<p class=\"answer\" role=\"status\">{}</p>", escaped(answer));
+        }
+        if offer == Offer::Nothing {
+            let refill = escaped(refill);
+            return format!(
+                "{html}<p>The faucet is empty. Money sent to this address refills it: <code>{refill}</code></p></html>"
+            );
         }
         let _ = write!(
             html,

@@ -11,6 +11,8 @@ use timecoin_protocol::hash::{GenesisHash, Txid};
 
 /// Time to wait for a payment to become final.
 const FINAL_TIMEOUT: Duration = Duration::from_secs(20);
+/// Time that the page waits for the balance.
+const BALANCE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Addresses of the recovery phrase whose money is given away.
 const ADDRESSES: std::ops::Range<u32> = 0..10;
 
@@ -78,6 +80,12 @@ impl Payer {
     #[must_use]
     pub fn address(&self) -> String {
         self.wallet.chain().address(&self.wallet.home())
+    }
+
+    /// Returns whether the node says that too little is left for a payment and its fee.
+    pub(super) async fn is_empty(&self) -> bool {
+        let balance = tokio::time::timeout(BALANCE_TIMEOUT, self.wallet.balance()).await;
+        matches!(balance, Ok(Ok(balance)) if balance.total() <= self.amount.units())
     }
 
     /// Pays `to` and waits for finality. A timeout is not an error, since the payment may still

@@ -3,6 +3,7 @@
 use super::flags::FileFlags;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::Output;
+use crate::cli::remedy::completed;
 use crate::exit::Exit;
 use clap::Args;
 use serde_json::json;
@@ -43,7 +44,7 @@ impl HealthcheckArgs {
         let ready = (200..300).contains(&status);
         output.result(&json!({"url": url, "ready": ready, "status": status, "answer": body}), || {
             let reason =
-                if body.trim().is_empty() { format!("HTTP status {status}") } else { body.trim_end().to_owned() };
+                if body.trim().is_empty() { format!("HTTP status {status}") } else { completed(&body.trim_end()) };
             let gap = if self.verbose { '\n' } else { ' ' };
             format!("{}:{gap}{reason}", if ready { "ready" } else { "not ready" })
         });

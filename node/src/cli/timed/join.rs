@@ -3,9 +3,10 @@
 use crate::bounds::DESCRIPTION_PEERS_MAX;
 use crate::cli::failure::{Failure, NETWORK};
 use crate::config::Description;
-use crate::network::{FetchError, Surroundings, fetch_description};
+use crate::network::{FetchError, Surroundings, fetch_descriptions};
 use futures::future::join_all;
 use libp2p::{Multiaddr, PeerId};
+use std::fmt;
 use timecoin_client::text::{TEXT_BYTES_MAX, clean_text};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::genesis::Genesis;
@@ -14,12 +15,12 @@ use timecoin_protocol::hash::GenesisHash;
 const ALTERNATIVES: &str =
     "Try another peer, or get the genesis file from the network's operators and pass it with --genesis";
 
-/// A description on which all peers that answered agree.
+/// A description that has the pinned hash, or on which all peers that answered agree.
 pub(super) struct Fetched {
     pub description: Description,
     /// The peers that sent it.
     sources: Vec<PeerId>,
-    /// Each peer that sent none, with the reason.
+    /// Each peer that sent none or another, with the reason.
     pub failures: Vec<String>,
 }
 
@@ -59,17 +60,23 @@ pub(super) async fn fetch(peers: &[Multiaddr], pin: Option<GenesisHash>) -> Resu
             format!("fetching a genesis file takes 1 to {DESCRIPTION_PEERS_MAX} peers, and --bootstrap names {count}");
         return Err(Failure::input(text));
     }
-    let results = join_all(peers.iter().map(|address| Box::pin(fetch_description(address)))).await;
-    let are_unreachable =
-        results.iter().all(|result| matches!(result, Err(FetchError::Unreachable(_) | FetchError::Silent)));
-    let mut answers = Vec::new();
-    let mut failures = Vec::new();
-    for (address, result) in peers.iter().zip(results) {
-        match result.map_err(|error| error.to_string()).and_then(|(peer, bytes)| Ok((peer, usable(address, &bytes)?))) {
-            Ok((peer, description)) => answers.push(Answer { address, peer, description }),
-            Err(reason) => failures.push(format!("{address}: {reason}")),
+    let (mut answers, mut failures) = (Vec::new(), Vec::new());
+    let mut are_unreachable = true;
+    for (given, outcomes) in peers.iter().zip(join_all(peers.iter().map(fetch_descriptions)).await) {
+        for (address, outcome) in outcomes {
+            are_unreachable &= matches!(outcome, Err(FetchError::Unreachable(_) | FetchError::Silent));
+            let read = |(peer, bytes): (PeerId, Vec<u8>)| Ok((peer, usable(given, &bytes)?));
+            match outcome.map_err(|error| error.to_string()).and_then(read) {
+                Ok((peer, description)) => answers.push(Answer { address, peer, description }),
+                Err(reason) => failures.push(format!("{address}: {reason}")),
+            }
         }
     }
+    // The pin decides, so seeds that still run an earlier network cannot spoil the answer of a current one.
+    let has_pin = |answer: &Answer| Some(answer.description.file.genesis.hash()) == pin;
+    let is_decided = answers.iter().any(has_pin);
+    let stale: Vec<Answer> = answers.extract_if(.., |answer| is_decided && !has_pin(answer)).collect();
+    failures.extend(stale.iter().map(|answer| format!("{answer}, not the pinned one, so it is left out")));
     let Some(mut description) = answers.first().map(|first| first.description.clone()) else {
         let text = format!(
             "no peer has sent a description, so nothing was written.\n  {}\n{ALTERNATIVES}",
@@ -77,9 +84,10 @@ pub(super) async fn fetch(peers: &[Multiaddr], pin: Option<GenesisHash>) -> Resu
         );
         return Err(if are_unreachable { no_peer(text) } else { Failure::input(text) });
     };
-    check_answers(&description.file.genesis, &answers, pin)?;
+    check_answers(&description.file.genesis, &answers, pin, &failures)?;
     let listed = std::mem::take(&mut description.file.bootstrap);
-    description.add_peers(peers.iter().cloned().chain(listed));
+    let is_stale = |address: &Multiaddr| stale.iter().any(|answer| answer.address == *address);
+    description.add_peers(peers.iter().cloned().chain(listed).filter(|address| !is_stale(address)));
     let mut sources: Vec<PeerId> = answers.iter().map(|answer| answer.peer).collect();
     sources.sort_unstable();
     sources.dedup();
@@ -92,10 +100,16 @@ fn no_peer(text: String) -> Failure {
 }
 
 /// The description from one peer.
-struct Answer<'a> {
-    address: &'a Multiaddr,
+struct Answer {
+    address: Multiaddr,
     peer: PeerId,
     description: Description,
+}
+
+impl fmt::Display for Answer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.address, title(&self.description.file.genesis))
+    }
 }
 
 /// Decodes the description from the peer at `source`, and keeps the addresses that are believed.
@@ -110,13 +124,27 @@ fn usable(source: &Multiaddr, bytes: &[u8]) -> Result<Description, String> {
 }
 
 /// Fails unless all answers have `genesis`, and it is trusted.
-fn check_answers(genesis: &Genesis, answers: &[Answer<'_>], pin: Option<GenesisHash>) -> Result<(), Failure> {
-    if answers.iter().any(|answer| answer.description.file.genesis != *genesis) {
-        let line = |answer: &Answer<'_>| format!("  {}: {}\n", answer.address, title(&answer.description.file.genesis));
+fn check_answers(
+    genesis: &Genesis,
+    answers: &[Answer],
+    pin: Option<GenesisHash>,
+    failures: &[String],
+) -> Result<(), Failure> {
+    let lines =
+        || answers.iter().map(ToString::to_string).chain(failures.iter().cloned()).collect::<Vec<_>>().join("\n  ");
+    // The right peer may be among those that failed, so all are listed.
+    if let Some(pin) = pin.filter(|pin| *pin != genesis.hash()) {
         return Err(Failure::input(format!(
-            "the peers disagree about the network, so nothing was written.\n{}Ask the network's operators for its \
-             hash, and leave out the other peers",
-            answers.iter().map(line).collect::<String>()
+            "the peers describe another network, but --genesis-hash is {pin}; nothing was written.\n  {}\nAsk the \
+             network's operators for a current peer and hash",
+            lines()
+        )));
+    }
+    if answers.iter().any(|answer| answer.description.file.genesis != *genesis) {
+        return Err(Failure::input(format!(
+            "the peers disagree about the network, so nothing was written.\n  {}\nAsk the network's operators for \
+             its hash, and add --genesis-hash HASH",
+            lines()
         )));
     }
     if pin.is_none() && genesis.network == NetworkKind::Mainnet {
@@ -127,7 +155,7 @@ fn check_answers(genesis: &Genesis, answers: &[Answer<'_>], pin: Option<GenesisH
             genesis.name
         )));
     }
-    check_pin("the bootstrap peer", genesis, pin)
+    Ok(())
 }
 
 impl Fetched {

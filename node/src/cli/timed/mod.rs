@@ -26,6 +26,7 @@ mod validator;
 
 pub use genesis::{DeclarationError, Problems};
 
+use super::Workload;
 use super::completions::Completions;
 use super::dev::DevArgs;
 use super::failure::Failure;
@@ -126,7 +127,13 @@ pub fn main() -> ExitCode {
         Timed::command().error(ErrorKind::ArgumentConflict, text).exit();
     }
     let output = Output { json: line.json };
-    super::run_to_exit(output, dispatch(line, output))
+    let workload = match line.command {
+        None | Some(Command::Run(_) | Command::Dev(_)) => Workload::Server(crate::node::threads_at_start()),
+        Some(Command::Faucet(_)) => Workload::Server(0),
+        Some(Command::Init(_) | Command::Validator(_)) => Workload::Asking,
+        Some(_) => Workload::Short,
+    };
+    super::run_to_exit(output, workload, dispatch(line, output))
 }
 
 async fn dispatch(line: Timed, output: Output) -> Result<Exit, Failure> {

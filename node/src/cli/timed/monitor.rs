@@ -1,6 +1,7 @@
 //! Log lines about the state of a running node: a summary each minute, and changes as they happen.
 
 use crate::bounds::NEWS_COUNT_INTERVAL_MS;
+use crate::cli::remedy::completed;
 use crate::metrics::replay::Replay;
 use crate::metrics::{LOG_LINES_DROPPED, watched};
 use crate::query::{duration, percent};
@@ -118,7 +119,7 @@ impl Monitor {
         let reason = outlook.reason().filter(|_| has_vote);
         self.unsigned_ticks = if reason.is_some() { self.unsigned_ticks + 1 } else { 0 };
         if self.unsigned_ticks % SUMMARY_TICKS == STARTUP_TICKS {
-            tracing::warn!(reason, remedy = outlook.advice(), "this validator does not sign");
+            tracing::warn!(reason, remedy = completed(&outlook.advice()), "this validator does not sign");
         }
     }
 

@@ -70,7 +70,7 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
     let unwritten = is_fetched.then(|| network.clone());
     allow_many_files();
     // Installed before the start, so that a signal during the start is not lost.
-    let mut signals = StopSignals::listen().map_err(Failure::Runtime)?;
+    let mut signals = StopSignals::for_server().map_err(Failure::Runtime)?;
     if args.stop_with_stdin {
         signals.watch_stdin().map_err(Failure::Runtime)?;
     }
@@ -84,7 +84,7 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
     );
     let mut node = tokio::select! {
         node = Box::pin(builder.start()) => node?,
-        () = signals.requested() => return Ok(Exit::Ok),
+        () = signals.requested() => return Ok(stop_during_start(&signals)),
     };
     // Only now, so that a refused start leaves no file of a wrong network.
     if let Some(Err(failure)) = unwritten.map(|network| write_genesis(&config.genesis, &network)) {
@@ -109,11 +109,12 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
         builder = builder.listen_as(&node);
         node = tokio::select! {
             node = Box::pin(restart(node, &builder)) => node?,
-            () = signals.requested() => return Ok(Exit::Ok),
+            () = signals.requested() => return Ok(stop_during_start(&signals)),
         };
     };
     end_line();
-    tracing::info!("stopping");
+    let cause = signals.cause().or(failure.is_none().then_some("the RPC method `stop`"));
+    tracing::info!(cause, "stopping");
     notify_service(ServiceState::Stopping);
     let grace = crate::cli::stop_grace(STOP_GRACE);
     tokio::select! {
@@ -125,6 +126,11 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
         // A second signal exits at once. Committed data is safe.
         () = signals.requested() => Ok(Exit::Runtime),
     }
+}
+
+fn stop_during_start(signals: &StopSignals) -> Exit {
+    tracing::info!(cause = signals.cause(), "stopping");
+    Exit::Ok
 }
 
 /// Fetches the network's description from the configured peers.

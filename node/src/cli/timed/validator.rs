@@ -4,6 +4,7 @@ use super::flags::FileFlags;
 use super::next_step;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::Output;
+use crate::cli::remedy::completed;
 use crate::exit::Exit;
 use crate::rpc::bond_advice;
 use clap::Subcommand;
@@ -38,9 +39,9 @@ impl ValidatorCommand {
         if let Some((next, fields)) = next.zip(status.as_object_mut()) {
             // The step for this machine takes the place of the node's general advice.
             text = format!("{} {next}", text.replace(&format!(" {}", bond_advice()), ""));
-            fields.insert("next".to_owned(), next.into());
+            fields.insert("next".to_owned(), completed(&next).into());
         }
-        output.result(&status, || text);
+        output.result(&status, || completed(&text));
         Ok(Exit::Ok)
     }
 }

@@ -36,10 +36,18 @@ struct Given {
     address: Multiaddr,
     /// Whether it was added while the node ran, and so can be removed.
     is_added: bool,
+    /// Whether it was given without a peer id, so that it may lead to another peer next time.
+    is_anonymous: bool,
     /// Error of the last dial.
     error: Option<String>,
     /// Whether the error has been logged.
     is_reported: bool,
+}
+
+impl Given {
+    const fn new(address: Multiaddr) -> Self {
+        Self { address, is_added: false, is_anonymous: false, error: None, is_reported: false }
+    }
 }
 
 /// Addresses and dial state of a target.
@@ -86,9 +94,9 @@ impl Known {
     }
 
     /// Adds an address of the operator's, unless it is there already.
-    fn give(&mut self, address: Multiaddr, is_added: bool) {
-        if !self.is_given(&address) {
-            self.given.push(Given { address, is_added, error: None, is_reported: false });
+    fn give(&mut self, given: Given) {
+        if !self.is_given(&given.address) {
+            self.given.push(given);
         }
     }
 }
@@ -146,7 +154,7 @@ impl AddressBook {
             }
             let target = peer.map_or_else(|| Target::Address(plain.clone()), Target::Peer);
             let entry = Known { next_dial: Some(now), ..Known::default() };
-            known.entry(target).or_insert(entry).give(plain, false);
+            known.entry(target).or_insert(entry).give(Given { is_anonymous: peer.is_none(), ..Given::new(plain) });
         }
         Self { own: Surroundings::default(), next: (!known.is_empty()).then_some(now), known }
     }
@@ -167,7 +175,7 @@ impl AddressBook {
         if !is_given && self.added().count() >= ADDED_ADDRESSES_MAX {
             return false;
         }
-        self.learn(peer, Vec::new()).give(address, true);
+        self.learn(peer, Vec::new()).give(Given { is_added: true, ..Given::new(address) });
         true
     }
 
@@ -281,12 +289,21 @@ impl AddressBook {
         known.mute_connections = 0;
         known.stalled = None;
         known.hung_up = false;
-        if !is_alone && !known.is_bootstrap() && known.failures >= REDIALS_MAX {
+        let failures = known.failures;
+        let next_dial = now.checked_add(pause(failures, chance));
+        known.next_dial = next_dial;
+        self.next = earlier(self.next, next_dial);
+        // A name such as `/dnsaddr` may list other peers by now, so it no longer stands for this one.
+        let is_peer = matches!(target, Target::Peer(_));
+        let released: Vec<Given> = known.given.extract_if(.., |given| is_peer && given.is_anonymous).collect();
+        let has_no_address = !released.is_empty() && known.learned.is_empty();
+        if !known.is_bootstrap() && (has_no_address || !is_alone && failures >= REDIALS_MAX) {
             self.known.remove(target);
-            return;
         }
-        known.next_dial = now.checked_add(pause(known.failures, chance));
-        self.next = earlier(self.next, known.next_dial);
+        for given in released {
+            let name = Target::Address(given.address.clone());
+            self.known.insert(name, Known { given: vec![given], failures, next_dial, ..Known::default() });
+        }
     }
 
     /// Notes whether a peer has sent its subscriptions on a connection.
@@ -331,13 +348,13 @@ impl AddressBook {
         infos
     }
 
-    /// Records the peer found at a bootstrap address that had no peer id.
+    /// Records the peer found at a bootstrap address that had no peer id. That holds until the peer [fails](Self::failed).
     pub(super) fn resolved(&mut self, address: &Multiaddr, peer: PeerId) {
         let Some(known) = self.known.remove(&Target::Address(address.clone())) else { return };
         let entry = self.known.entry(Target::Peer(peer)).or_default();
-        for given in known.given {
-            entry.give(given.address, given.is_added);
-        }
+        // The backoff goes on, since this peer may be on another network too.
+        entry.failures = entry.failures.max(known.failures);
+        known.given.into_iter().for_each(|given| entry.give(given));
     }
 
     /// Records a peer's addresses and schedules a dial as soon as possible.

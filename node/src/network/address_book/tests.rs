@@ -92,6 +92,25 @@ fn what_a_peer_tells_replaces_what_it_told_before_but_not_what_the_operator_gave
     assert_eq!(dials[0].addresses, expected);
 }
 
+/// Regression test: the name stood for a seed of another network until the node's restart.
+#[test]
+fn a_name_is_looked_up_anew_with_a_growing_pause_when_its_peer_fails_n_18() {
+    let address: Multiaddr = "/dnsaddr/seeds.test".parse().unwrap();
+    let name = Target::Address(address.clone());
+    let mut now = Instant::now();
+    let mut book = AddressBook::new(std::slice::from_ref(&address), PeerId::random(), now);
+    for failures in 1..=REDIALS_MAX + 5 {
+        assert_eq!(book.due(now, |_| false), [Dial { target: name.clone(), addresses: vec![address.clone()] }]);
+        let stale = PeerId::random();
+        book.resolved(&address, stale);
+        book.explain(&Target::Peer(stale), &address, "another network");
+        book.failed(&Target::Peer(stale), true, now, 0.5);
+        assert_eq!(book.bootstrap(|_| false)[0].error.as_deref(), Some("another network"));
+        now += pause(failures, 0.5);
+        assert_eq!(book.next(), Some(now));
+    }
+}
+
 #[test]
 fn whoever_answers_at_a_bootstrap_address_becomes_a_bootstrap_peer() {
     let (peer, now) = (PeerId::random(), Instant::now());

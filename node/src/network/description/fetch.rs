@@ -1,10 +1,11 @@
-//! The newcomer's side: a swarm with a throwaway key, which asks one peer.
+//! The newcomer's side: a swarm with a throwaway key, which asks one peer. A name that lists several gets a swarm for each.
 
 use super::{Descriptions, Piece, descriptions};
 use crate::bounds::{DESCRIPTION_BYTES_MAX, DESCRIPTION_MS_MAX, DESCRIPTION_PIECE_BYTES, DESCRIPTION_PIECE_MS_MAX};
 use crate::network::peers::dial_errors;
 use crate::network::{swarm_config, transport};
 use futures::StreamExt;
+use futures::future::join_all;
 use libp2p::identity::Keypair;
 use libp2p::request_response::{Event, Message, OutboundFailure, ProtocolSupport};
 use libp2p::swarm::{DialError, SwarmEvent};
@@ -44,16 +45,29 @@ impl From<DialError> for FetchError {
     }
 }
 
-/// Returns the peer at `address`, and the encoded description that it has sent.
-pub(crate) async fn fetch_description(address: &Multiaddr) -> Result<(PeerId, Vec<u8>), FetchError> {
+/// A peer and the encoded description that it has sent, or the reason why there is none.
+pub(crate) type Outcome = Result<(PeerId, Vec<u8>), FetchError>;
+
+/// Asks the peer at `address`, or all that a `/dnsaddr` name lists, since any of those may be dead or on an earlier
+/// network. Returns each outcome with its peer's address.
+pub(crate) async fn fetch_descriptions(address: &Multiaddr) -> Vec<(Multiaddr, Outcome)> {
+    let ask = async |address: Multiaddr| {
+        let outcome = Box::pin(fetch_description(&address)).await;
+        (address, outcome)
+    };
+    match transport::listed(address).await {
+        Ok(listed) => join_all(listed.into_iter().map(ask)).await,
+        Err(reason) => vec![(address.clone(), Err(FetchError::Unreachable(reason)))],
+    }
+}
+
+async fn fetch_description(address: &Multiaddr) -> Outcome {
     let key = Keypair::generate_ed25519();
     let transport = transport(&key).map_err(|error| FetchError::Unreachable(error.to_string()))?;
     let behaviour = descriptions(ProtocolSupport::Outbound);
     let mut swarm = Swarm::new(transport, behaviour, key.public().to_peer_id(), swarm_config());
     let peer = connect(&mut swarm, address).await?;
-    // The records of `/dnsaddr` may list others, whose pieces would not fit.
-    let address = address.clone().with_p2p(peer).unwrap_or_else(|address| address);
-    let mut source = Source { swarm, address, peer };
+    let mut source = Source { swarm, address: address.clone(), peer };
     let whole = timeout(Duration::from_millis(DESCRIPTION_MS_MAX), source.whole()).await;
     Ok((peer, whole.map_err(|_| FetchError::Slow)??))
 }

@@ -4,7 +4,7 @@
 
 mod fetch;
 
-pub(crate) use fetch::{FetchError, fetch_description};
+pub(crate) use fetch::{FetchError, fetch_descriptions};
 
 use super::names::DESCRIPTION;
 use crate::bounds::{DESCRIPTION_PIECE_BYTES, DESCRIPTION_PIECE_MS_MAX};

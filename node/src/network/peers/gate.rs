@@ -6,7 +6,7 @@ use crate::bounds::{
     CONNECTIONS_PER_PEER_MAX, HANDSHAKES_MAX, HANDSHAKES_PER_SUBNET_MAX, SUBNET_CONNECTIONS_PER_SECOND_MAX,
 };
 use crate::network::address_book::{is_quic, subnet};
-use crate::platform::has_free_descriptors;
+use crate::platform::Visitor;
 use libp2p::core::Endpoint;
 use libp2p::core::transport::PortUse;
 use libp2p::swarm::{
@@ -112,7 +112,7 @@ impl NetworkBehaviour for Gate {
         remote: &Multiaddr,
     ) -> Result<(), ConnectionDenied> {
         let caller = Caller::at(remote);
-        let has_file = caller.is_quic || has_free_descriptors();
+        let has_file = caller.is_quic || Visitor::Peer.has_room();
         if !self.is_open || !has_file || !self.admits(caller, Instant::now()) {
             return Err(ConnectionDenied::new(Crowded));
         }

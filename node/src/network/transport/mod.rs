@@ -9,6 +9,7 @@ mod unread;
 
 pub(crate) use listen::check_free;
 pub(super) use listen::{available, listen};
+pub(super) use names::listed;
 
 use super::address_book::split_peer;
 use super::config::NetworkError;

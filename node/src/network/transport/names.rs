@@ -8,9 +8,10 @@ use crate::failure::root_cause;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use libp2p::core::Endpoint;
 use libp2p::core::muxing::StreamMuxerBox;
 use libp2p::core::transport::dummy::DummyTransport;
-use libp2p::core::transport::{Boxed, DialOpts, ListenerId, TransportError, TransportEvent};
+use libp2p::core::transport::{Boxed, DialOpts, ListenerId, PortUse, TransportError, TransportEvent};
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId, Transport, dns};
 use rand::seq::SliceRandom;
@@ -27,6 +28,10 @@ const RESOLVER_AGE_MAX: Duration = Duration::from_secs(5);
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(CONNECT_TIMEOUT_MS * 4 / 5);
 /// Time after which the next address of a name is dialled as well.
 const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(500);
+/// Maximum number of addresses behind a `/dnsaddr` name. libp2p reads 16 records, each of which may be another name.
+const LISTED_ADDRESSES_MAX: usize = 32;
+/// The options of a dial that only looks a name up. They have no effect.
+const OPTIONS: DialOpts = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
 
 type Connection = (PeerId, StreamMuxerBox);
 type ByIp = Arc<Mutex<Boxed<Connection>>>;
@@ -63,7 +68,6 @@ impl Resolver {
 async fn resolve(
     resolver: &tokio::sync::Mutex<Option<Resolver>>,
     address: Multiaddr,
-    options: DialOpts,
 ) -> Result<Vec<Multiaddr>, String> {
     let is_list = matches!(address.iter().next(), Some(Protocol::Dnsaddr(_)));
     // The lock lets only one dial at a time use a blocking thread.
@@ -74,7 +78,7 @@ async fn resolve(
     };
     let Resolver { lookups, has_servers, .. } = slot.insert(current);
     let has_servers = *has_servers;
-    let lookup = lookups.dial(address, options).map_err(|error| error.to_string())?;
+    let lookup = lookups.dial(address, OPTIONS).map_err(|error| error.to_string())?;
     drop(slot);
 
     let outcomes = match lookup.await {
@@ -91,15 +95,34 @@ async fn resolve(
         }
     }
     if is_list {
-        found.shuffle(&mut rand::rng()); // spreads nodes over the listed peers
+        found.shuffle(&mut rand::rng()); // spreads nodes over the listed peers, and each try begins with others
     }
-    found.truncate(ADDRESSES_PER_PEER_MAX);
+    found.truncate(if is_list { LISTED_ADDRESSES_MAX } else { ADDRESSES_PER_PEER_MAX });
     match failure {
         _ if !found.is_empty() => Ok(found),
         _ if !has_servers => Err("the system names no DNS server; check /etc/resolv.conf".to_owned()),
         Some(error) if !error.is_no_records_found() => Err(root_cause(&error)),
         _ if is_list => Err("it has no matching _dnsaddr TXT record; check the name and the peer id".to_owned()),
         _ => Err("the name is unknown, or has no address of this IP version; check its spelling".to_owned()),
+    }
+}
+
+/// Like [`resolve`], with a time limit, and with `name` in the error.
+async fn look_up(
+    resolver: &tokio::sync::Mutex<Option<Resolver>>,
+    name: &str,
+    address: Multiaddr,
+) -> Result<Vec<Multiaddr>, String> {
+    let found = timeout(LOOKUP_TIMEOUT, resolve(resolver, address)).await;
+    let found = found.unwrap_or_else(|_| Err("no server answers; check /etc/resolv.conf".to_owned()));
+    found.map_err(|why| format!("the DNS lookup of {name} failed: {why}"))
+}
+
+/// Returns the addresses that a `/dnsaddr` name lists, or else the address itself.
+pub(in crate::network) async fn listed(address: &Multiaddr) -> Result<Vec<Multiaddr>, String> {
+    match address.iter().next() {
+        Some(Protocol::Dnsaddr(name)) => look_up(&tokio::sync::Mutex::default(), &name, address.clone()).await,
+        _ => Ok(vec![address.clone()]),
     }
 }
 
@@ -164,9 +187,7 @@ impl Transport for Names {
         let by_ip = Arc::clone(&self.by_ip);
         let resolver = Arc::clone(&self.resolver);
         let dial = async move {
-            let found = timeout(LOOKUP_TIMEOUT, resolve(&resolver, address, options)).await;
-            let found = found.unwrap_or_else(|_| Err("no server answers; check /etc/resolv.conf".to_owned()));
-            let addresses = found.map_err(|why| io::Error::other(format!("the DNS lookup of {name} failed: {why}")))?;
+            let addresses = look_up(&resolver, &name, address).await.map_err(io::Error::other)?;
             connect(&by_ip, addresses, options).await
         };
         Ok(dial.boxed())
@@ -180,10 +201,6 @@ impl Transport for Names {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use libp2p::core::Endpoint;
-    use libp2p::core::transport::PortUse;
-
-    const OPTIONS: DialOpts = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
 
     // The resolver answers for `invalid.` and `localhost.` itself, so these tests ask no server.
     #[tokio::test]
@@ -200,7 +217,7 @@ mod tests {
     async fn an_old_dns_configuration_is_read_again() {
         let read_at = Instant::now() - RESOLVER_AGE_MAX;
         let resolver = tokio::sync::Mutex::new(Some(Resolver { read_at, ..Resolver::read() }));
-        let found = resolve(&resolver, "/dns4/localhost./tcp/1".parse().unwrap(), OPTIONS).await.unwrap();
+        let found = resolve(&resolver, "/dns4/localhost./tcp/1".parse().unwrap()).await.unwrap();
         assert_eq!(found, ["/ip4/127.0.0.1/tcp/1".parse::<Multiaddr>().unwrap()]);
         assert!(resolver.lock().await.as_ref().unwrap().read_at > read_at);
     }

@@ -240,6 +240,9 @@ fn status_sentence(
     if let Some(warning) = context.view.upgrade.load().as_deref().and_then(crate::status::upgrade::warning) {
         status.push_str(&format!(" Warning: {warning}."));
     }
+    if let Some(warning) = context.view.missed_blocks.load().as_deref() {
+        status.push_str(&format!(" Warning: {warning}."));
+    }
     if let Some(warning) = context.view.omissions.warning() {
         status.push_str(&format!(" Warning: {warning}."));
     }

@@ -58,6 +58,7 @@ impl Report {
         checks.extend(launch(view));
         checks.extend(rules(view));
         checks.extend(signing(view));
+        checks.extend(votes(view));
         checks.extend(weight(view));
         checks.extend(reachable(view));
         Self(checks)
@@ -141,6 +142,11 @@ fn signing(view: &View) -> Option<Check> {
         ),
     };
     Some(Check { name: "signing", outcome, text })
+}
+
+/// Warns if this validator's votes come too late for many blocks.
+fn votes(view: &View) -> Option<Check> {
+    Some(Check { name: "votes", outcome: CheckStatus::Degraded, text: view.missed_blocks.load().as_deref()?.clone() })
 }
 
 /// Warns if the blocks of the last epoch left this validator out (V-8).

@@ -82,17 +82,31 @@ fn a_transfer_goes_on_after_each_hangup_and_beside_a_dead_peer() {
 }
 
 #[test]
-fn a_mainnet_needs_its_hash_and_peers_must_agree_with_it_and_each_other() {
+fn a_mainnet_needs_its_hash_and_without_one_peers_must_agree() {
     let genesis = Genesis { network: NetworkKind::Mainnet, ..network("real") };
     let hash = genesis.hash().to_string();
     let (right, wrong) = (describing(&genesis), describing(&network("fake")));
     assert!(!refused(&right.address, 2, &["is a mainnet", "--genesis-hash"]).contains(&hash));
     refused(&format!("{} --genesis-hash {hash}", wrong.address), 2, &["the devnet fake", "but --genesis-hash is"]);
-    refused(&format!("{},{} --genesis-hash {hash}", right.address, wrong.address), 2, &["disagree", "fake", "real"]);
+    refused(&format!("{},{}", right.address, wrong.address), 2, &["disagree", "fake", "real", "add --genesis-hash"]);
     refused(&format!("{} --genesis {hash}", right.address), 2, &["pass a hash with --genesis-hash"]);
     refused(&format!("{} --genesis-hash ''", right.address), 2, &["64 hexadecimal digits"]);
     let said = Site::of(&[]).output(&format!("{INIT} {} --genesis-hash ' {} '", right.address, hash.to_uppercase()));
     assert!(said.contains("pinned hash") && said.contains("network.checkpoints"), "{said}");
+}
+
+/// Regression test: it was refused, with the advice to ask for the hash.
+#[test]
+fn with_a_pin_one_matching_peer_is_enough_n_44() {
+    let genesis = network("Bob's shop (test)");
+    let (new, old) = (describing(&genesis), describing(&network("before the reset")));
+    for peers in [[&old, &new], [&new, &old]] {
+        let mut site = Site::of(&[]);
+        site.run(&format!("{INIT} {},{} --genesis-hash {}", peers[0].address, peers[1].address, genesis.hash()));
+        assert!(site.ran.err.contains("before the reset") && site.ran.err.contains("left out"), "{}", site.ran.err);
+        let file = GenesisFile::read(&site.path("my-node/genesis.toml")).unwrap();
+        assert_eq!((&file.genesis, file.bootstrap), (&genesis, vec![new.address.parse().unwrap()]));
+    }
 }
 
 #[test]
@@ -104,6 +118,7 @@ fn a_wrong_endless_or_missing_description_is_named() {
         (Stranger::sending(Vec::new()), 2, "description is malformed"),
         (describing(&Genesis { outputs: Vec::new(), ..network("empty") }), 2, "its network is invalid"),
         (describing(&network("\x1b[2Jmainnet")), 2, "unusual characters"),
+        (describing(&network("\u{202e}tenniam")), 2, "unusual characters"),
         (always(framed(usize::MAX, &[0; PIECE_BYTES])), 2, "above the limit of 4 MiB"),
         (always(vec![0xff; 1 << 20]), 2, "answer is malformed"),
         (always(framed(100, &[])), 2, "answer is malformed"),

@@ -3,5 +3,6 @@
 
 mod fetching;
 mod first_starts;
+mod seed_lists;
 mod steps;
 mod stranger;

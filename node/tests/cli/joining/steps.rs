@@ -1,7 +1,8 @@
 //! The commands that `timed validator status` prints lead from a new node to a vote.
 
-use crate::remedies::site::{LONG, SHORT, Site, command_in};
+use crate::remedies::site::{LONG, SHORT, Site, command_in, time};
 use timecoin_harness::{Port, Process, block_on, has_programs, http};
+use timecoin_testkit::{bond, devnet};
 
 const STATUS: &str = "timed validator status --config my-node/config.toml";
 
@@ -61,4 +62,17 @@ fn the_faucet_says_that_a_payment_is_not_final() {
     site.start("founder");
     let txid = answer.trim_end().rsplit(' ').next().unwrap();
     site.until(&format!("time-cli --cookie my-node/data/rpc.cookie receipt {txid}"), |it| it.contains("timereceipt1"));
+}
+
+/// Regression test: the command lacked `--config`, and so asked another node, or none.
+#[test]
+fn the_health_check_that_the_status_recommends_finds_the_node() {
+    let mut site = Site::of(&["absent", "my-node"]);
+    let bonds = ["absent", "my-node"].map(|node| bond(site.key(node), time(1_000)));
+    site.launch(&["my-node"], devnet("Bob's \"shop\"", LONG, bonds));
+    site.start("my-node");
+    let status = site.output("timed validator status --config my-node/config.toml");
+    let healthcheck = command_in(&status, "timed healthcheck");
+    assert!(healthcheck.ends_with(" --config my-node/config.toml"), "{status}");
+    site.refused(&healthcheck, 1, &["peers: none"]);
 }

@@ -1,8 +1,10 @@
 //! A low limit on open files.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use std::io::Read;
 use std::net::TcpStream;
-use timecoin_harness::{NetworkDirectory, Node, PATIENCE};
+use timecoin_harness::socket::Socket;
+use timecoin_harness::{NetworkDirectory, Node, PATIENCE, block_on, until};
 
 /// Regression test: the explorer took all descriptors.
 #[test]
@@ -18,4 +20,34 @@ fn idle_visitors_of_the_explorer_leave_room_for_the_operator() {
     last.read_to_end(&mut Vec::new()).expect("the node closes the last connection");
     assert!(node.get("/readyz").starts_with("HTTP/1.0 "));
     assert!(network.status("node-1", &node).contains("This node votes"));
+}
+
+/// Regression test: the probes were closed too, without a line in the log.
+#[test]
+fn clients_with_the_password_leave_room_for_probes_and_peers() {
+    timecoin_node::open_files::allow_many();
+    let network = NetworkDirectory::new(1);
+    let mut timed = network.wrapped(&["sh", "-c", "ulimit -n 1024; exec \"$0\" \"$@\""], "node-1");
+    // A connection over QUIC needs no descriptor.
+    let node = Node::start(timed.env("TIMED_NETWORK__LISTEN", "/ip4/127.0.0.1/tcp/0"));
+    node.await_ready();
+    let cookie = std::fs::read_to_string(network.path("node-1/data/rpc.cookie")).unwrap();
+    let password = format!("Authorization: Basic {}", BASE64_STANDARD.encode(cookie.trim()));
+    let rpc = node.rpc().trim_start_matches("http://").parse().unwrap();
+    let mut clients = Vec::new();
+    let refusal = loop {
+        match block_on(Socket::open(rpc, &[&password])) {
+            Ok(client) => clients.push(client),
+            Err(head) => break head,
+        }
+    };
+    assert!(refusal.starts_with("HTTP/1.1 429 ") && clients.len() > 700, "{}: {refusal}", clients.len());
+    network.await_log("node-1", "the limit on open files is nearly reached; raise it with `LimitNOFILE`");
+
+    for path in ["/livez", "/readyz", "/metrics"] {
+        assert!(node.get(path).starts_with("HTTP/1.0 200 "), "{path}");
+    }
+    node.join(network.timed("follower")).await_blocks(2);
+    drop(clients);
+    until("room for a client", || block_on(Socket::open(rpc, &[&password])).is_ok());
 }

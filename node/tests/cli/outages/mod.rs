@@ -5,6 +5,7 @@ mod archive;
 mod cut_off;
 mod descriptors;
 mod halts;
+mod hosts;
 mod margin;
 mod no_source;
 mod sentries;

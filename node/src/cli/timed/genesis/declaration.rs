@@ -98,7 +98,7 @@ impl Declaration {
         }
         let (owner, kind) = parse_any_address(payout)?;
         let node = peer_address(node)?;
-        if is_unspecified(&node) || (kind != NetworkKind::Devnet && is_loopback(&node)) {
+        if is_unspecified(&node) || (kind == NetworkKind::Mainnet && is_loopback(&node)) {
             return Err(DeclarationError::Local(node));
         }
         let ahead_ms = time_ms.saturating_sub(now_ms);

@@ -72,8 +72,8 @@ pub struct JoinArgs {
     /// (dtime1…).
     #[arg(long, value_name = "ADDRESS")]
     payout: String,
-    /// Public IP address or host name of this node; the port comes from network.listen. A devnet
-    /// also allows 127.0.0.1.
+    /// Public IP address or host name of this node; the port comes from network.listen. To
+    /// rehearse a testnet or devnet on one machine, use 127.0.0.1.
     #[arg(long, value_name = "HOST")]
     host: String,
     /// File of the declaration [default: NETWORK-KEY.toml, with the first digits of the validator
@@ -159,7 +159,8 @@ impl JoinArgs {
         let now_ms = now_ms();
         let declaration = Declaration::sign(&validator, &self.network, &self.payout, &node, now_ms);
         // Run the check of `build` now, while the operator can still correct a mistake.
-        declaration.check(now_ms).map_err(Misuse::Declaration)?;
+        let founder = declaration.check(now_ms).map_err(Misuse::Declaration)?;
+        loopback_warning(founder.kind, &node).inspect(|warning| output.note(warning));
         let key = validator.public();
         let name = format!("{}-{}.toml", self.network, short(&key));
         let path = self.output.clone().unwrap_or_else(|| name.into());
@@ -173,6 +174,13 @@ impl JoinArgs {
         });
         Ok(Exit::Ok)
     }
+}
+
+/// Warns of a testnet's node that other machines cannot reach.
+fn loopback_warning(kind: NetworkKind, node: &Multiaddr) -> Option<String> {
+    (kind == NetworkKind::Testnet && crate::network::is_loopback(node)).then(|| {
+        format!("{node} is reachable only from its own machine; that serves a rehearsal, but not a real launch")
+    })
 }
 
 /// Returns the first digits of a validator key, which name its declaration.
@@ -288,6 +296,7 @@ impl BuildArgs {
         let (hash, supply) = (genesis.hash(), genesis.supply().unwrap_or_default());
         let mut warnings = warnings(rows.len(), &genesis.params);
         warnings.extend(self.faucet_warning(supply));
+        warnings.extend(bootstrap.iter().find_map(|node| loopback_warning(genesis.network, node)));
         warnings.iter().for_each(|warning| output.note(warning));
         let value = json!({
             "genesis": self.output, "genesis_hash": hash, "network": genesis.name, "validators": rows.len(),

@@ -78,10 +78,12 @@ fn a_declaration_that_was_changed_is_refused() {
 fn what_no_node_could_use_is_refused_although_it_is_signed() {
     let testnet = payout(NetworkKind::Testnet);
     let check = |payout: &str, host: &str| sign(1, "riverside", payout, host, 1).check(NOW_MS).unwrap_err().to_string();
-    assert!(check(&testnet, "127.0.0.1").contains("is reachable only from its own machine"));
+    assert!(check(&payout(NetworkKind::Mainnet), "127.0.0.1").contains("is reachable only from its own machine"));
     assert!(check(&testnet, "0.0.0.0").contains("is reachable only from its own machine"));
     assert!(check("ttime1oops", "node.example.org").contains("payout: not a valid address"));
-    assert!(sign(1, "riverside", &payout(NetworkKind::Devnet), "127.0.0.1", 1).check(NOW_MS).is_ok());
+    for kind in [NetworkKind::Devnet, NetworkKind::Testnet] {
+        assert!(sign(1, "riverside", &payout(kind), "127.0.0.1", 1).check(NOW_MS).is_ok());
+    }
     let early = declared(1).check(NOW_MS - 3_600_000);
     assert_eq!(early, Err(DeclarationError::Future(3_600)));
 }

@@ -1,0 +1,29 @@
+//! A check that the system allows the threads that a command needs.
+//!
+//! When tokio cannot start a thread, it panics or lets the work wait for ever. Neither names the limit, so
+//! commands try their threads first.
+
+use std::io;
+use std::sync::RwLock;
+use std::thread::{Builder, scope};
+
+/// The advice for a thread that cannot be started.
+pub const REMEDY: &str = "raise the limit on threads: `pids_limit` in Compose, `--pids-limit` in Docker, `TasksMax` \
+                          in systemd, or `ulimit -u`";
+
+/// Starts `count` threads at once, and ends them.
+///
+/// # Errors
+/// The system refused one. The error has the remedy.
+pub fn check(count: usize) -> io::Result<()> {
+    let gate = RwLock::new(());
+    let started = scope(|scope| {
+        let closed = gate.write();
+        let waiting = || Builder::new().spawn_scoped(scope, || drop(gate.read()));
+        let threads: io::Result<Vec<_>> = (0..count).map(|_| waiting()).collect();
+        drop(closed);
+        // Only a joined thread has ended, and so no longer counts against the limit.
+        threads.map(|threads| threads.into_iter().for_each(|thread| drop(thread.join())))
+    });
+    started.map_err(|error| io::Error::new(error.kind(), format!("{count} threads are needed: {error}; {REMEDY}")))
+}
