@@ -79,7 +79,7 @@ fn a_validator_with_a_slow_disk_names_its_missed_blocks_and_stays_ready() {
     slow.await_ready();
 
     std::fs::write(&switch, "").unwrap();
-    let cause = "blocks, and their rewards; its disk is slow: a sync takes";
+    let cause = "blocks, and their rewards; its disk is slow: saving a vote or block takes";
     assert!(slow.await_health(cause).contains("[-] votes: this validator missed"));
     assert!(network.status("node-4", &slow).contains(cause));
     network.await_log("node-4", cause);
