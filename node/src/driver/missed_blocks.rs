@@ -17,8 +17,8 @@ use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::engine::Signing;
 use timecoin_protocol::validator::ValidatorSet;
 
-/// Age at which a block counts as fetched after an absence, in milliseconds. Misses in such blocks need no explanation.
-const FETCHED_AGE_MS_MIN: u64 = 15_000;
+/// Age of a block at which this node counts as behind, in milliseconds.
+const BEHIND_MS_MIN: u64 = 15_000;
 /// A sync is slow, and so is a wait for a processor, if it takes one part in this many of a block interval.
 const SLOW_DIVISOR: u32 = 20;
 
@@ -75,8 +75,8 @@ impl fmt::Display for Cause {
                  other load from the machine"
             ),
             Self::Network => f.write_str(
-                "its disk and processor are fast enough, so the likely cause is the network. `time-cli getpeerinfo` \
-                 shows round-trip times, which must stay well below the block interval",
+                "its disk and processor are fast enough, so the likely cause is the network. Round trips to other \
+                 validators must stay well below the block interval; the RPC method getpeerinfo shows them",
             ),
             Self::ProcessorOrNetwork => f.write_str("its disk is fast enough, so check its processor and network"),
         }
@@ -89,6 +89,10 @@ struct Period {
     begin: Totals,
     blocks: u64,
     missed: u64,
+    /// The age of the first block when it arrived, in milliseconds.
+    first_age_ms: u64,
+    /// The same for the last block.
+    last_age_ms: u64,
 }
 
 /// The watch over this validator's precommits. It runs on the writer's thread.
@@ -96,7 +100,7 @@ struct Period {
 pub(super) struct MissedBlocks {
     pub(super) syncs: Arc<SyncTimes>,
     period: Option<Period>,
-    /// The date from which this node has been present and signing, in milliseconds since 1970 UTC.
+    /// The date from which this node has been running and signing, in milliseconds since 1970 UTC.
     present_since_ms: Option<u64>,
     /// The thread's total wait for a processor at the last block.
     waiting: Option<Duration>,
@@ -109,14 +113,14 @@ impl MissedBlocks {
     pub(super) fn note(&mut self, view: &View, block: &CommittedBlock, parent_signers: &ValidatorSet) {
         let date_ms = crate::clock::date().millis().saturating_sub_signed(view.clock_ahead_ms.load(Ordering::Relaxed));
         let block_ms = block.block.header.time_ms;
-        let is_live = date_ms.saturating_sub(block_ms) < FETCHED_AGE_MS_MIN;
-        if is_live {
+        let age_ms = date_ms.saturating_sub(block_ms);
+        // A first sync has millions of blocks, for which the measurement would cost time.
+        if block_ms >= view.started_at.millis() || age_ms < BEHIND_MS_MIN {
             self.count_waits(view);
         }
         let is_signing = matches!(view.gauges.load().signing, Signing::Enabled);
-        let index = view.validator.and_then(|key| parent_signers.index_of(&key));
-        let Some((index, commit)) = index.zip(block.block.parent_commit.as_ref()).filter(|_| is_live && is_signing)
-        else {
+        let index = view.validator.and_then(|key| parent_signers.index_of(&key)).filter(|_| is_signing);
+        let Some((index, commit)) = index.zip(block.block.parent_commit.as_ref()) else {
             (self.period, self.present_since_ms, self.cause) = (None, None, None);
             return view.missed_blocks.store(None);
         };
@@ -124,11 +128,14 @@ impl MissedBlocks {
             return;
         }
         let now = self.totals();
-        let period = self.period.get_or_insert(Period { begin: now, blocks: 0, missed: 0 });
+        let begun = Period { begin: now, blocks: 0, missed: 0, first_age_ms: age_ms, last_age_ms: age_ms };
+        let period = self.period.get_or_insert(begun);
         period.blocks += 1;
         period.missed += u64::from(commit.signatures.iter().all(|signature| signature.validator != index));
+        period.last_age_ms = age_ms;
+        // A starved node may need minutes for the usual number of blocks.
         let is_over = |period: &mut Period| {
-            period.blocks >= MISSED_BLOCKS_PERIOD_BLOCKS_MIN
+            (period.blocks >= MISSED_BLOCKS_PERIOD_BLOCKS_MIN || age_ms >= BEHIND_MS_MIN)
                 && period.begin.at.elapsed() >= Duration::from_millis(MISSED_BLOCKS_PERIOD_MS_MIN)
         };
         if let Some(period) = self.period.take_if(is_over) {
@@ -150,9 +157,15 @@ impl MissedBlocks {
     }
 
     /// Publishes the result of a period. It logs only changes, since a slow machine stays slow.
-    fn judge(&mut self, view: &View, &Period { begin, blocks, missed }: &Period, end: &Totals) {
+    fn judge(&mut self, view: &View, period: &Period, end: &Totals) {
+        let Period { begin, blocks, missed, first_age_ms, last_age_ms } = *period;
         let interval = Duration::from_millis(view.genesis.params.block_interval_ms);
         let cause = (missed * MISSED_BLOCKS_DIVISOR >= blocks).then(|| Cause::between(&begin, end, interval));
+        // Catching up keeps even a good disk and processor busy, and other checks report a lost connection.
+        let is_slow_machine = matches!(cause, Some(Cause::Disk { .. } | Cause::Processor { .. }));
+        if first_age_ms.max(last_age_ms) >= BEHIND_MS_MIN && (last_age_ms < first_age_ms || !is_slow_machine) {
+            return;
+        }
         let warning = cause.map(|cause| {
             format!("this validator missed {missed} of the last {blocks} blocks, and their rewards; {cause}")
         });

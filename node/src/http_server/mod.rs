@@ -31,8 +31,8 @@ const NO_ROOM: &[u8] = b"HTTP/1.1 429 Too Many Requests\r\nRetry-After: 1\r\nCon
     Content-Type: text/plain\r\n\r\nthis node has too many connections for its limit on open files; try again later\n";
 /// Maximum number of a listener's clients that are getting [`NO_ROOM`]. Each holds a descriptor meanwhile.
 const REFUSALS_MAX: usize = 4;
-/// Time that a refused client has to read the answer and hang up.
-const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time that a refused client has to finish its request.
+const REFUSAL_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Serves `router` until `stop`.
 pub async fn run(listener: TcpListener, router: Router, stop: CancellationToken) {
@@ -79,7 +79,8 @@ async fn accept_from<C: Future<Output = ()> + Send + 'static>(
         };
         let Ok(place) = Arc::clone(&room).try_acquire_owned() else { continue };
         if !visitor.has_room() {
-            if let Ok(place) = Arc::clone(&refusals).try_acquire_owned() {
+            // Further connections wait in the listener's backlog, where they need no descriptor.
+            if let Ok(place) = Arc::clone(&refusals).acquire_owned().await {
                 tokio::spawn(refuse(stream, place));
             }
             continue;

@@ -107,7 +107,8 @@ impl Drop for Reader {
 /// first container has no volume for them, so the page's commands have to carry them over.
 fn upgrades_of_single(run_line: &str) -> String {
     let in_page = |start: &str| PAGE.split('`').find(|command| command.starts_with(start)).unwrap();
-    let (save, restore) = (in_page("docker cp timecoin-single:"), in_page("docker cp --archive"));
+    let (save, restore) = (in_page("(umask 077; docker cp"), in_page("docker cp - "));
+    let restart = in_page("docker restart");
     let without_volume = run_line.replace("-v timecoin-single-keys:/keys", "");
     let exec = "docker exec timecoin-single";
     let keys = "timed keys --validator-key /keys/validator.key";
@@ -117,10 +118,9 @@ fn upgrades_of_single(run_line: &str) -> String {
         docker exec -it timecoin-single time-cli wallet create --network devnet
         secrets() {{ {exec} time-cli address && {exec} {keys}; }}
         before=$(secrets)
-        {save}
-        docker stop timecoin-single; docker rm --volumes timecoin-single
+        docker stop timecoin-single; {save}; docker rm --volumes timecoin-single
         {run_line}
-        {restore}
+        {restore}; {restart}
         docker stop timecoin-single; docker rm --volumes timecoin-single
         {run_line}
         until {exec} timed healthcheck; do sleep 0.2; done

@@ -25,5 +25,5 @@ pub fn check(count: usize) -> io::Result<()> {
         // Only a joined thread has ended, and so no longer counts against the limit.
         threads.map(|threads| threads.into_iter().for_each(|thread| drop(thread.join())))
     });
-    started.map_err(|error| io::Error::new(error.kind(), format!("{count} threads are needed: {error}; {REMEDY}")))
+    started.map_err(|error| io::Error::new(error.kind(), format!("{count} more threads are needed: {error}; {REMEDY}")))
 }

@@ -133,7 +133,7 @@ impl Faucet {
                 self.limits().release(owner, ip);
                 // If this fails too, the claim returns at a restart, which is the safe side.
                 let _ = self.save();
-                Output { json: false }.warn(&format!("a payment failed: {failure}"));
+                log(&format!("a payment failed: {failure}; it was for {text}"));
                 let reason = match failure {
                     Failure::Build(BuildError::Coins(_)) => "the faucet is empty",
                     _ => "the faucet cannot pay at the moment; try again later",
@@ -173,7 +173,7 @@ impl Faucet {
     }
 }
 
-/// Logs a payout. The line has neither the visitor's IP address nor a voucher's key.
+/// Logs a payout or its failure. The line has neither the visitor's IP address nor a voucher's key.
 fn log(payout: &str) {
     Output { json: false }.detail(&format!("{} {payout}", humantime::format_rfc3339_seconds(SystemTime::now())));
 }

@@ -47,7 +47,7 @@ pub(super) fn check_pin(source: &str, genesis: &Genesis, pin: Option<GenesisHash
     let Some(pin) = pin.filter(|pin| *pin != genesis.hash()) else { return Ok(()) };
     Err(Failure::input(format!(
         "{source} describes {}, but --genesis-hash is {pin}; nothing was written. Ask the network's operators which \
-         is right",
+         is right. If the network was replaced, see \"A testnet is reset\" in RECOVERY.md",
         title(genesis)
     )))
 }

@@ -9,7 +9,7 @@ use crate::exit::Exit;
 use crate::rpc::bond_advice;
 use clap::Subcommand;
 use serde_json::{Value, json};
-use timecoin_client::Client;
+use timecoin_client::{Client, RpcFailure};
 
 /// Commands about the validator of a running node.
 #[derive(Clone, Debug, Subcommand)]
@@ -28,7 +28,14 @@ impl ValidatorCommand {
         // A stopped node has no cookie. Let the call report that it is not running.
         let cookie = rpc.cookie.filter(|file| file.exists());
         let client = Client::new(&url, cookie.as_deref())?;
-        let mut status = client.call("masternodestatus", json!([])).await?;
+        let mut status = client.call("masternodestatus", json!([])).await.map_err(|failure| match failure {
+            // The usual advice is a flag of `time-cli`.
+            RpcFailure::Access { .. } => Failure::input(format!(
+                "{failure}. Either another node uses this rpc.listen, or this node's rpc.cookie_file is missing; a \
+                 restart writes it again"
+            )),
+            failure => failure.into(),
+        })?;
         let mut text = status.get("status").and_then(Value::as_str).unwrap_or_default().to_owned();
         let is_set = |flag: &str| status.get(flag).and_then(Value::as_bool).unwrap_or(false);
         let next = match status.get("vote").and_then(Value::as_str) {

@@ -76,3 +76,15 @@ fn the_health_check_that_the_status_recommends_finds_the_node() {
     assert!(healthcheck.ends_with(" --config my-node/config.toml"), "{status}");
     site.refused(&healthcheck, 1, &["peers: none"]);
 }
+
+/// Regression test: it recommended `--cookie`, which it does not have.
+#[test]
+fn the_status_names_a_missing_cookie_and_a_restart_brings_it_back() {
+    let mut site = Site::solo();
+    site.start("my-node");
+    site.run("rm my-node/data/rpc.cookie");
+    assert!(!site.refused(STATUS, 2, &["rpc.cookie_file is missing"]).contains("--cookie"));
+    site.stop("my-node");
+    site.start("my-node");
+    site.await_votes("my-node");
+}

@@ -42,6 +42,12 @@ fn clients_with_the_password_leave_room_for_probes_and_peers() {
         }
     };
     assert!(refusal.starts_with("HTTP/1.1 429 ") && clients.len() > 700, "{}: {refusal}", clients.len());
+    // Clients that do not hang up must not cost later ones their answer.
+    for mut client in (0..20).map(|_| TcpStream::connect(rpc).unwrap()).collect::<Vec<_>>() {
+        let mut answer = String::new();
+        client.read_to_string(&mut answer).unwrap();
+        assert!(answer.contains("limit on open files"), "{answer}");
+    }
     network.await_log("node-1", "the limit on open files is nearly reached; raise it with `LimitNOFILE`");
 
     for path in ["/livez", "/readyz", "/metrics"] {
