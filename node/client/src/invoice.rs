@@ -204,12 +204,7 @@ impl fmt::Display for Invoice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let link = self.request.link_with_checksum();
         let Some(Range { start, end }) = self.period else { return f.write_str(&link) };
-        let period = format!("time={start}&exp={}", end.saturating_sub(start));
-        // The period comes right after the checksum. A cut that shortens it then also removes what the checksum covers.
-        match link.split_once('&') {
-            Some((with_checksum, rest)) => write!(f, "{with_checksum}&{period}&{rest}"),
-            None => write!(f, "{link}{}{period}", if link.contains('?') { '&' } else { '?' }),
-        }
+        write!(f, "{link}{}time={start}&exp={}", if link.contains('?') { '&' } else { '?' }, end.saturating_sub(start))
     }
 }
 

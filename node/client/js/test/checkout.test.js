@@ -22,7 +22,7 @@ test("a seller asks for 2,50, a customer scans the code, and the page turns to P
   await seller.submit("2,50", "Tea shop");
   await seller.see(/Tea shop\s+2.5 TIME.*1[45]:\d\d left/s, "checkout");
   const scanned = await seller.scan();
-  assert.match(scanned.replace(`${net.page}#timecoin:${to}`, ""), /^\?checksum=\w+&time=\d+&exp=900&amount=2.5&reference=/);
+  assert.match(scanned.replace(`${net.page}#timecoin:${to}`, ""), /^\?checksum=\w+&amount=2.5&reference=/);
 
   await customer.open(net.ready.endpoints.wallet);
   await customer.tap("Add to my wallet");
