@@ -22,9 +22,19 @@ const LAG_JITTER_MS_MAX: u64 = 250;
 /// The end of the year 9999, the last date that can be printed, in milliseconds since 1970 UTC.
 const DATE_MS_MAX: u64 = 253_402_300_799_000;
 
+#[cfg(test)]
+thread_local! {
+    /// A time that replaces both clocks on this thread, so that a measurement does not depend on the machine's speed.
+    pub(crate) static VIRTUAL_TIME: std::cell::Cell<Option<Time>> = const { std::cell::Cell::new(None) };
+}
+
 /// Returns the system's date. It jumps when it is set.
 #[must_use]
 pub fn date() -> Time {
+    #[cfg(test)]
+    if let Some(time) = VIRTUAL_TIME.get() {
+        return time;
+    }
     Time(micros(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()))
 }
 
@@ -63,6 +73,10 @@ impl Clock {
     /// Returns the current time.
     #[must_use]
     pub fn now(&self) -> Time {
+        #[cfg(test)]
+        if let Some(time) = VIRTUAL_TIME.get() {
+            return time;
+        }
         Time(self.started_at.saturating_add(micros(self.started.elapsed())))
     }
 

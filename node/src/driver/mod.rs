@@ -23,6 +23,8 @@ pub mod tags;
 
 pub mod blocks;
 mod body_requests;
+#[cfg(test)]
+mod cost;
 mod idle;
 mod inbox;
 mod local_payments;

@@ -72,12 +72,27 @@ impl Publisher {
     }
 
     pub fn write(&mut self, writer: &mut Writer, sealed: Sealed<Note>) -> Result<(), DriverError> {
+        let (effects, notes) = self.persist(writer, sealed)?;
+        self.release(effects, notes)
+    }
+
+    /// Makes turns durable, and returns what had to wait for that.
+    pub fn persist(
+        &mut self,
+        writer: &mut Writer,
+        sealed: Sealed<Note>,
+    ) -> Result<(Vec<Effect>, Vec<Note>), TurnError> {
         let view = Arc::clone(&self.handler.view);
         let early = |effects| {
             let _change = view.begin_change();
             self.handler.perform_early(self.clock.now(), effects);
         };
-        let (effects, notes) = writer.write(sealed, early).map_err(TurnError::from)?;
+        Ok(writer.write(sealed, early)?)
+    }
+
+    /// Shows the results of durable turns to peers and readers.
+    pub fn release(&mut self, effects: Vec<Effect>, notes: Vec<Note>) -> Result<(), DriverError> {
+        let view = Arc::clone(&self.handler.view);
         for effect in &effects {
             if let Effect::Event(Event::Fork(fork)) = effect {
                 return Err(DriverError::Fork(*fork));
@@ -120,7 +135,8 @@ impl Publisher {
         }
     }
 
-    fn perform(&mut self, mut effects: Vec<Effect>) {
+    /// Performs effects, and sends the gossip, statuses and requests that are due.
+    pub fn perform(&mut self, mut effects: Vec<Effect>) {
         let now = self.clock.now();
         let EffectHandler { readers, view, .. } = &self.handler;
         for effect in &effects {

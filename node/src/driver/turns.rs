@@ -104,7 +104,8 @@ impl<'a> Turns<'a> {
         self.decider.engine.deadline().into_iter().chain(self.surplus.deadline()).min()
     }
 
-    fn turn(&mut self, items: Vec<DriverInput>, links: &Links) -> Result<(), TurnError> {
+    /// Runs one turn, and hands its results to the writer and the executor.
+    pub fn turn(&mut self, items: Vec<DriverInput>, links: &Links) -> Result<(), TurnError> {
         let now = self.clock.now();
         self.follow_date(now);
         self.follow_transfers(now);
