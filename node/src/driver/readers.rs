@@ -11,7 +11,8 @@ use crate::status::signing::Outlook;
 use crate::sync::{Lag, Level};
 use crate::view::{Arrival, News, Outcome, PoolEntry, View};
 use dashmap::Entry;
-use std::collections::{HashMap, VecDeque};
+use hashbrown::HashMap;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -221,8 +222,9 @@ impl Readers {
     /// node first, or overtake the parent's on their way to the disk (D-1). A sum of final money would
     /// then have both the payment's outputs and the inputs of its parent.
     fn status(&mut self, report: Report) {
-        let mut due = vec![report];
-        while let Some((txid, status, at)) = due.pop() {
+        // Few payments have waiting children, so the list rarely needs memory.
+        let (mut first, mut due) = (Some(report), Vec::new());
+        while let Some((txid, status, at)) = first.take().or_else(|| due.pop()) {
             if status == Status::Final(Path::Votes)
                 && let Some(parent) = self.undecided_parent(&txid)
             {

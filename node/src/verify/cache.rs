@@ -6,11 +6,13 @@ use dashmap::DashSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use timecoin_protocol::keys::{SignatureCache, SignatureCheck};
 
+type Generation = DashSet<SignatureCheck, hashbrown::DefaultHashBuilder>;
+
 /// Two generations of verified (key, digest, signature) triples, stored in full to rule out
 /// collisions. The older generation is dropped when the younger one is full.
 #[derive(Debug)]
 pub struct CheckedSignatures {
-    generations: [DashSet<SignatureCheck>; 2],
+    generations: [Generation; 2],
     young: AtomicUsize,
     in_young: AtomicUsize,
     generation_max: usize,
@@ -25,14 +27,14 @@ impl Default for CheckedSignatures {
 impl CheckedSignatures {
     fn with_generation(generation_max: usize) -> Self {
         Self {
-            generations: [DashSet::new(), DashSet::new()],
+            generations: Default::default(),
             young: AtomicUsize::new(0),
             in_young: AtomicUsize::new(0),
             generation_max,
         }
     }
 
-    const fn generation(&self, at: usize) -> &DashSet<SignatureCheck> {
+    const fn generation(&self, at: usize) -> &Generation {
         let [even, odd] = &self.generations;
         if at.is_multiple_of(2) { even } else { odd }
     }

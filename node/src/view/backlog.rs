@@ -10,7 +10,8 @@
 
 mod usual;
 
-use std::collections::{HashMap, VecDeque};
+use hashbrown::HashMap;
+use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use timecoin_protocol::engine::Time;
 use timecoin_protocol::hash::Txid;

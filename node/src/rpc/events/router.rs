@@ -4,7 +4,8 @@
 use super::filter::{Filter, Notification, Subject, movement, transactions};
 use crate::rpc::bounds::FOLLOWED_TRANSACTIONS_MAX;
 use crate::view::{News, View, parties};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use hashbrown::HashMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::engine::{Admitted, Status};
@@ -49,6 +50,8 @@ struct Table {
     /// Queues by id. One that loses an event is removed, which closes it.
     queues: HashMap<u64, mpsc::Sender<Arc<Routed>>>,
     last_id: u64,
+    /// Number of routes of addresses. Without any, no payment's parties need to be looked up.
+    address_routes: usize,
     /// Number of events that wait to be routed.
     lag: usize,
 }
@@ -77,7 +80,8 @@ impl Drop for Inbox {
         let mut table = self.router.table();
         table.queues.remove(&self.id);
         for subject in &self.subjects {
-            table.routes.remove(&(*subject, self.id));
+            let was_routed = table.routes.remove(&(*subject, self.id));
+            table.address_routes -= usize::from(was_routed && matches!(subject, Subject::Address(_)));
         }
     }
 }
@@ -97,7 +101,10 @@ impl Router {
         let mut table = self.table();
         table.last_id += 1;
         let id = table.last_id;
-        table.routes.extend(subjects.iter().map(|subject| (*subject, id)));
+        for subject in &subjects {
+            let is_new = table.routes.insert((*subject, id));
+            table.address_routes += usize::from(is_new && matches!(subject, Subject::Address(_)));
+        }
         Inbox { router: Arc::clone(self), id, subjects, queue: table.open(id) }
     }
 
@@ -110,12 +117,13 @@ impl Router {
     ) {
         let pool = || view.pool.iter().map(|entry| (*entry.key(), Arc::clone(&entry.transaction))).collect();
         let mut bodies: Bodies = pool();
-        while let Some(item) = stop.run_until_cancelled(news.recv()).await {
-            match item {
-                Ok(event) => {
+        let mut events = Vec::new();
+        while let Some(received) = stop.run_until_cancelled(News::receive(&mut news, &mut events)).await {
+            match received {
+                Ok(()) => {
                     let mut table = self.table();
                     table.lag = news.len();
-                    table.route(&event, &mut bodies);
+                    events.drain(..).for_each(|event| table.route(&event, &mut bodies));
                 }
                 Err(RecvError::Lagged(_)) => {
                     // Skip the backlog, or the next event would cause another lag.
@@ -139,7 +147,8 @@ impl Table {
     }
 
     fn ids(&self, subject: Subject) -> impl Iterator<Item = u64> {
-        self.routes.range((subject, 0)..=(subject, u64::MAX)).map(|(_, id)| *id)
+        // A range with two bounds would search the tree twice.
+        self.routes.range((subject, 0)..).take_while(move |(other, _)| *other == subject).map(|(_, id)| *id)
     }
 
     fn is_watched(&self, subject: Subject) -> bool {
@@ -203,8 +212,7 @@ impl Table {
 
     /// Returns the payers and payees of a transaction that have subscribers.
     fn watched_parties(&self, transaction: &Transaction) -> BTreeSet<Owner> {
-        let first_address = self.routes.range((Subject::Address(Owner([0; _])), 0)..).next();
-        if !matches!(first_address, Some((Subject::Address(_), _))) {
+        if self.address_routes == 0 {
             return BTreeSet::new(); // saves hashing the signers
         }
         parties(transaction).filter(|owner| self.is_watched(Subject::Address(*owner))).collect()

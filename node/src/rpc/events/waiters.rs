@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 /// Waiting clients, by transaction.
 #[derive(Debug, Default)]
 pub struct Waiters {
-    by_txid: DashMap<Txid, Vec<(u64, oneshot::Sender<Outcome>)>>,
+    by_txid: DashMap<Txid, Vec<(u64, oneshot::Sender<Outcome>)>, hashbrown::DefaultHashBuilder>,
     next: AtomicU64,
     count: AtomicUsize,
 }
@@ -75,17 +75,21 @@ impl Waiters {
         mut news: Receiver<News>,
         stop: CancellationToken,
     ) {
-        loop {
-            let item = tokio::select! {
-                () = stop.cancelled() => return,
-                item = news.recv() => item,
-            };
-            match item {
-                Ok(News::Status { txid, outcome, .. }) if is_terminal(&outcome.status) => self.resolve(&txid, &outcome),
-                Ok(_) => {}
+        let mut events = Vec::new();
+        while let Some(received) = stop.run_until_cancelled(News::receive(&mut news, &mut events)).await {
+            match received {
+                Ok(()) => events.drain(..).for_each(|event| self.deliver(&event)),
                 Err(RecvError::Lagged(_)) => catch_up(&view, &self).await,
                 Err(RecvError::Closed) => return,
             }
+        }
+    }
+
+    fn deliver(&self, event: &News) {
+        if let News::Status { txid, outcome, .. } = event
+            && is_terminal(&outcome.status)
+        {
+            self.resolve(txid, outcome);
         }
     }
 
