@@ -65,8 +65,8 @@ impl fmt::Display for Cause {
         match self {
             Self::Disk { mean_sync } => write!(
                 f,
-                "its disk is slow: saving a vote or block takes {} ms. Put the vote history and the data directory on a local SSD \
-                 without other heavy writers",
+                "its disk is slow: saving a vote or block takes {} ms. Put the vote history and the data directory \
+                 on a local SSD without other heavy writers",
                 mean_sync.as_millis()
             ),
             Self::Processor { waiting_percent } => write!(

@@ -50,3 +50,14 @@ fn a_node_uses_no_transparent_huge_pages() {
     let status = std::fs::read_to_string(format!("/proc/{}/status", running.process.id())).unwrap();
     assert!(status.contains("THP_enabled:\t0"), "{status}");
 }
+
+/// Regression test: such a name made all metrics unreadable.
+#[test]
+fn quotation_marks_in_the_name_of_a_network_are_escaped_in_metrics() {
+    let network = NetworkDirectory::new(1);
+    let genesis = network.path("genesis.toml");
+    let renamed = std::fs::read_to_string(&genesis).unwrap().replace(r#"name = "devnet""#, r#"name = 'a "b" \ c'"#);
+    std::fs::write(genesis, renamed).unwrap();
+    let metrics = Node::start(&mut network.timed("follower")).get("/metrics");
+    assert!(metrics.contains(r#"network="a \"b\" \\ c""#), "{metrics}");
+}
