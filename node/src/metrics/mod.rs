@@ -50,8 +50,7 @@ pub fn register(root: &mut Registry, view: &Arc<View>, network: Counters, databa
     let registry = root.sub_registry_with_prefix("timecoin");
     let build = vec![
         ("version", env!("CARGO_PKG_VERSION").to_owned()),
-        // The library writes label values as they are.
-        ("network", view.genesis.name.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n")),
+        ("network", view.genesis.name.clone()),
         ("genesis_hash", view.genesis_hash.to_string()),
     ];
     registry.register("build", "The running program and its network", Info::new(build));

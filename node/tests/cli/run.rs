@@ -51,7 +51,7 @@ fn a_node_uses_no_transparent_huge_pages() {
     assert!(status.contains("THP_enabled:\t0"), "{status}");
 }
 
-/// Regression test: such a name made all metrics unreadable.
+/// `init` accepts such names from peers, and an unescaped one would make all metrics unreadable.
 #[test]
 fn quotation_marks_in_the_name_of_a_network_are_escaped_in_metrics() {
     let network = NetworkDirectory::new(1);
