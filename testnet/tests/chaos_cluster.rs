@@ -20,7 +20,8 @@ async fn nothing_is_lost_when_nodes_are_killed_paused_and_cut_off_under_load() {
     let directory = tempfile::tempdir().unwrap();
     let cluster = cluster(directory.path());
     let settle = Duration::from_secs(120);
-    let options = Options { seconds: 25, kills: 6, rate: 15.0, double_spends: 0.1, seed: 5, settle };
+    // The run must outlast an epoch. With proposers down and the machine busy, a block can take almost two seconds.
+    let options = Options { seconds: 45, kills: 6, rate: 15.0, double_spends: 0.1, seed: 5, settle };
     let run = tokio::time::timeout(TEST_MAX, Box::pin(run(&cluster, &options)));
     let report = run.await.expect("the run ends in time").unwrap();
 
