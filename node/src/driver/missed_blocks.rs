@@ -93,6 +93,8 @@ struct Period {
     first_age_ms: u64,
     /// The same for the last block.
     last_age_ms: u64,
+    /// Whether the node was behind at any of the blocks, as it is after the machine has slept.
+    was_behind: bool,
 }
 
 /// The watch over this validator's precommits. It runs on the writer's thread.
@@ -128,11 +130,13 @@ impl MissedBlocks {
             return;
         }
         let now = self.totals();
-        let begun = Period { begin: now, blocks: 0, missed: 0, first_age_ms: age_ms, last_age_ms: age_ms };
+        let begun =
+            Period { begin: now, blocks: 0, missed: 0, first_age_ms: age_ms, last_age_ms: age_ms, was_behind: false };
         let period = self.period.get_or_insert(begun);
         period.blocks += 1;
         period.missed += u64::from(commit.signatures.iter().all(|signature| signature.validator != index));
         period.last_age_ms = age_ms;
+        period.was_behind |= age_ms >= BEHIND_MS_MIN;
         // A starved node may need minutes for the usual number of blocks.
         let is_over = |period: &mut Period| {
             (period.blocks >= MISSED_BLOCKS_PERIOD_BLOCKS_MIN || age_ms >= BEHIND_MS_MIN)
@@ -158,12 +162,12 @@ impl MissedBlocks {
 
     /// Publishes the result of a period. It logs only changes, since a slow machine stays slow.
     fn judge(&mut self, view: &View, period: &Period, end: &Totals) {
-        let Period { begin, blocks, missed, first_age_ms, last_age_ms } = *period;
+        let Period { begin, blocks, missed, first_age_ms, last_age_ms, was_behind } = *period;
         let interval = Duration::from_millis(view.genesis.params.block_interval_ms);
         let cause = (missed * MISSED_BLOCKS_DIVISOR >= blocks).then(|| Cause::between(&begin, end, interval));
         // Catching up keeps even a good disk and processor busy, and other checks report a lost connection.
         let is_slow_machine = matches!(cause, Some(Cause::Disk { .. } | Cause::Processor { .. }));
-        if first_age_ms.max(last_age_ms) >= BEHIND_MS_MIN && (last_age_ms < first_age_ms || !is_slow_machine) {
+        if was_behind && (last_age_ms < first_age_ms || !is_slow_machine) {
             return;
         }
         let warning = cause.map(|cause| {
