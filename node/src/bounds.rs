@@ -327,9 +327,9 @@ pub const VOTES_ROOM_BYTES_MIN: usize = 4 * 1024;
 pub const VERDICT_MS_MAX: u64 = 7_000;
 /// Minimum number of blocks over which a validator's misses are judged.
 pub(crate) const MISSED_BLOCKS_PERIOD_BLOCKS_MIN: u64 = 12;
-/// Minimum duration of those blocks, in milliseconds.
+/// Minimum time over which a validator's misses are judged, in milliseconds.
 pub(crate) const MISSED_BLOCKS_PERIOD_MS_MIN: u64 = 15_000;
-/// The operator is warned if one in this many of them is missed.
+/// Share of missed blocks from which the operator is warned: one in this many.
 pub(crate) const MISSED_BLOCKS_DIVISOR: u64 = 4;
 /// Maximum number of general verifier threads. One more thread handles only consensus messages.
 pub const VERIFY_THREADS_MAX: usize = 8;

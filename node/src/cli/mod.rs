@@ -38,11 +38,11 @@ const SIDE_THREADS: usize = 4;
 /// The kind of a command, which decides its threads.
 #[derive(Clone, Copy, Debug)]
 enum Workload {
-    /// It ends soon, and runs on the main thread.
+    /// A short command that runs on the main thread alone.
     Short,
-    /// It ends soon, and needs a thread for lookups or requests.
+    /// A short command that needs threads for DNS lookups or RPC calls.
     Asking,
-    /// It serves until it is stopped, and starts this many threads of its own.
+    /// A server that runs until it is stopped, with the number of threads that it starts itself.
     Server(usize),
 }
 

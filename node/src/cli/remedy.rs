@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 
 /// Beginnings of the commands that act on the same node as the one that failed.
 const SAME_NODE: [&str; 4] = ["timed db ", "timed history show", "timed history import", "timed validator status"];
-/// A further one, which takes no flag about files but `--config`.
+/// The health check, which also acts on the same node, but accepts only `--config`.
 const HEALTHCHECK: &str = "timed healthcheck";
 
 /// The node that the command line of this process names.

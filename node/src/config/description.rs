@@ -12,7 +12,7 @@ use timecoin_protocol::genesis::Genesis;
 
 /// Maximum length of a network's name and of a URL, in bytes.
 const TEXT_BYTES_MAX: usize = 200;
-/// Maximum number of peers in the command for joining. It outlives most of them, and one that answers is enough.
+/// Maximum number of peers in the command for joining. The command is published, and works while one of them does.
 const COMMAND_PEERS_MAX: usize = 4;
 const BOOTSTRAP: &str = "bootstrap";
 const FAUCET: &str = "faucet";

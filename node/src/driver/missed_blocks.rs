@@ -19,7 +19,7 @@ use timecoin_protocol::validator::ValidatorSet;
 
 /// Age of a block at which this node counts as behind, in milliseconds.
 const BEHIND_MS_MIN: u64 = 15_000;
-/// A sync is slow, and so is a wait for a processor, if it takes one part in this many of a block interval.
+/// Threshold of slowness: one part in this many of the block interval for a write, and of all time for processor waits.
 const SLOW_DIVISOR: u32 = 20;
 
 /// The totals of the writer's thread at one time.
@@ -91,7 +91,7 @@ struct Period {
     missed: u64,
     /// The age of the first block when it arrived, in milliseconds.
     first_age_ms: u64,
-    /// The same for the last block.
+    /// The age of the last block when it arrived, in milliseconds.
     last_age_ms: u64,
     /// Whether the node was behind at any of the blocks, as it is after the machine has slept.
     was_behind: bool,

@@ -1,4 +1,4 @@
-//! Shares the limit on open files among those who open connections.
+//! Shares the limit on open files among clients, peers and probes.
 //!
 //! The system assigns the lowest free descriptor, so the next one tells how many are in use. Each kind of caller is
 //! admitted up to a mark of its own. A crowd of clients therefore leaves room for peers, both leave room for probes,

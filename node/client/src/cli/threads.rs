@@ -1,7 +1,7 @@
 //! A check that the system allows the threads that a command needs.
 //!
-//! When tokio cannot start a thread, it panics or lets the work wait for ever. Neither names the limit, so
-//! commands try their threads first.
+//! Tokio panics, or lets work wait for ever, if it cannot start a thread. The user would not learn which limit to
+//! raise, so a command first starts as many threads as it needs.
 
 use std::io;
 use std::sync::RwLock;

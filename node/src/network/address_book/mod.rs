@@ -36,7 +36,7 @@ struct Given {
     address: Multiaddr,
     /// Whether it was added while the node ran, and so can be removed.
     is_added: bool,
-    /// Whether it was given without a peer id, so that it may lead to another peer next time.
+    /// Whether the address was given without a peer id, so that it may lead to another peer next time.
     is_anonymous: bool,
     /// Error of the last dial.
     error: Option<String>,

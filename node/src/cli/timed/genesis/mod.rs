@@ -176,7 +176,7 @@ impl JoinArgs {
     }
 }
 
-/// Warns of a testnet's node that other machines cannot reach.
+/// Returns a warning if other machines cannot reach a testnet's node.
 fn loopback_warning(kind: NetworkKind, node: &Multiaddr) -> Option<String> {
     (kind == NetworkKind::Testnet && crate::network::is_loopback(node)).then(|| {
         format!("{node} is reachable only from its own machine; that serves a rehearsal, but not a real launch")
