@@ -63,6 +63,7 @@ pub(crate) fn first_bytes<const N: usize>(bytes: impl IntoIterator<Item = u8>) -
 struct Append<'a>(&'a mut Vec<u8>);
 
 impl Writer for Append<'_> {
+    #[inline]
     fn write(&mut self, bytes: &[u8]) -> Result<(), EncodeError> {
         self.0.extend_from_slice(bytes);
         Ok(())
@@ -138,6 +139,7 @@ fn encodes_to<T: Encode>(value: &T, bytes: &[u8]) -> bool {
 struct Expect<'a>(&'a [u8]);
 
 impl Writer for Expect<'_> {
+    #[inline]
     fn write(&mut self, bytes: &[u8]) -> Result<(), EncodeError> {
         self.0 = self.0.strip_prefix(bytes).ok_or(EncodeError::UnexpectedEnd)?;
         Ok(())

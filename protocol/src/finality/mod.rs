@@ -13,7 +13,8 @@ pub use tally::{Certified, Tally};
 use crate::bounds::VOTES_PER_BATCH_MAX;
 use crate::codec::{Decode, Encode};
 use crate::hash::{
-    Domain, GenesisHash, MerklePath, MerkleRoot, Txid, hash_of, path_among_leaves, root_of_leaves, signing_digest,
+    Domain, GenesisHash, MerklePath, MerkleRoot, Txid, hash_each, hash_of, path_among_leaves, root_of_leaves,
+    signing_digest,
 };
 use crate::keys::{PublicKey, SecretKey, Signature, SignatureCheck, Signed};
 use crate::validator::Epoch;
@@ -64,6 +65,10 @@ fn leaf(vote: &(Phase, Txid)) -> [u8; 32] {
     hash_of(Domain::VoteLeaf, vote)
 }
 
+fn leaves(votes: &[(Phase, Txid)]) -> Vec<[u8; 32]> {
+    hash_each(Domain::VoteLeaf, votes)
+}
+
 /// One validator's votes for many transactions under one signature (F-2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct VoteBatch {
@@ -81,7 +86,7 @@ impl VoteBatch {
     /// Signs votes.
     #[must_use]
     pub fn sign(epoch: Epoch, votes: Vec<(Phase, Txid)>, key: &SecretKey, genesis: &GenesisHash) -> Self {
-        let digest = vote_digest(genesis, epoch, root_of_leaves(votes.iter().map(leaf).collect()));
+        let digest = vote_digest(genesis, epoch, root_of_leaves(leaves(&votes)));
         Self { epoch, voter: key.public(), votes, signature: key.sign(&digest) }
     }
 
@@ -102,14 +107,14 @@ impl VoteBatch {
     #[must_use]
     pub fn cut_out(&self, phase: Phase, txid: &Txid) -> Option<CertificateVote> {
         let index = self.votes.iter().position(|vote| *vote == (phase, *txid))?;
-        let path = path_among_leaves(self.votes.iter().map(leaf).collect(), index)?;
+        let path = path_among_leaves(leaves(&self.votes), index)?;
         Some(CertificateVote { voter: self.voter, path, signature: self.signature })
     }
 }
 
 impl Signed for VoteBatch {
     fn signature_checks(&self, genesis: &GenesisHash, checks: &mut Vec<SignatureCheck>) {
-        let digest = vote_digest(genesis, self.epoch, root_of_leaves(self.votes.iter().map(leaf).collect()));
+        let digest = vote_digest(genesis, self.epoch, root_of_leaves(leaves(&self.votes)));
         checks.push(SignatureCheck { key: self.voter, digest, signature: self.signature });
     }
 }

@@ -59,12 +59,13 @@ pub(crate) fn write_hex(bytes: &[u8], digits: &mut [u8]) {
 macro_rules! hex_newtype {
     ($(#[$doc:meta])* $name:ident, $n:expr) => {
         $(#[$doc])*
-        #[derive(Clone, Copy, PartialEq, Eq, Hash, $crate::codec::Encode, $crate::codec::Decode)]
+        #[derive(Clone, Copy, PartialEq, Eq, $crate::codec::Encode, $crate::codec::Decode)]
         pub struct $name(pub [u8; $n]);
 
         /// Lexicographic order. Maps compare hashes constantly, so the first 8 bytes, which nearly
         /// always differ, are compared first.
         impl Ord for $name {
+            #[inline]
             fn cmp(&self, other: &Self) -> core::cmp::Ordering {
                 let first = |bytes: &[u8]| bytes.first_chunk().map(|first| u64::from_be_bytes(*first));
                 first(&self.0).cmp(&first(&other.0)).then_with(|| self.0.cmp(&other.0))
@@ -72,8 +73,21 @@ macro_rules! hex_newtype {
         }
 
         impl PartialOrd for $name {
+            #[inline]
             fn partial_cmp(&self, other: &Self) -> Option<core::cmp::Ordering> {
                 Some(self.cmp(other))
+            }
+        }
+
+        /// Feeds all bytes as integers, which hashers mix much faster than a slice with its length.
+        impl core::hash::Hash for $name {
+            #[inline]
+            fn hash<H: core::hash::Hasher>(&self, state: &mut H) {
+                let (wide, rest) = self.0.as_chunks();
+                wide.iter().for_each(|bytes| state.write_u128(u128::from_le_bytes(*bytes)));
+                if !rest.is_empty() {
+ state.write(rest);
+ }
             }
         }
 

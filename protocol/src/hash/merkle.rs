@@ -1,6 +1,6 @@
 //! Merkle trees over txids (`SPEC.md` H-3).
 
-use super::{Domain, DomainHasher, Hash, MerkleRoot, Txid, hash_bytes};
+use super::{Domain, DomainHasher, Hash, MerkleRoot, Txid, hash_bytes, hash_each};
 use crate::codec::{Decode, Encode};
 use alloc::vec::Vec;
 
@@ -13,15 +13,17 @@ fn node(left: &[u8; 32], right: &[u8; 32]) -> [u8; 32] {
 }
 
 fn level_up(level: &[[u8; 32]]) -> Vec<[u8; 32]> {
-    let (pairs, odd) = level.as_chunks();
-    pairs.iter().map(|[left, right]| node(left, right)).chain(odd.iter().copied()).collect()
+    let (pairs, odd) = level.as_chunks::<2>();
+    let mut above = hash_each(Domain::MerkleNode, pairs);
+    above.extend(odd);
+    above
 }
 
 /// Returns the Merkle root of `txids` (H-3). Leaves and nodes use separate domains, an odd node
 /// moves up unchanged, and the root of an empty list is 32 zero bytes.
 #[must_use]
 pub fn merkle_root(txids: &[Txid]) -> MerkleRoot {
-    root_of_leaves(txids.iter().map(leaf).collect())
+    root_of_leaves(hash_each(Domain::MerkleLeaf, txids))
 }
 
 /// Returns the root of the Merkle tree whose leaves have these hashes.
@@ -46,7 +48,7 @@ pub struct MerklePath {
 /// Returns the path of leaf `index`, or `None` if there is no such leaf.
 #[must_use]
 pub fn merkle_path(txids: &[Txid], index: usize) -> Option<MerklePath> {
-    path_among_leaves(txids.iter().map(leaf).collect(), index)
+    path_among_leaves(hash_each(Domain::MerkleLeaf, txids), index)
 }
 
 /// Returns the path of leaf `index` in the tree whose leaves have these hashes.

@@ -3,6 +3,8 @@
 mod domain;
 mod hex;
 mod merkle;
+#[cfg(feature = "simd")]
+mod simd;
 
 pub use domain::Domain;
 pub use hex::HexError;
@@ -10,7 +12,8 @@ pub(crate) use hex::{hex_newtype, parse_hex, write_hex};
 pub use merkle::{MerklePath, merkle_path, merkle_root};
 pub(crate) use merkle::{path_among_leaves, root_of_leaves};
 
-use crate::codec::{Encode, encode};
+use crate::codec::{Encode, append, encode};
+use alloc::vec::Vec;
 use blake3::hazmat::HasherExt as _;
 
 /// A hasher for one domain; [`finish`](DomainHasher::finish) returns 32 bytes.
@@ -48,10 +51,30 @@ pub fn hash_bytes(domain: Domain, bytes: &[u8]) -> [u8; 32] {
     DomainHasher::new(domain).update(bytes).finish()
 }
 
+/// Fills `output` with the extended output of `bytes` in `domain`.
+pub(crate) fn hash_extended(domain: Domain, bytes: &[u8], output: &mut [u8; 2_048]) {
+    #[cfg(feature = "simd")]
+    if simd::EXTENDED_INPUT_BYTES.contains(&bytes.len()) {
+        return simd::extend(domain, bytes, output);
+    }
+    DomainHasher::new(domain).update(bytes).fill(output);
+}
+
 /// Returns the hash of the canonical encoding of `value` in `domain`.
 #[must_use]
 pub fn hash_of<T: Encode>(domain: Domain, value: &T) -> [u8; 32] {
-    hash_bytes(domain, &encode(value))
+    // One pass into a buffer that fits a payment is faster than measuring the value first.
+    let mut bytes = Vec::with_capacity(256);
+    append(value, &mut bytes);
+    hash_bytes(domain, &bytes)
+}
+
+/// Returns [`hash_of`] each value, and is faster for many short ones.
+pub(crate) fn hash_each<T: Encode>(domain: Domain, values: &[T]) -> Vec<[u8; 32]> {
+    #[cfg(feature = "simd")]
+    return simd::hash_each(domain, values);
+    #[cfg(not(feature = "simd"))]
+    values.iter().map(|value| hash_of(domain, value)).collect()
 }
 
 /// Returns the digest that is signed for `payload`: a hash over domain, genesis hash and
@@ -95,7 +118,6 @@ mod tests {
     //! Tests of hash domains (H-1) and signing digests (H-2).
 
     use super::*;
-    use alloc::vec::Vec;
 
     #[test]
     fn hashing_is_blake3_key_derivation_h_1() {

@@ -4,11 +4,12 @@
 //! those of Lewi, Kim, Maykov and Weis, "Securing Update Propagation with Homomorphic Hashing"
 //! (2019), with BLAKE3's extended output instead of BLAKE2's.
 
-use crate::codec::{Decode, Encode, encode};
-use crate::hash::{Domain, DomainHasher, Hash, hash_bytes, hash_of};
+use crate::codec::{Decode, Encode, append};
+use crate::hash::{Domain, Hash, hash_bytes, hash_extended, hash_of};
 use crate::transaction::{OutPoint, Utxo};
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 /// 1,024 little-endian sums modulo 2^16. They depend only on the entries in the set, not on the
 /// order of insertions and removals.
@@ -39,19 +40,26 @@ impl UtxoSetHash {
     pub fn after(&self, created: &[(OutPoint, Utxo)], spent: &[(OutPoint, Utxo)]) -> Self {
         let added = created.iter().map(|entry| (entry, 1));
         let removed = spent.iter().map(|entry| (entry, u16::MAX)); // -1 modulo 2^16
-        let mut changed = BTreeMap::new();
-        for (entry, factor) in added.chain(removed) {
-            let [first, ..] = entry.0.txid.0;
-            let sums = changed.entry(first).or_insert_with(|| self.sums(first));
-            add(Arc::make_mut(sums), entry, factor);
-        }
+        // Finishing one part after the other keeps its sums in the processor's cache.
+        let mut changes: Vec<_> = added.chain(removed).map(|(entry, factor)| (part_of(entry), entry, factor)).collect();
+        changes.sort_unstable_by_key(|(first, ..)| *first);
         let mut parts = BTreeMap::clone(&self.0);
-        for (first, sums) in changed {
-            if *sums == EMPTY {
+        let mut encoded = Vec::new();
+        let mut element = EMPTY;
+        for changes in changes.chunk_by(|(one, ..), (other, ..)| one == other) {
+            let Some(&(first, ..)) = changes.first() else { continue };
+            let mut sums = parts.get(&first).map_or(EMPTY, |part| *part.sums);
+            for (_, entry, factor) in changes {
+                encoded.clear();
+                append(entry, &mut encoded);
+                hash_extended(Domain::Utxo, &encoded, &mut element);
+                add(&mut sums, &element, *factor);
+            }
+            if sums == EMPTY {
                 parts.remove(&first);
             } else {
-                let hash = Hash(hash_bytes(Domain::UtxoPart, &*sums));
-                parts.insert(first, Part { sums, hash });
+                let hash = Hash(hash_bytes(Domain::UtxoPart, &sums));
+                parts.insert(first, Part { sums: Arc::new(sums), hash });
             }
         }
         Self(Arc::new(parts))
@@ -82,11 +90,6 @@ impl UtxoSetHash {
     pub fn commitment(&self) -> Hash {
         Hash(hash_of(Domain::UtxoSet, &self.parts()))
     }
-
-    /// Returns the sums of the part whose txids begin with `first`.
-    fn sums(&self, first: u8) -> Arc<Sums> {
-        self.0.get(&first).map_or_else(|| Arc::new(EMPTY), |part| Arc::clone(&part.sums))
-    }
 }
 
 /// Prints only the commitment, since the sums take up to half a megabyte.
@@ -103,10 +106,14 @@ impl core::hash::Hash for Part {
     }
 }
 
+/// Returns the number of an entry's part.
+const fn part_of((outpoint, _): &(OutPoint, Utxo)) -> u8 {
+    let [first, ..] = outpoint.txid.0;
+    first
+}
+
 /// Adds an entry's element to the sums of its part, `factor` times (H-4).
-fn add(sums: &mut Sums, entry: &(OutPoint, Utxo), factor: u16) {
-    let mut element = EMPTY;
-    DomainHasher::new(Domain::Utxo).update(&encode(entry)).fill(&mut element);
+fn add(sums: &mut Sums, element: &Sums, factor: u16) {
     for (sum, lane) in sums.as_chunks_mut().0.iter_mut().zip(element.as_chunks().0) {
         let lane = u16::from_le_bytes(*lane).wrapping_mul(factor);
         *sum = u16::from_le_bytes(*sum).wrapping_add(lane).to_le_bytes();
