@@ -5,6 +5,7 @@ use crate::amount::Amount;
 use crate::codec::{Decode, Encode, encoded_len};
 use crate::hash::{Domain, GenesisHash, Txid, hash_of, signing_digest};
 use crate::keys::{PublicKey, SecretKey, Signature, SignatureCheck, Signed};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 use core::ops::Deref;
@@ -152,13 +153,14 @@ pub struct TransactionParts {
     pub signatures: Vec<Signature>,
 }
 
-/// An immutable transaction with its id and size cached.
+/// An immutable transaction with its id and size cached. Clones share its parts, so the pool and the block
+/// hold the one copy that was decoded.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 #[serde(from = "TransactionParts", into = "TransactionParts")]
 pub struct Transaction {
     txid: Txid,
     bytes: usize,
-    parts: TransactionParts,
+    parts: Arc<TransactionParts>,
 }
 
 // Require exactly one signature per signer, so that validity depends only on what the txid covers.
@@ -168,13 +170,13 @@ crate::codec::encode_as_field!(Transaction, parts: TransactionParts, |parts: Tra
 
 impl From<TransactionParts> for Transaction {
     fn from(parts: TransactionParts) -> Self {
-        Self { txid: parts.body.txid(), bytes: encoded_len(&parts), parts }
+        Self { txid: parts.body.txid(), bytes: encoded_len(&parts), parts: Arc::new(parts) }
     }
 }
 
 impl From<Transaction> for TransactionParts {
     fn from(transaction: Transaction) -> Self {
-        transaction.parts
+        Arc::unwrap_or_clone(transaction.parts)
     }
 }
 

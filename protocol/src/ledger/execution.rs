@@ -8,6 +8,7 @@ use crate::genesis::Params;
 use crate::hash::Txid;
 use crate::transaction::{OutPoint, Output, Transaction, Utxo};
 use alloc::vec::Vec;
+use core::ops::Range;
 use hashbrown::HashMap;
 
 /// The reason a check failed.
@@ -36,21 +37,16 @@ impl<E> From<E> for Stop<E> {
     }
 }
 
-/// The effect that the block has had on an output so far.
-enum Touched {
-    /// Created by the block.
-    Made(Utxo),
-    /// Spent by the given transaction.
-    Spent(Txid),
-}
-
 /// A UTXO set with the transfers of the next block on top of it.
 pub(super) struct Execution<'a, U> {
     utxos: &'a U,
     /// The chain state before the block.
     state: &'a ChainState,
     unbonding_blocks: u64,
-    touched: HashMap<OutPoint, Touched>,
+    /// The outputs that each transfer so far has created, as positions in `effect.created`.
+    made: HashMap<Txid, Range<usize>>,
+    /// The outputs spent so far, each with the position of its spender in `effect.txids`.
+    spenders: HashMap<OutPoint, usize>,
     pub(super) effect: Effect,
 }
 
@@ -79,7 +75,8 @@ impl<'a, U: UtxoSet> Execution<'a, U> {
             utxos,
             state,
             unbonding_blocks: state.rules.with(params).params.unbonding_blocks,
-            touched: HashMap::with_capacity(expected.saturating_mul(3)),
+            made: HashMap::with_capacity(expected),
+            spenders: HashMap::with_capacity(expected),
             effect: Effect { created, spent, txids, ..Effect::default() },
         }
     }
@@ -116,37 +113,39 @@ impl<'a, U: UtxoSet> Execution<'a, U> {
     /// effect (B-7).
     pub(super) fn finish(mut self, coinbase: Txid, rewards: &[Output]) -> Effect {
         if !self.effect.ephemeral.is_empty() {
-            let touched = &self.touched;
-            self.effect.created.retain(|(outpoint, _)| matches!(touched.get(outpoint), Some(Touched::Made(_))));
+            self.effect.created.retain(|(outpoint, _)| !self.spenders.contains_key(outpoint));
         }
         self.make(coinbase, rewards, true);
         self.effect
     }
 
     fn find(&self, outpoint: &OutPoint) -> Result<Option<Utxo>, Unavailable> {
-        match self.touched.get(outpoint) {
-            Some(Touched::Made(utxo)) => Ok(Some(*utxo)),
-            Some(Touched::Spent(_)) => Ok(None),
+        if self.spenders.contains_key(outpoint) {
+            return Ok(None);
+        }
+        let outputs = self.made.get(&outpoint.txid).and_then(|made| self.effect.created.get(made.clone()));
+        match outputs.and_then(|outputs| outputs.get(usize::try_from(outpoint.index).ok()?)) {
+            Some((_, utxo)) => Ok(Some(*utxo)),
             None => self.utxos.utxo(outpoint),
         }
     }
 
     fn take(&mut self, transfer: &Transfer) {
         for (outpoint, utxo) in &transfer.spent {
-            match self.touched.insert(*outpoint, Touched::Spent(transfer.txid)) {
-                Some(_) => self.effect.ephemeral.push((*outpoint, *utxo)),
-                None => self.effect.spent.push((*outpoint, *utxo)),
-            }
+            self.spenders.insert(*outpoint, self.effect.txids.len());
+            let is_ephemeral = self.made.contains_key(&outpoint.txid);
+            let list = if is_ephemeral { &mut self.effect.ephemeral } else { &mut self.effect.spent };
+            list.push((*outpoint, *utxo));
         }
     }
 
     fn make(&mut self, txid: Txid, outputs: &[Output], coinbase: bool) {
+        let start = self.effect.created.len();
         for (index, output) in (0_u32..).zip(outputs) {
-            let outpoint = OutPoint { txid, index };
             let utxo = Utxo { output: *output, height: self.state.height.next().0, coinbase };
-            self.touched.insert(outpoint, Touched::Made(utxo));
-            self.effect.created.push((outpoint, utxo));
+            self.effect.created.push((OutPoint { txid, index }, utxo));
         }
+        self.made.insert(txid, start..self.effect.created.len());
     }
 
     /// Converts a transfer's error to a block error, naming the conflicting transfer if there is
@@ -154,7 +153,7 @@ impl<'a, U: UtxoSet> Execution<'a, U> {
     fn blame(&self, transaction: &Transaction, error: TransactionError) -> BlockError {
         let txid = transaction.txid();
         if let TransactionError::MissingInput(outpoint) = error
-            && let Some(Touched::Spent(by)) = self.touched.get(&outpoint)
+            && let Some(by) = self.spenders.get(&outpoint).and_then(|at| self.effect.txids.get(*at))
         {
             return BlockError::DoubleSpend { txid, outpoint, by: *by };
         }

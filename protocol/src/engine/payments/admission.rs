@@ -12,7 +12,7 @@ use crate::hash::Txid;
 use crate::keys::Verified;
 use crate::ledger::{TransactionError, Transfer, check_transfer, policy};
 use crate::transaction::{OutPoint, Transaction};
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -103,13 +103,14 @@ impl Payments {
         let Place { admitted, rate_milli, parents, depth, evict } = place;
         let txid = admitted.txid;
         evict.iter().for_each(|victim| self.drop_family(victim, &RejectReason::Evicted, cx));
+        let is_ready = self.pool.are_final(&parents); // only then may it get votes (F-8)
         self.pool.insert(Entry {
             transaction: Arc::clone(transaction),
             fee: admitted.fee,
             rate_milli,
             number: 0,
             admitted_at: cx.now,
-            stage: Stage::Waiting,
+            stage: if is_ready { Stage::Open } else { Stage::Waiting },
             parents,
             children: BTreeSet::new(),
             depth,
@@ -119,7 +120,9 @@ impl Payments {
             is_underpaid: false,
             is_local: Unhashed(false),
         });
-        self.open_if_ready(&txid, cx.now);
+        if is_ready {
+            self.pool.schedule(txid, cx.now);
+        }
         cx.peers.no_longer_wanted(&txid);
         let event = Event::Admitted { transaction: Arc::clone(transaction), admitted: admitted.clone(), at: cx.now };
         cx.effect(Effect::Event(event));
@@ -168,13 +171,15 @@ impl Payments {
 
     /// Checks a transaction against the UTXO set and the outputs of the pool.
     fn check(&self, transaction: &Transaction, cx: &mut StepContext<'_>) -> Result<Transfer, Refusal> {
-        let mut inputs = BTreeMap::new();
+        let mut inputs = Vec::new();
         // `check_transfer` refuses longer lists, so the rest need not be read.
         for input in transaction.body.outpoints().take(cx.chain.state.rules.limits().inputs_max) {
             let utxo = self.pool.output(input).or_else(|| cx.utxo(input));
-            inputs.insert(*input, utxo.ok_or_else(|| missing(&transaction.txid(), *input, cx))?);
+            inputs.push((*input, utxo.ok_or_else(|| missing(&transaction.txid(), *input, cx))?));
         }
-        let find = |outpoint: &OutPoint| Ok(inputs.get(outpoint).copied());
+        // The inputs are asked for in their order, so the search never has to go back.
+        let mut inputs = inputs.into_iter();
+        let find = |outpoint: &OutPoint| Ok(inputs.find(|(input, _)| input == outpoint).map(|(_, utxo)| utxo));
         let checked = check_transfer(transaction, &cx.chain.state, &cx.chain.params, find);
         Ok(cx.read(checked).ok_or(Refusal::Known)??) // `find` cannot fail
     }
@@ -208,6 +213,9 @@ impl Payments {
 
     /// Judges the orphans of `parent` again, and their orphans in turn (P-2).
     pub(super) fn admit_orphans(&mut self, parent: Txid, cx: &mut StepContext<'_>) {
+        if self.pool.orphans() == 0 {
+            return;
+        }
         let mut parents = Vec::from([parent]);
         while let Some(parent) = parents.pop() {
             for child in self.pool.take_orphans_of(parent) {

@@ -149,6 +149,9 @@ impl Pool {
     /// Returns `txid` and all entries reached through `links`, in order of admission. Entries for
     /// which `links` returns `None` are left out.
     pub fn family(&self, txid: &Txid, links: fn(&Entry) -> Option<&BTreeSet<Txid>>) -> Vec<Txid> {
+        if self.get(txid).and_then(links).is_some_and(BTreeSet::is_empty) {
+            return Vec::from([*txid]); // the usual case needs no tree
+        }
         let (mut members, mut todo) = (BTreeMap::new(), Vec::from([*txid]));
         while let Some(next) = todo.pop() {
             if let Some(entry) = self.get(&next)
@@ -185,6 +188,10 @@ impl Pool {
 
     /// Returns the other admitted payments that spend an input of `transaction`.
     pub fn conflicts(&self, transaction: &Transaction) -> BTreeSet<Txid> {
+        // Each step of each payment asks this, and the answer is nearly always empty.
+        if self.contested == 0 && self.contains(&transaction.txid()) {
+            return BTreeSet::new();
+        }
         self.claimants(transaction, |coin| &coin.spenders).collect()
     }
 
@@ -199,6 +206,9 @@ impl Pool {
 
     /// Makes `txid` the preferred spender of each of its inputs (S-11).
     pub fn prefer(&mut self, txid: &Txid) {
+        if self.contested == 0 {
+            return; // it is the only spender
+        }
         let Some(Payment { entry: Some(entry), .. }) = self.payments.get(txid) else { return };
         for input in entry.transaction.body.outpoints() {
             self.coins.update(input, |coin| coin.spenders.sort_by_key(|other| other != txid));
