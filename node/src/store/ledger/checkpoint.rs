@@ -11,12 +11,11 @@ use super::tables::{
 use crate::store::StoreFile;
 use crate::store::database::durable_write;
 use crate::store::database::schema::{META, write_network};
-use hashbrown::HashMap;
-use hashbrown::hash_map::Entry;
 use redb::{Database, ReadableTable, WriteTransaction};
+use std::cmp::Ordering;
 use std::sync::Arc;
 use timecoin_protocol::block::Commit;
-use timecoin_protocol::codec::encode;
+use timecoin_protocol::codec::{append, encode};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::{OutPoint, Utxo};
@@ -92,33 +91,45 @@ pub fn write_first(transaction: &WriteTransaction, state: &ChainState) -> Result
 
 /// Returns the net changes of consecutive blocks to the UTXO set, sorted by outpoint.
 pub fn net_changes(layers: &[Arc<Layer>]) -> Vec<(&OutPoint, Net<'_>)> {
-    let mut changes: HashMap<&OutPoint, Net<'_>> = HashMap::new();
-    for delta in layers.iter().map(|layer| layer.changes().delta()) {
-        for (outpoint, utxo) in &delta.spent {
-            match changes.entry(outpoint) {
-                Entry::Occupied(made) => {
-                    made.remove();
-                }
-                Entry::Vacant(entry) => {
-                    entry.insert(Net::Spent(utxo));
-                }
-            }
-        }
-        changes.extend(delta.created.iter().map(|(outpoint, utxo)| (outpoint, Net::Made(utxo))));
+    let deltas = || layers.iter().map(|layer| layer.changes().delta());
+    let mut changes = Vec::with_capacity(deltas().map(|delta| delta.spent.len() + delta.created.len()).sum());
+    for delta in deltas() {
+        let spent = delta.spent.iter().map(|(outpoint, utxo)| (outpoint, Net::Spent(utxo)));
+        let made = delta.created.iter().map(|(outpoint, utxo)| (outpoint, Net::Made(utxo)));
+        changes.extend(spent.chain(made).map(|(outpoint, net)| (prefix(&outpoint.txid.0), outpoint, net)));
     }
-    let mut changes: Vec<_> = changes.into_iter().collect();
-    changes.sort_unstable_by_key(|(outpoint, _)| *outpoint);
-    changes
+    changes.sort_unstable_by(|(a, one, _), (b, other, _)| a.cmp(b).then_with(|| one.cmp(other)));
+    // An outpoint that appears twice was created and then spent, and never reaches the disk.
+    let runs = changes.chunk_by(|(a, one, _), (b, other, _)| a == b && one == other);
+    let mut net_changes = Vec::with_capacity(changes.len());
+    for run in runs {
+        if let [(_, outpoint, net)] = run {
+            net_changes.push((*outpoint, *net));
+        }
+    }
+    net_changes
+}
+
+/// Returns the first bytes of a key as a number. Sorting compares these first, which nearly always
+/// decides, and spares it a call of `memcmp` or a pointer into another block's memory.
+fn prefix<const N: usize>(key: &[u8; N]) -> u64 {
+    key.first_chunk().map_or(0, |first| u64::from_be_bytes(*first))
 }
 
 /// Applies `changes`, which must be sorted by outpoint.
 fn write_outputs(transaction: &WriteTransaction, changes: &[(&OutPoint, Net<'_>)]) -> Result<(), redb::Error> {
     let mut utxos = transaction.open_table(UTXOS)?;
+    // Both tables have the same values, so each is encoded once. A spent output gets an empty range.
+    let mut values = Vec::new();
     let mut owned = Vec::with_capacity(changes.len());
     for &(outpoint, net) in changes {
         let key = outpoint_key(outpoint);
+        let start = values.len();
         match net {
-            Net::Made(utxo) => drop(utxos.insert(&key, encode(utxo).as_slice())?),
+            Net::Made(utxo) => {
+                append(utxo, &mut values);
+                utxos.insert(&key, values.split_at(start).1)?;
+            }
             Net::Spent(_) => {
                 if utxos.remove(&key)?.is_none() {
                     return Err(redb::Error::Corrupted(format!("output {outpoint} is spent but was never created")));
@@ -126,17 +137,22 @@ fn write_outputs(transaction: &WriteTransaction, changes: &[(&OutPoint, Net<'_>)
             }
         }
         let (Net::Made(utxo) | Net::Spent(utxo)) = net;
-        owned.push((owner_key(utxo.output.lock.owner(), &Rank::of(*outpoint, utxo)), net));
+        owned.push((owner_key(utxo.output.lock.owner(), &Rank::of(*outpoint, utxo)), start..values.len()));
     }
-    owned.sort_unstable_by_key(|(key, _)| *key);
+    owned.sort_unstable_by(|(one, _), (other, _)| key_order(one, other));
     let mut owner_utxos = transaction.open_table(OWNER_UTXOS)?;
-    for (key, net) in owned {
-        match net {
-            Net::Made(utxo) => drop(owner_utxos.insert(&key, encode(utxo).as_slice())?),
-            Net::Spent(_) => drop(owner_utxos.remove(&key)?),
-        }
+    for (key, value) in owned {
+        match values.get(value).filter(|value| !value.is_empty()) {
+            Some(value) => owner_utxos.insert(&key, value)?,
+            None => owner_utxos.remove(&key)?,
+        };
     }
     Ok(())
+}
+
+/// Compares two keys as the database does.
+fn key_order<const N: usize>(one: &[u8; N], other: &[u8; N]) -> Ordering {
+    prefix(one).cmp(&prefix(other)).then_with(|| one.cmp(other))
 }
 
 fn write_transactions(transaction: &WriteTransaction, layers: &[Arc<Layer>]) -> Result<(), redb::Error> {
@@ -166,7 +182,7 @@ fn write_owner_transactions(transaction: &WriteTransaction, layers: &[Arc<Layer>
             );
         }
     }
-    rows.sort_unstable();
+    rows.sort_unstable_by(|(one, _), (other, _)| key_order(one, other));
     let mut table = transaction.open_table(OWNER_TRANSACTIONS)?;
     for (key, txid) in rows {
         table.insert(&key, &txid.0)?;

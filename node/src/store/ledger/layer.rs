@@ -3,7 +3,8 @@
 use super::memos;
 use super::tables::Rank;
 use super::totals::Total;
-use hashbrown::HashMap;
+use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
+use std::hash::BuildHasher;
 use std::sync::Arc;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::block::{Commit, CommittedBlock};
@@ -13,25 +14,32 @@ use timecoin_protocol::transaction::{OutPoint, Utxo};
 use timecoin_protocol::validator::Height;
 
 /// The lookup tables that consensus needs, built as soon as the block is decided.
+///
+/// They hold only positions in the block's lists. A lookup probes the tables of many blocks, and small
+/// ones stay in the processor's cache.
 #[derive(Debug)]
 pub struct Changes {
     delta: Arc<BlockDelta>,
-    /// Outputs that this block created, with their index in `delta.created`, or spent (`None`).
-    /// An output that the block both creates and spends counts as spent.
-    outputs: HashMap<OutPoint, Option<u32>>,
-    /// Position of each transaction in the block.
-    positions: HashMap<Txid, u32>,
+    /// The outputs that this block created or spent, as positions for [`output_at`]. An output that the
+    /// block both creates and spends counts as spent.
+    outputs: HashTable<u32>,
+    /// The transactions, as positions for [`txid_at`].
+    positions: HashTable<u32>,
+    hasher: DefaultHashBuilder,
 }
 
 impl Changes {
     pub fn new(delta: &Arc<BlockDelta>) -> Self {
-        let made = (0_u32..).zip(&delta.created).map(|(index, (outpoint, _))| (*outpoint, Some(index)));
-        let gone = delta.spent.iter().chain(&delta.ephemeral).map(|(outpoint, _)| (*outpoint, None));
-        Self {
-            outputs: made.chain(gone).collect(),
-            positions: transactions(delta).map(|(position, txid)| (txid, position)).collect(),
-            delta: Arc::clone(delta),
-        }
+        let hasher = DefaultHashBuilder::default();
+        let table = |count: usize, hash: &dyn Fn(&u32) -> u64| {
+            let mut table = HashTable::with_capacity(count);
+            (0..).take(count).for_each(|position| _ = table.insert_unique(hash(&position), position, hash));
+            table
+        };
+        let outputs = delta.created.len() + delta.spent.len() + delta.ephemeral.len();
+        let outputs = table(outputs, &|position| hasher.hash_one(output_at(delta, *position).0));
+        let positions = table(delta.txids.len() + 1, &|position| hasher.hash_one(txid_at(delta, *position)));
+        Self { delta: Arc::clone(delta), outputs, positions, hasher }
     }
 
     pub fn height(&self) -> Height {
@@ -44,16 +52,17 @@ impl Changes {
 
     /// Returns `None` if this block did not touch the output, and `Some(None)` if it spent it.
     pub fn output(&self, outpoint: &OutPoint) -> Option<Option<Utxo>> {
-        let index = *self.outputs.get(outpoint)?;
-        Some(index.map(|index| self.created(index).1))
+        Some(self.delta.created.get(self.find(outpoint)? as usize).map(|(_, utxo)| *utxo))
+    }
+
+    fn find(&self, outpoint: &OutPoint) -> Option<u32> {
+        let is_it = |position: &u32| output_at(&self.delta, *position).0 == *outpoint;
+        self.outputs.find(self.hasher.hash_one(outpoint), is_it).copied()
     }
 
     /// Returns the created output at an index that this block's tables hold.
     pub(in crate::store) fn created(&self, index: u32) -> (OutPoint, Utxo) {
-        match self.delta.created.get(index as usize) {
-            Some(output) => *output,
-            None => unreachable!("indexes are taken from the block's own outputs"),
-        }
+        *output_at(&self.delta, index)
     }
 
     /// Returns the rank of a [created](Self::created) output.
@@ -64,13 +73,30 @@ impl Changes {
 
     /// Returns the position of a transaction in this block.
     pub fn position(&self, txid: &Txid) -> Option<u32> {
-        self.positions.get(txid).copied()
+        self.positions.find(self.hasher.hash_one(txid), |position| txid_at(&self.delta, *position) == txid).copied()
     }
 
     /// Returns the number of rows that this block adds to a checkpoint.
     pub fn rows(&self) -> usize {
         self.outputs.len() + self.positions.len()
     }
+}
+
+/// Returns an output by its position among the created, then the spent, then the ephemeral ones.
+fn output_at(delta: &BlockDelta, position: u32) -> &(OutPoint, Utxo) {
+    let mut rest = position as usize;
+    for list in [&delta.created, &delta.spent, &delta.ephemeral] {
+        match list.get(rest) {
+            Some(output) => return output,
+            None => rest -= list.len(),
+        }
+    }
+    unreachable!("positions are taken from the block's own outputs")
+}
+
+/// Returns the txid at a position of [`transactions`].
+fn txid_at(delta: &BlockDelta, position: u32) -> &Txid {
+    (position as usize).checked_sub(1).and_then(|at| delta.txids.get(at)).unwrap_or(&delta.coinbase)
 }
 
 /// A block's changes for one owner.
@@ -107,10 +133,16 @@ impl Layer {
             let owner = owners.entry(*utxo.output.lock.owner()).or_default();
             owner.net = owner.net.minus(Total::of(utxo));
         }
-        for (position, txid, owner) in touched(&changes.delta, block) {
-            let owned = &mut owners.entry(owner).or_default().transactions;
-            if owned.last().is_none_or(|(last, _)| *last != position) {
-                owned.push((position, txid));
+        let transfers = block.block.transactions.iter().map(|transfer| &transfer.body);
+        let bodies = std::iter::once(&block.block.coinbase).chain(transfers);
+        for ((position, txid), body) in transactions(&changes.delta).zip(bodies) {
+            let spent = body.outpoints().filter_map(|input| changes.find(input));
+            let spent = spent.map(|position| &output_at(&changes.delta, position).1.output);
+            for output in spent.chain(&body.outputs) {
+                let owned = &mut owners.entry(*output.lock.owner()).or_default().transactions;
+                if owned.last().is_none_or(|(last, _)| *last != position) {
+                    owned.push((position, txid));
+                }
             }
         }
         for owner in owners.values_mut() {
@@ -143,22 +175,4 @@ impl Layer {
 /// Returns all transactions of a block with their positions: the coinbase at 0, transfers from 1.
 pub fn transactions(delta: &BlockDelta) -> impl Iterator<Item = (u32, Txid)> + '_ {
     (0_u32..).zip(std::iter::once(delta.coinbase).chain(delta.txids.iter().copied()))
-}
-
-/// Returns each transaction with the owners it touches, by ascending position. May contain
-/// duplicates.
-fn touched<'a>(delta: &'a BlockDelta, block: &'a CommittedBlock) -> impl Iterator<Item = (u32, Txid, Owner)> + 'a {
-    let spent: HashMap<OutPoint, Owner> = delta
-        .spent
-        .iter()
-        .chain(&delta.ephemeral)
-        .map(|(outpoint, utxo)| (*outpoint, *utxo.output.lock.owner()))
-        .collect();
-    let bodies =
-        std::iter::once(&block.block.coinbase).chain(block.block.transactions.iter().map(|transfer| &transfer.body));
-    transactions(delta).zip(bodies).flat_map(move |((position, txid), body)| {
-        let payers = body.outpoints().filter_map(|input| spent.get(input).copied());
-        let payees = body.outputs.iter().map(|output| *output.lock.owner());
-        payers.chain(payees).map(|owner| (position, txid, owner)).collect::<Vec<_>>()
-    })
 }
