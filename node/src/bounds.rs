@@ -23,6 +23,8 @@ pub(crate) const DRIVER_VERIFY_BYTES_MIN: usize = 128;
 /// Number of events a subscriber may lag behind. Beyond this, it loses the oldest and is notified.
 pub const NEWS_MAX: usize = 32_768;
 const _: () = assert!(NEWS_MAX > timecoin_protocol::bounds::BLOCK_TRANSACTIONS_MAX, "a block's events come at once");
+/// Maximum number of events that are sent to subscribers in a row.
+pub(crate) const NEWS_BATCH_MAX: usize = 1_024;
 /// Interval at which statistics read the events, so that no single one wakes them, in milliseconds.
 pub(crate) const NEWS_COUNT_INTERVAL_MS: u64 = 200;
 /// Maximum age at which statistics count a block that the peers had first, in milliseconds.
@@ -310,6 +312,10 @@ pub const VERIFY_TAKE_MAX: usize = 64;
 /// Maximum size of one verification batch, in bytes: about 2,600 vote signatures. One message
 /// always fits.
 pub const VERIFY_TAKE_BYTES_MAX: usize = 256 * 1024;
+/// Number of callers' payments below which a verifier waits for more. Larger batches are hardly cheaper.
+pub(crate) const VERIFY_BATCH_TARGET: usize = 32;
+/// Duration of that wait: less than the driver needs for its backlog of [`DRIVER_VERIFY_BYTES_MAX`].
+pub(crate) const VERIFY_BATCH_PAUSE: std::time::Duration = std::time::Duration::from_millis(1);
 /// Maximum size of one peer's unverified votes, in bytes: six of the largest seals, or 64 bundles.
 /// One message always fits, and the excess is ignored. Bounds the work a peer can queue before its
 /// first bad signature is found.

@@ -82,14 +82,15 @@ pub struct EffectHandler {
 impl EffectHandler {
     /// Performs the effects of one turn and sends any gossip that is due. Returns the requests that
     /// failed at once because no suitable peer is connected.
-    pub fn perform(&mut self, now: Time, effects: Vec<Effect>) -> Vec<RequestId> {
-        let (mut votes, mut bundles, mut for_peers, mut for_readers) =
-            (Bundle::default(), Vec::new(), Vec::new(), Vec::new());
-        for effect in effects {
+    pub fn perform(&mut self, now: Time, mut effects: Vec<Effect>) -> Vec<RequestId> {
+        let mut votes = Bundle::default();
+        let (mut bundles, mut for_peers, mut answers) = (Vec::new(), Vec::new(), Vec::new());
+        // Most effects are events, which stay in their list.
+        for effect in effects.extract_if(.., |effect| !matches!(effect, Effect::Event(_))) {
             match effect {
                 Effect::PublishTransactions(transactions) => self.publish(now, transactions),
                 Effect::PublishVote(vote) => bundles.extend(self.encoded(&vote).and_then(|vote| votes.add(vote))),
-                Effect::Event(_) | Effect::Admission(..) => for_readers.push(effect),
+                Effect::Admission(tag, result) => answers.push((tag, result)),
                 effect => for_peers.push(effect),
             }
         }
@@ -99,8 +100,11 @@ impl EffectHandler {
         self.gossip(now);
         let failed = for_peers.into_iter().filter_map(|effect| self.carry_out(now, effect)).collect();
         bundles.into_iter().for_each(|bundle| self.send(Command::Publish(Topic::Votes, bundle)));
-        for_readers.into_iter().for_each(|effect| _ = self.carry_out(now, effect));
+        effects.into_iter().for_each(|event| _ = self.carry_out(now, event));
         self.readers.catch_up(now);
+        // Clients hear of the whole turn at once. Otherwise their thread would wake and write for each payment.
+        answers.into_iter().for_each(|(tag, result)| self.callers.answer(tag, result));
+        self.readers.announce();
         failed
     }
 
@@ -114,6 +118,7 @@ impl EffectHandler {
             }
         }
         self.send_payments(now, Vec::new());
+        self.readers.announce();
     }
 
     /// Returns the time at which gossip or statuses are next due.

@@ -49,9 +49,12 @@ pub struct Intake {
 impl Intake {
     /// Handles calls until stopped.
     pub async fn take_calls(self: Arc<Self>, mut calls: mpsc::Receiver<Call>, stop: CancellationToken) {
-        while let Some(Some(call)) = stop.run_until_cancelled(calls.recv()).await {
-            self.call(call);
-        }
+        let take = async {
+            while let Some(call) = calls.recv().await {
+                self.call(call);
+            }
+        };
+        stop.run_until_cancelled(take).await;
     }
 
     /// Routes one event.

@@ -5,7 +5,7 @@ use super::consensus::Consensus;
 use super::missed_blocks::MissedBlocks;
 use super::settled::{Report, Settled};
 use super::summary::Summary;
-use crate::bounds::OUTCOMES_MAX;
+use crate::bounds::{NEWS_BATCH_MAX, OUTCOMES_MAX};
 use crate::status::quorum::is_own_quorum;
 use crate::status::signing::Outlook;
 use crate::sync::{Lag, Level};
@@ -37,6 +37,8 @@ pub struct Readers {
     /// The transaction finalized by the last event.
     just_final: Option<(Txid, Outcome)>,
     settled: Settled,
+    /// The events that queries show, and that [`announce`](Self::announce) has yet to send.
+    news: Vec<News>,
     /// The validators that decided the last reported block.
     signers: Arc<ValidatorSet>,
     /// The date minus the time of the engine, in milliseconds.
@@ -58,6 +60,7 @@ impl Readers {
             finished: VecDeque::new(),
             just_final: None,
             settled: Settled::default(),
+            news: Vec::new(),
             date_offset_ms: 0,
             missed_blocks: MissedBlocks::default(),
         }
@@ -136,6 +139,21 @@ impl Readers {
         self.settled.take_due(now).into_iter().for_each(|report| self.status(report));
     }
 
+    /// Sends the applied events to subscribers. Sent in a row, they wake each subscriber once, and share its
+    /// writes to a socket.
+    pub(super) fn announce(&mut self) {
+        self.news.drain(..).for_each(|news| self.view.announce(news));
+    }
+
+    /// Queues an event that queries already show.
+    fn queue(&mut self, news: News) {
+        self.news.push(news);
+        // The turns of a node that catches up have more events than subscribers may lag behind.
+        if self.news.len() >= NEWS_BATCH_MAX {
+            self.announce();
+        }
+    }
+
     /// Applies one event of a turn. Statuses of a large block wait for [`catch_up`](Self::catch_up).
     ///
     /// A status is dated `now`, when it may be shown. The engine gives all events of a turn the time at
@@ -145,18 +163,26 @@ impl Readers {
         match event {
             Event::Status { txid, status, at } => {
                 // Once the ledger has a payment, it must look neither undecided nor evicted (P-9).
-                let is_urgent = (matches!(status, Status::Final(_)) && self.view.pool.contains_key(&txid))
-                    || (!is_undecided(&status) && self.view.outcomes.contains_key(&txid));
+                let is_urgent = match status {
+                    Status::Final(Path::Block(_)) if self.view.pool.contains_key(&txid) => true,
+                    Status::Final(Path::Block(_)) | Status::Committed(_) => self.view.outcomes.contains_key(&txid),
+                    _ => true, // not caused by a block
+                };
                 let report = (txid, status, self.date(now.max(at)));
                 let report = if is_urgent { Some(report) } else { self.settled.pass(report) };
                 report.into_iter().for_each(|report| self.status(report));
             }
-            event => self.tell(event),
+            event => self.event(event),
         }
     }
 
     /// Applies one event to the view.
     pub fn tell(&mut self, event: Event) {
+        self.event(event);
+        self.announce();
+    }
+
+    fn event(&mut self, event: Event) {
         match event {
             Event::Admitted { transaction, admitted, at } => self.admitted(transaction, admitted, self.date(at)),
             Event::Status { txid, status, at } => self.status((txid, status, self.date(at))),
@@ -169,7 +195,8 @@ impl Readers {
                     transactions = delta.txids.len(),
                     "block committed"
                 );
-                self.view.publish(News::Block(block, delta));
+                self.view.show_block(&delta);
+                self.queue(News::Block(block, delta));
             }
             Event::Evidence(evidence) => {
                 let (validator, kind) = (evidence.offender(), evidence.kind());
@@ -180,7 +207,7 @@ impl Readers {
             Event::Epoch { epoch, start } => tracing::info!(%epoch, %start, "epoch began"),
             Event::FinalityLost { txid, epoch } => {
                 tracing::error!(%txid, %epoch, "a final transaction is in no block: a third of the weight is faulty");
-                self.view.publish(News::FinalityLost);
+                self.queue(News::FinalityLost);
             }
             Event::Signing(signing) => self.signing(&signing),
             Event::Fork(_) => {} // the driver has stopped
@@ -212,8 +239,9 @@ impl Readers {
             prepared_at: None,
             final_at: None,
         };
-        self.view.pool.insert(admitted.txid, entry);
-        self.view.publish(News::Admitted(transaction, admitted));
+        self.view.pool.insert(admitted.txid, entry.clone());
+        self.view.show_entry(admitted.txid, Some(entry));
+        self.queue(News::Admitted(transaction, admitted));
     }
 
     /// Applies a status, but shows no payment as final before its parents (P-9).
@@ -252,7 +280,8 @@ impl Readers {
         // A block can finalize and commit a transaction at once, even one that was never in the
         // pool.
         let just_final = self.just_final.take_if(|(other, _)| *other == txid).map(|(_, outcome)| outcome);
-        let known = self.view.pool.get(&txid).map(|entry| entry.outcome()).or(just_final);
+        let entry = self.view.pool.get_mut(&txid);
+        let known = entry.as_ref().map(|entry| entry.outcome()).or(just_final);
         let mut outcome = known.unwrap_or_else(|| Outcome::new(status.clone()));
         outcome.status = status;
         match outcome.status {
@@ -261,28 +290,29 @@ impl Readers {
                 outcome.final_at.get_or_insert(at);
                 outcome.path.get_or_insert(path);
                 self.just_final = Some((txid, outcome.clone()));
-                self.view.backlog.finished(&txid, self.view.now());
             }
+            Status::Pending | Status::Contested(_) | Status::Committed(_) | Status::Rejected(_) => {}
+        }
+        let has_left = matches!(outcome.status, Status::Committed(_) | Status::Rejected(_));
+        let entry = entry.filter(|_| !has_left).map(|mut entry| {
+            entry.status = outcome.status.clone();
+            (entry.prepared_at, entry.final_at) = (outcome.prepared_at, outcome.final_at);
+            entry.clone()
+        });
+        match outcome.status {
+            Status::Final(_) => self.view.backlog.finished(&txid, self.view.now()),
             Status::Contested(_) | Status::Rejected(_) => self.view.backlog.forget(&txid),
-            Status::Pending | Status::Committed(_) => {}
+            Status::Pending | Status::Prepared | Status::Committed(_) => {}
         }
-        match &outcome.status {
-            Status::Committed(_) | Status::Rejected(_) => {
-                // Add the outcome before removing the pool entry, so that readers always find one
-                // of them.
-                if !self.finish(txid, outcome.clone()) {
-                    return;
-                }
-                self.view.pool.remove(&txid);
+        if has_left {
+            // Add the outcome before removing the pool entry, so that readers always find one of them.
+            if !self.finish(txid, outcome.clone()) {
+                return;
             }
-            Status::Pending | Status::Contested(_) | Status::Prepared | Status::Final(_) => {
-                if let Some(mut entry) = self.view.pool.get_mut(&txid) {
-                    entry.status = outcome.status.clone();
-                    (entry.prepared_at, entry.final_at) = (outcome.prepared_at, outcome.final_at);
-                }
-            }
+            self.view.pool.remove(&txid);
         }
-        self.view.publish(News::Status { txid, outcome, text: Arc::default() });
+        self.view.show_entry(txid, entry);
+        self.queue(News::Status { txid, outcome, text: Arc::default() });
     }
 
     /// Publishes the last outcome of a transaction. Returns `false` if an earlier one stays instead.

@@ -2,6 +2,7 @@
 //! reached no peer, and a follower casts no votes that would prompt peers to fetch them.
 
 use crate::bounds::{REBROADCAST_FIRST_MS, REBROADCAST_MAX, REBROADCAST_MAX_MS};
+use hashbrown::HashMap;
 use std::collections::BTreeMap;
 use timecoin_protocol::engine::Time;
 use timecoin_protocol::hash::Txid;
@@ -11,7 +12,7 @@ use timecoin_protocol::hash::Txid;
 pub struct Rebroadcast {
     /// The pause between the last broadcast and the next one, in milliseconds.
     due: BTreeMap<(Time, Txid), u64>,
-    times: BTreeMap<Txid, Time>,
+    times: HashMap<Txid, Time>,
 }
 
 impl Rebroadcast {

@@ -7,9 +7,9 @@
 //!                                └─► verdicts and penalties for what is malformed or forged
 //! ```
 //!
-//! A worker takes a bounded batch and never waits for it to fill, so a single message is verified
-//! at once. Consensus messages have their own lane ([`lanes`]) and worker, so a flood of
-//! transactions delays only transactions.
+//! A worker takes a bounded batch, and verifies even a single message of a peer at once. Consensus
+//! messages have their own lane ([`lanes`]) and worker, so a flood of transactions delays only
+//! transactions.
 
 pub mod cache;
 pub mod lanes;
@@ -25,8 +25,8 @@ pub use crate::compat::verify::{Checked, From};
 pub use judge::VerifierOutputs;
 
 use crate::bounds::{
-    VERIFY_BULK_BYTES_MAX, VERIFY_BULK_MAX, VERIFY_TAKE_BYTES_MAX, VERIFY_TAKE_MAX, VERIFY_THREADS_MAX,
-    VERIFY_URGENT_BYTES_MAX, VERIFY_URGENT_MAX,
+    VERIFY_BATCH_PAUSE, VERIFY_BATCH_TARGET, VERIFY_BULK_BYTES_MAX, VERIFY_BULK_MAX, VERIFY_TAKE_BYTES_MAX,
+    VERIFY_TAKE_MAX, VERIFY_THREADS_MAX, VERIFY_URGENT_BYTES_MAX, VERIFY_URGENT_MAX,
 };
 use crate::failure::Failure;
 use crate::network::{GossipId, RequestKind, Room};
@@ -35,6 +35,7 @@ use lanes::{Lane, Lanes, Limits, Portion, Taken};
 use libp2p::PeerId;
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use std::time::Instant;
 use timecoin_protocol::engine::{Admitted, Input, PeerTag, RequestId};
 use timecoin_protocol::keys::Verified;
 use timecoin_protocol::transaction::Transaction;
@@ -225,7 +226,15 @@ impl Worker {
         let mut choices = if self.takes_bulk { vec![urgent, bulk] } else { vec![urgent] };
         // This fails only at shutdown, when the result no longer matters.
         let hand_over = |lane, checked, bytes| drop(self.driver.push(lane, checked, bytes));
-        while let Taken::Items(jobs) = self.jobs.take(&choices, None) {
+        while let Taken::Items(mut jobs) = self.jobs.take(&choices, None) {
+            // Callers' payments come one by one, and reach this queue when the driver already has a backlog.
+            // A short pause then delays nothing, and a signature costs half as much in a batch.
+            if jobs.len() < VERIFY_BATCH_TARGET && jobs.iter().all(|job| matches!(job, Job::Local { .. })) {
+                std::thread::sleep(VERIFY_BATCH_PAUSE);
+                if let Taken::Items(more) = self.jobs.take(&[bulk], Some(Instant::now())) {
+                    jobs.extend(more);
+                }
+            }
             self.outputs.check(jobs, &hand_over);
             choices.reverse();
         }

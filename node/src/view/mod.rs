@@ -411,14 +411,18 @@ impl View {
     pub fn publish(&self, news: News) {
         match &news {
             News::Admitted(_, Admitted { txid, .. }) | News::Status { txid, .. } => {
-                let entry = self.pool.get(txid).map(|entry| entry.clone());
-                self.current.set(*txid, entry);
+                self.show_entry(*txid, self.pool.get(txid).map(|entry| entry.clone()));
             }
-            News::Block(_, delta) => {
-                self.current.add_block(&delta.txids, &self.chain);
-                let _ = self.blocks.send(news.clone());
-            }
+            News::Block(_, delta) => self.show_block(delta),
             News::FinalityLost => {}
+        }
+        self.announce(news);
+    }
+
+    /// Sends an event that queries already show to all subscribers.
+    pub(crate) fn announce(&self, news: News) {
+        if matches!(news, News::Block(..)) {
+            let _ = self.blocks.send(news.clone());
         }
         let _ = self.news.send(news);
     }

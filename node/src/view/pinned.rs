@@ -4,7 +4,11 @@
 //! Read one by one while they change, these can show a payment without the one that spends its
 //! change, and the money counts twice. So readers get snapshot isolation, as in a database: they
 //! *pin* the current state, and work on it for as long as they like. Pool and ledger are persistent
-//! data structures, so a pin copies nothing, and the writer copies only the nodes that a pin shares.
+//! data structures, so a pin copies nothing, and a change copies only the nodes that a pin shares.
+//!
+//! Changing the persistent pool is expensive, and the writer's thread limits the rate of payments. So the
+//! writer only notes the latest entry of each payment, and the next reader applies those. A payment
+//! that comes and goes between two pins never enters the persistent pool.
 //!
 //! The writer applies whole turns, whose events make sense only together: a block is followed by the
 //! rejection of the payments that it displaced. It holds a gate meanwhile, which a pin waits for.
@@ -20,14 +24,16 @@
 //!   closes, so a pin takes the ledger of the chain state, which may not be the newest.
 //! - Everything that tells a client of a change happens behind the gate. The client's next pin
 //!   therefore has that change.
-//! - A reader holds the locks only to copy a few pointers, never during a query or a disk read.
+//! - The writer waits for a reader only while that copies a few pointers. Readers wait for each other
+//!   while one applies the noted changes, but never during a query or a disk read.
 
 use super::pool::Pool;
 use super::{PoolEntry, View};
 use crate::store::ChainReader;
+use hashbrown::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockWriteGuard};
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::ledger::ChainState;
+use timecoin_protocol::ledger::{BlockDelta, ChainState};
 
 /// A state that the node was in, which never changes.
 #[derive(Debug)]
@@ -40,58 +46,194 @@ pub(crate) struct Pinned {
     pub(crate) pool: Pool,
 }
 
-/// The state that readers pin.
+/// The state that readers pin. Locks are taken in the order of the fields; the writer only tries `pool`.
 #[derive(Debug)]
 pub(super) struct Current {
+    /// The pool as of the last pin.
+    pool: Mutex<Pool>,
     gate: RwLock<()>,
-    tables: Mutex<Tables>,
+    noted: Mutex<Noted>,
 }
 
+/// The writer's notes for the next pin.
 #[derive(Debug)]
-struct Tables {
-    pool: Pool,
+struct Noted {
+    /// The latest entry of each payment that has changed since the last pin, or `None` if it has left.
+    entries: HashMap<Txid, Option<PoolEntry>>,
+    last_block: Option<Arc<BlockDelta>>,
+    /// Whether the last block came after the last pin.
+    is_block_new: bool,
     /// The ledger as of the last announced block, for the moment in which a later one is published.
     announced: ChainReader,
 }
 
 impl Current {
     pub(super) fn new(chain: &ChainReader) -> Self {
-        Self { gate: RwLock::new(()), tables: Mutex::new(Tables { pool: Pool::default(), announced: chain.pinned() }) }
+        let noted = Noted { entries: HashMap::new(), last_block: None, is_block_new: false, announced: chain.pinned() };
+        Self { pool: Mutex::default(), gate: RwLock::new(()), noted: Mutex::new(noted) }
     }
 
     /// Adds or replaces a payment, or removes it if there is no `entry`.
     pub(super) fn set(&self, txid: Txid, entry: Option<PoolEntry>) {
-        self.tables().pool.set(txid, entry);
+        let mut noted = lock(&self.noted);
+        // Without readers, notes of removals would pile up. A reader that holds the pool is about to take
+        // the notes, or may be adding this payment.
+        if entry.is_none() && self.pool.try_lock().is_ok_and(|pool| !pool.has(&txid)) {
+            noted.entries.remove(&txid);
+        } else {
+            noted.entries.insert(txid, entry);
+        }
     }
 
-    /// Notes a block with these payments, which `chain` already has.
-    pub(super) fn add_block(&self, txids: &[Txid], chain: &ChainReader) {
-        let mut tables = self.tables();
-        tables.pool.set_last_block(txids);
-        tables.announced = chain.pinned();
+    /// Notes a block, which `chain` already has, and removes any payments that are left of the one before.
+    pub(super) fn add_block(&self, block: &Arc<BlockDelta>, chain: &ChainReader) {
+        let before = lock(&self.noted).last_block.clone();
+        before.iter().flat_map(|before| &before.txids).for_each(|txid| self.set(*txid, None));
+        let mut noted = lock(&self.noted);
+        noted.last_block = Some(Arc::clone(block));
+        noted.is_block_new = true;
+        noted.announced = chain.pinned();
     }
+}
 
-    fn tables(&self) -> MutexGuard<'_, Tables> {
-        // A writer that panics stops the node.
-        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
-    }
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // A writer that panics stops the node, and a reader holds the locks only for steps that cannot fail.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl View {
     /// Returns the current state. Waits while the writer applies a turn, which involves no I/O.
     pub(crate) fn pin(&self) -> Pinned {
-        let _between_turns = self.current.gate.read().unwrap_or_else(PoisonError::into_inner);
-        let tables = self.current.tables();
+        let mut pool = lock(&self.current.pool);
+        let between_turns = self.current.gate.read().unwrap_or_else(PoisonError::into_inner);
+        let mut noted = lock(&self.current.noted);
         let state = self.state.load_full();
         // The newest ledger is preferred at the same height, since pruning and indexing also change it.
         let newest = self.chain.pinned();
-        let is_ahead = newest.tip() > state.height && tables.announced.tip() == state.height;
-        let chain = if is_ahead { tables.announced.pinned() } else { newest };
-        Pinned { state, chain, pool: tables.pool.clone() }
+        let is_ahead = newest.tip() > state.height && noted.announced.tip() == state.height;
+        let chain = if is_ahead { noted.announced.pinned() } else { newest };
+        let entries = std::mem::take(&mut noted.entries);
+        let new_block = std::mem::take(&mut noted.is_block_new).then(|| noted.last_block.clone()).flatten();
+        drop((noted, between_turns));
+
+        entries.into_iter().for_each(|(txid, entry)| pool.set(txid, entry));
+        new_block.into_iter().for_each(|block| pool.hide(&block.txids));
+        Pinned { state, chain, pool: pool.clone() }
+    }
+
+    /// Shows a payment's entry in [`pool`](Self::pool), or its removal, to later pins.
+    pub(crate) fn show_entry(&self, txid: Txid, entry: Option<PoolEntry>) {
+        self.current.set(txid, entry);
+    }
+
+    /// Shows a block, which [`chain`](Self::chain) already has, to later pins.
+    pub(crate) fn show_block(&self, block: &Arc<BlockDelta>) {
+        self.current.add_block(block, &self.chain);
     }
 
     /// Makes all changes until the guard is dropped appear to readers at once.
     pub(crate) fn begin_change(&self) -> RwLockWriteGuard<'_, ()> {
         self.current.gate.write().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::Store;
+    use proptest::prelude::*;
+    use std::collections::BTreeMap;
+    use timecoin_protocol::amount::Amount;
+    use timecoin_protocol::bounds::BOND_UNITS_MIN;
+    use timecoin_protocol::engine::{Admitted, Status, Time};
+    use timecoin_protocol::transaction::{Transaction, TransactionBody};
+    use timecoin_testkit::{bond, devnet, key};
+
+    fn view(dir: &std::path::Path) -> View {
+        let genesis = Arc::new(devnet("pinned", 60, [bond(key(1, 0).public(), BOND_UNITS_MIN)]));
+        let opened = Store::open(dir, &genesis).unwrap();
+        let calls = tokio::sync::mpsc::channel(1).0;
+        View::new(genesis, None, libp2p::PeerId::random(), opened.state, opened.reader, Time(0), calls)
+    }
+
+    /// Returns an entry whose time of admission tells its versions apart.
+    fn entry(txid: Txid, version: u64) -> Option<PoolEntry> {
+        let body = TransactionBody { inputs: Vec::new(), outputs: Vec::new(), memo: Vec::new(), signers: Vec::new() };
+        Some(PoolEntry {
+            transaction: Arc::new(Transaction::new(body, Vec::new())),
+            admitted: Admitted { txid, fee: Amount(1), bytes: 1, conflict: None },
+            admitted_at: Time(version),
+            status: Status::Pending,
+            prepared_at: None,
+            final_at: None,
+        })
+    }
+
+    fn block(view: &View, txids: Vec<Txid>) -> Arc<BlockDelta> {
+        let (created, spent, ephemeral) = (Vec::new(), Vec::new(), Vec::new());
+        let state = ChainState::clone(&view.state.load());
+        Arc::new(BlockDelta { created, spent, ephemeral, txids, coinbase: Txid([0; 32]), fees: Amount(0), state })
+    }
+
+    fn versions(pinned: &Pinned) -> BTreeMap<Txid, u64> {
+        pinned.pool.iter().map(|entry| (entry.admitted.txid, entry.admitted_at.0)).collect()
+    }
+
+    #[test]
+    fn payments_that_no_reader_has_seen_leave_nothing_behind() {
+        let dir = tempfile::tempdir().unwrap();
+        let view = view(dir.path());
+        let [pooled, unseen] = [1, 2].map(|byte| Txid([byte; 32]));
+        view.show_entry(pooled, entry(pooled, 0));
+        view.show_block(&block(&view, vec![pooled, unseen]));
+        [pooled, unseen].into_iter().for_each(|txid| view.show_entry(txid, None));
+        view.show_block(&block(&view, Vec::new()));
+        assert!(lock(&view.current.noted).entries.is_empty());
+    }
+
+    #[test]
+    fn a_payment_that_leaves_while_a_reader_adds_it_is_gone_at_the_next_pin_p_9() {
+        let dir = tempfile::tempdir().unwrap();
+        let (view, txid) = (view(dir.path()), Txid([1; 32]));
+        let mut pool = lock(&view.current.pool);
+        view.show_entry(txid, None);
+        pool.set(txid, entry(txid, 0));
+        drop(pool);
+        assert!(view.pin().pool.get(&txid).is_none());
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 8, rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+        #[test]
+        fn a_pin_has_all_changes_before_it_and_none_after_it_p_9(steps in prop::collection::vec((0..6_u8, 0..6_u8), 500)) {
+            let dir = tempfile::tempdir().unwrap();
+            let view = view(dir.path());
+            let (mut pool, mut last_block, mut pins) = (BTreeMap::new(), None, Vec::new());
+            for (version, (step, byte)) in (0..).zip(steps) {
+                let txid = Txid([byte; 32]);
+                match step {
+                    0..=2 => {
+                        view.show_entry(txid, entry(txid, version));
+                        pool.insert(txid, version);
+                    }
+                    3 => {
+                        view.show_entry(txid, None);
+                        pool.remove(&txid);
+                    }
+                    4 => {
+                        view.show_block(&block(&view, vec![txid]));
+                        last_block.replace(txid).and_then(|before| pool.remove(&before));
+                    }
+                    _ => {
+                        let mut expected = pool.clone();
+                        expected.retain(|txid, _| Some(*txid) != last_block);
+                        pins.push((view.pin(), expected));
+                    }
+                }
+            }
+            for (pinned, expected) in pins {
+                prop_assert_eq!(versions(&pinned), expected);
+            }
+        }
     }
 }

@@ -53,10 +53,14 @@ impl Pool {
         }
     }
 
-    /// Hides the payments of a new block, and removes any that are left of the block before.
-    pub(super) fn set_last_block(&mut self, txids: &[Txid]) {
-        let before = std::mem::replace(&mut self.last_block, Arc::new(txids.iter().copied().collect()));
-        before.iter().for_each(|txid| self.set(*txid, None));
+    /// Hides the payments of a new block, instead of those of the block before.
+    pub(super) fn hide(&mut self, txids: &[Txid]) {
+        self.last_block = Arc::new(txids.iter().copied().collect());
+    }
+
+    /// Returns whether a payment has an entry, even a hidden one.
+    pub(super) fn has(&self, txid: &Txid) -> bool {
+        self.entries.contains_key(txid)
     }
 
     pub(crate) fn get(&self, txid: &Txid) -> Option<&PoolEntry> {
@@ -152,7 +156,7 @@ mod tests {
         let mut pool = Pool::default();
         let txid = add(&mut pool, 2);
         let before = pool.clone();
-        pool.set_last_block(&[txid]);
+        pool.hide(&[txid]);
         assert!(pool.get(&txid).is_none() && pool.iter().count() == 0 && listed(&pool) == [0; 3]);
         pool.set(txid, None);
         assert!(before.get(&txid).is_some() && before.iter().count() == 1 && listed(&before) == [1, 1, 0]);

@@ -56,8 +56,10 @@ struct Memory {
 
 impl Memory {
     fn note(&mut self, txid: Txid, transaction: Option<Arc<Transaction>>, at: Time, admitted_at: Option<Time>) {
-        // After a restart, a recalled payment can be reported once more.
-        self.payments.retain(|payment| payment.txid != txid);
+        // After a restart, a recalled payment can be reported once more. Those soon leave the list.
+        if self.count < 2 * RECENT_PAYMENTS_MAX as u64 {
+            self.payments.retain(|payment| payment.txid != txid);
+        }
         self.count += 1;
         let micros = admitted_at.map(|admitted| at.micros_since(admitted));
         self.payments.push_front(FinalPayment { number: self.count, txid, transaction, micros });
