@@ -4,9 +4,9 @@ use crate::query::{effect, finality_of, status_of};
 use crate::rpc::bounds::ROUTED_TXIDS_MAX;
 use crate::rpc::shape;
 use crate::view::{News, Outcome};
+use hashbrown::HashSet;
 use jsonrpsee::core::{JsonRawValue, to_json_raw_value};
 use std::borrow::Cow;
-use std::collections::HashSet;
 use timecoin_api::{Finality, Movement, NewBlock};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -63,7 +63,7 @@ pub struct BlockNews<'a> {
 }
 
 /// A key under which events are routed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Subject {
     Blocks,
     Address(Owner),

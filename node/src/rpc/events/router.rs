@@ -3,8 +3,10 @@
 
 use super::filter::{Filter, Notification, Subject, movement, transactions};
 use crate::rpc::bounds::FOLLOWED_TRANSACTIONS_MAX;
-use crate::view::{News, View, parties};
+use crate::view::{News, PoolEntry, View, parties};
+use dashmap::DashMap;
 use hashbrown::HashMap;
+use hashbrown::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use timecoin_protocol::address::Owner;
@@ -36,8 +38,9 @@ impl Origin {
 
 /// An event's notifications for one subject.
 type Routed = (Origin, Vec<Notification>);
-/// The pool as of the last routed event. The view may be ahead.
 type Bodies = HashMap<Txid, Arc<Transaction>>;
+/// The type of [`View::pool`].
+type Pool = DashMap<Txid, PoolEntry>;
 
 /// The queues of all routed subscriptions.
 #[derive(Debug, Default)]
@@ -46,12 +49,16 @@ pub(in crate::rpc) struct Router(Mutex<Table>);
 #[derive(Debug, Default)]
 struct Table {
     /// Subjects with the ids of their queues.
-    routes: BTreeSet<(Subject, u64)>,
+    routes: HashMap<Subject, BTreeSet<u64>>,
     /// Queues by id. One that loses an event is removed, which closes it.
     queues: HashMap<u64, mpsc::Sender<Arc<Routed>>>,
     last_id: u64,
     /// Number of routes of addresses. Without any, no payment's parties need to be looked up.
     address_routes: usize,
+    /// The pool as of the last routed event, since a status does not name its addresses and the view may be
+    /// ahead. The first subscriber to an address starts it. It never ends, or clients could have the pool
+    /// copied again and again.
+    bodies: Option<Bodies>,
     /// Number of events that wait to be routed.
     lag: usize,
 }
@@ -80,7 +87,11 @@ impl Drop for Inbox {
         let mut table = self.router.table();
         table.queues.remove(&self.id);
         for subject in &self.subjects {
-            let was_routed = table.routes.remove(&(*subject, self.id));
+            let Entry::Occupied(mut ids) = table.routes.entry(*subject) else { continue };
+            let was_routed = ids.get_mut().remove(&self.id);
+            if ids.get().is_empty() {
+                ids.remove();
+            }
             table.address_routes -= usize::from(was_routed && matches!(subject, Subject::Address(_)));
         }
     }
@@ -97,13 +108,16 @@ impl Router {
     }
 
     /// Opens a queue for the events of `subjects`. It also gets the height of every block.
-    pub(in crate::rpc) fn join(self: &Arc<Self>, subjects: Vec<Subject>) -> Inbox {
+    pub(in crate::rpc) fn join(self: &Arc<Self>, subjects: Vec<Subject>, pool: &Pool) -> Inbox {
         let mut table = self.table();
         table.last_id += 1;
         let id = table.last_id;
         for subject in &subjects {
-            let is_new = table.routes.insert((*subject, id));
+            let is_new = table.routes.entry(*subject).or_default().insert(id);
             table.address_routes += usize::from(is_new && matches!(subject, Subject::Address(_)));
+        }
+        if table.address_routes > 0 {
+            table.bodies.get_or_insert_with(|| bodies(pool));
         }
         Inbox { router: Arc::clone(self), id, subjects, queue: table.open(id) }
     }
@@ -115,21 +129,19 @@ impl Router {
         mut news: broadcast::Receiver<News>,
         stop: CancellationToken,
     ) {
-        let pool = || view.pool.iter().map(|entry| (*entry.key(), Arc::clone(&entry.transaction))).collect();
-        let mut bodies: Bodies = pool();
         let mut events = Vec::new();
         while let Some(received) = stop.run_until_cancelled(News::receive(&mut news, &mut events)).await {
             match received {
                 Ok(()) => {
                     let mut table = self.table();
                     table.lag = news.len();
-                    events.drain(..).for_each(|event| table.route(&event, &mut bodies));
+                    events.drain(..).for_each(|event| table.route(&event));
                 }
                 Err(RecvError::Lagged(_)) => {
                     // Skip the backlog, or the next event would cause another lag.
                     news = news.resubscribe();
-                    bodies = pool();
                     let mut table = self.table();
+                    table.bodies = table.bodies.take().map(|_| bodies(&view.pool));
                     table.queues.clear();
                     table.lag = 0;
                 }
@@ -137,6 +149,10 @@ impl Router {
             }
         }
     }
+}
+
+fn bodies(pool: &Pool) -> Bodies {
+    pool.iter().map(|entry| (*entry.key(), Arc::clone(&entry.transaction))).collect()
 }
 
 impl Table {
@@ -147,22 +163,38 @@ impl Table {
     }
 
     fn ids(&self, subject: Subject) -> impl Iterator<Item = u64> {
-        // A range with two bounds would search the tree twice.
-        self.routes.range((subject, 0)..).take_while(move |(other, _)| *other == subject).map(|(_, id)| *id)
+        self.routes.get(&subject).into_iter().flatten().copied()
     }
 
     fn is_watched(&self, subject: Subject) -> bool {
-        self.ids(subject).next().is_some()
+        self.routes.contains_key(&subject)
     }
 
-    fn route(&mut self, news: &News, bodies: &mut Bodies) {
-        let Some(origin) = Origin::of(news) else { return };
+    /// Applies an event to the bodies, and returns the payment whose status it changes, if that is known.
+    fn follow(&mut self, news: &News) -> Option<Arc<Transaction>> {
+        let bodies = self.bodies.as_mut()?;
+        match news {
+            News::Admitted(transaction, admitted) => drop(bodies.insert(admitted.txid, Arc::clone(transaction))),
+            News::Status { txid, outcome, .. } => match outcome.status {
+                Status::Committed(_) => drop(bodies.remove(txid)), // reported with its block
+                Status::Rejected(_) => return bodies.remove(txid),
+                _ => return bodies.get(txid).cloned(),
+            },
+            News::Block(_, delta) => delta.txids.iter().for_each(|txid| drop(bodies.remove(txid))),
+            News::FinalityLost => {}
+        }
+        None
+    }
+
+    fn route(&mut self, news: &News) {
+        let body = self.follow(news);
+        let Some(origin) = Origin::of(news).filter(|_| !self.queues.is_empty()) else { return };
         let mut deliveries = BTreeMap::new();
         if matches!(origin, Origin::Block(_)) {
             let height_alone = Arc::new((origin, Vec::new()));
             deliveries.extend(self.queues.keys().map(|id| (*id, Arc::clone(&height_alone))));
         }
-        for (subject, notifications) in self.notifications(news, bodies) {
+        for (subject, notifications) in self.notifications(news, body.as_deref()) {
             let routed = Arc::new((origin, notifications));
             deliveries.extend(self.ids(subject).map(|id| (id, Arc::clone(&routed))));
         }
@@ -173,8 +205,8 @@ impl Table {
         }
     }
 
-    /// Returns an event's notifications for the watched subjects, and applies it to `bodies`.
-    fn notifications(&self, news: &News, bodies: &mut Bodies) -> BTreeMap<Subject, Vec<Notification>> {
+    /// Returns an event's notifications for the watched subjects. `body` is the payment of a status.
+    fn notifications(&self, news: &News, body: Option<&Transaction>) -> BTreeMap<Subject, Vec<Notification>> {
         let mut found = BTreeMap::<Subject, Vec<Notification>>::new();
         let mut note = |transaction: &Transaction, status: &Status| {
             for owner in self.watched_parties(transaction) {
@@ -183,22 +215,16 @@ impl Table {
         };
         match news {
             News::Admitted(transaction, admitted) => {
-                bodies.insert(admitted.txid, Arc::clone(transaction));
                 note(transaction, &admitted.conflict.map_or(Status::Pending, Status::Contested));
             }
             News::Status { txid, outcome, .. } => {
-                match &outcome.status {
-                    Status::Committed(_) => drop(bodies.remove(txid)), // reported with its block
-                    status @ Status::Rejected(_) => bodies.remove(txid).iter().for_each(|body| note(body, status)),
-                    status => bodies.get(txid).iter().for_each(|body| note(body, status)),
-                }
+                body.into_iter().for_each(|body| note(body, &outcome.status));
                 if self.is_watched(Subject::Payment(*txid)) {
                     found.insert(Subject::Payment(*txid), vec![Notification::finality(*txid, outcome)]);
                 }
             }
             News::Block(block, _) => {
                 for transaction in transactions(block) {
-                    bodies.remove(&transaction.txid());
                     note(&transaction, &Status::Committed(block.block.header.height));
                 }
                 if self.is_watched(Subject::Blocks) {
@@ -224,6 +250,7 @@ mod tests {
     use super::*;
     use crate::view::Outcome;
     use timecoin_protocol::amount::Amount;
+    use timecoin_protocol::engine::Time;
     use timecoin_protocol::hash::GenesisHash;
     use timecoin_testkit::{coin, genesis_output, key, spend};
 
@@ -242,8 +269,9 @@ mod tests {
     #[test]
     fn a_payment_reaches_payer_and_payee_once_and_no_other_queue() {
         let router = Arc::new(Router::default());
-        let inboxes = [address(0), address(1), address(2), vec![Subject::Blocks]].map(|one| router.join(one));
-        router.table().route(&admission(), &mut Bodies::new());
+        let inboxes =
+            [address(0), address(1), address(2), vec![Subject::Blocks]].map(|one| router.join(one, &Pool::new()));
+        router.table().route(&admission());
         let counts = inboxes.map(|mut inbox| inbox.queue.try_recv().ok().map(|item| item.1.len()));
         assert_eq!(counts, [Some(1), Some(1), None, None]);
         let table = router.table();
@@ -251,12 +279,24 @@ mod tests {
     }
 
     #[test]
+    fn the_first_subscriber_to_an_address_hears_of_a_payment_that_was_admitted_before() {
+        let (router, news) = (Arc::new(Router::default()), admission());
+        router.table().route(&news);
+        let News::Admitted(transaction, admitted) = news else { unreachable!() };
+        let (txid, status, admitted_at) = (admitted.txid, Status::Pending, Time(0));
+        let entry = PoolEntry { transaction, admitted, admitted_at, status, prepared_at: None, final_at: None };
+        let mut inbox = router.join(address(1), &Pool::from_iter([(txid, entry)]));
+        router.table().route(&News::Status { txid, outcome: Outcome::new(Status::Prepared), text: Arc::default() });
+        assert_eq!(inbox.queue.try_recv().unwrap().0, Origin::Payment(txid));
+    }
+
+    #[test]
     fn a_full_queue_is_closed_and_others_of_its_address_go_on() {
         let (router, news) = (Arc::new(Router::default()), admission());
-        let (stalled, mut reading) = (router.join(address(1)), router.join(address(1)));
+        let (stalled, mut reading) = (router.join(address(1), &Pool::new()), router.join(address(1), &Pool::new()));
         for _ in 0..=FOLLOWED_TRANSACTIONS_MAX {
             assert!(!stalled.queue.is_closed());
-            router.table().route(&news, &mut Bodies::new());
+            router.table().route(&news);
             reading.queue.try_recv().unwrap();
         }
         assert!(stalled.queue.is_closed() && !reading.queue.is_closed());
@@ -265,10 +305,10 @@ mod tests {
     #[tokio::test]
     async fn a_gap_in_one_of_several_subjects_is_reported_and_all_continue() {
         let (router, txids) = (Arc::new(Router::default()), [Txid([1; 32]), Txid([2; 32])]);
-        let mut inbox = router.join(txids.map(Subject::Payment).to_vec());
+        let mut inbox = router.join(txids.map(Subject::Payment).to_vec(), &Pool::new());
         let prepare = |txid| {
             let news = News::Status { txid, outcome: Outcome::new(Status::Prepared), text: Arc::default() };
-            router.table().route(&news, &mut Bodies::new());
+            router.table().route(&news);
         };
         (0..=FOLLOWED_TRANSACTIONS_MAX).for_each(|_| prepare(txids[0]));
         assert!(inbox.queue.is_closed());

@@ -44,7 +44,8 @@ impl Caller {
         match Message::parse(body) {
             Ok(Message::Single(request)) => self.single(request, exchange).await,
             Ok(Message::Batch(requests)) => {
-                let response = self.batch(&requests, exchange).await;
+                // Boxed, since each call's task would otherwise have room for it.
+                let response = Box::pin(self.batch(&requests, exchange)).await;
                 response.unwrap_or_else(|error| {
                     exchange.opened.clear();
                     Some(Response::failure(StatusCode::OK, &error))
@@ -64,7 +65,7 @@ impl Caller {
         }
         let mut batch = Response { status: StatusCode::TOO_MANY_REQUESTS, retry_after: None, text: String::new() };
         for request in requests {
-            let Some(response) = self.single(request, exchange).await else { continue };
+            let Some(response) = self.single(Request::parse(request), exchange).await else { continue };
             if response.status != StatusCode::TOO_MANY_REQUESTS {
                 batch.status = StatusCode::OK;
             }
@@ -78,8 +79,8 @@ impl Caller {
         Ok((!batch.text.is_empty()).then(|| Response { text: batch.text + "]", ..batch }))
     }
 
-    async fn single(&self, request: &RawValue, exchange: &mut Exchange) -> Option<Response> {
-        let request = match Request::parse(request) {
+    async fn single(&self, request: Result<Request<'_>, RpcError>, exchange: &mut Exchange) -> Option<Response> {
+        let request = match request {
             Ok(request) => request,
             Err(error) => return Some(Response::failure(StatusCode::BAD_REQUEST, &error)),
         };
@@ -156,7 +157,8 @@ impl Caller {
                 let sink = subscriptions.open(method, notification, self.amount_texts, &self.client, params_bytes)?;
                 let id = sink.id();
                 let args = Args::parse(method, params)?;
-                exchange.opened.push(Subscriber::new(topic, &args, sink, Arc::clone(context)).await?);
+                // Boxed, since this large future would otherwise be part of every call's.
+                exchange.opened.push(Box::pin(Subscriber::new(topic, &args, sink, Arc::clone(context))).await?);
                 Ok(id.into())
             }
         }

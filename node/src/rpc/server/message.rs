@@ -10,19 +10,25 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-/// A request body whose members are not parsed yet.
+/// A request body. The members of a batch are not parsed yet.
 pub(super) enum Message<'a> {
-    Single(&'a RawValue),
+    Single(Result<Request<'a>, RpcError>),
     Batch(Vec<&'a RawValue>),
 }
 
 impl<'a> Message<'a> {
     pub(super) fn parse(body: &'a [u8]) -> Result<Self, RpcError> {
         let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body).trim_ascii_start();
+        // The usual body is read once. Only a faulty one needs a second pass, to tell bad JSON from a bad request.
+        if let Some(Ok(request)) =
+            str::from_utf8(body).ok().filter(|text| text.starts_with('{')).map(serde_json::from_str)
+        {
+            return Ok(Self::Single(Ok(request)));
+        }
         let parsed = if body.starts_with(b"[") {
             serde_json::from_slice(body).map(Self::Batch)
         } else {
-            serde_json::from_slice(body).map(Self::Single)
+            serde_json::from_slice(body).map(|single| Self::Single(Request::parse(single)))
         };
         parsed.map_err(|error| malformed(code::PARSE, format!("the body is not JSON: {error}")))
     }

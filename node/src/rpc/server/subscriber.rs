@@ -84,7 +84,7 @@ enum Feed {
 impl Feed {
     fn new(filter: &Filter, context: &Context) -> Self {
         match filter.subjects() {
-            Some(subjects) => Self::Routed(context.router.join(subjects)),
+            Some(subjects) => Self::Routed(context.router.join(subjects, &context.view.pool)),
             None => Self::All(context.view.subscribe()),
         }
     }

@@ -91,7 +91,7 @@ async fn serve(socket: &mut Socket, caller: Caller) {
     let finish = async {
         // The queue closes once all running calls and subscriptions have answered.
         while let Some(message) = queued.recv().await {
-            write(socket, vec![message]).await?;
+            write(socket, vec![message], &mut queued).await?;
         }
         close(socket, (CloseCode::GOING_AWAY, "the node is stopping")).await;
         Ok::<(), Close>(())
@@ -138,7 +138,7 @@ async fn converse(
                 Err(_) => return (CloseCode::POLICY_VIOLATION, "the client does not answer pings"),
             },
         }
-        if let Err(reason) = write(socket, messages).await {
+        if let Err(reason) = write(socket, messages, queued).await {
             return reason;
         }
     }
@@ -157,6 +157,7 @@ async fn answer(message: Message, mut exchange: Exchange, caller: Arc<Caller>, q
         drop(body);
         if let Some(response) = response
             && queue.send((response.text, exchange.held)).await.is_ok()
+            && !exchange.opened.is_empty()
         {
             join_all(exchange.opened.into_iter().map(Subscriber::run)).await;
         }
@@ -173,12 +174,25 @@ fn too_large(caller: &Caller) -> Response {
     Response::failure(StatusCode::PAYLOAD_TOO_LARGE, &error)
 }
 
-/// Writes messages, and then releases what they hold.
-async fn write(socket: &mut Socket, mut messages: Vec<Queued>) -> Result<(), Close> {
-    for (text, _) in &mut messages {
+/// Writes messages together with those that are about to be queued, and then releases what they hold.
+async fn write(socket: &mut Socket, mut first: Vec<Queued>, queued: &mut mpsc::Receiver<Queued>) -> Result<(), Close> {
+    // These go to the socket before any wait, so that a stop of the node does not lose them.
+    feed(socket, &mut first).await?;
+    // A turn answers many calls at once, but tokio runs this task as soon as the first has queued its
+    // response. Letting the others finish saves a system call and a packet for each.
+    tokio::task::yield_now().await;
+    let room = (CONNECTION_MESSAGES_MAX as usize).saturating_sub(first.len());
+    let mut rest: Vec<Queued> = std::iter::from_fn(|| queued.try_recv().ok()).take(room).collect();
+    feed(socket, &mut rest).await?;
+    timeout(PATIENCE, socket.flush()).await.ok().and_then(Result::ok).ok_or(NOT_READING)
+}
+
+/// Moves the texts of messages to the socket's buffer, which never waits.
+async fn feed(socket: &mut Socket, messages: &mut [Queued]) -> Result<(), Close> {
+    for (text, _) in messages {
         socket.feed(Message::text(std::mem::take(text))).await.map_err(|_| NOT_READING)?;
     }
-    timeout(PATIENCE, socket.flush()).await.ok().and_then(Result::ok).ok_or(NOT_READING)
+    Ok(())
 }
 
 /// Sends a Close frame, unless the library has queued its own, and flushes.
