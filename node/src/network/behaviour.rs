@@ -1,6 +1,7 @@
 //! The node's `NetworkBehaviour`, which routes commands and events between libp2p and the other modules.
 
 use super::address_book::{is_circuit, is_link_local};
+use super::cached_upgrade::CachingHandler;
 use super::circuits::Circuits;
 use super::config::{Extras, NetworkConfig, NetworkError};
 use super::description::Piece;
@@ -348,7 +349,7 @@ impl Behaviour {
 }
 
 impl NetworkBehaviour for Behaviour {
-    type ConnectionHandler = THandler<Protocols>;
+    type ConnectionHandler = CachingHandler<THandler<Protocols>>;
     type ToSwarm = Notice;
 
     fn handle_pending_inbound_connection(
@@ -371,7 +372,7 @@ impl NetworkBehaviour for Behaviour {
             self.circuits.on_probed(Instant::now());
         }
         self.check_wanted(&peer, local)?;
-        self.protocols.handle_established_inbound_connection(id, peer, local, remote)
+        self.protocols.handle_established_inbound_connection(id, peer, local, remote).map(CachingHandler::new)
     }
 
     fn handle_pending_outbound_connection(
@@ -395,7 +396,7 @@ impl NetworkBehaviour for Behaviour {
         port: PortUse,
     ) -> Result<THandler<Self>, ConnectionDenied> {
         self.check_wanted(&peer, address)?;
-        self.protocols.handle_established_outbound_connection(id, peer, address, role, port)
+        self.protocols.handle_established_outbound_connection(id, peer, address, role, port).map(CachingHandler::new)
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {

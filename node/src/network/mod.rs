@@ -14,7 +14,7 @@
 //! | `gossip` | Gossipsub: transactions, proposals, announcements and votes |
 //! | `requests` | request-response: sampling queries, blocks and snapshots |
 //! | `description` | the network's description for newcomers |
-//! | `identify`, `protocols`, `on_demand` | libp2p's behaviours, including Kademlia and ping |
+//! | `identify`, `protocols`, `on_demand`, `cached_upgrade` | libp2p's behaviours, including Kademlia and ping, and wrappers that make their polls cheaper |
 //! | `behaviour` | routes between all of these |
 //!
 //! A peer is ready once identify shows the same protocol version and genesis
@@ -24,6 +24,7 @@
 mod address_book;
 mod api;
 mod behaviour;
+mod cached_upgrade;
 mod circuits;
 mod config;
 mod counters;
