@@ -314,7 +314,8 @@ pub const VERIFY_TAKE_MAX: usize = 64;
 pub const VERIFY_TAKE_BYTES_MAX: usize = 256 * 1024;
 /// Number of callers' payments below which a verifier waits for more. Larger batches are hardly cheaper.
 pub(crate) const VERIFY_BATCH_TARGET: usize = 32;
-/// Duration of that wait: less than the driver needs for its backlog of [`DRIVER_VERIFY_BYTES_MAX`].
+/// Time for which a verifier waits for more payments of callers. The driver needs longer for its backlog of
+/// [`DRIVER_VERIFY_BYTES_MAX`].
 pub(crate) const VERIFY_BATCH_PAUSE: std::time::Duration = std::time::Duration::from_millis(1);
 /// Maximum size of one peer's unverified votes, in bytes: six of the largest seals, or 64 bundles.
 /// One message always fits, and the excess is ignored. Bounds the work a peer can queue before its

@@ -85,7 +85,7 @@ impl EffectHandler {
     pub fn perform(&mut self, now: Time, mut effects: Vec<Effect>) -> Vec<RequestId> {
         let mut votes = Bundle::default();
         let (mut bundles, mut for_peers, mut answers) = (Vec::new(), Vec::new(), Vec::new());
-        // Most effects are events, which stay in their list.
+        // Events are the bulk of a turn. Leaving them in `effects` spares copying them to another list.
         for effect in effects.extract_if(.., |effect| !matches!(effect, Effect::Event(_))) {
             match effect {
                 Effect::PublishTransactions(transactions) => self.publish(now, transactions),

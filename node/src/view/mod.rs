@@ -419,7 +419,7 @@ impl View {
         self.announce(news);
     }
 
-    /// Sends an event that queries already show to all subscribers.
+    /// Sends an event to all subscribers. Its change must already be visible to queries.
     pub(crate) fn announce(&self, news: News) {
         if matches!(news, News::Block(..)) {
             let _ = self.blocks.send(news.clone());

@@ -4,9 +4,9 @@
 //! Read one by one while they change, these can show a payment without the one that spends its
 //! change, and the money counts twice. So readers get snapshot isolation, as in a database: they
 //! *pin* the current state, and work on it for as long as they like. Pool and ledger are persistent
-//! data structures, so a pin copies nothing, and a change copies only the nodes that a pin shares.
+//! data structures, so pins share their memory, and a change copies only the nodes that it touches.
 //!
-//! Changing the persistent pool is expensive, and the writer's thread limits the rate of payments. So the
+//! Changing the persistent pool is expensive, and all payments pass the writer's one thread. So the
 //! writer only notes the latest entry of each payment, and the next reader applies those. A payment
 //! that comes and goes between two pins never enters the persistent pool.
 //!

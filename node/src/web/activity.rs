@@ -56,7 +56,8 @@ struct Memory {
 
 impl Memory {
     fn note(&mut self, txid: Txid, transaction: Option<Arc<Transaction>>, at: Time, admitted_at: Option<Time>) {
-        // After a restart, a recalled payment can be reported once more. Those soon leave the list.
+        // After a restart, a recalled payment can be reported once more. Newer payments soon push all recalled
+        // ones out of the list, and the search for a duplicate is then needless.
         if self.count < 2 * RECENT_PAYMENTS_MAX as u64 {
             self.payments.retain(|payment| payment.txid != txid);
         }

@@ -86,8 +86,8 @@ macro_rules! hex_newtype {
                 let (wide, rest) = self.0.as_chunks();
                 wide.iter().for_each(|bytes| state.write_u128(u128::from_le_bytes(*bytes)));
                 if !rest.is_empty() {
- state.write(rest);
- }
+                    state.write(rest);
+                }
             }
         }
 

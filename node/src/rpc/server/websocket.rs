@@ -176,7 +176,7 @@ fn too_large(caller: &Caller) -> Response {
 
 /// Writes messages together with those that are about to be queued, and then releases what they hold.
 async fn write(socket: &mut Socket, mut first: Vec<Queued>, queued: &mut mpsc::Receiver<Queued>) -> Result<(), Close> {
-    // These go to the socket before any wait, so that a stop of the node does not lose them.
+    // A stop of the node can cancel this function at any wait, so dequeued messages are buffered first.
     feed(socket, &mut first).await?;
     // A turn answers many calls at once, but tokio runs this task as soon as the first has queued its
     // response. Letting the others finish saves a system call and a packet for each.
