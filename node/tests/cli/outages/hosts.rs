@@ -4,7 +4,7 @@
 use super::LONG_EPOCH;
 use std::net::TcpListener;
 use std::process::Command;
-use timecoin_harness::{NetworkDirectory, Node, Process, command, compile_library, heavy, run, until};
+use timecoin_harness::{NetworkDirectory, Node, Process, command, compile_library, heavy, poll, run, until};
 
 /// Lets a program see the host that the variable describes (see `host.c`).
 fn on_host(network: &NetworkDirectory, mut program: Command, variable: &str, value: impl ToString) -> Command {
@@ -38,7 +38,11 @@ fn threads_follow_the_work_and_not_the_host() {
     for (program, arguments, threads_max) in commands {
         let process = Process::start(on_host(&network, command(program), "HOST_CORES", 128).args(arguments));
         let _connection = silent.accept().unwrap();
-        assert!(threads(&process) <= threads_max, "{program}: {}", threads(&process));
+        // The HTTP client resolves the address on a short-lived thread, which may still be exiting. A pool would stay.
+        poll(|| match threads(&process) {
+            count if count <= threads_max => Ok(()),
+            count => Err(format!("{program} has {count} threads")),
+        });
     }
 }
 

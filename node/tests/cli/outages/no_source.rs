@@ -68,7 +68,9 @@ fn peer_does_not_send_its_blocks() {
     [archive, validator].into_iter().for_each(|node| node.stop("-TERM"));
 
     compile_library(HANG_AT_BLOCKS, &network.path("hang.so"));
-    let peer = Node::start(network.timed("archive").env("LD_PRELOAD", network.path("hang.so")));
+    // The explorer reads the latest blocks at its start, and the peer would then serve them from its cache.
+    let mut peer = network.timed("archive");
+    let peer = Node::start(peer.env("LD_PRELOAD", network.path("hang.so")).env("TIMED_WEB__ENABLED", "false"));
     std::fs::write(network.path("archive/hang"), "").unwrap();
     let stuck = peer.join(network.timed("asking"));
     stuck.await_health("but none has sent it");
