@@ -25,6 +25,7 @@ pub mod bitmap;
 pub mod block;
 pub mod bounds;
 pub mod codec;
+mod compat;
 pub mod engine;
 pub mod finality;
 pub mod genesis;

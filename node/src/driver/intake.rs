@@ -164,7 +164,8 @@ impl Intake {
 
     fn opinions(&self, id: RequestId, from: SourcePeer, body: &[u8]) {
         let answer = Response::decode(RequestKind::Query, body);
-        let input = answer.map(|answer| Input::Answered(id, from.tag, Verified::by_own_hand(answer)));
+        // The answer to a poll has no signature to check. It may be a lie, so it only steers our preference (S-12).
+        let input = answer.map(|answer| Input::Answered(id, from.tag, Verified::assume_verified(answer)));
         let input = input.unwrap_or_else(|_| {
             self.unreadable(from.peer);
             Input::Failed(id)

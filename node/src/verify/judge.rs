@@ -199,16 +199,18 @@ impl Judge<'_> {
 
     fn deliver(&self, origin: Origin, message: Verified<Message>) {
         fn each<T>(parts: Vec<T>) -> Vec<Verified<T>> {
-            parts.into_iter().map(Verified::by_own_hand).collect()
+            parts.into_iter().map(Verified::assume_verified).collect()
         }
         match message.into_inner() {
             Message::Gossip(Gossiped::Transactions(transactions)) => self.transactions(origin, each(transactions)),
-            Message::Gossip(Gossiped::Proposal(proposal)) => self.proposal(origin, Verified::by_own_hand(*proposal)),
+            Message::Gossip(Gossiped::Proposal(proposal)) => {
+                self.proposal(origin, Verified::assume_verified(*proposal))
+            }
             Message::Gossip(Gossiped::Announcement(announcement)) => {
-                self.announcement(origin, Verified::by_own_hand(announcement))
+                self.announcement(origin, Verified::assume_verified(announcement))
             }
             Message::Votes(votes) => self.votes(origin, each(votes)),
-            Message::Response(response) => self.response(origin, Verified::by_own_hand(response)),
+            Message::Response(response) => self.response(origin, Verified::assume_verified(response)),
         }
     }
 

@@ -121,7 +121,7 @@ impl Solo {
         let txid = transaction.txid();
         let (admission, admitted) = oneshot::channel();
         let (reply, certificate) = oneshot::channel();
-        let transaction = Verified::by_own_hand(transaction);
+        let transaction = Verified::assume_verified(transaction);
         self.queue.try_push(Lane::Bulk, DriverInput::Local { transaction, test_only: false, admission }, 300).unwrap();
         self.queue.try_push(Lane::Urgent, DriverInput::Question(Question::Certificate(txid, reply)), 0).unwrap();
         (txid, (admitted, certificate))

@@ -167,7 +167,7 @@ fn on_bodies(
         }
         cx.peers.no_longer_wanted(&txid);
         blocks.on_body(&body, cx.now);
-        let _ = payments.admit(Verified::by_own_hand(Arc::unwrap_or_clone(body)), Way::Peer, cx);
+        let _ = payments.admit(Verified::assume_verified(Arc::unwrap_or_clone(body)), Way::Peer, cx);
     }
 }
 

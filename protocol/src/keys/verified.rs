@@ -38,15 +38,15 @@ impl SignatureCache for NoCache {
 }
 
 /// A value whose signatures are all verified. Created only by [`verify_all`], or by
-/// [`Verified::by_own_hand`] for trusted values.
+/// [`Verified::assume_verified`]. It says nothing about the content: a verified message can still be a lie.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Verified<T>(T);
 
 impl<T> Verified<T> {
-    /// Wraps a value that this node signed itself, read back from its own journal, or took out of a
-    /// verified one.
+    /// Wraps a value without checking it. The caller must know that it has no unchecked signature: this node
+    /// signed it, read it back from its own journal, or took it out of a verified value, or its kind is unsigned.
     #[must_use]
-    pub const fn by_own_hand(value: T) -> Self {
+    pub const fn assume_verified(value: T) -> Self {
         Self(value)
     }
 

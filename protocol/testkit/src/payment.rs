@@ -45,5 +45,5 @@ pub fn compact(block: Block) -> CompactBlock {
 /// Returns the engine input for a vote from a peer.
 #[must_use]
 pub fn heard(from: PeerTag, vote: Vote) -> Input {
-    Input::Votes(from, vec![Verified::by_own_hand(vote)])
+    Input::Votes(from, vec![Verified::assume_verified(vote)])
 }

@@ -437,7 +437,7 @@ fn a_vote_above_the_next_height_makes_a_node_fetch_what_it_misses() {
     let mut node = voter();
     let other = node.others()[0];
     let vote = block_vote(Height(3), 0, BlockPhase::Prevote, None, other);
-    let effects = node.turn(vec![Input::Votes(PeerTag(9), vec![Verified::by_own_hand(Vote::Block(vote))])]);
+    let effects = node.turn(vec![Input::Votes(PeerTag(9), vec![Verified::assume_verified(Vote::Block(vote))])]);
     assert!(!requests(&effects).iter().any(|(_, request)| matches!(request, Request::Blocks(_))));
     let effects = node.pass_ms(260);
     assert!(requests(&effects).iter().any(|(_, request)| matches!(request, Request::Blocks(_))));

@@ -157,7 +157,7 @@ impl World {
             }
             _ => return,
         };
-        let answer = Input::Answered(id, PeerTag(peer), Verified::by_own_hand(response));
+        let answer = Input::Answered(id, PeerTag(peer), Verified::assume_verified(response));
         self.answers.insert((self.node.now.plus_ms(takes_ms), id), answer);
     }
 

@@ -46,7 +46,7 @@ fn double_prevote(who: usize) -> Evidence {
 }
 
 fn gossip(node: &mut Node, evidence: Evidence) -> Vec<Effect> {
-    let vote = Verified::by_own_hand(Vote::Evidence(Arc::new(evidence)));
+    let vote = Verified::assume_verified(Vote::Evidence(Arc::new(evidence)));
     node.turn(vec![Input::Votes(PeerTag(9), vec![vote])])
 }
 
@@ -101,7 +101,7 @@ fn a_precommit_that_contradicts_the_commit_of_the_last_block_is_noticed_x_3() {
     node.decide(&[], &[]);
     let liar = node.others()[0];
     let late = block_vote(Height(1), 0, BlockPhase::Precommit, None, liar);
-    let effects = node.turn(vec![Input::Votes(PeerTag(9), vec![Verified::by_own_hand(Vote::Block(late))])]);
+    let effects = node.turn(vec![Input::Votes(PeerTag(9), vec![Verified::assume_verified(Vote::Block(late))])]);
     assert_eq!(found(&node, &effects, liar), EvidenceKind::DoublePrecommit);
 }
 
@@ -124,10 +124,10 @@ fn a_precommit_that_a_fetched_block_contradicts_is_noticed_x_3() {
     };
     let id = find(&asked, |request| matches!(request, Request::Status(_)));
     let status = Response::Status(ahead.status(0));
-    let effects = node.turn(vec![Input::Answered(id, PeerTag(9), Verified::by_own_hand(status))]);
+    let effects = node.turn(vec![Input::Answered(id, PeerTag(9), Verified::assume_verified(status))]);
     let id = find(&effects, |request| matches!(request, Request::Blocks(_)));
     let blocks = Response::Blocks(vec![Arc::new(block)]);
-    let effects = node.turn(vec![Input::Answered(id, PeerTag(9), Verified::by_own_hand(blocks))]);
+    let effects = node.turn(vec![Input::Answered(id, PeerTag(9), Verified::assume_verified(blocks))]);
     assert_eq!(node.engine.chain_state().height, Height(1));
     assert_eq!(found(&node, &effects, liar), EvidenceKind::DoublePrecommit);
 }
@@ -136,7 +136,8 @@ fn a_precommit_that_a_fetched_block_contradicts_is_noticed_x_3() {
 fn votes_that_come_before_their_height_are_compared_too_x_3() {
     let mut node = node(false);
     let liar = node.others()[0];
-    let vote = |block| Verified::by_own_hand(Vote::Block(block_vote(Height(2), 0, BlockPhase::Prevote, block, liar)));
+    let vote =
+        |block| Verified::assume_verified(Vote::Block(block_vote(Height(2), 0, BlockPhase::Prevote, block, liar)));
     let effects = node.turn(vec![Input::Votes(PeerTag(9), vec![vote(None), vote(Some(BlockHash([1; 32])))])]);
     assert_eq!(found(&node, &effects, liar), EvidenceKind::DoublePrevote);
 }
@@ -358,7 +359,7 @@ fn a_peer_gets_the_evidence_that_it_lacks_x_5() {
     let asked = other.pass_ms(1_000);
     let (id, _) = requests(&asked).remove(0);
     let answer = Response::Status(status);
-    let effects = other.turn(vec![Input::Answered(id, PeerTag(9), Verified::by_own_hand(answer))]);
+    let effects = other.turn(vec![Input::Answered(id, PeerTag(9), Verified::assume_verified(answer))]);
     assert_eq!(held(&other).len(), 1, "{effects:?}");
     assert!(evidence_of(&effects).is_empty(), "others ask for themselves");
 }

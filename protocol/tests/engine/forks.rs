@@ -41,7 +41,7 @@ fn show_status(node: &mut Node, status: StatusResponse) -> Vec<Effect> {
     let asked = node.pass_ms(600);
     let is_status = |request: &Request| matches!(request, Request::Status(_));
     let (id, _) = requests(&asked).into_iter().rfind(|(_, request)| is_status(request)).unwrap();
-    node.turn(vec![Input::Answered(id, PEER, Verified::by_own_hand(Response::Status(status)))])
+    node.turn(vec![Input::Answered(id, PEER, Verified::assume_verified(Response::Status(status)))])
 }
 
 fn asked_for_blocks(effects: &[Effect]) -> Option<(RequestId, BlocksRequest)> {
@@ -52,7 +52,7 @@ fn asked_for_blocks(effects: &[Effect]) -> Option<(RequestId, BlocksRequest)> {
 }
 
 fn show_block(node: &mut Node, id: RequestId, block: CommittedBlock) -> Vec<Effect> {
-    node.turn(vec![Input::Answered(id, PEER, Verified::by_own_hand(Response::Blocks(vec![Arc::new(block)])))])
+    node.turn(vec![Input::Answered(id, PEER, Verified::assume_verified(Response::Blocks(vec![Arc::new(block)])))])
 }
 
 fn forks(effects: &[Effect]) -> Vec<Fork> {
@@ -109,7 +109,7 @@ fn claims_of_another_last_block_keep_nobody_from_catching_up_t_4() {
     let honest = PeerTag(8);
     let asked = node.pass_ms(600);
     let (id, _) = requests(&asked).into_iter().rfind(|(_, request)| matches!(request, Request::Status(_))).unwrap();
-    let status = Verified::by_own_hand(Response::Status(ahead.status(0)));
+    let status = Verified::assume_verified(Response::Status(ahead.status(0)));
     let effects = node.turn(vec![Input::Answered(id, honest, status)]);
     assert_eq!(asked_for_blocks(&effects).unwrap().1.from, Height(2));
 }
@@ -196,7 +196,7 @@ fn a_decided_block_that_the_ledger_refuses_stops_the_node_and_blames_no_peer_d_1
     let show = |node: &mut Node, block: CommittedBlock, status| {
         node.now = now;
         let (id, _) = asked_for_blocks(&show_status(node, status)).unwrap();
-        let answer = Verified::by_own_hand(Response::Blocks(vec![Arc::new(block)]));
+        let answer = Verified::assume_verified(Response::Blocks(vec![Arc::new(block)]));
         let host: &mut Host<_> = node;
         host.turn([Input::Answered(id, PEER, answer)])
     };
@@ -251,7 +251,7 @@ fn a_decided_block_that_breaks_the_rules_makes_a_node_hold_n_24() {
 #[test]
 fn a_holding_node_refuses_the_payments_of_its_users_n_24() {
     let (mut node, _) = show_changed(under_later_rules);
-    let body = || Verified::by_own_hand(payment(0, ""));
+    let body = || Verified::assume_verified(payment(0, ""));
     for input in [Input::Test(ReplyTag(7), body()), Input::Transactions(Source::Local(ReplyTag(7)), vec![body()])] {
         let effects = node.turn(vec![input]);
         assert!(matches!(effects[..], [Effect::Admission(ReplyTag(7), Err(_))]), "{effects:?}");

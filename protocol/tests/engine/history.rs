@@ -130,7 +130,7 @@ pub fn own_batch(epoch: Epoch, txid: Txid) -> Arc<VoteBatch> {
 }
 
 fn hear(node: &mut Node, vote: Vote) -> Vec<Effect> {
-    node.turn(vec![Input::Votes(PeerTag(9), vec![Verified::by_own_hand(vote)])])
+    node.turn(vec![Input::Votes(PeerTag(9), vec![Verified::assume_verified(vote)])])
 }
 
 #[test]
@@ -292,9 +292,14 @@ fn an_unknown_own_proposal_and_an_own_precommit_in_a_commit_disable_signing_d_17
     let (status, _) =
         requests(&effects).into_iter().find(|(_, request)| matches!(request, Request::Status(_))).unwrap();
     let ahead = StatusResponse { tip: Height(1), hash, ..empty_status() };
-    let asked = node.turn(vec![Input::Answered(status, PeerTag(9), Verified::by_own_hand(Response::Status(ahead)))]);
+    let asked =
+        node.turn(vec![Input::Answered(status, PeerTag(9), Verified::assume_verified(Response::Status(ahead)))]);
     let (id, _) = requests(&asked).into_iter().find(|(_, request)| matches!(request, Request::Blocks(_))).unwrap();
-    node.turn(vec![Input::Answered(id, PeerTag(9), Verified::by_own_hand(Response::Blocks(vec![Arc::new(block)])))]);
+    node.turn(vec![Input::Answered(
+        id,
+        PeerTag(9),
+        Verified::assume_verified(Response::Blocks(vec![Arc::new(block)])),
+    )]);
     assert_eq!(node.engine.chain_state().height, Height(1), "the block counts all the same");
     assert_eq!(suspension(&node).cause, Cause::OwnSignature);
 }

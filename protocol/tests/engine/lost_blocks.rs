@@ -34,7 +34,7 @@ fn fetch(node: &mut Node, blocks: &[Arc<CommittedBlock>]) -> Vec<Effect> {
             }
             _ => continue,
         };
-        let more = node.turn(vec![Input::Answered(id, PeerTag(9), Verified::by_own_hand(response))]);
+        let more = node.turn(vec![Input::Answered(id, PeerTag(9), Verified::assume_verified(response))]);
         open.extend(requests(&more));
         effects.extend(more);
     }

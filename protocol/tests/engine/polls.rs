@@ -113,7 +113,7 @@ fn a_conflict_that_nobody_shows_is_asked_for_once_and_counts_for_nothing() {
                 next.extend(node.turn(vec![Input::Answered(
                     id,
                     PeerTag(9),
-                    Verified::by_own_hand(Response::Query(Answer { opinions })),
+                    Verified::assume_verified(Response::Query(Answer { opinions })),
                 )]));
             }
             all.extend(next.clone());
@@ -143,7 +143,7 @@ fn a_poll_that_cannot_succeed_any_more_does_not_wait_for_the_silent() {
     // Two of four have no opinion: no quorum, whatever the last one says.
     for (id, _) in requests(&effects).into_iter().filter(|(_, r)| matches!(r, Request::Query(_))).take(2) {
         let response = Response::Query(Answer { opinions: vec![Opinion::Unknown; 2] });
-        node.turn(vec![Input::Answered(id, PeerTag(9), Verified::by_own_hand(response))]);
+        node.turn(vec![Input::Answered(id, PeerTag(9), Verified::assume_verified(response))]);
     }
     assert_eq!(polls(&node.pass_ms(100)), 3);
 }
@@ -170,6 +170,6 @@ fn an_answer_about_another_number_of_payments_is_an_offence() {
     let (mut node, _, effects) = contested(Tuning::default());
     let (id, _) = requests(&effects).into_iter().find(|(_, r)| matches!(r, Request::Query(_))).unwrap();
     let response = Response::Query(Answer { opinions: vec![Opinion::Preferred; 3] });
-    let effects = node.turn(vec![Input::Answered(id, PeerTag(9), Verified::by_own_hand(response))]);
+    let effects = node.turn(vec![Input::Answered(id, PeerTag(9), Verified::assume_verified(response))]);
     assert!(effects.iter().any(|effect| matches!(effect, Effect::Penalty(..))));
 }

@@ -28,7 +28,7 @@ pub fn answer_question(node: &mut Node, id: RequestId, status: StatusResponse) -
 }
 
 fn answer_as(node: &mut Node, peer: PeerTag, id: RequestId, status: StatusResponse) -> Vec<Effect> {
-    node.turn(vec![Input::Answered(id, peer, Verified::by_own_hand(Response::Status(status)))])
+    node.turn(vec![Input::Answered(id, peer, Verified::assume_verified(Response::Status(status)))])
 }
 
 /// Returns a validator that has prevoted the proposal of round 0, and its effects so far.
@@ -101,7 +101,7 @@ fn claims_without_blocks_keep_no_validator_from_catching_up_n_22_d_18() {
     assert_eq!(asked_for_blocks(&said)[0].1, honest);
     // The network may have been at fault, so the peer is retried if no other claims blocks.
     let (request, _) = asked_for_blocks(&said)[0];
-    node.turn(vec![Input::Answered(request, honest, Verified::by_own_hand(Response::Blocks(Vec::new())))]);
+    node.turn(vec![Input::Answered(request, honest, Verified::assume_verified(Response::Blocks(Vec::new())))]);
     assert!(asked_for_blocks(&node.pass_ms(1_900)).is_empty());
     assert_eq!(asked_for_blocks(&node.pass_ms(100))[0].1, liar);
 }

@@ -88,7 +88,7 @@ fn answer_status(node: &mut Node, status: StatusResponse) -> Vec<Effect> {
     let effects = node.pass_ms(500);
     let asked = requests(&effects).into_iter().find(|(_, request)| matches!(request, Request::Status(_)));
     let response = Response::Status(status);
-    node.turn(vec![Input::Answered(asked.unwrap().0, PeerTag(9), Verified::by_own_hand(response))])
+    node.turn(vec![Input::Answered(asked.unwrap().0, PeerTag(9), Verified::assume_verified(response))])
 }
 
 /// Regression test: a faulty validator can get one honest validator locked alone. The others

@@ -221,14 +221,14 @@ impl Node {
 
     pub fn gossip(&mut self, transactions: &[Transaction]) -> Vec<Effect> {
         self.tags += 1;
-        let bodies = transactions.iter().cloned().map(Verified::by_own_hand).collect();
+        let bodies = transactions.iter().cloned().map(Verified::assume_verified).collect();
         self.turn(vec![Input::Transactions(Source::Gossip(PeerTag(9), GossipTag(self.tags)), bodies)])
     }
 
     pub fn submit(&mut self, transaction: &Transaction) -> Vec<Effect> {
         self.tags += 1;
         let source = Source::Local(ReplyTag(self.tags));
-        self.turn(vec![Input::Transactions(source, vec![Verified::by_own_hand(transaction.clone())])])
+        self.turn(vec![Input::Transactions(source, vec![Verified::assume_verified(transaction.clone())])])
     }
 
     pub fn ask(&mut self, request: Request) -> (Option<Response>, Vec<Effect>) {
@@ -298,7 +298,7 @@ impl Node {
     }
 
     pub fn propose(&mut self, proposal: Proposal) -> Vec<Effect> {
-        self.turn(vec![Input::Proposal(PeerTag(9), Box::new(Verified::by_own_hand(proposal)))])
+        self.turn(vec![Input::Proposal(PeerTag(9), Box::new(Verified::assume_verified(proposal)))])
     }
 
     /// Returns a proposal by the proposer of `round` that extends this node's chain.
@@ -386,7 +386,7 @@ impl Node {
                 answered.extend(self.turn(vec![Input::Answered(
                     id,
                     PeerTag(9),
-                    Verified::by_own_hand(Response::Query(Answer { opinions })),
+                    Verified::assume_verified(Response::Query(Answer { opinions })),
                 )]));
             }
         }

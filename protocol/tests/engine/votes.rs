@@ -35,7 +35,7 @@ impl Journal for Broken {
 
 fn prepare_of(who: usize, txid: Txid) -> Input {
     let batch = VoteBatch::sign(Epoch(0), Phase::Prepare.votes(&[txid]), &keys()[who], &genesis().hash());
-    Input::Votes(PeerTag(9), vec![Verified::by_own_hand(Vote::Finality(Arc::new(batch)))])
+    Input::Votes(PeerTag(9), vec![Verified::assume_verified(Vote::Finality(Arc::new(batch)))])
 }
 
 /// Covers durability before sending (D-1).
@@ -116,7 +116,7 @@ fn a_validator_counts_once_and_votes_of_others_or_other_epochs_not_at_all() {
     let stranger = crate::engine::support::wallet(5);
     let foreign = [(Epoch(0), &stranger), (Epoch(1), &keys()[2]), (Epoch(1), &keys()[3])].map(|(epoch, key)| {
         let batch = VoteBatch::sign(epoch, Phase::Commit.votes(&[txid]), key, &genesis().hash());
-        Verified::by_own_hand(Vote::Finality(Arc::new(batch)))
+        Verified::assume_verified(Vote::Finality(Arc::new(batch)))
     });
     let effects = node.turn(vec![Input::Votes(PeerTag(9), foreign.to_vec())]);
     assert!(statuses(&effects, txid).is_empty());
@@ -221,8 +221,11 @@ fn an_answer_that_was_not_asked_for_is_an_offence() {
     let effects = node.pass_ms(60);
     let (id, _) = requests(&effects).into_iter().find(|(_, r)| matches!(r, Request::Transactions(_))).unwrap();
     let other = Arc::new(payment(2, ""));
-    let effects =
-        node.turn(vec![Input::Answered(id, PeerTag(9), Verified::by_own_hand(Response::Transactions(vec![other])))]);
+    let effects = node.turn(vec![Input::Answered(
+        id,
+        PeerTag(9),
+        Verified::assume_verified(Response::Transactions(vec![other])),
+    )]);
     assert!(effects.iter().any(|effect| matches!(effect, Effect::Penalty(..))));
 }
 

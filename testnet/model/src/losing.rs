@@ -127,7 +127,7 @@ impl Losing {
                 )
             };
             let asked = select!(effects, Effect::Request(id, _, request) if fits(request) => *id);
-            let answer = asked.first().map(|id| Input::Answered(*id, PeerTag(9), Verified::by_own_hand(response)));
+            let answer = asked.first().map(|id| Input::Answered(*id, PeerTag(9), Verified::assume_verified(response)));
             effects.extend(next.host.turn(answer).expect("in memory"));
         }
         next.facts.has_fetched = true;
@@ -186,7 +186,7 @@ impl product::Host for Losing {
         let Facts { intervals, had_accident, export, lost, said, .. } = &local.facts;
         for payment in self.payments.iter().filter(|payment| !said.contains(&Message::Prepare(payment.txid()))) {
             step(&format!("gets the payment {}", payment.txid()), &|next| {
-                let payment = vec![Verified::by_own_hand(payment.clone())];
+                let payment = vec![Verified::assume_verified(payment.clone())];
                 next.host.turn([Input::Transactions(Source::Local(ReplyTag(0)), payment)]).expect("in memory")
             });
         }

@@ -152,7 +152,8 @@ impl Upgrading {
             facts.signed_on_hold |= holds && facts.has_held;
         }
         facts.has_held |= holds;
-        let tried = turn(&mut host.clone(), [Input::Test(ReplyTag(0), Verified::by_own_hand(self.long_memo.clone()))]);
+        let tried =
+            turn(&mut host.clone(), [Input::Test(ReplyTag(0), Verified::assume_verified(self.long_memo.clone()))]);
         facts.takes_long_memos = tried.iter().any(|effect| matches!(effect, Effect::Admission(_, Ok(_))));
         // A validator that has closed the epoch makes no further move, so its engine does not
         // matter.
@@ -194,7 +195,7 @@ impl Upgrading {
         effects.extend(turn(host, [Input::Wake]));
         let asked = select!(effects, Effect::Request(id, _, Request::Blocks(_)) => *id);
         let answer = Response::Blocks(vec![decided(&self.network, block, signers.iter().copied())]);
-        effects.extend(turn(host, [Input::Answered(asked[0], PEER, Verified::by_own_hand(answer))]));
+        effects.extend(turn(host, [Input::Answered(asked[0], PEER, Verified::assume_verified(answer))]));
         effects
     }
 }
@@ -245,7 +246,7 @@ impl product::Host for Upgrading {
         for proposal in honest.iter().chain(&self.proposals).filter(|_| local.host.engine.hold().is_none()) {
             let hash = proposal.block.header.hash();
             step(format!("hears the proposal {hash}"), &|next| {
-                turn(&mut next.host, [Input::Proposal(PEER, Box::new(Verified::by_own_hand(proposal.clone())))])
+                turn(&mut next.host, [Input::Proposal(PEER, Box::new(Verified::assume_verified(proposal.clone())))])
             });
             for phase in [BlockPhase::Prevote, BlockPhase::Precommit] {
                 let has_voted =

@@ -23,13 +23,13 @@ fn a_commit_vote_and_a_precommit_that_only_lost_validators_counted_are_carried()
     host.start().unwrap();
 
     let [committed, in_block, undecided] = [0, 1, 2].map(|number| chain.pay(number, 1));
-    let local = |payment| Input::Transactions(Source::Local(ReplyTag(0)), vec![Verified::by_own_hand(payment)]);
+    let local = |payment| Input::Transactions(Source::Local(ReplyTag(0)), vec![Verified::assume_verified(payment)]);
     host.turn([committed.clone(), in_block.clone(), undecided].map(local)).unwrap();
     let mut block = chain.export(0).locked(0, &[&in_block]).export.locked.unwrap().block;
     block.header.proposer = proposer.public();
     let hash = Some(block.header.hash());
     let proposal = Proposal::sign(Round(0), None, block, proposer, &network.hash);
-    host.turn([Input::Proposal(PeerTag(1), Box::new(Verified::by_own_hand(proposal)))]).unwrap();
+    host.turn([Input::Proposal(PeerTag(1), Box::new(Verified::assume_verified(proposal)))]).unwrap();
     for key in [proposer, third] {
         host.now = host.now.plus_ms(100);
         let prepare = VoteBatch::sign(Epoch(0), vec![(Phase::Prepare, committed.txid())], key, &network.hash);

@@ -20,7 +20,7 @@ impl Node {
             self.input(Input::Answered(
                 RequestId(u64::from(at)),
                 from,
-                Verified::by_own_hand(Response::Query(Answer { opinions: Vec::new() })),
+                Verified::assume_verified(Response::Query(Answer { opinions: Vec::new() })),
             ));
             return;
         }
@@ -36,7 +36,7 @@ impl Node {
             Request::Status(_) => self.status(script),
         };
         let from = peer(script);
-        self.input(Input::Answered(id, from, Verified::by_own_hand(response)));
+        self.input(Input::Answered(id, from, Verified::assume_verified(response)));
     }
 
     /// Fails a request, possibly one that was never made.

@@ -153,7 +153,7 @@ impl Node {
 
     fn send(&mut self, proposal: Proposal, script: &mut Script<'_>) {
         let from = peer(script);
-        self.input(Input::Proposal(from, Box::new(Verified::by_own_hand(proposal))));
+        self.input(Input::Proposal(from, Box::new(Verified::assume_verified(proposal))));
     }
 
     /// The others decide a block, and this node hears of it only when it fetches blocks (N-22).
@@ -179,7 +179,7 @@ impl Node {
         let commit = Commit { height, round, block: hash, signatures };
         let blocks = vec![Arc::new(CommittedBlock { block, commit })];
         let from = peer(script);
-        self.input(Input::Answered(id, from, Verified::by_own_hand(Response::Blocks(blocks))));
+        self.input(Input::Answered(id, from, Verified::assume_verified(Response::Blocks(blocks))));
     }
 }
 

@@ -27,7 +27,7 @@ impl Node {
         }
         let tag = self.tag();
         self.checks.wait_for_verdict(tag);
-        let bodies = transactions.iter().map(|body| Verified::by_own_hand(body.as_ref().clone())).collect();
+        let bodies = transactions.iter().map(|body| Verified::assume_verified(body.as_ref().clone())).collect();
         self.input(Input::Transactions(Source::Gossip(from, GossipTag(tag)), bodies));
     }
 
@@ -61,7 +61,7 @@ impl Node {
         });
         let tag = self.tag();
         self.checks.wait(tag, None);
-        let body = Verified::by_own_hand(body.as_ref().clone());
+        let body = Verified::assume_verified(body.as_ref().clone());
         let test = script.rarely(4);
         self.input(match test {
             true => Input::Test(ReplyTag(tag), body),

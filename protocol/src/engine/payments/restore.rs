@@ -17,7 +17,7 @@ impl Payments {
     /// Replays a body. Returns `false` if a block has it or only a proposal needs it.
     pub fn restore_transaction(&mut self, transaction: &Transaction, cx: &mut StepContext<'_>) -> bool {
         // A payment that was voted for in two epochs is recorded twice, and refused as known.
-        let _ = self.admit(Verified::by_own_hand(transaction.clone()), Way::Journal, cx);
+        let _ = self.admit(Verified::assume_verified(transaction.clone()), Way::Journal, cx);
         self.pool.edit(&transaction.txid(), |entry| entry.recorded = true).is_some()
     }
 

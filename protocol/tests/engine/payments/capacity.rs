@@ -58,7 +58,7 @@ impl World {
                 transaction::Input { outpoint: genesis_output(&self.network.hash, number), amount: Amount(COIN) };
             let outputs = vec![coin(&payer, COIN - rate * 1_000)];
             let body = TransactionBody { inputs: vec![input], outputs, memo: Vec::new(), signers: vec![payer] };
-            Verified::by_own_hand(Transaction::new(body, vec![Signature([0; 64])]))
+            Verified::assume_verified(Transaction::new(body, vec![Signature([0; 64])]))
         };
         let payments: Vec<_> = (self.sent..self.sent + count).map(payment).collect();
         self.sent += count;
@@ -92,7 +92,7 @@ impl World {
         match effect {
             Effect::PublishVote(vote) => others.for_each(|inbox| inbox.push(heard(PeerTag(9), vote.clone()))),
             Effect::PublishProposal(proposal) => {
-                let input = || Input::Proposal(PeerTag(9), Box::new(Verified::by_own_hand((*proposal).clone())));
+                let input = || Input::Proposal(PeerTag(9), Box::new(Verified::assume_verified((*proposal).clone())));
                 others.for_each(|inbox| inbox.push(input()));
             }
             Effect::Event(Event::Status { status: Status::Rejected(reason), .. }) => panic!("{reason:?}"),

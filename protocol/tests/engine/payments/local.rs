@@ -46,7 +46,7 @@ fn a_local_payment_returns_with_all_its_ancestors_however_many_are_final() {
     let network = Network::new(genesis(), keys());
     let mut engine = network.engine(&keys()[0], Tuning::default(), Past::default());
     for saved in node.engine.local_payments() {
-        engine.restore_local_payment(Verified::by_own_hand(Transaction::clone(&saved))).unwrap();
+        engine.restore_local_payment(Verified::assume_verified(Transaction::clone(&saved))).unwrap();
     }
     let mut next = Host::new(engine, node.now);
     assert_eq!(gossiped(&next.start().unwrap()), Vec::from_iter(chain.iter().map(Transaction::txid)));

@@ -104,7 +104,7 @@ fn hear_proposal(paying: &Paying, local: &mut Local, message: &Message, proposal
         let seal = seals.into_iter().find(|seal| seal.list() == named.list);
         inputs.extend(seal.and_then(|seal| Message::vote(by, &Vote::Seal(seal), &local.kinds).input(epoch, None)));
     }
-    inputs.push(Input::Proposal(PeerTag(9), Box::new(Verified::by_own_hand(proposal.clone()))));
+    inputs.push(Input::Proposal(PeerTag(9), Box::new(Verified::assume_verified(proposal.clone()))));
     local.now = local.now.max(Time(local.engine.chain_state().time_ms * 1_000));
     if !proposal.block.closing.closes() && paying.bounds.rounds == 0 {
         local.now = local.now.max(begins(local));

@@ -72,7 +72,7 @@ impl Message {
             About::Proposal(..) => return None,
             _ => decode(&self.bytes, MESSAGE_BYTES_MAX).ok()?,
         };
-        Some(Input::Votes(peer, vec![Verified::by_own_hand(vote)]))
+        Some(Input::Votes(peer, vec![Verified::assume_verified(vote)]))
     }
 
     /// Returns the seal, if it is one.

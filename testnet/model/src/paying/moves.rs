@@ -64,7 +64,7 @@ pub(super) fn honest(paying: &Paying, set: &[Message]) -> Vec<Message> {
 
 fn arrive(local: &mut Local, payment: usize) {
     local.arrived.insert(payment);
-    let bodies = SETTING.payments.get(payment).cloned().map(Verified::by_own_hand).into_iter().collect();
+    let bodies = SETTING.payments.get(payment).cloned().map(Verified::assume_verified).into_iter().collect();
     local.turn(vec![Input::Transactions(Source::Gossip(PeerTag(9), GossipTag(0)), bodies)]);
 }
 
@@ -80,7 +80,7 @@ fn answer(local: &mut Local, payment: usize) {
         local.turn(vec![Input::Answered(
             request,
             PeerTag(9),
-            Verified::by_own_hand(Response::Query(Answer { opinions })),
+            Verified::assume_verified(Response::Query(Answer { opinions })),
         )]);
     }
 }

@@ -54,13 +54,13 @@ impl Gossip {
         let peer = PeerTag(from as u64);
         match self {
             Self::Payments(payments) => {
-                let bodies = payments.iter().map(|body| Verified::by_own_hand(body.as_ref().clone())).collect();
+                let bodies = payments.iter().map(|body| Verified::assume_verified(body.as_ref().clone())).collect();
                 Input::Transactions(Source::Gossip(peer, GossipTag(0)), bodies)
             }
             Self::Proposal(proposal) => {
-                Input::Proposal(peer, Box::new(Verified::by_own_hand(proposal.as_ref().clone())))
+                Input::Proposal(peer, Box::new(Verified::assume_verified(proposal.as_ref().clone())))
             }
-            Self::Votes(votes, _) => Input::Votes(peer, votes.iter().cloned().map(Verified::by_own_hand).collect()),
+            Self::Votes(votes, _) => Input::Votes(peer, votes.iter().cloned().map(Verified::assume_verified).collect()),
         }
     }
 }

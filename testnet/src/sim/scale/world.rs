@@ -207,12 +207,16 @@ impl World {
             }
             Happening::Asked { from, to, id, request } => self.asked(from, to, id, *request),
             Happening::Answered { from, to, id, response } => {
-                self.validators[to].take(Input::Answered(id, PeerTag(from as u64), Verified::by_own_hand(*response)));
+                self.validators[to].take(Input::Answered(
+                    id,
+                    PeerTag(from as u64),
+                    Verified::assume_verified(*response),
+                ));
             }
             Happening::Failed { node, id } => self.validators[node].take(Input::Failed(id)),
             Happening::Submit(index) => {
                 let one = &self.submissions[index];
-                let body = Verified::by_own_hand(one.transaction.clone());
+                let body = Verified::assume_verified(one.transaction.clone());
                 self.validators[one.node].take(Input::Transactions(Source::Local(ReplyTag(u64::MAX)), vec![body]));
             }
         }

@@ -215,11 +215,11 @@ impl World {
             }
             Message::Vote(vote) => {
                 self.checks.vote_heard((from, to), vote);
-                Input::Votes(peer, vec![Verified::by_own_hand(vote.clone())])
+                Input::Votes(peer, vec![Verified::assume_verified(vote.clone())])
             }
             Message::Proposal(proposal) => {
                 self.checks.proposal_heard((from, to), proposal);
-                Input::Proposal(peer, Box::new(Verified::by_own_hand(proposal.as_ref().clone())))
+                Input::Proposal(peer, Box::new(Verified::assume_verified(proposal.as_ref().clone())))
             }
             Message::Asked(id, request) => return self.asked(from, to, (*id, envelope.serial), request),
             Message::Answered(id, answered) => {
@@ -227,7 +227,7 @@ impl World {
                     return Ok(());
                 }
                 self.open.remove(&(to, *id));
-                Input::Answered(*id, peer, Verified::by_own_hand(answered.clone()))
+                Input::Answered(*id, peer, Verified::assume_verified(answered.clone()))
             }
         };
         self.receive(to, input);
@@ -252,7 +252,7 @@ impl World {
             }
             lies.into_iter().for_each(|lie| self.gossip(node, Message::Vote(lie)));
         }
-        let heard: Vec<_> = heard.into_iter().map(|body| Verified::by_own_hand(body.as_ref().clone())).collect();
+        let heard: Vec<_> = heard.into_iter().map(|body| Verified::assume_verified(body.as_ref().clone())).collect();
         (!heard.is_empty()).then_some(heard)
     }
 

@@ -327,7 +327,7 @@ impl World {
         let txid = submission.transaction.txid().0;
         self.trace.note(self.now, (node, txid), || format!("n{node} gets {} from its wallet", short(&txid)));
         let source = Source::Local(ReplyTag(self.next_tag()));
-        let transaction = Verified::by_own_hand(submission.transaction);
+        let transaction = Verified::assume_verified(submission.transaction);
         self.receive(node, Input::Transactions(source, vec![transaction]));
     }
 

@@ -114,7 +114,7 @@ impl Running {
         let payment = self.solo.payment(number);
         let txid = payment.txid();
         let source = Source::Local(ReplyTag(number as u64));
-        let input = Input::Transactions(source, vec![Verified::by_own_hand(payment)]);
+        let input = Input::Transactions(source, vec![Verified::assume_verified(payment)]);
         self.turn([input])?;
         Ok(txid)
     }

@@ -59,7 +59,7 @@ fn a_payment_in_a_block_leaves_no_row_e_4() {
     vote(&mut pool, 2);
     claim(&mut pool, &payment);
     claim(&mut pool, &other);
-    pool.add_orphan(Verified::by_own_hand(Transaction::clone(&payment)), Txid([1; 32]), Time(0));
+    pool.add_orphan(Verified::assume_verified(Transaction::clone(&payment)), Txid([1; 32]), Time(0));
     pool.settle(&payment);
     assert_eq!(pool.listed(), [other.txid()]);
     assert_eq!(pool.commits(), [(other.txid(), other.body.outpoints().copied().collect())]);

@@ -1,0 +1,12 @@
+//! Released names that something else has replaced. They stay for the programs that use them, and
+//! the crate itself uses none.
+
+use crate::keys::Verified;
+
+impl<T> Verified<T> {
+    /// Former name of [`assume_verified`](Self::assume_verified).
+    #[must_use]
+    pub const fn by_own_hand(value: T) -> Self {
+        Self::assume_verified(value)
+    }
+}
