@@ -4,11 +4,11 @@ use std::sync::Arc;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::keys::PublicKey;
-use timecoin_protocol::validator::{Height, Round, Turns, Validator, ValidatorIndex, ValidatorSet, Weight};
+use timecoin_protocol::validator::{Height, ProposerSchedule, Round, Validator, ValidatorIndex, ValidatorSet, Weight};
 
 /// The proposer schedule of all tests. Each of four equal validators proposes in one of the first
 /// four rounds.
-pub const TURNS: Turns = Turns { seed: BlockHash([0; 32]), height: Height(9) };
+pub const SCHEDULE: ProposerSchedule = ProposerSchedule { seed: BlockHash([0; 32]), height: Height(9) };
 
 /// Returns `count` validators of equal weight.
 pub fn validators(count: u8) -> Arc<ValidatorSet> {
@@ -21,5 +21,5 @@ pub fn validators(count: u8) -> Arc<ValidatorSet> {
 
 /// Returns the position of a round's proposer.
 pub fn proposer(validators: &ValidatorSet, round: Round) -> ValidatorIndex {
-    validators.index_of(&validators.proposer(TURNS, round).unwrap().key).unwrap()
+    validators.index_of(&validators.proposer(SCHEDULE, round).unwrap().key).unwrap()
 }

@@ -33,7 +33,7 @@ fn counts_add_up(outcome: &Outcome) {
 
 #[test]
 fn ten_validators_of_which_two_are_byzantine_finalize_by_census() {
-    let _turn = heavy();
+    let _permit = heavy();
     let outcome = run(&shape(10)).unwrap();
     assert_eq!((outcome.silent, outcome.lying), (1, 1));
     assert!(outcome.finality.p50 <= 1_500 && outcome.finality.p50 > 150, "{outcome:?}");
@@ -42,7 +42,7 @@ fn ten_validators_of_which_two_are_byzantine_finalize_by_census() {
 
 #[test]
 fn fifty_validators_of_which_ten_are_byzantine_finalize_by_samples() {
-    let _turn = heavy();
+    let _permit = heavy();
     let outcome = run(&shape(50)).unwrap();
     assert_eq!((outcome.silent, outcome.lying), (5, 5));
     assert!(outcome.finality.p50 <= 1_500 && outcome.finality.p50 > 150, "{outcome:?}");
@@ -53,7 +53,7 @@ fn fifty_validators_of_which_ten_are_byzantine_finalize_by_samples() {
 
 #[test]
 fn a_hundred_validators_send_less_than_ten_kilobytes_per_payment_n_37() {
-    let _turn = heavy();
+    let _permit = heavy();
     let outcome = run(&Shape { rate: 100, ..shape(100) }).unwrap();
     let traffic = &outcome.traffic;
     assert!(traffic.total().bytes < 10_000 * 100 * outcome.payments as u64, "{traffic:?}");
@@ -62,7 +62,7 @@ fn a_hundred_validators_send_less_than_ten_kilobytes_per_payment_n_37() {
 
 #[test]
 fn the_same_shape_gives_the_same_run_and_another_seed_another() {
-    let _turn = heavy();
+    let _permit = heavy();
     let first = run(&shape(10)).unwrap();
     assert_eq!(first, run(&shape(10)).unwrap());
     assert_ne!(first.traffic, run(&Shape { seed: 2, ..shape(10) }).unwrap().traffic);

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!                     verify                    decide          write, publish
-//! swarm ─► intake ─► verifiers ─► inbox.rs ─► turns.rs ─► publisher.rs ─┬► swarm (effects.rs)
+//! swarm ─► intake ─► verifiers ─► inbox.rs ─► event_loop.rs ─► publisher.rs ─┬► swarm (effects.rs)
 //!            │                      ▲            ▲▼                     └► view (readers.rs)
 //!            ├── small messages ────┘         executor
 //!            ├─► block server (storage only)
@@ -25,6 +25,7 @@ pub mod blocks;
 mod body_requests;
 #[cfg(test)]
 mod cost;
+mod event_loop;
 mod idle;
 mod inbox;
 mod local_payments;
@@ -39,7 +40,6 @@ mod settled;
 mod summary;
 mod surplus;
 mod threads;
-mod turns;
 
 #[doc(hidden)]
 pub use crate::compat::driver::{Level, Listeners, snapshots};
@@ -59,13 +59,13 @@ use crate::verify::{DriverInput, VerifierOutputs};
 use crate::view::Question;
 use consensus::{Consensus, TurnError};
 use effects::EffectHandler;
+use event_loop::{EventLoop, Links};
 use inbox::Inbox;
 use publisher::Publisher;
 use stages::{Execution, SEALED_TURNS_MAX, Writer};
 use std::sync::{Arc, mpsc};
 use timecoin_protocol::engine::{Fork, Input};
 use timecoin_protocol::hash::Txid;
-use turns::{Links, Turns};
 
 /// Creates the driver's bounded queue.
 #[must_use]
@@ -163,20 +163,20 @@ impl Driver {
         handler.readers.missed_blocks.syncs = consensus.syncs();
         let (decider, mut writer) = consensus.into_stages();
         let inbox = Inbox { queue: &queue, verifier: &verifier };
-        let mut turns = Turns::new(decider, inbox, &view, Arc::clone(&handler.peers), clock);
-        let mut publisher = Publisher::new(handler, Arc::clone(&queue), clock, turns.summary.clone());
-        publisher.write(&mut writer, turns.start()?)?;
-        turns.decider.engine.delegate_blocks(EXECUTOR_TRANSACTIONS_MIN);
-        run_stages(inbox, &mut turns, &mut writer, publisher)?;
-        local_payments::save(&view, &turns.decider.engine.local_payments());
-        Ok(turns.decider.close(writer).map_err(TurnError::from)?)
+        let mut event_loop = EventLoop::new(decider, inbox, &view, Arc::clone(&handler.peers), clock);
+        let mut publisher = Publisher::new(handler, Arc::clone(&queue), clock, event_loop.summary.clone());
+        publisher.write(&mut writer, event_loop.start()?)?;
+        event_loop.decider.engine.delegate_blocks(EXECUTOR_TRANSACTIONS_MIN);
+        run_stages(inbox, &mut event_loop, &mut writer, publisher)?;
+        local_payments::save(&view, &event_loop.decider.engine.local_payments());
+        Ok(event_loop.decider.close(writer).map_err(TurnError::from)?)
     }
 }
 
 /// Runs each stage on its thread, until one fails or the queue is closed and all turns are written.
 fn run_stages(
     inbox: Inbox<'_>,
-    turns: &mut Turns<'_>,
+    event_loop: &mut EventLoop<'_>,
     writer: &mut Writer,
     publisher: Publisher,
 ) -> Result<(), DriverError> {
@@ -200,7 +200,7 @@ fn run_stages(
             }
         });
 
-        let decided = turns.run(Links { sealed, orders, batches, executions, executed });
+        let decided = event_loop.run(Links { sealed, orders, batches, executions, executed });
         [batching, executing].into_iter().for_each(threads::join);
         threads::join(writing)?;
         Ok(decided?)

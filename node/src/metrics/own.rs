@@ -8,7 +8,7 @@ use std::sync::Arc;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::{ChainState, Rewards};
-use timecoin_protocol::validator::{Round, Turns, ValidatorSet};
+use timecoin_protocol::validator::{ProposerSchedule, Round, ValidatorSet};
 
 /// Maximum number of rounds of one height whose proposers are counted.
 const ROUNDS_MAX: u32 = 1_000;
@@ -22,7 +22,7 @@ pub struct OwnValidator {
     /// The validators that decided the last block.
     deciders: Arc<ValidatorSet>,
     /// Proposer schedule of the next block.
-    turns: Turns,
+    schedule: ProposerSchedule,
     signed: Counter,
     missed: Counter,
     proposed: Counter,
@@ -48,7 +48,7 @@ impl OwnValidator {
         Self {
             key,
             deciders: Arc::clone(&state.signers.validators),
-            turns: state.turns(state.height.next()),
+            schedule: state.proposer_schedule(state.height.next()),
             signed: counter(&blocks, "signed"),
             missed: counter(&blocks, "missed"),
             proposed: counter(&proposals, "made"),
@@ -76,7 +76,7 @@ impl OwnValidator {
     fn advance(&mut self, state: &ChainState) {
         self.due = Arc::clone(&state.rewards);
         self.deciders = Arc::clone(&state.signers.validators);
-        self.turns = state.turns(state.height.next());
+        self.schedule = state.proposer_schedule(state.height.next());
     }
 
     /// Counts the validator's precommit and reward for the previous block (B-6).
@@ -98,7 +98,7 @@ impl OwnValidator {
     fn observe_proposers(&self, block: &CommittedBlock, validators: &ValidatorSet) {
         let last = block.commit.round;
         for round in (0..=last.0).take(ROUNDS_MAX as usize).map(Round) {
-            if validators.proposer(self.turns, round).is_some_and(|proposer| proposer.key == self.key) {
+            if validators.proposer(self.schedule, round).is_some_and(|proposer| proposer.key == self.key) {
                 if round == last { &self.proposed } else { &self.skipped }.inc();
             }
         }

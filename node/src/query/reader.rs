@@ -80,11 +80,11 @@ impl Reader {
         &self,
         read: impl FnOnce(&Self) -> Result<T, RpcError> + Send + 'static,
     ) -> Result<T, RpcError> {
-        let turn = OptionFuture::from(self.client_read.clone().map(Mutex::lock_owned)).await;
+        let client_guard = OptionFuture::from(self.client_read.clone().map(Mutex::lock_owned)).await;
         let permit = Arc::clone(&self.reads).acquire_owned().await.map_err(|_| RpcError::stopping())?;
         let reader = self.clone();
         tokio::task::spawn_blocking(move || {
-            let _held = (turn, permit);
+            let _held = (client_guard, permit);
             // Pinned only now, so that reads in the queue keep no old state alive.
             read(&Self { pinned: Some(reader.pinned()), ..reader })
         })

@@ -291,7 +291,7 @@ impl Judge<'_> {
         (self.hand_over)(Lane::Urgent, DriverInput::Input(Input::Proposal(from.tag, Box::new(proposal))), bytes);
     }
 
-    /// Returns whether to forward a proposal (N-13): it must be in turn, have a valid proof, and be
+    /// Returns whether to forward a proposal (N-13): it must be by the scheduled proposer, have a valid proof, and be
     /// the first of its proposer and round. Otherwise any peer could flood the network with
     /// megabyte messages.
     fn passes_on(&self, proposal: &Proposal) -> bool {

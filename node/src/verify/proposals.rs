@@ -1,4 +1,4 @@
-//! Checks, before a proposal is forwarded, that it is its proposer's turn (`SPEC.md` N-13, V-3).
+//! Checks, before a proposal is forwarded, that the schedule names its proposer (`SPEC.md` N-13, V-3).
 
 use timecoin_protocol::block::Proposal;
 use timecoin_protocol::bounds::{AHEAD_ROUNDS, ROUNDS_AHEAD_MAX};
@@ -8,7 +8,7 @@ use timecoin_protocol::validator::Round;
 /// Number of heights above the tip for which proposals are forwarded: the current one and the next.
 const HEIGHTS_AHEAD: u64 = 2;
 
-/// Returns whether a proposal is in turn, at a height and round that peers may be working on.
+/// Returns whether a proposal is by the scheduled proposer, at a height and round that peers may be working on.
 /// `state` and `round` are this node's current ones.
 pub fn is_due(state: &ChainState, round: Round, proposal: &Proposal) -> bool {
     let header = &proposal.block.header;
@@ -16,18 +16,18 @@ pub fn is_due(state: &ChainState, round: Round, proposal: &Proposal) -> bool {
         return false;
     };
     if header.epoch == state.epoch {
-        let proposer = state.validators.proposer(state.turns(header.height), proposal.round);
+        let proposer = state.validators.proposer(state.proposer_schedule(header.height), proposal.round);
         let is_near = proposal.round.0 <= round.0.saturating_add(ROUNDS_AHEAD_MAX);
         return is_near && proposer.is_some_and(|member| member.key == proposal.proposer);
     }
-    // Turns of the next epoch depend on validators that lose their vote with the closing
+    // The schedule of the next epoch depends on validators that lose their vote with the closing
     // block.
     header.epoch == state.epoch.next() && ahead == HEIGHTS_AHEAD && proposal.round.0 < AHEAD_ROUNDS
 }
 
 #[cfg(test)]
 mod tests {
-    //! Tests of forwarding (N-13) only proposals that are in turn (V-3).
+    //! Tests of forwarding (N-13) only proposals of the scheduled proposer (V-3).
 
     use super::*;
     use timecoin_protocol::block::{Closing, CompactBlock, Header};

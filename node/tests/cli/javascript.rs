@@ -60,7 +60,7 @@ fn payments_requests_and_refunds_work() {
 
 #[test]
 fn functions_without_a_node_work() {
-    let _turn = heavy();
+    let _permit = heavy();
     passes("offline");
 }
 
@@ -76,25 +76,25 @@ fn no_lie_is_believed() {
 
 #[test]
 fn records_outlast_kills() {
-    let _turn = heavy();
+    let _permit = heavy();
     passes("records");
 }
 
 #[test]
 fn tabs_share_their_records() {
-    let _turn = heavy();
+    let _permit = heavy();
     passes_with(&["chromium"], "browser");
 }
 
 #[test]
 fn the_wallet_page_pays_once_whatever_happens() {
-    let _turn = heavy();
+    let _permit = heavy();
     passes_with(&["chromium", "zbarimg"], "wallet");
 }
 
 #[test]
 fn the_wallet_page_serves_as_a_till() {
-    let _turn = heavy();
+    let _permit = heavy();
     passes_with(&["chromium"], "till");
 }
 
@@ -105,13 +105,13 @@ fn no_status_rests_on_a_clock() {
 
 #[test]
 fn the_wallet_page_is_small_and_any_host_serves_it() {
-    let _turn = heavy();
+    let _permit = heavy();
     passes_with(&["chromium"], "hosting");
 }
 
 #[test]
 fn the_checkout_says_what_was_paid() {
-    let _turn = heavy();
+    let _permit = heavy();
     passes_with(&["chromium", "zbarimg"], "checkout");
 }
 

@@ -86,7 +86,7 @@ fn booked(directory: &Path) -> (BTreeSet<String>, usize) {
 }
 
 fn each_payment_is_booked_once(batches: u32, kills: u32) {
-    let _turn = heavy();
+    let _permit = heavy();
     let mut dev = Dev::start(&["--epoch-blocks", "20"]);
     let endpoints = dev.event("ready")["endpoints"].clone();
     let url = endpoints["nodes"][0]["rpc"].as_str().unwrap();

@@ -20,7 +20,7 @@ use timecoin_protocol::ledger::{CarriedState, ChainState, apply_block, check_tra
 use timecoin_protocol::receipt::{Receipt, ReceiptNetwork};
 use timecoin_protocol::transaction::{OutPoint, Output, Transaction, TransactionBody, Utxo};
 use timecoin_protocol::trust::TrustedSet;
-use timecoin_protocol::validator::{Height, Round, Turns, Validator, ValidatorSet};
+use timecoin_protocol::validator::{Height, ProposerSchedule, Round, Validator, ValidatorSet};
 use timecoin_protocol::wire::{
     Announcement, Answer, BlocksRequest, Query, Response, SnapshotPiece, SnapshotRequest, StatusRequest,
     StatusResponse, TransactionBatch, Vote, VoteBundle,
@@ -199,7 +199,7 @@ fn validators(set: ValidatorSet) {
     let quorum = u128::from(set.quorum().0);
     assert!(quorum * 3 > total * 2 && (quorum - 1) * 3 <= total * 2, "a quorum is just above two thirds");
     assert_eq!(
-        set.proposer(Turns { seed: BlockHash([7; 32]), height: Height(7) }, Round(3)).is_some(),
+        set.proposer(ProposerSchedule { seed: BlockHash([7; 32]), height: Height(7) }, Round(3)).is_some(),
         !set.is_empty()
     );
 }

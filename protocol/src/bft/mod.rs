@@ -18,7 +18,7 @@ use crate::block::BlockPhase;
 use crate::bounds::{ROUND_TIMEOUT_MS_MAX, ROUNDS_AHEAD_MAX};
 use crate::hash::BlockHash;
 use crate::mutation::{Mutation, is_broken};
-use crate::validator::{Round, Turns, ValidatorIndex, ValidatorSet, Weight};
+use crate::validator::{ProposerSchedule, Round, ValidatorIndex, ValidatorSet, Weight};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -55,7 +55,7 @@ struct Scheduled {
 /// Agreement on one height.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Agreement {
-    turns: Turns,
+    schedule: ProposerSchedule,
     validators: Arc<ValidatorSet>,
     own: Option<ValidatorIndex>,
     started: bool,
@@ -70,11 +70,11 @@ pub struct Agreement {
 }
 
 impl Agreement {
-    /// Creates the agreement for the height of `turns`. `own` is this node's validator index, or
+    /// Creates the agreement for the height of `schedule`. `own` is this node's validator index, or
     /// `None` for a follower, which decides but never votes or proposes.
     #[must_use]
-    pub fn new(turns: Turns, validators: Arc<ValidatorSet>, own: Option<ValidatorIndex>) -> Self {
-        Self::resume(turns, validators, own, Round(0), Locks::default())
+    pub fn new(schedule: ProposerSchedule, validators: Arc<ValidatorSet>, own: Option<ValidatorIndex>) -> Self {
+        Self::resume(schedule, validators, own, Round(0), Locks::default())
     }
 
     /// Resumes in `round` after a restart, with the saved locks.
@@ -86,7 +86,7 @@ impl Agreement {
     /// agreement to that round.
     #[must_use]
     pub fn resume(
-        turns: Turns,
+        schedule: ProposerSchedule,
         validators: Arc<ValidatorSet>,
         own: Option<ValidatorIndex>,
         round: Round,
@@ -94,7 +94,7 @@ impl Agreement {
     ) -> Self {
         let locks = if is_broken(Mutation::LocksForgottenOnRestart) { Locks::default() } else { locks };
         Self {
-            turns,
+            schedule,
             validators,
             own,
             started: false,
@@ -205,7 +205,7 @@ impl Agreement {
     }
 
     fn proposer(&self, round: Round) -> Option<ValidatorIndex> {
-        self.validators.index_of(&self.validators.proposer(self.turns, round)?.key)
+        self.validators.index_of(&self.validators.proposer(self.schedule, round)?.key)
     }
 
     /// Applies rules until none fires. This terminates because each move leaves a step, enters a

@@ -108,7 +108,7 @@ pub fn build_block_with_rules(
 
 /// Validates `block` against `state` and `utxos`, and computes its effect.
 ///
-/// Does not check the proposer's turn, the local clock or signatures. [`crate::keys::Verified`]
+/// Does not check the proposer schedule, the local clock or signatures. [`crate::keys::Verified`]
 /// covers those of transactions and evidence, and [`Commit::verify`] those of the parent commit.
 ///
 /// # Errors

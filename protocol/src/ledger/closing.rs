@@ -243,7 +243,7 @@ pub(super) fn set_after_next(after: &ChainState, params: &Params, height: Height
     let bonds = after.bonds.iter().filter(|(_, utxo)| has_vote(utxo)).map(|(outpoint, utxo)| (*outpoint, *utxo));
     let (closing, next) = (&*after.signers.validators, &*after.validators);
     let set = match after.rules.with(params).weight_steps() {
-        Some(steps) => Weighing { closing, next, steps, lots: after.turns(height) }.set_of(bonds),
+        Some(steps) => Weighing { closing, next, steps, lots: after.proposer_schedule(height) }.set_of(bonds),
         None => validators_from_bonds(bonds),
     };
     if set.is_empty() { Arc::clone(&after.validators) } else { Arc::new(set) }

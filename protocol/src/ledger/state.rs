@@ -12,7 +12,7 @@ use crate::hash::{BlockHash, Domain, Hash, Txid, hash_of};
 use crate::keys::PublicKey;
 use crate::rules::RuleSet;
 use crate::transaction::{Lock, OutPoint, Utxo};
-use crate::validator::{Epoch, Height, Round, Turns, Validator, ValidatorSet};
+use crate::validator::{Epoch, Height, ProposerSchedule, Round, Validator, ValidatorSet};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -200,14 +200,14 @@ impl ChainState {
 
     /// Returns the proposer schedule for `height`, which must be in this epoch (V-3).
     #[must_use]
-    pub const fn turns(&self, height: Height) -> Turns {
-        Turns { seed: self.seed, height }
+    pub const fn proposer_schedule(&self, height: Height) -> ProposerSchedule {
+        ProposerSchedule { seed: self.seed, height }
     }
 
     /// Returns the proposer of a round of the next height (V-3).
     #[must_use]
     pub fn proposer(&self, round: Round) -> Option<&Validator> {
-        self.validators.proposer(self.turns(self.height.next()), round)
+        self.validators.proposer(self.proposer_schedule(self.height.next()), round)
     }
 
     /// Returns the validators of the next epoch, as far as they are known (E-6).

@@ -8,7 +8,7 @@ use crate::bounds::{SEATS, SEATS_FOR_NEW_BONDS, VALIDATORS_MAX};
 use crate::keys::PublicKey;
 use crate::mutation::AddedMutation;
 use crate::transaction::{OutPoint, Utxo};
-use crate::validator::{Round, Turns, Validator, ValidatorSet, Weight};
+use crate::validator::{ProposerSchedule, Round, Validator, ValidatorSet, Weight};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
@@ -21,7 +21,7 @@ pub(super) struct Weighing<'a> {
     /// Number of epochs in which a weight goes from 0 to the bond.
     pub steps: u64,
     /// Source of the lots for seats.
-    pub lots: Turns,
+    pub lots: ProposerSchedule,
 }
 
 impl Weighing<'_> {

@@ -4,7 +4,9 @@ mod set;
 #[cfg(test)]
 pub(crate) mod testing;
 
-pub use set::{Turns, ValidatorIndex, ValidatorSet};
+#[doc(no_inline)]
+pub use crate::compat::Turns;
+pub use set::{ProposerSchedule, ValidatorIndex, ValidatorSet};
 
 use crate::address::Owner;
 use crate::amount::UNITS_PER_TIME;

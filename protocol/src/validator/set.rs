@@ -14,14 +14,14 @@ pub type ValidatorIndex = u16;
 
 /// The proposer schedule for the rounds of one height (V-3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Turns {
+pub struct ProposerSchedule {
     /// Parent hash of the last closing block; the genesis hash in epoch 0.
     pub seed: BlockHash,
     /// The height.
     pub height: Height,
 }
 
-impl Turns {
+impl ProposerSchedule {
     /// Draws a number below `total` for `round`. With 128 random bits, the bias is negligible.
     fn draw(self, round: Round, total: Weight) -> u128 {
         let bytes = self.seed.0.into_iter().chain(self.height.0.to_le_bytes()).chain(round.0.to_le_bytes());
@@ -177,11 +177,11 @@ impl ValidatorSet {
 
     /// Returns the proposer of a round (V-3), drawn by weight; `None` if the set is empty.
     #[must_use]
-    pub fn proposer(&self, turns: Turns, round: Round) -> Option<&Validator> {
+    pub fn proposer(&self, schedule: ProposerSchedule, round: Round) -> Option<&Validator> {
         if self.total.0 == 0 {
             return None;
         }
-        let point = turns.draw(round, self.total);
+        let point = schedule.draw(round, self.total);
         let mut end = 0;
         self.validators.iter().find(|validator| {
             end += u128::from(validator.weight.0);
@@ -291,18 +291,18 @@ mod tests {
         let set = set(&[]);
         assert!(!set.is_quorum(Weight(0)));
         assert!(!set.has_honest(Weight(0)));
-        assert_eq!(set.proposer(turns(1), Round(0)), None);
+        assert_eq!(set.proposer(schedule(1), Round(0)), None);
     }
 
-    const fn turns(height: u64) -> Turns {
-        Turns { seed: BlockHash([7; 32]), height: Height(height) }
+    const fn schedule(height: u64) -> ProposerSchedule {
+        ProposerSchedule { seed: BlockHash([7; 32]), height: Height(height) }
     }
 
-    /// Counts each validator's turns to propose in `draws`.
-    fn counts(set: &ValidatorSet, draws: impl Iterator<Item = (Turns, Round)>) -> Vec<u32> {
+    /// Counts each validator's rounds as proposer in `draws`.
+    fn counts(set: &ValidatorSet, draws: impl Iterator<Item = (ProposerSchedule, Round)>) -> Vec<u32> {
         let mut counts = vec![0; set.len()];
-        for (turns, round) in draws {
-            let proposer = set.proposer(turns, round).unwrap();
+        for (schedule, round) in draws {
+            let proposer = set.proposer(schedule, round).unwrap();
             counts[usize::from(set.index_of(&proposer.key).unwrap())] += 1;
         }
         counts
@@ -316,8 +316,8 @@ mod tests {
     #[test]
     fn proposers_of_heights_and_of_rounds_follow_the_weights_v_3() {
         let set = set(&[100, 200, 300, 400]);
-        let heights = counts(&set, (0..20_000).map(|height| (turns(height), Round(0))));
-        let rounds = counts(&set, (0..20_000).map(|round| (turns(9), Round(round))));
+        let heights = counts(&set, (0..20_000).map(|height| (schedule(height), Round(0))));
+        let rounds = counts(&set, (0..20_000).map(|round| (schedule(9), Round(round))));
         for (count, expected) in heights.iter().chain(&rounds).zip([2_000, 4_000, 6_000, 8_000].repeat(2)) {
             assert!(count.abs_diff(expected) < 300, "{heights:?} {rounds:?}");
         }
@@ -327,8 +327,8 @@ mod tests {
     fn seed_height_and_round_each_draw_anew_v_3() {
         let set = set(&[1; 1_000]);
         let draw = |seed: u8, height, round| {
-            let turns = Turns { seed: BlockHash([seed; 32]), height: Height(height) };
-            set.proposer(turns, Round(round)).unwrap().key
+            let schedule = ProposerSchedule { seed: BlockHash([seed; 32]), height: Height(height) };
+            set.proposer(schedule, Round(round)).unwrap().key
         };
         let drawn = BTreeSet::from([draw(1, 1, 1), draw(2, 1, 1), draw(1, 2, 1), draw(1, 1, 2), draw(1, 256, 0)]);
         assert_eq!(drawn.len(), 5);
@@ -343,7 +343,7 @@ mod tests {
             let bytes = [&[7; 32][..], &height.to_le_bytes(), &round.to_le_bytes()].concat();
             let hash = hash_bytes(Domain::Proposer, &bytes);
             let point = u128::from_le_bytes(hash[..16].try_into().unwrap()) % 14;
-            let proposer = set.proposer(turns(height), Round(round)).unwrap();
+            let proposer = set.proposer(schedule(height), Round(round)).unwrap();
             assert_eq!(set.index_of(&proposer.key), Some(owners[usize::try_from(point).unwrap()]));
         }
     }

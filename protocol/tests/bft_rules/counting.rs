@@ -49,7 +49,7 @@ fn a_quorum_of_nil_precommits_decides_nothing() {
 
 #[test]
 fn a_follower_decides_without_a_vote_or_a_proposal() {
-    let mut agreement = Agreement::new(TURNS, validators(4), None);
+    let mut agreement = Agreement::new(SCHEDULE, validators(4), None);
     let mut actions = agreement.step(Event::Start);
     actions.extend(agreement.step(proposal(R0, A)));
     for round in [R0, R1, R2, R3] {
@@ -88,7 +88,7 @@ fn a_proposal_counts_as_being_heard_in_its_round() {
 fn whoever_goes_on_votes_nil_where_it_has_not_voted_so_that_the_others_can_follow() {
     let mut ahead = resumed(R1, Locks::default());
     let said = ahead.step(Event::Start);
-    let mut behind = Agreement::new(TURNS, validators(4), Some(peer(0)));
+    let mut behind = Agreement::new(SCHEDULE, validators(4), Some(peer(0)));
     let _ = behind.step(Event::Start);
     for (voter, phase) in [(peer(0), Prevote), (peer(0), Precommit), (peer(1), Prevote), (peer(1), Precommit)] {
         let _ = behind.step(Event::Vote { round: R0, phase, block: None, voter });
@@ -115,7 +115,7 @@ fn where_it_has_voted_it_votes_no_more_and_a_follower_never() {
         let _ = restarted.step(Event::Vote { round: R0, phase, block: Some(A), voter: own() });
     }
     assert_eq!(restarted.step(Event::Start), [schedule(R1, Step::Propose)]);
-    let mut follower = Agreement::resume(TURNS, validators(4), None, R1, Locks::default());
+    let mut follower = Agreement::resume(SCHEDULE, validators(4), None, R1, Locks::default());
     assert_eq!(follower.step(Event::Start), [schedule(R1, Step::Propose)]);
 }
 

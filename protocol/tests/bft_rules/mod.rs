@@ -5,7 +5,7 @@ mod counting;
 mod restart;
 mod voting;
 
-use crate::bft_support::{TURNS, proposer, validators};
+use crate::bft_support::{SCHEDULE, proposer, validators};
 use timecoin_protocol::bft::{Action, Agreement, Event, Locks, Step};
 use timecoin_protocol::block::BlockPhase::{self, Precommit, Prevote};
 use timecoin_protocol::bounds::ROUNDS_AHEAD_MAX;
@@ -28,13 +28,13 @@ fn peer(n: u32) -> ValidatorIndex {
 }
 
 fn started() -> Agreement {
-    let mut agreement = Agreement::new(TURNS, validators(4), Some(own()));
+    let mut agreement = Agreement::new(SCHEDULE, validators(4), Some(own()));
     assert_eq!(agreement.step(Event::Start), [schedule(R0, Step::Propose)]);
     agreement
 }
 
 fn resumed(round: Round, locks: Locks) -> Agreement {
-    Agreement::resume(TURNS, validators(4), Some(own()), round, locks)
+    Agreement::resume(SCHEDULE, validators(4), Some(own()), round, locks)
 }
 
 /// Returns an agreement that locked `block` in round 0 and has entered round 1.

@@ -6,7 +6,7 @@ use super::*;
 
 #[test]
 fn nothing_happens_before_the_start() {
-    let mut agreement = Agreement::new(TURNS, validators(4), Some(own()));
+    let mut agreement = Agreement::new(SCHEDULE, validators(4), Some(own()));
     assert_eq!(agreement.step(proposal(R0, A)), []);
     assert_eq!(hear(&mut agreement, R0, Precommit, Some(A), 0..3), []);
     let actions = agreement.step(Event::Start);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use timecoin_protocol::bft::{Action, Agreement, Event, Step, timeout_ms};
 use timecoin_protocol::block::BlockPhase::Prevote;
 use timecoin_protocol::hash::BlockHash;
-use timecoin_protocol::validator::{Height, Round, Turns, ValidatorIndex, ValidatorSet};
+use timecoin_protocol::validator::{Height, ProposerSchedule, Round, ValidatorIndex, ValidatorSet};
 
 const VALIDATORS: u8 = 100;
 /// Number of faulty validators. They have the lowest keys, so that they are adjacent.
@@ -57,7 +57,7 @@ pub struct AttackedNetwork {
     attack: Attack,
     rng: ChaCha8Rng,
     validators: Arc<ValidatorSet>,
-    turns: Turns,
+    schedule: ProposerSchedule,
     honest: Vec<Honest>,
     now_ms: u64,
     count: u64,
@@ -73,10 +73,10 @@ pub struct AttackedNetwork {
 impl AttackedNetwork {
     pub fn new(attack: Attack) -> Self {
         let validators = validators(VALIDATORS);
-        let turns = Turns { seed: BlockHash([1; 32]), height: Height(0) };
+        let schedule = ProposerSchedule { seed: BlockHash([1; 32]), height: Height(0) };
         let honest = (FAULTY..u16::from(VALIDATORS)).map(|own| Honest {
             own,
-            agreement: Agreement::new(turns, Arc::clone(&validators), Some(own)),
+            agreement: Agreement::new(schedule, Arc::clone(&validators), Some(own)),
             proposed: BTreeSet::new(),
             proof: None,
             silent: BTreeSet::new(),
@@ -86,7 +86,7 @@ impl AttackedNetwork {
             rng: ChaCha8Rng::seed_from_u64(7),
             honest: honest.collect(),
             validators,
-            turns,
+            schedule,
             now_ms: 0,
             count: 0,
             queue: BinaryHeap::new(),
@@ -100,7 +100,7 @@ impl AttackedNetwork {
     /// Runs one height until the first honest validator decides. Returns how long that took, in
     /// milliseconds, and its round.
     pub fn decide(&mut self, height: u64) -> (u64, u32) {
-        self.turns.height = Height(height);
+        self.schedule.height = Height(height);
         self.queue.clear();
         self.happenings.clear();
         self.prevotes.clear();
@@ -109,7 +109,7 @@ impl AttackedNetwork {
         let begun_ms = self.now_ms;
         for to in 0..self.honest.len() {
             let node = &mut self.honest[to];
-            node.agreement = Agreement::new(self.turns, Arc::clone(&self.validators), Some(node.own));
+            node.agreement = Agreement::new(self.schedule, Arc::clone(&self.validators), Some(node.own));
             node.proposed.clear();
             node.proof = None;
             let (begins, asks) = (self.below(DELAY_MS.end), self.below(STATUS_INTERVALS_MS[0]));
@@ -146,7 +146,7 @@ impl AttackedNetwork {
     }
 
     fn proposer(&self, round: Round) -> ValidatorIndex {
-        self.validators.index_of(&self.validators.proposer(self.turns, round).unwrap().key).unwrap()
+        self.validators.index_of(&self.validators.proposer(self.schedule, round).unwrap().key).unwrap()
     }
 
     fn hand(&mut self, to: usize, event: Event) {

@@ -2,7 +2,7 @@
 //! timeouts, restarts and Byzantine validators. After healing, all messages are delivered and
 //! timeouts fire only when the network is idle.
 
-use crate::bft_support::{TURNS, proposer, validators};
+use crate::bft_support::{SCHEDULE, proposer, validators};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use std::sync::Arc;
@@ -70,7 +70,7 @@ impl RandomNetwork {
         let first = u8::try_from(seed % u64::from(setting.count)).unwrap();
         let honest = (0..setting.count - setting.faulty).map(|n| u16::from((first + n) % setting.count));
         let honest = honest.map(|own| Honest {
-            agreement: Agreement::new(TURNS, Arc::clone(&validators), Some(own)),
+            agreement: Agreement::new(SCHEDULE, Arc::clone(&validators), Some(own)),
             own,
             votes: Vec::new(),
             proposals: Vec::new(),
@@ -92,12 +92,12 @@ impl RandomNetwork {
         }
     }
 
-    /// Starts all validators and runs `turns` random steps.
-    pub fn chaos(&mut self, turns: usize) -> Checked {
+    /// Starts all validators and runs `schedule` random steps.
+    pub fn chaos(&mut self, schedule: usize) -> Checked {
         for to in 0..self.honest.len() {
             self.hand(to, Event::Start)?;
         }
-        for _ in 0..turns {
+        for _ in 0..schedule {
             match self.below(100) {
                 0..66 => self.deliver_any()?,
                 66..73 => self.fire_any()?,
@@ -185,7 +185,7 @@ impl RandomNetwork {
         let node = &mut self.honest[to];
         let round = node.votes.last().map_or(Round(0), |(round, ..)| *round);
         let locks = if self.setting.locks_survive { node.locks } else { Locks::default() };
-        node.agreement = Agreement::resume(TURNS, Arc::clone(&self.validators), Some(node.own), round, locks);
+        node.agreement = Agreement::resume(SCHEDULE, Arc::clone(&self.validators), Some(node.own), round, locks);
         node.timers.clear();
         node.heard = 0;
         for &(round, block, valid_round) in &node.proposals {

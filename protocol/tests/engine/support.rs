@@ -52,7 +52,7 @@ pub fn turn(height: u64) -> usize {
 /// Returns the proposer at a height and round of the first epoch.
 pub fn turn_in(height: u64, round: u32) -> usize {
     let network = network();
-    let turns = network.state.turns(Height(height));
+    let turns = network.state.proposer_schedule(Height(height));
     network.position(&network.state.validators.proposer(turns, Round(round)).unwrap().key).unwrap()
 }
 

@@ -18,7 +18,7 @@ use timecoin_protocol::hash::{Txid, merkle_path, merkle_root, signing_digest};
 use timecoin_protocol::keys::{Signed, verify};
 use timecoin_protocol::rules::Rules;
 use timecoin_protocol::transaction::spend_digest;
-use timecoin_protocol::validator::{Height, Round, Turns};
+use timecoin_protocol::validator::{Height, ProposerSchedule, Round};
 
 /// Compares with the file. New vectors are added to it if the environment says so; existing ones
 /// are never rewritten.
@@ -138,7 +138,7 @@ fn proposers_are_those_of_the_vectors_v_3() {
     let set = validators();
     let mut found = Map::new();
     for height in [1, 2, 3, 4, 5, 6, 7, 8, 1_000_000] {
-        let turns = Turns { seed: GENESIS.as_block(), height: Height(height) };
+        let turns = ProposerSchedule { seed: GENESIS.as_block(), height: Height(height) };
         let position = |round| set.index_of(&set.proposer(turns, Round(round)).unwrap().key).unwrap();
         let positions: Vec<u16> = (0..5).map(position).collect();
         found.insert(format!("height {height}, rounds 0 to 4"), json!(positions));

@@ -21,7 +21,7 @@ fn assert_in_time(outcome: &Outcome) {
 /// it.
 #[test]
 fn what_was_found_in_time_is_found() {
-    let _turn = heavy();
+    let _permit = heavy();
     // The discovery is one step away, while the full search takes minutes.
     let bounds = Bounds { begin: Begin::Committed, noise: false, ..BOUNDS };
     let outcome = check(Paying::new(bounds), Limits { time: Duration::from_secs(5), ..LIMITS });
@@ -33,7 +33,7 @@ fn what_was_found_in_time_is_found() {
 /// one thread. A random walk also kept going after finding its target.
 #[test]
 fn checks_and_walks_of_one_thread_keep_their_time_limit() {
-    let _turn = heavy();
+    let _permit = heavy();
     assert_in_time(&check(Paying::new(BOUNDS), LIMITS));
     assert_in_time(&walk(Paying::new(BOUNDS), 1, LIMITS));
 }

@@ -23,7 +23,7 @@ fn assert_holds(outcome: &Outcome, possible: &[&str]) {
 /// with a crash and a faulty validator that votes for both payments.
 #[test]
 fn a_double_spend_is_never_final_twice_f_1_f_4() {
-    let _turn = heavy();
+    let _permit = heavy();
     let outcome = check_composed(Paying::new(Bounds { crashes: 1, ..PAYMENTS }), LIMITS);
     let finals = ["the first payment is final", "the second payment is final"];
     assert_holds(&outcome, &finals);
@@ -33,7 +33,7 @@ fn a_double_spend_is_never_final_twice_f_1_f_4() {
 /// Covers vote counting (F-3, F-4) and durability (D-1, D-13).
 #[test]
 fn one_payment_is_safe_in_every_order_of_events_and_through_a_crash_f_4() {
-    let _turn = heavy();
+    let _permit = heavy();
     let outcome = check_composed(Paying::new(Bounds { payments: 1, crashes: 1, ..PAYMENTS }), LIMITS);
     assert_holds(&outcome, &["the first payment is final", "one that restarted votes"]);
 }
@@ -41,7 +41,7 @@ fn one_payment_is_safe_in_every_order_of_events_and_through_a_crash_f_4() {
 /// The exact and the reduced fingerprint produce the same result.
 #[test]
 fn what_has_no_influence_makes_no_difference() {
-    let _turn = heavy();
+    let _permit = heavy();
     for bounds in [Bounds { payments: 1, crashes: 1, ..PAYMENTS }, PAYMENTS] {
         let short = check_composed(Paying::new(bounds), LIMITS);
         let exact = check_composed(Paying::new(Bounds { exact: true, ..bounds }), LIMITS);
@@ -54,7 +54,7 @@ fn what_has_no_influence_makes_no_difference() {
 /// Checking individual states produces the same result as checking their classes.
 #[test]
 fn visiting_every_state_one_by_one_finds_the_same() {
-    let _turn = heavy();
+    let _permit = heavy();
     let bounds = Bounds { payments: 1, ..PAYMENTS };
     let (composed, one_by_one) = (check_composed(Paying::new(bounds), LIMITS), check(Paying::new(bounds), LIMITS));
     assert!(composed.states <= one_by_one.states, "{composed}{one_by_one}");
@@ -66,7 +66,7 @@ fn visiting_every_state_one_by_one_finds_the_same() {
 /// starting after the first block's precommits. Two payments or a crash would be too slow here.
 #[test]
 fn nothing_final_is_lost_when_an_epoch_ends_e_8() {
-    let _turn = heavy();
+    let _permit = heavy();
     let bounds = Bounds { begin: Begin::Precommitted, payments: 1, blocks: 2, ..PAYMENTS };
     let outcome = check_composed(Paying::new(bounds), LIMITS);
     assert_holds(&outcome, &["the first payment is final", "a seal lists a payment, and its block closes the epoch"]);
@@ -75,7 +75,7 @@ fn nothing_final_is_lost_when_an_epoch_ends_e_8() {
 /// B-11: a payment that has waited long enough for a block needs no certificate.
 #[test]
 fn a_block_settles_what_sampling_does_not_b_11() {
-    let _turn = heavy();
+    let _permit = heavy();
     let outcome = check_composed(Paying::new(Bounds { payments: 1, blocks: 1, ..PAYMENTS }), LIMITS);
     assert_holds(&outcome, &["a block decides a payment that has no certificate (B-11)"]);
 }
@@ -83,7 +83,7 @@ fn a_block_settles_what_sampling_does_not_b_11() {
 /// The full model is too large for a test, so this runs random walks for four seconds.
 #[test]
 fn walks_through_two_payments_a_crash_and_the_end_of_an_epoch_break_nothing() {
-    let _turn = heavy();
+    let _permit = heavy();
     let limits = Limits { time: Duration::from_secs(4), ..LIMITS };
     let outcome = walk(Paying::new(Bounds { blocks: 2, crashes: 1, ..PAYMENTS }), 5, limits);
     assert_eq!(outcome.broken, [], "{outcome}");

@@ -11,7 +11,7 @@ use timecoin_testnet::sim::{
 
 #[test]
 fn payments_become_final_by_sampling_on_a_calm_network() {
-    let _turn = heavy();
+    let _permit = heavy();
     let report = run(&Scenario::calm(1)).unwrap();
     assert_eq!(report.by_votes, 40, "{report:?}");
     assert!(report.finality(50) < 100, "{report:?}");
@@ -19,7 +19,7 @@ fn payments_become_final_by_sampling_on_a_calm_network() {
 
 #[test]
 fn the_same_seed_gives_the_same_run_byte_for_byte() {
-    let _turn = heavy();
+    let _permit = heavy();
     for seed in [7, 8, 9] {
         let scenario = Scenario::from_seed(seed);
         let (one, other) = (run(&scenario).unwrap(), run(&scenario).unwrap());
@@ -31,21 +31,21 @@ fn the_same_seed_gives_the_same_run_byte_for_byte() {
 
 #[test]
 fn the_number_of_threads_changes_nothing() {
-    let _turn = heavy();
+    let _permit = heavy();
     let all = |threads| run_all(0..4, threads, Scenario::from_seed, |_| {});
     assert_eq!(all(1), all(3));
 }
 
 #[test]
 fn double_spends_end_with_one_winner_and_what_rests_on_it_ends_with_it() {
-    let _turn = heavy();
+    let _permit = heavy();
     let report = run(&Scenario { double_spends: 20, chain_max: 4, ..Scenario::calm(2) }).unwrap();
     assert!(report.by_votes + report.by_block >= 60, "{report:?}");
 }
 
 #[test]
 fn nothing_is_violated_under_faults() {
-    let _turn = heavy();
+    let _permit = heavy();
     let sets = Mutex::new(SetFigures::default());
     let run_seed = |seed| {
         let (report, figures) = run_with_sets(&Scenario::from_seed(seed), &Accidents::from_seed(seed), None)?;
@@ -133,7 +133,7 @@ fn survives(set: impl Fn(&mut Accidents)) -> timecoin_testnet::sim::Report {
 
 #[test]
 fn blocks_resume_when_any_number_of_validators_lose_their_data_d_16() {
-    let _turn = heavy();
+    let _permit = heavy();
     let report = survives(|accidents| accidents.lost_data = 1);
     assert!(report.count(Fault::OldImage) > 15 && report.count(Fault::SigningDisabled) == 0, "{report}");
 }
@@ -141,7 +141,7 @@ fn blocks_resume_when_any_number_of_validators_lose_their_data_d_16() {
 /// Regression test: pruning, a backup and a run without the key have each halted or forked a network.
 #[test]
 fn blocks_resume_after_any_pair_of_an_outage_and_upkeep_d_3_d_16_d_21() {
-    let _turn = heavy();
+    let _permit = heavy();
     let mut accidents = Accidents::default();
     (accidents.upkeep_jobs, accidents.lost_data) = (12, 1);
     let sets = Mutex::new(SetFigures::default());
@@ -164,7 +164,7 @@ fn blocks_resume_after_any_pair_of_an_outage_and_upkeep_d_3_d_16_d_21() {
 /// Regression test: the validator waited for the block, and the two others for its precommit.
 #[test]
 fn blocks_resume_when_the_only_copy_of_the_last_block_is_lost_d_16() {
-    let _turn = heavy();
+    let _permit = heavy();
     let mut accidents = Accidents::default();
     accidents.lost_tip = true;
     let scenario = |seed| {
@@ -179,20 +179,20 @@ fn blocks_resume_when_the_only_copy_of_the_last_block_is_lost_d_16() {
 
 #[test]
 fn no_block_precedes_the_launch_when_all_dates_jump_b_12() {
-    let _turn = heavy();
+    let _permit = heavy();
     assert!(survives(|accidents| accidents.launch_wait_ms = 20_000).blocks > 0);
 }
 
 #[test]
 fn blocks_resume_when_validators_import_the_histories_that_they_left_behind_d_19() {
-    let _turn = heavy();
+    let _permit = heavy();
     let report = survives(|accidents| accidents.histories_left_behind = 1);
     assert!(report.count(Fault::HistoryLost) > 10 && report.blockless_ms > 10_000, "{report}");
 }
 
 #[test]
 fn blocks_go_on_when_the_dates_of_a_quorum_jump_b_12() {
-    let _turn = heavy();
+    let _permit = heavy();
     let report = survives(|accidents| accidents.date_steps = 3);
     assert!(report.blockless_ms < 10_000, "{report}");
 }
@@ -201,7 +201,7 @@ fn blocks_go_on_when_the_dates_of_a_quorum_jump_b_12() {
 /// suspension (D-15).
 #[test]
 fn nodes_that_stop_cleanly_at_any_moment_go_on_where_they_were() {
-    let _turn = heavy();
+    let _permit = heavy();
     let calm = Scenario::calm(6);
     let disks = DiskFaults { stops: 16, set_backs: 3, ..calm.disks.clone() };
     let report = run(&Scenario { weights: vec![1; 5], disks, double_spends: 6, ..calm }).unwrap();
@@ -212,7 +212,7 @@ fn nodes_that_stop_cleanly_at_any_moment_go_on_where_they_were() {
 /// epoch (E-7, B-11).
 #[test]
 fn a_second_half_that_comes_an_epoch_later_has_lost() {
-    let _turn = heavy();
+    let _permit = heavy();
     for epoch_blocks in [2, 4] {
         let late = Scenario { double_spends: 20, late_half_ms: 10_000, epoch_blocks, ..Scenario::calm(7) };
         let report = run(&late).unwrap();
@@ -224,7 +224,7 @@ fn a_second_half_that_comes_an_epoch_later_has_lost() {
 /// them (N-22).
 #[test]
 fn a_validator_that_was_away_for_long_catches_up_among_slow_and_lying_peers() {
-    let _turn = heavy();
+    let _permit = heavy();
     let mut blocks = 0;
     for seed in 0..6 {
         let calm = Scenario::calm(seed);
@@ -240,7 +240,7 @@ fn a_validator_that_was_away_for_long_catches_up_among_slow_and_lying_peers() {
 /// A fault that no node can survive must be detected, or the checks prove nothing.
 #[test]
 fn a_disk_that_says_that_it_synced_and_did_not_is_caught() {
-    let _turn = heavy();
+    let _permit = heavy();
     let calm = Scenario::calm(3);
     let disks = DiskFaults { forgets_syncs: true, ..calm.disks.clone() };
     let violation = run(&Scenario { disks, ..calm }).unwrap_err();
@@ -251,7 +251,7 @@ fn a_disk_that_says_that_it_synced_and_did_not_is_caught() {
 /// checks detect it.
 #[test]
 fn validators_that_believe_any_history_contradict_themselves() {
-    let _turn = heavy();
+    let _permit = heavy();
     let trusting = |seed| {
         let drawn = Scenario::from_seed(seed);
         let disks = DiskFaults { set_backs: 12, believes_all: true, ..drawn.disks.clone() };
@@ -277,7 +277,7 @@ fn validators_that_believe_any_history_contradict_themselves() {
 /// None arrived in time to be measured, so the wait never grew and blocks settled every payment.
 #[test]
 fn slow_disks_and_far_regions_delay_payments_and_nothing_else() {
-    let _turn = heavy();
+    let _permit = heavy();
     let calm = Scenario::calm(4);
     let network = NetworkFaults { regions: 10, ..calm.network.clone() };
     let disks = DiskFaults { sync_us: 20_000, ..calm.disks.clone() };
@@ -291,7 +291,7 @@ fn slow_disks_and_far_regions_delay_payments_and_nothing_else() {
 /// Its own seal is a quorum (E-5).
 #[test]
 fn a_single_validator_closes_its_epochs() {
-    let _turn = heavy();
+    let _permit = heavy();
     let report = run(&Scenario { weights: vec![1], double_spends: 5, ..Scenario::calm(3) }).unwrap();
     assert!(report.epochs >= 2 && report.by_votes + report.by_block == 45, "{report}");
 }
@@ -300,7 +300,7 @@ fn a_single_validator_closes_its_epochs() {
 /// change (E-7).
 #[test]
 fn payments_are_settled_across_the_ends_of_short_epochs() {
-    let _turn = heavy();
+    let _permit = heavy();
     let short = Scenario { weights: vec![1; 5], epoch_blocks: 2, double_spends: 20, chain_max: 4, ..Scenario::calm(4) };
     let report = run(&short).unwrap();
     assert!(report.epochs >= 3 && report.by_votes + report.by_block >= 60, "{report}");
@@ -309,7 +309,7 @@ fn payments_are_settled_across_the_ends_of_short_epochs() {
 /// The set follows the bonds (E-6), and withdrawn money is spendable after the unbonding time.
 #[test]
 fn a_validator_joins_and_another_one_leaves_and_gets_its_money() {
-    let _turn = heavy();
+    let _permit = heavy();
     let scenario = Scenario { weights: vec![2, 3, 1, 1, 1, 2], joiners: 1, leavers: 1, ..Scenario::calm(5) };
     let report = run(&scenario).unwrap();
     assert!(report.epochs >= 2 && report.joiners_precommits > 0, "{report}");
@@ -323,7 +323,7 @@ fn a_validator_joins_and_another_one_leaves_and_gets_its_money() {
 /// a validator that withheld votes, and once with eight honest validators on two continents.
 #[test]
 fn double_spends_end_in_the_shortest_epochs_with_a_liar_and_slow_answers() {
-    let _turn = heavy();
+    let _permit = heavy();
     let liar = Scenario {
         weights: vec![3, 1, 4, 1],
         byzantine: 1,
@@ -385,7 +385,7 @@ fn slowest_ms(validators: usize, network: &NetworkFaults) -> u64 {
 /// Only round 0 settles split votes (B-11), and its timeout was 1 s however late proposals were.
 #[test]
 fn double_spends_are_settled_on_a_slow_network_r_17() {
-    let _turn = heavy();
+    let _permit = heavy();
     for (delay_ms, limit_ms) in [(1_100, 60_000), (2_000, 60_000), (3_000, 120_000)] {
         assert!(slowest_ms(4, &NetworkFaults { delay_ms, regions: 4, ..Scenario::calm(0).network }) < limit_ms);
     }
@@ -393,14 +393,14 @@ fn double_spends_are_settled_on_a_slow_network_r_17() {
 
 #[test]
 fn double_spends_are_settled_when_the_mesh_forwards_nothing_b_13() {
-    let _turn = heavy();
+    let _permit = heavy();
     assert!(slowest_ms(10, &NetworkFaults { silent_mesh: true, regions: 10, ..Scenario::calm(0).network }) < 60_000);
 }
 
 /// Without the pace of R-17 these 120 blocks take 183 s. The run fails after 219 s.
 #[test]
 fn absent_validators_slow_blocks_by_at_most_a_fifth_more_r_17() {
-    let _turn = heavy();
+    let _permit = heavy();
     let calm = Scenario::calm(3);
     let network = NetworkFaults { absent: 3, regions: 10, ..calm.network };
     let scenario =
@@ -411,7 +411,7 @@ fn absent_validators_slow_blocks_by_at_most_a_fifth_more_r_17() {
 /// This seed spent change thirteen times in a row, and the last payment was dust.
 #[test]
 fn the_workload_has_no_invalid_payment() {
-    let _turn = heavy();
+    let _permit = heavy();
     run(&Scenario::from_seed(7_203_258)).unwrap();
 }
 
@@ -419,7 +419,7 @@ fn the_workload_has_no_invalid_payment() {
 /// payments that full pools could not vote for were never settled by a block.
 #[test]
 fn payments_that_no_pool_has_room_for_are_settled_on_slow_links_in_the_shortest_epochs_r_17() {
-    let _turn = heavy();
+    let _permit = heavy();
     let mut accidents = Accidents::default();
     accidents.pool_transactions_max = Some(4);
     let scenario = |seed| {

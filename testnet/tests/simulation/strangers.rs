@@ -29,7 +29,7 @@ fn halt_only_set_2(strangers: &[Vec<Step>]) -> SetFigures {
 
 #[test]
 fn the_weight_of_vanished_strangers_fades_before_the_next_one_vanishes_v_6() {
-    let _turn = heavy();
+    let _permit = heavy();
     let sets = halt_only_set_2(&strangers::vanishing_in_turn());
     // 7,000 of 47,000.
     assert_eq!((sets.vanished, sets.absent_permille), (3, 149), "{sets}");
@@ -39,7 +39,7 @@ fn the_weight_of_vanished_strangers_fades_before_the_next_one_vanishes_v_6() {
 
 #[test]
 fn all_founders_change_their_keys_at_once_beside_an_absent_stranger_v_8() {
-    let _turn = heavy();
+    let _permit = heavy();
     let (_, sets) = run(&strangers::changing_keys(4), 3).unwrap();
     assert_eq!((sets.keys_changed, sets.vanished, sets.runs_outside()), (4, 1, 0), "{sets}");
     assert!((1..25).contains(&sets.absent_permille), "at most 1,000 of 41,000: {sets}");
@@ -47,14 +47,14 @@ fn all_founders_change_their_keys_at_once_beside_an_absent_stranger_v_8() {
 
 #[test]
 fn a_large_bond_without_a_node_is_harmless_v_7() {
-    let _turn = heavy();
+    let _permit = heavy();
     let sets = halt_only_set_2(&strangers::bonding_without_a_node());
     assert!(sets.seats > 0 && sets.absent_permille == 0, "{sets}");
 }
 
 #[test]
 fn a_bond_that_is_raised_after_its_node_stopped_is_harmless_v_6() {
-    let _turn = heavy();
+    let _permit = heavy();
     let sets = halt_only_set_2(&strangers::raising_when_absent());
     // One step of the first bond: 167 of 40,167.
     assert_eq!((sets.bonds, sets.vanished, sets.absent_permille), (2, 1, 4), "{sets}");
@@ -62,7 +62,7 @@ fn a_bond_that_is_raised_after_its_node_stopped_is_harmless_v_6() {
 
 #[test]
 fn six_strangers_who_sign_in_one_epoch_of_36_gather_no_weight_v_6() {
-    let _turn = heavy();
+    let _permit = heavy();
     let sets = halt_only_set_2(&strangers::signing_rarely());
     assert_eq!((sets.vanished, sets.returned, sets.steps_up), (12, 6, 12), "{sets}");
     // Six steps: 7,000 of 47,000.
@@ -72,7 +72,7 @@ fn six_strangers_who_sign_in_one_epoch_of_36_gather_no_weight_v_6() {
 /// The run checks the seats of each set, also those by lot.
 #[test]
 fn a_stranger_behind_a_crowd_of_abandoned_bonds_gets_a_seat_by_lot_v_7() {
-    let _turn = heavy();
+    let _permit = heavy();
     let mut strangers = vec![vec![Step::Wait(1), Step::Bond(1_000)]; 10];
     strangers.push(vec![Step::Bond(6_000), Step::Wait(4), Step::Start, Step::Sign]);
     let (_, sets) = run(&strangers, 3).unwrap();
@@ -81,7 +81,7 @@ fn a_stranger_behind_a_crowd_of_abandoned_bonds_gets_a_seat_by_lot_v_7() {
 
 #[test]
 fn a_stranger_who_holds_a_third_is_not_switched_off_v_8() {
-    let _turn = heavy();
+    let _permit = heavy();
     let whale = vec![Step::Start, Step::Bond(120_000), Step::Sign, Step::Stop, Step::Wait(3)];
     let (_, sets) = run(&[whale], 3).unwrap();
     assert!(sets.steps_up > 0 && sets.vanished == 0, "{sets}");
@@ -90,7 +90,7 @@ fn a_stranger_who_holds_a_third_is_not_switched_off_v_8() {
 /// A large validator withdraws, which leaves absent liars with half of the weight.
 #[test]
 fn a_run_is_named_if_liars_come_to_hold_a_third_under_set_3_and_fails_under_set_2_v_8() {
-    let _turn = heavy();
+    let _permit = heavy();
     let calm = Scenario::calm(1);
     let network = NetworkFaults { absent: 2, ..calm.network };
     let weights = vec![1_000, 10, 10, 1, 20];
@@ -105,7 +105,7 @@ fn a_run_is_named_if_liars_come_to_hold_a_third_under_set_3_and_fails_under_set_
 /// In some seeds a large validator withdraws just after a stranger vanished.
 #[test]
 fn a_run_is_named_if_it_halts_because_a_third_of_a_set_is_absent_v_8() {
-    let _turn = heavy();
+    let _permit = heavy();
     let mut accidents = Accidents::default();
     accidents.strangers = vec![vec![Step::Start, Step::Bond(120_000), Step::Sign, Step::Wait(1), Step::Stop]];
     let figures = |seed| {
@@ -127,7 +127,7 @@ fn a_run_is_named_if_it_halts_because_a_third_of_a_set_is_absent_v_8() {
 /// A slice of the command in `BENCHMARKS.md`.
 #[test]
 fn a_testnet_outlives_its_validators_and_its_receipts_lead_from_genesis_t_5() {
-    let _turn = heavy();
+    let _permit = heavy();
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("receipts");
     let output = testnet(&["sim", "--life", "60", "--receipts", path.to_str().unwrap(), "--json", "-"]);

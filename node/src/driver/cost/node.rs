@@ -7,11 +7,11 @@ use crate::clock::Clock;
 use crate::driver::blocks::BlockServer;
 use crate::driver::consensus::Consensus;
 use crate::driver::effects::{Callers, EffectHandler};
+use crate::driver::event_loop::{EventLoop, Links};
 use crate::driver::inbox::Inbox;
 use crate::driver::intake::Intake;
 use crate::driver::publisher::{Note, Publisher};
 use crate::driver::stages::{Execution, SEALED_TURNS_MAX, Sealed, Writer};
-use crate::driver::turns::{Links, Turns};
 use crate::driver::{self, Outbox, Readers, Rebroadcast, RecoveryQuota};
 use crate::masternodes::Directory;
 use crate::network::{Command, Event, GossipId, InboundId, Load, OutboundId};
@@ -127,7 +127,7 @@ impl Parts {
 /// A running node, with its client.
 pub(super) struct Node<'a> {
     parts: &'a Parts,
-    turns: Turns<'a>,
+    event_loop: EventLoop<'a>,
     links: Links,
     sealed: mpsc::Receiver<Sealed<Note>>,
     executions: mpsc::Receiver<Execution>,
@@ -158,10 +158,10 @@ impl<'a> Node<'a> {
             rebroadcast: Rebroadcast::default(),
         };
         let (decider, mut writer) = consensus.into_stages();
-        let mut turns = Turns::new(decider, parts.inbox(), view, Arc::clone(peers), Clock::start());
-        let mut publisher = Publisher::new(handler, Arc::clone(driver), Clock::start(), turns.summary.clone());
-        publisher.write(&mut writer, turns.start().unwrap()).unwrap();
-        turns.decider.engine.delegate_blocks(EXECUTOR_TRANSACTIONS_MIN);
+        let mut event_loop = EventLoop::new(decider, parts.inbox(), view, Arc::clone(peers), Clock::start());
+        let mut publisher = Publisher::new(handler, Arc::clone(driver), Clock::start(), event_loop.summary.clone());
+        publisher.write(&mut writer, event_loop.start().unwrap()).unwrap();
+        event_loop.decider.engine.delegate_blocks(EXECUTOR_TRANSACTIONS_MIN);
         let (to_writer, sealed) = mpsc::sync_channel(SEALED_TURNS_MAX);
         let (to_executor, executions) = mpsc::sync_channel(1);
         let (executed, results) = mpsc::channel();
@@ -187,7 +187,7 @@ impl<'a> Node<'a> {
         let gossiped = 0;
         Self {
             parts,
-            turns,
+            event_loop,
             links,
             sealed,
             executions,
@@ -225,7 +225,7 @@ impl<'a> Node<'a> {
     pub fn turn(&mut self, meter: &Meter) {
         meter.measure(Stage::Receive, || self.serve());
         let inputs = meter.measure(Stage::Verify, || self.parts.verified());
-        meter.measure(Stage::Decide, || self.turns.turn(inputs, &self.links)).unwrap();
+        meter.measure(Stage::Decide, || self.event_loop.turn(inputs, &self.links)).unwrap();
         if let Ok(execution) = self.executions.try_recv() {
             self.executed.send(meter.measure(Stage::Execute, || execution.run())).unwrap();
         }
@@ -245,7 +245,7 @@ impl<'a> Node<'a> {
     }
 
     pub fn checkpoint(&self, meter: &Meter) {
-        meter.measure(Stage::Checkpoint, || self.turns.decider.engine.ledger().checkpoint()).unwrap();
+        meter.measure(Stage::Checkpoint, || self.event_loop.decider.engine.ledger().checkpoint()).unwrap();
     }
 
     fn peer(&self) -> PeerId {

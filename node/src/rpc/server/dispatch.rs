@@ -149,7 +149,7 @@ impl Caller {
                 context.blocking(move |context| answer(context, &Args::parse(method, params.as_deref())?)).await
             }
             Handler::Waiting(answer) => {
-                exchange.held.turn.take_if(|_| details.is_waiting);
+                exchange.held.permit.take_if(|_| details.is_waiting);
                 answer(Arc::clone(context), Args::parse(method, params)?).await
             }
             Handler::Subscription { notification, topic, .. } => {

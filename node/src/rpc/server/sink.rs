@@ -18,8 +18,8 @@ use tokio_util::sync::CancellationToken;
 /// The parts of the limits that a message holds until it is sent.
 #[derive(Default)]
 pub(super) struct Held {
-    /// The request's turn on its WebSocket connection.
-    pub(super) turn: Option<OwnedSemaphorePermit>,
+    /// The request's permit on its WebSocket connection.
+    pub(super) permit: Option<OwnedSemaphorePermit>,
     pub(super) memory: Vec<Lease>,
 }
 
@@ -124,7 +124,7 @@ impl Sink {
 
     fn queued(&self, text: String) -> Queued {
         let memory = Vec::from_iter(self.client.hold_response(text.len()));
-        (text, Held { turn: None, memory })
+        (text, Held { permit: None, memory })
     }
 }
 

@@ -1,6 +1,6 @@
 //! Serves a WebSocket connection.
 //!
-//! Its requests run concurrently. Each takes one of a few turns until its response is written, so a
+//! Its requests run concurrently. Each takes one of a few permits until its response is written, so a
 //! client that does not read is not read either. All queued messages leave in one write.
 
 use super::dispatch::{Caller, Exchange};
@@ -106,24 +106,24 @@ async fn converse(
     queue: mpsc::Sender<Queued>,
     queued: &mut mpsc::Receiver<Queued>,
 ) -> Close {
-    let turns = Arc::new(Semaphore::new(SOCKET_REQUESTS_MAX));
+    let permits = Arc::new(Semaphore::new(SOCKET_REQUESTS_MAX));
     let mut pings = interval(Duration::from_millis(PING_INTERVAL_MS));
     pings.reset();
     let mut heard_at = Instant::now();
     loop {
         let mut messages = Vec::new();
         let request = async {
-            let turn = Arc::clone(&turns).acquire_owned().await.ok();
-            (turn, timeout_at(heard_at + PATIENCE, socket.next()).await)
+            let permit = Arc::clone(&permits).acquire_owned().await.ok();
+            (permit, timeout_at(heard_at + PATIENCE, socket.next()).await)
         };
         tokio::select! {
             _ = queued.recv_many(&mut messages, CONNECTION_MESSAGES_MAX as usize) => {}
             _ = pings.tick() => drop(socket.feed(Message::ping("")).await),
-            (turn, received) = request => match received {
+            (permit, received) = request => match received {
                 Ok(Some(Ok(message))) if !message.is_close() => {
                     heard_at = Instant::now();
                     if message.is_text() || message.is_binary() {
-                        let exchange = Exchange { held: Held { turn, memory: Vec::new() }, opened: Vec::new() };
+                        let exchange = Exchange { held: Held { permit, memory: Vec::new() }, opened: Vec::new() };
                         tokio::spawn(answer(message, exchange, Arc::clone(&caller), queue.clone()));
                         continue;
                     }

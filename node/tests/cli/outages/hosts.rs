@@ -73,7 +73,7 @@ fn a_limit_on_threads_is_named_and_the_lowest_accepted_one_is_enough() {
 /// Regression test: it missed most blocks, and said only that it had its full vote.
 #[test]
 fn a_validator_with_a_slow_disk_names_its_missed_blocks_and_stays_ready() {
-    let _turn = heavy();
+    let _permit = heavy();
     let network = NetworkDirectory::with_epochs(4, LONG_EPOCH);
     let first = Node::start(&mut network.timed("node-1"));
     let _others = ["node-2", "node-3"].map(|name| first.join(network.timed(name)));

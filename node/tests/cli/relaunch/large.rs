@@ -81,7 +81,7 @@ fn fill(directory: &Path, outputs: usize, owners: usize) -> ChainState {
 /// Relaunches a network with `outputs` outputs of `owners` owners, one of them its validator.
 /// Returns the warnings of the build.
 fn relaunch(outputs: usize, owners: usize) -> String {
-    let _turn = heavy();
+    let _permit = heavy();
     let directory = tempfile::tempdir().unwrap();
     let mut reader = Reader::new(directory.path().to_owned());
     reader.run("timed init --dir my-node");

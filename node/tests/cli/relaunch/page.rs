@@ -123,7 +123,7 @@ fn follow(operators: &mut [Reader], text: &str) {
 
 #[test]
 fn after_two_of_four_validators_are_destroyed_under_load_every_receipt_is_in_the_new_balances() {
-    let _turn = heavy();
+    let _permit = heavy();
     let (directory, runtime) = (tempfile::tempdir().unwrap(), Runtime::new().unwrap());
     let mut operators = launch(directory.path());
     let node = operators[0].home.join("my-node");

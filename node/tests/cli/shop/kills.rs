@@ -11,7 +11,7 @@ use timecoin_harness::heavy;
 
 /// Pays in two shells at once until `kills` commands have been killed.
 fn no_payment_is_doubled_or_lost(kills: u64) {
-    let _turn = heavy();
+    let _permit = heavy();
     let net = Net::new();
     let shop = net.address(SHOP);
     let net = Mutex::new(net);

@@ -71,7 +71,7 @@ fn with_every_lie(net: &Net, mut check: impl FnMut(&str, Option<&Lie>)) {
 
 #[test]
 fn no_lie_costs_more_than_the_highest_fee_or_makes_a_retry_pay_twice() {
-    let _turn = heavy();
+    let _permit = heavy();
     let (net, mut payee) = (Net::new(), 100);
     let honest = block_on(net.wallet(&net.url(), RICH)).unwrap();
     with_every_lie(&net, |url, lie| {

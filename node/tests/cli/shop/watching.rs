@@ -182,7 +182,7 @@ exit 0
 "#;
 
 fn each_payment_is_booked_once(payments: u64, kills: u64) {
-    let _turn = heavy();
+    let _permit = heavy();
     let mut net = Net::new();
     std::fs::write(net.path("receiver"), RECEIVER).unwrap();
     ["book", "kills"].iter().for_each(|name| std::fs::create_dir(net.path(name)).unwrap());

@@ -51,7 +51,7 @@ impl Blocks {
             && !rounds.candidates.contains_key(&round)
             && let Some(proposer) = cx.chain.state.proposer(round)
         {
-            self.attendance.note_turn(proposer.key, true);
+            self.attendance.note_proposer(proposer.key, true);
         }
         self.rounds.advance(RoundEvent::Timeout { round, step });
         true
@@ -100,11 +100,11 @@ impl Blocks {
         }
     }
 
-    /// Returns the timeout of a step. A proposer that missed its last turn gets only the
+    /// Returns the timeout of a step. A proposer that missed its last proposal gets only the
     /// vote timeout.
     fn timeout_ms(&self, round: Round, step: Step, cx: &StepContext<'_>) -> u64 {
         let proposer = cx.chain.state.proposer(round);
-        let is_silent = proposer.is_some_and(|member| self.attendance.has_missed_turn(&member.key));
+        let is_silent = proposer.is_some_and(|member| self.attendance.has_missed_proposal(&member.key));
         if step != Step::Propose || is_silent {
             return timeout_ms(cx.tuning.vote_timeout_ms, round);
         }

@@ -26,8 +26,8 @@ struct Conduct {
     blocks: u32,
     /// The latest block is the lowest bit.
     signed: u128,
-    /// Whether its last turn to propose passed without a proposal.
-    missed_turn: bool,
+    /// Whether its last round as proposer passed without a proposal.
+    missed_proposal: bool,
 }
 
 /// Participation of the validators of this epoch.
@@ -48,14 +48,14 @@ impl Attendance {
         }
     }
 
-    /// Records whether a validator missed its turn to propose.
-    pub fn note_turn(&mut self, key: PublicKey, missed: bool) {
-        self.conduct.entry(key).or_default().missed_turn = missed;
+    /// Records whether a validator missed a round in which it was the proposer.
+    pub fn note_proposer(&mut self, key: PublicKey, missed: bool) {
+        self.conduct.entry(key).or_default().missed_proposal = missed;
     }
 
-    /// Returns whether a validator's last turn to propose passed without a proposal.
-    pub fn has_missed_turn(&self, key: &PublicKey) -> bool {
-        self.conduct.get(key).is_some_and(|conduct| conduct.missed_turn)
+    /// Returns whether a validator's last round as proposer passed without a proposal.
+    pub fn has_missed_proposal(&self, key: &PublicKey) -> bool {
+        self.conduct.get(key).is_some_and(|conduct| conduct.missed_proposal)
     }
 
     /// Returns whether this node saw the last `blocks` commits, at most 128, and none of them has

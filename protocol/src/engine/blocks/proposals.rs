@@ -26,7 +26,7 @@ use core::cmp::Reverse;
 const FALLBACK_MS: u64 = 1_500;
 
 impl Blocks {
-    /// Re-proposes `valid`, or proposes a new block, on this validator's turn (B-10).
+    /// Re-proposes `valid`, or proposes a new block, in a round in which this validator is the proposer (B-10).
     pub(super) fn propose(
         &mut self,
         round: Round,
@@ -107,7 +107,7 @@ impl Blocks {
         let (header, state) = (&proposal.block.header, &cx.chain.state);
         let height = cx.chain.next_height();
         if header.height >= state.height && state.validators.index_of(&proposal.proposer).is_some() {
-            self.attendance.note_turn(proposal.proposer, false); // even a late one counts
+            self.attendance.note_proposer(proposal.proposer, false); // even a late one counts
         }
         let is_ahead = header.height == height.next();
         let is_present = header.height == height && header.epoch == state.epoch;
@@ -120,7 +120,7 @@ impl Blocks {
             }
             return;
         }
-        // Do not penalize the sender of an out-of-turn proposal: it may not know whose turn it
+        // Do not penalize the sender of an unscheduled proposal: it may not know who the proposer
         // is (N-13).
         let Some(seed) = self.seed_of(&proposal, cx) else { return };
         if is_ahead {
@@ -135,7 +135,7 @@ impl Blocks {
         } // otherwise too far ahead; fetched again when its round starts (N-22)
     }
 
-    /// Returns the seed that selects this proposer (V-3), or `None` if it is out of turn. Turns
+    /// Returns the seed that selects this proposer (V-3), or `None` if it is not scheduled. Proposers
     /// after a closing block are unknown until that block is validated.
     fn seed_of(&self, proposal: &Proposal, cx: &StepContext<'_>) -> Option<BlockHash> {
         let header = &proposal.block.header;
@@ -146,7 +146,7 @@ impl Blocks {
             let (_, delta) = self.rounds.checked.get(&header.parent)?;
             Some(&delta.state).filter(|state| state.epoch == header.epoch)?
         };
-        let rightful = state.validators.proposer(state.turns(header.height), proposal.round)?;
+        let rightful = state.validators.proposer(state.proposer_schedule(header.height), proposal.round)?;
         (rightful.key == proposal.proposer).then_some(state.seed)
     }
 

@@ -83,9 +83,9 @@ impl Blocks {
     fn count_own_precommits(&mut self, cx: &StepContext<'_>) {
         let votes: Vec<BlockVote> = self.rounds.restored.votes.iter().copied().filter(is_for_commit).collect();
         let Some((own, round)) = cx.own_index().zip(votes.iter().map(|vote| vote.round).max()) else { return };
-        let turns = cx.chain.state.turns(cx.chain.next_height());
+        let schedule = cx.chain.state.proposer_schedule(cx.chain.next_height());
         self.rounds.agreement =
-            Agreement::resume(turns, Arc::clone(cx.chain.validators()), None, round, Locks::default());
+            Agreement::resume(schedule, Arc::clone(cx.chain.validators()), None, round, Locks::default());
         for vote in votes {
             self.rounds.keep_vote(own, vote);
             self.rounds.advance_vote(own, &vote);
@@ -137,9 +137,9 @@ impl Blocks {
         assert!(!self.rounds.is_paused, "no job runs before the agreement is joined");
         let restored = core::mem::take(&mut self.rounds.restored);
         let (is_new, validators) = (restored.is_empty(), cx.chain.validators());
-        let turns = cx.chain.state.turns(cx.chain.next_height());
+        let schedule = cx.chain.state.proposer_schedule(cx.chain.next_height());
         self.rounds.agreement =
-            Agreement::resume(turns, Arc::clone(validators), cx.signing_index(), restored.round, restored.locks);
+            Agreement::resume(schedule, Arc::clone(validators), cx.signing_index(), restored.round, restored.locks);
         for ((round, block), proof) in self.rounds.proofs.clone() {
             let voters = proof.iter().map(|entry| entry.validator).collect();
             self.rounds.advance(RoundEvent::PrevoteProof { round, block, voters });

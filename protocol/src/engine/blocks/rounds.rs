@@ -97,7 +97,7 @@ impl Rounds {
     /// sign.
     pub fn new(state: &ChainState, own: Option<ValidatorIndex>) -> Self {
         Self {
-            agreement: Agreement::new(state.turns(state.height.next()), Arc::clone(&state.validators), own),
+            agreement: Agreement::new(state.proposer_schedule(state.height.next()), Arc::clone(&state.validators), own),
             tasks: VecDeque::new(),
             is_paused: false,
             job: Unhashed(None),

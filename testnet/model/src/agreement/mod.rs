@@ -14,7 +14,7 @@ use std::sync::Arc;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::keys::PublicKey;
-use timecoin_protocol::validator::{Height, Round, Turns, Validator, ValidatorIndex, ValidatorSet, Weight};
+use timecoin_protocol::validator::{Height, ProposerSchedule, Round, Validator, ValidatorIndex, ValidatorSet, Weight};
 
 /// Blocks that the faulty validator makes.
 const BYZANTINE_BLOCKS: [BlockHash; 2] = [BlockHash([0xb0; 32]), BlockHash([0xb1; 32])];
@@ -34,7 +34,7 @@ fn block_of(round: Round) -> BlockHash {
 #[derive(Clone, Debug)]
 pub struct Agreeing {
     validators: Arc<ValidatorSet>,
-    turns: Turns,
+    turns: ProposerSchedule,
     byzantine: ValidatorIndex,
     /// The highest round that can begin.
     rounds: u32,
@@ -71,7 +71,7 @@ impl Agreeing {
         let validators = ValidatorSet::new((0..).zip(bounds.weights).map(member).collect());
         let mut setting = Self {
             validators: Arc::new(validators),
-            turns: Turns { seed: BlockHash([0; 32]), height: Height(0) },
+            turns: ProposerSchedule { seed: BlockHash([0; 32]), height: Height(0) },
             byzantine: 3,
             rounds: bounds.rounds,
             crashes: bounds.crashes,

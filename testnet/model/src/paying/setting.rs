@@ -9,7 +9,7 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::ledger::{BlockParts, build_block};
 use timecoin_protocol::transaction::Transaction;
-use timecoin_protocol::validator::{Height, Round, Turns};
+use timecoin_protocol::validator::{Height, ProposerSchedule, Round};
 use timecoin_testkit::{Network, bond, coin, devnet, genesis_output, spend};
 
 /// Number of validators. Their weights are equal, so three are a quorum.
@@ -84,7 +84,7 @@ impl Setting {
 /// Height 3 starts the second epoch, whose seed is taken from an empty first block (V-3).
 fn byzantine_in(Network { genesis, state, .. }: &Network) -> Option<usize> {
     let proposer = |seed, height, round| {
-        let turns = Turns { seed, height: Height(height) };
+        let turns = ProposerSchedule { seed, height: Height(height) };
         Some(state.validators.proposer(turns, Round(round))?.key)
     };
     let first = proposer(state.seed, 1, 0)?;

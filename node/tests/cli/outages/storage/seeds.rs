@@ -157,7 +157,7 @@ fn damage(dir: &Path, seed: u64) -> (PathBuf, String) {
 
 /// Plays seeds in four networks at once, two of each layout.
 fn play(seeds: Range<u64>) {
-    let _turn = heavy();
+    let _permit = heavy();
     let outcomes: Vec<_> = std::thread::scope(|scope| {
         let threads = [Layout::Table, Layout::Segments, Layout::Table, Layout::Segments].into_iter().zip(0..);
         let threads: Vec<_> = threads

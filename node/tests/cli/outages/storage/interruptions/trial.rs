@@ -54,7 +54,7 @@ struct Blocks {
 impl Trial<'_> {
     /// Runs the trial on copies of a node's directory.
     pub fn run(self, node: &Path) {
-        let _turn = heavy();
+        let _permit = heavy();
         let temporary = tempfile::tempdir().unwrap();
         let home = temporary.path().canonicalize().unwrap();
         fs::write(home.join("interrupt.c"), include_str!("interrupt.c")).unwrap();

@@ -34,7 +34,7 @@ pub(super) struct Links {
 }
 
 /// The engine, with the state that its turns need.
-pub(super) struct Turns<'a> {
+pub(super) struct EventLoop<'a> {
     pub decider: Decider,
     pub summary: Summary,
     inbox: Inbox<'a>,
@@ -50,7 +50,7 @@ pub(super) struct Turns<'a> {
     notes: Vec<Note>,
 }
 
-impl<'a> Turns<'a> {
+impl<'a> EventLoop<'a> {
     pub fn new(decider: Decider, inbox: Inbox<'a>, view: &'a View, peers: Arc<PeerTags>, clock: Clock) -> Self {
         Self {
             // Another level than ours, so that the first turn has a summary.
