@@ -48,3 +48,8 @@ pub(crate) mod driver {
 pub(crate) mod verify {
     pub use crate::verify::{DriverInput as Checked, SourcePeer as From};
 }
+
+/// Former names in `stages`.
+pub(crate) mod stages {
+    pub use crate::driver::stages::{PENDING_TURNS_MAX as SEALED_TURNS_MAX, PendingTurns as Sealed};
+}

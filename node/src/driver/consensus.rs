@@ -1,6 +1,6 @@
 //! Restores the engine and its storage, and runs them turn by turn on one thread (`SPEC.md` D-1).
 
-use super::stages::{self, Decider, Sealed, Writer, reason};
+use super::stages::{self, Decider, PendingTurns, Writer, reason};
 #[cfg(doc)]
 use crate::bounds::{COMPACT_BLOCKS, COMPACT_BYTES};
 use crate::store::{JournalFile, LedgerStore, StoreError, SyncTimes};
@@ -87,8 +87,8 @@ impl Consensus {
     /// # Errors
     /// Storage failed. No effects are released, and the node must stop.
     pub fn start(&mut self, now: Time) -> Result<Vec<Effect>, TurnError> {
-        let sealed = self.decider.start(now)?;
-        self.end(sealed)
+        let pending = self.decider.start(now)?;
+        self.end(pending)
     }
 
     /// Runs one turn: processes all inputs, commits once, and returns the effects.
@@ -96,12 +96,12 @@ impl Consensus {
     /// # Errors
     /// Storage failed. No effects are released, and the node must stop.
     pub fn turn(&mut self, now: Time, inputs: impl IntoIterator<Item = Input>) -> Result<Vec<Effect>, TurnError> {
-        let sealed = self.decider.turn(now, inputs)?;
-        self.end(sealed)
+        let pending = self.decider.turn(now, inputs)?;
+        self.end(pending)
     }
 
-    fn end(&mut self, sealed: Sealed) -> Result<Vec<Effect>, TurnError> {
-        let (effects, _) = self.writer.commit(sealed)?;
+    fn end(&mut self, pending: PendingTurns) -> Result<Vec<Effect>, TurnError> {
+        let (effects, _) = self.writer.commit(pending)?;
         if self.decider.is_compaction_due() {
             self.compact()?;
         }

@@ -1,10 +1,10 @@
-//! The driver's own thread: passes inputs to the engine, and the sealed turns to the writer.
+//! The driver's own thread: passes inputs to the engine, and the pending turns to the writer.
 
 use super::consensus::TurnError;
 use super::inbox::{Inbox, next_order};
 use super::pace::Pace;
 use super::publisher::Note;
-use super::stages::{Decider, Execution, Sealed};
+use super::stages::{Decider, Execution, PendingTurns};
 use super::summary::Summary;
 use super::surplus::{Surplus, is_surplus};
 use super::tags::{self, PeerTags};
@@ -25,7 +25,7 @@ use timecoin_protocol::wire::{RequestKind, Response, Vote};
 /// The channels to the other threads. A thread that is gone has closed the queue, so a failed send
 /// needs no handling.
 pub(super) struct Links {
-    pub sealed: SyncSender<Sealed<Note>>,
+    pub pending: SyncSender<PendingTurns<Note>>,
     /// At most one order is open.
     pub orders: Sender<Duration>,
     pub batches: Receiver<Vec<DriverInput>>,
@@ -69,12 +69,12 @@ impl<'a> EventLoop<'a> {
     }
 
     /// Runs the first turn.
-    pub fn start(&mut self) -> Result<Sealed<Note>, TurnError> {
+    pub fn start(&mut self) -> Result<PendingTurns<Note>, TurnError> {
         let now = self.clock.now();
         self.follow_date(now);
         self.notes.push(Note::Start);
-        let sealed = self.decider.start(now)?;
-        Ok(self.annotated(now, sealed))
+        let pending = self.decider.start(now)?;
+        Ok(self.annotated(now, pending))
     }
 
     /// Runs turns until the queue closes.
@@ -120,16 +120,16 @@ impl<'a> EventLoop<'a> {
             return Ok(()); // a small message yielded no input
         }
         self.view.work.admissions.inc_by(inputs.iter().map(payments_in).sum::<usize>() as u64);
-        let sealed = self.decider.turn(now, inputs)?;
-        self.pace.note(now, sealed.admissions(), processor_waits);
+        let pending = self.decider.turn(now, inputs)?;
+        self.pace.note(now, pending.admissions(), processor_waits);
         let engine = &self.decider.engine;
         self.notes.extend(questions.into_iter().map(|question| match question {
             Question::Certificate(txid, reply) => Note::Certificate(engine.certificate(&txid), reply),
             Question::Support(txid, reply) => Note::Support(engine.support(&txid), reply),
         }));
-        let sealed = self.annotated(now, sealed);
-        if !sealed.is_empty() {
-            let _ = links.sealed.send(sealed);
+        let pending = self.annotated(now, pending);
+        if !pending.is_empty() {
+            let _ = links.pending.send(pending);
         }
         if let Some(execution) = self.decider.take_execution() {
             let _ = links.executions.send(execution);
@@ -138,7 +138,7 @@ impl<'a> EventLoop<'a> {
     }
 
     /// Attaches the notes of a turn, and the engine's state if that is due.
-    fn annotated(&mut self, now: Time, mut sealed: Sealed<Note>) -> Sealed<Note> {
+    fn annotated(&mut self, now: Time, mut pending: PendingTurns<Note>) -> PendingTurns<Note> {
         let engine = &mut self.decider.engine;
         if engine.chain_state().hash != self.summary.state.hash {
             engine.set_ready(crate::status::upgrade::ready(self.view, engine.chain_state()));
@@ -146,8 +146,8 @@ impl<'a> EventLoop<'a> {
         if self.summary.update(now, engine, &self.level) {
             self.notes.push(Note::State(Box::new(self.summary.clone())));
         }
-        sealed.attach(self.notes.drain(..));
-        sealed
+        pending.attach(self.notes.drain(..));
+        pending
     }
 
     /// Passes a jump of the system's date on to the engine and to readers.

@@ -62,7 +62,7 @@ use effects::EffectHandler;
 use event_loop::{EventLoop, Links};
 use inbox::Inbox;
 use publisher::Publisher;
-use stages::{Execution, SEALED_TURNS_MAX, Writer};
+use stages::{Execution, PENDING_TURNS_MAX, Writer};
 use std::sync::{Arc, mpsc};
 use timecoin_protocol::engine::{Fork, Input};
 use timecoin_protocol::hash::Txid;
@@ -182,7 +182,7 @@ fn run_stages(
 ) -> Result<(), DriverError> {
     let queue = inbox.queue;
     std::thread::scope(|scope| {
-        let (sealed, to_write) = mpsc::sync_channel(SEALED_TURNS_MAX);
+        let (pending, to_write) = mpsc::sync_channel(PENDING_TURNS_MAX);
         let writing = threads::spawn(scope, "writer", queue, move || publisher.run(writer, to_write));
 
         let (orders, ordered) = mpsc::channel();
@@ -200,7 +200,7 @@ fn run_stages(
             }
         });
 
-        let decided = event_loop.run(Links { sealed, orders, batches, executions, executed });
+        let decided = event_loop.run(Links { pending, orders, batches, executions, executed });
         [batching, executing].into_iter().for_each(threads::join);
         threads::join(writing)?;
         Ok(decided?)

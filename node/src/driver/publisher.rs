@@ -1,4 +1,4 @@
-//! The writer's thread: makes sealed turns durable, then shows them to peers and readers
+//! The writer's thread: makes pending turns durable, then shows them to peers and readers
 //! (`SPEC.md` D-1). The turns that arrive during one sync share the next.
 
 use super::DriverError;
@@ -6,7 +6,7 @@ use super::body_requests::BodyRequests;
 use super::consensus::TurnError;
 use super::effects::EffectHandler;
 use super::idle::{Activity, periodic_request};
-use super::stages::{Sealed, Writer};
+use super::stages::{PendingTurns, Writer};
 use super::summary::Summary;
 use crate::clock::{Clock, date};
 use crate::network::GossipId;
@@ -55,7 +55,7 @@ impl Publisher {
     }
 
     /// Writes and releases all turns, until their sender is gone.
-    pub fn run(mut self, writer: &mut Writer, turns: Receiver<Sealed<Note>>) -> Result<(), DriverError> {
+    pub fn run(mut self, writer: &mut Writer, turns: Receiver<PendingTurns<Note>>) -> Result<(), DriverError> {
         loop {
             match turns.recv_timeout(self.patience()) {
                 Ok(first) => self.write(writer, first.grouped(turns.try_iter()))?,
@@ -71,8 +71,8 @@ impl Publisher {
         deadline.map_or(Duration::MAX, |at| self.clock.instant(at).saturating_duration_since(Instant::now()))
     }
 
-    pub fn write(&mut self, writer: &mut Writer, sealed: Sealed<Note>) -> Result<(), DriverError> {
-        let (effects, notes) = self.persist(writer, sealed)?;
+    pub fn write(&mut self, writer: &mut Writer, pending: PendingTurns<Note>) -> Result<(), DriverError> {
+        let (effects, notes) = self.persist(writer, pending)?;
         self.release(effects, notes)
     }
 
@@ -80,14 +80,14 @@ impl Publisher {
     pub fn persist(
         &mut self,
         writer: &mut Writer,
-        sealed: Sealed<Note>,
+        pending: PendingTurns<Note>,
     ) -> Result<(Vec<Effect>, Vec<Note>), TurnError> {
         let view = Arc::clone(&self.handler.view);
         let early = |effects| {
             let _change = view.begin_change();
             self.handler.perform_early(self.clock.now(), effects);
         };
-        Ok(writer.write(sealed, early)?)
+        Ok(writer.write(pending, early)?)
     }
 
     /// Shows the results of durable turns to peers and readers.

@@ -1,4 +1,4 @@
-//! The two stages of consensus: the decider seals turns, and the writer opens them (`SPEC.md` D-1).
+//! The two stages of consensus: the decider runs turns, and the writer persists and releases them (`SPEC.md` D-1).
 //!
 //! Neither uses a clock or a channel. The driver gives each a thread, and `testnet sim` runs them in
 //! virtual time. They are public only for that, and no part of the library's API.
@@ -11,13 +11,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use timecoin_protocol::engine::{BlockJob, Effect, Engine, Executed, Input, Record, Time, Turn};
 use timecoin_protocol::ledger::Unavailable;
 
+#[doc(no_inline)]
+pub use crate::compat::stages::{SEALED_TURNS_MAX, Sealed};
+
 /// Maximum number of turns that wait for the writer, or share a sync. Then the decider waits.
-pub const SEALED_TURNS_MAX: usize = 32;
+pub const PENDING_TURNS_MAX: usize = 32;
 
 /// Consecutive turns that are not durable yet. `N` is a note of the caller that rests on them.
 #[derive(Debug)]
 #[must_use = "only the writer releases a turn's messages"]
-pub struct Sealed<N = ()> {
+pub struct PendingTurns<N = ()> {
     turn: Turn,
     blocks: Vec<Arc<Changes>>,
     /// The records that replace the log after these turns (D-4).
@@ -25,7 +28,7 @@ pub struct Sealed<N = ()> {
     notes: Vec<N>,
 }
 
-impl<N> Sealed<N> {
+impl<N> PendingTurns<N> {
     /// Returns whether the writer would do nothing.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -43,7 +46,7 @@ impl<N> Sealed<N> {
 
     /// Takes as many of the next turns as can share a sync with this one (D-2).
     pub fn grouped(mut self, waiting: impl Iterator<Item = Self>) -> Self {
-        let mut waiting = waiting.take(SEALED_TURNS_MAX - 1);
+        let mut waiting = waiting.take(PENDING_TURNS_MAX - 1);
         while self.live.is_none()
             && let Some(next) = waiting.next()
         {
@@ -103,27 +106,31 @@ impl Execution {
 
 impl Decider {
     /// Runs the first turn.
-    pub(super) fn start<N>(&mut self, now: Time) -> Result<Sealed<N>, TurnError> {
+    pub(super) fn start<N>(&mut self, now: Time) -> Result<PendingTurns<N>, TurnError> {
         let turn = self.engine.start(now).map_err(|error| reason(&self.engine, error))?;
-        self.seal(now, turn)
+        self.end_turn(now, turn)
     }
 
     /// Runs one turn.
     ///
     /// # Errors
     /// The ledger failed, and the node must stop.
-    pub fn turn<N>(&mut self, now: Time, inputs: impl IntoIterator<Item = Input>) -> Result<Sealed<N>, TurnError> {
+    pub fn turn<N>(
+        &mut self,
+        now: Time,
+        inputs: impl IntoIterator<Item = Input>,
+    ) -> Result<PendingTurns<N>, TurnError> {
         let mut turn = Turn::default();
         for input in inputs {
             self.engine.step(now, input, &mut turn).map_err(|error| reason(&self.engine, error))?;
         }
-        self.seal(now, turn)
+        self.end_turn(now, turn)
     }
 
-    fn seal<N>(&mut self, now: Time, mut turn: Turn) -> Result<Sealed<N>, TurnError> {
+    fn end_turn<N>(&mut self, now: Time, mut turn: Turn) -> Result<PendingTurns<N>, TurnError> {
         self.engine.finish(now, &mut turn).map_err(|error| reason(&self.engine, error))?;
         let live = if self.is_compaction_due() { self.compaction::<N>().live } else { None };
-        Ok(Sealed { turn, blocks: self.engine.ledger_mut().take_new(), live, notes: Vec::new() })
+        Ok(PendingTurns { turn, blocks: self.engine.ledger_mut().take_new(), live, notes: Vec::new() })
     }
 
     /// Takes the block that the last turn left to another thread.
@@ -146,12 +153,12 @@ impl Decider {
     }
 
     /// Returns an empty turn that compacts the log (D-4).
-    pub fn compaction<N>(&mut self) -> Sealed<N> {
+    pub fn compaction<N>(&mut self) -> PendingTurns<N> {
         self.compacted_at = self.engine.chain_state().height.0;
         self.log_growth.store(0, Ordering::Relaxed);
         // A vote history that is ahead of the chain stays untouched (D-16).
         let live = self.engine.awaited_tip().is_none().then(|| self.engine.live_records());
-        Sealed { turn: Turn::default(), blocks: Vec::new(), live, notes: Vec::new() }
+        PendingTurns { turn: Turn::default(), blocks: Vec::new(), live, notes: Vec::new() }
     }
 
     /// Returns the bytes and blocks added to the log since compaction.
@@ -178,25 +185,25 @@ impl Writer {
     /// Storage failed. The other effects are gone, and the node must stop.
     pub fn write<N>(
         &mut self,
-        mut sealed: Sealed<N>,
+        mut pending: PendingTurns<N>,
         early: impl FnOnce(Vec<Effect>),
     ) -> Result<(Vec<Effect>, Vec<N>), StoreError> {
-        early(sealed.turn.take_independent());
-        self.commit(sealed)
+        early(pending.turn.take_independent());
+        self.commit(pending)
     }
 
     /// Like [`write`](Self::write), but all effects wait.
-    pub(super) fn commit<N>(&mut self, sealed: Sealed<N>) -> Result<(Vec<Effect>, Vec<N>), StoreError> {
+    pub(super) fn commit<N>(&mut self, pending: PendingTurns<N>) -> Result<(Vec<Effect>, Vec<N>), StoreError> {
         let before = self.journal.bytes();
-        let effects = sealed.turn.commit(&mut self.journal)?;
+        let effects = pending.turn.commit(&mut self.journal)?;
         // Publish blocks before the events that mention them.
-        self.ledger.publish(sealed.blocks)?;
-        if let Some(live) = sealed.live {
+        self.ledger.publish(pending.blocks)?;
+        if let Some(live) = pending.live {
             self.journal.compact(&live)?;
             self.log_growth.store(0, Ordering::Relaxed);
         } else {
             self.log_growth.fetch_add(self.journal.bytes().saturating_sub(before), Ordering::Relaxed);
         }
-        Ok((effects, sealed.notes))
+        Ok((effects, pending.notes))
     }
 }

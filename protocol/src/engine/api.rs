@@ -1,6 +1,6 @@
 //! Inputs and outputs of the engine.
 //!
-//! A step changes memory at once, but its effects stay sealed in a [`Turn`](super::Turn).
+//! A step changes memory at once, but its effects are withheld in a [`Turn`](super::Turn).
 //! [`Turn::commit`](super::Turn::commit) releases them only after the journal has persisted the
 //! records they depend on (`SPEC.md` D-1).
 

@@ -1,4 +1,4 @@
-//! The result of a step: records to persist, and effects that stay sealed until then
+//! The result of a step: records to persist, and effects that are withheld until then
 //! (`SPEC.md` D-1, D-12).
 
 use super::api::{Effect, Event, Path, RejectReason, Status};
@@ -78,7 +78,7 @@ pub trait Journal {
     fn append(&mut self, records: &[Record]) -> Result<(), Self::Error>;
 }
 
-/// The sealed result of one or more steps.
+/// The withheld result of one or more steps.
 #[derive(Debug, Default)]
 #[must_use = "a turn's messages leave only by `commit`"]
 pub struct Turn {

@@ -11,7 +11,7 @@ use crate::driver::event_loop::{EventLoop, Links};
 use crate::driver::inbox::Inbox;
 use crate::driver::intake::Intake;
 use crate::driver::publisher::{Note, Publisher};
-use crate::driver::stages::{Execution, SEALED_TURNS_MAX, Sealed, Writer};
+use crate::driver::stages::{Execution, PENDING_TURNS_MAX, PendingTurns, Writer};
 use crate::driver::{self, Outbox, Readers, Rebroadcast, RecoveryQuota};
 use crate::masternodes::Directory;
 use crate::network::{Command, Event, GossipId, InboundId, Load, OutboundId};
@@ -129,7 +129,7 @@ pub(super) struct Node<'a> {
     parts: &'a Parts,
     event_loop: EventLoop<'a>,
     links: Links,
-    sealed: mpsc::Receiver<Sealed<Note>>,
+    pending: mpsc::Receiver<PendingTurns<Note>>,
     executions: mpsc::Receiver<Execution>,
     executed: mpsc::Sender<Result<Executed, Unavailable>>,
     writer: Writer,
@@ -162,11 +162,11 @@ impl<'a> Node<'a> {
         let mut publisher = Publisher::new(handler, Arc::clone(driver), Clock::start(), event_loop.summary.clone());
         publisher.write(&mut writer, event_loop.start().unwrap()).unwrap();
         event_loop.decider.engine.delegate_blocks(EXECUTOR_TRANSACTIONS_MIN);
-        let (to_writer, sealed) = mpsc::sync_channel(SEALED_TURNS_MAX);
+        let (to_writer, pending) = mpsc::sync_channel(PENDING_TURNS_MAX);
         let (to_executor, executions) = mpsc::sync_channel(1);
         let (executed, results) = mpsc::channel();
         let (orders, batches) = (mpsc::channel().0, mpsc::channel().1);
-        let links = Links { sealed: to_writer, orders, batches, executions: to_executor, executed: results };
+        let links = Links { pending: to_writer, orders, batches, executions: to_executor, executed: results };
 
         let is_idle = Arc::new(Notify::new());
         let on_idle = Arc::clone(&is_idle);
@@ -189,7 +189,7 @@ impl<'a> Node<'a> {
             parts,
             event_loop,
             links,
-            sealed,
+            pending,
             executions,
             executed,
             writer,
@@ -229,9 +229,9 @@ impl<'a> Node<'a> {
         if let Ok(execution) = self.executions.try_recv() {
             self.executed.send(meter.measure(Stage::Execute, || execution.run())).unwrap();
         }
-        if let Ok(sealed) = self.sealed.try_recv() {
+        if let Ok(pending) = self.pending.try_recv() {
             let (effects, notes) =
-                meter.measure(Stage::Write, || self.publisher.persist(&mut self.writer, sealed)).unwrap();
+                meter.measure(Stage::Write, || self.publisher.persist(&mut self.writer, pending)).unwrap();
             meter.measure(Stage::Publish, || self.publisher.release(effects, notes)).unwrap();
         } else {
             meter.measure(Stage::Publish, || self.publisher.perform(Vec::new()));

@@ -6,7 +6,7 @@ use super::disk::{Backup, Disk};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use timecoin_node::driver::consensus::{Consensus, TurnError};
-use timecoin_node::driver::stages::{Decider, Execution, SEALED_TURNS_MAX, Sealed, Writer};
+use timecoin_node::driver::stages::{Decider, Execution, PENDING_TURNS_MAX, PendingTurns, Writer};
 use timecoin_node::store::{ChainReader, LedgerStore, Opened, Store, StoreError, create_history_on};
 use timecoin_protocol::block::{BlockPhase, CommittedBlock};
 use timecoin_protocol::bounds::REQUEST_BLOCKS_MAX;
@@ -86,7 +86,7 @@ impl History {
 struct Life {
     decider: Decider,
     /// The turns that wait for the writer.
-    sealed: VecDeque<Sealed>,
+    pending: VecDeque<PendingTurns>,
     writer: Writer,
     /// The blocks that wait for the executor.
     executions: VecDeque<Execution>,
@@ -255,9 +255,9 @@ impl Node {
 
     /// Stops the process cleanly, as `timed` does.
     pub fn stop(&mut self) -> Result<(), StoreError> {
-        let Some(Life { decider, sealed, mut writer, reader, .. }) = self.life.take() else { return Ok(()) };
+        let Some(Life { decider, pending, mut writer, reader, .. }) = self.life.take() else { return Ok(()) };
         let live = decider.engine.awaited_tip().is_none().then(|| decider.engine.live_records());
-        sealed.into_iter().try_for_each(|turn| writer.write(turn, drop).map(drop))?;
+        pending.into_iter().try_for_each(|turn| writer.write(turn, drop).map(drop))?;
         decider.close(writer)?;
         drop(reader);
         self.left = live;
@@ -295,16 +295,16 @@ impl Node {
         let effects = consensus.start(self.clock.shows(now))?;
         let (mut decider, writer) = consensus.into_stages();
         decider.engine.delegate_blocks(self.executor_transactions_min);
-        self.life = Some(Life { decider, sealed: VecDeque::new(), writer, executions: VecDeque::new(), reader });
+        self.life = Some(Life { decider, pending: VecDeque::new(), writer, executions: VecDeque::new(), reader });
         Ok((effects, history))
     }
 
     /// Runs one turn and queues it for the writer. Returns whether it left a block to the executor.
     pub fn turn(&mut self, now: Time, inputs: Vec<Input>) -> Result<bool, TurnError> {
         let Some(life) = &mut self.life else { return Ok(false) };
-        let sealed = life.decider.turn(self.clock.shows(now), inputs)?;
-        if !sealed.is_empty() {
-            life.sealed.push_back(sealed);
+        let pending = life.decider.turn(self.clock.shows(now), inputs)?;
+        if !pending.is_empty() {
+            life.pending.push_back(pending);
         }
         let Some(execution) = life.decider.take_execution() else { return Ok(false) };
         life.executions.push_back(execution);
@@ -312,20 +312,20 @@ impl Node {
     }
 
     /// Returns the number of turns that wait for the writer.
-    pub fn sealed_turns(&self) -> usize {
-        self.life.as_ref().map_or(0, |life| life.sealed.len())
+    pub fn pending_turns(&self) -> usize {
+        self.life.as_ref().map_or(0, |life| life.pending.len())
     }
 
     /// Returns whether the next turn must wait for the writer.
     pub fn is_blocked(&self) -> bool {
-        self.sealed_turns() >= SEALED_TURNS_MAX
+        self.pending_turns() >= PENDING_TURNS_MAX
     }
 
     /// Writes the next group of turns, and returns the effects to release after the sync.
     pub fn write(&mut self, early: &mut Vec<Effect>) -> Result<Vec<Effect>, StoreError> {
         let Some(life) = &mut self.life else { return Ok(Vec::new()) };
-        let Some(first) = life.sealed.pop_front() else { return Ok(Vec::new()) };
-        let group = first.grouped(std::iter::from_fn(|| life.sealed.pop_front()));
+        let Some(first) = life.pending.pop_front() else { return Ok(Vec::new()) };
+        let group = first.grouped(std::iter::from_fn(|| life.pending.pop_front()));
         Ok(life.writer.write(group, |effects| *early = effects)?.0)
     }
 
@@ -348,7 +348,7 @@ impl Node {
         }
         (self.tidied_at, self.tidied) = (height, self.tidied + 1);
         if self.tidied % 2 == 1 {
-            life.sealed.push_back(life.decider.compaction());
+            life.pending.push_back(life.decider.compaction());
             return Ok(Tidied::Log);
         }
         life.decider.engine.ledger().checkpoint()?;

@@ -252,7 +252,7 @@ impl World {
     }
 
     fn crash_for(&mut self, index: usize, loss: Loss, down_ms: u64) {
-        self.checks.sets.figures.turns_lost += self.nodes[index].sealed_turns() as u64;
+        self.checks.sets.figures.turns_lost += self.nodes[index].pending_turns() as u64;
         self.nodes[index].kill();
         self.note_stop(index);
         self.open.retain(|(node, _), _| *node != index);

@@ -101,7 +101,7 @@ impl World {
     /// Lets an idle writer take the waiting turns.
     fn write(&mut self, index: usize) -> Result<(), String> {
         let node = &mut self.nodes[index];
-        let (turns, syncs, height) = (node.sealed_turns(), node.disk.syncs(), node.height());
+        let (turns, syncs, height) = (node.pending_turns(), node.disk.syncs(), node.height());
         if node.is_writing || turns == 0 {
             return Ok(());
         }
@@ -110,7 +110,7 @@ impl World {
         }
         let mut early = Vec::new();
         let written = node.write(&mut early);
-        let (turns, syncs) = (turns - node.sealed_turns(), node.disk.syncs() - syncs);
+        let (turns, syncs) = (turns - node.pending_turns(), node.disk.syncs() - syncs);
         self.trace.note(self.now, (index, turns, syncs), || format!("n{index} writes {turns} turns, {syncs} syncs"));
         // Early effects have left the node even if the write fails.
         early.into_iter().try_for_each(|effect| self.perform(index, effect))?;
