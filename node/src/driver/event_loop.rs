@@ -174,17 +174,17 @@ impl<'a> EventLoop<'a> {
 
     /// Sets surplus votes aside, and adds those that have waited long enough.
     fn without_surplus(&mut self, now: Time, items: Vec<DriverInput>) -> Vec<DriverInput> {
-        let mut kept = Vec::with_capacity(items.len());
+        let mut due = Vec::with_capacity(items.len());
         for item in items {
             match item {
                 DriverInput::Job(job) if is_surplus(&job, &self.decider.engine, self.view) => {
                     self.surplus.add(job, now)
                 }
-                item => kept.push(item),
+                item => due.push(item),
             }
         }
-        kept.extend(self.surplus.take_due(now).into_iter().map(DriverInput::Job));
-        kept
+        due.extend(self.surplus.take_due(now).into_iter().map(DriverInput::Job));
+        due
     }
 
     fn input(&mut self, item: DriverInput, questions: &mut Vec<Question>) -> Option<Input> {

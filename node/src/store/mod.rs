@@ -57,7 +57,7 @@ pub use reader::{ChainReader, StoredTransaction};
 pub(crate) use remains::{LINKED_EPOCHS, Remains, last_block};
 pub use snapshots::adoption::{import_snapshot, remove_unfinished};
 pub use snapshots::file::{SnapshotError, Summary as SnapshotSummary};
-pub use snapshots::kept::{KeptSnapshots, export_snapshot};
+pub use snapshots::retained::{KeptSnapshots, export_snapshot};
 pub use snapshots::trust::Trust;
 pub(crate) use upkeep::{Backup, BackupError, back_up};
 pub use upkeep::{FileUse, Remedy, Repair, Statistics, TableUse, Upkeep, UpkeepReport};

@@ -22,7 +22,7 @@ use crate::validator::{ProposerSchedule, Round, ValidatorIndex, ValidatorSet, We
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use votes::{Kept, Proposed, RoundLog};
+use votes::{Comparison, Proposed, RoundLog};
 
 /// Returns the timeout for `round`, in milliseconds: `first_ms`, plus half of it per round, up to a
 /// limit.
@@ -317,7 +317,7 @@ impl Agreement {
         if !self.reaches(round, actions) {
             return;
         }
-        if self.rounds.entry(round).or_default().propose(proposed) == Kept::Contradiction {
+        if self.rounds.entry(round).or_default().propose(proposed) == Comparison::Contradiction {
             actions.push(Action::ProposalEquivocation { round });
         }
     }
@@ -341,7 +341,7 @@ impl Agreement {
         if !is_own && !self.reaches(round, actions) {
             return;
         }
-        if self.rounds.entry(round).or_default().tally(phase).count(voter, block, weight) == Kept::Contradiction {
+        if self.rounds.entry(round).or_default().tally(phase).count(voter, block, weight) == Comparison::Contradiction {
             actions.push(Action::Equivocation { round, phase, voter });
         }
         if is_own && round == self.round {

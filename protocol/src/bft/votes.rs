@@ -8,9 +8,9 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 /// Result of comparing a message with its sender's earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kept {
+pub(super) enum Comparison {
     /// The first message, a duplicate, or a contradiction that was already reported.
-    Nothing,
+    Unremarkable,
     /// The message contradicts the first one, which still counts.
     Contradiction,
 }
@@ -32,23 +32,23 @@ pub(super) struct Tally {
 
 impl Tally {
     /// Counts the first vote of `voter`.
-    pub(super) fn count(&mut self, voter: ValidatorIndex, block: Option<BlockHash>, weight: Weight) -> Kept {
+    pub(super) fn count(&mut self, voter: ValidatorIndex, block: Option<BlockHash>, weight: Weight) -> Comparison {
         let Some(first) = self.ballots.get_mut(&voter) else {
             self.ballots.insert(voter, Ballot { block, contradicted: false });
             let sum = self.weights.entry(block).or_default();
             *sum = Weight(sum.0.saturating_add(weight.0));
             self.total = Weight(self.total.0.saturating_add(weight.0));
-            return Kept::Nothing;
+            return Comparison::Unremarkable;
         };
         if is_broken(Mutation::RoundVoteCountsTwice) {
             let sum = self.weights.entry(block).or_default();
             *sum = Weight(sum.0.saturating_add(weight.0));
         }
         if first.block == block || first.contradicted {
-            return Kept::Nothing;
+            return Comparison::Unremarkable;
         }
         first.contradicted = true;
-        Kept::Contradiction
+        Comparison::Contradiction
     }
 
     /// Returns the weight of the votes for `block`.
@@ -101,18 +101,18 @@ impl RoundLog {
     }
 
     /// Stores the first proposal. A duplicate can only improve its validation result.
-    pub(super) fn propose(&mut self, new: Proposed) -> Kept {
+    pub(super) fn propose(&mut self, new: Proposed) -> Comparison {
         let first = self.proposal.get_or_insert(new);
         if (first.block, first.valid_round) == (new.block, new.valid_round) {
             first.valid |= new.valid;
             first.acceptable |= new.acceptable;
-            return Kept::Nothing;
+            return Comparison::Unremarkable;
         }
         if self.proposal_contradicted {
-            return Kept::Nothing;
+            return Comparison::Unremarkable;
         }
         self.proposal_contradicted = true;
-        Kept::Contradiction
+        Comparison::Contradiction
     }
 
     /// Returns the votes of a phase.

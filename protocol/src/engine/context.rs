@@ -8,7 +8,7 @@ use super::forks::KnownBlocks;
 use super::peers::Peers;
 use super::recent::Recent;
 use super::signer::Signer;
-use super::{Hold, Kept, Ledger, Record, Tuning, Turn};
+use super::{Hold, Ledger, Record, Tuning, Turn, Usage};
 use crate::address::NetworkKind;
 use crate::bounds::{RECENT_SPENDS_MAX, RECENT_TRANSACTIONS_MAX};
 use crate::genesis::{Genesis, Params};
@@ -108,15 +108,15 @@ impl Chain {
         RuleSet::after(coinbase) > Some(rules_max.max(self.state.rules))
     }
 
-    pub fn kept(&self) -> [Kept; 3] {
+    pub fn usage(&self) -> [Usage; 3] {
         [
-            Kept::new("remembered spends of recent blocks", self.recent_spends.len(), RECENT_SPENDS_MAX),
-            Kept::new(
+            Usage::new("remembered spends of recent blocks", self.recent_spends.len(), RECENT_SPENDS_MAX),
+            Usage::new(
                 "remembered transactions of recent blocks",
                 self.recent_transactions.len(),
                 RECENT_TRANSACTIONS_MAX,
             ),
-            self.known_blocks.kept(),
+            self.known_blocks.usage(),
         ]
     }
 }

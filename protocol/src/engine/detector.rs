@@ -3,7 +3,7 @@
 
 use super::api::{Effect, Event, Offence};
 use super::context::StepContext;
-use super::{Kept, PeerTag, Record, fitting};
+use super::{PeerTag, Record, Usage, fitting};
 use crate::bitmap::Bitmap;
 use crate::block::evidence::{TwoBlockVotes, TwoProposals};
 use crate::block::{BlockVote, Closing, Evidence, Proposal};
@@ -33,10 +33,10 @@ impl Detector {
     }
 
     /// Returns usage and limits, given that at most `accusable` validators can be punished.
-    pub fn kept(&self, accusable: usize) -> [Kept; 2] {
+    pub fn usage(&self, accusable: usize) -> [Usage; 2] {
         [
-            Kept::new("pieces of evidence", self.held.len(), accusable),
-            Kept::new("bytes of evidence", self.bytes, EVIDENCE_HELD_BYTES_MAX),
+            Usage::new("pieces of evidence", self.held.len(), accusable),
+            Usage::new("bytes of evidence", self.bytes, EVIDENCE_HELD_BYTES_MAX),
         ]
     }
 
@@ -45,13 +45,13 @@ impl Detector {
     pub fn hold(&mut self, evidence: Arc<Evidence>, state: &ChainState) -> bool {
         let (offender, bytes) = (evidence.offender(), evidence.bytes());
         let fits = self.bytes.saturating_add(bytes) <= EVIDENCE_HELD_BYTES_MAX;
-        let is_kept = fits && self.would_accuse(&offender, state);
-        if is_kept {
+        let is_held = fits && self.would_accuse(&offender, state);
+        if is_held {
             self.bytes += bytes;
             self.held.insert(offender, evidence);
             self.number(state);
         }
-        is_kept
+        is_held
     }
 
     /// Returns whether evidence against a validator would be kept.

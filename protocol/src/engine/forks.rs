@@ -4,7 +4,7 @@
 
 use super::api::{Effect, Event, PeerTag};
 use super::context::StepContext;
-use super::{Engine, Kept, Ledger};
+use super::{Engine, Ledger, Usage};
 use crate::block::CommittedBlock;
 use crate::bounds::RECENT_BLOCKS_MAX;
 use crate::hash::BlockHash;
@@ -49,8 +49,8 @@ impl KnownBlocks {
         }
     }
 
-    pub fn kept(&self) -> Kept {
-        Kept::new("remembered hashes of recent blocks", self.recent.len(), RECENT_BLOCKS_MAX)
+    pub fn usage(&self) -> Usage {
+        Usage::new("remembered hashes of recent blocks", self.recent.len(), RECENT_BLOCKS_MAX)
     }
 
     pub fn checkpoint_at(&self, height: Height) -> Option<BlockHash> {

@@ -10,7 +10,7 @@
 //!
 //! The engine itself routes peer [`messages`], fetched blocks ([`following`]), decided blocks
 //! ([`commit`]) and journal records ([`restore`], [`awaiting`]). [`forks`] compares the chain with
-//! those of peers, [`date`] guards block times, [`kept`] reports memory use, and
+//! those of peers, [`date`] guards block times, [`usage`] reports memory use, and
 //! [`comparing`] supports model checking.
 
 mod api;
@@ -24,7 +24,6 @@ mod date;
 mod detector;
 mod following;
 mod forks;
-mod kept;
 mod memory;
 mod messages;
 mod payments;
@@ -33,17 +32,20 @@ mod recent;
 mod restore;
 mod signer;
 mod turn;
+mod usage;
 
+#[doc(no_inline)]
+pub use crate::compat::Kept;
 pub use api::*;
 pub use blocks::Participation;
 #[doc(hidden)]
 pub use blocks::{BlockJob, Executed};
 pub use config::{Config, Gauges, Tuning};
 pub use forks::Fork;
-pub use kept::Kept;
 pub use memory::MemoryLedger;
 pub use signer::{Cause, Past, Signing, Suspension, has_unrecorded_precommit};
 pub use turn::{Journal, Ledger, Record, Turn};
+pub use usage::Usage;
 
 use crate::block::Commit;
 use crate::codec::{Encode, encoded_len};

@@ -69,5 +69,5 @@ fn votes_of_far_rounds_stay_bounded_while_a_job_runs_r_15() {
     for round in 0..500 {
         node.block_votes(round, BlockPhase::Prevote, None, &node.others()[..1]);
     }
-    assert!(node.engine.kept().all(|kept| kept.fits()));
+    assert!(node.engine.usage().all(|kept| kept.fits()));
 }

@@ -134,7 +134,7 @@ fn a_payment_that_lost_to_a_block_leaves_the_list_of_the_seal() {
     node.gossip(std::slice::from_ref(&committed));
     node.votes(Phase::Prepare, &[committed.txid()], &others);
     let listed = |node: &Node| {
-        node.engine.kept().find(|kept| kept.what == "own Commit votes for what is in no block").unwrap().count
+        node.engine.usage().find(|kept| kept.what == "own Commit votes for what is in no block").unwrap().count
     };
     assert_eq!(listed(&node), 1);
     // The others had not heard of the certificate.

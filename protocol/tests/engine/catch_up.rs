@@ -131,7 +131,7 @@ impl World {
             }
         }
         self.most_on_the_way = self.most_on_the_way.max(self.on_the_way.len());
-        assert!(self.node.engine.kept().all(|kept| kept.fits()));
+        assert!(self.node.engine.usage().all(|kept| kept.fits()));
     }
 
     fn ask(&mut self, id: RequestId, to: Destination, request: &Request) {
@@ -312,7 +312,7 @@ fn blocks_that_wait_for_those_below_them_are_bounded_n_22() {
     let mut most = 0;
     while world.node.now < end {
         world.turn(); // checks the limit
-        let waiting = world.node.engine.kept().find(|kept| kept.what.contains("wait for those below")).unwrap();
+        let waiting = world.node.engine.usage().find(|kept| kept.what.contains("wait for those below")).unwrap();
         most = most.max(waiting.count);
     }
     assert_eq!(world.node.engine.chain_state().height, Height(0));

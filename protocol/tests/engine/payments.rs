@@ -32,12 +32,12 @@ fn refusal(effects: &[Effect]) -> Option<Refusal> {
 fn what_others_can_make_grow_is_counted_and_stays_within_its_bound() {
     let mut node = Node::new(0);
     let what = "transactions that wait for a parent";
-    let orphans = |node: &Node| node.engine.kept().find(|kept| kept.what == what).unwrap();
+    let orphans = |node: &Node| node.engine.usage().find(|kept| kept.what == what).unwrap();
     assert_eq!((orphans(&node).count, orphans(&node).most), (0, ORPHANS_MAX));
     let strays: Vec<_> = (0..ORPHANS_MAX + 10).map(|number| child(1, &payment(1, &number.to_string()))).collect();
     for some in strays.chunks(100) {
         node.gossip(some);
-        assert!(node.engine.kept().all(|kept| kept.fits()), "{:?}", node.engine.kept().collect::<Vec<_>>());
+        assert!(node.engine.usage().all(|kept| kept.fits()), "{:?}", node.engine.usage().collect::<Vec<_>>());
     }
     assert_eq!(orphans(&node).count, ORPHANS_MAX);
 }

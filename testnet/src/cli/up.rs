@@ -68,7 +68,7 @@ impl ClusterArgs {
 #[derive(Debug)]
 pub enum Home {
     /// A directory named by the user.
-    Kept(PathBuf),
+    Usage(PathBuf),
     /// A temporary directory.
     Temporary(tempfile::TempDir),
 }
@@ -79,7 +79,7 @@ impl Home {
         match named {
             Some(path) => {
                 std::fs::create_dir_all(path).map_err(Failure::io("create", path))?;
-                Ok(Self::Kept(path.to_owned()))
+                Ok(Self::Usage(path.to_owned()))
             }
             None => tempfile::Builder::new()
                 .prefix("timecoin-testnet-")
@@ -99,7 +99,7 @@ impl Home {
     /// Returns the directory's path.
     pub fn path(&self) -> &Path {
         match self {
-            Self::Kept(path) => path,
+            Self::Usage(path) => path,
             Self::Temporary(directory) => directory.path(),
         }
     }

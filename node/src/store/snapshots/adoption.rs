@@ -3,7 +3,7 @@
 //! The running node builds databases from the snapshot beside its own. The next start adopts them.
 
 use super::file::{SnapshotError, SnapshotFile, Summary};
-use super::kept::{SUFFIX_UNFINISHED, files_in};
+use super::retained::{SUFFIX_UNFINISHED, files_in};
 use super::trust::Trust;
 use crate::store::blocks::BlockFiles;
 use crate::store::database::schema::{Layout, META, layout_of, write_network};

@@ -10,7 +10,7 @@ use crate::store::disks::reserve_of;
 use crate::store::ledger::base::Base;
 use crate::store::ledger::published::Published;
 use crate::store::open::shrink_ledger;
-use crate::store::snapshots::{adoption, kept};
+use crate::store::snapshots::{adoption, retained};
 use crate::store::{ChainReader, Heights, KeptSnapshots, StoreError, StoreFile};
 use std::sync::Arc;
 use timecoin_protocol::genesis::Genesis;
@@ -44,7 +44,7 @@ impl Upkeep {
         // Even opening a database needs space.
         if free_bytes(&self.path(StoreFile::Ledger)).is_some_and(|free| free < DISK_FREE_BYTES_MIN) {
             BlockFiles::look_at(dir, genesis.hash())?; // refuses another network
-            kept::files_in(dir).chain([reserve_of(dir)]).try_for_each(|file| remove(&file))?;
+            retained::files_in(dir).chain([reserve_of(dir)]).try_for_each(|file| remove(&file))?;
         }
         let (files, database) = (self.open_blocks(genesis)?, self.open(StoreFile::Ledger)?);
         match layout_of(StoreFile::Ledger, &database, genesis.hash())? {

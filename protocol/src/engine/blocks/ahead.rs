@@ -2,7 +2,7 @@
 
 use crate::block::{BlockPhase, BlockVote, Proposal};
 use crate::bounds::{AHEAD_ROUNDS, AHEAD_VOTES_MAX};
-use crate::engine::Kept;
+use crate::engine::Usage;
 use crate::hash::BlockHash;
 use crate::validator::{Epoch, Round, ValidatorIndex};
 use alloc::collections::BTreeMap;
@@ -38,12 +38,12 @@ impl Ahead {
     }
 
     /// Returns usage and limits, given that `rounds` rounds of the current height are kept.
-    pub fn kept(&self, rounds: usize) -> [Kept; 2] {
+    pub fn usage(&self, rounds: usize) -> [Usage; 2] {
         let ahead = usize::try_from(AHEAD_ROUNDS).unwrap_or(usize::MAX);
         [
-            Kept::new("block votes of the next height", self.votes.len(), AHEAD_VOTES_MAX),
+            Usage::new("block votes of the next height", self.votes.len(), AHEAD_VOTES_MAX),
             // One seed for this epoch, plus one for each validated block that would close it.
-            Kept::new("proposals of the next height", self.proposals.len(), ahead.saturating_mul(rounds + 1)),
+            Usage::new("proposals of the next height", self.proposals.len(), ahead.saturating_mul(rounds + 1)),
         ]
     }
 }

@@ -29,7 +29,7 @@ mod votes;
 pub use attendance::Participation;
 pub use jobs::{BlockJob, Executed};
 
-use super::Kept;
+use super::Usage;
 use super::api::Time;
 use super::context::{Chain, StepContext};
 use super::payments::Payments;
@@ -108,9 +108,9 @@ impl Blocks {
     }
 
     /// Returns usage and limits for a set of `members` validators.
-    pub fn kept(&self, members: usize) -> impl Iterator<Item = Kept> {
-        let sealing = self.sealing.kept(members, self.rounds.rounds_kept());
-        self.rounds.kept(members).chain([sealing])
+    pub fn usage(&self, members: usize) -> impl Iterator<Item = Usage> {
+        let sealing = self.sealing.usage(members, self.rounds.rounds_max());
+        self.rounds.usage(members).chain([sealing])
     }
 
     /// If a proposal is waiting for this transaction, stores it independently of the pool and
@@ -211,7 +211,7 @@ impl Blocks {
     pub fn end_height(&mut self, block: &CommittedBlock, delta: &BlockDelta, cx: &mut StepContext<'_>) {
         // Look for equivocation among the precommits.
         let commit = &block.commit;
-        self.compare_with_kept((commit.round, BlockPhase::Precommit, commit.block), &commit.signatures, cx);
+        self.compare_with_stored((commit.round, BlockPhase::Precommit, commit.block), &commit.signatures, cx);
         self.note_participation(block.block.parent_commit.as_ref(), &cx.chain.state);
         let is_sealing = cx.chain.state.is_sealing(&cx.chain.params);
         if is_sealing {

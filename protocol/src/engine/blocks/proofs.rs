@@ -53,23 +53,23 @@ impl Blocks {
     /// Handles a verified prevote quorum. It may contradict votes that an equivocating validator
     /// sent to this node.
     fn take_proof(&mut self, (round, block): ProofName, proof: Vec<CommitSignature>, cx: &mut StepContext<'_>) {
-        self.compare_with_kept((round, BlockPhase::Prevote, block), &proof, cx);
+        self.compare_with_stored((round, BlockPhase::Prevote, block), &proof, cx);
         let voters = proof.iter().map(|entry| entry.validator).collect();
         self.rounds.proofs.insert((round, block), proof);
         self.rounds.advance(RoundEvent::PrevoteProof { round, block, voters });
     }
 
     /// Checks a quorum of votes against individually received ones, to detect equivocation.
-    pub(super) fn compare_with_kept(
+    pub(super) fn compare_with_stored(
         &self,
         (round, phase, block): (Round, BlockPhase, BlockHash),
         votes: &[CommitSignature],
         cx: &mut StepContext<'_>,
     ) {
-        for (index, kept) in self.rounds.votes_of(round, phase).filter(|(_, kept)| kept.block != Some(block)) {
+        for (index, stored) in self.rounds.votes_of(round, phase).filter(|(_, stored)| stored.block != Some(block)) {
             let entry = votes.binary_search_by_key(&index, |entry| entry.validator).ok();
             if let Some(CommitSignature { signature, .. }) = entry.and_then(|at| votes.get(at)) {
-                cx.compare_block_votes(kept, &BlockVote { block: Some(block), signature: *signature, ..*kept });
+                cx.compare_block_votes(stored, &BlockVote { block: Some(block), signature: *signature, ..*stored });
             }
         }
     }

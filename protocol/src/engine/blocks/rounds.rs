@@ -7,7 +7,7 @@ use crate::bft::{Agreement, Event as RoundEvent, Step};
 use crate::block::{Block, BlockPhase, BlockVote, CommitSignature, Proposal};
 use crate::bounds::{BLOCK_TRANSACTIONS_MAX, ROUNDS_AHEAD_MAX};
 use crate::engine::comparing::Unhashed;
-use crate::engine::{Kept, PeerTag, Time, earlier};
+use crate::engine::{PeerTag, Time, Usage, earlier};
 use crate::hash::{BlockHash, Txid};
 use crate::ledger::{BlockDelta, ChainState};
 use crate::transaction::Transaction;
@@ -124,23 +124,23 @@ impl Rounds {
     }
 
     /// Returns the maximum number of rounds that may currently be stored.
-    pub fn rounds_kept(&self) -> usize {
+    pub fn rounds_max(&self) -> usize {
         let last = self.round().0.saturating_add(ROUNDS_AHEAD_MAX);
         usize::try_from(last).unwrap_or(usize::MAX).saturating_add(1)
     }
 
     /// Returns usage and limits for a set of `members` validators.
-    pub fn kept(&self, members: usize) -> impl Iterator<Item = Kept> {
-        let rounds = self.rounds_kept();
+    pub fn usage(&self, members: usize) -> impl Iterator<Item = Usage> {
+        let rounds = self.rounds_max();
         let (votes, needed) = (rounds.saturating_mul(2 * members), rounds.saturating_mul(BLOCK_TRANSACTIONS_MAX));
-        let kept = [
-            Kept::new("block votes of the height", self.votes.len(), votes),
-            Kept::new("proposals of the height", self.candidates.len(), rounds),
-            Kept::new("checked blocks of the height", self.checked.len(), rounds),
-            Kept::new("proofs of prevotes", self.proofs.len(), rounds),
-            Kept::new("bodies that proposals wait for", self.needed.len(), needed),
+        let usage = [
+            Usage::new("block votes of the height", self.votes.len(), votes),
+            Usage::new("proposals of the height", self.candidates.len(), rounds),
+            Usage::new("checked blocks of the height", self.checked.len(), rounds),
+            Usage::new("proofs of prevotes", self.proofs.len(), rounds),
+            Usage::new("bodies that proposals wait for", self.needed.len(), needed),
         ];
-        kept.into_iter().chain(self.ahead.kept(rounds))
+        usage.into_iter().chain(self.ahead.usage(rounds))
     }
 
     /// Queues the unsettled proposals for re-evaluation.
@@ -203,8 +203,9 @@ impl Rounds {
 
     /// Returns the available prevotes for a proof of lock.
     pub fn proof_of(&self, round: Round, block: BlockHash) -> Vec<CommitSignature> {
-        let kept = self.proofs.get(&(round, block)).into_iter().flatten().cloned();
-        let mut found: BTreeMap<ValidatorIndex, CommitSignature> = kept.map(|entry| (entry.validator, entry)).collect();
+        let stored = self.proofs.get(&(round, block)).into_iter().flatten().cloned();
+        let mut found: BTreeMap<ValidatorIndex, CommitSignature> =
+            stored.map(|entry| (entry.validator, entry)).collect();
         for (validator, vote) in self.votes_of(round, BlockPhase::Prevote) {
             if vote.block == Some(block) {
                 found.entry(validator).or_insert(CommitSignature { validator, signature: vote.signature });

@@ -10,7 +10,7 @@ use crate::engine::api::{Destination, Effect, Offence};
 use crate::engine::context::StepContext;
 use crate::engine::payments::{Payments, Stage};
 use crate::engine::peers::Purpose;
-use crate::engine::{Kept, PeerTag, Record, Time, fitting, rotated};
+use crate::engine::{PeerTag, Record, Time, Usage, fitting, rotated};
 use crate::finality::Seal;
 use crate::hash::{Hash, Txid};
 use crate::keys::{PublicKey, Signature, SignatureCheck};
@@ -54,9 +54,9 @@ pub(super) struct Sealing {
 impl Sealing {
     /// Returns usage and limit for `members` validators. Each round's proposal may name one seal
     /// per validator (E-5).
-    pub fn kept(&self, members: usize, rounds: usize) -> Kept {
+    pub fn usage(&self, members: usize, rounds: usize) -> Usage {
         let most = members.saturating_mul(SEALS_PER_VALIDATOR_MAX.saturating_add(rounds));
-        Kept::new("seals", self.seals.len(), most)
+        Usage::new("seals", self.seals.len(), most)
     }
 
     /// Notes that a new block or certificate may have made more seals usable.
@@ -176,7 +176,7 @@ impl Blocks {
             cx.on_unknown_signature(seal.epoch);
         }
         let Some(index) = cx.chain.validators().index_of(&seal.voter).filter(|_| seal.epoch == epoch) else { return };
-        if let Some(evidence) = self.sealing.seals_of(index).find_map(|kept| TwoSeals::of(kept, &seal)) {
+        if let Some(evidence) = self.sealing.seals_of(index).find_map(|stored| TwoSeals::of(stored, &seal)) {
             cx.accuse(Evidence::Seals(evidence)); // two different seals
         }
         let id = (index, seal.list());
@@ -281,9 +281,9 @@ impl Blocks {
     /// Checks the seals in a closing against stored ones, to detect equivocation.
     fn compare_closing(&self, closing: &Closing, cx: &mut StepContext<'_>) {
         for named in &closing.seals {
-            for kept in self.sealing.seals_of(named.validator) {
-                let (one, other) = ((named.list, named.signature), (kept.list(), kept.signature));
-                if let Some(evidence) = TwoSeals::of_lists(kept.voter, cx.chain.state.epoch, one, other) {
+            for stored in self.sealing.seals_of(named.validator) {
+                let (one, other) = ((named.list, named.signature), (stored.list(), stored.signature));
+                if let Some(evidence) = TwoSeals::of_lists(stored.voter, cx.chain.state.epoch, one, other) {
                     cx.accuse(Evidence::Seals(evidence));
                 }
             }

@@ -20,7 +20,7 @@ pub(super) use admission::Way;
 pub(super) use pool::{Entry, Pool, Stage};
 
 use super::api::{Support, Time};
-use super::{Kept, Tuning};
+use super::{Tuning, Usage};
 use crate::bounds::POLLS_MAX;
 use crate::finality::{Certificate, Phase, Tally, VoteBatch};
 use crate::hash::Txid;
@@ -88,9 +88,9 @@ impl Payments {
             .min()
     }
 
-    pub fn kept(&self, tuning: &Tuning) -> impl Iterator<Item = Kept> {
-        let polls = Kept::new("polls on the way", self.polls(), POLLS_MAX);
-        self.pool.kept(tuning).into_iter().chain([polls]).chain(self.batches.kept())
+    pub fn usage(&self, tuning: &Tuning) -> impl Iterator<Item = Usage> {
+        let polls = Usage::new("polls on the way", self.polls(), POLLS_MAX);
+        self.pool.usage(tuning).into_iter().chain([polls]).chain(self.batches.usage())
     }
 
     fn is_certified(&self, txid: &Txid, phase: Phase) -> bool {

@@ -106,15 +106,15 @@ impl Payments {
         records.extend((!locks.is_empty()).then_some(Record::Locked { epoch, locks }));
         records.extend((!txids.is_empty()).then_some(Record::Forgone { epoch, txids }));
         // Our votes are kept even without a body (D-13), because a seal lists them (E-4).
-        let mut kept: BTreeSet<Txid> = own.into_iter().flat_map(|own| pool.voted_by(own)).collect();
+        let mut live: BTreeSet<Txid> = own.into_iter().flat_map(|own| pool.voted_by(own)).collect();
         for (txid, entry) in pool.in_order() {
-            if entry.recorded || kept.contains(txid) {
-                kept.insert(*txid);
+            if entry.recorded || live.contains(txid) {
+                live.insert(*txid);
                 records.push(Record::Transaction(Arc::clone(&entry.transaction)));
             }
         }
-        kept.extend(pool.listed());
-        records.extend(self.batches_of(kept.iter(), usize::MAX).into_iter().map(Record::Votes));
+        live.extend(pool.listed());
+        records.extend(self.batches_of(live.iter(), usize::MAX).into_iter().map(Record::Votes));
         records.extend((!payments.is_empty()).then_some(Record::Committing { epoch, payments }));
         records.extend((!promises.is_empty()).then_some(Record::Promised(next_height, promises)));
         records

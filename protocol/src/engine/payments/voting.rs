@@ -10,7 +10,7 @@ use crate::engine::api::{Destination, Effect, Offence, Path, Status};
 use crate::engine::comparing::Unhashed;
 use crate::engine::context::StepContext;
 use crate::engine::peers::GOSSIP_GRACE_MS;
-use crate::engine::{Kept, PeerTag, Record, Time, fitting};
+use crate::engine::{PeerTag, Record, Time, Usage, fitting};
 use crate::finality::{Certified, Phase, VoteBatch};
 use crate::hash::Txid;
 use crate::mutation::{Mutation, is_broken};
@@ -45,13 +45,13 @@ pub(super) struct Batches {
 }
 
 impl Batches {
-    pub fn kept(&self) -> [Kept; 4] {
+    pub fn usage(&self) -> [Usage; 4] {
         let newest = self.newest.values().map(VecDeque::len).max().unwrap_or_default();
         [
-            Kept::new("votes that are not durable yet", self.deferred_votes, DEFERRED_VOTES_MAX),
-            Kept::new("vote batches of the next epoch", self.ahead.len(), AHEAD_BATCHES_MAX),
-            Kept::new("votes in these", self.ahead_votes, AHEAD_BATCH_VOTES_MAX),
-            Kept::new("newest vote batches of one validator", newest, STATUS_BATCHES_MAX),
+            Usage::new("votes that are not durable yet", self.deferred_votes, DEFERRED_VOTES_MAX),
+            Usage::new("vote batches of the next epoch", self.ahead.len(), AHEAD_BATCHES_MAX),
+            Usage::new("votes in these", self.ahead_votes, AHEAD_BATCH_VOTES_MAX),
+            Usage::new("newest vote batches of one validator", newest, STATUS_BATCHES_MAX),
         ]
     }
 

@@ -7,7 +7,7 @@ use crate::block::CommittedBlock;
 use crate::bounds::{ANSWER_BLOCKS_BYTES, BLOCK_SOURCES_MAX, EARLY_BLOCKS_BYTES_MAX, REQUEST_BLOCKS_MAX};
 use crate::engine::api::{Destination, Effect, Offence, Time};
 use crate::engine::context::StepContext;
-use crate::engine::{Kept, PeerTag, Peers, RequestId, earlier};
+use crate::engine::{PeerTag, Peers, RequestId, Usage, earlier};
 use crate::validator::Height;
 use crate::wire::{BlocksRequest, Request};
 use alloc::collections::BTreeMap;
@@ -249,9 +249,9 @@ impl CatchUp {
 }
 
 impl Peers {
-    pub fn kept(&self) -> [Kept; 2] {
+    pub fn usage(&self) -> [Usage; 2] {
         let CatchUp { sources, early, .. } = &self.catch_up;
-        [Kept::new("peers that blocks are asked of", sources.len(), BLOCK_SOURCES_MAX), early.kept()]
+        [Usage::new("peers that blocks are asked of", sources.len(), BLOCK_SOURCES_MAX), early.usage()]
     }
 
     /// Records a vote implying that `height` is decided. This node is usually about to decide it

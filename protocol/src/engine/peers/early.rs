@@ -3,7 +3,7 @@
 use crate::block::CommittedBlock;
 use crate::bounds::{EARLY_ANSWER_BYTES_MIN, EARLY_BLOCKS_BYTES_MAX};
 use crate::codec::encoded_len;
-use crate::engine::{Kept, PeerTag, Time};
+use crate::engine::{PeerTag, Time, Usage};
 use crate::validator::Height;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -28,8 +28,8 @@ pub(super) struct EarlyBlocks {
 }
 
 impl EarlyBlocks {
-    pub fn kept(&self) -> Kept {
-        Kept::new("bytes of blocks that wait for those below them", self.bytes, EARLY_BLOCKS_BYTES_MAX)
+    pub fn usage(&self) -> Usage {
+        Usage::new("bytes of blocks that wait for those below them", self.bytes, EARLY_BLOCKS_BYTES_MAX)
     }
 
     pub const fn bytes(&self) -> usize {
@@ -115,7 +115,7 @@ mod tests {
         let mut early = EarlyBlocks::default();
         for from in (2..2_000).rev() {
             early.insert(Height(from), given(from, 1));
-            assert!(early.kept().fits());
+            assert!(early.usage().fits());
         }
         let held: Vec<_> = early.spans().collect();
         assert_eq!(held.first(), Some(&(2, 3)));

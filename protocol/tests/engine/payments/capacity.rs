@@ -80,7 +80,7 @@ impl World {
             for (node, inputs) in inboxes.into_iter().enumerate() {
                 self.hosts[node].now = now;
                 let effects = self.hosts[node].turn(inputs).unwrap();
-                assert!(self.hosts[node].engine.kept().all(|kept| kept.fits()));
+                assert!(self.hosts[node].engine.usage().all(|kept| kept.fits()));
                 effects.into_iter().for_each(|effect| self.perform(node, effect));
             }
             self.now_ms += HOP_MS;

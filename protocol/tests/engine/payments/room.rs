@@ -2,7 +2,7 @@
 
 use super::{CHEAP, refusal};
 use crate::engine::support::{COIN, FEE, Node, child, coin, genesis, payment, spend, voted, wallet};
-use timecoin_protocol::engine::{Effect, Event, Kept, Past, Refusal, RejectReason, Status, Tuning};
+use timecoin_protocol::engine::{Effect, Event, Past, Refusal, RejectReason, Status, Tuning, Usage};
 use timecoin_protocol::finality::Phase;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_testkit::select;
@@ -18,10 +18,10 @@ fn finalize(node: &mut Node, payment: &Transaction) -> Vec<Effect> {
 }
 
 /// Returns the usage and the limit of one collection, after checking all.
-fn kept(node: &Node, what: &str) -> (usize, usize) {
-    let all: Vec<Kept> = node.engine.kept().collect();
-    assert!(all.iter().all(Kept::fits), "{all:?}");
-    all.iter().find(|kept| kept.what == what).map(|kept| (kept.count, kept.most)).unwrap()
+fn usage(node: &Node, what: &str) -> (usize, usize) {
+    let all: Vec<Usage> = node.engine.usage().collect();
+    assert!(all.iter().all(Usage::fits), "{all:?}");
+    all.iter().find(|usage| usage.what == what).map(|usage| (usage.count, usage.most)).unwrap()
 }
 
 #[test]
@@ -34,7 +34,7 @@ fn final_payments_take_no_place_and_raise_no_fee() {
         assert_eq!(voted(&effects, Phase::Prepare), [cheap.txid()], "payment {n}");
         finalize(&mut node, &cheap);
     }
-    assert_eq!((node.engine.gauges().pool_final, kept(&node, UNFINISHED)), (20, (0, 2)));
+    assert_eq!((node.engine.gauges().pool_final, usage(&node, UNFINISHED)), (20, (0, 2)));
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn a_pool_full_of_voted_payments_admits_one_that_is_final() {
     assert!(matches!(refusal(&node.submit(&paid)), Some(Refusal::PoolFull { .. })));
     finalize(&mut node, &paid);
     assert_eq!(refusal(&node.submit(&paid)), None);
-    assert_eq!((node.engine.gauges().pool_final, kept(&node, UNFINISHED)), (1, (1, 1)));
+    assert_eq!((node.engine.gauges().pool_final, usage(&node, UNFINISHED)), (1, (1, 1)));
 }
 
 #[test]
@@ -94,11 +94,11 @@ fn a_pool_that_the_journal_has_overfilled_only_shrinks_d_12() {
     let mut node = with_room_for(2);
     node.journal = roomy.journal.clone();
     node.restart();
-    assert_eq!(kept(&node, UNFINISHED), (4, 4));
+    assert_eq!(usage(&node, UNFINISHED), (4, 4));
     for (payment, expected) in payments.iter().zip([(3, 3), (2, 2), (1, 2)]) {
         assert!(matches!(refusal(&node.submit(&self::payment(9, ""))), Some(Refusal::PoolFull { .. })));
         finalize(&mut node, payment);
-        assert_eq!(kept(&node, UNFINISHED), expected);
+        assert_eq!(usage(&node, UNFINISHED), expected);
     }
 }
 
@@ -108,7 +108,7 @@ fn both_tables_are_counted_with_the_rows_that_a_loser_leaves() {
     let output = timecoin_testkit::coin(&wallet(0).public(), 2 * COIN - FEE);
     let inputs = [(coin(0), COIN), (coin(1), COIN)];
     let loser = timecoin_testkit::spend(inputs, [output], "", &[&wallet(0), &wallet(1)], &genesis().hash());
-    let rows = |node: &Node| ["payments", "coins"].map(|table| kept(node, &format!("rows in the table of {table}")));
+    let rows = |node: &Node| ["payments", "coins"].map(|table| usage(node, &format!("rows in the table of {table}")));
     node.submit(&loser);
     assert_eq!(rows(&node), [(1, 1), (2, 2)]);
     let winner = payment(0, "");

@@ -66,7 +66,7 @@ impl Checks {
 /// Describes a limit that the node exceeds, if any.
 fn exceeded(node: &Node) -> Option<String> {
     let engine = node.engine()?;
-    if let Some(kept) = engine.kept().find(|kept| !kept.fits()) {
+    if let Some(kept) = engine.usage().find(|kept| !kept.fits()) {
         return Some(format!("{kept:?}"));
     }
     let (layers, rows) = engine.ledger().above_checkpoint();

@@ -1,19 +1,19 @@
 //! The table of payments and the table of coins ([`rows`]). All other fields index or count them.
 //!
 //! This file handles admitted payments (`SPEC.md` P-1 to P-6), [`claims`] our locks, Commit votes
-//! and promises, [`outside`] the bounded memory of payments that are not admitted, and [`kept`] the
+//! and promises, [`outside`] the bounded memory of payments that are not admitted, and [`usage`] the
 //! bounds of all these.
 
 mod claims;
-mod kept;
 mod outside;
 mod rows;
 mod table;
 #[cfg(test)]
 mod tests;
+mod usage;
 
-pub(super) use kept::Size;
 pub(in crate::engine) use rows::{Entry, Stage, Worth};
+pub(super) use usage::Size;
 
 use crate::engine::Time;
 use crate::engine::comparing::Unhashed;
@@ -23,10 +23,10 @@ use crate::transaction::{OutPoint, Transaction, Utxo};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use kept::Allowances;
 use outside::Strays;
 use rows::{Coin, Payment};
 use table::{Queue, Table};
+use usage::Allowances;
 
 /// Everything known about payments that are in no block.
 #[derive(Clone, Debug, Default, Hash)]

@@ -5,7 +5,7 @@ use super::{Engine, Ledger};
 
 /// The size of a collection, and its limit at the end of a turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Kept {
+pub struct Usage {
     /// Description, with the unit.
     pub what: &'static str,
     /// Current size.
@@ -14,7 +14,7 @@ pub struct Kept {
     pub most: usize,
 }
 
-impl Kept {
+impl Usage {
     pub(super) const fn new(what: &'static str, count: usize, most: usize) -> Self {
         Self { what, count, most }
     }
@@ -29,13 +29,13 @@ impl Kept {
 impl<L: Ledger> Engine<L> {
     /// Returns the usage of every bounded collection. Limits come from `bounds`, the tuning, or the
     /// number of validators and rounds.
-    pub fn kept(&self) -> impl Iterator<Item = Kept> {
+    pub fn usage(&self) -> impl Iterator<Item = Usage> {
         let members = self.validators().len();
         let state = &self.chain.state;
         let accusable = members.saturating_add(state.next_validators.len()).saturating_add(state.bonds.len());
-        let chain = self.chain.kept().into_iter().chain(self.peers.kept());
-        let parts = self.payments.kept(&self.tuning).chain(self.blocks.kept(members));
-        chain.chain(parts).chain(self.detector.kept(accusable))
+        let chain = self.chain.usage().into_iter().chain(self.peers.usage());
+        let parts = self.payments.usage(&self.tuning).chain(self.blocks.usage(members));
+        chain.chain(parts).chain(self.detector.usage(accusable))
     }
 
     /// Returns the number of outgoing requests in flight.

@@ -4,7 +4,7 @@ use super::{Entry, Pool};
 use crate::bounds::{
     EARLY_TALLIES_MAX, EARLY_VOTES_MAX, LOSERS_MAX, OPPOSED_MAX, ORPHANS_MAX, POOL_FINALS_MAX, SEAL_TXIDS_MAX,
 };
-use crate::engine::{Kept, Tuning};
+use crate::engine::{Tuning, Usage};
 
 /// The three measures that P-5 limits.
 #[derive(Clone, Copy, Debug, Default)]
@@ -45,7 +45,7 @@ impl Size {
     }
 }
 
-/// Memory that the rules need beyond the fixed bounds. It only informs [`Pool::kept`].
+/// Memory that the rules need beyond the fixed bounds. It only informs [`Pool::usage`].
 #[derive(Clone, Debug, Default)]
 pub(super) struct Allowances {
     /// Smallest size of the pool since the start. The journal may restore more than fits (D-12),
@@ -76,7 +76,7 @@ impl Pool {
 
     /// Returns usage and limits. The limit of each table is the present size of all parts that may
     /// hold its rows, so a row that no part would ever remove exceeds it.
-    pub fn kept(&self, tuning: &Tuning) -> [Kept; 11] {
+    pub fn usage(&self, tuning: &Tuning) -> [Usage; 11] {
         let size = self.size();
         let limit = Size::limit(tuning).merge(self.allowances.restored, usize::max);
         let strays = self.strays.queue.txids.len();
@@ -88,17 +88,17 @@ impl Pool {
         let watched_inputs: usize = bodies.map(|transaction| transaction.body.inputs.len()).sum();
         let coins = self.totals.inputs + watched_inputs + claims + promises;
         [
-            Kept::new("transactions in the pool", size.all, limit.all),
-            Kept::new("transactions in the pool that are not final", size.unfinished, limit.unfinished),
-            Kept::new("bytes in the pool", size.bytes, limit.bytes),
-            Kept::new("transactions that wait for a parent", self.orphans(), ORPHANS_MAX),
-            Kept::new("own Commit votes for what is in no block", self.listed, SEAL_TXIDS_MAX),
-            Kept::new("payments with a conflict that are watched", watched, OPPOSED_MAX),
-            Kept::new("transactions with votes that are not in the pool", strays, EARLY_TALLIES_MAX),
-            Kept::new("votes in batches that these keep", self.strays.votes, EARLY_VOTES_MAX),
-            Kept::new("remembered losers of conflicts", losers, LOSERS_MAX),
-            Kept::new("rows in the table of payments", self.payments.len(), payments),
-            Kept::new("rows in the table of coins", self.coins.len(), coins),
+            Usage::new("transactions in the pool", size.all, limit.all),
+            Usage::new("transactions in the pool that are not final", size.unfinished, limit.unfinished),
+            Usage::new("bytes in the pool", size.bytes, limit.bytes),
+            Usage::new("transactions that wait for a parent", self.orphans(), ORPHANS_MAX),
+            Usage::new("own Commit votes for what is in no block", self.listed, SEAL_TXIDS_MAX),
+            Usage::new("payments with a conflict that are watched", watched, OPPOSED_MAX),
+            Usage::new("transactions with votes that are not in the pool", strays, EARLY_TALLIES_MAX),
+            Usage::new("votes in batches that these keep", self.strays.votes, EARLY_VOTES_MAX),
+            Usage::new("remembered losers of conflicts", losers, LOSERS_MAX),
+            Usage::new("rows in the table of payments", self.payments.len(), payments),
+            Usage::new("rows in the table of coins", self.coins.len(), coins),
         ]
     }
 }
