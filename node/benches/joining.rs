@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use timecoin_node::node::{Node, NodeOptions};
 use timecoin_node::store::{HistoryAt, create_history};
-use timecoin_node::view::News;
+use timecoin_node::view::ViewEvent;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
@@ -131,7 +131,7 @@ struct Payer<'a> {
 impl Payer<'_> {
     /// Creates `outputs` outputs with distinct owners.
     async fn fill(&self, outputs: u32) {
-        let mut news = self.node.view.subscribe();
+        let mut subscription = self.node.view.subscribe();
         let coins: Vec<OutPoint> = self.genesis.utxos().skip(1 + COINS).map(|(outpoint, _)| outpoint).collect();
         for (number, outpoint) in (0..outputs).step_by(usize::try_from(FILLING_OUTPUTS).unwrap()).zip(coins) {
             let output = |number: u32| {
@@ -146,7 +146,7 @@ impl Payer<'_> {
             }
         }
         while !self.node.view.pool.is_empty() {
-            let _ = news.recv().await;
+            let _ = subscription.recv().await;
         }
     }
 
@@ -154,7 +154,7 @@ impl Payer<'_> {
     async fn pay(&self, first: usize, stop: &CancellationToken, count: usize) -> Duration {
         let coins: Vec<OutPoint> =
             self.genesis.utxos().skip(1 + first).take(count).map(|(outpoint, _)| outpoint).collect();
-        let mut news = self.node.view.subscribe();
+        let mut subscription = self.node.view.subscribe();
         let mut times = Vec::new();
         for outpoint in coins {
             if stop.is_cancelled() {
@@ -164,7 +164,7 @@ impl Payer<'_> {
             let payment = spend([(outpoint, COIN)], [to], "", &[self.key], &self.node.view.genesis_hash);
             let (txid, begin) = (payment.txid(), Instant::now());
             self.node.view.submit(payment, false).await.unwrap();
-            while !matches!(news.recv().await, Ok(News::Status { txid: of, outcome, .. }) if of == txid && matches!(outcome.status, Status::Final(_)))
+            while !matches!(subscription.recv().await, Ok(ViewEvent::Status { txid: of, outcome, .. }) if of == txid && matches!(outcome.status, Status::Final(_)))
             {
             }
             times.push(begin.elapsed());

@@ -10,7 +10,7 @@ use libp2p::{StreamProtocol, Swarm};
 use timecoin_node::config::{Sources, load};
 use timecoin_node::network::{self, swarm_config};
 use timecoin_node::node::{NodeBuilder, NodeEvent};
-use timecoin_node::view::News;
+use timecoin_node::view::ViewEvent;
 use timecoin_protocol::engine::Status;
 
 #[derive(NetworkBehaviour)]
@@ -42,7 +42,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
                 _ => {}
             },
             event = node.next_event() => match event {
-                Some(NodeEvent::News(News::Status { txid, outcome, .. })) if matches!(outcome.status, Status::Final(_)) => {
+                Some(NodeEvent::News(ViewEvent::Status { txid, outcome, .. })) if matches!(outcome.status, Status::Final(_)) => {
                     println!("final {txid}");
                 }
                 Some(NodeEvent::Failed(reason)) => return Err(reason.text.into()),

@@ -1,6 +1,9 @@
 //! All limits of the node, with units in their names, and what happens when each is reached.
 //! Protocol limits are in `timecoin_protocol::bounds`.
 
+#[doc(no_inline)]
+pub use crate::compat::bounds::NEWS_MAX;
+
 /// Capacity of the swarm's command queue. If it is full, gossip is dropped and requests fail.
 pub const NETWORK_COMMANDS_MAX: usize = 8_192;
 /// Capacity of the driver's input queue. If it is full, verifiers block and their own queue fills.
@@ -21,12 +24,12 @@ pub(crate) const DRIVER_VERIFY_BYTES_MAX: usize = 16 * 1024;
 /// Minimum size charged for an unverified message, so tiny ones cannot fill the driver's queue.
 pub(crate) const DRIVER_VERIFY_BYTES_MIN: usize = 128;
 /// Number of events a subscriber may lag behind. Beyond this, it loses the oldest and is notified.
-pub const NEWS_MAX: usize = 32_768;
-const _: () = assert!(NEWS_MAX > timecoin_protocol::bounds::BLOCK_TRANSACTIONS_MAX, "a block's events come at once");
+pub const EVENTS_MAX: usize = 32_768;
+const _: () = assert!(EVENTS_MAX > timecoin_protocol::bounds::BLOCK_TRANSACTIONS_MAX, "a block's events come at once");
 /// Maximum number of events that are sent to subscribers in a row.
-pub(crate) const NEWS_BATCH_MAX: usize = 1_024;
+pub(crate) const EVENT_BATCH_MAX: usize = 1_024;
 /// Interval at which statistics read the events, so that no single one wakes them, in milliseconds.
-pub(crate) const NEWS_COUNT_INTERVAL_MS: u64 = 200;
+pub(crate) const EVENT_COUNT_INTERVAL_MS: u64 = 200;
 /// Maximum age at which statistics count a block that the peers had first, in milliseconds.
 pub(crate) const LIVE_BLOCK_AGE_MS_MAX: u64 = 5_000;
 /// Maximum number of surplus vote messages that wait for a common signature check.
@@ -134,7 +137,7 @@ pub const SNAPSHOTS_KEPT: usize = 2;
 /// blocks after it.
 pub const EPOCHS_KEPT_MIN: u64 = 12;
 /// Maximum number of blocks that wait for a subscriber to blocks alone, such as the snapshot writer.
-pub(crate) const BLOCK_NEWS_MAX: usize = 64;
+pub(crate) const BLOCK_EVENTS_MAX: usize = 64;
 /// Number of heights in a segment of `blocks/`. It is part of the file format (D-26).
 pub(crate) const SEGMENT_BLOCKS: u64 = 1_024;
 /// Step by which the last segment grows, in bytes.

@@ -53,3 +53,13 @@ pub(crate) mod verify {
 pub(crate) mod stages {
     pub use crate::driver::stages::{PENDING_TURNS_MAX as SEALED_TURNS_MAX, PendingTurns as Sealed};
 }
+
+/// Former names in `view`.
+pub(crate) mod view {
+    pub use crate::view::ViewEvent as News;
+}
+
+/// Former names in `bounds`.
+pub(crate) mod bounds {
+    pub use crate::bounds::EVENTS_MAX as NEWS_MAX;
+}

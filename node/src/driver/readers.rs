@@ -5,11 +5,11 @@ use super::consensus::Consensus;
 use super::missed_blocks::MissedBlocks;
 use super::settled::{Report, Settled};
 use super::summary::Summary;
-use crate::bounds::{NEWS_BATCH_MAX, OUTCOMES_MAX};
+use crate::bounds::{EVENT_BATCH_MAX, OUTCOMES_MAX};
 use crate::status::quorum::is_own_quorum;
 use crate::status::signing::Outlook;
 use crate::sync::{Lag, Level};
-use crate::view::{Arrival, News, Outcome, PoolEntry, View};
+use crate::view::{Arrival, Outcome, PoolEntry, View, ViewEvent};
 use dashmap::Entry;
 use hashbrown::HashMap;
 use std::collections::VecDeque;
@@ -38,7 +38,7 @@ pub struct Readers {
     just_final: Option<(Txid, Outcome)>,
     settled: Settled,
     /// The events that queries show, and that [`announce`](Self::announce) has yet to send.
-    news: Vec<News>,
+    unsent_events: Vec<ViewEvent>,
     /// The validators that decided the last reported block.
     signers: Arc<ValidatorSet>,
     /// The date minus the time of the engine, in milliseconds.
@@ -60,7 +60,7 @@ impl Readers {
             finished: VecDeque::new(),
             just_final: None,
             settled: Settled::default(),
-            news: Vec::new(),
+            unsent_events: Vec::new(),
             date_offset_ms: 0,
             missed_blocks: MissedBlocks::default(),
         }
@@ -142,14 +142,14 @@ impl Readers {
     /// Sends the applied events to subscribers. Sent in a row, they wake each subscriber once, and share its
     /// writes to a socket.
     pub(super) fn announce(&mut self) {
-        self.news.drain(..).for_each(|news| self.view.announce(news));
+        self.unsent_events.drain(..).for_each(|event| self.view.announce(event));
     }
 
     /// Queues an event that queries already show.
-    fn queue(&mut self, news: News) {
-        self.news.push(news);
+    fn queue(&mut self, event: ViewEvent) {
+        self.unsent_events.push(event);
         // The turns of a node that catches up have more events than subscribers may lag behind.
-        if self.news.len() >= NEWS_BATCH_MAX {
+        if self.unsent_events.len() >= EVENT_BATCH_MAX {
             self.announce();
         }
     }
@@ -196,7 +196,7 @@ impl Readers {
                     "block committed"
                 );
                 self.view.show_block(&delta);
-                self.queue(News::Block(block, delta));
+                self.queue(ViewEvent::Block(block, delta));
             }
             Event::Evidence(evidence) => {
                 let (validator, kind) = (evidence.offender(), evidence.kind());
@@ -207,7 +207,7 @@ impl Readers {
             Event::Epoch { epoch, start } => tracing::info!(%epoch, %start, "epoch began"),
             Event::FinalityLost { txid, epoch } => {
                 tracing::error!(%txid, %epoch, "a final transaction is in no block: a third of the weight is faulty");
-                self.queue(News::FinalityLost);
+                self.queue(ViewEvent::FinalityLost);
             }
             Event::Signing(signing) => self.signing(&signing),
             Event::Fork(_) => {} // the driver has stopped
@@ -241,7 +241,7 @@ impl Readers {
         };
         self.view.pool.insert(admitted.txid, entry.clone());
         self.view.show_entry(admitted.txid, Some(entry));
-        self.queue(News::Admitted(transaction, admitted));
+        self.queue(ViewEvent::Admitted(transaction, admitted));
     }
 
     /// Applies a status, but shows no payment as final before its parents (P-9).
@@ -312,7 +312,7 @@ impl Readers {
             self.view.pool.remove(&txid);
         }
         self.view.show_entry(txid, entry);
-        self.queue(News::Status { txid, outcome, text: Arc::default() });
+        self.queue(ViewEvent::Status { txid, outcome, text: Arc::default() });
     }
 
     /// Publishes the last outcome of a transaction. Returns `false` if an earlier one stays instead.

@@ -2,9 +2,9 @@
 
 use super::own::OwnValidator;
 use super::replay::Replay;
-use crate::bounds::NEWS_COUNT_INTERVAL_MS;
+use crate::bounds::EVENT_COUNT_INTERVAL_MS;
 use crate::query::{fallback_name, path_name, reject_kind};
-use crate::view::{News, Outcome, View};
+use crate::view::{Outcome, View, ViewEvent};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::counter::Counter;
@@ -55,7 +55,7 @@ fn interval_bounds(block_interval_ms: u64) -> impl Iterator<Item = f64> {
 /// Feeds [`Events`] at intervals and before each scrape.
 #[derive(Clone, Debug)]
 pub struct Feed {
-    state: Arc<Mutex<(Events, Replay, Receiver<News>)>>,
+    state: Arc<Mutex<(Events, Replay, Receiver<ViewEvent>)>>,
     view: Weak<View>,
 }
 
@@ -68,15 +68,15 @@ impl Feed {
     pub async fn run(self) {
         while self.view.strong_count() > 0 {
             self.count();
-            tokio::time::sleep(Duration::from_millis(NEWS_COUNT_INTERVAL_MS)).await;
+            tokio::time::sleep(Duration::from_millis(EVENT_COUNT_INTERVAL_MS)).await;
         }
     }
 
     fn count(&self) {
         let Some(view) = self.view.upgrade() else { return };
-        let (events, replay, news) = &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let lost = News::drain(news, |news| {
-            if replay.includes(&view, news) { events.observe_replayed(news) } else { events.observe(news) }
+        let (events, replay, subscription) = &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let lost = ViewEvent::drain(subscription, |event| {
+            if replay.includes(&view, event) { events.observe_replayed(event) } else { events.observe(event) }
         });
         view.overload.news.add(lost);
     }
@@ -155,27 +155,27 @@ impl Events {
         );
     }
 
-    fn observe(&mut self, news: &News) {
-        match news {
-            News::Admitted(..) => {
+    fn observe(&mut self, event: &ViewEvent) {
+        match event {
+            ViewEvent::Admitted(..) => {
                 self.admitted.inc();
             }
-            News::Status { outcome, .. } => self.observe_status(outcome),
-            News::Block(block, delta) => {
+            ViewEvent::Status { outcome, .. } => self.observe_status(outcome),
+            ViewEvent::Block(block, delta) => {
                 self.observe_block(delta);
                 if let Some(own) = &mut self.own {
                     own.observe(block, &delta.state);
                 }
             }
-            News::FinalityLost => {
+            ViewEvent::FinalityLost => {
                 self.lost.inc();
             }
         }
     }
 
     /// Follows the chain through its history, which counts in no rate of the network.
-    fn observe_replayed(&mut self, news: &News) {
-        let News::Block(block, delta) = news else { return };
+    fn observe_replayed(&mut self, event: &ViewEvent) {
+        let ViewEvent::Block(block, delta) = event else { return };
         self.last_block_ms = delta.state.time_ms;
         if let Some(own) = &mut self.own {
             own.observe_replayed(block, &delta.state);
@@ -234,8 +234,8 @@ mod tests {
         text
     }
 
-    fn news(outcome: Outcome) -> News {
-        News::Status { txid: Txid([1; 32]), outcome, text: Arc::default() }
+    fn event(outcome: Outcome) -> ViewEvent {
+        ViewEvent::Status { txid: Txid([1; 32]), outcome, text: Arc::default() }
     }
 
     #[test]
@@ -243,8 +243,8 @@ mod tests {
         let mut registry = Registry::default();
         let mut events = Events::register(registry.sub_registry_with_prefix("timecoin"), 0, 1_000, None);
         let unseen = Outcome { final_at: Some(Time(1_240_000)), ..Outcome::new(Status::Final(Path::Votes)) };
-        events.observe(&news(Outcome { admitted_at: Some(Time(1_000_000)), ..unseen.clone() }));
-        events.observe(&news(unseen));
+        events.observe(&event(Outcome { admitted_at: Some(Time(1_000_000)), ..unseen.clone() }));
+        events.observe(&event(unseen));
         let text = text(&registry);
         assert!(text.contains("timecoin_transactions_final_total{path=\"votes\"} 2"), "{text}");
         assert!(text.contains("timecoin_transaction_finality_seconds_bucket{le=\"0.25\"} 1"), "{text}");
@@ -275,7 +275,7 @@ mod tests {
         let mut events = Events::register(&mut registry, 0, 1_000, None);
         for fallback in [Fallback::Contested, Fallback::Silent, Fallback::Contested] {
             let status = Status::Final(Path::Block(fallback));
-            events.observe(&news(Outcome::new(status)));
+            events.observe(&event(Outcome::new(status)));
         }
         let text = text(&registry);
         assert!(text.contains("transactions_final_by_block_total{reason=\"contested\"} 2"), "{text}");
@@ -287,7 +287,7 @@ mod tests {
         let mut registry = Registry::default();
         let mut events = Events::register(&mut registry, 0, 1_000, None);
         assert!(text(&registry).contains("finality_lost_total 0"));
-        events.observe(&News::FinalityLost);
+        events.observe(&ViewEvent::FinalityLost);
         assert!(text(&registry).contains("finality_lost_total 1"));
     }
 
@@ -296,7 +296,7 @@ mod tests {
         let mut registry = Registry::default();
         let mut events = Events::register(&mut registry, 0, 1_000, None);
         let status = Status::Rejected(RejectReason::Conflict(Txid([2; 32])));
-        events.observe(&news(Outcome::new(status)));
+        events.observe(&event(Outcome::new(status)));
         assert!(text(&registry).contains("transactions_rejected_total{reason=\"conflict\"} 1"));
     }
 
@@ -313,7 +313,7 @@ mod tests {
         let fallbacks = [Fallback::Certified, Fallback::Contested, Fallback::Silent, Fallback::Unseen];
         let finals = fallbacks.map(Path::Block).into_iter().chain([Path::Votes]).map(Status::Final);
         for status in rejected.chain(finals) {
-            events.observe(&news(Outcome::new(status)));
+            events.observe(&event(Outcome::new(status)));
         }
         assert_eq!(text(&registry).lines().count(), names, "{}", text(&registry));
     }

@@ -4,7 +4,7 @@
 
 use crate::bounds::LIVE_BLOCK_AGE_MS_MAX;
 use crate::clock::date;
-use crate::view::{News, View};
+use crate::view::{View, ViewEvent};
 use std::sync::atomic::Ordering;
 use timecoin_protocol::engine::{Path, Status};
 use timecoin_protocol::ledger::ChainState;
@@ -17,17 +17,17 @@ pub(crate) struct Replay {
 
 impl Replay {
     /// Returns whether an event is a replayed block, or a payment that such a block made final.
-    pub(crate) fn includes(&mut self, view: &View, news: &News) -> bool {
-        match news {
-            News::Block(_, delta) => {
+    pub(crate) fn includes(&mut self, view: &View, event: &ViewEvent) -> bool {
+        match event {
+            ViewEvent::Block(_, delta) => {
                 self.is_last_block_live = is_at_tip(view, &delta.state) || is_recent(view, &delta.state);
                 !self.is_last_block_live
             }
             // The statuses that a block causes come between it and the next block.
-            News::Status { outcome, .. } => {
+            ViewEvent::Status { outcome, .. } => {
                 matches!(outcome.status, Status::Final(Path::Block(_))) && !self.is_last_block_live
             }
-            News::Admitted(..) | News::FinalityLost => false,
+            ViewEvent::Admitted(..) | ViewEvent::FinalityLost => false,
         }
     }
 }

@@ -234,14 +234,14 @@ impl Behaviour {
 
     fn on_protocol_event(&mut self, event: ProtocolsEvent) {
         let Self { protocols, manager, gossip, requests, .. } = self;
-        let news = match event {
+        let events = match event {
             ProtocolsEvent::Gossip(event) => gossip.on_main_event(&mut protocols.gossip, manager, event),
             ProtocolsEvent::Votes(event) => gossip.on_votes_event(&mut protocols.votes, manager, event),
             ProtocolsEvent::Requests(event) => requests.on_event(manager, event),
             ProtocolsEvent::Upkeep(event) => return self.on_upkeep_event(event),
             ProtocolsEvent::Gate(never) | ProtocolsEvent::Blocked(never) => match never {},
         };
-        news.into_iter().for_each(|event| self.report(event));
+        events.into_iter().for_each(|event| self.report(event));
         self.act();
     }
 

@@ -5,7 +5,7 @@ use super::{Node, NodeBuilder, NodeError, StartError, start};
 use crate::exit::Exit;
 use crate::failure::Reason;
 use crate::network::{Behaviour, Command, Control, Port};
-use crate::view::{News, View};
+use crate::view::{View, ViewEvent};
 use futures::future::OptionFuture;
 use libp2p::{Multiaddr, PeerId};
 use std::sync::{Arc, Weak};
@@ -24,7 +24,7 @@ const STOP_GRACE: Duration = Duration::from_secs(30);
 #[non_exhaustive]
 pub enum NodeEvent {
     /// A payment or a block.
-    News(News),
+    News(ViewEvent),
     /// The number of events that were lost because the caller was too slow.
     Missed(u64),
     /// The node has failed, and does not start again.
@@ -36,9 +36,9 @@ pub enum NodeEvent {
 pub struct NodeHandle {
     port: Port,
     view: watch::Receiver<Weak<View>>,
-    news: Option<Receiver<News>>,
+    subscription: Option<Receiver<ViewEvent>>,
     /// The events of each start, and at last the failure.
-    starts: mpsc::UnboundedReceiver<Result<Receiver<News>, Reason>>,
+    starts: mpsc::UnboundedReceiver<Result<Receiver<ViewEvent>, Reason>>,
     supervisor: JoinHandle<bool>,
     stop: DropGuard,
 }
@@ -65,7 +65,7 @@ impl NodeBuilder {
         // The caller may dial before it first polls the swarm.
         behaviour.follow_controls();
         let supervisor = tokio::spawn(Box::pin(supervisor.run(node, stop.clone())));
-        Ok((behaviour, NodeHandle { port, view, news: None, starts, supervisor, stop: stop.drop_guard() }))
+        Ok((behaviour, NodeHandle { port, view, subscription: None, starts, supervisor, stop: stop.drop_guard() }))
     }
 }
 
@@ -81,17 +81,17 @@ impl NodeHandle {
     /// be cancelled without losing one.
     pub async fn next_event(&mut self) -> Option<NodeEvent> {
         loop {
-            let news = OptionFuture::from(self.news.as_mut().map(Receiver::recv));
+            let received = OptionFuture::from(self.subscription.as_mut().map(Receiver::recv));
             tokio::select! {
                 biased;
-                Some(news) = news => match news {
-                    Ok(news) => return Some(NodeEvent::News(news)),
+                Some(received) = received => match received {
+                    Ok(event) => return Some(NodeEvent::News(event)),
                     Err(RecvError::Lagged(missed)) => return Some(NodeEvent::Missed(missed)),
-                    Err(RecvError::Closed) => self.news = None,
+                    Err(RecvError::Closed) => self.subscription = None,
                 },
                 // A caller that holds a view keeps the old events from ending.
                 start = self.starts.recv() => match start? {
-                    Ok(news) => self.news = Some(news),
+                    Ok(subscription) => self.subscription = Some(subscription),
                     Err(reason) => return Some(NodeEvent::Failed(reason)),
                 },
             }
@@ -136,7 +136,7 @@ struct Supervisor {
     wiring: Wiring,
     port: Port,
     views: watch::Sender<Weak<View>>,
-    starts: mpsc::UnboundedSender<Result<Receiver<News>, Reason>>,
+    starts: mpsc::UnboundedSender<Result<Receiver<ViewEvent>, Reason>>,
 }
 
 impl Supervisor {

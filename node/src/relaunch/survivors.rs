@@ -5,7 +5,7 @@ use super::carried::Carried;
 use super::error::RelaunchError;
 use super::export::{Export, LockedBlock};
 use super::payments::{Candidates, Settlement};
-use super::receipts::is_news;
+use super::receipts::is_unknown;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use timecoin_protocol::amount::Amount;
@@ -105,7 +105,7 @@ impl Survivors {
         candidates.count(exports().flat_map(|export| &export.votes), &last.validators());
         let mut receipted = BTreeSet::new();
         for (path, receipt) in receipts {
-            if is_news(receipt, &last).map_err(|source| RelaunchError::Receipt { path: path.clone(), source })? {
+            if is_unknown(receipt, &last).map_err(|source| RelaunchError::Receipt { path: path.clone(), source })? {
                 receipted.insert(receipt.payment.txid());
                 candidates.bodies.insert(receipt.payment.txid(), receipt.payment.clone());
             }

@@ -79,7 +79,7 @@ pub const READ_ATTEMPTS_MAX: usize = 3;
 /// Number of txids up to which a subscription is routed. One with more reads all events itself.
 pub(super) const ROUTED_TXIDS_MAX: usize = 1_000;
 /// Maximum number of events queued per routed subscription. Beyond this, it has lagged.
-pub const FOLLOWED_TRANSACTIONS_MAX: usize = crate::bounds::NEWS_MAX;
+pub const FOLLOWED_TRANSACTIONS_MAX: usize = crate::bounds::EVENTS_MAX;
 
 // Guests are callers without the password: allowed web pages, and the public. Where a limit says
 // "evicts", the client that holds the most loses its oldest connection.

@@ -2,7 +2,7 @@
 
 use crate::platform::{BEHIND_CONSENSUS, stand_back};
 use crate::store::{KeptSnapshots, SnapshotError};
-use crate::view::{News, View};
+use crate::view::{View, ViewEvent};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ const ON_DEMAND_PAUSE: Duration = Duration::from_secs(10);
 /// the start. Indexes the memos of old blocks at the same times. A node that lacks old blocks and has no
 /// snapshot also writes one when a peer asks. Runs until stopped.
 pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationToken) {
-    let mut news = view.subscribe_blocks();
+    let mut subscription = view.subscribe_blocks();
     let prune = move |view: &View| match keep_epochs.map(|epochs| view.snapshots.prune(epochs)) {
         Some(Ok(())) => tracing::debug!(first = %view.chain.first_block(), "old blocks were removed"),
         Some(Err(error)) => tracing::warn!(%error, "old blocks were not removed"),
@@ -36,7 +36,7 @@ pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationT
     loop {
         let item = tokio::select! {
             () = stop.cancelled() => return,
-            item = news.recv() => item,
+            item = subscription.recv() => item,
             () = view.snapshot_wanted.notified() => {
                 if Instant::now() >= on_demand_from {
                     in_background(&view, write_on_demand).await;
@@ -47,7 +47,9 @@ pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationT
         };
         let snapshot = match item {
             // No peer fetches a snapshot from a node that is catching up.
-            Ok(News::Block(block, delta)) if KeptSnapshots::is_due(&block.block.header, delta.state.epoch_start) => {
+            Ok(ViewEvent::Block(block, delta))
+                if KeptSnapshots::is_due(&block.block.header, delta.state.epoch_start) =>
+            {
                 view.synced.load(Ordering::Relaxed).then_some(delta.state.height)
             }
             Ok(_) => continue,

@@ -12,8 +12,8 @@ mod backlog;
 mod calls;
 mod counters;
 mod disks;
+mod events;
 mod last_votes;
-mod news;
 mod omissions;
 mod payments;
 mod pinned;
@@ -23,11 +23,13 @@ mod tip;
 mod weights;
 mod work;
 
+#[doc(no_inline)]
+pub use crate::compat::view::News;
 pub(crate) use backlog::Entrance;
 pub use calls::{Call, Question, SubmitError};
 pub use counters::{Counter, Overload};
 pub(crate) use disks::{DataRead, DiskRead};
-pub use news::News;
+pub use events::ViewEvent;
 pub use payments::{Outcome, PoolEntry};
 pub(crate) use pinned::Pinned;
 pub(crate) use pool::{Pool, parties};
@@ -35,7 +37,7 @@ pub(crate) use queued_gossip::QueuedGossip;
 pub(crate) use tip::{Arrival, TipAge};
 pub(crate) use weights::{real_total, real_weight};
 
-use crate::bounds::{BLOCK_NEWS_MAX, NEWS_MAX};
+use crate::bounds::{BLOCK_EVENTS_MAX, EVENTS_MAX};
 use crate::clock::Clock;
 use crate::config::WatchedValidator;
 use crate::network::{
@@ -171,8 +173,8 @@ pub struct View {
     current: pinned::Current,
     /// Recent outcomes, by txid (bounded by `OUTCOMES_MAX`).
     pub outcomes: DashMap<Txid, Outcome>,
-    news: broadcast::Sender<News>,
-    blocks: broadcast::Sender<News>,
+    events: broadcast::Sender<ViewEvent>,
+    blocks: broadcast::Sender<ViewEvent>,
 
     // Written by the driver, also while it takes inputs and sends votes (`driver/mod.rs`,
     // `driver/effects.rs`, `sync/level.rs`).
@@ -340,8 +342,8 @@ impl View {
             peer_id_in_use: Arc::default(),
             peer_control: PeerControl::default(),
             watched: ArcSwap::default(),
-            news: broadcast::channel(NEWS_MAX).0,
-            blocks: broadcast::channel(BLOCK_NEWS_MAX).0,
+            events: broadcast::channel(EVENTS_MAX).0,
+            blocks: broadcast::channel(BLOCK_EVENTS_MAX).0,
             calls,
         }
     }
@@ -392,39 +394,39 @@ impl View {
 
     /// Subscribes to future events.
     #[must_use]
-    pub fn subscribe(&self) -> broadcast::Receiver<News> {
-        self.news.subscribe()
+    pub fn subscribe(&self) -> broadcast::Receiver<ViewEvent> {
+        self.events.subscribe()
     }
 
     /// Returns the number of readers of all events.
     pub(crate) fn subscribers(&self) -> usize {
-        self.news.receiver_count()
+        self.events.receiver_count()
     }
 
     /// Subscribes to future blocks alone. Only the latest ones wait for a slow reader.
-    pub(crate) fn subscribe_blocks(&self) -> broadcast::Receiver<News> {
+    pub(crate) fn subscribe_blocks(&self) -> broadcast::Receiver<ViewEvent> {
         self.blocks.subscribe()
     }
 
     /// Shows an event to queries, and sends it to all subscribers. [`pool`](Self::pool) and
     /// [`chain`](Self::chain) must already have the change that it reports.
-    pub fn publish(&self, news: News) {
-        match &news {
-            News::Admitted(_, Admitted { txid, .. }) | News::Status { txid, .. } => {
+    pub fn publish(&self, event: ViewEvent) {
+        match &event {
+            ViewEvent::Admitted(_, Admitted { txid, .. }) | ViewEvent::Status { txid, .. } => {
                 self.show_entry(*txid, self.pool.get(txid).map(|entry| entry.clone()));
             }
-            News::Block(_, delta) => self.show_block(delta),
-            News::FinalityLost => {}
+            ViewEvent::Block(_, delta) => self.show_block(delta),
+            ViewEvent::FinalityLost => {}
         }
-        self.announce(news);
+        self.announce(event);
     }
 
     /// Sends an event to all subscribers. Its change must already be visible to queries.
-    pub(crate) fn announce(&self, news: News) {
-        if matches!(news, News::Block(..)) {
-            let _ = self.blocks.send(news.clone());
+    pub(crate) fn announce(&self, event: ViewEvent) {
+        if matches!(event, ViewEvent::Block(..)) {
+            let _ = self.blocks.send(event.clone());
         }
-        let _ = self.news.send(news);
+        let _ = self.events.send(event);
     }
 
     /// Submits a transaction to the driver, for admission or as a dry run.

@@ -3,7 +3,7 @@
 use super::bounds::{
     BEAT_MS, BEAT_MS_PER_BROWSER, GATHER_MS, RECALLED_BLOCKS_MAX, RECENT_PAYMENTS_MAX, SPAN_SAMPLES_MAX,
 };
-use crate::view::{News, Outcome, View};
+use crate::view::{Outcome, View, ViewEvent};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -154,7 +154,12 @@ impl Activity {
     }
 
     /// Processes events until `stop`.
-    pub async fn follow(self: Arc<Self>, view: Weak<View>, mut news: Receiver<News>, stop: CancellationToken) {
+    pub async fn follow(
+        self: Arc<Self>,
+        view: Weak<View>,
+        mut subscription: Receiver<ViewEvent>,
+        stop: CancellationToken,
+    ) {
         let Some(reader) = view.upgrade() else { return };
         let stored = tokio::task::spawn_blocking(move || stored_payments(&reader)).await;
         for transaction in stored.unwrap_or_default().into_iter().rev() {
@@ -168,22 +173,22 @@ impl Activity {
             }
             // Events gather for a moment, so that they share a wake-up.
             let gather = async {
-                let first = if has_changed { None } else { Some(news.recv().await) };
+                let first = if has_changed { None } else { Some(subscription.recv().await) };
                 sleep(Duration::from_millis(GATHER_MS)).await;
                 first
             };
             let (Some(first), Some(view)) = (stop.run_until_cancelled(gather).await, view.upgrade()) else { return };
             // Missed events affect only the overview.
-            has_changed |= first.is_some_and(|first| first.map_or(true, |news| self.apply(&view, &news)));
-            let lost = News::drain(&mut news, |news| has_changed |= self.apply(&view, news));
+            has_changed |= first.is_some_and(|first| first.map_or(true, |event| self.apply(&view, &event)));
+            let lost = ViewEvent::drain(&mut subscription, |event| has_changed |= self.apply(&view, event));
             has_changed |= lost > 0;
         }
     }
 
     /// Applies an event. Returns whether pages show it.
-    fn apply(&self, view: &View, news: &News) -> bool {
-        match news {
-            News::Status {
+    fn apply(&self, view: &View, event: &ViewEvent) -> bool {
+        match event {
+            ViewEvent::Status {
                 txid,
                 outcome: Outcome { status: Status::Final(_), final_at: Some(at), admitted_at, .. },
                 ..
@@ -191,7 +196,7 @@ impl Activity {
                 let transaction = view.pool.get(txid).map(|entry| Arc::clone(&entry.transaction));
                 self.memory().note(*txid, transaction, *at, *admitted_at);
             }
-            News::Block(block, delta) => self.memory().complete(&delta.txids, &block.block.transactions),
+            ViewEvent::Block(block, delta) => self.memory().complete(&delta.txids, &block.block.transactions),
             _ => return false,
         }
         true

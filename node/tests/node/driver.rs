@@ -19,7 +19,7 @@ use timecoin_node::verify::cache::CheckedSignatures;
 use timecoin_node::verify::lanes::{Lane, Lanes};
 use timecoin_node::verify::seen::SeenVotes;
 use timecoin_node::verify::{DriverInput, VerifierOutputs};
-use timecoin_node::view::{News, Question, SubmitError, View};
+use timecoin_node::view::{Question, SubmitError, View, ViewEvent};
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
 use timecoin_protocol::engine::{
     Admitted, Config, Engine, Event, Input, Path, PeerTag, RejectReason, Status, Time, Tuning,
@@ -214,17 +214,17 @@ fn d_1_a_hung_sync_holds_back_votes_and_answers_but_neither_the_body_nor_later_t
 #[test]
 fn readers_hear_of_a_payments_life_in_order_and_find_it_at_each_station() {
     let mut solo = Solo::new(200);
-    let mut news = solo.view.subscribe();
+    let mut subscription = solo.view.subscribe();
     let (txid, _) = solo.submit();
     let running = solo.run();
     let mut life = Vec::new();
     while !matches!(life.last(), Some(Status::Committed(_))) {
-        match next(&mut news) {
-            News::Admitted(transaction, _) if transaction.txid() == txid => life.push(Status::Pending),
-            News::Status { txid: whose, outcome, .. } if whose == txid => life.push(outcome.status),
-            News::Block(block, delta) => {
+        match next(&mut subscription) {
+            ViewEvent::Admitted(transaction, _) if transaction.txid() == txid => life.push(Status::Pending),
+            ViewEvent::Status { txid: whose, outcome, .. } if whose == txid => life.push(outcome.status),
+            ViewEvent::Block(block, delta) => {
                 let height = block.block.header.height;
-                assert!(solo.view.state.load().height >= height, "the state was there before the news");
+                assert!(solo.view.state.load().height >= height, "the state was there before the event");
                 assert_eq!(solo.view.chain.block(height).unwrap(), Some(block));
                 assert_eq!(delta.state.height, height);
             }
@@ -246,14 +246,14 @@ fn readers_hear_of_a_payments_life_in_order_and_find_it_at_each_station() {
     assert!(solo.view.pool.is_empty());
 }
 
-fn next(news: &mut broadcast::Receiver<News>) -> News {
-    block_on(soon("news", news.recv())).unwrap()
+fn next(subscription: &mut broadcast::Receiver<ViewEvent>) -> ViewEvent {
+    block_on(soon("an event", subscription.recv())).unwrap()
 }
 
 #[test]
 fn the_expiry_of_a_late_copy_does_not_replace_the_first_reason() {
     let fixture = crate::support::fixture();
-    let (mut readers, mut news) = (Readers::new(Arc::clone(&fixture.view)), fixture.view.subscribe());
+    let (mut readers, mut subscription) = (Readers::new(Arc::clone(&fixture.view)), fixture.view.subscribe());
     let (rejected, unseen) = (Txid([1; 32]), Txid([2; 32]));
     for (txid, reason) in
         [(rejected, RejectReason::Evicted), (rejected, RejectReason::Expired), (unseen, RejectReason::Expired)]
@@ -263,5 +263,5 @@ fn the_expiry_of_a_late_copy_does_not_replace_the_first_reason() {
     let status = |txid| fixture.view.outcome(&txid).unwrap().status;
     assert_eq!(status(rejected), Status::Rejected(RejectReason::Evicted));
     assert_eq!(status(unseen), Status::Rejected(RejectReason::Expired));
-    assert_eq!(std::iter::from_fn(|| news.try_recv().ok()).count(), 2);
+    assert_eq!(std::iter::from_fn(|| subscription.try_recv().ok()).count(), 2);
 }

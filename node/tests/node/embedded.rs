@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use timecoin_harness::{PATIENCE, within};
 use timecoin_node::network::{self, swarm_config, transport};
 use timecoin_node::node::{Node, NodeBuilder, NodeEvent, NodeHandle, NodeOptions};
-use timecoin_node::view::News;
+use timecoin_node::view::ViewEvent;
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::validator::Height;
 use timecoin_protocol::wire::SnapshotRequest;
@@ -93,7 +93,7 @@ async fn it_joins_by_snapshot_without_a_restart_by_its_caller_and_reports_paymen
     let own = payment.txid();
     handle.view().unwrap().submit(payment, false).await.unwrap();
     let is_final = |event| match event {
-        NodeEvent::News(News::Status { txid, outcome, .. }) => {
+        NodeEvent::News(ViewEvent::Status { txid, outcome, .. }) => {
             txid == own && matches!(outcome.status, Status::Final(_))
         }
         _ => false,

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use timecoin_harness::http::get;
 use timecoin_node::metrics::{self, Databases};
 use timecoin_node::network::Counters;
-use timecoin_node::view::{News, Outcome};
+use timecoin_node::view::{Outcome, ViewEvent};
 use timecoin_protocol::engine::{Fallback, Path, Status};
 
 const COUNTERS: [&str; 5] = [
@@ -33,7 +33,7 @@ async fn commit(node: &mut Node, address: SocketAddr, coin: u32) -> [u64; 5] {
     let paid = node.payment(2, &[node.coin(coin)], &[(3, COIN_UNITS - FEE_UNITS)]);
     node.commit(std::slice::from_ref(&paid));
     let outcome = Outcome::new(Status::Final(Path::Block(Fallback::Unseen)));
-    node.view.publish(News::Status { txid: paid.txid(), outcome, text: Arc::default() });
+    node.view.publish(ViewEvent::Status { txid: paid.txid(), outcome, text: Arc::default() });
     let shown = get(address, "/metrics").await.body;
     let value = |name| shown.lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<f64>().ok());
     COUNTERS.map(|name| value(name).unwrap() as u64)

@@ -9,7 +9,7 @@ use alloc::sync::Arc;
 impl<L: Ledger> Engine<L> {
     /// Runs queued block tasks, applying each decided block and continuing with the next height.
     pub(super) fn run(&mut self, now: Time, turn: &mut Turn) {
-        self.tell_news(now);
+        self.forward_new_data(now);
         while !self.chain.is_holding() {
             let (payments, blocks, mut cx) = self.parts(now, turn);
             let Some(decided) = blocks.run(payments, &mut cx) else { return };
@@ -18,9 +18,9 @@ impl<L: Ledger> Engine<L> {
     }
 
     /// Notifies block agreement of newly arrived certificates or transactions.
-    pub(super) fn tell_news(&mut self, now: Time) {
-        if self.payments.take_news() {
-            self.blocks.on_news(now);
+    pub(super) fn forward_new_data(&mut self, now: Time) {
+        if self.payments.take_new_data() {
+            self.blocks.on_new_data(now);
         }
     }
 

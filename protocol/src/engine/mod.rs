@@ -170,7 +170,7 @@ impl<L: Ledger> Engine<L> {
         payments.run_polls(&mut cx);
         blocks.seal_if_due(payments, &mut cx);
         payments.flush_votes(&mut cx);
-        self.tell_news(now);
+        self.forward_new_data(now);
         let (payments, blocks, cx) = self.parts(now, turn);
         if blocks.start_if_closable(payments, &cx) {
             self.run_due(now, turn);

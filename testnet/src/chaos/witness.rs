@@ -34,8 +34,8 @@ async fn follow(doors: Doors, node: usize, board: Arc<Board>) {
         if let Some(client) = client
             && let Some(streams) = subscribe(&client, &board).await
         {
-            let mut news = select_all(streams);
-            while let Some(item) = news.next().await {
+            let mut notifications = select_all(streams);
+            while let Some(item) = notifications.next().await {
                 if let Ok(standing) = item {
                     board.note(node, &standing, board.now_us());
                 }

@@ -4,7 +4,7 @@ use super::network::RunningNetwork;
 use crate::cli::output::{Output, WARN, styled};
 use crate::cli::timed::console;
 use crate::node::Node;
-use crate::view::{News, Outcome};
+use crate::view::{Outcome, ViewEvent};
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -28,10 +28,10 @@ struct Recent {
 }
 
 impl Recent {
-    fn note(&mut self, news: &News) {
-        match news {
-            News::Block(block, _) => self.blocks.push_back((Instant::now(), block.block.transactions.len())),
-            News::Status {
+    fn note(&mut self, event: &ViewEvent) {
+        match event {
+            ViewEvent::Block(block, _) => self.blocks.push_back((Instant::now(), block.block.transactions.len())),
+            ViewEvent::Status {
                 outcome: Outcome { status: Status::Final(_), admitted_at: Some(admitted), final_at: Some(at), .. },
                 ..
             } => {
@@ -40,7 +40,7 @@ impl Recent {
                     self.finality_us.pop_front();
                 }
             }
-            News::Status { .. } | News::Admitted(..) | News::FinalityLost => {}
+            ViewEvent::Status { .. } | ViewEvent::Admitted(..) | ViewEvent::FinalityLost => {}
         }
     }
 
@@ -113,7 +113,7 @@ pub fn warn_of_disabled(network: &RunningNetwork, output: Output) {
 #[derive(Debug)]
 pub struct Watch<'a> {
     node: &'a Node,
-    news: Receiver<News>,
+    subscription: Receiver<ViewEvent>,
     recent: Recent,
 }
 
@@ -121,7 +121,7 @@ impl<'a> Watch<'a> {
     /// Starts watching. Returns `None` if there are no nodes.
     pub fn new(network: &'a RunningNetwork) -> Option<Self> {
         let node = network.nodes.first()?;
-        Some(Self { node, news: node.view.subscribe(), recent: Recent::default() })
+        Some(Self { node, subscription: node.view.subscribe(), recent: Recent::default() })
     }
 
     /// Shows the status line for as long as the future is polled.
@@ -131,7 +131,7 @@ impl<'a> Watch<'a> {
             tokio::select! {
                 // Process pending events before drawing.
                 biased;
-                () = next(&mut self.news, &mut self.recent) => {}
+                () = next(&mut self.subscription, &mut self.recent) => {}
                 _ = ticks.tick() => {
                     let snapshot = Snapshot::take(self.node, &mut self.recent);
                     if output.is_live() {
@@ -145,9 +145,9 @@ impl<'a> Watch<'a> {
     }
 }
 
-async fn next(news: &mut Receiver<News>, recent: &mut Recent) {
-    match news.recv().await {
-        Ok(news) => recent.note(&news),
+async fn next(subscription: &mut Receiver<ViewEvent>, recent: &mut Recent) {
+    match subscription.recv().await {
+        Ok(event) => recent.note(&event),
         // Missed events skew the figures only briefly.
         Err(RecvError::Lagged(_)) => {}
         Err(RecvError::Closed) => std::future::pending().await,

@@ -1,6 +1,6 @@
 //! Log lines about the state of a running node: a summary each minute, and changes as they happen.
 
-use crate::bounds::NEWS_COUNT_INTERVAL_MS;
+use crate::bounds::EVENT_COUNT_INTERVAL_MS;
 use crate::cli::remedy::completed;
 use crate::metrics::replay::Replay;
 use crate::metrics::{LOG_LINES_DROPPED, watched};
@@ -8,7 +8,7 @@ use crate::query::{duration, percent};
 use crate::status::health::margin_warning;
 use crate::status::quorum::{Heard, duplicate_peer_id, launch, names};
 use crate::status::standing::{Standings, Vote};
-use crate::view::{News, View};
+use crate::view::{View, ViewEvent};
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::sync::atomic::Ordering;
@@ -53,26 +53,26 @@ struct Monitor {
 
 /// Logs for as long as it is polled.
 pub async fn run(view: &View) -> Infallible {
-    let (mut monitor, mut news) = (Monitor::default(), view.subscribe());
-    let mut reads = tokio::time::interval(Duration::from_millis(NEWS_COUNT_INTERVAL_MS));
+    let (mut monitor, mut subscription) = (Monitor::default(), view.subscribe());
+    let mut reads = tokio::time::interval(Duration::from_millis(EVENT_COUNT_INTERVAL_MS));
     reads.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         monitor.tick(view);
-        for _ in 0..TICK_MS / NEWS_COUNT_INTERVAL_MS {
+        for _ in 0..TICK_MS / EVENT_COUNT_INTERVAL_MS {
             reads.tick().await;
-            News::drain(&mut news, |news| monitor.count(view, news));
+            ViewEvent::drain(&mut subscription, |event| monitor.count(view, event));
         }
     }
 }
 
 impl Monitor {
-    fn count(&mut self, view: &View, news: &News) {
-        if self.replay.includes(view, news) {
+    fn count(&mut self, view: &View, event: &ViewEvent) {
+        if self.replay.includes(view, event) {
             return;
         }
-        match news {
-            News::Block(_, delta) => self.payments += delta.txids.len(),
-            News::Status { outcome, .. } if matches!(outcome.status, Status::Final(_)) => {
+        match event {
+            ViewEvent::Block(_, delta) => self.payments += delta.txids.len(),
+            ViewEvent::Status { outcome, .. } if matches!(outcome.status, Status::Final(_)) => {
                 let times = outcome.admitted_at.zip(outcome.final_at);
                 if let Some((from, to)) = times.filter(|_| self.finality_us.len() < SAMPLES_MAX) {
                     self.finality_us.push(to.micros_since(from));

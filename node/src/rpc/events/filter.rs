@@ -3,7 +3,7 @@
 use crate::query::{effect, finality_of, status_of};
 use crate::rpc::bounds::ROUTED_TXIDS_MAX;
 use crate::rpc::shape;
-use crate::view::{News, Outcome};
+use crate::view::{Outcome, ViewEvent};
 use hashbrown::HashSet;
 use jsonrpsee::core::{JsonRawValue, to_json_raw_value};
 use std::borrow::Cow;
@@ -53,7 +53,7 @@ impl Notification {
 }
 
 /// A block event for subscribers.
-pub struct BlockNews<'a> {
+pub struct BlockEvent<'a> {
     /// The block.
     pub block: &'a CommittedBlock,
     /// Ids of its transfers.
@@ -102,8 +102,8 @@ impl Filter {
 
     /// Returns an event's notification for subscribers to all payments. It is serialized once and
     /// shared, unless it depends on the fate of an ancestor.
-    pub fn select_shared<'a>(&self, news: &'a News) -> Option<&'a JsonRawValue> {
-        let News::Status { txid, outcome, text } = news else { return None };
+    pub fn select_shared<'a>(&self, event: &'a ViewEvent) -> Option<&'a JsonRawValue> {
+        let ViewEvent::Status { txid, outcome, text } = event else { return None };
         let has_ancestor = matches!(outcome.status, Status::Rejected(RejectReason::Ancestor(_)));
         if has_ancestor || !matches!(self, Self::Finality { wanted: None, receipts: false }) {
             return None;
@@ -117,15 +117,15 @@ impl Filter {
     }
 
     /// Returns the notifications for an event.
-    pub fn select(&self, news: &News) -> Vec<Notification> {
-        match (self, news) {
+    pub fn select(&self, event: &ViewEvent) -> Vec<Notification> {
+        match (self, event) {
             // Each payment has its own event.
-            (Self::Finality { .. }, News::Block(..)) => Vec::new(),
-            (filter, News::Block(block, delta)) => {
+            (Self::Finality { .. }, ViewEvent::Block(..)) => Vec::new(),
+            (filter, ViewEvent::Block(block, delta)) => {
                 let BlockDelta { txids, fees, .. } = &**delta;
-                filter.select_block(&BlockNews { block, txids, fees: *fees })
+                filter.select_block(&BlockEvent { block, txids, fees: *fees })
             }
-            (Self::Finality { wanted, .. }, News::Status { txid, outcome, .. }) => {
+            (Self::Finality { wanted, .. }, ViewEvent::Status { txid, outcome, .. }) => {
                 let wanted = wanted.as_ref().is_none_or(|wanted| wanted.contains(txid));
                 if wanted { vec![Notification::finality(*txid, outcome)] } else { Vec::new() }
             }
@@ -134,24 +134,24 @@ impl Filter {
     }
 
     /// Returns the notifications for a block that is new to the subscriber.
-    pub fn select_block(&self, news: &BlockNews<'_>) -> Vec<Notification> {
-        let header = &news.block.block.header;
+    pub fn select_block(&self, event: &BlockEvent<'_>) -> Vec<Notification> {
+        let header = &event.block.block.header;
         match self {
             Self::Blocks => vec![Notification::Block(NewBlock {
                 header: shape::header(header),
-                round: news.block.commit.round,
-                transaction_count: news.txids.len() + 1,
-                fees: news.fees,
+                round: event.block.commit.round,
+                transaction_count: event.txids.len() + 1,
+                fees: event.fees,
                 _more: (),
             })],
             Self::Finality { wanted, .. } => {
                 let wanted = |txid: &&Txid| wanted.as_ref().is_none_or(|wanted| wanted.contains(*txid));
                 let outcome = Outcome::new(Status::Committed(header.height));
-                news.txids.iter().filter(wanted).map(|txid| Notification::finality(*txid, &outcome)).collect()
+                event.txids.iter().filter(wanted).map(|txid| Notification::finality(*txid, &outcome)).collect()
             }
             Self::Address(owner) => {
                 let status = Status::Committed(header.height);
-                transactions(news.block).filter_map(|transaction| movement(&transaction, owner, &status)).collect()
+                transactions(event.block).filter_map(|transaction| movement(&transaction, owner, &status)).collect()
             }
         }
     }

@@ -4,6 +4,6 @@ mod filter;
 mod router;
 mod waiters;
 
-pub(super) use filter::{BlockNews, Filter, Notification, Topic};
+pub(super) use filter::{BlockEvent, Filter, Notification, Topic};
 pub(super) use router::{Inbox, Origin, Router};
 pub(super) use waiters::Waiters;

@@ -3,7 +3,7 @@
 
 use super::filter::{Filter, Notification, Subject, movement, transactions};
 use crate::rpc::bounds::FOLLOWED_TRANSACTIONS_MAX;
-use crate::view::{News, PoolEntry, View, parties};
+use crate::view::{PoolEntry, View, ViewEvent, parties};
 use dashmap::DashMap;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
@@ -27,11 +27,13 @@ pub(in crate::rpc) enum Origin {
 }
 
 impl Origin {
-    pub(in crate::rpc) fn of(news: &News) -> Option<Self> {
-        match news {
-            News::Block(block, _) => Some(Self::Block(block.block.header.height)),
-            News::Admitted(_, Admitted { txid, .. }) | News::Status { txid, .. } => Some(Self::Payment(*txid)),
-            News::FinalityLost => None,
+    pub(in crate::rpc) fn of(event: &ViewEvent) -> Option<Self> {
+        match event {
+            ViewEvent::Block(block, _) => Some(Self::Block(block.block.header.height)),
+            ViewEvent::Admitted(_, Admitted { txid, .. }) | ViewEvent::Status { txid, .. } => {
+                Some(Self::Payment(*txid))
+            }
+            ViewEvent::FinalityLost => None,
         }
     }
 }
@@ -126,20 +128,20 @@ impl Router {
     pub(in crate::rpc) async fn run(
         self: Arc<Self>,
         view: Arc<View>,
-        mut news: broadcast::Receiver<News>,
+        mut subscription: broadcast::Receiver<ViewEvent>,
         stop: CancellationToken,
     ) {
         let mut events = Vec::new();
-        while let Some(received) = stop.run_until_cancelled(News::receive(&mut news, &mut events)).await {
+        while let Some(received) = stop.run_until_cancelled(ViewEvent::receive(&mut subscription, &mut events)).await {
             match received {
                 Ok(()) => {
                     let mut table = self.table();
-                    table.lag = news.len();
+                    table.lag = subscription.len();
                     events.drain(..).for_each(|event| table.route(&event));
                 }
                 Err(RecvError::Lagged(_)) => {
                     // Skip the backlog, or the next event would cause another lag.
-                    news = news.resubscribe();
+                    subscription = subscription.resubscribe();
                     let mut table = self.table();
                     table.bodies = table.bodies.take().map(|_| bodies(&view.pool));
                     table.queues.clear();
@@ -171,30 +173,30 @@ impl Table {
     }
 
     /// Applies an event to the bodies, and returns the payment whose status it changes, if that is known.
-    fn follow(&mut self, news: &News) -> Option<Arc<Transaction>> {
+    fn follow(&mut self, event: &ViewEvent) -> Option<Arc<Transaction>> {
         let bodies = self.bodies.as_mut()?;
-        match news {
-            News::Admitted(transaction, admitted) => drop(bodies.insert(admitted.txid, Arc::clone(transaction))),
-            News::Status { txid, outcome, .. } => match outcome.status {
+        match event {
+            ViewEvent::Admitted(transaction, admitted) => drop(bodies.insert(admitted.txid, Arc::clone(transaction))),
+            ViewEvent::Status { txid, outcome, .. } => match outcome.status {
                 Status::Committed(_) => drop(bodies.remove(txid)), // reported with its block
                 Status::Rejected(_) => return bodies.remove(txid),
                 _ => return bodies.get(txid).cloned(),
             },
-            News::Block(_, delta) => delta.txids.iter().for_each(|txid| drop(bodies.remove(txid))),
-            News::FinalityLost => {}
+            ViewEvent::Block(_, delta) => delta.txids.iter().for_each(|txid| drop(bodies.remove(txid))),
+            ViewEvent::FinalityLost => {}
         }
         None
     }
 
-    fn route(&mut self, news: &News) {
-        let body = self.follow(news);
-        let Some(origin) = Origin::of(news).filter(|_| !self.queues.is_empty()) else { return };
+    fn route(&mut self, event: &ViewEvent) {
+        let body = self.follow(event);
+        let Some(origin) = Origin::of(event).filter(|_| !self.queues.is_empty()) else { return };
         let mut deliveries = BTreeMap::new();
         if matches!(origin, Origin::Block(_)) {
             let height_alone = Arc::new((origin, Vec::new()));
             deliveries.extend(self.queues.keys().map(|id| (*id, Arc::clone(&height_alone))));
         }
-        for (subject, notifications) in self.notifications(news, body.as_deref()) {
+        for (subject, notifications) in self.notifications(event, body.as_deref()) {
             let routed = Arc::new((origin, notifications));
             deliveries.extend(self.ids(subject).map(|id| (id, Arc::clone(&routed))));
         }
@@ -206,32 +208,32 @@ impl Table {
     }
 
     /// Returns an event's notifications for the watched subjects. `body` is the payment of a status.
-    fn notifications(&self, news: &News, body: Option<&Transaction>) -> BTreeMap<Subject, Vec<Notification>> {
+    fn notifications(&self, event: &ViewEvent, body: Option<&Transaction>) -> BTreeMap<Subject, Vec<Notification>> {
         let mut found = BTreeMap::<Subject, Vec<Notification>>::new();
         let mut note = |transaction: &Transaction, status: &Status| {
             for owner in self.watched_parties(transaction) {
                 found.entry(Subject::Address(owner)).or_default().extend(movement(transaction, &owner, status));
             }
         };
-        match news {
-            News::Admitted(transaction, admitted) => {
+        match event {
+            ViewEvent::Admitted(transaction, admitted) => {
                 note(transaction, &admitted.conflict.map_or(Status::Pending, Status::Contested));
             }
-            News::Status { txid, outcome, .. } => {
+            ViewEvent::Status { txid, outcome, .. } => {
                 body.into_iter().for_each(|body| note(body, &outcome.status));
                 if self.is_watched(Subject::Payment(*txid)) {
                     found.insert(Subject::Payment(*txid), vec![Notification::finality(*txid, outcome)]);
                 }
             }
-            News::Block(block, _) => {
+            ViewEvent::Block(block, _) => {
                 for transaction in transactions(block) {
                     note(&transaction, &Status::Committed(block.block.header.height));
                 }
                 if self.is_watched(Subject::Blocks) {
-                    found.insert(Subject::Blocks, Filter::Blocks.select(news));
+                    found.insert(Subject::Blocks, Filter::Blocks.select(event));
                 }
             }
-            News::FinalityLost => {}
+            ViewEvent::FinalityLost => {}
         }
         found
     }
@@ -259,11 +261,11 @@ mod tests {
     }
 
     /// Returns the admission of a payment from owner 0 to owner 1, with change.
-    fn admission() -> News {
+    fn admission() -> ViewEvent {
         let (genesis, outputs) = (GenesisHash([1; 32]), [0, 1].map(|to| coin(&key(2, to).public(), 5_000)));
         let payment = spend([(genesis_output(&genesis, 0), 11_000)], outputs, "", &[&key(2, 0)], &genesis);
         let admitted = Admitted { txid: payment.txid(), fee: Amount(1_000), bytes: 200, conflict: None };
-        News::Admitted(Arc::new(payment), admitted)
+        ViewEvent::Admitted(Arc::new(payment), admitted)
     }
 
     #[test]
@@ -280,23 +282,27 @@ mod tests {
 
     #[test]
     fn the_first_subscriber_to_an_address_hears_of_a_payment_that_was_admitted_before() {
-        let (router, news) = (Arc::new(Router::default()), admission());
-        router.table().route(&news);
-        let News::Admitted(transaction, admitted) = news else { unreachable!() };
+        let (router, event) = (Arc::new(Router::default()), admission());
+        router.table().route(&event);
+        let ViewEvent::Admitted(transaction, admitted) = event else { unreachable!() };
         let (txid, status, admitted_at) = (admitted.txid, Status::Pending, Time(0));
         let entry = PoolEntry { transaction, admitted, admitted_at, status, prepared_at: None, final_at: None };
         let mut inbox = router.join(address(1), &Pool::from_iter([(txid, entry)]));
-        router.table().route(&News::Status { txid, outcome: Outcome::new(Status::Prepared), text: Arc::default() });
+        router.table().route(&ViewEvent::Status {
+            txid,
+            outcome: Outcome::new(Status::Prepared),
+            text: Arc::default(),
+        });
         assert_eq!(inbox.queue.try_recv().unwrap().0, Origin::Payment(txid));
     }
 
     #[test]
     fn a_full_queue_is_closed_and_others_of_its_address_go_on() {
-        let (router, news) = (Arc::new(Router::default()), admission());
+        let (router, event) = (Arc::new(Router::default()), admission());
         let (stalled, mut reading) = (router.join(address(1), &Pool::new()), router.join(address(1), &Pool::new()));
         for _ in 0..=FOLLOWED_TRANSACTIONS_MAX {
             assert!(!stalled.queue.is_closed());
-            router.table().route(&news);
+            router.table().route(&event);
             reading.queue.try_recv().unwrap();
         }
         assert!(stalled.queue.is_closed() && !reading.queue.is_closed());
@@ -307,8 +313,8 @@ mod tests {
         let (router, txids) = (Arc::new(Router::default()), [Txid([1; 32]), Txid([2; 32])]);
         let mut inbox = router.join(txids.map(Subject::Payment).to_vec(), &Pool::new());
         let prepare = |txid| {
-            let news = News::Status { txid, outcome: Outcome::new(Status::Prepared), text: Arc::default() };
-            router.table().route(&news);
+            let event = ViewEvent::Status { txid, outcome: Outcome::new(Status::Prepared), text: Arc::default() };
+            router.table().route(&event);
         };
         (0..=FOLLOWED_TRANSACTIONS_MAX).for_each(|_| prepare(txids[0]));
         assert!(inbox.queue.is_closed());

@@ -3,7 +3,7 @@
 
 use crate::query::is_terminal;
 use crate::rpc::bounds::WAITERS_MAX;
-use crate::view::{News, Outcome, View};
+use crate::view::{Outcome, View, ViewEvent};
 use dashmap::DashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -72,11 +72,11 @@ impl Waiters {
     pub(in crate::rpc) async fn run(
         self: Arc<Self>,
         view: Arc<View>,
-        mut news: Receiver<News>,
+        mut subscription: Receiver<ViewEvent>,
         stop: CancellationToken,
     ) {
         let mut events = Vec::new();
-        while let Some(received) = stop.run_until_cancelled(News::receive(&mut news, &mut events)).await {
+        while let Some(received) = stop.run_until_cancelled(ViewEvent::receive(&mut subscription, &mut events)).await {
             match received {
                 Ok(()) => events.drain(..).for_each(|event| self.deliver(&event)),
                 Err(RecvError::Lagged(_)) => catch_up(&view, &self).await,
@@ -85,8 +85,8 @@ impl Waiters {
         }
     }
 
-    fn deliver(&self, event: &News) {
-        if let News::Status { txid, outcome, .. } = event
+    fn deliver(&self, event: &ViewEvent) {
+        if let ViewEvent::Status { txid, outcome, .. } = event
             && is_terminal(&outcome.status)
         {
             self.resolve(txid, outcome);

@@ -6,12 +6,12 @@ use super::sink::Sink;
 use crate::query::{RpcError, code, trace_ancestor, with_receipt};
 use crate::rpc::bounds::{PROMPT_SUBSCRIBERS_MAX, SUBSCRIBER_PAUSE_MS_MAX};
 use crate::rpc::context::Context;
-use crate::rpc::events::{BlockNews, Filter, Inbox, Notification, Origin, Topic};
+use crate::rpc::events::{BlockEvent, Filter, Inbox, Notification, Origin, Topic};
 use crate::rpc::method::Args;
 use crate::rpc::methods::define::{answer, cost};
 use crate::rpc::methods::subscriptions::filter;
 use crate::rpc::table::SCHEMAS;
-use crate::view::News;
+use crate::view::ViewEvent;
 use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,7 +77,7 @@ impl Progress {
 
 /// The source of a subscription's new events.
 enum Feed {
-    All(Receiver<News>),
+    All(Receiver<ViewEvent>),
     Routed(Inbox),
 }
 
@@ -127,8 +127,8 @@ impl Subscriber {
         self.replay().await?;
         loop {
             match &mut self.feed {
-                Feed::All(news) => match news.recv().await {
-                    Ok(news) => self.deliver(&news).await?,
+                Feed::All(subscription) => match subscription.recv().await {
+                    Ok(event) => self.deliver(&event).await?,
                     Err(RecvError::Lagged(missed)) => self.bridge_gap(missed).await?,
                     Err(RecvError::Closed) => return Err(RpcError::stopping()),
                 },
@@ -138,8 +138,8 @@ impl Subscriber {
                     None => self.bridge_gap(1).await?,
                 },
             }
-            if let (Filter::Finality { wanted: None, .. }, Feed::All(news)) = (&self.filter, &self.feed)
-                && news.is_empty()
+            if let (Filter::Finality { wanted: None, .. }, Feed::All(subscription)) = (&self.filter, &self.feed)
+                && subscription.is_empty()
                 && let Some(pause) = pause(self.context.view.subscribers())
             {
                 tokio::time::sleep(pause).await;
@@ -156,8 +156,8 @@ impl Subscriber {
             let Some((block, txids)) = read else { break };
             let Block { header, transactions, .. } = &block.block;
             let fees = transactions.iter().filter_map(|transfer| transfer.body.fee()).map(Amount::units).sum();
-            let news = BlockNews { block: &block, txids: &txids, fees: Amount(fees) };
-            let messages = self.filter.select_block(&news);
+            let event = BlockEvent { block: &block, txids: &txids, fees: Amount(fees) };
+            let messages = self.filter.select_block(&event);
             self.send(messages).await?;
             self.progress = Some(Progress { next: header.height.next(), replayed: header.height.next() });
         }
@@ -186,14 +186,14 @@ impl Subscriber {
     }
 
     /// Selects and sends the notifications for an event that was not routed.
-    async fn deliver(&mut self, news: &News) -> Result<(), RpcError> {
-        let Some(origin) = Origin::of(news) else { return Ok(()) };
+    async fn deliver(&mut self, event: &ViewEvent) -> Result<(), RpcError> {
+        let Some(origin) = Origin::of(event) else { return Ok(()) };
         if !self.advance(origin).await? {
             return Ok(());
         }
-        match self.filter.select_shared(news) {
+        match self.filter.select_shared(event) {
             Some(notification) => self.notify(notification.get()).await,
-            None => self.send(self.filter.select(news)).await,
+            None => self.send(self.filter.select(event)).await,
         }
     }
 

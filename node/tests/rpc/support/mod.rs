@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use timecoin_harness::{http, socket};
 use timecoin_node::rpc::{Calls, Pages, RpcOptions, RpcServer, serve};
 use timecoin_node::store::{JournalFile, LedgerStore, Store, SyncTimes};
-use timecoin_node::view::{Call, News, Outcome, PoolEntry, View};
+use timecoin_node::view::{Call, Outcome, PoolEntry, View, ViewEvent};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::{BlockPhase, BlockVote, Commit, CommitSignature, CommittedBlock};
@@ -155,7 +155,7 @@ impl Node {
             final_at,
         };
         self.view.pool.insert(txid, entry);
-        self.view.publish(News::Admitted(transaction, admitted));
+        self.view.publish(ViewEvent::Admitted(transaction, admitted));
         txid
     }
 
@@ -167,7 +167,7 @@ impl Node {
             entry.final_at = final_at;
         }
         let outcome = Outcome { admitted_at: Some(Time(2_000_000)), final_at, ..Outcome::new(status) };
-        self.view.publish(News::Status { txid, outcome, text: Arc::default() });
+        self.view.publish(ViewEvent::Status { txid, outcome, text: Arc::default() });
     }
 
     /// Puts a block with these transfers into the ledger, durably, but tells no reader.
@@ -207,10 +207,10 @@ impl Node {
         for txid in &delta.txids {
             self.view.pool.remove(txid);
         }
-        self.view.publish(News::Block(Arc::clone(&block), Arc::clone(&delta)));
+        self.view.publish(ViewEvent::Block(Arc::clone(&block), Arc::clone(&delta)));
         for txid in &delta.txids {
             let outcome = Outcome::new(Status::Committed(block.block.header.height));
-            self.view.publish(News::Status { txid: *txid, outcome, text: Arc::default() });
+            self.view.publish(ViewEvent::Status { txid: *txid, outcome, text: Arc::default() });
         }
         block
     }

@@ -143,7 +143,7 @@ impl Blocks {
     }
 
     /// Re-evaluates proposals and seals after a certificate or a transaction has arrived.
-    pub fn on_news(&mut self, now: Time) {
+    pub fn on_new_data(&mut self, now: Time) {
         self.sealing.wake();
         if self.rounds.decided.is_none() && self.rounds.candidates.values().any(|candidate| !candidate.settled) {
             self.rounds.rejudge_at = Some(now);

@@ -220,7 +220,7 @@ impl Payments {
         while let Some(parent) = parents.pop() {
             for child in self.pool.take_orphans_of(parent) {
                 if let Ok(admitted) = self.admit_one(child, Way::Peer, cx) {
-                    self.has_news = true;
+                    self.has_new_data = true;
                     parents.push(admitted.txid);
                 }
             }

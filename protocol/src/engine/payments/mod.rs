@@ -51,7 +51,7 @@ pub(super) struct Payments {
     /// Transactions of local users or from the journal, gossiped at the end of the turn.
     outbox: Vec<Arc<Transaction>>,
     /// Whether a certificate or a body has arrived that a proposal may be waiting for.
-    has_news: bool,
+    has_new_data: bool,
 }
 
 impl Payments {
@@ -65,7 +65,7 @@ impl Payments {
             outgoing: Outgoing::default(),
             reminders: BTreeSet::new(),
             outbox: Vec::new(),
-            has_news: false,
+            has_new_data: false,
         }
     }
 
@@ -74,8 +74,8 @@ impl Payments {
     }
 
     /// Returns whether a certificate or a body has arrived since the last call.
-    pub const fn take_news(&mut self) -> bool {
-        core::mem::replace(&mut self.has_news, false)
+    pub const fn take_new_data(&mut self) -> bool {
+        core::mem::replace(&mut self.has_new_data, false)
     }
 
     /// Returns the time of the next task. Lost votes are not requested before `awaited_until`.

@@ -169,7 +169,7 @@ impl Payments {
     fn on_certified(&mut self, txid: &Txid, phase: Phase, cx: &mut StepContext<'_>) {
         let stage = if phase == Phase::Prepare { Stage::Prepared } else { Stage::Final };
         let has_advanced = self.pool.advance(txid, stage);
-        self.has_news |= has_advanced || !self.pool.contains(txid);
+        self.has_new_data |= has_advanced || !self.pool.contains(txid);
         let Some(entry) = self.pool.get(txid).filter(|_| has_advanced) else { return };
         if stage == Stage::Prepared {
             self.pool.prefer(txid);

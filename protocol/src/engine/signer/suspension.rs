@@ -175,11 +175,11 @@ impl StepContext<'_> {
         // The local clock may be wrong, so a quorum is asked after each suspension (D-18).
         self.signer.recovery = self.signer.past.asks_quorum.then(Recovery::default);
         self.record(Record::Suspension(Some(suspension)));
-        let is_news = before.is_none_or(|before| before.cause != suspension.cause);
-        if is_news {
+        let is_new_cause = before.is_none_or(|before| before.cause != suspension.cause);
+        if is_new_cause {
             self.report_signing();
         }
-        is_news
+        is_new_cause
     }
 
     /// Ends the suspension if the new epoch, and its start time `closed_ms`, are late

@@ -16,7 +16,7 @@ const BATCH_MAX: usize = 128;
 
 /// An event for subscribers. Events are sent in order, and only once durable.
 #[derive(Clone, Debug)]
-pub enum News {
+pub enum ViewEvent {
     /// A transaction entered the pool.
     Admitted(Arc<Transaction>, Admitted),
     /// A transaction's status changed.
@@ -36,7 +36,7 @@ pub enum News {
     FinalityLost,
 }
 
-impl News {
+impl ViewEvent {
     /// Waits for an event, and replaces `batch` with it and those that wait behind it. A turn has hundreds, and
     /// awaiting each would cost more than most readers do with it.
     ///
@@ -50,7 +50,7 @@ impl News {
         batch.push(receiver.recv().await?);
         while batch.len() < BATCH_MAX {
             match receiver.try_recv() {
-                Ok(news) => batch.push(news),
+                Ok(event) => batch.push(event),
                 Err(TryRecvError::Lagged(missed)) => return Err(RecvError::Lagged(missed)),
                 Err(TryRecvError::Empty | TryRecvError::Closed) => return Ok(()),
             }
@@ -65,7 +65,7 @@ impl News {
         let mut lost = 0;
         loop {
             match receiver.try_recv() {
-                Ok(news) => handle(&news),
+                Ok(event) => handle(&event),
                 Err(TryRecvError::Lagged(missed)) => lost += missed,
                 Err(_) => return lost,
             }
