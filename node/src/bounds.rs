@@ -396,7 +396,7 @@ pub(crate) const RESEND_BURST: u32 = 3;
 pub(crate) const RESEND_REQUESTS_PER_SECOND_MAX: u32 = 2;
 /// Maximum size of a proposal that goes to all peers at once, in bytes: about 50 validators (N-42).
 pub(crate) const DIRECT_PROPOSAL_BYTES_MAX: usize = 4 * 1024;
-/// Time for which an idle node sends no status request after a peer was level with it, in
+/// Time for which an idle node sends no status request after a peer was in sync with it, in
 /// milliseconds (N-22).
 pub(crate) const IDLE_STATUS_PAUSE_MS: u64 = 2_000;
 /// Time beyond the block interval after which a node no longer counts as idle, in milliseconds.

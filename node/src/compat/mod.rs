@@ -6,6 +6,8 @@ pub(crate) mod client;
 pub(crate) mod clock;
 
 use crate::node::{Node, NodeOptions, StartError};
+use crate::sync::PeerHeights;
+use timecoin_protocol::validator::Height;
 
 /// Free disk space.
 pub mod disk_space {
@@ -38,10 +40,18 @@ impl Node {
     }
 }
 
+impl PeerHeights {
+    /// Former name of [`is_caught_up`](Self::is_caught_up).
+    #[must_use]
+    pub fn is_level(&self, own: Height, alone: bool) -> bool {
+        self.is_caught_up(own, alone)
+    }
+}
+
 /// Former names in `driver`.
 pub(crate) mod driver {
     pub use crate::driver::RecoveryQuota as Listeners;
-    pub use crate::sync::{self as snapshots, Level};
+    pub use crate::sync::{self as snapshots, PeerHeights as Level};
 }
 
 /// Former names in `verify`.

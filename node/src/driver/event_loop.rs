@@ -11,7 +11,7 @@ use super::tags::{self, PeerTags};
 use crate::clock::Clock;
 use crate::network::GossipId;
 use crate::platform::{processor_waits, thread_cpu_time};
-use crate::sync::Level;
+use crate::sync::PeerHeights;
 use crate::verify::{DriverInput, Job};
 use crate::view::{Question, View};
 use std::sync::Arc;
@@ -41,7 +41,7 @@ pub(super) struct EventLoop<'a> {
     view: &'a View,
     peers: Arc<PeerTags>,
     clock: Clock,
-    level: Arc<Level>,
+    peer_heights: Arc<PeerHeights>,
     pace: Pace,
     surplus: Surplus<Box<Job>>,
     /// Number of local callers so far.
@@ -53,14 +53,14 @@ pub(super) struct EventLoop<'a> {
 impl<'a> EventLoop<'a> {
     pub fn new(decider: Decider, inbox: Inbox<'a>, view: &'a View, peers: Arc<PeerTags>, clock: Clock) -> Self {
         Self {
-            // Another level than ours, so that the first turn has a summary.
+            // Another `Arc` than ours, so that the first turn has a summary.
             summary: Summary::of(clock.now(), &decider.engine, Arc::default()),
             decider,
             inbox,
             view,
             peers,
             clock,
-            level: Arc::default(),
+            peer_heights: Arc::default(),
             pace: Pace::default(),
             surplus: Surplus::new(),
             callers: 0,
@@ -143,7 +143,7 @@ impl<'a> EventLoop<'a> {
         if engine.chain_state().hash != self.summary.state.hash {
             engine.set_ready(crate::status::upgrade::ready(self.view, engine.chain_state()));
         }
-        if self.summary.update(now, engine, &self.level) {
+        if self.summary.update(now, engine, &self.peer_heights) {
             self.notes.push(Note::State(Box::new(self.summary.clone())));
         }
         pending.attach(self.notes.drain(..));
@@ -229,11 +229,17 @@ impl<'a> EventLoop<'a> {
             Input::Answered(_, peer, response) => match &**response {
                 Response::Status(status) => {
                     let is_connected = |peer| self.peers.peer(peer).is_some();
-                    Arc::make_mut(&mut self.level).note_status(*peer, status.tip, height, Instant::now(), is_connected);
+                    Arc::make_mut(&mut self.peer_heights).note_status(
+                        *peer,
+                        status.tip,
+                        height,
+                        Instant::now(),
+                        is_connected,
+                    );
                     status.votes.iter().for_each(note_vote);
                 }
                 Response::Blocks(blocks) if blocks.is_empty() => {
-                    Arc::make_mut(&mut self.level).note_no_blocks(*peer, height, Instant::now());
+                    Arc::make_mut(&mut self.peer_heights).note_no_blocks(*peer, height, Instant::now());
                 }
                 _ => {}
             },

@@ -15,7 +15,7 @@ pub(super) struct Activity {
     /// Time since the next block was due, in milliseconds.
     pub(super) block_delay_ms: u64,
     /// Time since the peers were last seen to have no newer block.
-    pub(super) level_since: Option<Duration>,
+    pub(super) caught_up_since: Option<Duration>,
 }
 
 impl Activity {
@@ -24,7 +24,7 @@ impl Activity {
             && self.gauges.pool_transactions == 0
             && !self.is_sealing
             && self.block_delay_ms <= IDLE_BLOCK_DELAY_MS_MAX
-            && self.level_since.is_some_and(|since| since < Duration::from_millis(IDLE_STATUS_PAUSE_MS))
+            && self.caught_up_since.is_some_and(|since| since < Duration::from_millis(IDLE_STATUS_PAUSE_MS))
     }
 }
 
@@ -44,15 +44,15 @@ mod tests {
     #[test]
     fn any_sign_of_work_or_of_loss_ends_the_pause_n_22() {
         let gauges = Gauges::default();
-        let idle = Activity { gauges, is_sealing: false, block_delay_ms: 0, level_since: Some(Duration::ZERO) };
+        let idle = Activity { gauges, is_sealing: false, block_delay_ms: 0, caught_up_since: Some(Duration::ZERO) };
         assert!(idle.is_idle());
         for activity in [
             Activity { gauges: Gauges { round: 1, ..gauges }, ..idle },
             Activity { gauges: Gauges { pool_transactions: 1, ..gauges }, ..idle },
             Activity { block_delay_ms: IDLE_BLOCK_DELAY_MS_MAX + 1, ..idle },
-            Activity { level_since: Some(Duration::from_millis(IDLE_STATUS_PAUSE_MS)), ..idle },
+            Activity { caught_up_since: Some(Duration::from_millis(IDLE_STATUS_PAUSE_MS)), ..idle },
             Activity { is_sealing: true, ..idle },
-            Activity { level_since: None, ..idle },
+            Activity { caught_up_since: None, ..idle },
         ] {
             assert!(!activity.is_idle(), "{activity:?}");
         }

@@ -156,13 +156,13 @@ impl Publisher {
     }
 
     fn activity(&self) -> Activity {
-        let Summary { state, gauges, level, .. } = &self.summary;
+        let Summary { state, gauges, peer_heights, .. } = &self.summary;
         let params = &self.handler.view.genesis.params;
         Activity {
             gauges: *gauges,
             is_sealing: state.is_sealing(params),
             block_delay_ms: date().millis().saturating_sub(state.time_ms.saturating_add(params.block_interval_ms)),
-            level_since: level.none_ahead_at().map(|at| at.elapsed()),
+            caught_up_since: peer_heights.none_ahead_at().map(|at| at.elapsed()),
         }
     }
 }

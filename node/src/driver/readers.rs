@@ -8,7 +8,7 @@ use super::summary::Summary;
 use crate::bounds::{EVENT_BATCH_MAX, OUTCOMES_MAX};
 use crate::status::quorum::is_own_quorum;
 use crate::status::signing::Outlook;
-use crate::sync::{Lag, Level};
+use crate::sync::{Lag, PeerHeights};
 use crate::view::{Arrival, Outcome, PoolEntry, View, ViewEvent};
 use dashmap::Entry;
 use hashbrown::HashMap;
@@ -78,20 +78,20 @@ impl Readers {
 
     /// Publishes the consensus state. Called before the turn's events, so that a block is readable
     /// by the time it is announced.
-    pub fn refresh(&mut self, now: Time, consensus: &Consensus, level: &Level) {
-        self.show(&Summary::of(now, consensus.engine(), Arc::new(level.clone())));
+    pub fn refresh(&mut self, now: Time, consensus: &Consensus, peer_heights: &PeerHeights) {
+        self.show(&Summary::of(now, consensus.engine(), Arc::new(peer_heights.clone())));
     }
 
     /// Like [`refresh`](Self::refresh), for an engine on another thread.
     pub(super) fn show(&mut self, summary: &Summary) {
-        let Summary { state, level, gauges, .. } = summary;
+        let Summary { state, peer_heights, gauges, .. } = summary;
         let moved = self.state.hash != state.hash;
         if self.state.rules != state.rules {
             tracing::info!(rule_set = %state.rules, height = %state.height, "the network changed its rules");
         }
         let before = moved.then(|| std::mem::replace(&mut self.state, Arc::clone(state)));
         if moved {
-            self.view.arrival.store(Arc::new(self.arrival(state, level)));
+            self.view.arrival.store(Arc::new(self.arrival(state, peer_heights)));
             self.view.last_votes.follow(state);
             self.view.state.store(Arc::clone(&self.state));
             self.view.participation.store(Arc::clone(&summary.participation));
@@ -100,18 +100,18 @@ impl Readers {
         }
         self.view.awaited_tip.store(summary.awaited_tip.unwrap_or_default().0, Ordering::Relaxed);
         self.view.gauges.store(Arc::new(*gauges));
-        self.lag = level.publish(&self.view, state, self.date(summary.at).millis());
+        self.lag = peer_heights.publish(&self.view, state, self.date(summary.at).millis());
         if let Some(before) = before {
             self.view.note_attendance(&before, state, self.lag.is_synced, gauges.signing);
         }
     }
 
     /// Returns the arrival of the last block of `state`, which has just become the tip.
-    fn arrival(&self, state: &ChainState, level: &Level) -> Arrival {
+    fn arrival(&self, state: &ChainState, peer_heights: &PeerHeights) -> Arrival {
         let (at, signers) = (Instant::now(), &state.signers.validators);
         // A validator that is a quorum by itself may have no peers to compare with.
-        let is_own = is_own_quorum(signers, self.view.validator) && level.height() < Some(state.height);
-        Arrival { at, made_after: if is_own { Some(at) } else { level.none_ahead_at() }, is_since_start: true }
+        let is_own = is_own_quorum(signers, self.view.validator) && peer_heights.height() < Some(state.height);
+        Arrival { at, made_after: if is_own { Some(at) } else { peer_heights.none_ahead_at() }, is_since_start: true }
     }
 
     /// Notes the precommits that come with a block. `state` is the chain state after it.

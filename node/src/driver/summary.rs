@@ -2,7 +2,7 @@
 
 use crate::bounds::GAUGES_INTERVAL_MS;
 use crate::store::LedgerStore;
-use crate::sync::Level;
+use crate::sync::PeerHeights;
 use std::sync::Arc;
 use timecoin_protocol::engine::{Engine, Gauges, Hold, Participation, Time};
 use timecoin_protocol::ledger::ChainState;
@@ -17,11 +17,11 @@ pub(super) struct Summary {
     pub awaited_tip: Option<Height>,
     pub hold: Option<Hold>,
     pub gauges: Gauges,
-    pub level: Arc<Level>,
+    pub peer_heights: Arc<PeerHeights>,
 }
 
 impl Summary {
-    pub fn of(at: Time, engine: &Engine<LedgerStore>, level: Arc<Level>) -> Self {
+    pub fn of(at: Time, engine: &Engine<LedgerStore>, peer_heights: Arc<PeerHeights>) -> Self {
         Self {
             at,
             state: Arc::new(engine.chain_state().clone()),
@@ -29,27 +29,27 @@ impl Summary {
             awaited_tip: engine.awaited_tip(),
             hold: engine.hold().cloned(),
             gauges: engine.gauges(),
-            level,
+            peer_heights,
         }
     }
 
     /// Follows the engine, and returns whether that was due. Mere numbers wait for an interval.
-    pub fn update(&mut self, now: Time, engine: &Engine<LedgerStore>, level: &Arc<Level>) -> bool {
+    pub fn update(&mut self, now: Time, engine: &Engine<LedgerStore>, peer_heights: &Arc<PeerHeights>) -> bool {
         if self.state.hash != engine.chain_state().hash
             || self.hold.is_some() != engine.hold().is_some()
             || self.awaited_tip != engine.awaited_tip()
         {
-            *self = Self::of(now, engine, Arc::clone(level));
+            *self = Self::of(now, engine, Arc::clone(peer_heights));
             return true;
         }
         let gauges = engine.gauges();
         let is_due = now >= self.at.plus_ms(GAUGES_INTERVAL_MS)
             || (gauges.signing, gauges.round) != (self.gauges.signing, self.gauges.round)
-            || !Arc::ptr_eq(&self.level, level);
+            || !Arc::ptr_eq(&self.peer_heights, peer_heights);
         if is_due {
             self.at = now;
             self.gauges = gauges;
-            self.level = Arc::clone(level);
+            self.peer_heights = Arc::clone(peer_heights);
         }
         is_due
     }

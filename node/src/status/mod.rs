@@ -7,7 +7,7 @@
 //! | `standing` | How much weight has each bonded key, now and later? |
 //! | `quorum` | Which validators are online, and are they enough? |
 //! | `upgrade` | Which validators are ready for the next rule set? |
-//! | `sync_state` | Is this node level with the network? |
+//! | `sync_state` | Is this node in sync with the network? |
 //! | `health` | Is this node ready and current, by all of these? |
 
 pub(crate) mod health;

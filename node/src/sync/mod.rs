@@ -1,20 +1,22 @@
 //! Catching up with the network. `node/docs/SYNC.md` is the manual.
 //!
-//! [`Level`] tracks the heights of peers, [`fetch`] downloads a snapshot, [`keep`]
+//! [`PeerHeights`] tracks the heights of peers, [`fetch`] downloads a snapshot, [`keep`]
 //! writes snapshots for other nodes, `mend` replaces damaged blocks, and `hold` stops at a block with
 //! unknown rules. New blocks are fetched by the engine (`protocol/src/engine/peers/catch_up.rs`), where simulations can run it.
 
 pub mod fetch;
 pub(crate) mod hold;
 pub mod keep;
-mod level;
 pub(crate) mod mend;
 mod parts;
+mod peer_heights;
 mod requests;
 
+#[doc(no_inline)]
+pub use crate::compat::driver::Level;
 pub use crate::status::sync_state::SyncState;
-pub(crate) use level::Lag;
-pub use level::Level;
+pub(crate) use peer_heights::Lag;
+pub use peer_heights::PeerHeights;
 pub use requests::SnapshotRequests;
 
 use crate::view::View;

@@ -177,7 +177,7 @@ pub struct View {
     blocks: broadcast::Sender<ViewEvent>,
 
     // Written by the driver, also while it takes inputs and sends votes (`driver/mod.rs`,
-    // `driver/effects.rs`, `sync/level.rs`).
+    // `driver/effects.rs`, `sync/peer_heights.rs`).
     /// The last height at which each validator voted.
     pub(crate) last_votes: last_votes::LastVotes,
     /// Payments that were restored from the journal at the start.

@@ -67,9 +67,9 @@ impl RunningNetwork {
     pub async fn ready(&self) -> Result<(), Failure> {
         let others = self.nodes.len().saturating_sub(1);
         let is_ready = |node: &Node| {
-            let is_level = node.view.synced.load(Ordering::Relaxed) && Heard::of(&node.view).is_quorum();
+            let is_caught_up = node.view.synced.load(Ordering::Relaxed) && Heard::of(&node.view).is_quorum();
             let is_recovering = matches!(node.view.gauges.load().signing, Signing::Recovering { .. });
-            node.view.peers.load().len() >= others && (others == 0 || (is_level && !is_recovering))
+            node.view.peers.load().len() >= others && (others == 0 || (is_caught_up && !is_recovering))
         };
         let wait = async {
             while !self.nodes.iter().all(is_ready) {

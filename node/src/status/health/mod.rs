@@ -191,7 +191,7 @@ pub(crate) fn why_not_current(view: &View) -> Option<String> {
     Facts::of(view).why_not_current()
 }
 
-/// Returns the cause and the remedy if this node is level with its peers, and no block is being decided.
+/// Returns the cause and the remedy if this node is in sync with its peers, and no block is being decided.
 pub(crate) fn halt_warning(view: &View) -> Option<String> {
     if Liveness::of(view) != Liveness::Stalled || SyncState::of(view) != SyncState::Following {
         return None;

@@ -11,7 +11,7 @@ use timecoin_protocol::validator::Height;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fit {
     /// The journal continues the blocks.
-    Level,
+    Aligned,
     /// The vote history is complete, but its latest blocks are missing.
     Ahead,
     /// The vote history is behind blocks that came from elsewhere; see [`adopt`].
@@ -32,12 +32,12 @@ pub(super) fn fit(
     let origin = journal.origin().or(are_from_others.then_some(Origin::Imported));
     let tip = last_durable(head.tip, written, checkpoint);
     let fit = match (mismatch(head.tip, written, checkpoint), origin) {
-        (None, _) => Fit::Level,
+        (None, _) => Fit::Aligned,
         (Some(Cause::NewerThanBlocks), _) if is_complete => Fit::Ahead,
         (Some(Cause::OlderThanBlocks), Some(origin)) if is_complete => return Ok((Fit::Moved(origin), tip)),
         (Some(cause), _) => {
             journal.reset(tip, cause)?;
-            Fit::Level
+            Fit::Aligned
         }
     };
     journal.forget_origin()?;

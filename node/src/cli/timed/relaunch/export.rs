@@ -40,7 +40,7 @@ impl ExportArgs {
             Err(error @ StoreError::NoData { .. }) => {
                 // A history with votes shows that the directory is the right one, and has lost its blocks.
                 if let Some((_, at)) = validator.as_ref().filter(|(_, at)| at.path.exists()) {
-                    check_level(Height(0), &open_history(at, genesis.hash())?)?;
+                    check_caught_up(Height(0), &open_history(at, genesis.hash())?)?;
                 }
                 return Err(archive.map_or_else(|| error.into(), |archive| refused(RelaunchError::Switched(archive))));
             }
@@ -48,7 +48,7 @@ impl ExportArgs {
         };
         let mut history = validator.as_ref().map(|(_, at)| open_history(at, genesis.hash())).transpose()?;
         if let Some(history) = &mut history {
-            check_level(chain.state.height, history)?;
+            check_caught_up(chain.state.height, history)?;
             history.compare_with(&chain);
         }
         let doubt = history.as_ref().and_then(OldHistory::doubt);
@@ -92,7 +92,7 @@ impl ExportArgs {
 }
 
 /// Refuses a history whose last votes are about blocks that the node lacks.
-fn check_level(blocks: Height, history: &OldHistory) -> Result<(), Failure> {
+fn check_caught_up(blocks: Height, history: &OldHistory) -> Result<(), Failure> {
     let history = history.tip();
     if history > blocks { Err(refused(RelaunchError::Behind { blocks, history })) } else { Ok(()) }
 }

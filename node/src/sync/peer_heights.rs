@@ -38,7 +38,7 @@ pub(crate) struct Lag {
 /// The latest height claimed by each connected peer. Claims are unsigned, so they affect only a
 /// status flag and this node's requests.
 #[derive(Clone, Debug, Default)]
-pub struct Level {
+pub struct PeerHeights {
     tips: BTreeMap<PeerTag, Height>,
     /// Last time at which the peers had no block that this node lacked.
     none_ahead_at: Option<Instant>,
@@ -47,13 +47,13 @@ pub struct Level {
     behind: Option<(Height, Instant)>,
 }
 
-impl Level {
+impl PeerHeights {
     /// Compares `state` with the heights of the peers, shows the result to readers, and returns it.
     pub(crate) fn publish(&self, view: &View, state: &ChainState, date_ms: u64) -> Lag {
         let alone = is_own_quorum(&state.validators, view.validator);
-        let is_level = view.is_block_new(state, date_ms) || self.is_level(state.height, alone);
+        let is_caught_up = view.is_block_new(state, date_ms) || self.is_caught_up(state.height, alone);
         // A vote history that is ahead proves that later blocks exist (D-16).
-        let is_synced = is_level && view.awaited_tip.load(Ordering::Relaxed) == 0 && view.hold.load().is_none();
+        let is_synced = is_caught_up && view.awaited_tip.load(Ordering::Relaxed) == 0 && view.hold.load().is_none();
         let peers_height = self.height().unwrap_or_default();
         view.peers_height.store(peers_height.0, Ordering::Relaxed);
         view.synced.store(is_synced, Ordering::Relaxed);
@@ -134,7 +134,7 @@ impl Level {
     /// Returns whether `own` is at most one block behind the peers. Without any claims, only a
     /// validator that is a quorum by itself (`alone`) is in sync: no block is decided without it.
     #[must_use]
-    pub fn is_level(&self, own: Height, alone: bool) -> bool {
+    pub fn is_caught_up(&self, own: Height, alone: bool) -> bool {
         self.height().map_or(alone, |peers| own.next() >= peers)
     }
 }
@@ -161,72 +161,72 @@ mod tests {
         let is_synced = |own| {
             let (genesis, calls) = (Arc::clone(&genesis), tokio::sync::mpsc::channel(1).0);
             let view = View::new(genesis, own, PeerId::random(), state.clone(), reader.clone(), Time(0), calls);
-            Level::default().publish(&view, &state, state.time_ms + 60_000).is_synced
+            PeerHeights::default().publish(&view, &state, state.time_ms + 60_000).is_synced
         };
         assert_eq!([Some(key(1)), Some(key(2)), None].map(is_synced), [true, false, false]);
     }
 
     #[test]
     fn nobody_is_level_before_a_peer_has_answered_unless_alone() {
-        assert!(!Level::default().is_level(Height(5), false));
-        assert!(Level::default().is_level(Height(0), true));
+        assert!(!PeerHeights::default().is_caught_up(Height(5), false));
+        assert!(PeerHeights::default().is_caught_up(Height(0), true));
     }
 
     #[test]
     fn one_peer_of_three_cannot_make_a_node_think_that_it_is_behind() {
-        let mut level = Level::default();
-        level.note(PeerTag(1), Height(10), |_| true);
-        level.note(PeerTag(2), Height(11), |_| true);
-        level.note(PeerTag(3), Height(u64::MAX), |_| true);
-        assert!(level.is_level(Height(10), false), "one block behind is normal");
-        assert!(!level.is_level(Height(9), false));
+        let mut peer_heights = PeerHeights::default();
+        peer_heights.note(PeerTag(1), Height(10), |_| true);
+        peer_heights.note(PeerTag(2), Height(11), |_| true);
+        peer_heights.note(PeerTag(3), Height(u64::MAX), |_| true);
+        assert!(peer_heights.is_caught_up(Height(10), false), "one block behind is normal");
+        assert!(!peer_heights.is_caught_up(Height(9), false));
     }
 
     #[test]
     fn blocks_count_as_new_only_after_the_peers_had_none() {
-        let (mut level, own, start) = (Level::default(), Height(10), Instant::now());
-        level.note_status(PeerTag(1), Height(10), own, start, |_| true);
-        level.note_status(PeerTag(1), Height(11), own, start + Duration::from_secs(1), |_| true);
-        assert_eq!(level.none_ahead_at(), Some(start));
-        level.note_status(PeerTag(2), Height(50), own, start + Duration::from_secs(2), |_| true);
-        assert_eq!(level.none_ahead_at(), None, "the first peer was behind too");
+        let (mut peer_heights, own, start) = (PeerHeights::default(), Height(10), Instant::now());
+        peer_heights.note_status(PeerTag(1), Height(10), own, start, |_| true);
+        peer_heights.note_status(PeerTag(1), Height(11), own, start + Duration::from_secs(1), |_| true);
+        assert_eq!(peer_heights.none_ahead_at(), Some(start));
+        peer_heights.note_status(PeerTag(2), Height(50), own, start + Duration::from_secs(2), |_| true);
+        assert_eq!(peer_heights.none_ahead_at(), None, "the first peer was behind too");
     }
 
     #[test]
     fn a_source_is_lacking_while_all_peers_that_are_ahead_have_answered_with_no_blocks() {
-        let (mut level, own, start) = (Level::default(), Height(0), Instant::now());
+        let (mut peer_heights, own, start) = (PeerHeights::default(), Height(0), Instant::now());
         let later = start + SOURCE_PATIENCE;
         for (peer, tip) in [(1, 100), (2, 100), (3, 0)] {
-            level.note(PeerTag(peer), Height(tip), |_| true);
+            peer_heights.note(PeerTag(peer), Height(tip), |_| true);
         }
-        level.note_no_blocks(PeerTag(1), own, start);
-        assert!(!level.lacks_source(own, later), "the second peer may have them");
-        level.note_no_blocks(PeerTag(2), own, start);
-        assert!(level.lacks_source(own, later) && !level.lacks_source(own, start));
-        assert!(!level.lacks_source(own.next(), later), "a block has arrived");
+        peer_heights.note_no_blocks(PeerTag(1), own, start);
+        assert!(!peer_heights.lacks_source(own, later), "the second peer may have them");
+        peer_heights.note_no_blocks(PeerTag(2), own, start);
+        assert!(peer_heights.lacks_source(own, later) && !peer_heights.lacks_source(own, start));
+        assert!(!peer_heights.lacks_source(own.next(), later), "a block has arrived");
     }
 
     #[test]
     fn a_node_is_starved_once_it_has_long_been_behind_at_one_height() {
-        let (mut level, own, start) = (Level::default(), Height(10), Instant::now());
+        let (mut peer_heights, own, start) = (PeerHeights::default(), Height(10), Instant::now());
         let [halfway, later] = [BLOCK_PATIENCE / 2, BLOCK_PATIENCE].map(|time| start + time);
-        level.note_status(PeerTag(1), Height(50), own, start, |_| true);
-        level.note_status(PeerTag(1), Height(60), own, halfway, |_| true);
-        assert!(level.is_starved(own, later) && !level.is_starved(own, halfway));
-        assert!(!level.is_starved(own.next(), later), "a block has arrived");
-        level.note_status(PeerTag(1), own, own, halfway, |_| true);
-        assert!(!level.is_starved(own, later), "the claim was withdrawn");
+        peer_heights.note_status(PeerTag(1), Height(50), own, start, |_| true);
+        peer_heights.note_status(PeerTag(1), Height(60), own, halfway, |_| true);
+        assert!(peer_heights.is_starved(own, later) && !peer_heights.is_starved(own, halfway));
+        assert!(!peer_heights.is_starved(own.next(), later), "a block has arrived");
+        peer_heights.note_status(PeerTag(1), own, own, halfway, |_| true);
+        assert!(!peer_heights.is_starved(own, later), "the claim was withdrawn");
     }
 
     /// Regression test: after a long partition, stale claims from departed peers made a node think
     /// it was in sync.
     #[test]
     fn the_claims_of_peers_that_have_gone_count_no_more() {
-        let mut level = Level::default();
+        let mut peer_heights = PeerHeights::default();
         for peer in 0..100 {
-            level.note(PeerTag(peer), Height(10), |_| true);
+            peer_heights.note(PeerTag(peer), Height(10), |_| true);
         }
-        level.note(PeerTag(100), Height(5_000), |peer| peer == PeerTag(100));
-        assert!(!level.is_level(Height(10), false));
+        peer_heights.note(PeerTag(100), Height(5_000), |peer| peer == PeerTag(100));
+        assert!(!peer_heights.is_caught_up(Height(10), false));
     }
 }
