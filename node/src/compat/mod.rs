@@ -5,6 +5,7 @@ pub mod account;
 pub(crate) mod client;
 pub(crate) mod clock;
 
+use crate::network::{Load, Permit};
 use crate::node::{Node, NodeOptions, StartError};
 use crate::sync::PeerHeights;
 use timecoin_protocol::validator::Height;
@@ -48,6 +49,14 @@ impl PeerHeights {
     }
 }
 
+impl Load {
+    /// Former name of [`try_acquire`](Self::try_acquire).
+    #[must_use]
+    pub fn room(&self, amount: usize, max: usize) -> Option<Permit> {
+        self.try_acquire(amount, max)
+    }
+}
+
 /// Former names in `driver`.
 pub(crate) mod driver {
     pub use crate::driver::RecoveryQuota as Listeners;
@@ -72,4 +81,9 @@ pub(crate) mod view {
 /// Former names in `bounds`.
 pub(crate) mod bounds {
     pub use crate::bounds::EVENTS_MAX as NEWS_MAX;
+}
+
+/// Former names in `network`.
+pub(crate) mod network {
+    pub use crate::network::Permit as Room;
 }

@@ -27,9 +27,9 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 /// The answer to a client for which no descriptor is left.
-const NO_ROOM: &[u8] = b"HTTP/1.1 429 Too Many Requests\r\nRetry-After: 1\r\nConnection: close\r\n\
+const TOO_MANY_REQUESTS: &[u8] = b"HTTP/1.1 429 Too Many Requests\r\nRetry-After: 1\r\nConnection: close\r\n\
     Content-Type: text/plain\r\n\r\nthis node has too many connections for its limit on open files; try again later\n";
-/// Maximum number of a listener's clients that are getting [`NO_ROOM`]. Each holds a descriptor meanwhile.
+/// Maximum number of a listener's clients that are getting [`TOO_MANY_REQUESTS`]. Each holds a descriptor meanwhile.
 const REFUSALS_MAX: usize = 4;
 /// Time that a refused client has to finish its request.
 const REFUSAL_TIMEOUT: Duration = Duration::from_millis(100);
@@ -70,18 +70,18 @@ async fn accept_from<C: Future<Output = ()> + Send + 'static>(
     connect: impl Fn(TcpStream) -> C,
     stop: &CancellationToken,
 ) {
-    let room = Arc::new(Semaphore::new(most));
+    let permits = Arc::new(Semaphore::new(most));
     let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
     loop {
         let (stream, _) = tokio::select! {
             () = stop.cancelled() => return,
             accepted = Listener::accept(&mut listener) => accepted,
         };
-        let Ok(place) = Arc::clone(&room).try_acquire_owned() else { continue };
-        if !visitor.has_room() {
+        let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
+        if !visitor.has_capacity() {
             // Further connections wait in the listener's backlog, where they need no descriptor.
-            if let Ok(place) = Arc::clone(&refusals).acquire_owned().await {
-                tokio::spawn(refuse(stream, place));
+            if let Ok(permit) = Arc::clone(&refusals).acquire_owned().await {
+                tokio::spawn(refuse(stream, permit));
             }
             continue;
         }
@@ -89,20 +89,20 @@ async fn accept_from<C: Future<Output = ()> + Send + 'static>(
         let connection = connect(stream);
         tokio::spawn(async move {
             connection.await;
-            drop(place);
+            drop(permit);
         });
     }
 }
 
-/// Sends [`NO_ROOM`]. It also reads the request, since closing with unread bytes resets the connection.
-async fn refuse(mut stream: TcpStream, place: OwnedSemaphorePermit) {
+/// Sends [`TOO_MANY_REQUESTS`]. It also reads the request, since closing with unread bytes resets the connection.
+async fn refuse(mut stream: TcpStream, permit: OwnedSemaphorePermit) {
     let answer = async {
-        stream.write_all(NO_ROOM).await?;
+        stream.write_all(TOO_MANY_REQUESTS).await?;
         stream.shutdown().await?;
         copy(&mut stream, &mut sink()).await
     };
     let _ = timeout(REFUSAL_TIMEOUT, answer).await;
-    drop(place);
+    drop(permit);
 }
 
 /// Serves one connection, accepting no new requests after `life`. Errors are the client's: it

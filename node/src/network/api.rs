@@ -1,7 +1,7 @@
 //! Commands and events of the swarm task. Message bodies stay raw bytes here; the verifier threads
 //! decode and check them.
 
-use super::Room;
+use super::Permit;
 use libp2p::{Multiaddr, PeerId};
 use timecoin_protocol::engine::{Offence, RequestId, Verdict};
 pub use timecoin_protocol::wire::RequestKind;
@@ -102,7 +102,7 @@ pub enum Event {
         /// Content.
         bytes: Vec<u8>,
         /// The peer's share of the queue, held until the votes are verified.
-        room: Room,
+        room: Permit,
     },
     /// A request from a peer; [`Command::Respond`] or [`Command::Refuse`] must follow.
     Request {

@@ -34,13 +34,15 @@ mod identify;
 mod names;
 mod on_demand;
 mod peers;
+mod permit;
 mod port;
 mod protocols;
 mod requests;
-mod room;
 mod task;
 mod transport;
 
+#[doc(no_inline)]
+pub use crate::compat::network::Room;
 pub(crate) use address_book::{Reach, Surroundings, is_circuit, is_loopback, split_peer, why_undialable};
 pub use api::*;
 pub use behaviour::{Behaviour, Notice};
@@ -54,9 +56,9 @@ pub use gossip::{Bundle, RelayNeeds, ShortIds};
 pub use names::network_name;
 pub use peers::PeerRules;
 pub(crate) use peers::{Bucket, Listing, PeerControl, PeerError};
+pub use permit::{Load, Permit};
 pub(crate) use port::{Control, Port};
 pub(crate) use requests::Transfers;
-pub use room::{Load, Room};
 pub(crate) use task::listen_with;
 pub use task::{Network, listen};
 pub(crate) use transport::check_free;

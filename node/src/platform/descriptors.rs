@@ -34,17 +34,17 @@ impl Visitor {
     }
 
     /// Returns whether a further connection is accepted. A refusal is logged, at most once a minute.
-    pub(crate) fn has_room(self) -> bool {
+    pub(crate) fn has_capacity(self) -> bool {
         let limit = open_files_max();
-        let has_room = next_descriptor().is_some_and(|next| next < self.mark(limit));
-        if !has_room && is_warning_due() {
+        let has_capacity = next_descriptor().is_some_and(|next| next < self.mark(limit));
+        if !has_capacity && is_warning_due() {
             tracing::warn!(
                 limit,
                 "refusing connections, since the limit on open files is nearly reached; raise it with `LimitNOFILE` \
                  in systemd, `--ulimit nofile=` in Docker, or `ulimit -Hn`, and restart the node"
             );
         }
-        has_room
+        has_capacity
     }
 }
 
@@ -61,5 +61,5 @@ fn is_warning_due() -> bool {
 /// there is no limit.
 #[must_use]
 pub fn has_free_descriptors() -> bool {
-    Visitor::Client.has_room()
+    Visitor::Client.has_capacity()
 }

@@ -8,7 +8,7 @@ use super::passing_on::VoterQuotas;
 use super::proposals::is_due;
 use super::seen::{SeenVotes, VoteName};
 use super::{Admission, DriverInput, Job, SourcePeer};
-use crate::network::{Command, GossipId, Room};
+use crate::network::{Command, GossipId, Permit};
 use crate::view::{SubmitError, View};
 use std::sync::Arc;
 use std::time::Instant;
@@ -43,7 +43,7 @@ pub struct VerifierOutputs {
 #[derive(Debug)]
 enum Origin {
     Gossip(GossipId, SourcePeer),
-    Votes(SourcePeer, Room),
+    Votes(SourcePeer, Permit),
     Answer(RequestId, SourcePeer),
     Local { test_only: bool, admission: Admission },
 }
@@ -233,7 +233,7 @@ impl Judge<'_> {
     }
 
     fn votes(&self, origin: Origin, votes: Vec<Verified<Vote>>) {
-        let Origin::Votes(from, _room) = origin else { return };
+        let Origin::Votes(from, _permit) = origin else { return };
         let passes_on = self.outputs.view.relay_needs.has_takers(); // relay only on demand (N-36)
         let (now, mut passed_on, mut bytes) = (Instant::now(), Vec::new(), 0);
         let mut fresh = votes;

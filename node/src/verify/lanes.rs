@@ -58,7 +58,7 @@ impl<T> Queue<T> {
         Self { items: VecDeque::new(), bytes: 0, limits }
     }
 
-    fn has_room(&self, bytes: usize) -> bool {
+    fn has_capacity(&self, bytes: usize) -> bool {
         self.items.is_empty()
             || (self.items.len() < self.limits.items && self.bytes.saturating_add(bytes) <= self.limits.bytes)
     }
@@ -182,7 +182,10 @@ impl<T> Lanes<T> {
     /// Pushes an item without blocking, unless its lane would then exceed `budget` bytes.
     pub(crate) fn push_within(&self, lane: Lane, item: T, bytes: usize, budget: usize) -> Result<(), T> {
         let mut state = self.state();
-        if state.closed || !state.lane(lane).has_room(bytes) || state.lane(lane).bytes.saturating_add(bytes) > budget {
+        if state.closed
+            || !state.lane(lane).has_capacity(bytes)
+            || state.lane(lane).bytes.saturating_add(bytes) > budget
+        {
             return Err(item);
         }
         state.lane(lane).push(item, bytes);
@@ -214,7 +217,7 @@ impl<T> Lanes<T> {
     /// The item itself, if the queue is closed.
     pub fn push(&self, lane: Lane, item: T, bytes: usize) -> Result<(), T> {
         let mut state = self.state();
-        while !state.closed && !state.lane(lane).has_room(bytes) {
+        while !state.closed && !state.lane(lane).has_capacity(bytes) {
             state.blocked += 1;
             state = self.left.wait(state).unwrap_or_else(PoisonError::into_inner);
             state.blocked -= 1;

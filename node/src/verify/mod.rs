@@ -29,7 +29,7 @@ use crate::bounds::{
     VERIFY_TAKE_MAX, VERIFY_THREADS_MAX, VERIFY_URGENT_BYTES_MAX, VERIFY_URGENT_MAX,
 };
 use crate::failure::Failure;
-use crate::network::{GossipId, RequestKind, Room};
+use crate::network::{GossipId, Permit, RequestKind};
 use crate::view::{Question, SubmitError};
 use lanes::{Lane, Lanes, Limits, Portion, Taken};
 use libp2p::PeerId;
@@ -75,7 +75,7 @@ pub enum Job {
         /// Content.
         bytes: Vec<u8>,
         /// The sender's reservation, released once the votes are verified.
-        room: Room,
+        room: Permit,
     },
     /// The response to an engine request. Results in `Input::Answered` or `Input::Failed`.
     Answer {

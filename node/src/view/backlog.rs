@@ -101,7 +101,7 @@ impl Backlog {
         let mut state = lock(&self.0);
         state.expire(now);
         let pays_more = state.log_fee_rate.is_some_and(|mean| log(fee_rate) >= mean + HIGHER_FEE.ln());
-        if !state.has_room(&mut callers, unreported, now) && !pays_more {
+        if !state.has_capacity(&mut callers, unreported, now) && !pays_more {
             callers.refused_at = Some(now);
             state.refused_at = Some(now);
             return None;
@@ -153,7 +153,7 @@ impl State {
         }
     }
 
-    fn has_room(&self, callers: &mut Callers, unreported: usize, now: Time) -> bool {
+    fn has_capacity(&self, callers: &mut Callers, unreported: usize, now: Time) -> bool {
         let is_overloaded = callers.refused_at.is_some_and(|at| is_recent(at, now));
         // An overloaded network may stall for longer without being halted.
         let (slack, halt_ms) = if is_overloaded { (1.0, AGE_MS_MAX) } else { (SLACK, WINDOW_MS) };

@@ -89,7 +89,7 @@ impl Pool {
     }
 
     fn gossip_bundle(&self, bytes: Vec<u8>) {
-        self.put(Job::Votes { from: self.from, bytes, room: self.waiting.room(1, usize::MAX).unwrap() });
+        self.put(Job::Votes { from: self.from, bytes, room: self.waiting.try_acquire(1, usize::MAX).unwrap() });
     }
 
     fn gossip_vote(&self, epoch: u64, key: &SecretKey) {
@@ -383,7 +383,7 @@ fn only_what_anybody_can_send_any_amount_of_travels_in_bulk() {
     let lane = |topic| Job::Gossip { id: GossipId(0), from, topic, bytes: Vec::new() }.lane();
     let topics = [Topic::Transactions, Topic::Blocks, Topic::Masternodes];
     assert_eq!(topics.map(lane), [Lane::Bulk, Lane::Urgent, Lane::Bulk]);
-    let room = Load::default().room(1, 1).unwrap();
+    let room = Load::default().try_acquire(1, 1).unwrap();
     assert_eq!(Job::Votes { from, bytes: Vec::new(), room }.lane(), Lane::Urgent);
 }
 

@@ -313,10 +313,10 @@ fn rotated<T>(mut items: Vec<T>, now: Time) -> Vec<T> {
     items
 }
 
-/// Returns the longest prefix of `items` that fits in `room` bytes.
-fn fitting<T: Encode>(items: impl Iterator<Item = T>, mut room: usize) -> impl Iterator<Item = T> {
+/// Returns the longest prefix of `items` that fits in `bytes_left` bytes.
+fn fitting<T: Encode>(items: impl Iterator<Item = T>, mut bytes_left: usize) -> impl Iterator<Item = T> {
     items.map_while(move |item| {
-        room = room.checked_sub(encoded_len(&item))?;
+        bytes_left = bytes_left.checked_sub(encoded_len(&item))?;
         Some(item)
     })
 }

@@ -157,15 +157,15 @@ fn check_evidence(state: &ChainState, closing: &Closing) -> Result<(), ClosingEr
 /// by offender.
 pub(super) fn choose_evidence<'a>(state: &ChainState, evidence: impl Iterator<Item = &'a Evidence>) -> Vec<Evidence> {
     let mut chosen: BTreeMap<PublicKey, Evidence> = BTreeMap::new();
-    let mut room = CLOSING_EVIDENCE_BYTES_MAX;
+    let mut bytes_left = CLOSING_EVIDENCE_BYTES_MAX;
     for piece in evidence {
         let offender = piece.offender();
         let is_new = state.is_accusable(&offender) && !chosen.contains_key(&offender) && piece.check().is_ok();
         if is_new
             && chosen.len() < CLOSING_EVIDENCE_MAX
-            && let Some(left) = room.checked_sub(piece.bytes())
+            && let Some(left) = bytes_left.checked_sub(piece.bytes())
         {
-            room = left;
+            bytes_left = left;
             chosen.insert(offender, piece.clone());
         }
     }

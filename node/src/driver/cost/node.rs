@@ -270,7 +270,9 @@ pub(super) fn exchange(nodes: &mut [Node<'_>], meter: &Meter) {
                         node.gossiped += 1;
                         let (id, bytes) = (GossipId(node.gossiped), bytes.clone());
                         let event = match topic {
-                            Topic::Votes => Event::Votes { peer, bytes, room: Load::default().room(0, 0).unwrap() },
+                            Topic::Votes => {
+                                Event::Votes { peer, bytes, room: Load::default().try_acquire(0, 0).unwrap() }
+                            }
                             _ => Event::Gossip { id, peer, topic, bytes },
                         };
                         node.receive(event, meter);

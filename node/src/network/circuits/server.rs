@@ -55,8 +55,8 @@ impl Server {
 
     /// Starts the oldest handshake whose connection has room.
     fn start_next(&mut self) -> Option<Action> {
-        let has_room = |next: &Waiting| self.running.get(&next.target).is_none_or(|count| *count < HANDSHAKES_MAX);
-        let next = self.waiting.remove(self.waiting.iter().position(has_room)?)?;
+        let has_capacity = |next: &Waiting| self.running.get(&next.target).is_none_or(|count| *count < HANDSHAKES_MAX);
+        let next = self.waiting.remove(self.waiting.iter().position(has_capacity)?)?;
         self.running.entry(next.target).and_modify(|count| *count += 1);
         Some(next.start)
     }

@@ -144,16 +144,16 @@ impl Gossip {
         let &(_, topic) = self.topics.iter().find(|(name, _)| *name == message.topic)?;
         self.bytes.count_new(topic, message.data.len());
         let (now, waiting) = (Instant::now(), (message_id, peer));
-        let mut room = None;
+        let mut permit = None;
         if topic == Topic::Transactions {
-            room = manager.peers.room_for_transactions(&peer, message.data.len());
-            if room.is_none() {
+            permit = manager.peers.permit_for_transactions(&peer, message.data.len());
+            if permit.is_none() {
                 self.counters.gossip_dropped.inc();
                 judge(main, &waiting, Verdict::Ignore);
                 return None;
             }
         }
-        let id = self.verdicts.wait_for(waiting, room, now);
+        let id = self.verdicts.wait_for(waiting, permit, now);
         while let Some(overdue) = self.verdicts.take_overdue(now) {
             self.counters.verdicts_overdue.inc();
             judge(main, &overdue, Verdict::Ignore);
@@ -223,11 +223,11 @@ impl Gossip {
         } else {
             self.unpack(votes, manager, peer, &topic, data)?
         };
-        let Some(room) = manager.peers.room_for_votes(&peer, bytes.len()) else {
+        let Some(permit) = manager.peers.permit_for_votes(&peer, bytes.len()) else {
             self.counters.gossip_dropped.inc();
             return None;
         };
-        Some(Event::Votes { peer, bytes, room })
+        Some(Event::Votes { peer, bytes, room: permit })
     }
 
     /// Returns the full bundle in a message. Requests it if need be, and answers such requests (N-37).

@@ -1,7 +1,7 @@
 //! Gossip messages awaiting a verdict (N-13). Votes need none, since they are never forwarded.
 
 use crate::bounds::{VERDICT_MS_MAX, VERDICTS_PENDING_MAX};
-use crate::network::{GossipId, Room};
+use crate::network::{GossipId, Permit};
 use libp2p::PeerId;
 use libp2p::gossipsub::MessageId;
 use std::collections::BTreeMap;
@@ -22,21 +22,21 @@ struct Pending {
     message: Waiting,
     since: Instant,
     /// The reservation in its peer's budget, which only payments need.
-    room: Option<Room>,
+    permit: Option<Permit>,
 }
 
 impl Verdicts {
-    /// Registers a message and returns its id. `room` is held until the verdict.
-    pub(super) fn wait_for(&mut self, message: Waiting, room: Option<Room>, now: Instant) -> GossipId {
+    /// Registers a message and returns its id. `permit` is held until the verdict.
+    pub(super) fn wait_for(&mut self, message: Waiting, permit: Option<Permit>, now: Instant) -> GossipId {
         let id = self.next;
         self.next = self.next.wrapping_add(1);
-        self.waiting.insert(id, Pending { message, since: now, room });
+        self.waiting.insert(id, Pending { message, since: now, permit });
         GossipId(id)
     }
 
     /// Returns whether a waiting message consists of payments.
     pub(super) fn has_payments(&self, id: GossipId) -> bool {
-        self.waiting.get(&id.0).is_some_and(|pending| pending.room.is_some())
+        self.waiting.get(&id.0).is_some_and(|pending| pending.permit.is_some())
     }
 
     /// Removes the message that a verdict is for. Returns `None` for a duplicate or late verdict.

@@ -112,7 +112,7 @@ impl NetworkBehaviour for Gate {
         remote: &Multiaddr,
     ) -> Result<(), ConnectionDenied> {
         let caller = Caller::at(remote);
-        let has_file = caller.is_quic || Visitor::Peer.has_room();
+        let has_file = caller.is_quic || Visitor::Peer.has_capacity();
         if !self.is_open || !has_file || !self.admits(caller, Instant::now()) {
             return Err(ConnectionDenied::new(Crowded));
         }

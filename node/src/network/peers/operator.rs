@@ -190,7 +190,7 @@ impl PeerManager {
 
     fn ban_peer(&mut self, peer: PeerId, duration: Duration, now: Instant) -> Result<PeerState, PeerError> {
         let before = self.state_of(peer)?;
-        if !self.penalties.has_room_for(&peer) {
+        if !self.penalties.has_capacity_for(&peer) {
             return Err(PeerError::TooManyBans);
         }
         self.ban(peer, now.checked_add(duration));

@@ -126,7 +126,7 @@ impl Penalties {
     }
 
     /// Returns whether a ban of `peer` by the operator stays within [`OPERATOR_BANS_MAX`].
-    pub(super) fn has_room_for(&self, peer: &PeerId) -> bool {
+    pub(super) fn has_capacity_for(&self, peer: &PeerId) -> bool {
         self.bans.iter().filter(|(other, ban)| !ban.is_automatic && *other != peer).count() < OPERATOR_BANS_MAX
     }
 

@@ -8,7 +8,7 @@ use crate::bounds::{
     VISIT_MS, VISITORS_MAX, VOTES_PEER_BYTES_MAX, VOTES_ROOM_BYTES_MIN,
 };
 use crate::network::address_book::{is_circuit, is_quic, subnet};
-use crate::network::{Load, PeerInfo, RequestKind, Room};
+use crate::network::{Load, PeerInfo, Permit, RequestKind};
 use libp2p::core::ConnectedPoint;
 use libp2p::core::transport::PortUse;
 use libp2p::swarm::ConnectionId;
@@ -166,8 +166,8 @@ impl Peers {
 
     /// Lets a peer that has just dialled in stay for a short visit. Returns `false` if it may not.
     pub(super) fn admit_visitor(&mut self, peer: &PeerId) -> bool {
-        let has_room = self.0.values().filter(|peer| peer.is_visitor).count() < VISITORS_MAX;
-        let visitor = self.0.get_mut(peer).filter(|peer| has_room && peer.inbound && !peer.identified);
+        let has_capacity = self.0.values().filter(|peer| peer.is_visitor).count() < VISITORS_MAX;
+        let visitor = self.0.get_mut(peer).filter(|peer| has_capacity && peer.inbound && !peer.identified);
         visitor.map(|peer| peer.is_visitor = true).is_some()
     }
 
@@ -229,14 +229,14 @@ impl Peers {
 
     /// Reserves queue space for a peer's votes, unless it has too many awaiting
     /// verification (N-13).
-    pub(in crate::network) fn room_for_votes(&self, peer: &PeerId, bytes: usize) -> Option<Room> {
-        self.0.get(peer)?.votes.room(bytes.max(VOTES_ROOM_BYTES_MIN), VOTES_PEER_BYTES_MAX)
+    pub(in crate::network) fn permit_for_votes(&self, peer: &PeerId, bytes: usize) -> Option<Permit> {
+        self.0.get(peer)?.votes.try_acquire(bytes.max(VOTES_ROOM_BYTES_MIN), VOTES_PEER_BYTES_MAX)
     }
 
     /// Reserves queue space for a peer's transactions, unless it has too many awaiting a
     /// verdict (N-13).
-    pub(in crate::network) fn room_for_transactions(&self, peer: &PeerId, bytes: usize) -> Option<Room> {
-        self.0.get(peer)?.transactions.room(bytes.max(TRANSACTIONS_ROOM_BYTES_MIN), TRANSACTIONS_PEER_BYTES_MAX)
+    pub(in crate::network) fn permit_for_transactions(&self, peer: &PeerId, bytes: usize) -> Option<Permit> {
+        self.0.get(peer)?.transactions.try_acquire(bytes.max(TRANSACTIONS_ROOM_BYTES_MIN), TRANSACTIONS_PEER_BYTES_MAX)
     }
 
     /// Returns whether a peer is connected, identified, and takes part in gossip.
@@ -278,22 +278,22 @@ impl Peers {
 
     /// Reserves space for a response, unless the peer has too many unread bytes (N-16). The
     /// response takes over its request's reservation and is charged to the peer's quota.
-    pub(in crate::network) fn rooms_for_answer(
+    pub(in crate::network) fn permits_for_answer(
         &mut self,
         peer: &PeerId,
         kind: RequestKind,
         bytes: usize,
-        only: Option<Room>,
+        only: Option<Permit>,
         is_validator: bool,
-    ) -> Option<Vec<Room>> {
+    ) -> Option<Vec<Permit>> {
         let peer = self.0.get_mut(peer)?;
         let max = if is_validator { VALIDATOR_ANSWERS_BYTES_MAX } else { STRANGER_ANSWERS_BYTES_MAX };
         let own = match only {
             Some(only) => only,
-            None => peer.answers.room(bytes, max)?,
+            None => peer.answers.try_acquire(bytes, max)?,
         };
         peer.quotas.charge(kind, bytes);
-        Some(vec![own, peer.unread.room(bytes, usize::MAX)?])
+        Some(vec![own, peer.unread.try_acquire(bytes, usize::MAX)?])
     }
 
     /// Returns the peer with the most unread response bytes, excluding `kept` peers.

@@ -45,8 +45,8 @@ impl request_response::Codec for BytesCodec {
         let unknown = || io::Error::new(io::ErrorKind::InvalidData, format!("there is no request of kind {number}"));
         let kind = RequestKind::ALL.get(usize::from(number)).copied().ok_or_else(unknown)?;
         let len = by(deadline, read_len(io, REQUEST_BYTES_MAX)).await?;
-        let room = self.arriving.get_or_insert_default().room(len, ARRIVING_REQUESTS_BYTES_MAX);
-        let _room = room.ok_or(io::ErrorKind::QuotaExceeded)?;
+        let permit = self.arriving.get_or_insert_default().try_acquire(len, ARRIVING_REQUESTS_BYTES_MAX);
+        let _permit = permit.ok_or(io::ErrorKind::QuotaExceeded)?;
         let body = read_body(io, len, deadline, || false).await?;
         Ok(Question { kind, body, own: None })
     }
@@ -57,16 +57,17 @@ impl request_response::Codec for BytesCodec {
     {
         let deadline = Instant::now() + STEP_TIME;
         let len = by(deadline, read_len(io, RESPONSE_BYTES_MAX)).await?;
-        let mut rooms = Vec::new();
+        let mut permits = Vec::new();
         let gains_time = || {
-            let room = self.sent.as_ref().and_then(|(id, transfer)| transfer.received(*id, Instant::now().into_std()));
+            let permit =
+                self.sent.as_ref().and_then(|(id, transfer)| transfer.received(*id, Instant::now().into_std()));
             // After a refusal, the reservations no longer cover the body.
-            self.sent.take_if(|_| room.is_none());
-            rooms.extend(room);
+            self.sent.take_if(|_| permit.is_none());
+            permits.extend(permit);
             self.sent.is_some()
         };
         let body = read_body(io, len, deadline, gains_time).await?;
-        Ok(Answer { body, rooms: Vec::new(), transfer: None })
+        Ok(Answer { body, permits: Vec::new(), transfer: None })
     }
 
     async fn write_request<T>(&mut self, _: &StreamProtocol, io: &mut T, question: Question) -> io::Result<()>
@@ -82,7 +83,7 @@ impl request_response::Codec for BytesCodec {
     where
         T: AsyncWrite + Unpin + Send,
     {
-        let Answer { body, rooms: _rooms, transfer } = answer;
+        let Answer { body, permits: _permits, transfer } = answer;
         let bytes = framed(&[], body, RESPONSE_BYTES_MAX)?;
         let long = transfer.filter(|_| bytes.len() > PROGRESS_BYTES);
         let steps = if long.is_some() { PROGRESS_STEPS_WRITTEN } else { 1 };

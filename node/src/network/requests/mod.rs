@@ -78,7 +78,7 @@ impl Requests {
         if manager.is_refused(&peer) || body.len() > REQUEST_BYTES_MAX {
             return Err(RequestFailure::Refused);
         }
-        if !self.outbound.has_room(&peer) {
+        if !self.outbound.has_capacity(&peer) {
             return Err(RequestFailure::Busy);
         }
         let question = Question { kind, body, own: Some((id, self.transfer(peer))) };
@@ -100,17 +100,17 @@ impl Requests {
             return;
         }
         let is_validator = manager.is_validator(&peer);
-        let Some(mut rooms) = manager.peers.rooms_for_answer(&peer, kind, body.len(), only, is_validator) else {
+        let Some(mut permits) = manager.peers.permits_for_answer(&peer, kind, body.len(), only, is_validator) else {
             self.counters.requests_dropped.inc();
             return;
         };
-        let Some(shared) = self.inbound.room_for_answer(body.len(), is_validator) else {
+        let Some(shared) = self.inbound.permit_for_answer(body.len(), is_validator) else {
             self.counters.requests_dropped.inc();
             return manager.disconnect_slowest_reader();
         };
-        rooms.push(shared);
+        permits.push(shared);
         // An error means that the requester is gone or has waited too long.
-        let _ = protocol.send_response(channel, Answer { body, rooms, transfer: Some(self.transfer(peer)) });
+        let _ = protocol.send_response(channel, Answer { body, permits, transfer: Some(self.transfer(peer)) });
     }
 
     /// Closes the stream of a peer's request without an answer.
@@ -157,7 +157,7 @@ impl Requests {
             manager.penalize_over_quota(peer, now);
             return None;
         }
-        let id = match manager.peers.single_requests(&peer, kind, is_validator).map(|load| load.room(1, 1)) {
+        let id = match manager.peers.single_requests(&peer, kind, is_validator).map(|load| load.try_acquire(1, 1)) {
             Some(None) => None, // the previous response is unread
             only => {
                 self.inbound.wait_for(Asked { peer, kind, channel, only: only.flatten(), since: now }, is_validator)

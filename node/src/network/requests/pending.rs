@@ -2,7 +2,7 @@
 
 use super::transfers::{STEP_TIME, Transfer};
 use crate::bounds::{ANSWERS_BYTES_MAX, INBOUND_REQUESTS_MAX, REQUESTS_PER_PEER_MAX, STRANGERS_REQUESTS_MAX};
-use crate::network::{InboundId, Load, OutboundId, RequestFailure, RequestKind, Room};
+use crate::network::{InboundId, Load, OutboundId, Permit, RequestFailure, RequestKind};
 use libp2p::PeerId;
 use libp2p::request_response::{OutboundFailure, OutboundRequestId, ResponseChannel};
 use std::collections::HashMap;
@@ -19,7 +19,7 @@ pub(super) struct Outbound {
 impl Outbound {
     /// Returns whether another request may be sent to this peer, which silently drops any beyond
     /// the limit.
-    pub(super) fn has_room(&self, peer: &PeerId) -> bool {
+    pub(super) fn has_capacity(&self, peer: &PeerId) -> bool {
         self.per_peer.get(peer).copied().unwrap_or(0) < REQUESTS_PER_PEER_MAX
     }
 
@@ -70,7 +70,7 @@ pub struct Answer {
     /// The body of the response.
     pub(super) body: Vec<u8>,
     /// Reservations held until the response is sent or dropped.
-    pub(super) rooms: Vec<Room>,
+    pub(super) permits: Vec<Permit>,
     /// The progress of an answer of this node.
     pub(super) transfer: Option<Transfer>,
 }
@@ -85,7 +85,7 @@ pub(super) struct Asked {
     /// Channel for the response. Dropping it refuses the request.
     pub(super) channel: ResponseChannel<Answer>,
     /// Reservation for a kind of request limited to one at a time (N-16).
-    pub(super) only: Option<Room>,
+    pub(super) only: Option<Permit>,
     /// Time of arrival.
     pub(super) since: Instant,
 }
@@ -105,10 +105,10 @@ pub(super) struct Inbound {
 impl Inbound {
     /// Registers a request and returns its id, or `None` if too many are pending.
     pub(super) fn wait_for(&mut self, asked: Asked, is_validator: bool) -> Option<InboundId> {
-        if !self.has_room(&asked.peer, is_validator) {
+        if !self.has_capacity(&asked.peer, is_validator) {
             self.forget_closed(asked.since);
         }
-        if !self.has_room(&asked.peer, is_validator) {
+        if !self.has_capacity(&asked.peer, is_validator) {
             return None;
         }
         let id = InboundId(self.next);
@@ -118,7 +118,7 @@ impl Inbound {
         Some(id)
     }
 
-    fn has_room(&self, peer: &PeerId, is_validator: bool) -> bool {
+    fn has_capacity(&self, peer: &PeerId, is_validator: bool) -> bool {
         if is_validator {
             return self.validators.len() < INBOUND_REQUESTS_MAX;
         }
@@ -133,8 +133,8 @@ impl Inbound {
     }
 
     /// Reserves space in the global response budget. Non-validators may use half of it.
-    pub(super) fn room_for_answer(&self, bytes: usize, is_validator: bool) -> Option<Room> {
-        self.unread.room(bytes, if is_validator { ANSWERS_BYTES_MAX } else { ANSWERS_BYTES_MAX / 2 })
+    pub(super) fn permit_for_answer(&self, bytes: usize, is_validator: bool) -> Option<Permit> {
+        self.unread.try_acquire(bytes, if is_validator { ANSWERS_BYTES_MAX } else { ANSWERS_BYTES_MAX / 2 })
     }
 
     /// Forgets requests that timed out or whose connection is gone.

@@ -2,7 +2,7 @@
 //! engine nor a late ping ends a transfer that is merely slow.
 
 use crate::bounds::{ARRIVING_ANSWERS_BYTES_MAX, PROGRESS_BYTES, REQUEST_TIMEOUT_MS};
-use crate::network::{Load, OutboundId, Room};
+use crate::network::{Load, OutboundId, Permit};
 use libp2p::PeerId;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -68,14 +68,14 @@ pub(super) struct Transfer {
 impl Transfer {
     /// Notes a step of the answer to `id`, and returns the reservation for its bytes. Returns `None`
     /// if too many bytes are incomplete: slow peers must not hold memory without limit.
-    pub(super) fn received(&self, id: OutboundId, now: Instant) -> Option<Room> {
-        let room = self.all.arriving.room(PROGRESS_BYTES, ARRIVING_ANSWERS_BYTES_MAX)?;
+    pub(super) fn received(&self, id: OutboundId, now: Instant) -> Option<Permit> {
+        let permit = self.all.arriving.try_acquire(PROGRESS_BYTES, ARRIVING_ANSWERS_BYTES_MAX)?;
         let until = now + STEP_TIME;
         self.set_busy(until);
         let mut state = self.all.state();
         state.advanced.insert(id, until);
         state.receiving = Some(until);
-        Some(room)
+        Some(permit)
     }
 
     /// Notes that the line to the peer may be full until `until`.

@@ -55,7 +55,7 @@ enum Side {
 
 impl<T> Metered<T> {
     /// Waits until the socket may be read.
-    fn poll_room(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+    fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let Side::Socket { forgiven_at, pause } = &mut self.side else { return Poll::Ready(()) };
         while self.unread.0.load(Ordering::Relaxed) >= UNREAD_BYTES_MAX {
             if let Some(pause) = pause {
@@ -73,7 +73,7 @@ impl<T> Metered<T> {
 
 impl<T: AsyncRead + Unpin> AsyncRead for Metered<T> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
-        ready!(self.poll_room(cx));
+        ready!(self.poll_capacity(cx));
         let bytes = ready!(Pin::new(&mut self.inner).poll_read(cx, buffer))?;
         match self.side {
             Side::Socket { .. } => self.unread.0.fetch_add(bytes, Ordering::Relaxed),

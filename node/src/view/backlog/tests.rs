@@ -98,13 +98,13 @@ fn bursts_and_halts_fill_the_pool_p_8() {
 #[test]
 fn a_stall_under_overload_is_no_halt_and_a_lagging_server_refuses_too_p_8() {
     let mut network = Network::new(1, 10);
-    let mut has_room = |ms| {
+    let mut has_capacity = |ms| {
         network.now = network.now.plus_ms(ms);
         let Node { backlog, entrance } = &network.nodes[0];
         backlog.finished(&Txid([1; 32]), network.now);
         backlog.enter(entrance, FEE, 15_000, network.now).is_some()
     };
-    assert_eq!([5_000, 5_000, 500, 500].map(&mut has_room), [true, true, true, false], "one large block is no lag");
+    assert_eq!([5_000, 5_000, 500, 500].map(&mut has_capacity), [true, true, true, false], "one large block is no lag");
     network.offer(3, 3_000);
     network.capacity = 0;
     assert_eq!(network.offer(3, 2_000), 0);

@@ -164,7 +164,7 @@ impl Payments {
         }
         let rate_milli = cx.chain.state.rules.limits().fee_rate_milli(fee, bytes, body.new_outputs());
         let worth = (self.pool.are_final(&parents), rate_milli);
-        let evict = if is_limited { self.room_for(transaction, worth, &parents, cx.tuning)? } else { Vec::new() };
+        let evict = if is_limited { self.evictions_for(transaction, worth, &parents, cx.tuning)? } else { Vec::new() };
         let conflict = self.pool.conflicts(transaction).first().copied();
         Ok(Place { admitted: Admitted { txid, fee, bytes, conflict }, rate_milli, parents, depth, evict })
     }
@@ -186,7 +186,7 @@ impl Payments {
 
     /// Returns the payments of lower worth to evict for a new one, sparing its parents (P-5). A
     /// payment with a finality certificate is worth more than any other.
-    fn room_for(
+    fn evictions_for(
         &self,
         transaction: &Transaction,
         worth: Worth,

@@ -7,7 +7,7 @@ use crate::engine::context::{Chain, StepContext};
 use crate::engine::{Record, Time, Tuning, earlier};
 use crate::finality::Phase;
 use crate::hash::Txid;
-use crate::ledger::policy::{self, Room};
+use crate::ledger::policy::{self, Capacity};
 use crate::mutation::{Mutation, is_broken};
 use crate::transaction::{OutPoint, Transaction};
 use alloc::collections::BTreeSet;
@@ -117,14 +117,14 @@ impl Payments {
         // Honest validators together certify at most three times this number, and their lists must
         // fit a closing block (E-5).
         let listed = CLOSING_LISTED_BYTES_MAX / chain.validators().len().max(1) * 8 / 3;
-        let of_pool = |used, limit| Room { used, limit, cheap_permille: CHEAP_POOL_PERMILLE };
-        let rooms = [
+        let of_pool = |used, limit| Capacity { used, limit, cheap_permille: CHEAP_POOL_PERMILLE };
+        let capacities = [
             of_pool(voted - self.pool.finals(), tuning.pool_transactions_max),
             of_pool(bytes, tuning.pool_bytes_max),
             of_pool(voted, listed),
-            Room { used: voted, limit: SEAL_TXIDS_MAX, cheap_permille: CHEAP_SEAL_PERMILLE },
+            Capacity { used: voted, limit: SEAL_TXIDS_MAX, cheap_permille: CHEAP_SEAL_PERMILLE },
         ];
-        policy::vote_rate(chain.state.fee_rate, &rooms)
+        policy::vote_rate(chain.state.fee_rate, &capacities)
     }
 
     /// Ends the wait of the best-paying payment whose fee now buys a vote, and returns it (P-6).

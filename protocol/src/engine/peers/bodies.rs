@@ -68,8 +68,8 @@ impl Bodies {
         self.due.first().map(|(at, _)| *at)
     }
 
-    fn want(&mut self, txid: Txid, want: Want, room: usize) {
-        let is_full = self.wanted.len() >= room;
+    fn want(&mut self, txid: Txid, want: Want, capacity: usize) {
+        let is_full = self.wanted.len() >= capacity;
         match self.wanted.get_mut(&txid) {
             Some(before) => {
                 let planned = before.at;

@@ -4,20 +4,20 @@
 use crate::amount::Amount;
 use crate::rules::RuleSet;
 
-/// Doublings of the required fee rate while the priced part of a [`Room`] fills.
+/// Doublings of the required fee rate while the priced part of a [`Capacity`] fills.
 const VOTE_RATE_DOUBLINGS: usize = 10;
 
 /// One limit on voted payments, as a number or in bytes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Room {
+pub(crate) struct Capacity {
     pub(crate) used: usize,
     pub(crate) limit: usize,
     /// Share of the limit that is available at the minimum rate, in thousandths.
     pub(crate) cheap_permille: usize,
 }
 
-impl Room {
-    /// Returns how often the required rate has doubled, or `None` if the room is full.
+impl Capacity {
+    /// Returns how often the required rate has doubled, or `None` if the limit is reached.
     fn doublings(self) -> Option<usize> {
         let filled = self.used.saturating_mul(1_000).checked_div(self.limit).filter(|filled| *filled < 1_000)?;
         let priced = filled.saturating_sub(self.cheap_permille);
@@ -25,11 +25,11 @@ impl Room {
     }
 }
 
-/// Returns the fee rate that one more vote requires, or `None` if one of the `rooms` is full.
+/// Returns the fee rate that one more vote requires, or `None` if one of the `capacities` is full.
 ///
 /// Voted payments are never evicted, so the last part of each room is kept for higher fees.
-pub(crate) fn vote_rate(minimum: u64, rooms: &[Room]) -> Option<u64> {
-    let doublings = rooms.iter().try_fold(0, |most, room| Some(room.doublings()?.max(most)))?;
+pub(crate) fn vote_rate(minimum: u64, capacities: &[Capacity]) -> Option<u64> {
+    let doublings = capacities.iter().try_fold(0, |most, capacity| Some(capacity.doublings()?.max(most)))?;
     Some(minimum.saturating_mul(1 << doublings))
 }
 

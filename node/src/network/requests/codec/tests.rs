@@ -46,7 +46,7 @@ async fn a_request_begins_with_its_kind_and_an_unknown_one_is_refused() {
 async fn incomplete_requests_are_bounded_for_each_connection_n_14() {
     let behaviour = BytesCodec::default();
     let (full, other) = (behaviour.clone(), behaviour.clone());
-    let _arriving = full.arriving.as_ref().unwrap().room(ARRIVING_REQUESTS_BYTES_MAX, usize::MAX);
+    let _arriving = full.arriving.as_ref().unwrap().try_acquire(ARRIVING_REQUESTS_BYTES_MAX, usize::MAX);
     let ask = async |connection: &BytesCodec| {
         connection.clone().read_request(&NAME, &mut Cursor::new(b"\0\x01\0\0\0a")).await
     };
@@ -102,7 +102,7 @@ async fn send(len: usize, rate: usize) -> Result<(), io::ErrorKind> {
             sleep(Duration::from_secs(1)).await;
         }
     });
-    let answer = Answer { body: vec![1; len], rooms: Vec::new(), transfer: Some(transfer()) };
+    let answer = Answer { body: vec![1; len], permits: Vec::new(), transfer: Some(transfer()) };
     BytesCodec::default().write_response(&NAME, &mut near.compat(), answer).await.map_err(|error| error.kind())
 }
 

@@ -9,7 +9,7 @@ pub struct Load(Arc<AtomicUsize>);
 
 /// A reservation in a [`Load`], released on drop.
 #[derive(Debug)]
-pub struct Room {
+pub struct Permit {
     load: Arc<AtomicUsize>,
     amount: usize,
 }
@@ -18,13 +18,13 @@ impl Load {
     /// Reserves `amount`, unless the total would exceed `max`. Always succeeds if nothing is
     /// reserved.
     #[must_use]
-    pub fn room(&self, amount: usize, max: usize) -> Option<Room> {
+    pub fn try_acquire(&self, amount: usize, max: usize) -> Option<Permit> {
         let before = self.amount();
         if before > 0 && before.saturating_add(amount) > max {
             return None;
         }
         self.0.fetch_add(amount, Ordering::Relaxed);
-        Some(Room { load: Arc::clone(&self.0), amount })
+        Some(Permit { load: Arc::clone(&self.0), amount })
     }
 
     /// Returns the total reserved amount.
@@ -34,7 +34,7 @@ impl Load {
     }
 }
 
-impl Drop for Room {
+impl Drop for Permit {
     fn drop(&mut self) {
         self.load.fetch_sub(self.amount, Ordering::Relaxed);
     }
@@ -47,11 +47,11 @@ mod tests {
     #[test]
     fn only_so_much_is_taken_up_and_anything_fits_where_nothing_is() {
         let load = Load::default();
-        let large = load.room(11, 10).expect("one always fits");
-        assert!(load.room(1, 10).is_none());
+        let large = load.try_acquire(11, 10).expect("one always fits");
+        assert!(load.try_acquire(1, 10).is_none());
         drop(large);
-        let halves = [5, 5].map(|amount| load.room(amount, 10).unwrap());
-        assert!(load.room(1, 10).is_none());
+        let halves = [5, 5].map(|amount| load.try_acquire(amount, 10).unwrap());
+        assert!(load.try_acquire(1, 10).is_none());
         drop(halves);
         assert_eq!(load.amount(), 0);
     }
