@@ -169,7 +169,7 @@ pub const SNAPSHOT_ATTEMPTS_MAX: u32 = 5;
 pub const REQUEST_TIMEOUT_MS: u64 = 10_000;
 /// Bytes of an answer that count as progress. With [`REQUEST_TIMEOUT_MS`], the least rate is 26 kbit/s.
 pub(crate) const PROGRESS_BYTES: usize = 32 * 1024;
-/// Steps of progress that the writer of an answer judges together. The reader's window opens in
+/// Steps of progress that the writer of an answer assesses together. The reader's window opens in
 /// steps of 128 KiB.
 pub(crate) const PROGRESS_STEPS_WRITTEN: u32 = 4;
 /// Bytes of all incomplete answers up to which progress counts. Beyond this, they gain no more time.
@@ -335,9 +335,9 @@ pub const TRANSACTIONS_ROOM_BYTES_MIN: usize = 4 * TRANSACTIONS_PEER_BYTES_MAX /
 pub const VOTES_ROOM_BYTES_MIN: usize = 4 * 1024;
 /// Time after which a gossip message without a verdict is ignored, in milliseconds (N-13).
 pub const VERDICT_MS_MAX: u64 = 7_000;
-/// Minimum number of blocks over which a validator's misses are judged.
+/// Minimum number of blocks over which a validator's misses are assessed.
 pub(crate) const MISSED_BLOCKS_PERIOD_BLOCKS_MIN: u64 = 12;
-/// Minimum time over which a validator's misses are judged, in milliseconds.
+/// Minimum time over which a validator's misses are assessed, in milliseconds.
 pub(crate) const MISSED_BLOCKS_PERIOD_MS_MIN: u64 = 15_000;
 /// Share of missed blocks from which the operator is warned: one in this many.
 pub(crate) const MISSED_BLOCKS_DIVISOR: u64 = 4;

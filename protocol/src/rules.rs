@@ -2,7 +2,7 @@
 //! (`SPEC.md` U-1, U-3). Quorums, signatures, headers and receipts never change (U-2).
 //!
 //! Each set is the one before it plus one change. Released sets are never edited, because old
-//! blocks are judged by the rules of their time; a test holds the fingerprint of each.
+//! blocks are validated by the rules of their time; a test holds the fingerprint of each.
 
 use crate::address::NetworkKind;
 use crate::bounds;

@@ -342,7 +342,7 @@ pub struct Query {
 /// The opinion of a validator on one transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Opinion {
-    /// Never heard of it, or not yet able to judge it.
+    /// Never heard of it, or not yet able to validate it.
     Unknown,
     /// Would vote for it, or already did.
     Preferred,

@@ -114,7 +114,7 @@ impl LogConfig {
 }
 
 /// Collects problems while values are parsed.
-struct Judge<'a> {
+struct Checker<'a> {
     effective: &'a Effective,
     problems: Vec<Problem>,
 }
@@ -124,14 +124,14 @@ struct Judge<'a> {
 /// # Errors
 /// [`ConfigError::Problems`] with everything that is wrong.
 pub fn parse(effective: &Effective) -> Result<NodeConfig, ConfigError> {
-    let mut judge = Judge { effective, problems: Vec::new() };
-    let config = judge.node_config();
-    judge.peer_policy();
-    let public = judge.rpc_access().public.map(|public| public.listen);
+    let mut checker = Checker { effective, problems: Vec::new() };
+    let config = checker.node_config();
+    checker.peer_policy();
+    let public = checker.rpc_access().public.map(|public| public.listen);
     for (key, fault) in super::ports::overlaps(&config, public) {
-        judge.fault(key, fault);
+        checker.fault(key, fault);
     }
-    if judge.problems.is_empty() { Ok(config) } else { Err(ConfigError::Problems(judge.problems)) }
+    if checker.problems.is_empty() { Ok(config) } else { Err(ConfigError::Problems(checker.problems)) }
 }
 
 /// The settings of peers that [`NodeConfig`] cannot gain.
@@ -153,7 +153,7 @@ impl Default for PeerPolicy {
 
 /// Returns the settings of peers in a configuration that [`parse`] accepts.
 pub(crate) fn peer_policy(effective: &Effective) -> PeerPolicy {
-    Judge { effective, problems: Vec::new() }.peer_policy()
+    Checker { effective, problems: Vec::new() }.peer_policy()
 }
 
 /// The settings of RPC that [`RpcConfig`] cannot gain.
@@ -176,10 +176,10 @@ pub(crate) struct PublicRpcConfig {
 
 /// Returns the further settings of RPC in a configuration that [`parse`] accepts.
 pub(crate) fn rpc_access(effective: &Effective) -> RpcAccess {
-    Judge { effective, problems: Vec::new() }.rpc_access()
+    Checker { effective, problems: Vec::new() }.rpc_access()
 }
 
-impl<'a> Judge<'a> {
+impl<'a> Checker<'a> {
     /// Returns the text of a key that [`Settings`](super::Settings) lacks, unless it is empty.
     fn added_text(&self, key: &str) -> Option<&'a str> {
         let Value::Text(text) = self.effective.added(key)? else { return None };

@@ -59,7 +59,7 @@ impl Consensus {
         (self.decider, self.writer)
     }
 
-    /// Judges the block at which the last run held (N-24). Call it before [`start`](Self::start).
+    /// Validates the block at which the last run held (N-24). Call it before [`start`](Self::start).
     ///
     /// # Errors
     /// Storage failed.

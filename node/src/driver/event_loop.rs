@@ -218,7 +218,7 @@ impl<'a> EventLoop<'a> {
         // A vote far ahead must not count for the heights in between.
         let note_vote = |vote: &BlockVote| self.view.last_votes.note(&vote.voter, vote.height.min(height.next()));
         match input {
-            Input::Transactions(Source::Gossip(_, tag), _) => self.notes.push(Note::Judged(GossipId(tag.0))),
+            Input::Transactions(Source::Gossip(_, tag), _) => self.notes.push(Note::Processed(GossipId(tag.0))),
             Input::Votes(_, votes) => {
                 for vote in votes {
                     if let Vote::Block(vote) = &**vote {

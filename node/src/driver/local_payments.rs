@@ -1,7 +1,7 @@
 //! Keeps the unfinished payments of this node's users across a clean stop (`SPEC.md` P-7).
 //!
 //! The file holds canonical transactions, parents first, each after its length (4 bytes, little
-//! endian). They are judged again at the start, so a damaged or foreign file only costs its own
+//! endian). They are validated again at the start, so a damaged or foreign file only costs its own
 //! payments. It stays until the next clean stop, in case this run ends in a crash.
 
 use super::consensus::{Consensus, TurnError};

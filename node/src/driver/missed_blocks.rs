@@ -83,7 +83,7 @@ impl fmt::Display for Cause {
     }
 }
 
-/// A run of blocks that are judged together.
+/// A run of blocks that are assessed together.
 #[derive(Debug)]
 struct Period {
     begin: Totals,
@@ -143,7 +143,7 @@ impl MissedBlocks {
                 && period.begin.at.elapsed() >= Duration::from_millis(MISSED_BLOCKS_PERIOD_MS_MIN)
         };
         if let Some(period) = self.period.take_if(is_over) {
-            self.judge(view, &period, &now);
+            self.assess(view, &period, &now);
         }
     }
 
@@ -161,7 +161,7 @@ impl MissedBlocks {
     }
 
     /// Publishes the result of a period. It logs only changes, since a slow machine stays slow.
-    fn judge(&mut self, view: &View, period: &Period, end: &Totals) {
+    fn assess(&mut self, view: &View, period: &Period, end: &Totals) {
         let Period { begin, blocks, missed, first_age_ms, last_age_ms, was_behind } = *period;
         let interval = Duration::from_millis(view.genesis.params.block_interval_ms);
         let cause = (missed * MISSED_BLOCKS_DIVISOR >= blocks).then(|| Cause::between(&begin, end, interval));

@@ -29,8 +29,8 @@ pub(super) enum Note {
     State(Box<Summary>),
     /// The date minus the time of the engine, in milliseconds.
     DateOffset(i64),
-    /// The engine has judged a gossiped message.
-    Judged(GossipId),
+    /// The engine has processed a gossiped message.
+    Processed(GossipId),
     /// A caller that an effect of the turn answers, with its number.
     Caller(u64, Admission),
     Certificate(Option<Certificate>, oneshot::Sender<Option<Certificate>>),
@@ -127,7 +127,7 @@ impl Publisher {
                 self.summary = *summary;
             }
             Note::DateOffset(offset_ms) => self.handler.readers.date_offset_ms = offset_ms,
-            Note::Judged(id) => self.handler.view.queued_gossip.remove(id),
+            Note::Processed(id) => self.handler.view.queued_gossip.remove(id),
             Note::Caller(number, admission) => self.handler.callers.insert(number, admission),
             // The callers may have given up by now.
             Note::Certificate(certificate, reply) => drop(reply.send(certificate)),

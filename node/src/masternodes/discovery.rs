@@ -146,7 +146,7 @@ impl ValidatorDiscovery {
             tokio::select! {
                 () = stop.cancelled() => break,
                 announcement = events.announcements.recv() => match announcement {
-                    Some((id, announcement)) => self.judge(id, &announcement),
+                    Some((id, announcement)) => self.validate(id, &announcement),
                     None => break,
                 },
                 arrival = events.arrivals.changed() => match arrival {
@@ -159,7 +159,7 @@ impl ValidatorDiscovery {
         self.save().await;
     }
 
-    fn judge(&mut self, id: GossipId, announcement: &Announcement) {
+    fn validate(&mut self, id: GossipId, announcement: &Announcement) {
         let verdict = self.directory.accept(announcement, date().millis());
         // Only an announcement that is not older than the known one shows its signer's clock.
         let Announcement { validator, time_ms, .. } = *announcement;

@@ -9,7 +9,7 @@ use timecoin_protocol::engine::Participation;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::validator::Weight;
 
-/// Minimum number of blocks from which a validator's participation is judged.
+/// Minimum number of blocks from which a validator's participation is assessed.
 const BLOCKS_MIN: u32 = 16;
 
 /// The state of a validator as the predicate of a sentence; an error if it is a problem.

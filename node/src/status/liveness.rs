@@ -1,4 +1,4 @@
-//! Judges whether the chain moves, so that the status and the hints for payments do not advise waiting for a
+//! Decides whether the chain moves, so that the status and the hints for payments do not advise waiting for a
 //! block or an epoch that is not coming.
 
 use crate::clock::{BEHIND_MS_MAX, date};

@@ -1,6 +1,6 @@
 //! Holding at a decided block that breaks the rules of this program (`SPEC.md` N-24).
 //!
-//! The block is kept in a file of its own and judged again at each start. The file proves itself,
+//! The block is kept in a file of its own and validated again at each start. The file proves itself,
 //! so a newer program needs no migration, and a lost or torn file only costs fetching the block.
 
 use super::SyncState;
@@ -24,7 +24,7 @@ pub(crate) fn saved(view: &View) -> Option<Arc<CommittedBlock>> {
     decode(&std::fs::read(file(view)?).ok()?, RESPONSE_BYTES_MAX).ok()
 }
 
-/// Removes the block of an earlier hold. If that fails, the next start judges it once more.
+/// Removes the block of an earlier hold. If that fails, the next start validates it once more.
 pub(crate) fn forget(view: &View) {
     let _ = file(view).map(std::fs::remove_file);
 }

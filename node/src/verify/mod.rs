@@ -16,13 +16,13 @@ pub mod lanes;
 pub mod passing_on;
 pub mod seen;
 
+mod batch;
 mod decode;
-mod judge;
 mod proposals;
 
 #[doc(hidden)]
 pub use crate::compat::verify::{Checked, From};
-pub use judge::VerifierOutputs;
+pub use batch::VerifierOutputs;
 
 use crate::bounds::{
     VERIFY_BATCH_PAUSE, VERIFY_BATCH_TARGET, VERIFY_BULK_BYTES_MAX, VERIFY_BULK_MAX, VERIFY_TAKE_BYTES_MAX,

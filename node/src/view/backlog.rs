@@ -77,7 +77,7 @@ struct Callers {
     refused_at: Option<Time>,
 }
 
-/// The place of a caller's payment, until the pool has judged it.
+/// The place of a caller's payment, until the pool has validated it.
 #[derive(Debug)]
 pub(crate) struct Place<'a>(&'a Entrance);
 

@@ -58,8 +58,9 @@ impl Omissions {
 
 /// Returns whether the epoch of `before`, which `after` follows, counted `key` as absent (V-6).
 fn is_omitted(key: &PublicKey, before: &ChainState, after: &ChainState, params: &Params) -> bool {
-    let is_judged = before.rules.with(params).weight_steps().is_some() && before.validators.index_of(key).is_some();
-    if !is_judged || after.epoch != before.epoch.next() || before.has_signed(key) || after.offenders.contains_key(key) {
+    let is_assessed = before.rules.with(params).weight_steps().is_some() && before.validators.index_of(key).is_some();
+    if !is_assessed || after.epoch != before.epoch.next() || before.has_signed(key) || after.offenders.contains_key(key)
+    {
         return false;
     }
     // The closing block may have the only precommit, which then shows in the weight alone.

@@ -146,40 +146,40 @@ mod tests {
         Commit { height: Height(5), round: Round(1), block: BLOCK, signatures }
     }
 
-    fn judge(commit: &Commit) -> Result<(), CommitError> {
+    fn validate(commit: &Commit) -> Result<(), CommitError> {
         commit.verify(EPOCH, &validators(), &GENESIS)
     }
 
     #[test]
     fn a_quorum_of_precommits_is_a_commit_b_3() {
-        assert_eq!(judge(&commit(&[0, 1, 2])), Ok(()));
-        assert_eq!(judge(&commit(&[0, 1, 2, 3])), Ok(()));
-        assert_eq!(judge(&commit(&[1, 2, 3])), Ok(()));
+        assert_eq!(validate(&commit(&[0, 1, 2])), Ok(()));
+        assert_eq!(validate(&commit(&[0, 1, 2, 3])), Ok(()));
+        assert_eq!(validate(&commit(&[1, 2, 3])), Ok(()));
     }
 
     #[test]
     fn half_of_the_weight_is_no_commit_b_3() {
         let error = CommitError::NoQuorum { found: Weight(20), needed: Weight(27) };
-        assert_eq!(judge(&commit(&[0, 3])), Err(error));
-        assert_eq!(judge(&commit(&[])), Err(CommitError::NoQuorum { found: Weight(0), needed: Weight(27) }));
+        assert_eq!(validate(&commit(&[0, 3])), Err(error));
+        assert_eq!(validate(&commit(&[])), Err(CommitError::NoQuorum { found: Weight(0), needed: Weight(27) }));
     }
 
     #[test]
     fn a_validator_counts_once_and_in_order_b_3() {
-        assert_eq!(judge(&commit(&[0, 1, 1])), Err(CommitError::Order));
-        assert_eq!(judge(&commit(&[0, 2, 1])), Err(CommitError::Order));
+        assert_eq!(validate(&commit(&[0, 1, 1])), Err(CommitError::Order));
+        assert_eq!(validate(&commit(&[0, 2, 1])), Err(CommitError::Order));
     }
 
     #[test]
     fn a_position_that_nobody_has_is_named_b_3() {
-        assert_eq!(judge(&commit(&[0, 1, 2, 4])), Err(CommitError::NotValidator(4)));
+        assert_eq!(validate(&commit(&[0, 1, 2, 4])), Err(CommitError::NotValidator(4)));
     }
 
     #[test]
     fn one_bad_signature_spoils_a_commit_b_3() {
         let mut commit = commit(&[0, 1, 2, 3]);
         commit.signatures[2].signature.0[0] ^= 1;
-        assert_eq!(judge(&commit), Err(CommitError::Signature(2)));
+        assert_eq!(validate(&commit), Err(CommitError::Signature(2)));
     }
 
     #[test]
@@ -191,7 +191,7 @@ mod tests {
             Commit { round: Round(0), ..honest.clone() },
         ];
         for other in others {
-            assert_eq!(judge(&other), Err(CommitError::Signature(0)), "{other:?}");
+            assert_eq!(validate(&other), Err(CommitError::Signature(0)), "{other:?}");
         }
         let bad = Err(CommitError::Signature(0));
         assert_eq!(honest.verify(Epoch(3), &validators(), &GENESIS), bad);
@@ -204,7 +204,7 @@ mod tests {
         let prevote = BlockPhase::Prevote;
         let vote = BlockVote::sign(EPOCH, Height(5), Round(1), prevote, Some(BLOCK), &keys()[0], &GENESIS);
         commit.signatures[0].signature = vote.signature;
-        assert_eq!(judge(&commit), Err(CommitError::Signature(0)));
+        assert_eq!(validate(&commit), Err(CommitError::Signature(0)));
     }
 
     #[test]

@@ -24,10 +24,10 @@ impl<L: Ledger> Engine<L> {
         }
     }
 
-    /// Runs the current height's timers: proposal re-evaluation, the start of the height, and
+    /// Runs the current height's timers: proposal revalidation, the start of the height, and
     /// timeouts.
     pub(super) fn run_due(&mut self, now: Time, turn: &mut Turn) {
-        if self.blocks.rejudge_if_due(now) {
+        if self.blocks.revalidate_if_due(now) {
             self.run(now, turn);
         }
         if self.blocks.start_if_due(now) {

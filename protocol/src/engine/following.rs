@@ -18,7 +18,7 @@ impl<L: Ledger> Engine<L> {
         self.chain.hold.as_ref()
     }
 
-    /// Judges the block at which an earlier run held, and holds if it still breaks the
+    /// Validates the block at which an earlier run held, and holds if it still breaks the
     /// rules (N-24). Call it after [`restore`](Self::restore) and before [`start`](Self::start).
     ///
     /// # Errors
@@ -30,7 +30,7 @@ impl<L: Ledger> Engine<L> {
             && checkpoint.is_none_or(|hash| hash == header.hash())
             && with_proven_commits(alloc::vec![Arc::clone(&block)], &self.chain).is_some()
         {
-            self.judge_decided(&block)?;
+            self.validate_decided(&block)?;
         }
         Ok(())
     }
@@ -71,7 +71,7 @@ impl<L: Ledger> Engine<L> {
         if cx.signer.awaited().is_none() {
             blocks.recognize_commit(&block, &mut cx);
         }
-        let Some(Some(delta)) = turn.note(self.judge_decided(&block)) else { return false };
+        let Some(Some(delta)) = turn.note(self.validate_decided(&block)) else { return false };
         self.commit((block, Arc::new(delta)), now, turn);
         if self.replay_awaited(turn) {
             self.resume(now, turn);
@@ -80,7 +80,7 @@ impl<L: Ledger> Engine<L> {
     }
 
     /// Returns the effect of the next block, whose commit is valid, or `None` if it breaks a rule.
-    fn judge_decided(&mut self, block: &Arc<CommittedBlock>) -> Result<Option<BlockDelta>, Unavailable> {
+    fn validate_decided(&mut self, block: &Arc<CommittedBlock>) -> Result<Option<BlockDelta>, Unavailable> {
         match apply_block(&self.chain.state, &self.chain.params, &self.ledger, &block.block)? {
             Ok(delta) if self.chain.exceeds(self.tuning.rules_max, &block.block.coinbase) => {
                 let reason = alloc::format!("rule set {} is above the configured `rules_max`", delta.state.rules);

@@ -50,10 +50,10 @@ impl<L: Ledger> Engine<L> {
         if block.block.header.height <= self.chain.state.height {
             return;
         }
-        let judged = apply_block(&self.chain.state, &self.chain.params, &self.ledger, &block.block);
+        let validated = apply_block(&self.chain.state, &self.chain.params, &self.ledger, &block.block);
         // A stored block that does not apply is a storage failure too.
-        let judged = judged.and_then(|judged| judged.map_err(|_| Unavailable));
-        if let Some(delta) = turn.note(judged) {
+        let validated = validated.and_then(|validated| validated.map_err(|_| Unavailable));
+        if let Some(delta) = turn.note(validated) {
             self.commit((block, Arc::new(delta)), Time(0), turn);
         }
     }

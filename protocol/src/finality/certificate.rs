@@ -125,20 +125,20 @@ mod tests {
         Certificate { epoch: EPOCH, txid: TXID, votes: positions.iter().map(vote).collect() }
     }
 
-    fn judge(certificate: &Certificate) -> Result<(), CertificateError> {
+    fn validate(certificate: &Certificate) -> Result<(), CertificateError> {
         certificate.verify(&validators(), &GENESIS)
     }
 
     #[test]
     fn a_quorum_of_votes_from_different_batches_is_a_certificate_f_5() {
-        assert_eq!(judge(&certificate(&[0, 1, 2])), Ok(()));
-        assert_eq!(judge(&certificate(&[0, 1, 2, 3])), Ok(()));
+        assert_eq!(validate(&certificate(&[0, 1, 2])), Ok(()));
+        assert_eq!(validate(&certificate(&[0, 1, 2, 3])), Ok(()));
     }
 
     #[test]
     fn half_of_the_weight_certifies_nothing_f_5() {
         let error = CertificateError::NoQuorum { found: Weight(20), needed: Weight(27) };
-        assert_eq!(judge(&certificate(&[1, 2])), Err(error));
+        assert_eq!(validate(&certificate(&[1, 2])), Err(error));
     }
 
     /// Regression test: certificates used to carry a phase, so a quorum of Prepare votes was
@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn prepare_votes_of_everybody_prove_nothing_f_5() {
         let prepared = certificate_of(Phase::Prepare, &[0, 1, 2, 3]);
-        assert_eq!(judge(&prepared), Err(CertificateError::Signature(keys()[0].public())));
+        assert_eq!(validate(&prepared), Err(CertificateError::Signature(keys()[0].public())));
     }
 
     /// One signature covers votes of both phases.
@@ -158,7 +158,7 @@ mod tests {
         };
         let certificate = |phase, txid| {
             let votes = (0..3).map(|at| vote(phase, &txid, at)).collect();
-            judge(&Certificate { epoch: EPOCH, txid, votes })
+            validate(&Certificate { epoch: EPOCH, txid, votes })
         };
         assert_eq!(certificate(Phase::Commit, Txid([8; 32])), Ok(()));
         assert_eq!(certificate(Phase::Prepare, TXID), Err(CertificateError::Signature(keys()[0].public())));
@@ -166,8 +166,8 @@ mod tests {
 
     #[test]
     fn a_voter_counts_once_and_in_order_f_5() {
-        assert_eq!(judge(&certificate(&[0, 1, 1])), Err(CertificateError::Order));
-        assert_eq!(judge(&certificate(&[0, 2, 1])), Err(CertificateError::Order));
+        assert_eq!(validate(&certificate(&[0, 1, 1])), Err(CertificateError::Order));
+        assert_eq!(validate(&certificate(&[0, 2, 1])), Err(CertificateError::Order));
     }
 
     #[test]
@@ -176,21 +176,21 @@ mod tests {
         let mut certificate = certificate(&[0, 1, 2]);
         certificate.votes.push(batch(&stranger, Phase::Commit, 1).cut_out(Phase::Commit, &TXID).unwrap());
         certificate.votes.sort_by_key(|vote| vote.voter);
-        assert_eq!(judge(&certificate), Err(CertificateError::NotValidator(stranger.public())));
+        assert_eq!(validate(&certificate), Err(CertificateError::NotValidator(stranger.public())));
     }
 
     #[test]
     fn a_path_of_impossible_shape_is_named_f_5() {
         let mut certificate = certificate(&[0, 1, 2]);
         certificate.votes[1].path.siblings.push(Hash([0; 32]));
-        assert_eq!(judge(&certificate), Err(CertificateError::Path(keys()[1].public())));
+        assert_eq!(validate(&certificate), Err(CertificateError::Path(keys()[1].public())));
     }
 
     #[test]
     fn a_path_to_another_root_does_not_bear_the_signature_f_5() {
         let mut certificate = certificate(&[0, 1, 2]);
         certificate.votes[1].path.siblings[0].0[0] ^= 1;
-        assert_eq!(judge(&certificate), Err(CertificateError::Signature(keys()[1].public())));
+        assert_eq!(validate(&certificate), Err(CertificateError::Signature(keys()[1].public())));
     }
 
     #[test]
@@ -200,7 +200,7 @@ mod tests {
         let others =
             [Certificate { txid: Txid([8; 32]), ..honest.clone() }, Certificate { epoch: Epoch(3), ..honest.clone() }];
         for other in others {
-            assert_eq!(judge(&other), bad, "{other:?}");
+            assert_eq!(validate(&other), bad, "{other:?}");
         }
         assert_eq!(honest.verify(&validators(), &GenesisHash([6; 32])), bad);
     }
@@ -217,7 +217,7 @@ mod tests {
         assert_eq!(counted, [No, No, Ignored, Now, No]);
         let certificate = tally.certificate(&TXID, EPOCH, &validators).unwrap();
         assert_eq!(certificate.votes.len(), 3, "no more votes than are needed");
-        assert_eq!(judge(&certificate), Ok(()));
+        assert_eq!(validate(&certificate), Ok(()));
         assert_eq!((tally.weight(Phase::Commit), tally.weight(Phase::Prepare)), (Weight(40), Weight(0)));
     }
 

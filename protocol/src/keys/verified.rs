@@ -81,8 +81,8 @@ pub fn verify_all<T: Signed>(
     };
     let checks: Vec<Vec<SignatureCheck>> = groups.iter().map(unknown).collect();
     let verdicts = verify_groups(&checks.iter().map(Vec::as_slice).collect::<Vec<_>>(), rng);
-    let judged = groups.into_iter().zip(checks).zip(verdicts);
-    judged
+    let validated = groups.into_iter().zip(checks).zip(verdicts);
+    validated
         .map(|((group, checks), holds)| {
             holds.then(|| {
                 checks.iter().for_each(|check| cache.insert(check));
@@ -159,14 +159,14 @@ mod tests {
     fn signatures_of_a_good_group_are_remembered_and_not_checked_again() {
         let all = checks(9, &[4]);
         let cache = Remembering::default();
-        let judge = |checks: &[SignatureCheck]| {
+        let validate = |checks: &[SignatureCheck]| {
             verify_all(vec![vec![Item(checks.to_vec())]], &GENESIS, &cache, &mut rng())[0].is_some()
         };
-        assert!(!judge(&all));
+        assert!(!validate(&all));
         assert!(cache.known.borrow().is_empty(), "which of them are good was not asked");
-        assert!(judge(&all[..4]) && judge(&all[..4]));
+        assert!(validate(&all[..4]) && validate(&all[..4]));
         assert_eq!(cache.known.borrow().len(), 4, "nothing was checked again");
         cache.insert(&all[4]);
-        assert!(judge(&all), "the cache is believed");
+        assert!(validate(&all), "the cache is believed");
     }
 }

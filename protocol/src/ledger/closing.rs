@@ -237,7 +237,7 @@ pub(super) fn without(set: &Arc<ValidatorSet>, offenders: &BTreeMap<PublicKey, O
 }
 
 /// Derives the set that follows the next one, from the non-offenders' bonds (E-6). `after` is the
-/// state after the closing block at `height`, still with the rules that judge this block.
+/// state after the closing block at `height`, still with the rules that validate this block.
 pub(super) fn set_after_next(after: &ChainState, params: &Params, height: Height) -> Arc<ValidatorSet> {
     let has_vote = |utxo: &Utxo| bond_validator(&utxo.output).is_some_and(|key| !after.offenders.contains_key(&key));
     let bonds = after.bonds.iter().filter(|(_, utxo)| has_vote(utxo)).map(|(outpoint, utxo)| (*outpoint, *utxo));

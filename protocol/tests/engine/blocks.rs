@@ -204,7 +204,7 @@ fn a_block_from_the_future_is_prevoted_when_its_time_has_come() {
 }
 
 /// Regression test (B-13): a requested transaction that arrived by gossip did not trigger
-/// re-evaluation.
+/// revalidation.
 #[test]
 fn a_proposal_is_judged_when_the_missing_body_comes_by_gossip() {
     let mut node = voter();

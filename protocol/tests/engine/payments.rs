@@ -71,7 +71,7 @@ fn a_child_that_comes_first_waits_for_its_parent_but_not_from_an_own_user() {
 /// message was valid, and its peers banned it for that.
 #[test]
 fn a_message_counts_against_its_sender_only_if_nothing_in_it_is_good() {
-    let judged = |effects: &[Effect]| {
+    let validated = |effects: &[Effect]| {
         let verdict = effects.iter().find_map(|effect| match effect {
             Effect::Verdict(_, verdict) => Some(*verdict),
             _ => None,
@@ -81,11 +81,11 @@ fn a_message_counts_against_its_sender_only_if_nothing_in_it_is_good() {
     let parent = payment(1, "");
     let theft = spend(2, OutPoint { txid: parent.txid(), index: 0 }, COIN - FEE, FEE, "");
     let both = [payment(3, ""), theft.clone()];
-    assert_eq!(judged(&Node::new(0).gossip(&both)), (Verdict::Accept, false), "without the parent");
+    assert_eq!(validated(&Node::new(0).gossip(&both)), (Verdict::Accept, false), "without the parent");
     let mut node = Node::new(0);
-    assert_eq!(judged(&node.gossip(&[parent])), (Verdict::Accept, false));
-    assert_eq!(judged(&node.gossip(&both)), (Verdict::Ignore, false));
-    assert_eq!(judged(&node.gossip(&[theft])), (Verdict::Reject, true));
+    assert_eq!(validated(&node.gossip(&[parent])), (Verdict::Accept, false));
+    assert_eq!(validated(&node.gossip(&both)), (Verdict::Ignore, false));
+    assert_eq!(validated(&node.gossip(&[theft])), (Verdict::Reject, true));
 }
 
 /// Covers orphan transactions (P-2).

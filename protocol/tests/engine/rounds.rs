@@ -188,7 +188,7 @@ fn transactions_that_no_peer_has_are_asked_for_at_a_slow_rate_and_not_before_the
     let others = node.others();
     for n in 3..11 {
         node.gossip(&[payment(n, "")]);
-        // Each certificate triggers a re-evaluation of all proposals.
+        // Each certificate triggers a revalidation of all proposals.
         again += asked(&node.votes(Phase::Prepare, &[payment(n, "").txid()], &others));
         again += asked(&node.pass_ms(20));
     }

@@ -64,7 +64,7 @@ fn a_child_before_its_parent_makes_a_block_invalid() {
     let (mut block, _) = chain.build(&[parent, child.clone()]);
     block.transactions.reverse();
     let error = BlockError::Transaction { txid: child.txid(), error: TransactionError::MissingInput(middle) };
-    assert_eq!(chain.judge(&block), Err(error));
+    assert_eq!(chain.validate(&block), Err(error));
 }
 
 /// Covers block execution (B-7).
@@ -75,7 +75,7 @@ fn a_double_spend_inside_a_block_names_both_transactions() {
     let (mut block, _) = chain.build(std::slice::from_ref(&first));
     block.transactions.push(second.clone());
     let error = BlockError::DoubleSpend { txid: second.txid(), outpoint: chain.coin(0), by: first.txid() };
-    assert_eq!(chain.judge(&block), Err(error));
+    assert_eq!(chain.validate(&block), Err(error));
 }
 
 /// Covers block execution (B-7).
@@ -86,7 +86,7 @@ fn a_transaction_twice_in_a_block_is_a_double_spend() {
     let (mut block, _) = chain.build(std::slice::from_ref(&payment));
     block.transactions.push(payment.clone());
     let error = BlockError::DoubleSpend { txid: payment.txid(), outpoint: chain.coin(0), by: payment.txid() };
-    assert_eq!(chain.judge(&block), Err(error));
+    assert_eq!(chain.validate(&block), Err(error));
 }
 
 /// Covers block execution (B-7).
@@ -97,7 +97,7 @@ fn an_invalid_transaction_makes_a_block_invalid() {
     let theft = chain.sign(&[chain.coin(0)], &[pay(1, COIN - FEE)], &[&key(1)]);
     block.transactions.push(theft.clone());
     let error = TransactionError::SignerMissing { input: 0, owner: crate::ledger::support::owner(0) };
-    assert_eq!(chain.judge(&block), Err(BlockError::Transaction { txid: theft.txid(), error }));
+    assert_eq!(chain.validate(&block), Err(BlockError::Transaction { txid: theft.txid(), error }));
 }
 
 /// Covers block size limits (B-4).
@@ -106,7 +106,7 @@ fn a_block_with_too_many_transactions_is_refused() {
     let (chain, mut block) = third();
     let one = block.transactions[0].clone();
     block.transactions = vec![one; BLOCK_TRANSACTIONS_MAX + 1];
-    assert_eq!(chain.judge(&block), Err(BlockError::TooManyTransactions(BLOCK_TRANSACTIONS_MAX + 1)));
+    assert_eq!(chain.validate(&block), Err(BlockError::TooManyTransactions(BLOCK_TRANSACTIONS_MAX + 1)));
 }
 
 /// Inputs of a transaction of almost the largest size.
@@ -141,7 +141,7 @@ fn a_block_with_too_many_bytes_is_refused_and_never_built() {
     let left_out = &candidates[block.transactions.len()];
     assert!(bytes <= BLOCK_BYTES_MAX && bytes + encoded_len(left_out) > BLOCK_BYTES_MAX);
     block.transactions.push(left_out.clone());
-    assert_eq!(chain.judge(&block), Err(BlockError::TooManyBytes(bytes + encoded_len(left_out))));
+    assert_eq!(chain.validate(&block), Err(BlockError::TooManyBytes(bytes + encoded_len(left_out))));
 }
 
 /// Covers block building (B-9).
@@ -153,7 +153,7 @@ fn a_small_transaction_still_fits_where_a_large_one_does_not() {
     let (block, _) = chain.build(&candidates);
     assert!(block.transactions.len() < candidates.len() - 1);
     assert_eq!(block.transactions.last(), Some(&small));
-    assert!(chain.judge(&block).is_ok());
+    assert!(chain.validate(&block).is_ok());
 }
 
 /// Covers block building (B-9).
@@ -164,7 +164,7 @@ fn a_proposer_whose_clock_is_behind_takes_the_time_at_which_the_block_is_due() {
     let (block, _) =
         build_block(&chain.state, &chain.genesis.params, &chain.utxos, 0, proposer, BlockParts::default()).unwrap();
     assert_eq!(block.header.time_ms, chain.state.time_ms + chain.genesis.params.block_interval_ms);
-    assert!(chain.judge(&block).is_ok());
+    assert!(chain.validate(&block).is_ok());
 }
 
 /// Covers block rewards (B-6).
@@ -187,7 +187,7 @@ fn the_coinbase_of_a_block_cannot_be_spent_inside_it() {
     let early = chain.sign_inputs(vec![input], &[pay(1, amount.units() - FEE)], &[&key(100)]);
     block.transactions.push(early.clone());
     let error = BlockError::Transaction { txid: early.txid(), error: TransactionError::MissingInput(reward) };
-    assert_eq!(chain.judge(&block), Err(error));
+    assert_eq!(chain.validate(&block), Err(error));
 }
 
 /// Covers block execution (B-7).
@@ -212,7 +212,7 @@ fn what_breaks_a_rule_is_left_out_of_a_built_block() {
     let theft = chain.sign(&[chain.coin(4)], &[pay(1, COIN - FEE)], &[&key(1)]);
     let (block, delta) = chain.build(&[good[0].clone(), double, theft, good[1].clone()]);
     assert_eq!(block.transactions, good);
-    assert_eq!(chain.judge(&block), Ok(delta));
+    assert_eq!(chain.validate(&block), Ok(delta));
 }
 
 struct Broken;

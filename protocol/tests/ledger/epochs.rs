@@ -20,10 +20,10 @@ fn refusal(change: impl FnOnce(&mut Block)) -> BlockError {
     let listed = chain.payment(0, 1);
     chain.seals = seals(&chain, &[listed.txid()]);
     let (mut block, _) = chain.build(&[listed]);
-    assert!(chain.judge(&block).is_ok());
+    assert!(chain.validate(&block).is_ok());
     change(&mut block);
     block.header.closing = block.closing.hash();
-    chain.judge(&block).unwrap_err()
+    chain.validate(&block).unwrap_err()
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn seals_of_a_quorum_close_the_epoch_e_5() {
     chain.seals = seals(&chain, &[]);
     let (block, delta) = chain.build(&[]);
     assert!(block.closing.closes());
-    assert_eq!(chain.judge(&block), Ok(delta.clone()));
+    assert_eq!(chain.validate(&block), Ok(delta.clone()));
     assert_eq!((delta.state.epoch, delta.state.epoch_start), (Epoch(1), Height(5)));
 }
 
@@ -80,7 +80,7 @@ fn an_epoch_is_not_closed_early_e_5() {
     (block.closing, block.listed) = (donor.closing, donor.listed);
     block.header.closing = block.closing.hash();
     let early = BlockError::Closing(ClosingError::Early { first: Height(4) });
-    assert_eq!(chain.judge(&block), Err(early));
+    assert_eq!(chain.validate(&block), Err(early));
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn the_header_names_the_closing_e_5() {
     chain.seals = seals(&chain, &[]);
     let (mut block, _) = chain.build(&[]);
     block.closing.seals.pop();
-    assert!(matches!(chain.judge(&block), Err(BlockError::ClosingHash { .. })));
+    assert!(matches!(chain.validate(&block), Err(BlockError::ClosingHash { .. })));
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn a_list_is_the_one_that_was_sealed_e_5() {
         let chain = sealing();
         let (mut block, _) = chain.build(&[]);
         block.listed.push([].into_iter().collect());
-        chain.judge(&block).unwrap_err()
+        chain.validate(&block).unwrap_err()
     };
     assert!(matches!(superfluous, BlockError::Closing(ClosingError::ListCount { lists: 1, seals: 0 })));
 }
@@ -155,7 +155,7 @@ fn what_is_listed_is_in_the_block_or_in_one_since_sealing_e_5() {
     let (block, delta) = chain.build(std::slice::from_ref(&second));
     assert!(block.closing.closes());
     assert_eq!(block.listed[0].numbers().collect::<Vec<_>>(), [0, 1], "those of the block come first");
-    assert_eq!(chain.judge(&block), Ok(delta.clone()));
+    assert_eq!(chain.validate(&block), Ok(delta.clone()));
     assert!(delta.state.sealed_txids.is_empty());
 }
 
@@ -214,7 +214,7 @@ fn the_header_of_a_closing_block_names_the_set_of_the_next_epoch_b_5() {
     assert_eq!(closing.header.next_validators, delta.state.validators.hash());
     assert_ne!(ordinary.header.next_validators, closing.header.next_validators);
     closing.header.next_validators = ordinary.header.next_validators;
-    assert!(matches!(chain.judge(&closing), Err(BlockError::NextValidators { .. })));
+    assert!(matches!(chain.validate(&closing), Err(BlockError::NextValidators { .. })));
 }
 
 #[test]

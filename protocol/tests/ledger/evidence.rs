@@ -52,14 +52,14 @@ fn double_prevote(who: &SecretKey, byte: u8) -> Evidence {
 fn refusal(evidence: Vec<Evidence>, change: impl FnOnce(&mut Block)) -> BlockError {
     let chain = sealing(evidence);
     let (mut block, _) = chain.build(&[]);
-    assert!(chain.judge(&block).is_ok());
+    assert!(chain.validate(&block).is_ok());
     change(&mut block);
     block.header.closing = block.closing.hash();
     // Make the rest of the block consistent with the evidence.
-    if let Err(BlockError::NextValidators { expected, .. }) = chain.judge(&block) {
+    if let Err(BlockError::NextValidators { expected, .. }) = chain.validate(&block) {
         block.header.next_validators = expected;
     }
-    chain.judge(&block).unwrap_err()
+    chain.validate(&block).unwrap_err()
 }
 
 fn in_order() -> Vec<Evidence> {
@@ -73,7 +73,7 @@ fn evidence_takes_the_offender_the_vote_from_the_next_epoch_on_x_7() {
     let offender = validator_key(0).public();
     let mut chain = sealing(vec![double_prevote(&validator_key(0), 1)]);
     let (block, delta) = chain.build(&[]);
-    assert_eq!(chain.judge(&block), Ok(delta.clone()));
+    assert_eq!(chain.validate(&block), Ok(delta.clone()));
     assert_eq!(block.header.next_validators, delta.state.validators.hash(), "the header says so");
     let expected = Offender { kind: EvidenceKind::DoublePrevote, height: Height(4) };
     assert_eq!(delta.state.offenders.get(&offender), Some(&expected));
@@ -205,7 +205,7 @@ fn an_ordinary_block_with_evidence_is_refused_x_6() {
     block.closing.evidence = vec![double_prevote(&validator_key(0), 1)];
     assert!(!block.closing.is_empty() && !block.closing.closes());
     block.header.closing = block.closing.hash();
-    assert_eq!(chain.judge(&block), Err(BlockError::Closing(ClosingError::EvidenceWithoutSeals)));
+    assert_eq!(chain.validate(&block), Err(BlockError::Closing(ClosingError::EvidenceWithoutSeals)));
 }
 
 #[test]
@@ -213,9 +213,9 @@ fn the_header_commits_to_the_evidence_x_6() {
     let chain = sealing(vec![double_prevote(&validator_key(0), 1)]);
     let (mut block, _) = chain.build(&[]);
     block.closing.evidence.clear();
-    assert!(matches!(chain.judge(&block), Err(BlockError::ClosingHash { .. })));
+    assert!(matches!(chain.validate(&block), Err(BlockError::ClosingHash { .. })));
     block.header.closing = block.closing.hash();
-    assert!(matches!(chain.judge(&block), Err(BlockError::NextValidators { .. })), "nor can it be left out");
+    assert!(matches!(chain.validate(&block), Err(BlockError::NextValidators { .. })), "nor can it be left out");
 }
 
 #[test]

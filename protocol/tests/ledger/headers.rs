@@ -47,17 +47,17 @@ fn a_closing_block_need_not_wait_and_the_next_one_makes_up_for_it() {
     chain.seals = seals(&chain, &[]);
     let (mut block, _) = chain.build_at(0, &[], &[0, 1, 2]);
     assert_eq!(block.header.time_ms, parent_ms + 1);
-    let closed = chain.judge(&block).unwrap();
+    let closed = chain.validate(&block).unwrap();
     block.header.time_ms = parent_ms;
     let error = BlockError::Time { found_ms: parent_ms, earliest_ms: parent_ms + 1 };
-    assert_eq!(chain.judge(&block), Err(error));
+    assert_eq!(chain.validate(&block), Err(error));
     chain.advance(&closed);
     chain.seals.clear();
     let (mut next, _) = chain.build_at(0, &[], &[0, 1, 2]);
     assert_eq!(next.header.time_ms, parent_ms + 2 * interval_ms);
-    assert!(chain.judge(&next).is_ok());
+    assert!(chain.validate(&next).is_ok());
     next.header.time_ms -= 1;
-    assert!(matches!(chain.judge(&next), Err(BlockError::Time { .. })));
+    assert!(matches!(chain.validate(&next), Err(BlockError::Time { .. })));
 }
 
 /// Covers header validity (B-5).
@@ -80,7 +80,7 @@ fn the_first_block_has_no_parent_commit() {
     let (mut block, _) = chain.build(&[]);
     assert_eq!(block.header.parent_commit, Hash([0; 32]));
     block.parent_commit = third().1.parent_commit;
-    assert_eq!(chain.judge(&block), Err(BlockError::ParentCommitUnexpected));
+    assert_eq!(chain.validate(&block), Err(BlockError::ParentCommitUnexpected));
 }
 
 /// Covers header validity (B-5).
@@ -116,7 +116,7 @@ fn a_header_that_names_another_state_is_refused() {
     let (chain, block) = third();
     let error = BlockError::State { found: Hash([1; 32]), expected: block.header.state };
     assert_eq!(refusal_of_third(|block| block.header.state = Hash([1; 32])), error);
-    let next = chain.judge(&block).unwrap().state.carried();
+    let next = chain.validate(&block).unwrap().state.carried();
     assert_eq!(next.hash(), block.header.state, "a snapshot is checked with the header that it belongs to");
     let mut richer = next;
     let reward = std::sync::Arc::make_mut(&mut richer.rewards).values_mut().next().unwrap();

@@ -191,14 +191,14 @@ proptest! {
         let at = at.index(bytes.len());
         bytes[at] ^= 1 << bit;
         if let Ok(changed) = decode::<Block>(&bytes, bytes.len())
-            && let Ok(judged) = chain.judge(&changed)
+            && let Ok(validated) = chain.validate(&changed)
         {
             let signatures_only = changed.header == block.header;
             let chosen = changed.header.time_ms != block.header.time_ms
                 || changed.header.proposer != block.header.proposer;
             prop_assert!(signatures_only || chosen);
-            prop_assert_eq!(judged.created, delta.created);
-            prop_assert_eq!(judged.state.utxo_set, delta.state.utxo_set);
+            prop_assert_eq!(validated.created, delta.created);
+            prop_assert_eq!(validated.state.utxo_set, delta.state.utxo_set);
         }
     }
 

@@ -32,7 +32,7 @@ impl History {
         Checkpoint { height: header.height, hash: header.hash(), time_ms: header.time_ms }
     }
 
-    fn judge(&self, receipt: &Receipt) -> Result<Proven, ReceiptError> {
+    fn validate(&self, receipt: &Receipt) -> Result<Proven, ReceiptError> {
         receipt.check(&self.chain.genesis, &[], self.chain.genesis.time_ms)
     }
 }
@@ -74,7 +74,7 @@ fn a_payment_in_a_block_proves_itself_t_7() {
     let receipt = in_block(&history, &payment);
     let header = &history.at(PAID_AT).header;
     let proven = Proven { txid: payment.txid(), epoch: Epoch(3), height: Some(Height(13)), time_ms: header.time_ms };
-    assert_eq!(history.judge(&receipt), Ok(proven));
+    assert_eq!(history.validate(&receipt), Ok(proven));
     assert_eq!(Receipt::parse(&receipt.text()), Ok(receipt.clone()));
     assert_eq!(Receipt::parse(&receipt.text().to_uppercase()), Ok(receipt));
 }
@@ -83,11 +83,11 @@ fn a_payment_in_a_block_proves_itself_t_7() {
 fn votes_of_a_quorum_prove_a_payment_before_it_is_in_a_block_t_7() {
     let (history, _) = history();
     let payment = history.chain.payment(3, 4);
-    let proven = history.judge(&votes(&history, &payment, &[0, 1, 3])).unwrap();
+    let proven = history.validate(&votes(&history, &payment, &[0, 1, 3])).unwrap();
     assert_eq!((proven.epoch, proven.height), (Epoch(4), None));
     assert_eq!(proven.time_ms, history.chain.state.time_ms);
 
-    let half = history.judge(&votes(&history, &payment, &[0, 1])).unwrap_err();
+    let half = history.validate(&votes(&history, &payment, &[0, 1])).unwrap_err();
     assert!(
         matches!(half, ReceiptError::Trust(TrustError::Certificate(CertificateError::NoQuorum { .. }))),
         "{half:?}"
@@ -100,15 +100,15 @@ fn a_receipt_proves_one_payment_of_one_network_t_8() {
     let receipt = in_block(&history, &payment);
     let mut other = receipt.clone();
     other.payment = history.chain.payment(1, 3).body.clone();
-    assert_eq!(history.judge(&other), Err(ReceiptError::NotInBlock));
+    assert_eq!(history.validate(&other), Err(ReceiptError::NotInBlock));
 
     let mut greater = receipt.clone();
     greater.payment.outputs[0].amount.0 = COIN + FEE;
-    assert_eq!(history.judge(&greater), Err(ReceiptError::NotInBlock));
+    assert_eq!(history.validate(&greater), Err(ReceiptError::NotInBlock));
 
     let mut elsewhere = receipt.clone();
     elsewhere.path.pop();
-    assert_eq!(history.judge(&elsewhere), Err(ReceiptError::NotInBlock));
+    assert_eq!(history.validate(&elsewhere), Err(ReceiptError::NotInBlock));
 
     let network = Genesis { name: "another".to_owned(), ..history.chain.genesis.clone() };
     let hash = history.chain.genesis.hash();
@@ -192,7 +192,7 @@ fn receipts_are_judged_as_the_vectors_say_t_8() {
     let written: Map<String, Value> = serde_json::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap();
     assert_eq!(written, found);
     for (name, text) in written.iter().filter(|(name, _)| name.contains(": ")) {
-        let judged = Receipt::parse(text.as_str().unwrap()).and_then(|receipt| history.judge(&receipt));
-        assert_eq!(judged.is_ok(), name.starts_with("valid"), "{name}: {judged:?}");
+        let validated = Receipt::parse(text.as_str().unwrap()).and_then(|receipt| history.validate(&receipt));
+        assert_eq!(validated.is_ok(), name.starts_with("valid"), "{name}: {validated:?}");
     }
 }

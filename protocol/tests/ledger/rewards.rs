@@ -48,7 +48,7 @@ fn nobody_earns_more_because_others_are_left_out() {
     chain.grow(&[]);
     let earned = |present: &[u16]| {
         let (block, delta) = chain.build_with(&[chain.payment(0, 1)], present);
-        assert_eq!(chain.judge(&block).as_ref(), Ok(&delta));
+        assert_eq!(chain.validate(&block).as_ref(), Ok(&delta));
         let parts = [0, 1, 2].map(|index| {
             let owner = member(&chain, index).1;
             delta.state.rewards[&owner].units() - chain.state.rewards[&owner].units()

@@ -8,12 +8,12 @@ use timecoin_protocol::rules::{RuleSet, Rules};
 use timecoin_protocol::transaction::{Transaction, TransactionBody};
 use timecoin_protocol::trust::trust_period_ms;
 
-/// Judges the next block with `mark` behind the height in its coinbase memo.
+/// Validates the next block with `mark` behind the height in its coinbase memo.
 fn marked(chain: &Chain, mark: &[u8]) -> Result<BlockDelta, BlockError> {
     let (mut block, _) = chain.build(&[]);
     block.coinbase.memo.splice(8.., mark.iter().copied());
     block.header.transactions_root = Block::transactions_root(&block.coinbase, &[]);
-    chain.judge(&block)
+    chain.validate(&block)
 }
 
 /// Returns a chain whose next block closes an epoch, and pays no rewards.

@@ -180,7 +180,7 @@ impl Chain {
     }
 
     /// Validates a block.
-    pub fn judge(&self, block: &Block) -> Result<BlockDelta, BlockError> {
+    pub fn validate(&self, block: &Block) -> Result<BlockDelta, BlockError> {
         apply_block(&self.state, &self.genesis.params, &self.utxos, block).unwrap()
     }
 
@@ -198,10 +198,10 @@ impl Chain {
     /// Builds, validates and applies a block of these transactions.
     pub fn grow(&mut self, transactions: &[Transaction]) -> BlockDelta {
         let (block, built) = self.build(transactions);
-        let judged = self.judge(&block).unwrap();
-        assert_eq!(built, judged);
-        self.advance(&judged);
-        judged
+        let validated = self.validate(&block).unwrap();
+        assert_eq!(built, validated);
+        self.advance(&validated);
+        validated
     }
 
     /// Returns the hash of the whole set, from scratch.
@@ -284,7 +284,7 @@ pub fn third() -> (Chain, Block) {
 /// Returns the error for the third block after `change`.
 pub fn refusal_of_third(change: impl FnOnce(&mut Block)) -> BlockError {
     let (chain, mut block) = third();
-    assert!(chain.judge(&block).is_ok());
+    assert!(chain.validate(&block).is_ok());
     change(&mut block);
-    chain.judge(&block).unwrap_err()
+    chain.validate(&block).unwrap_err()
 }

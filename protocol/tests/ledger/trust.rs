@@ -229,11 +229,14 @@ fn a_certificate_counts_while_the_validators_of_its_epoch_are_trusted_t_6() {
     let history = changing(&[]);
     let (genesis, params) = (history.chain.genesis.hash(), &history.chain.genesis.params);
     let trusted = history.genesis();
-    let judge = |epoch, age_ms| {
+    let validate = |epoch, age_ms| {
         let certificate = Certificate { epoch: Epoch(epoch), txid: Txid([1; 32]), votes: Vec::new() };
         trusted.check_certificate(&certificate, &genesis, params, Some(trusted.time_ms + age_ms)).unwrap_err()
     };
-    assert!(matches!(judge(0, 4_000), TrustError::Certificate(CertificateError::NoQuorum { .. })), "it is looked at");
-    assert_eq!(judge(0, 4_001), TrustError::Expired);
-    assert_eq!(judge(1, 0), TrustError::OtherEpoch);
+    assert!(
+        matches!(validate(0, 4_000), TrustError::Certificate(CertificateError::NoQuorum { .. })),
+        "it is looked at"
+    );
+    assert_eq!(validate(0, 4_001), TrustError::Expired);
+    assert_eq!(validate(1, 0), TrustError::OtherEpoch);
 }

@@ -84,7 +84,7 @@ impl Network {
         let (proposer, wanted) = (state.validators.members()[0].key, state.rules.next().unwrap_or(state.rules));
         let (block, built) = build_block_with_rules(state, &genesis.params, utxos, 0, proposer, parts, wanted).unwrap();
         assert_eq!(block.transactions.len(), transactions.len());
-        assert_eq!(self.chain.judge(&block).unwrap(), built);
+        assert_eq!(self.chain.validate(&block).unwrap(), built);
         self.chain.advance(&built);
     }
 

@@ -58,10 +58,10 @@ pub extern "C" fn verify(length: usize) -> usize {
 /// hexadecimal, then each output's amount in units, address and kind of lock.
 #[must_use]
 pub fn answer(question: &str) -> String {
-    judge(question).unwrap_or_else(|reason| format!("error\n{reason}"))
+    validate(question).unwrap_or_else(|reason| format!("error\n{reason}"))
 }
 
-fn judge(question: &str) -> Result<String, String> {
+fn validate(question: &str) -> Result<String, String> {
     let mut lines = question.lines();
     let mut next = || lines.next().unwrap_or_default().trim();
     let (receipt, network, now_ms) = (next(), next(), next());

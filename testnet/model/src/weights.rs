@@ -178,7 +178,7 @@ impl Weighing {
     }
 
     /// Returns the facts after an epoch that led from `local` to `after`.
-    fn judged(&self, local: &Local, after: &Chain, signers: &[PublicKey]) -> Facts {
+    fn validated(&self, local: &Local, after: &Chain, signers: &[PublicKey]) -> Facts {
         let before = &local.chain;
         let mut facts = Facts { changes: local.facts.changes, is_fallback: true, ..Facts::default() };
         for (at, key) in self.keys.iter().enumerate() {
@@ -272,7 +272,7 @@ impl product::Host for Weighing {
             for (change, transactions) in &changes {
                 let closed = self.grown(&opened, &signers, transactions);
                 assert_eq!(closed.state.epoch, opened.state.epoch.next(), "a quorum closes the epoch");
-                let facts = self.judged(local, &closed, &signers);
+                let facts = self.validated(local, &closed, &signers);
                 moves.push((format!("signed by {}{change}", names.join(" and ")), self.local(closed, facts)));
             }
         }

@@ -49,7 +49,7 @@ impl Report {
     #[must_use]
     pub fn new(rows: Vec<Row>) -> Self {
         let calm_ms = rows.first().map_or(0.0, |row| row.finality.p50_ms);
-        let violations = rows.iter().flat_map(|row| judge(row, calm_ms)).collect();
+        let violations = rows.iter().flat_map(|row| assess(row, calm_ms)).collect();
         Self { rows, violations }
     }
 }
@@ -64,7 +64,7 @@ pub(super) fn slowdown(finality: &Latency, calm_ms: f64) -> Option<String> {
     is_slow.then(|| format!("finality takes {:.0} ms, and {calm_ms:.0} ms without an attack", finality.p50_ms))
 }
 
-fn judge(row: &Row, calm_ms: f64) -> Vec<String> {
+fn assess(row: &Row, calm_ms: f64) -> Vec<String> {
     let mut violations = row.violations.clone();
     violations.extend(slowdown(&row.finality, calm_ms));
     if row.memory_bytes_max > MEMORY_BYTES_MAX {

@@ -146,14 +146,14 @@ fn open(path: &Path) -> Result<File, PrivateFileError> {
         permissions(&file).map_err(failed("read", path))?
         && !(has_pod_group && mode == FS_GROUP_MODE)
     {
-        judge_mode(path, mode, is_read_only_mount)?;
+        check_mode(path, mode, is_read_only_mount)?;
     }
     Ok(file)
 }
 
 /// Allows the group to read a file on a read-only mount: secrets of Kubernetes belong to root, and
 /// reach other users only through their group.
-fn judge_mode(path: &Path, mode: u32, is_read_only_mount: bool) -> Result<(), PrivateFileError> {
+fn check_mode(path: &Path, mode: u32, is_read_only_mount: bool) -> Result<(), PrivateFileError> {
     match (mode & 0o077, is_read_only_mount) {
         (0, _) | (0o040, true) => Ok(()),
         (_, false) => Err(PrivateFileError::Open { path: path.to_owned(), mode }),
@@ -195,8 +195,8 @@ mod tests {
     #[test]
     fn advice_fits_read_only_mounts_and_directories() {
         let path = Path::new(".");
-        assert!(judge_mode(path, 0o444, true).unwrap_err().to_string().contains("defaultMode"));
-        assert!(judge_mode(path, 0o440, true).is_ok() && judge_mode(path, 0o440, false).is_err());
+        assert!(check_mode(path, 0o444, true).unwrap_err().to_string().contains("defaultMode"));
+        assert!(check_mode(path, 0o440, true).is_ok() && check_mode(path, 0o440, false).is_err());
         assert!(read_private(path).unwrap_err().to_string().contains("a directory, not a file"));
     }
 

@@ -111,8 +111,8 @@ impl Gossip {
         let Some(message) = self.verdicts.take(id) else { return };
         match verdict {
             Verdict::Accept if has_payments => self.forward_payments(main, manager, &message),
-            Verdict::Accept if self.delivered == Some(id) => judge(main, &message, Verdict::Ignore),
-            verdict => judge(main, &message, verdict),
+            Verdict::Accept if self.delivered == Some(id) => report_verdict(main, &message, Verdict::Ignore),
+            verdict => report_verdict(main, &message, verdict),
         }
     }
 
@@ -122,11 +122,11 @@ impl Gossip {
         // Peers outside the mesh count too, since an ignored message is not advertised to them.
         let is_delivered = self.direct.have_payments(from, main.peer_protocol().map(|(peer, _)| peer), &validators);
         if is_delivered && !self.relay.is_needed() {
-            return judge(main, message, Verdict::Ignore);
+            return report_verdict(main, message, Verdict::Ignore);
         }
         let is_first = manager.is_validating() && !self.direct.sends_payments(from, &validators);
         let is_recipient = |peer: &PeerId| is_first && self.direct.gets_payments(peer, &validators);
-        with_recipients(main, is_recipient, |main| judge(main, message, Verdict::Accept));
+        with_recipients(main, is_recipient, |main| report_verdict(main, message, Verdict::Accept));
     }
 
     /// Handles an event of the main gossipsub, and returns the message to report.
@@ -149,14 +149,14 @@ impl Gossip {
             permit = manager.peers.permit_for_transactions(&peer, message.data.len());
             if permit.is_none() {
                 self.counters.gossip_dropped.inc();
-                judge(main, &waiting, Verdict::Ignore);
+                report_verdict(main, &waiting, Verdict::Ignore);
                 return None;
             }
         }
         let id = self.verdicts.wait_for(waiting, permit, now);
         while let Some(overdue) = self.verdicts.take_overdue(now) {
             self.counters.verdicts_overdue.inc();
-            judge(main, &overdue, Verdict::Ignore);
+            report_verdict(main, &overdue, Verdict::Ignore);
         }
         if topic == Topic::Blocks && self.is_delivered(main, manager, &peer, &message) {
             self.delivered = Some(id);
@@ -274,7 +274,7 @@ fn on_peer_event(manager: &mut PeerManager, event: &gossipsub::Event) {
 }
 
 /// Passes a verdict to gossipsub (N-13).
-fn judge(main: &mut Gossipsub, (message, peer): &Waiting, verdict: Verdict) {
+fn report_verdict(main: &mut Gossipsub, (message, peer): &Waiting, verdict: Verdict) {
     let acceptance = match verdict {
         Verdict::Accept => MessageAcceptance::Accept,
         Verdict::Ignore => MessageAcceptance::Ignore,

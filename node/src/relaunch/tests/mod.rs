@@ -100,23 +100,23 @@ fn a_survivor_that_signs_a_forged_export_is_refused() {
     let at_genesis = chain.export(0);
     chain.grow_to(2);
     let honest = chain.export(0).heard(Prepare, &chain.pay(0, 1), QUORUM).locked(0, &[&chain.pay(1, 1)]);
-    let judge = |survivor: &Survivor, forge: &dyn Fn(&mut Export)| {
+    let validate = |survivor: &Survivor, forge: &dyn Fn(&mut Export)| {
         let mut forged = survivor.clone();
         forge(&mut forged.export);
         Export::from_bytes(&forged.bytes()).err()
     };
-    assert_eq!(judge(&honest, &|_| {}), None);
+    assert_eq!(validate(&honest, &|_| {}), None);
     for survivor in [&at_genesis, &honest] {
         let outputs = Some(Defect::Ledger("unspent outputs"));
-        assert_eq!(judge(survivor, &|it| it.outputs[0].1.output.amount.0 += 1), outputs);
-        assert_eq!(judge(survivor, &|it| _ = it.outputs.pop()), outputs);
-        assert_eq!(judge(survivor, &|it| it.outputs.extend(vec![it.outputs[0]; 65_536])), outputs);
+        assert_eq!(validate(survivor, &|it| it.outputs[0].1.output.amount.0 += 1), outputs);
+        assert_eq!(validate(survivor, &|it| _ = it.outputs.pop()), outputs);
+        assert_eq!(validate(survivor, &|it| it.outputs.extend(vec![it.outputs[0]; 65_536])), outputs);
         let enrich = |it: &mut Export| _ = Arc::make_mut(&mut it.state.rewards).insert(Owner([1; 20]), Amount(COIN));
-        assert_eq!(judge(survivor, &enrich), Some(Defect::Ledger("rewards or validators")));
+        assert_eq!(validate(survivor, &enrich), Some(Defect::Ledger("rewards or validators")));
     }
-    assert_eq!(judge(&honest, &|it| it.headers[1].commit.signatures.truncate(2)), Some(Defect::Unproven));
-    assert_eq!(judge(&honest, &|it| it.headers[1].header.utxo_set.0[0] ^= 1), Some(Defect::Unproven));
-    assert_eq!(judge(&honest, &|it| it.votes[0].votes[0].0 = Commit), Some(Defect::Vote));
+    assert_eq!(validate(&honest, &|it| it.headers[1].commit.signatures.truncate(2)), Some(Defect::Unproven));
+    assert_eq!(validate(&honest, &|it| it.headers[1].header.utxo_set.0[0] ^= 1), Some(Defect::Unproven));
+    assert_eq!(validate(&honest, &|it| it.votes[0].votes[0].0 = Commit), Some(Defect::Vote));
     let forgeries: [&dyn Fn(&mut Export); 5] = [
         &|it| it.locked.as_mut().unwrap().prevotes.truncate(2),
         &|it| it.locked.as_mut().unwrap().round.0 += 1,
@@ -125,7 +125,7 @@ fn a_survivor_that_signs_a_forged_export_is_refused() {
         &|it| it.locked = at_genesis.clone().locked(0, &[]).export.locked,
     ];
     for forge in forgeries {
-        assert_eq!(judge(&honest, forge), Some(Defect::Locked));
+        assert_eq!(validate(&honest, forge), Some(Defect::Locked));
     }
 }
 

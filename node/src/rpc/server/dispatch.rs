@@ -113,7 +113,7 @@ impl Caller {
             return Err(unknown(name, self.context.is_public()));
         };
         let started = Instant::now();
-        // Judged first: a node that catches up during the call has read old data.
+        // Checked first: a node that catches up during the call has read old data.
         let is_current = ABOUT_MONEY.contains(&name).then(|| why_not_current(&self.context.view).is_none());
         let answer = self.call(method, details, request.params(), exchange).await;
         let mut answer = answer.map_err(|error| error.naming_blocks(&self.context.view.chain));

@@ -25,7 +25,7 @@ pub fn fill(database: &Database, network: GenesisHash) -> Result<(), redb::Error
     Ok(transaction.commit()?)
 }
 
-/// Stores blocks, and raises the file's version if older programs cannot judge them (U-7). `batch`
+/// Stores blocks, and raises the file's version if older programs cannot validate them (U-7). `batch`
 /// is the first height of their turn.
 pub fn write(database: &Database, blocks: &[&CommittedBlock], batch: Height) -> Result<(), redb::Error> {
     let transaction = durable_write(database)?;

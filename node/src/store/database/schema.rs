@@ -15,7 +15,7 @@ use timecoin_protocol::rules::RuleSet;
 /// Highest version of `blocks.redb`: new blocks go to the segments in `blocks/` (D-26).
 pub const BLOCKS_VERSION: u32 = 12;
 /// Version of `blocks.redb` under rule set 1. It rises with each later set, so that older programs
-/// open the file for as long as they can judge it (U-7).
+/// open the file for as long as they can validate it (U-7).
 pub const BLOCKS_VERSION_RULES_1: u32 = 9;
 const _: () = assert!(BLOCKS_VERSION == BLOCKS_VERSION_RULES_1 + RuleSet::NEWEST.number());
 /// Layout version of `ledger.redb`.

@@ -1,7 +1,7 @@
 //! Snapshots: the unspent outputs after one block, from which a node can go on without the blocks
 //! before it (`SPEC.md` D-20, D-21).
 //!
-//! `file` is the format, `retained` writes and serves them, `trust` judges one, and `adoption` makes it
+//! `file` is the format, `retained` writes and serves them, `trust` validates one, and `adoption` makes it
 //! this node's ledger.
 
 pub(super) mod adoption;

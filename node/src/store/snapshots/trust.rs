@@ -1,4 +1,4 @@
-//! Judges whether a snapshot is of a block on the chain (`SPEC.md` D-20).
+//! Decides whether a snapshot is of a block on the chain (`SPEC.md` D-20).
 
 use super::file::SnapshotError;
 use timecoin_protocol::address::NetworkKind;

@@ -97,7 +97,7 @@ impl UsualTime {
         }
         self.means_ms.push_back(mean_ms);
         match self.probe.take() {
-            Some(probe) => self.judge(probe, mean_ms),
+            Some(probe) => self.assess(probe, mean_ms),
             None => self.watch(mean_ms, is_refusing),
         }
     }
@@ -125,7 +125,7 @@ impl UsualTime {
     }
 
     /// Ends a round of a probe.
-    fn judge(&mut self, Probe { usual_ms, passed_rounds }: Probe, mean_ms: f64) {
+    fn assess(&mut self, Probe { usual_ms, passed_rounds }: Probe, mean_ms: f64) {
         if mean_ms > usual_ms + QUEUED_MS_MAX / 2.0 {
             self.backoffs = BACKOFFS_MAX.min(self.backoffs + 1);
         } else if passed_rounds + 1 < PROBE_ROUNDS {

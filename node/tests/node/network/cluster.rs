@@ -152,7 +152,7 @@ impl Node {
         .await
     }
 
-    pub async fn judge(&self, id: GossipId, verdict: Verdict) {
+    pub async fn report_verdict(&self, id: GossipId, verdict: Verdict) {
         self.tell(Command::Verdict(id, verdict)).await;
     }
 }

@@ -76,7 +76,7 @@ async fn four_nodes_that_know_one_address_find_one_another_and_get_each_message_
         publisher.publish(Topic::Transactions, text).await;
         for node in rest.iter_mut() {
             let id = node.expect_gossip(text).await;
-            node.judge(id, Verdict::Accept).await;
+            node.report_verdict(id, Verdict::Accept).await;
         }
     }
     for node in rest.iter() {
@@ -96,7 +96,7 @@ async fn only_accepted_messages_are_forwarded() {
     {
         left.publish(Topic::Transactions, text).await;
         let id = middle.expect_gossip(text).await;
-        middle.judge(id, verdict).await;
+        middle.report_verdict(id, verdict).await;
     }
     right.expect_gossip("accepted").await;
     for text in ["ignored", "rejected"] {
@@ -180,7 +180,7 @@ async fn an_empty_proposal_of_round_0_is_forwarded_only_if_a_peer_misses_a_valid
     let mut accept = async |message: &[u8]| {
         proposer.tell(Command::Publish(Topic::Blocks, message.to_vec())).await;
         let id = middle.expect("proposal", gossip(message)).await;
-        middle.judge(id, Verdict::Accept).await;
+        middle.report_verdict(id, Verdict::Accept).await;
     };
     let empty = proposal(1, 0, vec![]);
     accept(&empty).await;
@@ -295,7 +295,7 @@ async fn receive_all(mut node: Node, count: usize) -> Node {
                 _ => None,
             })
             .await;
-        node.judge(id, Verdict::Accept).await;
+        node.report_verdict(id, Verdict::Accept).await;
         if bytes.starts_with(b"message") {
             assert!(arrived.insert(bytes), "a message came twice");
         }

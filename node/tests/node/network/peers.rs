@@ -40,24 +40,24 @@ async fn offences_lead_to_a_block_that_ends_by_itself() {
     // Covers penalties (N-17).
     let mut settings = config(TCP);
     settings.ban = Duration::from_millis(1_500);
-    let mut judge = Node::start(settings).await;
-    let mut offender = join(TCP, &[&judge]).await;
-    judge.expect_ready(&offender.network).await;
-    offender.expect_ready(&judge.network).await;
+    let mut observer = Node::start(settings).await;
+    let mut offender = join(TCP, &[&observer]).await;
+    observer.expect_ready(&offender.network).await;
+    offender.expect_ready(&observer.network).await;
 
     let peer = offender.network.peer_id;
-    judge.tell(Command::Penalize(peer, Offence::InvalidVote)).await;
-    let peers = judge.network.peers.clone();
+    observer.tell(Command::Penalize(peer, Offence::InvalidVote)).await;
+    let peers = observer.network.peers.clone();
     within("penalized", async || matches!(&peers.load()[..], [peer] if peer.penalty == 50).then_some(())).await;
-    assert!(!judge.has_seen(|event| matches!(event, Event::PeerGone(_))), "one offence is not enough");
+    assert!(!observer.has_seen(|event| matches!(event, Event::PeerGone(_))), "one offence is not enough");
 
     let blocked = Instant::now();
-    judge.tell(Command::Penalize(peer, Offence::InvalidBlock)).await;
-    judge.expect_gone(&offender.network).await;
-    offender.expect_gone(&judge.network).await;
-    judge.expect_ready(&offender.network).await;
+    observer.tell(Command::Penalize(peer, Offence::InvalidBlock)).await;
+    observer.expect_gone(&offender.network).await;
+    offender.expect_gone(&observer.network).await;
+    observer.expect_ready(&offender.network).await;
     assert!(blocked.elapsed() >= Duration::from_millis(1_500));
-    assert_eq!(judge.network.counters.bans.get(), 1);
+    assert_eq!(observer.network.counters.bans.get(), 1);
 }
 
 #[tokio::test]

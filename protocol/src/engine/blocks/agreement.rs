@@ -14,12 +14,12 @@ use crate::validator::Round;
 use alloc::sync::Arc;
 
 impl Blocks {
-    /// Re-evaluates candidates whose missing data may have arrived. Returns whether there is work
+    /// Revalidates candidates whose missing data may have arrived. Returns whether there is work
     /// to [run](Self::run).
-    pub fn rejudge_if_due(&mut self, now: Time) -> bool {
-        let is_due = !self.rounds.is_paused && self.rounds.rejudge_at.take_if(|at| *at <= now).is_some();
+    pub fn revalidate_if_due(&mut self, now: Time) -> bool {
+        let is_due = !self.rounds.is_paused && self.rounds.revalidate_at.take_if(|at| *at <= now).is_some();
         if is_due {
-            self.rounds.judge_candidates();
+            self.rounds.validate_candidates();
             // Keep requesting a decided block until it arrives.
             self.rounds.tasks.push_back(Task::Commit);
         }
@@ -32,7 +32,7 @@ impl Blocks {
         if is_due {
             self.rounds.started = true;
             self.rounds.advance(RoundEvent::Start);
-            self.rounds.judge_candidates();
+            self.rounds.validate_candidates();
         }
         is_due
     }
@@ -76,7 +76,7 @@ impl Blocks {
         }
         if self.rounds.round() != before {
             cx.effect(Effect::Event(Event::Round { height: cx.chain.next_height(), round: self.rounds.round() }));
-            self.rounds.judge_candidates();
+            self.rounds.validate_candidates();
         }
     }
 

@@ -78,7 +78,7 @@ impl BlockJob {
                     Ok(delta) => Ok((*block, delta)),
                     Err(_) => Err(block.header.hash()),
                 };
-                Ok(Executed { parent, next: Task::Judge(round), block, bodies: BTreeMap::new() })
+                Ok(Executed { parent, next: Task::Validate(round), block, bodies: BTreeMap::new() })
             }
             Frame::Own { time_ms, proposer, parent_commit, seals, evidence, rules } => {
                 let parts =

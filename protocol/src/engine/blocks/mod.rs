@@ -3,7 +3,7 @@
 //! - [`rounds`] stores the messages of a height.
 //! - [`agreement`] feeds them to the [agreement](crate::bft).
 //! - [`proposals`] makes and receives proposals.
-//! - [`judging`] decides which may be prevoted.
+//! - [`validation`] decides which may be prevoted.
 //! - [`jobs`] executes blocks for both.
 //! - [`votes`] receives single block votes, and [`proofs`] whole quorums.
 //! - [`sealing`] closes the epoch.
@@ -16,7 +16,6 @@ mod agreement;
 mod ahead;
 mod attendance;
 mod jobs;
-mod judging;
 mod pacing;
 mod proofs;
 mod proposals;
@@ -24,6 +23,7 @@ mod restore;
 mod rounds;
 mod sealing;
 mod upgrading;
+mod validation;
 mod votes;
 
 pub use attendance::Participation;
@@ -114,7 +114,7 @@ impl Blocks {
     }
 
     /// If a proposal is waiting for this transaction, stores it independently of the pool and
-    /// re-evaluates the proposal (B-13).
+    /// revalidates the proposal (B-13).
     pub fn on_body(&mut self, body: &Transaction, now: Time) {
         if self.rounds.needed.is_empty() {
             return;
@@ -122,7 +122,7 @@ impl Blocks {
         let txid = body.txid();
         if self.rounds.needed.remove(&txid) {
             self.rounds.bodies.insert(txid, Arc::new(body.clone()));
-            self.rounds.rejudge_at = Some(now);
+            self.rounds.revalidate_at = Some(now);
         }
     }
 
@@ -142,11 +142,11 @@ impl Blocks {
         (proposals.take(STATUS_PROPOSALS_MAX).collect(), votes)
     }
 
-    /// Re-evaluates proposals and seals after a certificate or a transaction has arrived.
+    /// Revalidates proposals and seals after a certificate or a transaction has arrived.
     pub fn on_new_data(&mut self, now: Time) {
         self.sealing.wake();
         if self.rounds.decided.is_none() && self.rounds.candidates.values().any(|candidate| !candidate.settled) {
-            self.rounds.rejudge_at = Some(now);
+            self.rounds.revalidate_at = Some(now);
         }
     }
 
@@ -158,7 +158,7 @@ impl Blocks {
         {
             match task {
                 Task::Agree(event) => self.agree(event, payments, cx),
-                Task::Judge(round) => self.judge(round, payments, cx),
+                Task::Validate(round) => self.validate(round, payments, cx),
                 Task::Propose(round, hash) => self.propose_built(round, hash, cx),
                 Task::Commit => {
                     if let Some(decided) = self.take_decided(cx) {
@@ -194,7 +194,7 @@ impl Blocks {
             self.take_candidate(None, restored, cx);
         }
         cx.request_next_block();
-        self.rounds.rejudge_at = Some(cx.now.plus_ms(DECIDED_RETRY_MS));
+        self.rounds.revalidate_at = Some(cx.now.plus_ms(DECIDED_RETRY_MS));
         None
     }
 

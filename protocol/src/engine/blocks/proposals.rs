@@ -190,7 +190,7 @@ impl Blocks {
         }
         let candidate = Candidate { proposal, hash, from, signatures: Checked::default(), settled: false };
         self.rounds.candidates.insert(round, candidate);
-        self.rounds.tasks.push_back(Task::Judge(round));
+        self.rounds.tasks.push_back(Task::Validate(round));
     }
 }
 

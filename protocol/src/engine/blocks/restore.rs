@@ -129,7 +129,7 @@ impl Blocks {
             self.rounds.started = true;
             self.rounds.advance(RoundEvent::Start);
         }
-        self.rounds.judge_candidates();
+        self.rounds.validate_candidates();
     }
 
     /// Restarts agreement on the current height from the journal and the other validators' votes.

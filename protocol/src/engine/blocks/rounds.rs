@@ -35,8 +35,8 @@ impl Checked {
 pub(super) enum Task {
     /// Pass an event to the agreement and perform the resulting actions.
     Agree(RoundEvent),
-    /// Evaluate or re-evaluate a round's proposal.
-    Judge(Round),
+    /// Validate or revalidate a round's proposal.
+    Validate(Round),
     /// Propose the block that was built for a round.
     Propose(Round, BlockHash),
     /// Apply the decided block, if it is available.
@@ -66,7 +66,7 @@ pub(super) struct Rounds {
     pub is_paused: bool,
     /// The job, until the engine's owner takes it.
     pub job: Unhashed<Option<Box<BlockJob>>>,
-    /// The block that a job found invalid, until its proposal is judged.
+    /// The block that a job found invalid, until its proposal is validated.
     pub just_refused: Option<BlockHash>,
     /// Earliest start of the height: one block interval after the last block.
     pub start_at: Time,
@@ -84,8 +84,8 @@ pub(super) struct Rounds {
     pub bodies: BTreeMap<Txid, Arc<Transaction>>,
     /// Bodies that a proposal waits for.
     pub needed: BTreeSet<Txid>,
-    /// Time at which to re-evaluate the candidates.
-    pub rejudge_at: Option<Time>,
+    /// Time at which to revalidate the candidates.
+    pub revalidate_at: Option<Time>,
     pub decided: Option<(Round, BlockHash)>,
     pub ahead: Ahead,
     /// State from the journal, held until recovery ends (D-18).
@@ -112,7 +112,7 @@ impl Rounds {
             recorded_proof: None,
             bodies: BTreeMap::new(),
             needed: BTreeSet::new(),
-            rejudge_at: None,
+            revalidate_at: None,
             decided: None,
             ahead: Ahead::default(),
             restored: RestoredRounds::default(),
@@ -143,10 +143,10 @@ impl Rounds {
         usage.into_iter().chain(self.ahead.usage(rounds))
     }
 
-    /// Queues the unsettled proposals for re-evaluation.
-    pub fn judge_candidates(&mut self) {
+    /// Queues the unsettled proposals for revalidation.
+    pub fn validate_candidates(&mut self) {
         let open = self.candidates.iter().filter(|(_, candidate)| !candidate.settled);
-        self.tasks.extend(open.map(|(round, _)| Task::Judge(*round)));
+        self.tasks.extend(open.map(|(round, _)| Task::Validate(*round)));
     }
 
     /// Queues an event for the agreement.
@@ -170,12 +170,12 @@ impl Rounds {
             return None;
         }
         if self.decided.is_some() {
-            return self.rejudge_at;
+            return self.revalidate_at;
         }
         if !self.started {
             return Some(self.start_at);
         }
-        earlier(self.timeouts.values().min().copied(), self.rejudge_at)
+        earlier(self.timeouts.values().min().copied(), self.revalidate_at)
     }
 
     /// Stores a validator's first vote in a round and phase. Returns the earlier vote if there is

@@ -186,7 +186,7 @@ impl Blocks {
             self.sealing.stale = true;
         }
         if is_wanted {
-            self.rounds.rejudge_at = Some(cx.now);
+            self.rounds.revalidate_at = Some(cx.now);
         }
     }
 

@@ -59,7 +59,7 @@ impl Payments {
             }
         }
         let Source::Gossip(peer, tag) = source else { return };
-        // Honest nodes forward transactions that they cannot judge along with valid ones, so only
+        // Honest nodes forward transactions that they cannot validate along with valid ones, so only
         // a wholly invalid message counts against its sender (N-17).
         if invalid > 0 && invalid == count {
             cx.effect(Effect::Penalty(peer, Offence::InvalidTransaction));
@@ -70,8 +70,8 @@ impl Payments {
 
     /// Answers whether a local user's transaction would be admitted.
     pub fn on_test(&self, tag: ReplyTag, transaction: &Verified<Transaction>, cx: &mut StepContext<'_>) {
-        let judged = self.judge(transaction, Way::User, cx).map(|place| place.admitted);
-        cx.effect(Effect::Admission(tag, judged));
+        let validated = self.validate(transaction, Way::User, cx).map(|place| place.admitted);
+        cx.effect(Effect::Admission(tag, validated));
     }
 
     /// Admits a transaction, then the orphans that waited for it.
@@ -80,7 +80,7 @@ impl Payments {
     }
 
     fn admit_one(&mut self, transaction: Verified<Transaction>, way: Way, cx: &mut StepContext<'_>) -> Admission {
-        let refusal = match self.judge(&transaction, way, cx) {
+        let refusal = match self.validate(&transaction, way, cx) {
             Ok(place) => return Ok(self.enter(&Arc::new(transaction.into_inner()), place, cx)),
             Err(refusal) => refusal,
         };
@@ -138,7 +138,7 @@ impl Payments {
     }
 
     /// Applies the rules of the ledger (P-1), and the limits on conflicts (P-3) and chains (P-4).
-    fn judge(&self, transaction: &Transaction, way: Way, cx: &mut StepContext<'_>) -> Result<Place, Refusal> {
+    fn validate(&self, transaction: &Transaction, way: Way, cx: &mut StepContext<'_>) -> Result<Place, Refusal> {
         if self.pool.contains(&transaction.txid()) {
             return Err(Refusal::Known);
         }
@@ -211,7 +211,7 @@ impl Payments {
         Ok(victims)
     }
 
-    /// Judges the orphans of `parent` again, and their orphans in turn (P-2).
+    /// Validates the orphans of `parent` again, and their orphans in turn (P-2).
     pub(super) fn admit_orphans(&mut self, parent: Txid, cx: &mut StepContext<'_>) {
         if self.pool.orphans() == 0 {
             return;

@@ -73,7 +73,7 @@ impl Payments {
         }
     }
 
-    /// Ends the locks, votes and polls of the old epoch, and judges the pool by the rules of the
+    /// Ends the locks, votes and polls of the old epoch, and validates the pool by the rules of the
     /// new one (E-7). Returns the batches of the new epoch that arrived early.
     fn change_epoch(&mut self, cx: &mut StepContext<'_>) -> Vec<Arc<VoteBatch>> {
         let (state, ended) = (&cx.chain.state, self.epoch);

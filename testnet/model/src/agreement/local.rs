@@ -129,12 +129,12 @@ impl Local {
                 if let Some(valid_round) = valid_round {
                     self.feed(Event::PrevoteProof { round: *valid_round, block: *block, voters: proof.clone() });
                 }
-                self.judge(*round, *block, *valid_round);
+                self.validate(*round, *block, *valid_round);
             }
         }
     }
 
-    fn judge(&mut self, round: Round, block: BlockHash, valid_round: Option<Round>) {
+    fn validate(&mut self, round: Round, block: BlockHash, valid_round: Option<Round>) {
         self.feed(Event::Proposal { round, block, valid_round, valid: is_valid(block), acceptable: true });
     }
 
@@ -160,7 +160,7 @@ impl Local {
         self.candidates.entry(round).or_insert((block, valid_round));
         let proof = valid_round.map(|round| self.agreement.prevoters(round, &block).into_iter().collect());
         self.said.insert(Message::Proposal { round, block, valid_round, proof: proof.unwrap_or_default() });
-        self.judge(round, block, valid_round);
+        self.validate(round, block, valid_round);
     }
 
     fn vote(&mut self, round: Round, phase: BlockPhase, block: Option<BlockHash>) {
@@ -196,7 +196,7 @@ impl Local {
         }
         self.candidates = self.disk.proposals.clone();
         for (round, (block, valid_round)) in self.disk.proposals.clone() {
-            self.judge(round, block, valid_round);
+            self.validate(round, block, valid_round);
         }
         self.feed(Event::Start);
     }

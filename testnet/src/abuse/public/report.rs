@@ -39,12 +39,12 @@ impl Report {
     /// Checks the rows against the limits. The first row is the baseline.
     pub fn new(rows: Vec<Row>) -> Self {
         let calm = rows.first().cloned().unwrap_or_default();
-        let violations = rows.iter().flat_map(|row| judge(row, &calm)).collect();
+        let violations = rows.iter().flat_map(|row| assess(row, &calm)).collect();
         Self { rows, violations }
     }
 }
 
-fn judge(row: &Row, calm: &Row) -> Vec<String> {
+fn assess(row: &Row, calm: &Row) -> Vec<String> {
     let mut violations = row.violations.clone();
     violations.extend(slowdown(&row.finality, calm.finality.p50_ms));
     let growth_bytes = row.memory_bytes.saturating_sub(calm.memory_bytes);

@@ -48,7 +48,7 @@ impl Checks {
             self.members.iter().any(|member| member.planned.joins && member.planned.validator == **key)
         };
         self.report.joiners_precommits += signers.filter(joined).count() as u64;
-        self.sets.judge(state).map_err(|what| format!("node {node} {what}"))
+        self.sets.validate(state).map_err(|what| format!("node {node} {what}"))
     }
 
     /// Checks that each planned join and withdrawal is two epochs old, so that a set shows it.

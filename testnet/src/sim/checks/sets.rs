@@ -137,7 +137,7 @@ impl Sets {
     }
 
     /// Checks a node's state after a known block.
-    pub fn judge(&self, state: &ChainState) -> Checked {
+    pub fn validate(&self, state: &ChainState) -> Checked {
         let expected = self.of(state.epoch);
         let weights = |set: &ValidatorSet| set.members().iter().map(|member| (member.key, member.weight.0)).collect();
         let (set, next): (Set, Set) = (weights(&state.validators), weights(&state.next_validators));

@@ -65,8 +65,8 @@ impl Webhook {
             (result, unsent.len() < body.len())
         });
         match sent.await.map_err(|error| Declined::Refused(error.to_string()))? {
-            (Ok(response), _) => self.judge_answer(&response),
-            (Err(error), was_sent) => Err(self.judge_failure(&error, was_sent)),
+            (Ok(response), _) => self.classify_answer(&response),
+            (Err(error), was_sent) => Err(self.classify_failure(&error, was_sent)),
         }
     }
 
@@ -74,7 +74,7 @@ impl Webhook {
         self.paused_until.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn judge_answer(&self, response: &Response<Body>) -> Result<(), Declined> {
+    fn classify_answer(&self, response: &Response<Body>) -> Result<(), Declined> {
         let status = response.status();
         if status.is_success() {
             return Ok(());
@@ -92,7 +92,7 @@ impl Webhook {
     }
 
     /// Blames the payment only if the shop may have seen it.
-    fn judge_failure(&self, error: &ureq::Error, was_sent: bool) -> Declined {
+    fn classify_failure(&self, error: &ureq::Error, was_sent: bool) -> Declined {
         let (shown, cause) = (&self.url.shown, printable(&cause(error)));
         // In TLS 1.3, the demand for a client certificate arrives after the request has left.
         let needs_certificate =

@@ -75,23 +75,23 @@ type HandOver<'a> = &'a dyn Fn(Lane, DriverInput, usize);
 impl VerifierOutputs {
     /// Decodes and verifies jobs, passing valid ones to `hand_over`.
     pub fn check(&self, jobs: Vec<Job>, hand_over: HandOver<'_>) {
-        let judge = Judge { outputs: self, hand_over };
-        let messages = jobs.into_iter().filter_map(|job| judge.decode(job));
+        let verifier = BatchVerifier { outputs: self, hand_over };
+        let messages = jobs.into_iter().filter_map(|job| verifier.decode(job));
         // A response may hold megabytes of blocks, which votes must not wait for.
         let (responses, others) = messages.partition(|(_, message)| matches!(message, Message::Response(_)));
-        judge.judge(others);
-        judge.judge(responses);
+        verifier.verify(others);
+        verifier.verify(responses);
     }
 }
 
 /// The context for verifying one batch.
-struct Judge<'a> {
+struct BatchVerifier<'a> {
     outputs: &'a VerifierOutputs,
     hand_over: HandOver<'a>,
 }
 
 /// The cache of the verifiers, whose misses are counted as checks.
-impl SignatureCache for Judge<'_> {
+impl SignatureCache for BatchVerifier<'_> {
     fn contains(&self, check: &SignatureCheck) -> bool {
         let is_cached = self.outputs.signatures.contains(check);
         self.outputs.view.work.signature_checks.inc_by(u64::from(!is_cached));
@@ -116,7 +116,7 @@ enum SignerRole {
     Stranger,
 }
 
-impl Judge<'_> {
+impl BatchVerifier<'_> {
     /// Decodes a job, and drops the parts that are signed by strangers.
     fn decode(&self, job: Job) -> Option<(Origin, Message)> {
         let (from, origin, decoded) = match job {
@@ -181,15 +181,15 @@ impl Judge<'_> {
     }
 
     /// Verifies all messages in one batch (K-3). Delivers the valid ones and refuses the others.
-    fn judge(&self, messages: Vec<(Origin, Message)>) {
+    fn verify(&self, messages: Vec<(Origin, Message)>) {
         if messages.is_empty() {
             return;
         }
         self.outputs.view.work.signature_batches.inc();
         let (origins, groups): (Vec<_>, Vec<_>) =
             messages.into_iter().map(|(origin, message)| (origin, vec![message])).unzip();
-        let judged = verify_all(groups, &self.outputs.view.genesis_hash, self, &mut rand::rng());
-        for (origin, group) in origins.into_iter().zip(judged) {
+        let verified = verify_all(groups, &self.outputs.view.genesis_hash, self, &mut rand::rng());
+        for (origin, group) in origins.into_iter().zip(verified) {
             match group.and_then(|mut group| group.pop()) {
                 Some(message) => self.deliver(origin, message),
                 None => self.refuse(origin),

@@ -1,4 +1,4 @@
-//! Evaluates proposals (`SPEC.md` B-11…B-13): whether the block is valid, and whether this
+//! Validates proposals (`SPEC.md` B-11…B-13): whether the block is valid, and whether this
 //! validator may prevote it.
 
 use super::Blocks;
@@ -23,8 +23,8 @@ use alloc::vec::Vec;
 
 /// Maximum time a block may be dated ahead of this node's clock, in milliseconds (B-12).
 const CLOCK_DRIFT_MS_MAX: u64 = 2_000;
-/// Delay before a waiting candidate is re-evaluated, in milliseconds.
-const REJUDGE_MS: u64 = 50;
+/// Delay before a waiting candidate is revalidated, in milliseconds.
+const REVALIDATE_MS: u64 = 50;
 
 /// Whether this validator may prevote a valid block before a quorum has.
 enum Acceptance {
@@ -37,8 +37,8 @@ enum Acceptance {
 }
 
 impl Blocks {
-    /// Evaluates a round's proposal and passes the result to the agreement.
-    pub(super) fn judge(&mut self, round: Round, payments: &mut Payments, cx: &mut StepContext<'_>) {
+    /// Validates a round's proposal and passes the result to the agreement.
+    pub(super) fn validate(&mut self, round: Round, payments: &mut Payments, cx: &mut StepContext<'_>) {
         let Some(candidate) = self.rounds.candidates.get(&round).cloned() else { return };
         let proposal = &candidate.proposal;
         let Some(valid) = self.is_valid_block(&candidate, payments, cx) else { return };
@@ -49,7 +49,7 @@ impl Blocks {
             self.rounds.start_at = cx.now; // a closing block skips the block interval (E-5)
         }
         // Check acceptability and make promises (B-11) only if we can still prevote in this round.
-        // A later round is re-evaluated when it starts.
+        // A later round is revalidated when it starts.
         let current = self.rounds.round();
         let undecided =
             self.rounds.started && round == current && self.rounds.agreement.current_step() == Step::Propose;
@@ -66,7 +66,7 @@ impl Blocks {
                     payments.need_certificates(&txids);
                     self.request_certificates(round, txids, cx);
                 }
-                Acceptance::Early => self.rounds.rejudge_at = Some(cx.now.plus_ms(REJUDGE_MS)),
+                Acceptance::Early => self.rounds.revalidate_at = Some(cx.now.plus_ms(REVALIDATE_MS)),
             }
         }
         let open = undecided || !self.rounds.started || round > current;
@@ -111,7 +111,7 @@ impl Blocks {
         let transactions = self.bodies_for(candidate, payments, cx)?;
         let mut listed = Vec::new();
         if compact.closing.closes() {
-            // Verify evidence and seals (E-5) only once, since the proposal is re-evaluated
+            // Verify evidence and seals (E-5) only once, since the proposal is revalidated
             // whenever missing data arrives.
             let mut signatures = candidate.signatures;
             let closing = &compact.closing;
@@ -211,9 +211,9 @@ impl Blocks {
     /// Requests a proposal's missing certificates, first from its sender, then from any peer.
     fn request_certificates(&mut self, round: Round, mut txids: Vec<Txid>, cx: &mut StepContext<'_>) {
         txids.truncate(REQUEST_CERTIFICATES_MAX);
-        if !txids.is_empty() && self.rounds.rejudge_at.is_none() {
+        if !txids.is_empty() && self.rounds.revalidate_at.is_none() {
             let from = self.rounds.candidates.get_mut(&round).and_then(|candidate| candidate.from.take());
-            self.rounds.rejudge_at = Some(cx.now.plus_ms(REJUDGE_MS));
+            self.rounds.revalidate_at = Some(cx.now.plus_ms(REVALIDATE_MS));
             cx.request_certificates(txids, from.map_or(Destination::Any, Destination::Peer));
         }
     }
