@@ -3,7 +3,7 @@
 use super::families::{Families, Family};
 use crate::config::WatchedValidator;
 use crate::status::quorum::online;
-use crate::status::standing::Standings;
+use crate::status::validators::ValidatorStatuses;
 use crate::view::View;
 use timecoin_protocol::engine::Participation;
 use timecoin_protocol::keys::PublicKey;
@@ -21,10 +21,10 @@ pub(crate) fn conditions(view: &View) -> Vec<(WatchedValidator, Condition)> {
     if watched.is_empty() {
         return Vec::new();
     }
-    let (all, is_online) = (Standings::of(&state, &view.genesis.params), online(view));
+    let (all, is_online) = (ValidatorStatuses::of(&state, &view.genesis.params), online(view));
     let misses_most = |seen: Participation| seen.blocks >= BLOCKS_MIN && seen.signed < seen.blocks / 2;
     let condition = |key: &PublicKey| {
-        let is_waiting = all.steps.is_some() && all.standing(key).is_some_and(|standing| standing.vote.is_some());
+        let is_waiting = all.steps.is_some() && all.status(key).is_some_and(|status| status.vote.is_some());
         match state.validators.weight_of(key) {
             _ if view.accused.contains_key(key) => Err("signed conflicting messages"),
             Weight(0) if is_waiting && is_online(key) => Ok("waits for a seat"),

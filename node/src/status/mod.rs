@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `liveness` | Does the chain move, so that waiting can help? |
 //! | `signing` | Does the validator key sign, and if not, when will it? |
-//! | `standing` | How much weight has each bonded key, now and later? |
+//! | `validators` | How much weight has each bonded key, now and later? |
 //! | `quorum` | Which validators are online, and are they enough? |
 //! | `upgrade` | Which validators are ready for the next rule set? |
 //! | `sync_state` | Is this node in sync with the network? |
@@ -14,6 +14,6 @@ pub(crate) mod health;
 pub(crate) mod liveness;
 pub mod quorum;
 pub mod signing;
-pub(crate) mod standing;
 pub(crate) mod sync_state;
 pub(crate) mod upgrade;
+pub(crate) mod validators;

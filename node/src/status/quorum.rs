@@ -153,7 +153,7 @@ pub(crate) fn duplicate_peer_id(view: &View) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::standing::tests::key;
+    use crate::status::validators::tests::key;
     use timecoin_protocol::address::Owner;
 
     fn set(weights: &[u64]) -> ValidatorSet {

@@ -142,7 +142,7 @@ impl PeerHeights {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::standing::tests::key;
+    use crate::status::validators::tests::key;
     use crate::store::Store;
     use libp2p::PeerId;
     use std::sync::Arc;

@@ -81,7 +81,7 @@ impl View {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::standing::tests::{Chain, key};
+    use crate::status::validators::tests::{Chain, key};
     use timecoin_protocol::rules::RuleSet;
 
     /// Runs an epoch of ten blocks. Key 1 signs from block `signs_from` on, and its precommits are in

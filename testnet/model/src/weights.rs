@@ -214,7 +214,7 @@ impl Weighing {
 }
 
 /// One key after an epoch, as the properties see it.
-struct Standing {
+struct KeyStatus {
     bond: u64,
     /// Weight in the newest known set; a seat counts as 0.
     weight: u64,
@@ -222,17 +222,17 @@ struct Standing {
     streak: Streak,
 }
 
-impl Standing {
+impl KeyStatus {
     fn has_always(&self, has_signed: bool) -> bool {
         self.streak == Streak { has_signed, epochs: STEPS }
     }
 }
 
-fn standings(network: &Product<Weighing>, state: &State) -> [Standing; KEYS] {
+fn statuses(network: &Product<Weighing>, state: &State) -> [KeyStatus; KEYS] {
     let Local { chain, facts, .. } = &*network.locals(state)[0];
     std::array::from_fn(|at| {
         let key = &network.host().keys[at];
-        Standing {
+        KeyStatus {
             bond: chain.bonded(key),
             weight: chain.newest_weight(key),
             is_member: chain.state.next_validators.index_of(key).is_some(),
@@ -290,13 +290,13 @@ impl product::Host for Weighing {
             }),
             Property::always("seats never replace the last validators with weight (E-6)", |network, state| {
                 let facts = facts(network, state);
-                !(facts.is_fallback && facts.has_moved) && standings(network, state).iter().any(|key| key.weight > 0)
+                !(facts.is_fallback && facts.has_moved) && statuses(network, state).iter().any(|key| key.weight > 0)
             }),
             Property::always(
                 "a weight never exceeds its bond while a bonded key has weight (V-6)",
                 |network, state| {
                     facts(network, state).is_fallback
-                        || standings(network, state).iter().all(|key| key.weight <= key.bond)
+                        || statuses(network, state).iter().all(|key| key.weight <= key.bond)
                 },
             ),
             Property::always("a weight rises only for an epoch in which the key signed (V-6)", |network, state| {
@@ -306,22 +306,22 @@ impl product::Host for Weighing {
                 !facts(network, state).has_leap
             }),
             Property::always("a weight is gone after N epochs without a signature (V-6)", |network, state| {
-                standings(network, state).iter().all(|key| !key.has_always(false) || key.weight == 0)
+                statuses(network, state).iter().all(|key| !key.has_always(false) || key.weight == 0)
             }),
             Property::always("a key that signs in N epochs has its whole bond (V-6)", |network, state| {
-                standings(network, state).iter().all(|key| !key.has_always(true) || key.weight == key.bond)
+                statuses(network, state).iter().all(|key| !key.has_always(true) || key.weight == key.bond)
             }),
             Property::always("a bonded key without weight has a seat (V-7)", |network, state| {
-                standings(network, state).iter().all(|key| key.bond == 0 || key.is_member)
+                statuses(network, state).iter().all(|key| key.bond == 0 || key.is_member)
             }),
             Property::sometimes("a founder fades to a seat", |network, state| {
-                standings(network, state)[..NEWCOMER].iter().any(|key| key.has_always(false))
+                statuses(network, state)[..NEWCOMER].iter().any(|key| key.has_always(false))
             }),
             Property::sometimes("the newcomer reaches its whole bond", |network, state| {
-                standings(network, state)[NEWCOMER].has_always(true)
+                statuses(network, state)[NEWCOMER].has_always(true)
             }),
             Property::sometimes("the last validator stays without a bond", |network, state| {
-                standings(network, state).iter().any(|key| key.weight > 0 && key.bond == 0)
+                statuses(network, state).iter().any(|key| key.weight > 0 && key.bond == 0)
             }),
         ]
     }

@@ -7,7 +7,7 @@ use crate::metrics::{LOG_LINES_DROPPED, watched};
 use crate::query::{duration, percent};
 use crate::status::health::margin_warning;
 use crate::status::quorum::{Heard, duplicate_peer_id, launch, names};
-use crate::status::standing::{Standings, Vote};
+use crate::status::validators::{ValidatorStatuses, Vote};
 use crate::view::{View, ViewEvent};
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -130,7 +130,7 @@ impl Monitor {
         if self.vote_height.replace(state.height) == Some(state.height) {
             return;
         }
-        let now = Standings::of(&state, &view.genesis.params).standing(&key).and_then(|standing| standing.vote);
+        let now = ValidatorStatuses::of(&state, &view.genesis.params).status(&key).and_then(|status| status.vote);
         if std::mem::replace(&mut self.vote, now) == now {
             return;
         }

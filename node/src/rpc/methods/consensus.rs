@@ -10,8 +10,8 @@ use crate::rpc::method::{Access, Args};
 use crate::status::health::Margin;
 use crate::status::quorum::{Heard, launch};
 use crate::status::signing::Outlook;
-use crate::status::standing::{Place, Standings};
 use crate::status::sync_state::{SyncState, lost_blocks};
+use crate::status::validators::{Place, ValidatorStatuses};
 use crate::view::MasternodeEntry;
 use crate::view::{Pinned, View};
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,7 +70,7 @@ fn share_ppm(weight: u64, total: u64) -> u64 {
 }
 
 /// Returns a validator's tier. A withdrawn bond keeps its tier for as long as it has weight.
-fn tier(member: &Validator, all: &Standings<'_>) -> Tier {
+fn tier(member: &Validator, all: &ValidatorStatuses<'_>) -> Tier {
     all.bond(&member.key).max(member.weight).tier()
 }
 
@@ -101,7 +101,7 @@ impl Changes {
 
 fn masternode_list(context: &Context, _: &Args) -> Result<Vec<ListedMasternode>, RpcError> {
     let pinned = context.pinned();
-    let all = Standings::of(&pinned.state, &context.view.genesis.params);
+    let all = ValidatorStatuses::of(&pinned.state, &context.view.genesis.params);
     let changes = Changes::of(&context.view, &pinned);
     Ok(all.validators().iter().map(|member| masternode(context, &pinned.state, &all, &changes, member)).collect())
 }
@@ -109,13 +109,13 @@ fn masternode_list(context: &Context, _: &Args) -> Result<Vec<ListedMasternode>,
 fn masternode(
     context: &Context,
     state: &ChainState,
-    all: &Standings<'_>,
+    all: &ValidatorStatuses<'_>,
     changes: &Changes,
     member: &Validator,
 ) -> ListedMasternode {
     let view = &context.view;
     let key = member.key;
-    let standing = all.standing(&key);
+    let status = all.status(&key);
     let announced = view.masternodes.get(&key).map(|entry| entry.value().clone());
     let is_connected = |entry: &MasternodeEntry| {
         let peer_id = entry.peer.to_string();
@@ -132,10 +132,10 @@ fn masternode(
         next_weight: all.next.weight_of(&key),
         bonded: all.later_weight(&key),
         bond: Some(all.bond(&key)),
-        vote: standing.and_then(|standing| standing.vote).map(|vote| vote.word().to_owned()),
-        full_vote_epoch: standing.and_then(|standing| standing.full_epoch),
-        status: standing.map(|standing| standing.place.word().to_owned()),
-        since_epoch: standing.and_then(|standing| standing.epoch),
+        vote: status.and_then(|status| status.vote).map(|vote| vote.word().to_owned()),
+        full_vote_epoch: status.and_then(|status| status.full_epoch),
+        status: status.map(|status| status.place.word().to_owned()),
+        since_epoch: status.and_then(|status| status.epoch),
         offender: offender(context, state, &key),
         participation: view.participation.load().iter().find(|entry| entry.key == key).map(participation),
         peer_id: shown.map(|entry| entry.peer.to_string()),
@@ -167,9 +167,9 @@ fn participation(&Participation { blocks, signed, .. }: &Participation) -> api::
 fn masternode_status(context: &Context, _: &Args) -> Result<OwnStatus, RpcError> {
     let view = &context.view;
     let state = Arc::clone(&context.pinned().state);
-    let all = Standings::of(&state, &view.genesis.params);
+    let all = ValidatorStatuses::of(&state, &view.genesis.params);
     let key = view.validator;
-    let standing = key.and_then(|key| all.standing(&key));
+    let status = key.and_then(|key| all.status(&key));
     let index = key.and_then(|key| state.validators.index_of(&key));
     let member = index.and_then(|index| state.validators.at(index));
     let last = if member.is_some() && state.height.0 > 0 { context.pinned().chain.block(state.height)? } else { None };
@@ -188,8 +188,8 @@ fn masternode_status(context: &Context, _: &Args) -> Result<OwnStatus, RpcError>
         signing_after_epoch: suspension.map(|suspension| suspension.after_epoch),
         signing_after_ms: suspension.map(|suspension| suspension.after_ms),
         bond: key.map(|key| all.bond(&key)),
-        vote: key.map(|_| Some(standing?.vote?.word().to_owned())),
-        full_vote_epoch: key.map(|_| standing?.full_epoch),
+        vote: key.map(|_| Some(status?.vote?.word().to_owned())),
+        full_vote_epoch: key.map(|_| status?.full_epoch),
         key: member.map(|member| member.key),
         index,
         weight: member.map(|member| member.weight),
@@ -209,7 +209,7 @@ fn masternode_status(context: &Context, _: &Args) -> Result<OwnStatus, RpcError>
 fn status_sentence(
     context: &Context,
     state: &ChainState,
-    all: &Standings<'_>,
+    all: &ValidatorStatuses<'_>,
     outlook: Outlook,
 ) -> Result<(String, bool), RpcError> {
     let key = context.view.validator;
@@ -266,10 +266,10 @@ fn bond_changes(context: &Context, state: &ChainState, key: &PublicKey) -> bool 
 fn bond_free(
     context: &Context,
     state: &ChainState,
-    all: &Standings<'_>,
+    all: &ValidatorStatuses<'_>,
     key: &PublicKey,
 ) -> Result<Option<u64>, RpcError> {
-    let is_leaving = all.standing(key).is_some_and(|standing| standing.place == Place::Leaving);
+    let is_leaving = all.status(key).is_some_and(|status| status.place == Place::Leaving);
     let sets = [&state.validators, &all.next];
     let payout = sets.iter().find_map(|set| Some(set.at(set.index_of(key)?)?.payout)).filter(|_| is_leaving);
     match payout {

@@ -3,8 +3,8 @@
 use super::check::{Check, CheckStatus};
 use crate::config::WatchedValidator;
 use crate::status::quorum::{Heard, names, online};
-use crate::status::standing::{Standings, Vote};
 use crate::status::sync_state::SyncState;
+use crate::status::validators::{ValidatorStatuses, Vote};
 use crate::view::View;
 use timecoin_protocol::genesis::Params;
 use timecoin_protocol::keys::PublicKey;
@@ -122,10 +122,9 @@ fn is_silent(view: &View) -> impl Fn(&PublicKey) -> bool {
 /// Returns the absent keys with a bond and no weight (V-6), if the return of some would let the
 /// network survive a failure.
 fn faded(state: &ChainState, params: &Params, is_present: impl Fn(&PublicKey) -> bool) -> Vec<PublicKey> {
-    let all = Standings::of(state, params);
-    let has_no_weight = |key: &PublicKey| {
-        matches!(all.standing(key).and_then(|standing| standing.vote), Some(Vote::Waiting | Vote::Seat))
-    };
+    let all = ValidatorStatuses::of(state, params);
+    let has_no_weight =
+        |key: &PublicKey| matches!(all.status(key).and_then(|status| status.vote), Some(Vote::Waiting | Vote::Seat));
     let (mut absent, mut returned): (Vec<Validator>, Vec<Validator>) =
         all.validators().into_iter().partition(|validator| has_no_weight(&validator.key));
     absent.retain(|validator| all.steps.is_some() && !is_present(&validator.key));
@@ -155,7 +154,7 @@ fn largest(validators: &[Validator]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::standing::tests::{BOND, Chain, key};
+    use crate::status::validators::tests::{BOND, Chain, key};
     use timecoin_protocol::rules::RuleSet;
 
     /// Returns whether the check passes, and its text.

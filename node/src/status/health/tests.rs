@@ -2,7 +2,7 @@
 
 use super::storage::disk;
 use super::*;
-use crate::status::standing::tests::{Chain, key};
+use crate::status::validators::tests::{Chain, key};
 use crate::store::Store;
 use libp2p::PeerId;
 use std::sync::Arc;

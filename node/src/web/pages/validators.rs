@@ -3,7 +3,7 @@
 use super::{Frame, parameter};
 use crate::query::percent;
 use crate::status::quorum::online;
-use crate::status::standing::{Place, Standing, Standings, Vote};
+use crate::status::validators::{Place, ValidatorStatus, ValidatorStatuses, Vote};
 use crate::view::{View, real_total, real_weight};
 use crate::web::bounds::PAGE_MEMBERS_MAX;
 use crate::web::live::Subject;
@@ -53,26 +53,28 @@ pub async fn show(
     let from = (number - 1).saturating_mul(PAGE_MEMBERS_MAX);
     let view = &site.context.view;
     let state = view.state.load_full();
-    let standings = Standings::of(&state, &view.genesis.params);
-    let all = ranked(&state, &standings);
+    let statuses = ValidatorStatuses::of(&state, &view.genesis.params);
+    let all = ranked(&state, &statuses);
     if from >= all.len() && number > 1 {
         return Ok(site.missing(root, "There is no such page", &format!("There are {} validators.", all.len()), ""));
     }
-    let members = members(view, &state, &standings, all.iter().skip(from).take(PAGE_MEMBERS_MAX));
+    let members = members(view, &state, &statuses, all.iter().skip(from).take(PAGE_MEMBERS_MAX));
     let more = from.saturating_add(PAGE_MEMBERS_MAX) < all.len();
     Ok(page(StatusCode::OK, &Validators { frame, members, number, more }))
 }
 
 /// Returns the current and upcoming validators, heaviest first.
-fn ranked(state: &ChainState, all: &Standings<'_>) -> Vec<PublicKey> {
+fn ranked(state: &ChainState, all: &ValidatorStatuses<'_>) -> Vec<PublicKey> {
     let mut ranked: Vec<PublicKey> = all.validators().iter().map(|validator| validator.key).collect();
     ranked.sort_by_cached_key(|key| Reverse((state.validators.weight_of(key), all.bond(key))));
     ranked
 }
 
-/// Describes the standing of a validator.
-fn words(key: &PublicKey, all: &Standings<'_>, is_missing: bool) -> String {
-    let Some(Standing { place, epoch, vote, full_epoch }) = all.standing(key) else { return "has no vote".to_owned() };
+/// Describes the status of a validator.
+fn words(key: &PublicKey, all: &ValidatorStatuses<'_>, is_missing: bool) -> String {
+    let Some(ValidatorStatus { place, epoch, vote, full_epoch }) = all.status(key) else {
+        return "has no vote".to_owned();
+    };
     let stage = match (place, vote, epoch) {
         (Place::Removed, ..) => return "lost its vote".to_owned(),
         (Place::Leaving, _, Some(epoch)) => return format!("leaves before epoch {epoch}"),
@@ -94,7 +96,7 @@ fn words(key: &PublicKey, all: &Standings<'_>, is_missing: bool) -> String {
 fn members<'a>(
     view: &View,
     state: &ChainState,
-    all: &Standings<'_>,
+    all: &ValidatorStatuses<'_>,
     shown: impl Iterator<Item = &'a PublicKey>,
 ) -> Vec<Member> {
     let (seen, is_online) = (view.participation.load(), online(view));
@@ -131,12 +133,12 @@ fn evidence(view: &View, key: &PublicKey) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::standing::tests::{Chain, key};
+    use crate::status::validators::tests::{Chain, key};
     use timecoin_protocol::rules::RuleSet;
 
     #[test]
     fn each_stage_has_its_words() {
-        let said = |chain: &Chain, number, is_missing| words(&key(number), &chain.standings(), is_missing);
+        let said = |chain: &Chain, number, is_missing| words(&key(number), &chain.statuses(), is_missing);
         let mut chain = Chain::under(RuleSet::new(2).unwrap());
         chain.bond(8, 1_000);
         assert_eq!([said(&chain, 1, false), said(&chain, 8, false)], ["votes", "votes from epoch 3 on"]);

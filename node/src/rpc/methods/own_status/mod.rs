@@ -2,7 +2,7 @@
 
 use crate::status::liveness::Liveness;
 use crate::status::signing::Outlook;
-use crate::status::standing::{Place, Standing, Standings, Vote};
+use crate::status::validators::{Place, ValidatorStatus, ValidatorStatuses, Vote};
 use crate::view::{real_total, real_weight};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -60,27 +60,27 @@ impl Facts<'_> {
         if let Some(sentence) = self.uncertainty() {
             return sentence;
         }
-        let all = Standings::of(self.state, self.params);
-        let Some(standing) = self.standing(key, &all) else { return without_bond(key, &all) };
-        match (standing.place, self.not_signing()) {
+        let all = ValidatorStatuses::of(self.state, self.params);
+        let Some(status) = self.status(key, &all) else { return without_bond(key, &all) };
+        match (status.place, self.not_signing()) {
             (Place::Removed, _) => "This node lost its vote for good, because its key signed messages that contradict \
                                     each other. Withdraw the bond with `time-cli unbond`, and bond it for a new key; a \
                                     tenth of it burns."
                 .to_owned(),
-            _ if standing.vote == Some(Vote::Waiting) => self.joining(key, &standing, &all),
+            _ if status.vote == Some(Vote::Waiting) => self.joining(key, &status, &all),
             (_, Some(sentence)) => sentence,
             _ if !self.has_quorum => "This node signs, but hears too few other validators, so nothing becomes final. \
                                       `timed healthcheck` names the missing ones."
                 .to_owned(),
-            (Place::Joining, _) => self.joining(key, &standing, &all),
-            (Place::Leaving, _) => self.leaving(&standing),
-            (Place::Active, _) => self.voting(key, &standing, &all),
+            (Place::Joining, _) => self.joining(key, &status, &all),
+            (Place::Leaving, _) => self.leaving(&status),
+            (Place::Active, _) => self.voting(key, &status, &all),
         }
     }
 
     /// Returns whether the next step towards a vote is a first bond.
-    pub fn needs_bond(&self, all: &Standings<'_>) -> bool {
-        let has_none = |key: PublicKey| all.bond(&key).0 == 0 && self.standing(&key, all).is_none();
+    pub fn needs_bond(&self, all: &ValidatorStatuses<'_>) -> bool {
+        let has_none = |key: PublicKey| all.bond(&key).0 == 0 && self.status(&key, all).is_none();
         self.key.is_some_and(has_none) && self.uncertainty().is_none()
     }
 
@@ -105,16 +105,16 @@ impl Facts<'_> {
             .then(|| "The bond for this node's key changes with the next block: ask again then.".to_owned())
     }
 
-    /// Returns the standing of a key, unless it has none, or is leaving and has no weight any more.
-    fn standing(&self, key: &PublicKey, all: &Standings<'_>) -> Option<Standing> {
+    /// Returns the status of a key, unless it has none, or is leaving and has no weight any more.
+    fn status(&self, key: &PublicKey, all: &ValidatorStatuses<'_>) -> Option<ValidatorStatus> {
         let has_weight = [&*self.state.validators, &*all.next].iter().any(|set| real_weight(set, key).0 > 0);
-        all.standing(key).filter(|standing| has_weight || !matches!(standing.place, Place::Leaving))
+        all.status(key).filter(|status| has_weight || !matches!(status.place, Place::Leaving))
     }
 
     /// Describes a key whose bond has no weight yet.
-    fn joining(&self, key: &PublicKey, standing: &Standing, all: &Standings<'_>) -> String {
-        let (bond, is_seated) = (time(all.bond(key)), standing.vote == Some(Vote::Seat));
-        let Some(epoch) = standing.epoch else {
+    fn joining(&self, key: &PublicKey, status: &ValidatorStatus, all: &ValidatorStatuses<'_>) -> String {
+        let (bond, is_seated) = (time(all.bond(key)), status.vote == Some(Vote::Seat));
+        let Some(epoch) = status.epoch else {
             return format!(
                 "This node does not vote yet: its bond of {bond} TIME waits for a seat. Each epoch, {} of the {} \
                  waiting keys get one by lot. Keep the node running: it gains weight once it has signed in a seat.",
@@ -123,7 +123,7 @@ impl Facts<'_> {
             );
         };
         let start = self.start_of(epoch);
-        if standing.full_epoch == Some(epoch) {
+        if status.full_epoch == Some(epoch) {
             return format!("This node does not vote yet: it votes {start}.");
         }
         let stage = match is_seated {
@@ -131,7 +131,7 @@ impl Facts<'_> {
             false if real_weight(&all.next, key).0 > 0 => "has earned its first weight",
             false => "waits for a seat, in which the node shows that it signs",
         };
-        let full = standing
+        let full = status
             .full_epoch
             .map_or_else(String::new, |full| format!(", and has its full vote {}", self.start_of(full)));
         format!(
@@ -140,11 +140,11 @@ impl Facts<'_> {
     }
 
     /// Describes a key that has weight and a bond.
-    fn voting(&self, key: &PublicKey, standing: &Standing, all: &Standings<'_>) -> String {
+    fn voting(&self, key: &PublicKey, status: &ValidatorStatus, all: &ValidatorStatuses<'_>) -> String {
         let weight = self.state.validators.weight_of(key);
         let share = u128::from(weight.0) * 1_000 / u128::from(real_total(&self.state.validators).0.max(1));
         let (weight, bond) = (time(weight), time(all.bond(key)));
-        let stage = match standing.vote {
+        let stage = match status.vote {
             Some(Vote::Fading) => format!(
                 "Its weight is fading, as after an epoch without its signature: {weight} of its bond of {bond} TIME \
                  count now, and {} in the next epoch.",
@@ -153,7 +153,7 @@ impl Facts<'_> {
             Some(Vote::Gaining) => format!("It is gaining weight: {weight} of its bond of {bond} TIME count now."),
             _ => format!("It has its full vote, for a bond of {bond} TIME."),
         };
-        let full = standing.full_epoch.filter(|full| *full > self.state.epoch.0);
+        let full = status.full_epoch.filter(|full| *full > self.state.epoch.0);
         let full = full.map_or_else(String::new, |full| {
             format!(" If it keeps signing, its full vote comes {}.", self.start_of(full))
         });
@@ -162,10 +162,10 @@ impl Facts<'_> {
     }
 
     /// Describes a key that has weight, but no bond that is enough for it.
-    fn leaving(&self, standing: &Standing) -> String {
+    fn leaving(&self, status: &ValidatorStatus) -> String {
         let free =
             self.bond_free.map_or_else(String::new, |height| format!(" The bond can be spent from block {height} on."));
-        let Some(epoch) = standing.epoch else {
+        let Some(epoch) = status.epoch else {
             return format!(
                 "This node votes without a bond until another key has weight; keep it running, or the chain halts.{free}"
             );
@@ -221,7 +221,7 @@ pub(crate) fn bond_advice() -> String {
 }
 
 /// Explains why a key has no vote.
-fn without_bond(key: &PublicKey, all: &Standings<'_>) -> String {
+fn without_bond(key: &PublicKey, all: &ValidatorStatuses<'_>) -> String {
     if all.bond(key).0 == 0 {
         return format!("This node does not vote: no money is bonded for its key. {}", bond_advice());
     }

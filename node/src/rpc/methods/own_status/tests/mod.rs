@@ -1,7 +1,7 @@
 mod bonding;
 
 use super::*;
-use crate::status::standing::tests::{self, Chain};
+use crate::status::validators::tests::{self, Chain};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use timecoin_protocol::address::Owner;
@@ -122,7 +122,7 @@ fn the_flag_for_a_first_bond_is_set_exactly_when_the_text_advises_one() {
         (Facts { synced: false, ..newcomer }, false),
         (Facts { bond_changes: true, ..newcomer }, false),
     ] {
-        let needs_bond = facts.needs_bond(&Standings::of(facts.state, facts.params));
+        let needs_bond = facts.needs_bond(&ValidatorStatuses::of(facts.state, facts.params));
         assert_eq!((needs_bond, facts.sentence().contains(&bond_advice())), (expected, expected));
     }
 }

@@ -83,35 +83,35 @@ impl Chain {
         }
     }
 
-    pub fn standings(&self) -> Standings<'_> {
-        Standings::of(&self.state, &self.genesis.params)
+    pub fn statuses(&self) -> ValidatorStatuses<'_> {
+        ValidatorStatuses::of(&self.state, &self.genesis.params)
     }
 
-    fn standing(&self, number: u16) -> Standing {
-        self.standings().standing(&key(number)).unwrap()
+    fn status(&self, number: u16) -> ValidatorStatus {
+        self.statuses().status(&key(number)).unwrap()
     }
 
     /// Lets all members sign until a key has its full vote, and checks each forecast on the way.
     /// Returns the key's vote in each epoch before.
     fn way_back(mut self, number: u16) -> Vec<&'static str> {
         let (mut votes, key) = (Vec::new(), key(number));
-        let mut first = self.standing(number).epoch;
-        let full = self.standing(number).full_epoch.unwrap();
+        let mut first = self.status(number).epoch;
+        let full = self.status(number).full_epoch.unwrap();
         while self.state.epoch.0 < full {
-            let (standing, epoch) = (self.standing(number), self.state.epoch.0);
-            assert_eq!(standing.full_epoch, Some(full), "in epoch {epoch}");
+            let (status, epoch) = (self.status(number), self.state.epoch.0);
+            assert_eq!(status.full_epoch, Some(full), "in epoch {epoch}");
             if real_weight(&self.state.validators, &key).0 > 0 {
                 assert_eq!(first.take().unwrap_or(epoch), epoch);
             }
-            votes.push(standing.vote.unwrap().word());
+            votes.push(status.vote.unwrap().word());
             self.block(&[]);
             self.block(&[]);
-            let later = self.standings().later_weight(&key);
+            let later = self.statuses().later_weight(&key);
             self.epochs(1, &[]);
             assert_eq!(real_weight(&self.state.next_validators, &key), later, "after epoch {epoch}");
         }
-        assert_eq!(self.state.validators.weight_of(&key), self.standings().bond(&key));
-        assert_eq!(self.standing(number).vote, Some(Vote::Full));
+        assert_eq!(self.state.validators.weight_of(&key), self.statuses().bond(&key));
+        assert_eq!(self.status(number).vote, Some(Vote::Full));
         assert!(!votes.contains(&"full"));
         votes
     }
@@ -133,7 +133,7 @@ fn a_new_bond_waits_has_a_seat_and_gains_v_7() {
     let mut chain = Chain::under(RuleSet::PRESENCE);
     chain.bond(9, 1_001);
     chain.bond(1, 3_000);
-    assert_eq!((chain.standing(9).place, chain.standing(9).epoch), (Place::Joining, Some(6)));
+    assert_eq!((chain.status(9).place, chain.status(9).epoch), (Place::Joining, Some(6)));
     assert_eq!(chain.clone().way_back(9), [&["waiting"; 2][..], &["seat"; 2], &["gaining"; 5]].concat());
     assert_eq!(chain.way_back(1), ["gaining"; 3]);
 }
@@ -142,14 +142,14 @@ fn a_new_bond_waits_has_a_seat_and_gains_v_7() {
 fn the_way_back_is_foreseen_after_any_absence_v_6() {
     let mut chain = Chain::under(RuleSet::PRESENCE);
     for absence in 1..=8 {
-        let later = chain.standings().later_weight(&key(1));
+        let later = chain.statuses().later_weight(&key(1));
         chain.epochs(1, &[1]);
         if absence > 1 {
             assert_eq!(real_weight(&chain.state.next_validators, &key(1)), later, "an absence is expected to last");
         }
         let votes = chain.clone().way_back(1);
         assert_eq!(votes[0], if absence <= 6 { "fading" } else { "seat" }, "{absence}: {votes:?}");
-        assert_ne!(chain.standing(1).place, Place::Leaving, "its bond stays");
+        assert_ne!(chain.status(1).place, Place::Leaving, "its bond stays");
     }
 }
 
@@ -159,10 +159,10 @@ fn no_epoch_is_promised_to_a_key_that_depends_on_the_lot_v_7() {
     chain.bond(9, 1_000);
     chain.block(&[]);
     (10..17).for_each(|number| chain.bond(number, 1_000));
-    assert_eq!(chain.standing(9).full_epoch, Some(11), "eight keys have eight seats");
+    assert_eq!(chain.status(9).full_epoch, Some(11), "eight keys have eight seats");
     chain.bond(17, 1_000);
-    assert_eq!((chain.standing(9).epoch, chain.standing(9).full_epoch), (None, None));
-    assert_eq!(chain.standings().validators().len(), 13);
+    assert_eq!((chain.status(9).epoch, chain.status(9).full_epoch), (None, None));
+    assert_eq!(chain.statuses().validators().len(), 13);
     assert_eq!(chain.way_back(10).len(), 9, "one of the four newest");
 }
 
@@ -172,12 +172,12 @@ fn the_last_validator_is_not_told_to_leave_before_another_key_has_signed_e_6() {
     FOUNDERS.into_iter().for_each(|number| chain.unbond(number));
     chain.bond(9, 1_000);
     chain.epochs(4, &[9]);
-    assert_eq!((chain.standing(1).place, chain.standing(1).epoch), (Place::Leaving, None));
+    assert_eq!((chain.status(1).place, chain.status(1).epoch), (Place::Leaving, None));
     chain.block(&[]);
     chain.block(&[]);
-    assert_eq!(chain.standing(1).epoch, Some(chain.state.epoch.0 + 2));
+    assert_eq!(chain.status(1).epoch, Some(chain.state.epoch.0 + 2));
     chain.epochs(2, &[]);
-    assert_eq!(chain.standings().standing(&key(1)), None);
+    assert_eq!(chain.statuses().status(&key(1)), None);
 }
 
 #[test]
@@ -185,7 +185,7 @@ fn a_bond_without_a_node_makes_no_other_bond_too_small_v_5() {
     let mut chain = Chain::under(RuleSet::PRESENCE);
     chain.bond(9, 100_000_000);
     chain.epochs(3, &[9]);
-    assert_eq!((chain.standing(1).vote, chain.standing(9).vote), (Some(Vote::Full), Some(Vote::Seat)));
+    assert_eq!((chain.status(1).vote, chain.status(9).vote), (Some(Vote::Full), Some(Vote::Seat)));
     chain.epochs(2, &[]);
-    assert_eq!(chain.standings().standing(&key(1)), None, "one step of it does");
+    assert_eq!(chain.statuses().status(&key(1)), None, "one step of it does");
 }

@@ -1,4 +1,4 @@
-//! The standing of each bonded key: its weight now, and its way to a full vote (`SPEC.md` V-5 to
+//! The status of each bonded key: its weight now, and its way to a full vote (`SPEC.md` V-5 to
 //! V-7, E-6).
 //!
 //! The sets of this epoch and the next are facts. Everything later is a forecast for operators,
@@ -73,7 +73,7 @@ impl Vote {
 
 /// A validator's membership, and its coming changes if the key signs from now on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Standing {
+pub struct ValidatorStatus {
     /// The membership status.
     pub place: Place,
     /// Epoch in which the vote begins or ends; the current epoch for an active validator. `None` if
@@ -85,9 +85,9 @@ pub struct Standing {
     pub full_epoch: Option<u64>,
 }
 
-/// The standings of all keys after one block.
+/// The statuses of all keys after one block.
 #[derive(Debug)]
-pub struct Standings<'a> {
+pub struct ValidatorStatuses<'a> {
     state: &'a ChainState,
     /// The set of the next epoch.
     pub next: Arc<ValidatorSet>,
@@ -111,7 +111,7 @@ pub struct Standings<'a> {
 /// Order of keys for a place in a set: greatest bond first, then lowest key (V-5).
 type Rank = (Reverse<Weight>, PublicKey);
 
-impl<'a> Standings<'a> {
+impl<'a> ValidatorStatuses<'a> {
     /// Forecasts the set that follows the next one.
     pub fn of(state: &'a ChainState, params: &Params) -> Self {
         let mut all = Self {
@@ -238,11 +238,11 @@ impl<'a> Standings<'a> {
         all
     }
 
-    /// Returns the standing of `key`, or `None` if it is no member and no bond gives it a vote.
-    pub fn standing(&self, key: &PublicKey) -> Option<Standing> {
+    /// Returns the status of `key`, or `None` if it is no member and no bond gives it a vote.
+    pub fn status(&self, key: &PublicKey) -> Option<ValidatorStatus> {
         let [now, soon] = [&*self.state.validators, &*self.next].map(|set| set.index_of(key).is_some());
         let epoch = self.state.epoch.0;
-        let ending = |place, epoch| Some(Standing { place, epoch, vote: None, full_epoch: None });
+        let ending = |place, epoch| Some(ValidatorStatus { place, epoch, vote: None, full_epoch: None });
         match (now, soon, self.is_enough(key)) {
             _ if self.state.offenders.contains_key(key) => ending(Place::Removed, Some(epoch + u64::from(now))),
             (false, false, false) => None,
@@ -253,8 +253,8 @@ impl<'a> Standings<'a> {
         }
     }
 
-    /// Returns the standing of a key whose bond is enough for a vote.
-    fn staying(&self, key: &PublicKey) -> Standing {
+    /// Returns the status of a key whose bond is enough for a vote.
+    fn staying(&self, key: &PublicKey) -> ValidatorStatus {
         let (weight, bond) = (self.state.validators.weight_of(key), self.bond(key));
         let vote = match weight {
             Weight(0) => Vote::Waiting,
@@ -275,7 +275,7 @@ impl<'a> Standings<'a> {
             Some(_) if last_weight == 0 => None,
             Some((last, _)) => Some(last + (bond.0 - last_weight).div_ceil(step).max(1)),
         };
-        Standing { place, epoch, vote: Some(vote), full_epoch }
+        ValidatorStatus { place, epoch, vote: Some(vote), full_epoch }
     }
 
     /// Returns the weights of a key in this epoch and the next five, if it signs whenever it is a
