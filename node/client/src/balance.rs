@@ -2,7 +2,7 @@
 
 use crate::client::{Answer, Call, View};
 use crate::host::{Host, lock};
-use crate::mend::{Mend, is_removed};
+use crate::safeguard::{Safeguard, is_removed};
 use crate::{Chain, Error, RpcFailure};
 use serde::Serialize;
 use serde_json::json;
@@ -178,7 +178,7 @@ impl Chain {
     ) -> Result<(Vec<Owner>, Survey), Error> {
         let noted = counter.read(self.host()).await?;
         let mut used = listed.max(noted.unwrap_or_default());
-        let mut wanted = if is_removed(Mend::FullSearch) { used + GAP } else { extent.max(used + GAP) };
+        let mut wanted = if is_removed(Safeguard::FullSearch) { used + GAP } else { extent.max(used + GAP) };
         loop {
             let mut owners = derive(wanted.min(ADDRESSES_MAX));
             let survey = self.survey(&owners).await?;

@@ -1,6 +1,6 @@
 //! Orders: the payees, memo and limits of a payment, before any coin is chosen.
 
-use crate::mend::{Mend, is_removed};
+use crate::safeguard::{Safeguard, is_removed};
 use crate::wallet::Payment;
 use crate::{Error, Invoice};
 use sha2::{Digest, Sha256};
@@ -187,8 +187,8 @@ impl Order {
         match self.kind {
             Kind::Merge => digest(&"merge"),
             _ if self.rest => digest(&("rest", self.topic())),
-            Kind::Refund if is_removed(Mend::RefundAmount) => self.released_key(),
-            _ if is_removed(Mend::SortedPayees) => digest(&(&self.outputs, &self.memo)),
+            Kind::Refund if is_removed(Safeguard::RefundAmount) => self.released_key(),
+            _ if is_removed(Safeguard::SortedPayees) => digest(&(&self.outputs, &self.memo)),
             _ => key_of(&self.outputs, &self.memo),
         }
     }

@@ -224,7 +224,7 @@ impl Collector for Gauges {
         let about = "Damaged stored blocks that the node is trying to fetch from its peers";
         families.gauge(&Family::new("damaged_blocks", about), Some(self.view.chain.damaged_blocks().len()))?;
         let about = "Damaged stored blocks that are readable again";
-        families.counter(&Family::new("mended_blocks", about), self.view.mended_blocks.total())?;
+        families.counter(&Family::new("mended_blocks", about), self.view.repaired_blocks.total())?;
         self.encode_health(&mut families)?;
         self.encode_own(&mut families)?;
         self.encode_peers(&mut families)?;

@@ -21,7 +21,7 @@ use crate::store::{
 use crate::sync::SnapshotRequests;
 use crate::sync::fetch::{BLOCKLESS_MAX, Fetcher};
 use crate::sync::keep::keep;
-use crate::sync::mend::Mender;
+use crate::sync::repair::BlockRepairer;
 use crate::verify::cache::CheckedSignatures;
 use crate::verify::seen::SeenVotes;
 use crate::verify::{self, VerifierOutputs, Verifiers};
@@ -299,8 +299,8 @@ impl Core {
     fn start_snapshots(&self, requests: Arc<SnapshotRequests>, commands: mpsc::Sender<network::Command>) {
         let stop = self.running.stop.clone();
         self.spawn("the snapshot writer", keep(Arc::clone(&self.view), self.options.keep_epochs, stop.clone()));
-        let mender = Mender { directory: Arc::clone(&self.directory), requests: Arc::clone(&requests) };
-        self.spawn("the block mender", mender.run(stop.clone()));
+        let repairer = BlockRepairer { directory: Arc::clone(&self.directory), requests: Arc::clone(&requests) };
+        self.spawn("the block repairer", repairer.run(stop.clone()));
         if self.options.archive {
             let first = self.view.chain.first_block();
             if first.0 > 1 {

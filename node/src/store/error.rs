@@ -266,7 +266,7 @@ impl StoreError {
         Self::Io { what, path, source: io::Error::new(source.kind(), text) }
     }
 
-    /// Returns whether this is damage that a repair of the blocks mends (D-27).
+    /// Returns whether this is damage that a repair of the blocks fixes (D-27).
     pub(crate) fn is_of_blocks(&self) -> bool {
         self.damaged() == Some(StoreFile::Blocks) && !matches!(self, Self::OtherVersion { .. })
     }

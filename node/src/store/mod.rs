@@ -12,6 +12,7 @@
 //! A block's way: `LedgerStore::push` (consensus sees it) → `JournalFile::append` (durable) →
 //! `LedgerStore::publish` (a [`ChainReader`] sees it) → checkpoint (it leaves memory).
 
+mod block_repair;
 mod blocks;
 mod database;
 mod directory;
@@ -22,7 +23,6 @@ mod error;
 mod file_lock;
 mod journal;
 mod ledger;
-mod mend;
 mod open;
 mod prune;
 mod reader;

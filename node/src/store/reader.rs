@@ -6,7 +6,7 @@ use super::ledger::overlay::Overlay;
 use super::ledger::published::Published;
 use super::ledger::{headers, memos};
 use super::snapshots::adoption;
-use super::{Rank, SnapshotError, SnapshotSummary, StoreError, StoreFile, StoredEpoch, Total, mend, prune};
+use super::{Rank, SnapshotError, SnapshotSummary, StoreError, StoreFile, StoredEpoch, Total, block_repair, prune};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -156,12 +156,12 @@ impl ChainReader {
     /// # Errors
     /// Storage failed.
     pub fn mend(&self, genesis: &Genesis, copies: &[Arc<CommittedBlock>]) -> Result<u64, StoreError> {
-        mend::with_copies(&self.published, &self.blocks, genesis, copies)
+        block_repair::with_copies(&self.published, &self.blocks, genesis, copies)
     }
 
     /// Reads a damaged block again, and takes it off the list if it is intact after all.
     pub(crate) fn recheck(&self, genesis: &Genesis, height: Height) -> bool {
-        mend::recheck(&self.published, &self.blocks, genesis, height)
+        block_repair::recheck(&self.published, &self.blocks, genesis, height)
     }
 
     /// Returns the first damage that a read of the ledger has found (D-25).

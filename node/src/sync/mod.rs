@@ -1,15 +1,15 @@
 //! Catching up with the network. `node/docs/SYNC.md` is the manual.
 //!
 //! [`PeerHeights`] tracks the heights of peers, [`fetch`] downloads a snapshot, [`keep`]
-//! writes snapshots for other nodes, `mend` replaces damaged blocks, and `hold` stops at a block with
+//! writes snapshots for other nodes, `repair` replaces damaged blocks, and `hold` stops at a block with
 //! unknown rules. New blocks are fetched by the engine (`protocol/src/engine/peers/catch_up.rs`), where simulations can run it.
 
 pub mod fetch;
 pub(crate) mod hold;
 pub mod keep;
-pub(crate) mod mend;
 mod parts;
 mod peer_heights;
+pub(crate) mod repair;
 mod requests;
 
 #[doc(no_inline)]

@@ -220,9 +220,9 @@ pub struct View {
     /// Whether a snapshot is preferred to blocks when this node is far behind.
     pub prefers_snapshot: AtomicBool,
 
-    // Written by the block mender (`sync/mend.rs`).
+    // Written by the block repairer (`sync/repair.rs`).
     /// Damaged blocks that can be read again (D-27).
-    pub(crate) mended_blocks: Counter,
+    pub(crate) repaired_blocks: Counter,
 
     // Written by RPC, or by the program that embeds the node.
     /// Whether networking is enabled. The swarm watches this.
@@ -233,7 +233,7 @@ pub struct View {
 
     // Written by several components, which each field names.
     /// Stored blocks, transactions and outputs, at least up to `state`.
-    /// The driver publishes blocks, and the snapshot writer and the block mender change old ones.
+    /// The driver publishes blocks, and the snapshot writer and the block repairer change old ones.
     pub chain: Arc<ChainReader>,
     /// Snapshots of the chain for nodes that join.
     /// The snapshot writer (`sync/keep.rs`) and the RPC method `exportsnapshot` write them.
@@ -296,7 +296,7 @@ impl View {
             prefers_snapshot: AtomicBool::new(false),
             hold: ArcSwapOption::empty(),
             is_archive: AtomicBool::new(false),
-            mended_blocks: Counter::default(),
+            repaired_blocks: Counter::default(),
             lacks_source: AtomicBool::new(false),
             is_starved: AtomicBool::new(false),
             arrival: ArcSwap::from_pointee(Arrival { at: Instant::now(), made_after: None, is_since_start: false }),

@@ -12,7 +12,7 @@ use crate::account::{Network, network};
 use crate::client::{Answer, View};
 use crate::history::Cutoffs;
 use crate::host::Host;
-use crate::mend::{Mend, is_removed};
+use crate::safeguard::{Safeguard, is_removed};
 use crate::{Address, Client, Error, RpcFailure};
 use serde_json::json;
 use std::fmt::Display;
@@ -261,7 +261,7 @@ impl Chain {
     /// Fails if an answer is from another network: a node may be replaced, or the next one be wrong.
     pub(crate) fn ensure_same_network(&self, view: &View) -> Result<(), RpcFailure> {
         let found = view.info.genesis_hash;
-        if found == self.network.genesis_hash || is_removed(Mend::ProgressNetwork) {
+        if found == self.network.genesis_hash || is_removed(Safeguard::ProgressNetwork) {
             return Ok(());
         }
         Err(RpcFailure::Unreachable { url: self.client.distrust(), why: format!("{REPLACED}, {found}") })
@@ -271,7 +271,7 @@ impl Chain {
     pub(crate) fn ensure_recent(&self, View { url, info }: &View) -> Result<(), Error> {
         let age_ms_max = self.genesis.params.block_interval_ms.saturating_mul(4).saturating_add(LAG_MS_MAX);
         let lags = info.initialblockdownload || self.now_ms().saturating_sub(info.time_ms) > age_ms_max;
-        if lags && !is_removed(Mend::LaggingNode) {
+        if lags && !is_removed(Safeguard::LaggingNode) {
             return Err(Error::Behind { url: url.clone(), height: info.blocks.0, time_ms: info.time_ms });
         }
         Ok(())

@@ -9,8 +9,8 @@ pub(crate) use batch::{Answer, Call, View};
 
 use crate::Error;
 use crate::host::{Host, Reply, Stopwatch};
-use crate::mend::{Mend, is_removed};
 use crate::rpc_failure::{Rejection, RpcFailure};
+use crate::safeguard::{Safeguard, is_removed};
 use crate::text::{printable, seconds};
 use futures::future::{Either, select};
 use serde::de::DeserializeOwned;
@@ -206,7 +206,7 @@ impl Client {
 
     /// Pauses as a node asks. Returns `false` if that would take too long.
     async fn wait_for_points(&self, watch: Stopwatch<'_>, pause: Duration) -> bool {
-        if watch.elapsed().saturating_add(pause) > THROTTLE_WAIT_MAX || is_removed(Mend::Throttling) {
+        if watch.elapsed().saturating_add(pause) > THROTTLE_WAIT_MAX || is_removed(Safeguard::Throttling) {
             return false;
         }
         self.host.notify(&format!("the node limits its clients; waiting {} s", seconds(pause)));
@@ -219,7 +219,7 @@ impl Client {
     async fn post(&self, turn: usize, body: &str, has_alternative: bool) -> Result<Reply, RpcFailure> {
         let node = turn % self.node_count();
         let reply = self.host.post(node, body.to_owned(), self.timeout);
-        if !has_alternative || is_removed(Mend::HangingNode) {
+        if !has_alternative || is_removed(Safeguard::HangingNode) {
             return match select(reply, self.host.sleep(NOTICE_AFTER)).await {
                 Either::Left((reply, _)) => reply,
                 Either::Right(((), reply)) => {

@@ -3,7 +3,7 @@
 
 use super::{Entry, Extent};
 use crate::client::{Answer, Call, View};
-use crate::mend::{Mend, is_removed};
+use crate::safeguard::{Safeguard, is_removed};
 use crate::{Chain, Error, RpcFailure};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
@@ -151,7 +151,7 @@ impl Chain {
             Some(height) => height,
             None => self.known_from_of_release(&listing.view).await?,
         };
-        if below <= from.max(1) || is_removed(Mend::MissingBlocks) {
+        if below <= from.max(1) || is_removed(Safeguard::MissingBlocks) {
             return Ok(());
         }
         let known_from_ms = match listing.known_from_ms {

@@ -23,8 +23,8 @@ pub use record::Stage;
 use crate::chain::from_hex;
 use crate::error::PAID_CONTENT;
 use crate::host::{CLAIM_INTERVAL, Claim, Host};
-use crate::mend::{Mend, is_removed};
 use crate::order::digest;
+use crate::safeguard::{Safeguard, is_removed};
 use crate::{Client, Error, Paid};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -200,7 +200,7 @@ impl Journal {
             files.extend(is_refund.then(|| (format!("{topic}.refunds/{}-{units}", paid.txid), String::new())));
             files.push((topic, paid.txid.to_string()));
         }
-        if let Some(id) = id.filter(|_| !is_removed(Mend::LastingId)) {
+        if let Some(id) = id.filter(|_| !is_removed(Safeguard::LastingId)) {
             let body = hex::encode(encode(&paid.body));
             files.push((id_name(&id), json!(PaidId { id, key, body, proof: proven.into() }).to_string()));
         }
@@ -292,7 +292,7 @@ impl Open<'_> {
 
     /// Returns a record for an order with this key. It is not saved yet.
     pub(crate) fn begin(&self, key: &str) -> Record {
-        let ending = if is_removed(Mend::SaveBeforeSending) { "" } else { RECORD };
+        let ending = if is_removed(Safeguard::SaveBeforeSending) { "" } else { RECORD };
         let name = format!("{key}-{:016x}{ending}", self.journal.host().random());
         Record::new(self.journal.directory().join("open").join(name), None, false, "")
     }
@@ -300,7 +300,7 @@ impl Open<'_> {
     /// Saves a new or resumed record with its next attempt. Only then may that be sent.
     pub(crate) async fn save(&self, record: &mut Record, attempt: Option<Transaction>) -> Result<(), Error> {
         let (host, mut lines) = (self.journal.host(), record.add(attempt));
-        if is_removed(Mend::SaveBeforeSending) {
+        if is_removed(Safeguard::SaveBeforeSending) {
             lines.clear();
         }
         if let Some(claim) = &record.claim {
@@ -353,7 +353,7 @@ impl Open<'_> {
     pub(crate) async fn knows(&self, transaction: &Transaction) -> Result<Known, Error> {
         let txid = transaction.txid();
         Ok(match self.read(&txid.to_string()).await? {
-            _ if is_removed(Mend::UniqueTxid) => Known::No,
+            _ if is_removed(Safeguard::UniqueTxid) => Known::No,
             Some((_, text, _)) if text.is_empty() || text == SUBMITTED => Known::Final,
             None if !self.records.iter().any(|record| record.has(txid)) => Known::No,
             _ => Known::Taken,

@@ -9,8 +9,8 @@ use crate::Error;
 use crate::balance::GAP;
 use crate::history::{Entry, Extent, Listing, Query};
 use crate::journal::{Author, Open, Record};
-use crate::mend::{Mend, is_removed};
 use crate::order::{Kind, key_of, keys_paid_by};
+use crate::safeguard::{Safeguard, is_removed};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -66,7 +66,7 @@ impl Run<'_> {
     pub(super) fn minds_copies(&self) -> bool {
         let order = self.order;
         let is_due = if order.kind == Kind::Once { order.memo.is_empty() } else { order.id.is_some() };
-        is_due && !is_removed(Mend::CopiedPayments)
+        is_due && !is_removed(Safeguard::CopiedPayments)
     }
 
     /// Notes that a node cannot rule out an earlier payment.

@@ -8,8 +8,8 @@ use super::wallet::Wallet;
 use crate::balance::GAP;
 use crate::history::{Cutoff, Entry, Extent, Query, Sighting, income};
 use crate::journal::{Open, Record};
-use crate::mend::{Mend, is_removed};
 use crate::order::{Kind, refunded_by};
+use crate::safeguard::{Safeguard, is_removed};
 use crate::wallet::{Payment, format_time};
 use crate::{Error, Order};
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -97,7 +97,7 @@ impl Wallet {
             is_equal || income(&seen.body, payee) > Amount::ZERO && cutoff.admits(seen)
         });
         let is_found = sightings.iter().any(|seen| self.is_own(&seen.body) && order.is_paid_by(&seen.body));
-        if is_strict || is_found || order.again || is_removed(Mend::RequestBlocks) {
+        if is_strict || is_found || order.again || is_removed(Safeguard::RequestBlocks) {
             return Ok((sightings, None));
         }
         let gap = self.chain.ensure_complete(&listing, 0, from_ms).await.err();
@@ -221,7 +221,7 @@ impl Wallet {
         let paid = sum(refunds.map(|(_, refund)| refund.unwrap_or(due)));
         let mut earlier = Earlier { txid, paid, due, paying: None };
         earlier.paying = match earlier.rest() {
-            _ if order.again || order.rest && is_removed(Mend::RefundRest) => Some(amount),
+            _ if order.again || order.rest && is_removed(Safeguard::RefundRest) => Some(amount),
             rest if order.rest && rest > Amount::ZERO => Some(rest),
             rest if order.id.is_some() && amount <= rest => Some(amount),
             _ => None,

@@ -5,8 +5,8 @@ use super::wallet::Wallet;
 use crate::account::{Unspent, limits, unspent};
 use crate::history::payers;
 use crate::journal::{Known, Open, Record, Stage};
-use crate::mend::{Mend, is_removed};
 use crate::order::Kind;
+use crate::safeguard::{Safeguard, is_removed};
 use crate::wallet::{
     BuildError, Coin, PAYEES_MAX, Selection, SelectionError, Target, check_fee, check_target, choose_all, choose_with,
     fee_limit, format_time, unsigned,
@@ -308,7 +308,7 @@ fn coins_of(open: &Open<'_>, is_wanted: fn(&Record) -> bool) -> BTreeSet<OutPoin
 
 /// Returns the coin that all attempts of a resumed payment spend.
 fn anchor(resumed: Option<&Record>) -> Option<OutPoint> {
-    resumed.and_then(Record::anchor).filter(|_| !is_removed(Mend::SharedCoin))
+    resumed.and_then(Record::anchor).filter(|_| !is_removed(Safeguard::SharedCoin))
 }
 
 /// Returns whether a running payment spends the [`anchor`] of a resumed one.
@@ -379,7 +379,7 @@ fn select(
         }
         _ => {
             let pays = |coin: &Coin| target.outputs.iter().any(|output| output.lock == Lock::Address(coin.owner));
-            let is_apart = |coin: &Coin| !pays(coin) || is_removed(Mend::OtherCoins);
+            let is_apart = |coin: &Coin| !pays(coin) || is_removed(Safeguard::OtherCoins);
             let is_clear = |coin: &Coin| !doubtful.contains(&coin.outpoint);
             choose_with(first, &only(&|coin| is_apart(coin) && is_clear(coin)), target)
                 .or_else(|_| choose_with(first, &only(&is_apart), target))

@@ -5,8 +5,8 @@ use super::funding::{is_anchor_busy, reserved};
 use super::step::{Run, Step, unfinished};
 use super::wallet::Wallet;
 use crate::journal::{Open, Record, Stage};
-use crate::mend::{Mend, is_removed};
 use crate::order::Kind;
+use crate::safeguard::{Safeguard, is_removed};
 use crate::{Error, Order, Paid};
 use futures::future::join;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -136,12 +136,12 @@ impl Wallet {
         }
         let Some(mut record) = record else { return Ok(Continue(None)) };
         let is_old = self.chain.now_ms().abs_diff(record.facts.tried_ms) > RETRY_AGE_MS_MAX;
-        if is_old && order.id.is_none() && !is_removed(Mend::StaleAttempts) {
+        if is_old && order.id.is_none() && !is_removed(Safeguard::StaleAttempts) {
             record.mark_stale();
         }
         record.assign(order);
         let was_sent = record.facts.reported && order.id.is_none();
-        if let Some(sent) = record.latest().filter(|_| was_sent && is_removed(Mend::SentIsNotPaid)) {
+        if let Some(sent) = record.latest().filter(|_| was_sent && is_removed(Safeguard::SentIsNotPaid)) {
             return Err(Error::AlreadyPaid(sent.txid()));
         }
         let paid = match record.paid() {

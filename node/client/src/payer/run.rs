@@ -4,8 +4,8 @@ use super::step::{Observer, Run, Step};
 use super::wallet::Wallet;
 use crate::host::Stopwatch;
 use crate::journal::{Record, Stage};
-use crate::mend::{Mend, is_removed};
 use crate::order::Kind;
+use crate::safeguard::{Safeguard, is_removed};
 use crate::send::{Settled, defeats, is_cancellation, rejected};
 use crate::wallet::{BuildError, Draft, Remarks, SelectionError, fee_limit};
 use crate::{Error, Order, Paid};
@@ -279,7 +279,7 @@ impl Wallet {
             record.facts.stage = Stage::Sent;
         }
         self.journal.prove(&mut record, &paid).await.map_err(unsaved)?;
-        if is_removed(Mend::ReportLast) {
+        if is_removed(Safeguard::ReportLast) {
             record.report().await?;
         }
         observer.paid(&paid);

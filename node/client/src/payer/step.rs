@@ -4,8 +4,8 @@ use super::wallet::Wallet;
 use crate::balance::ADDRESSES_MAX;
 use crate::history::Sightings;
 use crate::journal::Record;
-use crate::mend::{Mend, is_removed};
 use crate::order::Kind;
+use crate::safeguard::{Safeguard, is_removed};
 use crate::wallet::SelectionError;
 use crate::{Error, Order, Paid};
 use std::collections::BTreeSet;
@@ -143,7 +143,11 @@ impl Wallet {
             sightings: Sightings::default(),
             approved: Amount::ZERO,
             warnings: Vec::new(),
-            salt: if order.id.is_some() && !is_removed(Mend::Salt) { self.chain.host().random() % SALTS } else { 0 },
+            salt: if order.id.is_some() && !is_removed(Safeguard::Salt) {
+                self.chain.host().random() % SALTS
+            } else {
+                0
+            },
         })
     }
 }

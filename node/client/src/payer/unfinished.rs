@@ -4,7 +4,7 @@ use super::step::Observer;
 use super::wallet::Wallet;
 use crate::history::payers;
 use crate::journal::{Record, Stage};
-use crate::mend::{Mend, is_removed};
+use crate::safeguard::{Safeguard, is_removed};
 use crate::send::{CANCEL_MEMO, Settled, defeats, rejected};
 use crate::wallet::{BuildError, Draft, check_fee, fee_limit, unsigned};
 use crate::{Chain, Error, Paid};
@@ -123,7 +123,7 @@ impl Wallet {
         for record in &mut open.records {
             let is_in_doubt = record.is_idle() && !record.facts.reported && record.facts.proof.is_none();
             let paid = if is_in_doubt { self.chain.winner(record.live()).await } else { None };
-            if let Some(paid) = paid.as_ref().filter(|_| !is_removed(Mend::FinalId)) {
+            if let Some(paid) = paid.as_ref().filter(|_| !is_removed(Safeguard::FinalId)) {
                 self.journal.prove(record, paid).await?;
             }
             all.extend(Unfinished::of(record).map(|payment| match paid {
@@ -150,7 +150,7 @@ impl Wallet {
         let mut open = self.journal.lock().await?;
         let Some(mut record) = open.take(|record| !record.is_running() && record.has(txid)) else { return Ok(false) };
         if record.is_idle()
-            && !is_removed(Mend::FinalId)
+            && !is_removed(Safeguard::FinalId)
             && let Some(paid) = self.chain.winner(record.live()).await
         {
             self.journal.prove(&mut record, &paid).await?;

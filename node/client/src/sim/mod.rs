@@ -23,14 +23,14 @@ mod scenario;
 mod shop;
 mod world;
 
-use crate::mend::{ALL, REMOVED};
+use crate::safeguard::{ALL, REMOVED};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// Seeds of the default run.
 const SLICE: Range<u64> = 0..600;
 /// Number of seeds within which each removed rule must be noticed.
-const SEEDS_PER_MEND: u64 = 3_000;
+const SEEDS_PER_SAFEGUARD: u64 = 3_000;
 
 #[test]
 fn seeds() {
@@ -85,13 +85,13 @@ fn known_faults_stay_mended() {
 
 #[test]
 fn each_removed_rule_is_noticed() {
-    for mend in ALL {
-        REMOVED.set(Some(*mend));
-        let found = (0..SEEDS_PER_MEND).find_map(|seed| Some((seed, scenario::run(seed).violation?)));
-        let (seed, violation) = found.unwrap_or_else(|| panic!("no seed notices that {mend:?} is missing"));
+    for safeguard in ALL {
+        REMOVED.set(Some(*safeguard));
+        let found = (0..SEEDS_PER_SAFEGUARD).find_map(|seed| Some((seed, scenario::run(seed).violation?)));
+        let (seed, violation) = found.unwrap_or_else(|| panic!("no seed notices that {safeguard:?} is missing"));
         REMOVED.set(None);
-        assert_eq!(scenario::run(seed).violation, None, "seed {seed} fails with {mend:?} too");
-        eprintln!("{mend:?}: seed {seed}: {violation}");
+        assert_eq!(scenario::run(seed).violation, None, "seed {seed} fails with {safeguard:?} too");
+        eprintln!("{safeguard:?}: seed {seed}: {violation}");
     }
 }
 

@@ -5,7 +5,7 @@
 
 use super::{Declined, Incoming, RECONNECT_LONGEST, delay};
 use crate::host::{Host, Stopwatch};
-use crate::mend::{Mend, is_removed};
+use crate::safeguard::{Safeguard, is_removed};
 use crate::text::seconds;
 use crate::{Error, json};
 use futures::future::{Either, select};
@@ -56,7 +56,7 @@ impl<'a, F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: F
             let watch = Stopwatch::start(self.host);
             match (self.receive)(payment.clone()).await {
                 Ok(()) => return self.host.remove(file).await,
-                Err(Declined::Unavailable(reason)) if !is_removed(Mend::ReceiverDown) => {
+                Err(Declined::Unavailable(reason)) if !is_removed(Safeguard::ReceiverDown) => {
                     (self.note)(&format!("{txid} was not delivered: {reason}; trying again"));
                     self.host.sleep(delay(failures, RECONNECT_LONGEST)).await;
                     failures += 1;

@@ -16,8 +16,8 @@ pub use deliver::Receiver;
 use crate::account::network;
 use crate::chain::TRUST_FILE;
 use crate::host::{News, Stopwatch, Task};
-use crate::mend::{Mend, is_removed};
 use crate::networks::is_disposable;
+use crate::safeguard::{Safeguard, is_removed};
 use crate::{Chain, Client, Error, Trust};
 use delivery::Delivery;
 use futures::FutureExt;
@@ -264,7 +264,7 @@ impl Watcher {
     async fn bind(&self, chain: &Chain, progress: &mut Progress, note: &mut impl FnMut(&str)) -> Result<(), Error> {
         let genesis = chain.network().genesis_hash;
         match progress.genesis {
-            Some(before) if before == genesis || is_removed(Mend::ProgressNetwork) => return Ok(()),
+            Some(before) if before == genesis || is_removed(Safeguard::ProgressNetwork) => return Ok(()),
             Some(_) if is_disposable(chain.genesis()) => {
                 note("`timed dev` has founded a new network; reporting its payments from block 1 on");
                 *progress = progress.start_over();

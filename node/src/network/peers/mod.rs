@@ -368,7 +368,7 @@ impl PeerManager {
         }
         let ready = self.peers.ready_without_gossip(now);
         self.actions.extend(ready.into_iter().map(|peer| Action::Report(Event::PeerReady(peer))));
-        self.mend_connections(now);
+        self.repair_connections(now);
         // Former validators now count towards the peer limit.
         for peer in self.peers.overdue_visitors(now).into_iter().chain(self.surplus_peer(now)) {
             self.drop_peer(peer);
@@ -404,7 +404,7 @@ impl PeerManager {
     }
 
     /// Leaves one working connection with each peer (N-38).
-    fn mend_connections(&mut self, now: Instant) {
+    fn repair_connections(&mut self, now: Instant) {
         for (peer, surplus) in self.peers.surplus_links(&self.own, now) {
             self.actions.push_back(match surplus {
                 Surplus::Duplicate(id) => Action::Close(peer, id),

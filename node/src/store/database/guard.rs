@@ -10,7 +10,7 @@ thread_local! {
     static IS_READING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Returns the error of a disk that cannot read at `offset` as damage, which a repair can mend.
+/// Returns the error of a disk that cannot read at `offset` as damage, which a repair can fix.
 pub fn unreadable(offset: u64, error: io::Error) -> io::Error {
     match error.raw_os_error() {
         Some(_) => io::Error::new(ErrorKind::InvalidData, format!("byte {offset} is unreadable: {error}")),

@@ -52,7 +52,7 @@ pub(super) fn adopt(journal: &mut StoredJournal, chain: &ChainReader, origin: Or
     let stale_at = match (origin, journal.filled_head()?) {
         (Origin::Imported, JournalHead { owner: Owner::Validator(history), tip }) => {
             match unrecorded_precommit(journal, chain, &history.key, tip.next()) {
-                // Only a running node mends a damaged block (D-27), so the start must go on without the proof.
+                // Only a running node repairs a damaged block (D-27), so the start must go on without the proof.
                 Err(error) if error.damaged() == Some(StoreFile::Blocks) => {
                     tracing::warn!(%error, "cannot check the vote history against the later blocks");
                     return journal.reset(chain.tip(), Cause::OlderThanBlocks);

@@ -221,7 +221,7 @@ impl World {
         }
     }
 
-    pub(super) fn mend(&mut self) {
+    pub(super) fn heal(&mut self) {
         self.network.cut = None;
         self.trace.note(self.now, "mend", || "the network is whole".into());
     }

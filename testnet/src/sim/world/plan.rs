@@ -66,7 +66,7 @@ impl World {
             let (at_ms, cut) = (self.faulty_moment(), Cut::draw(&mut self.chance));
             self.after_ms(at_ms, Happening::Cut(cut));
             let length_ms = self.chance.below(CUT_MS_MAX);
-            self.after_ms(at_ms + length_ms, Happening::Mend);
+            self.after_ms(at_ms + length_ms, Happening::Heal);
         }
     }
 }

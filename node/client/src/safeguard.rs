@@ -1,21 +1,21 @@
-//! The rules that the simulator can take out, to show that it notices their absence.
+//! The rules that the simulator can take out, to show that it notices their absence (mutation testing).
 //!
 //! Outside of this crate's tests, [`is_removed`] is constant and its branches compile away.
 
-macro_rules! mends {
+macro_rules! safeguards {
     ($($(#[$doc:meta])* $name:ident,)+) => {
         /// A rule that protects money.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub(crate) enum Mend {
+        pub(crate) enum Safeguard {
             $($(#[$doc])* $name,)+
         }
 
         #[cfg(test)]
-        pub(crate) const ALL: &[Mend] = &[$(Mend::$name,)+];
+        pub(crate) const ALL: &[Safeguard] = &[$(Safeguard::$name,)+];
     };
 }
 
-mends! {
+safeguards! {
     /// A payment is saved before it is sent.
     SaveBeforeSending,
     /// All attempts of a payment spend the same first coin.
@@ -65,15 +65,15 @@ mends! {
 #[cfg(test)]
 thread_local! {
     /// The rule that is taken out on this thread.
-    pub(crate) static REMOVED: std::cell::Cell<Option<Mend>> = const { std::cell::Cell::new(None) };
+    pub(crate) static REMOVED: std::cell::Cell<Option<Safeguard>> = const { std::cell::Cell::new(None) };
 }
 
 #[cfg(test)]
-pub(crate) fn is_removed(mend: Mend) -> bool {
-    REMOVED.get() == Some(mend)
+pub(crate) fn is_removed(safeguard: Safeguard) -> bool {
+    REMOVED.get() == Some(safeguard)
 }
 
 #[cfg(not(test))]
-pub(crate) const fn is_removed(_: Mend) -> bool {
+pub(crate) const fn is_removed(_: Safeguard) -> bool {
     false
 }

@@ -26,13 +26,13 @@ const PEERS_MAX: usize = 8;
 
 /// Replaces damaged blocks with copies from peers.
 #[derive(Debug)]
-pub(crate) struct Mender {
+pub(crate) struct BlockRepairer {
     /// Connected peers and the view.
     pub directory: Arc<Directory>,
     pub requests: Arc<SnapshotRequests>,
 }
 
-impl Mender {
+impl BlockRepairer {
     /// Runs until stopped.
     pub(crate) async fn run(self, stop: CancellationToken) {
         stop.run_until_cancelled(self.watch()).await;
@@ -61,10 +61,10 @@ impl Mender {
             }
             if has_changed || has_new_peer || Instant::now() >= due {
                 for range in damaged.ranges() {
-                    self.mend(range).await;
+                    self.repair(range).await;
                 }
-                let mended = damaged.without(&self.directory.view().chain.damaged_blocks());
-                self.report(&mended);
+                let repaired = damaged.without(&self.directory.view().chain.damaged_blocks());
+                self.report(&repaired);
                 delay = RETRY_DELAY_MAX.min(delay * 2);
                 due = Instant::now() + delay;
             }
@@ -73,17 +73,17 @@ impl Mender {
         }
     }
 
-    fn report(&self, mended: &Heights) {
+    fn report(&self, repaired: &Heights) {
         // Pruning, too, takes blocks off the list.
-        let mended = mended.within(&self.directory.view().chain.kept());
-        if !mended.is_empty() {
-            self.directory.view().mended_blocks.add(mended.len());
-            tracing::info!("{mended} can be read again");
+        let repaired = repaired.within(&self.directory.view().chain.kept());
+        if !repaired.is_empty() {
+            self.directory.view().repaired_blocks.add(repaired.len());
+            tracing::info!("{repaired} can be read again");
         }
     }
 
-    /// Mends a range from its start, up to the first block that no peer has.
-    async fn mend(&self, range: RangeInclusive<Height>) {
+    /// Repairs a range from its start, up to the first block that no peer has.
+    async fn repair(&self, range: RangeInclusive<Height>) {
         let (mut next, last) = range.into_inner();
         while next <= last && self.blocking(move |view| view.chain.recheck(&view.genesis, next)).await == Some(true) {
             next = next.next();
@@ -98,20 +98,20 @@ impl Mender {
         }
     }
 
-    /// Asks a peer for the first blocks of a range. Returns whether one was mended.
+    /// Asks a peer for the first blocks of a range. Returns whether one was repaired.
     async fn fetch(&self, peer: PeerId, range: RangeInclusive<Height>) -> bool {
         let (from, last) = range.into_inner();
         let count = (last.0 - from.0 + 1).min(REQUEST_BLOCKS_MAX as u64);
         let request = BlocksRequest { from, count: count.try_into().unwrap_or(1) };
         let Some(body) = self.requests.ask_blocks(peer, request).await else { return false };
-        let mended = self.blocking(move |view| match Response::decode(RequestKind::Blocks, &body) {
+        let repaired = self.blocking(move |view| match Response::decode(RequestKind::Blocks, &body) {
             Ok(Response::Blocks(copies)) => view.chain.mend(&view.genesis, &copies).unwrap_or_else(|error| {
                 tracing::warn!(%error, "a copy of a damaged block was not stored");
                 0
             }),
             _ => 0,
         });
-        mended.await > Some(0)
+        repaired.await > Some(0)
     }
 
     async fn blocking<T: Send + 'static>(&self, work: impl FnOnce(&View) -> T + Send + 'static) -> Option<T> {

@@ -21,7 +21,7 @@ pub fn with_copies(
     genesis: &Genesis,
     copies: &[Arc<CommittedBlock>],
 ) -> Result<u64, StoreError> {
-    let (ledger, mut mended) = (published.overlay().clone(), 0);
+    let (ledger, mut repaired) = (published.overlay().clone(), 0);
     // A closing block is checked against the blocks below it, so those are stored first.
     for group in copies.chunk_by(|a, b| a.block.header.height < b.block.header.height && !b.block.closing.closes()) {
         let (damaged, mut proven) = (blocks.damaged(), Vec::new());
@@ -33,12 +33,12 @@ pub fn with_copies(
         }
         blocks.files().replace(&proven)?;
         proven.iter().for_each(|block| blocks.unlist(block.block.header.height));
-        mended += proven.len() as u64;
+        repaired += proven.len() as u64;
         if wanted.peek().is_some() {
             break;
         }
     }
-    Ok(mended)
+    Ok(repaired)
 }
 
 /// Takes a block off the list if the stored one is right, as after a passing error of the disk.
