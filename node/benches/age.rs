@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use timecoin_node::bounds::CHECKPOINT_LAYERS;
 use timecoin_node::driver::consensus::Consensus;
-use timecoin_node::store::{HistoryAt, Opened, Store, Upkeep, create_history};
+use timecoin_node::store::{HistoryAt, Maintenance, Opened, Store, create_history};
 use timecoin_protocol::block::{Commit, CommitSignature, CommittedBlock};
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
 use timecoin_protocol::codec::encode;
@@ -165,7 +165,7 @@ fn fill(dir: &Path, blocks: u64) {
     let (genesis, data) = (genesis(), dir.join("data"));
     create_history(&history(dir)).unwrap();
     drop(open(dir));
-    Upkeep::of(&data, None).unwrap().migrate(&genesis).unwrap();
+    Maintenance::of(&data, None).unwrap().migrate(&genesis).unwrap();
     let Opened { mut journal, mut state, .. } = open(dir);
     let (mut outputs, mut commit, mut rows) = (MemoryLedger::new(genesis.utxos()), None, Vec::new());
     let mut turn = Vec::new();

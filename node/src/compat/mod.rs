@@ -87,3 +87,8 @@ pub(crate) mod bounds {
 pub(crate) mod network {
     pub use crate::network::Permit as Room;
 }
+
+/// Former names in `store`.
+pub(crate) mod store {
+    pub use crate::store::{Maintenance as Upkeep, MaintenanceReport as UpkeepReport};
+}

@@ -8,7 +8,7 @@ use super::description::Piece;
 use super::gossip::Gossip;
 use super::peers::{Action, Order, PeerManager};
 use super::port::{Control, Port, Sink};
-use super::protocols::{Protocols, ProtocolsEvent, UpkeepEvent};
+use super::protocols::{BackgroundProtocolsEvent, Protocols, ProtocolsEvent};
 use super::requests::Requests;
 use super::{Command, Counters, Event, RequestKind, transport};
 use crate::bounds::{NETWORK_BURST_MAX, NETWORK_COMMANDS_MAX};
@@ -129,7 +129,7 @@ impl Behaviour {
     pub fn transport(&mut self) -> Result<Boxed<(PeerId, StreamMuxerBox)>, NetworkError> {
         let (circuits, client) = libp2p_relay::client::new(self.keypair.public().to_peer_id());
         let transport = transport::with_circuits(&self.keypair, circuits)?;
-        self.protocols.upkeep.change().relay_client = Some(client).into();
+        self.protocols.background.change().relay_client = Some(client).into();
         Ok(transport)
     }
 
@@ -238,37 +238,39 @@ impl Behaviour {
             ProtocolsEvent::Gossip(event) => gossip.on_main_event(&mut protocols.gossip, manager, event),
             ProtocolsEvent::Votes(event) => gossip.on_votes_event(&mut protocols.votes, manager, event),
             ProtocolsEvent::Requests(event) => requests.on_event(manager, event),
-            ProtocolsEvent::Upkeep(event) => return self.on_upkeep_event(event),
+            ProtocolsEvent::Background(event) => return self.on_background_event(event),
             ProtocolsEvent::Gate(never) | ProtocolsEvent::Blocked(never) => match never {},
         };
         events.into_iter().for_each(|event| self.report(event));
         self.act();
     }
 
-    fn on_upkeep_event(&mut self, event: UpkeepEvent) {
+    fn on_background_event(&mut self, event: BackgroundProtocolsEvent) {
         let Self { manager, gossip, requests, circuits, .. } = self;
         let now = Instant::now();
         match event {
-            UpkeepEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
+            BackgroundProtocolsEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
                 if manager.on_identified(peer_id, &info, now) {
                     circuits.on_identified(manager, peer_id, &info);
                     gossip.on_identified(peer_id, &info.protocols);
                 }
             }
-            UpkeepEvent::RelayClient(event) => circuits.on_client_event(manager, &event, now),
-            UpkeepEvent::RelayServer(event) => circuits.on_server_event(&event, now),
-            UpkeepEvent::Ping(event) if event.result.is_err() && requests.is_busy(&event.peer) => {}
-            UpkeepEvent::Ping(event) => manager.on_ping(&event, now),
-            UpkeepEvent::Descriptions(request_response::Event::Message {
+            BackgroundProtocolsEvent::RelayClient(event) => circuits.on_client_event(manager, &event, now),
+            BackgroundProtocolsEvent::RelayServer(event) => circuits.on_server_event(&event, now),
+            BackgroundProtocolsEvent::Ping(event) if event.result.is_err() && requests.is_busy(&event.peer) => {}
+            BackgroundProtocolsEvent::Ping(event) => manager.on_ping(&event, now),
+            BackgroundProtocolsEvent::Descriptions(request_response::Event::Message {
                 peer,
                 message: Message::Request { request, channel, .. },
                 ..
             }) if manager.peers.allow_request(&peer, RequestKind::Snapshot, 0, false, now) => {
                 let piece = Piece::at(request, &self.description);
                 // The newcomer may have gone.
-                let _ = self.protocols.upkeep.change().descriptions.send_response(channel, piece);
+                let _ = self.protocols.background.change().descriptions.send_response(channel, piece);
             }
-            UpkeepEvent::Descriptions(_) | UpkeepEvent::Identify(_) | UpkeepEvent::Kademlia(_) => {}
+            BackgroundProtocolsEvent::Descriptions(_)
+            | BackgroundProtocolsEvent::Identify(_)
+            | BackgroundProtocolsEvent::Kademlia(_) => {}
         }
         self.act();
     }
@@ -300,7 +302,7 @@ impl Behaviour {
 
     fn maintain_circuits(&mut self, now: Instant) {
         self.circuits.on_tick(&mut self.manager, now);
-        if self.protocols.upkeep.get().relay_client.is_enabled() {
+        if self.protocols.background.get().relay_client.is_enabled() {
             self.to_swarm.extend(self.circuits.reserve(&self.manager, now).map(|opts| ToSwarm::ListenOn { opts }));
         }
     }
@@ -343,7 +345,7 @@ impl Behaviour {
     /// Passes this node's addresses on to identify and to readers.
     fn own_addresses_changed(&mut self) {
         let addresses = self.manager.book.own.identified();
-        self.protocols.upkeep.change().identify.set_addresses(addresses);
+        self.protocols.background.change().identify.set_addresses(addresses);
         self.manager.publish_surroundings();
     }
 }

@@ -30,12 +30,12 @@ pub struct Protocols {
     pub(super) gossip: Gossipsub,
     pub(super) votes: Gossipsub,
     pub(super) requests: RequestResponse,
-    pub(super) upkeep: OnDemand<Upkeep>,
+    pub(super) background: OnDemand<BackgroundProtocols>,
 }
 
 /// The protocols that are idle most of the time. Each ping also polls the others.
 #[derive(NetworkBehaviour)]
-pub struct Upkeep {
+pub struct BackgroundProtocols {
     pub(super) kademlia: kad::Behaviour<MemoryStore>,
     pub(super) identify: Identify,
     pub(super) ping: ping::Behaviour,
@@ -48,7 +48,7 @@ pub struct Upkeep {
 impl Protocols {
     /// Sets up the protocols from `config`, with a closed gate.
     pub(super) fn new(config: &NetworkConfig, extras: &Extras) -> Result<Self, NetworkError> {
-        let upkeep = Upkeep {
+        let background = BackgroundProtocols {
             kademlia: kademlia(config),
             identify: Identify::new(config),
             ping: ping::Behaviour::new(
@@ -66,13 +66,13 @@ impl Protocols {
             gossip: gossipsub(config, Channel::Main, extras.gossip_bytes.clone())?,
             votes: gossipsub(config, Channel::Votes, extras.gossip_bytes.clone())?,
             requests: request_response(config),
-            upkeep: OnDemand::new(upkeep),
+            background: OnDemand::new(background),
         })
     }
 
     /// Replaces the addresses of a peer in the routing table, which has no limit of its own (N-18).
     pub(super) fn set_addresses<'a>(&mut self, peer: &PeerId, addresses: impl Iterator<Item = &'a Multiaddr>) {
-        let kademlia = &mut self.upkeep.change().kademlia;
+        let kademlia = &mut self.background.change().kademlia;
         kademlia.remove_peer(peer);
         for address in addresses.take(ADDRESSES_PER_PEER_MAX) {
             kademlia.add_address(peer, address.clone());
@@ -112,7 +112,7 @@ mod tests {
         let claimed: Vec<Multiaddr> =
             (1..=100).map(|port| format!("/ip4/127.0.0.1/tcp/{port}").parse().unwrap()).collect();
         claimed.chunks(10).for_each(|some| behaviour.set_addresses(&peer, some.iter()));
-        let kept = behaviour.upkeep.change().kademlia.remove_peer(&peer).unwrap().node.value;
+        let kept = behaviour.background.change().kademlia.remove_peer(&peer).unwrap().node.value;
         assert_eq!(kept.len(), ADDRESSES_PER_PEER_MAX);
         assert_eq!(*kept.first(), claimed[90].clone().with_p2p(peer).unwrap());
     }

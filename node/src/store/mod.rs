@@ -7,7 +7,7 @@
 //! | `ledger` | unspent outputs and indexes: `ledger.redb` as of a checkpoint, and later blocks as layers in memory |
 //! | `journal` | records that must be durable before messages leave; a validator's journal is its *vote history* |
 //! | `snapshots` | files with the unspent outputs after one block, for nodes that join |
-//! | `open`, `upkeep` | the start of a node, and `timed db` |
+//! | `open`, `maintenance` | the start of a node, and `timed db` |
 //!
 //! A block's way: `LedgerStore::push` (consensus sees it) → `JournalFile::append` (durable) →
 //! `LedgerStore::publish` (a [`ChainReader`] sees it) → checkpoint (it leaves memory).
@@ -23,14 +23,16 @@ mod error;
 mod file_lock;
 mod journal;
 mod ledger;
+mod maintenance;
 mod open;
 mod prune;
 mod reader;
 mod remains;
 mod rename;
 mod snapshots;
-mod upkeep;
 
+#[doc(no_inline)]
+pub use crate::compat::store::{Upkeep, UpkeepReport};
 pub use blocks::Heights;
 pub use blocks::folder::SegmentFolder;
 pub(crate) use blocks::{damage::DAMAGE_FILE, folder::FOLDER as SEGMENT_FOLDER, folder::segment_files};
@@ -51,6 +53,8 @@ pub use ledger::base::StoredEpoch;
 pub use ledger::tables::Rank;
 pub(crate) use ledger::totals::Total;
 pub(crate) use ledger::{Changes, FrozenLedger, LedgerPublisher};
+pub(crate) use maintenance::{Backup, BackupError, back_up};
+pub use maintenance::{FileUse, Maintenance, MaintenanceReport, Remedy, Repair, Statistics, TableUse};
 pub use open::{Disks, Opened, Store};
 pub(crate) use open::{confirm_last_block, is_unused, suspect_ledger};
 pub use reader::{ChainReader, StoredTransaction};
@@ -59,5 +63,3 @@ pub use snapshots::adoption::{import_snapshot, remove_unfinished};
 pub use snapshots::file::{SnapshotError, Summary as SnapshotSummary};
 pub use snapshots::retained::{KeptSnapshots, export_snapshot};
 pub use snapshots::trust::Trust;
-pub(crate) use upkeep::{Backup, BackupError, back_up};
-pub use upkeep::{FileUse, Remedy, Repair, Statistics, TableUse, Upkeep, UpkeepReport};

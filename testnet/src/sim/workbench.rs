@@ -7,7 +7,9 @@ use super::disk::{Backup, FileName};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
-use timecoin_node::store::{DirectoryLock, HistoryAt, KeptSnapshots, Store, StoreFile, Trust, Upkeep, import_snapshot};
+use timecoin_node::store::{
+    DirectoryLock, HistoryAt, KeptSnapshots, Maintenance, Store, StoreFile, Trust, import_snapshot,
+};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::validator::Height;
@@ -85,7 +87,7 @@ impl Workbench {
     /// Runs `timed db prune`, but keeps only the last whole epoch, since runs are short. Returns whether that
     /// removed any block.
     pub fn prune(&self) -> Done<bool> {
-        let removed = Upkeep::of(&self.data, Some(self.history.path.clone()))?.prune(&self.genesis, 1)?;
+        let removed = Maintenance::of(&self.data, Some(self.history.path.clone()))?.prune(&self.genesis, 1)?;
         Ok(!removed.is_empty())
     }
 

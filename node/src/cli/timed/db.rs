@@ -9,8 +9,8 @@ use crate::cli::timed::flags::FileFlags;
 use crate::config::{NodeConfig, read_genesis};
 use crate::exit::Exit;
 use crate::store::{
-    Backup, BackupError, FileUse, Heights, Remedy, SEGMENT_FOLDER, Statistics, StoreError, StoreFile, Upkeep,
-    UpkeepReport, back_up, fullest_disk,
+    Backup, BackupError, FileUse, Heights, Maintenance, MaintenanceReport, Remedy, SEGMENT_FOLDER, Statistics,
+    StoreError, StoreFile, back_up, fullest_disk,
 };
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -85,10 +85,10 @@ pub struct Repair {
     delete_blocks: bool,
 }
 
-fn open(files: &FileFlags) -> Result<(NodeConfig, Upkeep), Failure> {
+fn open(files: &FileFlags) -> Result<(NodeConfig, Maintenance), Failure> {
     let config = files.read()?;
-    let upkeep = Upkeep::of(&config.data_dir, super::role::configured_history(&config))?;
-    Ok((config, upkeep))
+    let maintenance = Maintenance::of(&config.data_dir, super::role::configured_history(&config))?;
+    Ok((config, maintenance))
 }
 
 impl DbCommand {
@@ -107,9 +107,9 @@ impl DbCommand {
 }
 
 fn stats(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
-    let (config, upkeep) = open(flags)?;
-    let Statistics { genesis, blocks, checkpoint, files } = upkeep.statistics()?;
-    let earlier = if checkpoint.is_some() { upkeep.earlier_blocks()? } else { Heights::default() };
+    let (config, maintenance) = open(flags)?;
+    let Statistics { genesis, blocks, checkpoint, files } = maintenance.statistics()?;
+    let earlier = if checkpoint.is_some() { maintenance.earlier_blocks()? } else { Heights::default() };
     let warning = genesis.and_then(|found| network_warning(found, &config.genesis));
     warning.iter().for_each(|warning| output.note(warning));
     let described = |file: &FileUse| {
@@ -162,9 +162,10 @@ fn network_warning(found: GenesisHash, file: &Path) -> Option<String> {
 }
 
 fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
-    let (config, upkeep) = open(&arguments.files)?;
+    let (config, maintenance) = open(&arguments.files)?;
     let genesis = read_genesis(&config.genesis)?;
-    let UpkeepReport { sound, faults } = upkeep.verify(&genesis, arguments.signatures, &|text| output.detail(text));
+    let MaintenanceReport { sound, faults } =
+        maintenance.verify(&genesis, arguments.signatures, &|text| output.detail(text));
     let parts = [SEGMENT_FOLDER, StoreFile::Blocks.name()].map(|name| config.data_dir.join(name));
     parts.iter().filter_map(|part| link_note(part)).for_each(|note| output.note(&note));
     let exit = faults.first().map_or(Exit::Ok, StoreError::exit);
@@ -172,7 +173,7 @@ fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
     let (of_blocks, others) = faults.into_iter().partition::<Vec<_>, _>(StoreError::is_of_blocks);
     let needs_repair = |fault: &StoreError| fault.to_string().contains("`timed db repair`");
     let can_repair_blocks = of_blocks.iter().any(needs_repair) && !others.iter().any(StoreError::forbids_repair);
-    let (remedies, _) = upkeep.remedies(others);
+    let (remedies, _) = maintenance.remedies(others);
     let value = json!({"event": if texts.is_empty() { "sound" } else { "damaged" }, "sound": sound, "faults": texts});
     output.result(&value, || {
         let sound = sound.iter().map(|text| format!("{} {text}", styled(GOOD, "ok:")));
@@ -191,21 +192,21 @@ fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
 }
 
 fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
-    let (config, upkeep) = open(&arguments.files)?;
+    let (config, maintenance) = open(&arguments.files)?;
     let genesis = read_genesis(&config.genesis)?;
     let progress = |text: &str| output.detail(text);
     let (mut done, mut to_fetch) = (Vec::new(), Heights::default());
     let faults = if arguments.delete_blocks {
-        upkeep.verify(&genesis, false, &progress).faults
+        maintenance.verify(&genesis, false, &progress).faults
     } else {
-        let repair = upkeep.repair_blocks(&genesis, &progress)?;
+        let repair = maintenance.repair_blocks(&genesis, &progress)?;
         done.extend(repair.is_salvaged.then(|| "blocks.redb was rebuilt from its intact blocks".to_owned()));
         to_fetch = repair.to_fetch;
         repair.faults
     };
-    let (remedies, left) = upkeep.remedies(faults);
+    let (remedies, left) = maintenance.remedies(faults);
     if remedies.contains(&Remedy::DeleteBlocks) && !arguments.delete_blocks {
-        done.iter().chain(&saved_text(&upkeep)).for_each(|text| output.note(text));
+        done.iter().chain(&saved_text(&maintenance)).for_each(|text| output.note(text));
         return Err(Misuse::BlocksDamaged.into());
     }
     if !to_fetch.is_empty() {
@@ -214,12 +215,12 @@ fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
     for remedy in remedies {
         let (doing, text) = described(remedy);
         output.detail(&doing);
-        upkeep
+        maintenance
             .apply(remedy, &genesis)
-            .inspect_err(|_| saved_text(&upkeep).iter().for_each(|text| output.note(text)))?;
+            .inspect_err(|_| saved_text(&maintenance).iter().for_each(|text| output.note(text)))?;
         done.push(text);
     }
-    let saved: Vec<_> = upkeep.saved_files().iter().map(|file| file.display().to_string()).collect();
+    let saved: Vec<_> = maintenance.saved_files().iter().map(|file| file.display().to_string()).collect();
     let value =
         json!({"event": "repaired", "done": done, "to_fetch": to_fetch, "saved": saved, "faults": texts(&left)});
     output.result(&value, || {
@@ -228,15 +229,15 @@ fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
             (false, true) => styled(GOOD, "the node can start"),
             (_, false) => "manual action is needed".to_owned(),
         };
-        let done = done.iter().cloned().chain(saved_text(&upkeep));
+        let done = done.iter().cloned().chain(saved_text(&maintenance));
         done.chain(fault_lines(&texts(&left))).chain([end]).collect::<Vec<_>>().join("\n")
     });
     Ok(left.first().map_or(Exit::Ok, StoreError::exit))
 }
 
 /// Returns the message about the files that repairs have replaced, if there are any.
-fn saved_text(upkeep: &Upkeep) -> Option<String> {
-    let files: Vec<_> = upkeep.saved_files().iter().map(|file| file.display().to_string()).collect();
+fn saved_text(maintenance: &Maintenance) -> Option<String> {
+    let files: Vec<_> = maintenance.saved_files().iter().map(|file| file.display().to_string()).collect();
     (!files.is_empty()).then(|| {
         format!(
             "old files are kept as {}; the node does not use them, and deleting them frees their space",
@@ -294,11 +295,11 @@ fn backup(arguments: &BackupArgs, output: Output) -> Result<Exit, Failure> {
 }
 
 fn compact(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
-    let (_, upkeep) = open(flags)?;
+    let (_, maintenance) = open(flags)?;
     let mut sizes = Vec::new();
     for file in [StoreFile::Blocks, StoreFile::Ledger] {
         output.detail(&format!("{file}: compacting"));
-        sizes.extend(upkeep.compact(file)?.map(|(before, after)| (file, before, after)));
+        sizes.extend(maintenance.compact(file)?.map(|(before, after)| (file, before, after)));
     }
     let value =
         sizes.iter().map(|(file, before, after)| json!({"file": file.name(), "before": before, "after": after}));
@@ -310,14 +311,14 @@ fn compact(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
 }
 
 fn prune(arguments: &Prune, output: Output) -> Result<Exit, Failure> {
-    let (config, upkeep) = open(&arguments.files)?;
+    let (config, maintenance) = open(&arguments.files)?;
     let epochs = arguments.keep_epochs.or(config.keep_epochs).ok_or(Misuse::Other(
         "this node keeps all blocks, and nothing was changed. To remove old blocks for good, run `timed db prune \
          --keep-epochs 12`, or give a larger number; node.keep_epochs lets the running node do it",
     ))?;
     let genesis = read_genesis(&config.genesis)?;
     output.detail(&format!("removing the blocks from before the last {epochs} epochs"));
-    let removed = upkeep.prune(&genesis, epochs).inspect_err(|error| {
+    let removed = maintenance.prune(&genesis, epochs).inspect_err(|error| {
         let is_full = fullest_disk(&config.data_dir).is_some_and(|(free_bytes, _)| free_bytes < DISK_FREE_BYTES_MIN);
         if is_full && matches!(error, StoreError::Database { .. }) {
             output.note("the disk is full, and pruning needs a little room: free a few MB, and repeat the command");
@@ -338,8 +339,8 @@ fn prune(arguments: &Prune, output: Output) -> Result<Exit, Failure> {
 }
 
 fn migrate(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
-    let (config, upkeep) = open(flags)?;
-    let is_changed = upkeep.migrate(&read_genesis(&config.genesis)?)?;
+    let (config, maintenance) = open(flags)?;
+    let is_changed = maintenance.migrate(&read_genesis(&config.genesis)?)?;
     output.result(&json!({"event": "migrated", "changed": is_changed}), || match is_changed {
         true => "new blocks go to blocks/, and the stored ones stay in blocks.redb; older programs now refuse this directory".to_owned(),
         false => "new blocks go to blocks/ already; nothing was changed".to_owned(),

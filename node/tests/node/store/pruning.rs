@@ -5,7 +5,7 @@ use crate::store::support::disk::Disk;
 use crate::store::support::solo::{MEMO, Solo, Stopped};
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 use std::sync::Arc;
-use timecoin_node::store::{ChainReader, Disks, KeptSnapshots, Store, Upkeep};
+use timecoin_node::store::{ChainReader, Disks, KeptSnapshots, Maintenance, Store};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::trust::TrustedSet;
@@ -71,7 +71,7 @@ fn old_blocks_and_their_payments_are_removed_and_the_node_goes_on_d_24() {
     drop((running.reader, snapshots, chain));
 
     begins_at(&node.open().unwrap().reader, genesis, first);
-    let report = Upkeep::of(&node.data, Some(node.history.path.clone())).unwrap().verify(genesis, true, &|_| {});
+    let report = Maintenance::of(&node.data, Some(node.history.path.clone())).unwrap().verify(genesis, true, &|_| {});
     assert!(report.faults.is_empty(), "{:?}", report.faults);
 
     // No rows of pruned blocks remain.

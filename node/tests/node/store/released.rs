@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use timecoin_node::config::GenesisFile;
 use timecoin_node::driver::consensus::Consensus;
-use timecoin_node::store::{HistoryAt, Store, StoreFile, Trust, Upkeep, import_snapshot};
+use timecoin_node::store::{HistoryAt, Maintenance, Store, StoreFile, Trust, import_snapshot};
 use timecoin_node::wallet::read_key;
 use timecoin_protocol::engine::{Config, Engine, Tuning};
 use timecoin_protocol::genesis::Genesis;
@@ -128,7 +128,7 @@ fn segments_gaps_and_the_list_of_damaged_blocks_open_whole_d_26() {
     assert_eq!(state.hash.to_string(), "8ca5710b6252254d0d9d6e8a7685e9b286ba6f6db5e38871c815769f6bd14403");
 
     let follower = dir.path().join("net/follower");
-    let report = Upkeep::of(&follower, None).unwrap().verify(&genesis, true, &|_| {});
+    let report = Maintenance::of(&follower, None).unwrap().verify(&genesis, true, &|_| {});
     assert!(report.faults.is_empty(), "{:?}", report.faults);
     let opened = Store::open(&follower, &genesis).unwrap();
     assert_eq!(&opened.state, state);
@@ -144,12 +144,12 @@ fn files_of_both_releases_migrate_on_request_and_stay_whole_d_26() {
         unpack(archive, dir.path());
         let genesis = Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
         for home in (1..=4).map(|number| dir.path().join(format!("net/node-{number}"))) {
-            let upkeep = Upkeep::of(&home.join("data"), Some(home.join("validator.key.history"))).unwrap();
-            let before = upkeep.verify(&genesis, true, &|_| {});
-            assert!(upkeep.migrate(&genesis).unwrap());
-            let after = upkeep.verify(&genesis, true, &|_| {});
+            let maintenance = Maintenance::of(&home.join("data"), Some(home.join("validator.key.history"))).unwrap();
+            let before = maintenance.verify(&genesis, true, &|_| {});
+            assert!(maintenance.migrate(&genesis).unwrap());
+            let after = maintenance.verify(&genesis, true, &|_| {});
             assert!(after.faults.is_empty() && after.sound == before.sound, "{after:?}");
-            drop(upkeep);
+            drop(maintenance);
             assert!(restore(&home, &genesis).engine().chain_state().height.0 >= 40);
         }
     }
@@ -177,10 +177,10 @@ fn the_memos_of_released_files_are_indexed_without_a_new_version_d_29() {
             }
         }
         drop(chain);
-        let upkeep = Upkeep::of(&data, None).unwrap();
-        let report = upkeep.verify(&genesis, true, &|_| {});
+        let maintenance = Maintenance::of(&data, None).unwrap();
+        let report = maintenance.verify(&genesis, true, &|_| {});
         assert!(report.faults.is_empty(), "{:?}", report.faults);
-        let files = upkeep.statistics().unwrap().files;
+        let files = maintenance.statistics().unwrap().files;
         assert!(files.iter().any(|file| (file.file, file.version) == (StoreFile::Ledger, Some(10))));
     }
     assert!(searches > 10, "{searches}");

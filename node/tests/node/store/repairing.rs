@@ -2,7 +2,7 @@
 
 use crate::store::support::solo::Stopped;
 use std::sync::Arc;
-use timecoin_node::store::Upkeep;
+use timecoin_node::store::Maintenance;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::keys::Signature;
@@ -22,10 +22,10 @@ fn without_blocks() -> (Stopped, Vec<Arc<CommittedBlock>>) {
     let blocks = blocks_of(&node);
     std::fs::remove_file(node.data.join("blocks.redb")).unwrap();
     std::fs::remove_dir_all(node.data.join("blocks")).unwrap();
-    let upkeep = Upkeep::of(&node.data, Some(node.history.path.clone())).unwrap();
-    let repair = upkeep.repair_blocks(&node.solo.genesis, &|_| {}).unwrap();
+    let maintenance = Maintenance::of(&node.data, Some(node.history.path.clone())).unwrap();
+    let repair = maintenance.repair_blocks(&node.solo.genesis, &|_| {}).unwrap();
     assert!(repair.faults.is_empty() && repair.to_fetch.len() == BLOCKS, "{repair:?}");
-    drop(upkeep);
+    drop(maintenance);
     (node, blocks)
 }
 
@@ -43,8 +43,8 @@ fn a_validator_without_any_block_goes_on_from_its_ledger_and_takes_them_all_back
     running.consensus.close().unwrap();
     drop(running.reader);
     assert_eq!(blocks_of(&node), blocks);
-    let upkeep = Upkeep::of(&node.data, Some(node.history.path.clone())).unwrap();
-    assert!(upkeep.verify(&node.solo.genesis, true, &|_| {}).faults.is_empty());
+    let maintenance = Maintenance::of(&node.data, Some(node.history.path.clone())).unwrap();
+    assert!(maintenance.verify(&node.solo.genesis, true, &|_| {}).faults.is_empty());
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn a_damaged_block_above_the_checkpoint_is_awaited_like_a_lost_one_d_16() {
 
 /// Returns the faults that `timed db verify` finds.
 fn faults(node: &Stopped) -> String {
-    let report = Upkeep::of(&node.data, None).unwrap().verify(&node.solo.genesis, false, &|_| {});
+    let report = Maintenance::of(&node.data, None).unwrap().verify(&node.solo.genesis, false, &|_| {});
     report.faults.iter().map(|fault| format!("{fault}\n")).collect()
 }
 
@@ -138,7 +138,7 @@ fn a_link_to_a_disk_that_is_not_mounted_is_no_loss_of_blocks_d_8() {
     let node = Stopped::at(BLOCKS);
     std::fs::remove_dir_all(node.data.join("blocks")).unwrap();
     std::os::unix::fs::symlink("unmounted", node.data.join("blocks")).unwrap();
-    for error in [node.open().unwrap_err(), Upkeep::of(&node.data, None).unwrap_err()] {
+    for error in [node.open().unwrap_err(), Maintenance::of(&node.data, None).unwrap_err()] {
         assert!(error.to_string().contains("cannot read the directory"), "{error}");
     }
 }

@@ -4,12 +4,12 @@ mod accidents;
 mod envelope;
 mod faults;
 mod life;
+mod maintenance;
 mod messages;
 mod plan;
 mod strangers;
 mod turns;
 mod upgrades;
-mod upkeep;
 
 use super::accidents::Accidents;
 use super::byzantine::{Habits, Knowledge, Liar};
@@ -27,6 +27,7 @@ use super::workload::{self, Workload};
 use accidents::Accident;
 use envelope::Envelope;
 use faults::NodeFault;
+use maintenance::{Command, Outage};
 use messages::{OnTheWay, Question};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -37,7 +38,6 @@ use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::Verified;
 use timecoin_protocol::validator::Epoch;
-use upkeep::{Command, Outage};
 
 /// Start time of each run, in milliseconds since 1970 UTC.
 const START_MS: u64 = 1_700_000_000_000;
@@ -80,7 +80,7 @@ enum Happening {
     Submit(usize),
     Strike(usize, NodeFault),
     Accident(Accident),
-    Upkeep(usize, Outage, Vec<Command>),
+    Maintenance(usize, Outage, Vec<Command>),
     SnapshotSearch,
     Cut(Cut),
     Heal,
@@ -192,7 +192,7 @@ impl World {
         self.plan_faults();
         self.plan_upgrades();
         self.plan_accidents();
-        self.plan_upkeep();
+        self.plan_maintenance();
         self.after_ms(WARM_UP_MS + self.scenario.faulty_ms, Happening::HealAll);
         self.now = start;
         let late = self.scenario.spare().first().copied();
@@ -297,7 +297,7 @@ impl World {
             Happening::Start(node) => return self.start(node),
             Happening::Strike(node, fault) => return self.strike(node, fault),
             Happening::Accident(accident) => return self.suffer(accident),
-            Happening::Upkeep(node, outage, commands) => return self.begin_upkeep(node, outage, commands),
+            Happening::Maintenance(node, outage, commands) => return self.begin_maintenance(node, outage, commands),
             Happening::SnapshotSearch => return self.search_snapshots(),
             Happening::Unanswered { node, request, serial } => self.unanswered(node, request, serial),
             Happening::Submit(index) => self.submit(index),

@@ -1,4 +1,4 @@
-//! Directories that the upkeep of released programs has left.
+//! Directories that the maintenance of released programs has left.
 
 use super::{Chain, Layout, flip};
 use serde_json::json;

@@ -12,7 +12,7 @@ use timecoin_harness::{Node, Process, Ran, command, heavy, run, until};
 
 /// Number of changes at which a command is interrupted, unless `INTERRUPTIONS` is `all`.
 const SLICE: usize = 6;
-/// The log line after which a node has done its upkeep.
+/// The log line after which a node has done its maintenance.
 const PRUNED: &str = "old blocks were";
 
 /// A command, and the demands on it. All scripts run in the directory of a sole validator.

@@ -1,6 +1,6 @@
 //! Returns space to the file system: compaction, and pruning of a stopped node (`SPEC.md` D-24).
 
-use super::Upkeep;
+use super::Maintenance;
 use crate::bounds::DISK_FREE_BYTES_MIN;
 use crate::platform::free_bytes;
 use crate::store::blocks::BlockFiles;
@@ -15,7 +15,7 @@ use crate::store::{ChainReader, Heights, KeptSnapshots, StoreError, StoreFile};
 use std::sync::Arc;
 use timecoin_protocol::genesis::Genesis;
 
-impl Upkeep {
+impl Maintenance {
     /// Compacts a database. Returns its size in bytes before and after, or `None` if there is no
     /// file. An interruption loses nothing, but slows the next start.
     ///

@@ -1,6 +1,6 @@
 //! Sizes and heights of a stopped node's files.
 
-use super::Upkeep;
+use super::Maintenance;
 use crate::store::blocks::BlockFiles;
 use crate::store::blocks::folder::FOLDER;
 use crate::store::database::schema;
@@ -50,7 +50,7 @@ pub struct Statistics {
     pub files: Vec<FileUse>,
 }
 
-impl Upkeep {
+impl Maintenance {
     /// Returns the stored heights and the disk usage. Reads every page.
     ///
     /// # Errors

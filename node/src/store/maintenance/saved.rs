@@ -1,6 +1,6 @@
 //! Keeps the files that a repair replaces, as `NAME.saved-N` on the same disk (`STORE.md` D-22).
 
-use super::Upkeep;
+use super::Maintenance;
 use crate::store::directory::{STORE_FILES, failed, link_target, remove};
 use crate::store::rename::rename_durably;
 use crate::store::{SEGMENT_FOLDER, StoreError};
@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 /// The text between the name of a file and the number of its saved version.
 const MARK: &str = ".saved-";
 
-impl Upkeep {
+impl Maintenance {
     /// Returns the files that this repair and earlier ones have kept.
     pub(crate) fn saved_files(&self) -> BTreeSet<PathBuf> {
         let beside = STORE_FILES.map(|file| directory_of(&link_target(&self.path(file))).to_owned());

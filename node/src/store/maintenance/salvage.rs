@@ -1,6 +1,6 @@
 //! Replaces a damaged file of blocks with one that has its intact parts (`STORE.md` D-22).
 
-use super::Upkeep;
+use super::Maintenance;
 use super::saved::save;
 use crate::bounds::SALVAGED_BYTES;
 use crate::store::blocks::folder::name_of;
@@ -19,7 +19,7 @@ use std::path::Path;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::hash::GenesisHash;
 
-impl Upkeep {
+impl Maintenance {
     /// Copies the intact blocks, to the segments if the directory has migrated. The old file is saved.
     pub(super) fn salvage_blocks(&self, network: GenesisHash) -> Result<(), StoreError> {
         let path = link_target(&self.path(StoreFile::Blocks));

@@ -1,6 +1,6 @@
 //! Verifies all files of a stopped node, trusting none of them.
 
-use super::Upkeep;
+use super::Maintenance;
 use super::chain_check::{ChainCheck, KnownSets};
 use super::ledger_check::{check_indexes, check_ledger};
 use crate::store::blocks::folder::segment_files;
@@ -25,14 +25,14 @@ pub type Progress<'a> = &'a dyn Fn(&str);
 
 /// The result of a check of all files.
 #[derive(Debug, Default)]
-pub struct UpkeepReport {
+pub struct MaintenanceReport {
     /// A description of each intact file.
     pub sound: Vec<String>,
     /// Faults, each with its remedy.
     pub faults: Vec<StoreError>,
 }
 
-impl UpkeepReport {
+impl MaintenanceReport {
     fn note(&mut self, file: StoreFile, text: impl std::fmt::Display) {
         self.sound.push(format!("{file}: {text}"));
     }
@@ -52,7 +52,7 @@ impl UpkeepReport {
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     /// Everything but the `damaged` blocks.
-    pub report: UpkeepReport,
+    pub report: MaintenanceReport,
     /// Whether `blocks.redb` is lost or has damaged pages.
     pub is_table_damaged: bool,
     pub damaged: Heights,
@@ -60,13 +60,13 @@ pub(super) struct Findings {
     first_damage: Option<StoreError>,
 }
 
-impl Upkeep {
+impl Maintenance {
     /// Verifies all files without changing them: checksums, block links, the last commit, the
     /// ledger against its header, and the indexes.
     ///
     /// With `signatures`, also verifies all payments, and all commits whose validators are known.
     #[must_use]
-    pub fn verify(&self, genesis: &Genesis, signatures: bool, progress: Progress<'_>) -> UpkeepReport {
+    pub fn verify(&self, genesis: &Genesis, signatures: bool, progress: Progress<'_>) -> MaintenanceReport {
         let Findings { mut report, damaged, first_damage, .. } = self.examine(genesis, signatures, progress);
         let is_listed = damaged.without(&damage::load(self.lock.dir())).is_empty();
         report.faults.extend(first_damage.map(|fault| fault.among(&damaged, is_listed)));
@@ -74,7 +74,7 @@ impl Upkeep {
     }
 
     pub(super) fn examine(&self, genesis: &Genesis, signatures: bool, progress: Progress<'_>) -> Findings {
-        let mut check = Check { upkeep: self, genesis, signatures, progress, found: Findings::default() };
+        let mut check = Check { maintenance: self, genesis, signatures, progress, found: Findings::default() };
         let head = check.journal();
         let faults_before = check.found.report.faults.len();
         let blocks = check.database(StoreFile::Blocks);
@@ -103,7 +103,7 @@ impl Upkeep {
 
 /// A verification in progress.
 struct Check<'a> {
-    upkeep: &'a Upkeep,
+    maintenance: &'a Maintenance,
     genesis: &'a Genesis,
     signatures: bool,
     progress: Progress<'a>,
@@ -113,8 +113,8 @@ struct Check<'a> {
 impl Check<'_> {
     /// Returns the state of the journal, if it can be read.
     fn journal(&mut self) -> Option<JournalHead> {
-        let [(file, _), ..] = self.upkeep.files();
-        let Some(journal) = self.found.report.take(self.upkeep.read_journal())? else {
+        let [(file, _), ..] = self.maintenance.files();
+        let Some(journal) = self.found.report.take(self.maintenance.read_journal())? else {
             self.found.report.note(file, "missing; the next start creates it");
             return None;
         };
@@ -138,7 +138,7 @@ impl Check<'_> {
     /// Opens a database and verifies its checksums. Returns `None` if it is damaged, missing, new
     /// or outdated.
     fn database(&mut self, file: StoreFile) -> Option<DatabaseFile> {
-        let Some(mut database) = self.found.report.take(self.upkeep.look_at(file))? else {
+        let Some(mut database) = self.found.report.take(self.maintenance.look_at(file))? else {
             self.found.report.note(file, "missing; the next start creates it");
             return None;
         };
@@ -148,7 +148,7 @@ impl Check<'_> {
             Layout::Current => return Some(database),
             Layout::None => self.found.report.note(file, "empty; the next start fills it"),
             Layout::Earlier(version)
-                if can_update(file, version) || (file == StoreFile::Ledger && self.upkeep.has_first_block()) =>
+                if can_update(file, version) || (file == StoreFile::Ledger && self.maintenance.has_first_block()) =>
             {
                 self.found.report.note(file, format!("layout version {version}; the next start brings it up to date"));
             }
@@ -165,7 +165,7 @@ impl Check<'_> {
         is_ledger_absent: bool,
         head: Option<JournalHead>,
     ) -> Result<(), StoreError> {
-        let files = BlockFiles::in_directory(blocks, self.upkeep.lock.dir(), self.genesis.hash())?;
+        let files = BlockFiles::in_directory(blocks, self.maintenance.lock.dir(), self.genesis.hash())?;
         let mut sets = KnownSets::default();
         let Some((base, database)) = ledger else {
             // Without a ledger, all blocks between the first and the last stored one are expected.

@@ -5,7 +5,7 @@
 
 mod source;
 
-use super::Upkeep;
+use super::Maintenance;
 use super::verify::{Progress, REPORT_BLOCKS};
 use crate::bounds::{DISK_FREE_BYTES_MIN, SALVAGED_BYTES};
 use crate::platform::{free_bytes, is_same_disk};
@@ -65,7 +65,7 @@ pub(crate) fn back_up(
         }
         error => error.into(),
     })?;
-    let target = Upkeep { lock, history: None };
+    let target = Maintenance { lock, history: None };
     let shares_disk = disks_of(from).iter().any(|disk| is_same_disk(disk, to));
     let mut run = Run { source, target, genesis, progress, shares_disk, copied: Heights::default() };
 
@@ -133,7 +133,7 @@ fn check_place(from: &Path, to: &Path) -> Result<(), BackupError> {
 /// A backup in progress.
 struct Run<'a> {
     source: Source,
-    target: Upkeep,
+    target: Maintenance,
     genesis: &'a Genesis,
     progress: Progress<'a>,
     /// Whether the backup takes free space from the node.

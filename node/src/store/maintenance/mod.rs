@@ -14,7 +14,7 @@ pub(crate) use backup::{Backup, BackupError, back_up};
 pub(super) use ledger_check::check_ledger;
 pub use repair::{Remedy, Repair};
 pub use statistics::{FileUse, Statistics, TableUse};
-pub use verify::UpkeepReport;
+pub use verify::MaintenanceReport;
 
 use super::blocks::BlockFiles;
 use super::database::schema::network_of;
@@ -28,13 +28,13 @@ use timecoin_protocol::genesis::Genesis;
 
 /// The files of a stopped node, locked until this is dropped.
 #[derive(Debug)]
-pub struct Upkeep {
+pub struct Maintenance {
     lock: DirectoryLock,
     /// The vote history file, if the node is a validator.
     history: Option<PathBuf>,
 }
 
-impl Upkeep {
+impl Maintenance {
     /// Locks the data directory `dir`; `history` is the vote history of a validator.
     ///
     /// # Errors

@@ -4,7 +4,7 @@ use crate::store::support::Choices;
 use crate::store::support::solo::Stopped;
 use redb::{Database, ReadableTable, TableDefinition, WriteTransaction};
 use std::path::{Path, PathBuf};
-use timecoin_node::store::{Remedy, StoreFile, Upkeep, UpkeepReport};
+use timecoin_node::store::{Maintenance, MaintenanceReport, Remedy, StoreFile};
 
 const BLOCKS: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("blocks");
 const UTXOS: TableDefinition<'static, &[u8; 36], &[u8]> = TableDefinition::new("utxos");
@@ -13,12 +13,12 @@ const TRANSACTIONS: TableDefinition<'static, &[u8; 32], (u64, u32)> = TableDefin
 const HISTORY: TableDefinition<'static, &[u8; 32], &[u8; 32]> = TableDefinition::new("history");
 const MEMOS: TableDefinition<'static, &[u8; 32], ()> = TableDefinition::new("memos");
 
-fn upkeep(node: &Stopped) -> Upkeep {
-    Upkeep::of(&node.data, Some(node.history.path.clone())).unwrap()
+fn maintenance(node: &Stopped) -> Maintenance {
+    Maintenance::of(&node.data, Some(node.history.path.clone())).unwrap()
 }
 
-fn verify(node: &Stopped) -> UpkeepReport {
-    upkeep(node).verify(&node.solo.genesis, true, &|_| {})
+fn verify(node: &Stopped) -> MaintenanceReport {
+    maintenance(node).verify(&node.solo.genesis, true, &|_| {})
 }
 
 /// Returns all faults as text.
@@ -28,10 +28,10 @@ fn faults(node: &Stopped) -> String {
 
 fn repair(node: &Stopped) -> Vec<Remedy> {
     let report = verify(node);
-    let upkeep = upkeep(node);
-    let (remedies, left) = upkeep.remedies(report.faults);
+    let maintenance = maintenance(node);
+    let (remedies, left) = maintenance.remedies(report.faults);
     assert!(left.is_empty(), "{left:?}");
-    remedies.iter().for_each(|remedy| upkeep.apply(*remedy, &node.solo.genesis).unwrap());
+    remedies.iter().for_each(|remedy| maintenance.apply(*remedy, &node.solo.genesis).unwrap());
     remedies
 }
 
@@ -55,7 +55,7 @@ fn a_sound_node_is_found_sound_and_no_file_changes() {
     assert!(report.faults.is_empty(), "{:?}", report.faults);
     let blocks = report.sound.iter().find(|text| text.starts_with("blocks.redb")).unwrap();
     assert!(blocks.contains("blocks 1 to 12") && blocks.contains("signatures of 12 checked"), "{blocks}");
-    let statistics = upkeep(&node).statistics().unwrap();
+    let statistics = maintenance(&node).statistics().unwrap();
     assert_eq!(statistics.blocks.map(|(first, last)| (first.0, last.0)), Some((1, 12)));
     assert!(files(&node) == before);
     assert_eq!(repair(&node), []);
@@ -114,7 +114,7 @@ fn a_wrong_bit_is_found_and_repaired_wherever_it_is() {
     let node = Stopped::new();
     // Remove unused pages, in which damage has no effect.
     for file in [StoreFile::Blocks, StoreFile::Ledger] {
-        upkeep(&node).compact(file).unwrap().unwrap();
+        maintenance(&node).compact(file).unwrap().unwrap();
     }
     let whole = files(&node);
     let mut choices = Choices(3);

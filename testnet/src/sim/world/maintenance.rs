@@ -53,7 +53,7 @@ const COMMANDS: [Command; 5] = [
 ];
 
 impl World {
-    pub(super) fn plan_upkeep(&mut self) {
+    pub(super) fn plan_maintenance(&mut self) {
         // A generator of its own leaves all other draws of a seed as they are.
         let mut chance = Chance::new(mix(self.scenario.seed, 209));
         let honest = self.scenario.honest();
@@ -64,7 +64,7 @@ impl World {
             for node in (0..honest).cycle().skip(first).take(count) {
                 let outage = OUTAGES[chance.index(outages)];
                 let commands = (0..=chance.below(2)).map(|_| COMMANDS[chance.index(COMMANDS.len())]).collect();
-                self.after_ms(at_ms, Happening::Upkeep(node, outage, commands));
+                self.after_ms(at_ms, Happening::Maintenance(node, outage, commands));
             }
         }
         if self.accidents.has_full_disks() {
@@ -86,12 +86,17 @@ impl World {
         let deleting = 1 + chance.index(honest.div_ceil(2));
         for (place, node) in (0..honest).cycle().skip(first).take(honest).enumerate() {
             let outage = if place < deleting { Outage::DataLost } else { Outage::Stop };
-            self.after_ms(at_ms, Happening::Upkeep(node, outage, vec![Command::Prune]));
+            self.after_ms(at_ms, Happening::Maintenance(node, outage, vec![Command::Prune]));
         }
     }
 
     /// Takes a node down, unless it is already, and leaves `commands` for the time before its next start.
-    pub(super) fn begin_upkeep(&mut self, index: usize, outage: Outage, commands: Vec<Command>) -> Result<(), String> {
+    pub(super) fn begin_maintenance(
+        &mut self,
+        index: usize,
+        outage: Outage,
+        commands: Vec<Command>,
+    ) -> Result<(), String> {
         self.trace.note(self.now, index, || format!("n{index} has an outage, {outage:?}, and then runs {commands:?}"));
         self.commands.entry(index).or_default().extend(commands);
         if !self.nodes[index].is_up() {

@@ -1,6 +1,6 @@
 //! Repairs files that can be rebuilt. A vote history cannot be, and is never touched.
 
-use super::Upkeep;
+use super::Maintenance;
 use super::saved::{delete, save};
 use super::verify::Progress;
 use crate::store::blocks::folder::{FOLDER, segment_files};
@@ -29,7 +29,7 @@ pub enum Remedy {
     DeleteBlocks,
 }
 
-/// The state of the files after [`Upkeep::repair_blocks`].
+/// The state of the files after [`Maintenance::repair_blocks`].
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Repair {
@@ -37,11 +37,11 @@ pub struct Repair {
     pub is_salvaged: bool,
     /// Blocks that the node fetches from its peers after its next start.
     pub to_fetch: Heights,
-    /// The other faults, for [`Upkeep::remedies`].
+    /// The other faults, for [`Maintenance::remedies`].
     pub faults: Vec<StoreError>,
 }
 
-impl Upkeep {
+impl Maintenance {
     /// Verifies all files, and repairs the blocks: the ledger and the intact blocks stay, and the
     /// others are listed for the node to fetch (D-27).
     ///
