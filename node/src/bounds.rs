@@ -32,10 +32,10 @@ pub(crate) const EVENT_BATCH_MAX: usize = 1_024;
 pub(crate) const EVENT_COUNT_INTERVAL_MS: u64 = 200;
 /// Maximum age at which statistics count a block that the peers had first, in milliseconds.
 pub(crate) const LIVE_BLOCK_AGE_MS_MAX: u64 = 5_000;
-/// Maximum number of surplus vote messages that wait for a common signature check.
-pub(crate) const SURPLUS_VOTES_MAX: usize = 16;
-/// Maximum time that surplus votes wait for a common signature check, in milliseconds.
-pub(crate) const SURPLUS_VOTES_MS_MAX: u64 = 50;
+/// Maximum number of late vote messages that wait for a common signature check.
+pub(crate) const LATE_VOTES_MAX: usize = 16;
+/// Maximum time that late votes wait for a common signature check, in milliseconds.
+pub(crate) const LATE_VOTES_MS_MAX: u64 = 50;
 /// Maximum number of connected peers, incoming and outgoing, excluding validators. Beyond this, one
 /// is disconnected (N-19).
 pub const PEERS_MAX: usize = 256;

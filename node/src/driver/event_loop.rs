@@ -2,11 +2,11 @@
 
 use super::consensus::TurnError;
 use super::inbox::{Inbox, next_order};
+use super::late_votes::{LateVotes, is_late};
 use super::pace::Pace;
 use super::publisher::Note;
 use super::stages::{Decider, Execution, PendingTurns};
 use super::summary::Summary;
-use super::surplus::{Surplus, is_surplus};
 use super::tags::{self, PeerTags};
 use crate::clock::Clock;
 use crate::network::GossipId;
@@ -43,7 +43,7 @@ pub(super) struct EventLoop<'a> {
     clock: Clock,
     peer_heights: Arc<PeerHeights>,
     pace: Pace,
-    surplus: Surplus<Box<Job>>,
+    late_votes: LateVotes<Box<Job>>,
     /// Number of local callers so far.
     callers: u64,
     /// The notes of the current turn.
@@ -62,7 +62,7 @@ impl<'a> EventLoop<'a> {
             clock,
             peer_heights: Arc::default(),
             pace: Pace::default(),
-            surplus: Surplus::new(),
+            late_votes: LateVotes::new(),
             callers: 0,
             notes: Vec::new(),
         }
@@ -101,7 +101,7 @@ impl<'a> EventLoop<'a> {
     }
 
     fn deadline(&self) -> Option<Time> {
-        self.decider.engine.deadline().into_iter().chain(self.surplus.deadline()).min()
+        self.decider.engine.deadline().into_iter().chain(self.late_votes.deadline()).min()
     }
 
     /// Runs one turn, and hands its results to the writer and the executor.
@@ -112,7 +112,7 @@ impl<'a> EventLoop<'a> {
         let mut inputs: Vec<Input> =
             links.executed.try_iter().map(|result| self.decider.finish(result)).collect::<Result<_, _>>()?;
         let mut questions = Vec::new();
-        for item in self.inbox.verified(self.without_surplus(now, items)) {
+        for item in self.inbox.verified(self.without_late_votes(now, items)) {
             inputs.extend(self.input(item, &mut questions));
         }
         if inputs.is_empty() && questions.is_empty() && self.deadline().is_none_or(|at| at > now) {
@@ -172,18 +172,18 @@ impl<'a> EventLoop<'a> {
         }
     }
 
-    /// Sets surplus votes aside, and adds those that have waited long enough.
-    fn without_surplus(&mut self, now: Time, items: Vec<DriverInput>) -> Vec<DriverInput> {
+    /// Sets late votes aside, and adds those that have waited long enough.
+    fn without_late_votes(&mut self, now: Time, items: Vec<DriverInput>) -> Vec<DriverInput> {
         let mut due = Vec::with_capacity(items.len());
         for item in items {
             match item {
-                DriverInput::Job(job) if is_surplus(&job, &self.decider.engine, self.view) => {
-                    self.surplus.add(job, now)
+                DriverInput::Job(job) if is_late(&job, &self.decider.engine, self.view) => {
+                    self.late_votes.add(job, now)
                 }
                 item => due.push(item),
             }
         }
-        due.extend(self.surplus.take_due(now).into_iter().map(DriverInput::Job));
+        due.extend(self.late_votes.take_due(now).into_iter().map(DriverInput::Job));
         due
     }
 

@@ -28,6 +28,7 @@ mod cost;
 mod event_loop;
 mod idle;
 mod inbox;
+mod late_votes;
 mod local_payments;
 mod missed_blocks;
 mod outbox;
@@ -38,7 +39,6 @@ mod rebroadcast;
 mod recovery_quota;
 mod settled;
 mod summary;
-mod surplus;
 mod threads;
 
 #[doc(hidden)]

@@ -26,7 +26,7 @@ impl Link {
 
 /// The remedy for several connections with one peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Surplus {
+pub(super) enum Excess {
     /// Close one of two that were dialled at the same time.
     Duplicate(ConnectionId),
     /// Close all, so that both sides start afresh. The peer has replaced a connection that is dead.
@@ -59,13 +59,13 @@ impl Links {
     }
 
     /// Returns the remedy that is due. `is_lower` tells whether this node has the lower peer id.
-    pub(super) fn surplus(&self, is_lower: bool, now: Instant) -> Option<Surplus> {
+    pub(super) fn excess(&self, is_lower: bool, now: Instant) -> Option<Excess> {
         let [.., older, newest] = self.0.as_slice() else { return None };
         let is_long_ago = |time: Instant| now.saturating_duration_since(time) >= PROBE_TIME;
         let is_dead = |link: &Link| self.is_unanswered(link) && link.is_silent(now);
         newest.answered?;
         if self.0.iter().any(is_dead) {
-            return Some(Surplus::Stale);
+            return Some(Excess::Stale);
         }
         // A later connection that works beside the first is of a second node with the same key.
         let has_overlapped = newest.since.saturating_duration_since(older.since) <= OVERLAP_MAX;
@@ -79,7 +79,7 @@ impl Links {
             (false, true) if !is_lower => Some(older.id),
             _ => None,
         }
-        .map(Surplus::Duplicate)
+        .map(Excess::Duplicate)
     }
 
     /// Returns whether a connection has answered no ping since a newer one was made.
@@ -115,8 +115,8 @@ mod tests {
         let (mut links, since) = two([true, true], 60);
         let last_answer = since - Duration::from_secs(2);
         links.answered(id(FIRST), last_answer);
-        assert_eq!(links.surplus(true, last_answer + PROBE_TIME / 2), None);
-        assert_eq!(links.surplus(true, last_answer + PROBE_TIME), Some(Surplus::Stale));
+        assert_eq!(links.excess(true, last_answer + PROBE_TIME / 2), None);
+        assert_eq!(links.excess(true, last_answer + PROBE_TIME), Some(Excess::Stale));
         assert!(links.remove(id(FIRST)), "also if it closes by itself");
     }
 
@@ -124,7 +124,7 @@ mod tests {
     fn a_copy_of_a_node_does_not_displace_the_original_n_38() {
         let (mut links, since) = two([false, true], 60);
         links.answered(id(FIRST), since + PROBE_TIME);
-        assert_eq!([true, false].map(|is_lower| links.surplus(is_lower, since + PROBE_TIME)), [None, None]);
+        assert_eq!([true, false].map(|is_lower| links.excess(is_lower, since + PROBE_TIME)), [None, None]);
         assert!(!links.remove(id(SECOND)));
     }
 
@@ -133,8 +133,8 @@ mod tests {
         for (is_inbound, own_dial) in [([false, true], FIRST), ([true, false], SECOND)] {
             let (mut links, since) = two(is_inbound, 1);
             links.answered(id(FIRST), since + PROBE_TIME);
-            assert_eq!(links.surplus(true, since + PROBE_TIME), None);
-            assert_eq!(links.surplus(false, since + PROBE_TIME), Some(Surplus::Duplicate(id(own_dial))));
+            assert_eq!(links.excess(true, since + PROBE_TIME), None);
+            assert_eq!(links.excess(false, since + PROBE_TIME), Some(Excess::Duplicate(id(own_dial))));
             assert!(!links.remove(id(own_dial)));
         }
     }

@@ -26,7 +26,7 @@ use libp2p::core::ConnectedPoint;
 use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::swarm::{ConnectionId, DialError};
 use libp2p::{Multiaddr, PeerId, identify, ping};
-use links::Surplus;
+use links::Excess;
 use penalties::Penalties;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -237,10 +237,10 @@ impl PeerManager {
         }
         self.rules.connected(peer);
         self.peers.connected(peer, id, endpoint, now);
-        match self.surplus_peer(now) {
+        match self.excess_peer(now) {
             // It may know no other node yet.
-            Some(surplus) if surplus == peer && self.peers.admit_visitor(&peer) => {}
-            Some(surplus) => self.drop_peer(surplus),
+            Some(excess) if excess == peer && self.peers.admit_visitor(&peer) => {}
+            Some(excess) => self.drop_peer(excess),
             None => {}
         }
     }
@@ -370,7 +370,7 @@ impl PeerManager {
         self.actions.extend(ready.into_iter().map(|peer| Action::Report(Event::PeerReady(peer))));
         self.repair_connections(now);
         // Former validators now count towards the peer limit.
-        for peer in self.peers.overdue_visitors(now).into_iter().chain(self.surplus_peer(now)) {
+        for peer in self.peers.overdue_visitors(now).into_iter().chain(self.excess_peer(now)) {
             self.drop_peer(peer);
         }
         let (peers, penalties) = (&self.peers, &self.penalties);
@@ -405,10 +405,10 @@ impl PeerManager {
 
     /// Leaves one working connection with each peer (N-38).
     fn repair_connections(&mut self, now: Instant) {
-        for (peer, surplus) in self.peers.surplus_links(&self.own, now) {
-            self.actions.push_back(match surplus {
-                Surplus::Duplicate(id) => Action::Close(peer, id),
-                Surplus::Stale => Action::Disconnect(peer),
+        for (peer, excess) in self.peers.excess_links(&self.own, now) {
+            self.actions.push_back(match excess {
+                Excess::Duplicate(id) => Action::Close(peer, id),
+                Excess::Stale => Action::Disconnect(peer),
             });
         }
         for (peer, is_dialled) in self.peers.mute(now) {
@@ -430,7 +430,7 @@ impl PeerManager {
     }
 
     /// Returns the peer to disconnect if there are too many (N-19).
-    fn surplus_peer(&self, now: Instant) -> Option<PeerId> {
+    fn excess_peer(&self, now: Instant) -> Option<PeerId> {
         let counted = self.peers.residents().filter(|peer| !self.is_validator(peer) && !self.is_reserved(peer));
         if counted.count() <= self.peers_max {
             return None;

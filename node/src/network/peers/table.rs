@@ -1,6 +1,6 @@
 //! The table of connected peers.
 
-use super::links::{Links, Surplus};
+use super::links::{Excess, Links};
 use super::quota::Quotas;
 use crate::bounds::{
     AGENT_CHARS_MAX, EARLY_STALL_MS, IDENTIFY_TIMEOUT_MS, MUTE_TIMEOUT_MS, STRANGER_ANSWERS_BYTES_MAX,
@@ -145,9 +145,9 @@ impl Peers {
     }
 
     /// Returns the nodes of this network with too many connections, each with the remedy (N-38).
-    pub(super) fn surplus_links(&self, own: &PeerId, now: Instant) -> Vec<(PeerId, Surplus)> {
+    pub(super) fn excess_links(&self, own: &PeerId, now: Instant) -> Vec<(PeerId, Excess)> {
         let members = self.0.iter().filter(|(_, peer)| peer.takes_part_in_gossip());
-        members.filter_map(|(id, peer)| Some((*id, peer.links.surplus(own < id, now)?))).collect()
+        members.filter_map(|(id, peer)| Some((*id, peer.links.excess(own < id, now)?))).collect()
     }
 
     /// Returns the peers whose subscriptions are overdue, and whether this node dialled them (N-38).
