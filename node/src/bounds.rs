@@ -219,9 +219,9 @@ pub(crate) const DIRECT_RETRY_MS: u64 = 30_000;
 /// Interval between a relay's probes of a validator, in milliseconds (N-40).
 pub(crate) const PROBE_INTERVAL_MS: u64 = 30_000;
 /// Time after a reservation by which its first probe has arrived, in milliseconds.
-pub(crate) const PROBE_PATIENCE_MS: u64 = CONNECT_TIMEOUT_MS + 3_000;
+pub(crate) const PROBE_TIMEOUT_MS: u64 = CONNECT_TIMEOUT_MS + 3_000;
 /// Time for which a probe shows a node to be reachable, in milliseconds. One probe may be lost.
-pub(crate) const PROBE_VALID_MS: u64 = 2 * PROBE_INTERVAL_MS + PROBE_PATIENCE_MS;
+pub(crate) const PROBE_VALID_MS: u64 = 2 * PROBE_INTERVAL_MS + PROBE_TIMEOUT_MS;
 /// Maximum number of peers above the limit that stay briefly, to ask for other peers (N-19).
 pub(crate) const VISITORS_MAX: usize = 8;
 /// Duration of the visit of a peer above the limit, in milliseconds. Kademlia asks after 500 ms.

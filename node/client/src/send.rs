@@ -27,7 +27,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Longest delay that a busy node can ask for.
 const BUSY_DELAY_MAX: Duration = Duration::from_secs(3);
 /// Time for which a caller that does not wait for finality still waits for busy nodes.
-const BUSY_PATIENCE: Duration = Duration::from_secs(30);
+const BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of a payer's latest transactions that are searched for the spender of a coin.
 const SEARCHED_MAX: usize = 1_000;
 /// Reasons of refusals that time alone can cure.
@@ -147,8 +147,8 @@ impl Chain {
                 return Ok(Settled::Defeated(other));
             }
             let is_busy = details.get("reason").is_some_and(|reason| reason == "busy");
-            let patience = if is_busy && wait.is_zero() { BUSY_PATIENCE } else { wait };
-            if refusals >= self.client().node_count() || watch.elapsed() >= patience {
+            let time_limit = if is_busy && wait.is_zero() { BUSY_TIMEOUT } else { wait };
+            if refusals >= self.client().node_count() || watch.elapsed() >= time_limit {
                 return Err(Error::NotFinal { txid, reason, was_accepted });
             }
             self.client().leave(turn);
@@ -159,7 +159,7 @@ impl Chain {
                 self.host().notify("the node is busy; trying again");
             }
             let asked = details.get("retry_after").and_then(Value::as_u64).filter(|_| has_tried_all);
-            let delay = Duration::from_secs(asked.unwrap_or_default()).min(patience.saturating_sub(watch.elapsed()));
+            let delay = Duration::from_secs(asked.unwrap_or_default()).min(time_limit.saturating_sub(watch.elapsed()));
             self.host().sleep(delay.clamp(RETRY_DELAY, BUSY_DELAY_MAX)).await;
         }
     }

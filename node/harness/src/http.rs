@@ -1,6 +1,6 @@
 //! A raw HTTP client, so that tests control the exact bytes sent.
 
-use crate::{PATIENCE, soon};
+use crate::{WAIT_TIMEOUT, soon};
 use serde_json::Value;
 use std::io;
 use std::net::SocketAddr;
@@ -69,7 +69,7 @@ pub async fn exchange(stream: &mut dyn Stream, request: &str) -> Response {
 /// Sends a request to `host`, and blocks until the server closes the connection. Returns the whole response.
 pub fn ask(host: &str, request: &str) -> io::Result<String> {
     let mut stream = std::net::TcpStream::connect(host)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
     io::Write::write_all(&mut stream, request.as_bytes())?;
     io::read_to_string(stream)
 }

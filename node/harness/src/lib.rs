@@ -1,6 +1,6 @@
 //! Support for tests that use processes, sockets or real time. `timecoin-testkit` has the pure fixtures.
 //!
-//! - [`until`], [`poll`], [`within`] and [`soon`] wait. Each fails after [`PATIENCE`], and says for what.
+//! - [`until`], [`poll`], [`within`] and [`soon`] wait. Each fails after [`WAIT_TIMEOUT`], and says for what.
 //! - [`command`] is the only way to name a program. One beyond the base system needs [`has_programs`] first.
 //! - [`Process`] and [`run`] start programs, and kill them when the test passes or fails.
 //! - [`NetworkDirectory`], [`Node`] and [`Dev`] launch `timed` on free ports.
@@ -34,4 +34,4 @@ pub use process::let_children_hang_up;
 pub use process::{Process, output};
 pub use processor::{Heavy, heavy};
 pub use programs::{Ran, STOP_SECONDS, build, command, compile_library, run, text};
-pub use wait::{PATIENCE, RUNTIME, block_on, poll, soon, until, within};
+pub use wait::{RUNTIME, WAIT_TIMEOUT, block_on, poll, soon, until, within};

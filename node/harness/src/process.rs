@@ -1,7 +1,7 @@
 //! Child processes, which are killed when their test passes or fails.
 
 use crate::programs::command;
-use crate::wait::{PATIENCE, pause};
+use crate::wait::{WAIT_TIMEOUT, pause};
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
@@ -38,10 +38,10 @@ impl Process {
 
     /// Returns the next line of standard output, or `None` once it is closed.
     pub fn line(&mut self) -> Option<String> {
-        match self.lines.recv_timeout(PATIENCE) {
+        match self.lines.recv_timeout(WAIT_TIMEOUT) {
             Ok(line) => Some(line),
             Err(RecvTimeoutError::Disconnected) => None,
-            Err(RecvTimeoutError::Timeout) => panic!("no line within {PATIENCE:?} from {}", self.what),
+            Err(RecvTimeoutError::Timeout) => panic!("no line within {WAIT_TIMEOUT:?} from {}", self.what),
         }
     }
 
@@ -54,7 +54,7 @@ impl Process {
     /// Waits for the process to exit.
     pub fn wait(&mut self) -> ExitStatus {
         let what = &self.what;
-        wait(&mut self.child, PATIENCE).unwrap_or_else(|| panic!("not ended within {PATIENCE:?}: {what}"))
+        wait(&mut self.child, WAIT_TIMEOUT).unwrap_or_else(|| panic!("not ended within {WAIT_TIMEOUT:?}: {what}"))
     }
 
     /// Sends a signal, and expects exit code 0.
@@ -110,10 +110,10 @@ pub fn output(command: &mut Command) -> Output {
     let what = format!("{command:?}");
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect(&what);
     let (stdout, stderr) = (read(child.stdout.take().unwrap()), read(child.stderr.take().unwrap()));
-    let status = wait(&mut child, PATIENCE);
-    let said = |pipe: Receiver<Vec<u8>>| pipe.recv_timeout(PATIENCE).expect("its output is closed");
+    let status = wait(&mut child, WAIT_TIMEOUT);
+    let said = |pipe: Receiver<Vec<u8>>| pipe.recv_timeout(WAIT_TIMEOUT).expect("its output is closed");
     let (stdout, stderr) = (said(stdout), said(stderr));
-    let status = status.unwrap_or_else(|| panic!("not ended within {PATIENCE:?}: {what}"));
+    let status = status.unwrap_or_else(|| panic!("not ended within {WAIT_TIMEOUT:?}: {what}"));
     Output { status, stdout, stderr }
 }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 
 /// Time after which a wait counts as a hang. It measures nothing.
-pub const PATIENCE: Duration = Duration::from_secs(120);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
@@ -24,7 +24,7 @@ pub fn poll<T>(mut check: impl FnMut() -> Result<T, String>) -> T {
     loop {
         match check() {
             Ok(value) => return value,
-            Err(state) => assert!(begin.elapsed() < PATIENCE, "timed out: {state}"),
+            Err(state) => assert!(begin.elapsed() < WAIT_TIMEOUT, "timed out: {state}"),
         }
         std::thread::sleep(pause(begin));
     }
@@ -38,7 +38,7 @@ pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
 
 /// Awaits a future.
 pub async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, future).await.unwrap_or_else(|_| panic!("timed out: {what}"))
+    tokio::time::timeout(WAIT_TIMEOUT, future).await.unwrap_or_else(|_| panic!("timed out: {what}"))
 }
 
 /// Repeats an asynchronous `check` until it returns a value.

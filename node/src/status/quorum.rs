@@ -62,9 +62,9 @@ impl Heard {
 /// Both signals are needed. No new votes are signed while the chain is halted, and a follower
 /// connects to only a few validators and gets the other votes through relays.
 pub(crate) fn online(view: &View) -> impl Fn(&PublicKey) -> bool {
-    let patience = SILENCE + Duration::from_millis(view.genesis.params.block_interval_ms);
+    let time_limit = SILENCE + Duration::from_millis(view.genesis.params.block_interval_ms);
     let is_connected = connected(view);
-    move |key| view.heard.get(key).is_some_and(|at| at.elapsed() <= patience) || is_connected(key)
+    move |key| view.heard.get(key).is_some_and(|at| at.elapsed() <= time_limit) || is_connected(key)
 }
 
 /// Returns a test of whether a key is this node's, or that of a connected node.

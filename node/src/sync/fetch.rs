@@ -130,8 +130,8 @@ impl Fetcher {
                 last = (height, Instant::now());
             }
             // Once all peers have said that they lack the block, no request for it is under way.
-            let patience = if lacks_source { self.blockless_max / 2 } else { self.blockless_max };
-            if !(is_new && view.is_far_behind() || last.1.elapsed() >= patience) {
+            let time_limit = if lacks_source { self.blockless_max / 2 } else { self.blockless_max };
+            if !(is_new && view.is_far_behind() || last.1.elapsed() >= time_limit) {
                 sleep(if is_new { LOOK_INTERVAL } else { self.blockless_max / 5 }).await;
                 continue;
             }

@@ -12,11 +12,11 @@ use timecoin_protocol::validator::Height;
 
 /// Time for which no peer must have had the next block before this is reported. A new node is still
 /// finding peers.
-const SOURCE_PATIENCE: Duration = Duration::from_secs(5);
+const SOURCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time for which peers must have claimed later blocks in vain before this node counts as stuck. By then it
 /// has asked them for a snapshot (`fetch.rs`).
-const BLOCK_PATIENCE: Duration = Duration::from_secs(50);
+const BLOCK_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// The peers that answered a request for blocks with none.
 #[derive(Clone, Debug)]
@@ -105,7 +105,7 @@ impl PeerHeights {
     fn lacks_source(&self, own: Height, now: Instant) -> bool {
         let Some(lacking) = self.lacking.as_ref().filter(|lacking| lacking.own == own) else { return false };
         let mut ahead = self.tips.iter().filter(|(_, tip)| **tip > own).peekable();
-        now.saturating_duration_since(lacking.since) >= SOURCE_PATIENCE
+        now.saturating_duration_since(lacking.since) >= SOURCE_TIMEOUT
             && ahead.peek().is_some()
             && ahead.all(|(peer, _)| lacking.peers.contains(peer))
     }
@@ -113,7 +113,7 @@ impl PeerHeights {
     /// Returns whether peers have long claimed blocks above `own`, without sending one.
     fn is_starved(&self, own: Height, now: Instant) -> bool {
         self.behind
-            .is_some_and(|(height, since)| height == own && now.saturating_duration_since(since) >= BLOCK_PATIENCE)
+            .is_some_and(|(height, since)| height == own && now.saturating_duration_since(since) >= BLOCK_TIMEOUT)
     }
 
     /// Notes the height that a peer claims, and forgets the claims of peers that are no longer
@@ -195,7 +195,7 @@ mod tests {
     #[test]
     fn a_source_is_lacking_while_all_peers_that_are_ahead_have_answered_with_no_blocks() {
         let (mut peer_heights, own, start) = (PeerHeights::default(), Height(0), Instant::now());
-        let later = start + SOURCE_PATIENCE;
+        let later = start + SOURCE_TIMEOUT;
         for (peer, tip) in [(1, 100), (2, 100), (3, 0)] {
             peer_heights.note(PeerTag(peer), Height(tip), |_| true);
         }
@@ -209,7 +209,7 @@ mod tests {
     #[test]
     fn a_node_is_starved_once_it_has_long_been_behind_at_one_height() {
         let (mut peer_heights, own, start) = (PeerHeights::default(), Height(10), Instant::now());
-        let [halfway, later] = [BLOCK_PATIENCE / 2, BLOCK_PATIENCE].map(|time| start + time);
+        let [halfway, later] = [BLOCK_TIMEOUT / 2, BLOCK_TIMEOUT].map(|time| start + time);
         peer_heights.note_status(PeerTag(1), Height(50), own, start, |_| true);
         peer_heights.note_status(PeerTag(1), Height(60), own, halfway, |_| true);
         assert!(peer_heights.is_starved(own, later) && !peer_heights.is_starved(own, halfway));

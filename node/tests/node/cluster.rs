@@ -4,7 +4,7 @@ use libp2p::Multiaddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
-use timecoin_harness::{PATIENCE, within};
+use timecoin_harness::{WAIT_TIMEOUT, within};
 use timecoin_node::node::{Node, NodeOptions, StartError};
 use timecoin_node::store::{HistoryAt, StoreError, create_history};
 use timecoin_node::view::Outcome;
@@ -211,13 +211,13 @@ impl Cluster {
 
     /// Submits a payment to a node, which must accept it.
     pub async fn submit(&self, index: usize, payment: Transaction) {
-        let admitted = tokio::time::timeout(PATIENCE, self.node(index).view.submit(payment, false)).await;
-        admitted.unwrap_or_else(|_| panic!("no answer from node {index} within {PATIENCE:?}")).unwrap();
+        let admitted = tokio::time::timeout(WAIT_TIMEOUT, self.node(index).view.submit(payment, false)).await;
+        admitted.unwrap_or_else(|_| panic!("no answer from node {index} within {WAIT_TIMEOUT:?}")).unwrap();
     }
 
     pub async fn stop(&mut self, index: usize) {
         let node = self.nodes[index].take().unwrap();
-        assert!(node.stop(PATIENCE).await, "node {index} did not end in time");
+        assert!(node.stop(WAIT_TIMEOUT).await, "node {index} did not end in time");
     }
 
     /// Drops a node without a clean stop.

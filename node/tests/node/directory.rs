@@ -4,7 +4,7 @@
 use crate::support::{Fixture, fixture, validator};
 use libp2p::PeerId;
 use std::sync::Arc;
-use timecoin_harness::PATIENCE;
+use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_node::bounds::{ANNOUNCED_STRANGERS_MAX, ANNOUNCEMENT_AHEAD_MS_MAX, ANNOUNCEMENT_DISTANCE_MS_MIN};
 use timecoin_node::clock::Clock;
 use timecoin_node::masternodes::{Directory, DiscoveryEvents, ValidatorDiscovery};
@@ -93,7 +93,7 @@ async fn n_35_a_node_that_follows_and_hears_from_no_quorum_dials_the_nodes_of_va
     };
     tokio::select! {
         () = work => panic!("the discovery has ended"),
-        peer = tokio::time::timeout(PATIENCE, dialled) => assert_eq!(peer.unwrap(), node),
+        peer = tokio::time::timeout(WAIT_TIMEOUT, dialled) => assert_eq!(peer.unwrap(), node),
     }
 }
 

@@ -8,7 +8,7 @@ use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, StreamProtocol, Swarm, identify};
 use std::sync::Arc;
 use tempfile::TempDir;
-use timecoin_harness::{PATIENCE, within};
+use timecoin_harness::{WAIT_TIMEOUT, within};
 use timecoin_node::network::{self, swarm_config, transport};
 use timecoin_node::node::{Node, NodeBuilder, NodeEvent, NodeHandle, NodeOptions};
 use timecoin_node::view::ViewEvent;
@@ -68,7 +68,7 @@ async fn guest() -> (Box<Swarm<Guest>>, Multiaddr) {
 
 async fn until(guest: &mut Swarm<Guest>, is_wanted: impl Fn(&SwarmEvent<GuestEvent>) -> bool) {
     let search = async { while !is_wanted(&guest.select_next_some().await) {} };
-    tokio::time::timeout(PATIENCE, search).await.unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, search).await.unwrap();
 }
 
 fn is_closed(event: &SwarmEvent<GuestEvent>) -> bool {
@@ -98,11 +98,11 @@ async fn it_joins_by_snapshot_without_a_restart_by_its_caller_and_reports_paymen
         }
         _ => false,
     };
-    tokio::time::timeout(PATIENCE, async { while !is_final(handle.next_event().await.unwrap()) {} }).await.unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, async { while !is_final(handle.next_event().await.unwrap()) {} }).await.unwrap();
 
     assert!(handle.stop().await);
     within("the peer's end", async || cluster.node(0).view.peers.load().is_empty().then_some(())).await;
-    assert!(builder.start().await.unwrap().stop(PATIENCE).await, "its files are free");
+    assert!(builder.start().await.unwrap().stop(WAIT_TIMEOUT).await, "its files are free");
     cluster.stop_all().await;
 }
 

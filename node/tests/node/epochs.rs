@@ -4,7 +4,7 @@ use crate::cluster::{Cluster, FORTUNE, validator_key};
 use libp2p::identity::Keypair;
 use prometheus_client::registry::Registry;
 use std::sync::Arc;
-use timecoin_harness::{PATIENCE, within};
+use timecoin_harness::{WAIT_TIMEOUT, within};
 use timecoin_node::network::{self, Command, NetworkConfig};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -123,7 +123,7 @@ async fn tell(cluster: &Cluster, vote: &Vote) {
     let commands = network.commands.clone();
     let task = network.run(move |event| drop(sender.send(event)), stop.clone());
     let ready = async { while !matches!(events.recv().await.unwrap(), network::Event::PeerReady(_)) {} };
-    tokio::time::timeout(PATIENCE, ready).await.expect("the stranger becomes a peer");
+    tokio::time::timeout(WAIT_TIMEOUT, ready).await.expect("the stranger becomes a peer");
     let bundle = encode(&VoteBundle { votes: vec![vote.clone()] });
     commands.send(Command::Publish(Topic::Votes, bundle)).await.unwrap();
     within("node 0 to hear it", async || {

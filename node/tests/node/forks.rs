@@ -1,7 +1,7 @@
 //! Tests of checkpoints (T-2) and fork detection (T-4) in whole nodes.
 
 use crate::cluster::Cluster;
-use timecoin_harness::PATIENCE;
+use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_node::exit::Exit;
 use timecoin_node::node::StartError;
 use timecoin_protocol::hash::BlockHash;
@@ -23,7 +23,7 @@ async fn a_node_that_meets_another_history_stops_and_says_what_to_do_t_4() {
             reason = cluster.node(twin).failed() => reason,
         }
     };
-    let reason = tokio::time::timeout(PATIENCE, first).await.unwrap();
+    let reason = tokio::time::timeout(WAIT_TIMEOUT, first).await.unwrap();
     assert_eq!(reason.exit, Exit::Usage, "another start does not help");
     for part in ["there are two histories: block ", "network.checkpoints", "never the vote history"] {
         assert!(reason.text.contains(part), "{}", reason.text);
@@ -45,5 +45,5 @@ async fn a_node_does_not_start_with_a_chain_that_contradicts_a_checkpoint_t_2() 
     assert!(text.contains("network.checkpoints") && text.contains("delete the data directory"), "{text}");
     let ahead = Checkpoint { height: Height(1_000_000), ..wrong };
     let node = cluster.start_with_checkpoints(0, vec![right, ahead]).await.unwrap();
-    assert!(node.stop(PATIENCE).await);
+    assert!(node.stop(WAIT_TIMEOUT).await);
 }

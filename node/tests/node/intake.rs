@@ -4,7 +4,7 @@ use crate::support::{Fixture, fixture};
 use libp2p::PeerId;
 use std::sync::Arc;
 use std::time::Instant;
-use timecoin_harness::PATIENCE;
+use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_node::bounds::{LONE_BYTES_MAX, VOTER_REQUESTS_PER_SECOND_MAX};
 use timecoin_node::driver::Listeners;
 use timecoin_node::driver::blocks::BlockServer;
@@ -83,7 +83,7 @@ impl Desk {
     }
 
     async fn command(&mut self) -> Command {
-        tokio::time::timeout(PATIENCE, self.commands.recv()).await.unwrap().unwrap()
+        tokio::time::timeout(WAIT_TIMEOUT, self.commands.recv()).await.unwrap().unwrap()
     }
 }
 

@@ -42,7 +42,7 @@ async fn cluster() -> Cluster {
 async fn a_new_node_goes_on_from_a_snapshot_of_its_peers_d_21() {
     let mut cluster = cluster().await;
     let follower = cluster.add_follower().await;
-    let fetched = tokio::time::timeout(timecoin_harness::PATIENCE, cluster.node(follower).snapshot_fetched());
+    let fetched = tokio::time::timeout(timecoin_harness::WAIT_TIMEOUT, cluster.node(follower).snapshot_fetched());
     fetched.await.expect("a snapshot is fetched");
     cluster.stop(follower).await;
     cluster.restart(follower).await;
@@ -81,7 +81,7 @@ async fn a_validator_that_was_off_goes_on_from_a_snapshot_and_votes_d_21() {
     // With stored blocks it would first wait a minute for more.
     std::fs::remove_dir_all(cluster.dir(3)).unwrap();
     cluster.restart(3).await;
-    let fetched = tokio::time::timeout(timecoin_harness::PATIENCE, cluster.node(3).snapshot_fetched());
+    let fetched = tokio::time::timeout(timecoin_harness::WAIT_TIMEOUT, cluster.node(3).snapshot_fetched());
     fetched.await.expect("a snapshot is fetched");
     cluster.stop(3).await;
     cluster.restart(3).await;

@@ -7,7 +7,7 @@ use redb::ReadableTable;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::sync::Arc;
-use timecoin_harness::{PATIENCE, within};
+use timecoin_harness::{WAIT_TIMEOUT, within};
 use timecoin_node::network::{Command, Event, NetworkConfig, RequestKind, listen};
 use timecoin_node::node::{Node, NodeOptions};
 use timecoin_node::rpc::{Pages, RpcOptions};
@@ -121,7 +121,7 @@ async fn a_node_holds_and_says_why_also_after_a_restart_without_peers_n_24() {
         }
         within("the list of peers", async || (node.view.peers.load().len() == peers).then_some(())).await;
         assert!(node.view.peers.load().iter().all(|peer| peer.penalty == 0));
-        assert!(node.stop(PATIENCE).await);
+        assert!(node.stop(WAIT_TIMEOUT).await);
     }
 }
 
@@ -140,7 +140,7 @@ async fn a_damaged_ledger_is_not_mistaken_for_later_rules_d_11() {
         write.commit().unwrap();
     }
     let node = start(home.path(), vec![newer_peer().await]).await;
-    let reason = tokio::time::timeout(PATIENCE, node.failed()).await.unwrap();
+    let reason = tokio::time::timeout(WAIT_TIMEOUT, node.failed()).await.unwrap();
     assert!(reason.text.contains("timed db repair") && !reason.text.contains(ADVICE), "{}", reason.text);
 }
 

@@ -31,7 +31,7 @@ async fn of_a_double_spend_at_two_nodes_one_at_most_becomes_final_and_the_same_e
     let [left, right] = pair;
     let (first, second) = (cluster.node(0).view.clone(), cluster.node(1).view.clone());
     let both = async { tokio::join!(first.submit(left, false), second.submit(right, false)) };
-    let (left, right) = tokio::time::timeout(timecoin_harness::PATIENCE, both).await.expect("both nodes answer");
+    let (left, right) = tokio::time::timeout(timecoin_harness::WAIT_TIMEOUT, both).await.expect("both nodes answer");
     drop((first, second));
     assert!(left.is_ok() || right.is_ok(), "{left:?} {right:?}");
     let winner = within("one of them to be committed", async || {

@@ -5,7 +5,7 @@ use crate::explain::server_of;
 use serde_json::json;
 use timecoin_client::account::{finality, submit, wait_final};
 use timecoin_client::{Client, Error};
-use timecoin_harness::{PATIENCE, within};
+use timecoin_harness::{WAIT_TIMEOUT, within};
 use timecoin_protocol::engine::{Refusal, Status};
 use timecoin_protocol::transaction::Transaction;
 use timecoin_testkit::{coin, spend};
@@ -40,7 +40,7 @@ async fn an_evicted_payment_has_not_failed_and_can_be_sent_again_or_replaced_p_5
     cluster.committed(dear.txid()).await;
     for payment in [resent, paying(&cluster, 1, 16_000)] {
         submit(&client, &payment).await.unwrap();
-        wait_final(&client, &payment.txid(), PATIENCE).await.unwrap();
+        wait_final(&client, &payment.txid(), WAIT_TIMEOUT).await.unwrap();
     }
     let refused = cluster.node(follower).view.submit(replaced, false).await;
     assert!(matches!(refused, Err(timecoin_node::view::SubmitError::Refused(Refusal::SpentByFinal { .. }))));
@@ -71,7 +71,7 @@ async fn the_loser_of_a_conflict_and_its_descendants_can_never_be_final() {
         let is_rejected =
             || matches!(cluster.node(follower).view.outcome(&txid)?.status, Status::Rejected(_)).then_some(());
         within("a rejection", async || is_rejected()).await;
-        assert!(matches!(wait_final(&client, &txid, PATIENCE).await, Err(Error::Rejected { .. })));
+        assert!(matches!(wait_final(&client, &txid, WAIT_TIMEOUT).await, Err(Error::Rejected { .. })));
     }
     stop.cancel();
     server.ended().await;

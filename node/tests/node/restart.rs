@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use std::sync::atomic::Ordering;
-use timecoin_harness::{PATIENCE, within};
+use timecoin_harness::{WAIT_TIMEOUT, within};
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::validator::Height;
 
@@ -78,7 +78,7 @@ async fn a_network_of_one_validator_goes_on_alone_and_its_directory_is_free_afte
         let dir = cluster.dir(0).to_owned();
         let genesis = std::sync::Arc::clone(&cluster.genesis);
         let opened = tokio::task::spawn_blocking(move || timecoin_node::store::Store::open(&dir, &genesis).map(drop));
-        tokio::time::timeout(PATIENCE, opened).await.unwrap().unwrap().unwrap();
+        tokio::time::timeout(WAIT_TIMEOUT, opened).await.unwrap().unwrap().unwrap();
         cluster.restart(0).await;
     }
     cluster.stop_all().await;

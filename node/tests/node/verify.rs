@@ -5,7 +5,7 @@ use crate::support::{Fixture, fixture, forged, own, stranger, transaction, valid
 use libp2p::PeerId;
 use std::sync::Arc;
 use std::time::Instant;
-use timecoin_harness::{PATIENCE, within};
+use timecoin_harness::{WAIT_TIMEOUT, within};
 use timecoin_node::failure::Failure;
 use timecoin_node::network::{Command, GossipId, Load, RequestKind};
 use timecoin_node::verify::cache::CheckedSignatures;
@@ -115,14 +115,14 @@ impl Pool {
     /// Returns the driver's next input, optionally from the urgent lane only.
     fn next(&self, urgent_only: bool) -> DriverInput {
         let portion = Portion { urgent: 1, urgent_bytes: 1, bulk_bytes: usize::from(!urgent_only), takers: 1 };
-        match self.driver.take(&[portion], Some(Instant::now() + PATIENCE)) {
+        match self.driver.take(&[portion], Some(Instant::now() + WAIT_TIMEOUT)) {
             Taken::Items(mut items) => items.remove(0),
             other => panic!("nothing for the driver: {other:?}"),
         }
     }
 
     async fn command(&mut self) -> Command {
-        tokio::time::timeout(PATIENCE, self.commands.recv()).await.unwrap().unwrap()
+        tokio::time::timeout(WAIT_TIMEOUT, self.commands.recv()).await.unwrap().unwrap()
     }
 
     async fn verdict(&mut self) -> (u64, Verdict) {
@@ -315,7 +315,7 @@ async fn a_local_transaction_with_a_bad_signature_is_refused_to_its_caller() {
     let (admission, answer) = oneshot::channel();
     let transaction = forged(&pool.fixture.view, "a");
     pool.put(Job::Local { transaction: Box::new(transaction), test_only: false, admission });
-    assert_eq!(tokio::time::timeout(PATIENCE, answer).await.unwrap().unwrap(), Err(SubmitError::Signature));
+    assert_eq!(tokio::time::timeout(WAIT_TIMEOUT, answer).await.unwrap().unwrap(), Err(SubmitError::Signature));
 }
 
 #[tokio::test]
@@ -372,7 +372,7 @@ async fn announcements_go_to_the_directory_and_the_surplus_is_ignored() {
     assert_eq!(view.overload.announcements.total(), 1);
     let mut taken = Vec::new();
     for _ in 0..4 {
-        taken.push(tokio::time::timeout(PATIENCE, pool.announcements.recv()).await.unwrap().unwrap().0.0);
+        taken.push(tokio::time::timeout(WAIT_TIMEOUT, pool.announcements.recv()).await.unwrap().unwrap().0.0);
     }
     assert!(!taken.contains(&id));
 }

@@ -5,7 +5,7 @@ use jsonrpsee::client_transport::ws::WsTransportClientBuilder;
 use jsonrpsee::core::client::{ReceivedMessage, TransportReceiverT, TransportSenderT};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
-use timecoin_harness::PATIENCE;
+use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_harness::http::{post, request, send};
 use timecoin_harness::socket::UPGRADE;
 use timecoin_node::rpc::bounds::{BATCH_REQUESTS_MAX, REQUEST_BYTES_MAX, SUBSCRIPTIONS_PER_CONNECTION_MAX};
@@ -18,7 +18,7 @@ async fn socket(server: SocketAddr) -> impl AsyncFnMut(&str) -> String {
     let (mut sender, mut receiver) = WsTransportClientBuilder::default().build(url).await.unwrap();
     async move |body| {
         sender.send(body.to_owned()).await.unwrap();
-        let received = tokio::time::timeout(PATIENCE, receiver.receive()).await.unwrap().unwrap();
+        let received = tokio::time::timeout(WAIT_TIMEOUT, receiver.receive()).await.unwrap().unwrap();
         let ReceivedMessage::Text(text) = received else { panic!("not a text") };
         text
     }

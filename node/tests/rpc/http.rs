@@ -4,7 +4,7 @@ use crate::support::Node;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::json;
 use std::sync::Arc;
-use timecoin_harness::PATIENCE;
+use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_harness::http::{Response, exchange, get, post, post_with, request, send};
 use timecoin_node::rpc::{Calls, Pages, RpcOptions, serve};
 use tokio::net::TcpStream;
@@ -229,7 +229,7 @@ async fn the_cookie_is_gone_after_a_clean_stop() {
     let server = node.serve_with(RpcOptions { cookie: Some(path.clone()), ..node.options() }).await;
     assert!(path.exists());
     node.stop.cancel();
-    tokio::time::timeout(PATIENCE, server.ended()).await.expect("the server ends");
+    tokio::time::timeout(WAIT_TIMEOUT, server.ended()).await.expect("the server ends");
     assert!(!path.exists());
 }
 
@@ -256,7 +256,7 @@ async fn stop_answers_before_the_server_ends() {
     let server = node.serve_with(RpcOptions { unsafe_methods: true, ..node.options() }).await;
     assert_eq!(crate::support::call(&server, "stop", json!([])).await, Ok(json!("timed stopping")));
     assert!(node.stop.is_cancelled());
-    tokio::time::timeout(PATIENCE, server.ended()).await.expect("the server ends");
+    tokio::time::timeout(WAIT_TIMEOUT, server.ended()).await.expect("the server ends");
 }
 
 #[tokio::test]

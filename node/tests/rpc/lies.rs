@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Output;
-use timecoin_harness::{PATIENCE, command, http, output};
+use timecoin_harness::{WAIT_TIMEOUT, command, http, output};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -85,5 +85,5 @@ async fn a_node_that_lies_about_amounts_cannot_make_a_wallet_burn_its_money_l_10
         "the same payment through an honest node: {}",
         String::from_utf8_lossy(&sent.stderr)
     );
-    assert!(node.stop(PATIENCE).await);
+    assert!(node.stop(WAIT_TIMEOUT).await);
 }

@@ -4,7 +4,7 @@ use crate::support::{COIN_UNITS, COINS, FEE_UNITS, Node, address, call, key};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use timecoin_harness::PATIENCE;
+use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_node::view::{Call, SubmitError};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::EvidenceKind;
@@ -175,7 +175,7 @@ fn drive(node: &mut Node, answers: Vec<Result<(), SubmitError>>) -> tokio::task:
     tokio::spawn(async move {
         for answer in answers {
             let (Call::Submit(transaction, reply) | Call::Test(transaction, reply)) =
-                tokio::time::timeout(PATIENCE, calls.recv()).await.expect("a call").unwrap()
+                tokio::time::timeout(WAIT_TIMEOUT, calls.recv()).await.expect("a call").unwrap()
             else {
                 panic!("not a submission");
             };
@@ -194,7 +194,7 @@ async fn sending_answers_with_the_txid_also_the_second_time() {
     for _ in 0..2 {
         assert_eq!(call(&server, "sendrawtransaction", json!([hex_of(&paid)])).await, Ok(json!(paid.txid())));
     }
-    tokio::time::timeout(PATIENCE, driver).await.expect("all calls came").unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, driver).await.expect("all calls came").unwrap();
 }
 
 #[tokio::test]
@@ -220,7 +220,7 @@ async fn many_are_sent_in_one_call_and_a_child_waits_for_its_parent() {
         (&sent[1]["error"]["code"], &sent[1]["error"]["data"]["reason"]),
         (&json!(-26), &json!("bad-signature"))
     );
-    tokio::time::timeout(PATIENCE, driver).await.expect("both calls came").unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, driver).await.expect("both calls came").unwrap();
     let too_many = vec![hex_of(&parent); 1_001];
     let error = call(&server, "sendrawtransactions", json!([too_many])).await.unwrap_err();
     assert_eq!(error["data"]["reason"], json!("out-of-range"));
@@ -240,7 +240,7 @@ async fn a_refusal_has_bitcoins_code_a_reason_and_a_hint() {
     assert!(error["data"]["hint"].is_string());
     let error = call(&server, "sendrawtransaction", json!([hex])).await.unwrap_err();
     assert_eq!((&error["code"], &error["data"]["reason"]), (&json!(-26), &json!("bad-signature")));
-    tokio::time::timeout(PATIENCE, driver).await.expect("all calls came").unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, driver).await.expect("all calls came").unwrap();
 }
 
 #[tokio::test]
@@ -256,7 +256,7 @@ async fn a_test_says_what_would_happen_to_each_transaction() {
         json!({"txid": paid.txid(), "allowed": true, "fee": FEE_UNITS, "size": 300, "conflict": null})
     );
     assert_eq!((&verdicts[1]["allowed"], &verdicts[1]["reject-reason"]), (&json!(false), &json!("missing-input")));
-    tokio::time::timeout(PATIENCE, driver).await.expect("all calls came").unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, driver).await.expect("all calls came").unwrap();
 }
 
 /// Returns the status and amount of each `listunspent` entry.

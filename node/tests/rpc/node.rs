@@ -5,7 +5,7 @@ use serde_json::json;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
-use timecoin_harness::{PATIENCE, http, within};
+use timecoin_harness::{WAIT_TIMEOUT, http, within};
 use timecoin_node::node::{Node, NodeOptions};
 use timecoin_node::rpc::{Pages, RpcOptions};
 use timecoin_node::store::{HistoryAt, create_history};
@@ -38,7 +38,7 @@ pub fn options(dir: &Path, cookie: bool) -> NodeOptions {
 }
 
 pub async fn start(options: NodeOptions) -> Node {
-    tokio::time::timeout(PATIENCE, Box::pin(Node::start(options))).await.expect("the node starts in time").unwrap()
+    tokio::time::timeout(WAIT_TIMEOUT, Box::pin(Node::start(options))).await.expect("the node starts in time").unwrap()
 }
 
 fn payment(genesis: &Genesis) -> Transaction {
@@ -77,7 +77,7 @@ async fn a_payment_sent_over_rpc_becomes_final_and_then_part_of_a_block() {
     let ready = http::get(node.metrics.unwrap(), "/readyz").await;
     assert_eq!((ready.status, ready.body.as_str()), (200, "ok\n"));
     assert!(metrics.contains("\ntimecoin_ready 1\n"), "{metrics}");
-    assert!(node.stop(PATIENCE).await);
+    assert!(node.stop(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -86,7 +86,7 @@ async fn a_node_that_stopped_leaves_no_cookie_behind() {
     let node = Box::pin(start(options(dir.path(), true))).await;
     let cookie = dir.path().join("cookie");
     assert!(cookie.exists());
-    assert!(node.stop(PATIENCE).await);
+    assert!(node.stop(WAIT_TIMEOUT).await);
     assert!(!cookie.exists());
 }
 
@@ -95,6 +95,6 @@ async fn stop_over_rpc_reaches_whoever_runs_the_node() {
     let dir = tempfile::tempdir().unwrap();
     let node = Box::pin(start(options(dir.path(), false))).await;
     assert_eq!(call(&node.rpc.unwrap(), "stop", json!([])).await, Ok(json!("timed stopping")));
-    tokio::time::timeout(PATIENCE, node.stop_requested()).await.unwrap();
-    assert!(node.stop(PATIENCE).await);
+    tokio::time::timeout(WAIT_TIMEOUT, node.stop_requested()).await.unwrap();
+    assert!(node.stop(WAIT_TIMEOUT).await);
 }

@@ -6,7 +6,7 @@ use jsonrpsee::core::client::{ClientT, SubscriptionClientT};
 use jsonrpsee::rpc_params;
 use jsonrpsee::ws_client::WsClientBuilder;
 use serde_json::{Value, json};
-use timecoin_harness::PATIENCE;
+use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_harness::http::{Response, request, send};
 use timecoin_node::rpc::{RpcOptions, RpcServer};
 use timecoin_node::view::Call;
@@ -164,7 +164,7 @@ async fn every_subscription_is_routed_and_conforms_with_large_amounts_as_text() 
             _ => (rpc_params![Value::Null, true, 1], "status", "committed"),
         };
         let mut subscription = client.subscribe::<Value, _>(name, params.clone(), end).await.unwrap();
-        let first = tokio::time::timeout(PATIENCE, subscription.next()).await.unwrap().unwrap().unwrap();
+        let first = tokio::time::timeout(WAIT_TIMEOUT, subscription.next()).await.unwrap().unwrap().unwrap();
         assert_eq!(check(&method["x-notification-schema"], &first), Ok(()), "{name}");
         assert_eq!(first[field], expected);
         let id: Value = client.request(name, params).await.unwrap();

@@ -9,7 +9,7 @@ use crate::ledger::ChainState;
 
 /// Largest lead of the system's date over the chain that counts at once, and the time after which
 /// any date counts, in milliseconds.
-const DATE_PATIENCE_MS: u64 = 60_000;
+const DATE_GRACE_MS: u64 = 60_000;
 
 /// The system's date and the chain's, each as an offset from the time of the steps.
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,7 +27,7 @@ pub(super) struct Dates {
 
 impl Dates {
     pub fn new(params: &Params) -> Self {
-        Self { lead_ms_max: DATE_PATIENCE_MS.saturating_add(params.block_interval_ms), ..Self::default() }
+        Self { lead_ms_max: DATE_GRACE_MS.saturating_add(params.block_interval_ms), ..Self::default() }
     }
 
     /// Notes the start, which counts as a jump: a machine may boot with a wrong date.
@@ -62,13 +62,13 @@ impl Dates {
     /// Returns the time at which the date for blocks reaches `date_ms`. It may be in the past.
     pub fn time_of(&self, date_ms: u64, now: Time) -> Time {
         let by = |offset_ms| Time(0).plus_ms(date_ms.saturating_sub_signed(offset_ms));
-        let once_lasted = by(self.system_offset_ms).max(self.jumped_at.plus_ms(DATE_PATIENCE_MS));
+        let once_lasted = by(self.system_offset_ms).max(self.jumped_at.plus_ms(DATE_GRACE_MS));
         by(self.offset_ms(now)).min(once_lasted)
     }
 
     /// Returns the date for blocks minus `now`, in milliseconds.
     pub fn offset_ms(&self, now: Time) -> i64 {
-        let has_lasted = now >= self.jumped_at.plus_ms(DATE_PATIENCE_MS);
+        let has_lasted = now >= self.jumped_at.plus_ms(DATE_GRACE_MS);
         // A date that was behind at the start may be corrected up to that of the genesis.
         let chain_ms = now.millis().saturating_add_signed(self.chain_offset_ms).max(self.block_ms);
         let is_near = self.system_ms(now) <= chain_ms.saturating_add(self.lead_ms_max);

@@ -128,8 +128,8 @@ async fn measure(
     let way = if attack == Some(Attack::Handshakes) { Way::Quic } else { Way::Near };
     let amid = async {
         // No new peer can connect while file descriptors are exhausted.
-        let patience = if attack == Some(Attack::Files) { duration } else { duration / 2 };
-        tokio::time::sleep(patience).await;
+        let time_limit = if attack == Some(Attack::Files) { duration } else { duration / 2 };
+        tokio::time::sleep(time_limit).await;
         newcomer(&target?, way).await
     };
     let attacked = async {

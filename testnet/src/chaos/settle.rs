@@ -15,7 +15,7 @@ use timecoin_protocol::hash::Txid;
 /// Interval between checks for unsettled payments.
 const PERIOD: Duration = Duration::from_millis(200);
 /// Time to wait for unsettled payments before checking whether any node still knows them.
-const PATIENCE: Duration = Duration::from_secs(3);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of concurrent requests.
 const AT_ONCE: usize = 16;
 
@@ -47,7 +47,7 @@ pub async fn settle(
         if open.is_empty() || Instant::now() > deadline {
             return Ok(lost);
         }
-        if asked.elapsed() > PATIENCE {
+        if asked.elapsed() > WAIT_TIMEOUT {
             asked = Instant::now();
             for index in unknown(clients, board, &open).await? {
                 lost += 1;

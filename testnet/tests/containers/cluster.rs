@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use timecoin_harness::{PATIENCE, within};
+use timecoin_harness::{WAIT_TIMEOUT, within};
 use timecoin_node::wallet::Phrase;
 use timecoin_testnet::chaos::{Doors, complaints, greatest_height};
 use timecoin_testnet::endpoints::{Account, Endpoints};
@@ -144,7 +144,7 @@ impl Cluster {
     /// Waits until a node is healthy, and stores a connection to it.
     pub async fn open(&self, service: &str) {
         let index = SERVICES.iter().position(|name| *name == service).unwrap();
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let reason = match self.connect(service).await {
                 Ok(client) => return drop(self.doors[index].send_replace(Some(Arc::new(client)))),

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Instant;
-use timecoin_harness::PATIENCE;
+use timecoin_harness::WAIT_TIMEOUT;
 
 /// Text that a command shows, and the user's answer.
 const ANSWERS: [(&str, &str); 3] =
@@ -29,7 +29,7 @@ pub fn attend(command: &mut Command) -> String {
             let _ = sender.send(String::from_utf8_lossy(&chunk[..count]).into_owned());
         }
     });
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let (mut shown, mut answered) = (String::new(), 0);
     loop {
         match chunks.recv_timeout(deadline.saturating_duration_since(Instant::now())) {

@@ -11,7 +11,7 @@ use crate::support::{self, options};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Output;
-use timecoin_harness::{PATIENCE, command, within};
+use timecoin_harness::{WAIT_TIMEOUT, command, within};
 use timecoin_testnet::chaos::{Fleet, Traffic, complaints};
 use timecoin_testnet::cluster::{Cluster, ClusterOptions};
 use timecoin_testnet::load::{Latency, Shape};
@@ -119,7 +119,7 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
     let receipt_after = receipt(&fleet).await;
 
     traffic.stop();
-    let outcome = traffic.finish(PATIENCE).await.unwrap();
+    let outcome = traffic.finish(WAIT_TIMEOUT).await.unwrap();
     assert_eq!(outcome.violations, [] as [&str; 0]);
     for (node, log) in fleet.logs().iter().enumerate() {
         let lines = complaints(node, log).unwrap();

@@ -147,7 +147,7 @@ impl Wallet {
 
     async fn drive(&self, run: &mut Run<'_>, observer: &mut impl Observer) -> Result<End, Error> {
         let watch = Stopwatch::start(self.chain.host());
-        let patience = if run.order.wait.is_zero() { COINS_WAIT } else { run.order.wait };
+        let time_limit = if run.order.wait.is_zero() { COINS_WAIT } else { run.order.wait };
         let mut shown = Vec::new();
         loop {
             let step = Box::pin(self.prepare(run)).await;
@@ -190,7 +190,7 @@ impl Wallet {
                 Step::Again => continue,
                 Step::Wait(obstacle) => obstacle,
             };
-            if watch.elapsed() >= patience {
+            if watch.elapsed() >= time_limit {
                 return Err(obstacle);
             }
             self.chain.host().sleep(COINS_INTERVAL).await;

@@ -140,7 +140,7 @@ mod tests {
     use super::*;
     use crate::cli::devnet::dev_phrase;
     use clap::{Args as _, FromArgMatches as _};
-    use timecoin_harness::{Dev, PATIENCE};
+    use timecoin_harness::{Dev, WAIT_TIMEOUT};
 
     /// Regression test: the first payment waited up to 200 ms for validators that did not sign yet.
     #[tokio::test(flavor = "multi_thread")]
@@ -153,7 +153,7 @@ mod tests {
         let network = Box::pin(RunningNetwork::start(home.path(), &devnet, &servers)).await.unwrap();
         network.ready().await.unwrap();
         let signing: Vec<Signing> = network.nodes.iter().map(|node| node.view.gauges.load().signing).collect();
-        network.stop(PATIENCE).await;
+        network.stop(WAIT_TIMEOUT).await;
         assert_eq!(signing, [Signing::Enabled; 4]);
     }
 }

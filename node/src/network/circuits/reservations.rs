@@ -1,6 +1,6 @@
 //! A validator's reservations with relays, and what their probes show (`SPEC.md` N-39, N-40).
 
-use crate::bounds::{PROBE_PATIENCE_MS, PROBE_VALID_MS, RELAYS_WANTED, RESERVE_PAUSE_MS_MAX};
+use crate::bounds::{PROBE_TIMEOUT_MS, PROBE_VALID_MS, RELAYS_WANTED, RESERVE_PAUSE_MS_MAX};
 use crate::network::address_book::Reach;
 use libp2p::core::transport::ListenerId;
 use libp2p::swarm::ListenOpts;
@@ -98,7 +98,7 @@ impl Reservations {
         if self.probed_at.is_some_and(|at| !is_older(at, PROBE_VALID_MS)) {
             return Some(Reach::Reachable);
         }
-        self.held().any(|(_, since)| is_older(since, PROBE_PATIENCE_MS)).then_some(Reach::Unreachable)
+        self.held().any(|(_, since)| is_older(since, PROBE_TIMEOUT_MS)).then_some(Reach::Unreachable)
     }
 }
 
@@ -159,8 +159,8 @@ mod tests {
         reservations.reserve(|_| (), now);
         assert_eq!(reservations.reach(later(now, PROBE_VALID_MS)), None);
         reservations.accepted(&peers[0], now);
-        assert_eq!(reservations.reach(later(now, PROBE_PATIENCE_MS - 1)), None);
-        assert_eq!(reservations.reach(later(now, PROBE_PATIENCE_MS)), Some(Reach::Unreachable));
+        assert_eq!(reservations.reach(later(now, PROBE_TIMEOUT_MS - 1)), None);
+        assert_eq!(reservations.reach(later(now, PROBE_TIMEOUT_MS)), Some(Reach::Unreachable));
         reservations.probed(now);
         assert_eq!(reservations.reach(later(now, PROBE_VALID_MS - 1)), Some(Reach::Reachable));
         assert_eq!(reservations.reach(later(now, PROBE_VALID_MS)), Some(Reach::Unreachable));

@@ -32,7 +32,7 @@ use tokio_websockets::{CloseCode, Config, Error, Limits, Message, ServerBuilder,
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
 
 /// Time after which a client that sends nothing, or reads nothing, is disconnected.
-const PATIENCE: Duration = Duration::from_millis(2 * PING_INTERVAL_MS);
+const IDLE_TIMEOUT: Duration = Duration::from_millis(2 * PING_INTERVAL_MS);
 
 /// The code and the reason of a Close frame.
 type Close = (CloseCode, &'static str);
@@ -114,7 +114,7 @@ async fn converse(
         let mut messages = Vec::new();
         let request = async {
             let permit = Arc::clone(&permits).acquire_owned().await.ok();
-            (permit, timeout_at(heard_at + PATIENCE, socket.next()).await)
+            (permit, timeout_at(heard_at + IDLE_TIMEOUT, socket.next()).await)
         };
         tokio::select! {
             _ = queued.recv_many(&mut messages, CONNECTION_MESSAGES_MAX as usize) => {}
@@ -184,7 +184,7 @@ async fn write(socket: &mut Socket, mut first: Vec<Queued>, queued: &mut mpsc::R
     let room = (CONNECTION_MESSAGES_MAX as usize).saturating_sub(first.len());
     let mut rest: Vec<Queued> = std::iter::from_fn(|| queued.try_recv().ok()).take(room).collect();
     feed(socket, &mut rest).await?;
-    timeout(PATIENCE, socket.flush()).await.ok().and_then(Result::ok).ok_or(NOT_READING)
+    timeout(IDLE_TIMEOUT, socket.flush()).await.ok().and_then(Result::ok).ok_or(NOT_READING)
 }
 
 /// Moves the texts of messages to the socket's buffer, which never waits.

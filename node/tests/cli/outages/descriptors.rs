@@ -4,7 +4,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use std::io::Read;
 use std::net::TcpStream;
 use timecoin_harness::socket::Socket;
-use timecoin_harness::{NetworkDirectory, Node, PATIENCE, block_on, until};
+use timecoin_harness::{NetworkDirectory, Node, WAIT_TIMEOUT, block_on, until};
 
 /// Regression test: the explorer took all descriptors.
 #[test]
@@ -16,7 +16,7 @@ fn idle_visitors_of_the_explorer_leave_room_for_the_operator() {
     let explorer = node.ready["web"].as_str().unwrap().split('/').nth(2).unwrap();
     let visitors: Vec<_> = (0..1_044).map(|_| TcpStream::connect(explorer).unwrap()).collect();
     let mut last = visitors.last().unwrap();
-    last.set_read_timeout(Some(PATIENCE)).unwrap();
+    last.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     last.read_to_end(&mut Vec::new()).expect("the node closes the last connection");
     assert!(node.get("/readyz").starts_with("HTTP/1.0 "));
     assert!(network.status("node-1", &node).contains("This node votes"));

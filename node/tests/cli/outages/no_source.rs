@@ -21,7 +21,7 @@ ssize_t pread64(int file, void *bytes, size_t length, off64_t at) {
 }
 "#;
 
-/// The cases share one test, since each has to wait for the node's patience to end.
+/// The cases share one test, since each has to wait for the node's timeout.
 #[test]
 fn a_node_that_gets_no_block_names_the_cause_and_each_remedy_helps() {
     std::thread::scope(|scope| {

@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use timecoin_harness::socket::{FIN, Socket, TEXT};
-use timecoin_harness::{Node, PATIENCE, block_on, command, http, text};
+use timecoin_harness::{Node, WAIT_TIMEOUT, block_on, command, http, text};
 use timecoin_node::wallet::Phrase;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -69,7 +69,7 @@ pub struct Player {
     subscription: Value,
     /// Time to wait for a recorded answer. It is short after the first timeout, since the test has
     /// failed by then and only collects further differences.
-    patience: Duration,
+    time_limit: Duration,
     /// Dropped last, after the nodes that use its files.
     network: Stopped,
 }
@@ -82,7 +82,7 @@ impl Player {
             nodes: Vec::new(),
             socket: None,
             subscription: Value::Null,
-            patience: PATIENCE,
+            time_limit: WAIT_TIMEOUT,
             network,
         }
     }
@@ -168,14 +168,14 @@ impl Player {
             std::thread::sleep(SETTLED);
             return self.post(step, body);
         };
-        let deadline = Instant::now() + self.patience;
+        let deadline = Instant::now() + self.time_limit;
         loop {
             let answer = self.post(step, body);
             if differences(&step.method(), recorded, &answer).is_empty() {
                 return answer;
             }
             if Instant::now() > deadline {
-                self.patience = SETTLED;
+                self.time_limit = SETTLED;
                 return answer;
             }
             std::thread::sleep(RETRY_DELAY);
@@ -185,12 +185,12 @@ impl Player {
     /// Reads as many messages as were recorded. The random id of a subscription is replaced.
     fn listen(&mut self, step: &Step, recorded: Option<&Value>) -> Value {
         let socket = self.socket.as_mut().unwrap();
-        let limit = recorded.map_or(QUIET, |_| self.patience);
+        let limit = recorded.map_or(QUIET, |_| self.time_limit);
         let mut receive = async || serde_json::from_slice(&timeout(limit, socket.receive(TEXT)).await.ok()?.ok()?).ok();
         let count = recorded.map_or(usize::MAX, |messages| messages.as_array().unwrap().len());
         let mut messages: Vec<Value> = std::iter::from_fn(|| block_on(receive())).take(count).collect();
         if recorded.is_some() && messages.len() < count {
-            self.patience = SETTLED;
+            self.time_limit = SETTLED;
         }
         for message in &mut messages {
             if step.method().starts_with("subscribe") && message["result"].is_u64() {

@@ -148,10 +148,10 @@ fn no_lie_changes_what_the_watcher_reports_or_moves_it_ahead_of_the_chain() {
         };
         let note = |text: &str| _ = text.contains("trying again").then(|| sender.send(None).unwrap());
         // A lie about the subscription's id only silences it.
-        let patience = Duration::from_secs(if lie.is_some() { 1 } else { 120 });
+        let time_limit = Duration::from_secs(if lie.is_some() { 1 } else { 120 });
         let reported = block_on(async {
             tokio::select! {
-                _ = tokio::time::timeout(patience, watcher.run(receive, note)) => None,
+                _ = tokio::time::timeout(time_limit, watcher.run(receive, note)) => None,
                 event = events.recv() => event.unwrap(),
             }
         });

@@ -8,7 +8,7 @@ use prometheus_client::registry::Registry;
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
-use timecoin_harness::PATIENCE;
+use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_node::network::{
     Command, Counters, Event, GossipId, NetworkConfig, NetworkError, PeerInfo, RelayNeeds, listen,
 };
@@ -79,13 +79,13 @@ impl Node {
                 }
             }
         };
-        tokio::time::timeout(PATIENCE, attempts).await.expect("the address is free again")
+        tokio::time::timeout(WAIT_TIMEOUT, attempts).await.expect("the address is free again")
     }
 
     /// Stops the node.
     pub async fn stop(self) {
         self.stop.cancel();
-        tokio::time::timeout(PATIENCE, self.network.task).await.expect("the swarm ends").unwrap();
+        tokio::time::timeout(WAIT_TIMEOUT, self.network.task).await.expect("the swarm ends").unwrap();
     }
 
     /// Returns the node's dialable address.
@@ -94,7 +94,7 @@ impl Node {
     }
 
     pub async fn tell(&self, command: Command) {
-        let sent = tokio::time::timeout(PATIENCE, self.network.commands.send(command)).await;
+        let sent = tokio::time::timeout(WAIT_TIMEOUT, self.network.commands.send(command)).await;
         sent.expect("the swarm takes commands").unwrap();
     }
 
@@ -117,8 +117,8 @@ impl Node {
                 }
             }
         };
-        let found = tokio::time::timeout(PATIENCE, search).await;
-        found.unwrap_or_else(|_| panic!("no {what} within {PATIENCE:?}; instead: {:?}", self.unasked))
+        let found = tokio::time::timeout(WAIT_TIMEOUT, search).await;
+        found.unwrap_or_else(|_| panic!("no {what} within {WAIT_TIMEOUT:?}; instead: {:?}", self.unasked))
     }
 
     /// Collects the events received so far, without waiting.

@@ -194,7 +194,7 @@ async fn a_quic_dial_leaves_tcp_a_head_start() {
     let address = format!("/ip4/127.0.0.1/udp/{}/quic-v1", socket.local_addr().unwrap().port());
     let begin = std::time::Instant::now();
     node.tell(Command::Dial(libp2p::PeerId::random(), vec![address.parse().unwrap()])).await;
-    tokio::time::timeout(timecoin_harness::PATIENCE, socket.peek_sender()).await.unwrap().unwrap();
+    tokio::time::timeout(timecoin_harness::WAIT_TIMEOUT, socket.peek_sender()).await.unwrap().unwrap();
     assert!(begin.elapsed().as_millis() >= 200);
 }
 

@@ -7,7 +7,7 @@ use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{StreamProtocol, Swarm, SwarmBuilder, identify, noise, tcp, yamux};
 use std::io;
 use std::time::Duration;
-use timecoin_harness::PATIENCE;
+use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_node::network::{Command, Event, RequestKind, network_name};
 use timecoin_protocol::bounds::REQUEST_BYTES_MAX;
 
@@ -88,8 +88,8 @@ fn stranger_with(network: &str, codec: Raw) -> Swarm<Stranger> {
 
 /// Sends one request and returns its response, if any.
 async fn exchange(swarm: &mut Swarm<Stranger>, node: libp2p::PeerId, request: Vec<u8>) -> Option<Vec<u8>> {
-    let end = tokio::time::timeout(PATIENCE, end_of_request(swarm, node, request)).await;
-    end.unwrap_or_else(|_| panic!("a request has not ended within {PATIENCE:?}"))
+    let end = tokio::time::timeout(WAIT_TIMEOUT, end_of_request(swarm, node, request)).await;
+    end.unwrap_or_else(|_| panic!("a request has not ended within {WAIT_TIMEOUT:?}"))
 }
 
 async fn end_of_request(swarm: &mut Swarm<Stranger>, node: libp2p::PeerId, request: Vec<u8>) -> Option<Vec<u8>> {
@@ -174,7 +174,7 @@ async fn a_peer_that_does_not_read_its_answers_gets_no_more_of_them_n_16() {
     tokio::select! {
         () = answer_all => {}
         () = async { loop { swarm.select_next_some().await; } } => {}
-        () = tokio::time::sleep(PATIENCE) => panic!("{answered:?} requests arrived, {} were refused", dropped.get()),
+        () = tokio::time::sleep(WAIT_TIMEOUT) => panic!("{answered:?} requests arrived, {} were refused", dropped.get()),
     }
     assert_eq!(answered, [1, 1], "the next request of either kind waits until the answer to the last one is read");
 }

@@ -12,7 +12,7 @@ use std::path::Path;
 use std::process::{Child, ChildStdin, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
-use timecoin_harness::{Dev, PATIENCE, command, has_programs, run};
+use timecoin_harness::{Dev, WAIT_TIMEOUT, command, has_programs, run};
 
 /// Width of a small phone screen, in pixels.
 const NARROW: u32 = 360;
@@ -82,7 +82,7 @@ impl Browser {
 
     /// Returns the next message, recording any errors in it.
     fn next(&mut self, awaited: &str) -> Value {
-        let message = self.messages.recv_timeout(PATIENCE).unwrap_or_else(|error| panic!("{awaited}: {error}"));
+        let message = self.messages.recv_timeout(WAIT_TIMEOUT).unwrap_or_else(|error| panic!("{awaited}: {error}"));
         let params = &message["params"];
         match message["method"].as_str() {
             Some("Page.loadEventFired") => self.loaded += 1,

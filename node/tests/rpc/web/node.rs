@@ -3,7 +3,7 @@
 use crate::support::genesis;
 use crate::web::site::check;
 use std::sync::Arc;
-use timecoin_harness::PATIENCE;
+use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_harness::http::{exchange, request};
 use timecoin_node::node::{Node, NodeOptions};
 use timecoin_node::web::WebOptions;
@@ -31,12 +31,12 @@ async fn a_node_serves_pages_without_rpc_and_stops_cleanly_while_somebody_watche
     let version = overview.body.split("data-version=\"").nth(1).unwrap().split('"').next().unwrap();
     browser.write_all(ask(&[&format!("Newer-Than: {version}")]).as_bytes()).await.unwrap();
     options.listen_as(&node);
-    assert!(node.stop(PATIENCE).await, "nothing holds the files any more");
+    assert!(node.stop(WAIT_TIMEOUT).await, "nothing holds the files any more");
     // An unread request may cause a reset, which also counts as closed.
-    let closed = tokio::time::timeout(PATIENCE, browser.read_to_end(&mut Vec::new())).await;
+    let closed = tokio::time::timeout(WAIT_TIMEOUT, browser.read_to_end(&mut Vec::new())).await;
     assert!(closed.is_ok(), "the connection is still open");
 
     let again = Box::pin(Node::start(options)).await.unwrap();
     assert_eq!(again.web, Some(address), "a node that starts again is where it was");
-    assert!(again.stop(PATIENCE).await);
+    assert!(again.stop(WAIT_TIMEOUT).await);
 }

@@ -2,7 +2,7 @@
 
 use crate::support::{COIN_UNITS, FEE_UNITS, address};
 use crate::web::site::{Site, check, get_with, links, resolve, visit_all};
-use timecoin_harness::PATIENCE;
+use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_harness::http::{request, send};
 use timecoin_node::wallet::PaymentRequest;
 use timecoin_protocol::amount::Amount;
@@ -18,7 +18,7 @@ async fn every_link_leads_to_a_small_page_with_strict_headers() {
     site.node.commit(&[]);
     let waiting = site.node.admit(&waiting, Status::Pending);
     site.node.set_status(waiting, Status::Final(Path::Votes));
-    let pages = tokio::time::timeout(PATIENCE, async {
+    let pages = tokio::time::timeout(WAIT_TIMEOUT, async {
         // The overview learns of the payment through an event.
         while !site.get("/").await.body.contains(&waiting.to_string()) {
             tokio::task::yield_now().await;
@@ -259,5 +259,5 @@ async fn the_overview_lists_payments_from_before_the_start() {
     node.commit(&[]);
     let site = Site::with(node, Support::default()).await;
     let listed = async { while !site.get("/").await.body.contains(&paid.txid().to_string()) {} };
-    tokio::time::timeout(PATIENCE, listed).await.unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, listed).await.unwrap();
 }

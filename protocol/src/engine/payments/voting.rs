@@ -21,10 +21,10 @@ use alloc::vec::Vec;
 use core::mem::take;
 
 /// Time that a voter waits for finality before it requests votes, in milliseconds.
-const VOTER_PATIENCE_MS: u64 = 400;
+const VOTER_TIMEOUT_MS: u64 = 400;
 /// Time that a non-voting node waits, in milliseconds. It exceeds worldwide finality, so votes in
 /// transit are not requested.
-const FOLLOWER_PATIENCE_MS: u64 = 2_000;
+const FOLLOWER_TIMEOUT_MS: u64 = 2_000;
 
 /// Vote batches that are kept apart from the tallies.
 #[derive(Clone, Debug, Default, Hash)]
@@ -224,13 +224,13 @@ impl Payments {
 
     /// Sets a reminder for a payment that this node voted for.
     pub(super) fn remind_voter(&mut self, txid: Txid, now: Time) {
-        self.reminders.insert((now.plus_ms(VOTER_PATIENCE_MS), txid));
+        self.reminders.insert((now.plus_ms(VOTER_TIMEOUT_MS), txid));
     }
 
     /// Sets a reminder for an admitted payment with votes, if this node does not vote.
     fn remind_follower(&mut self, txid: Txid, cx: &StepContext<'_>) {
         if cx.signing_index().is_none() && self.pool.contains(&txid) {
-            self.reminders.insert((cx.now.plus_ms(FOLLOWER_PATIENCE_MS), txid));
+            self.reminders.insert((cx.now.plus_ms(FOLLOWER_TIMEOUT_MS), txid));
         }
     }
 
@@ -239,14 +239,14 @@ impl Payments {
         if cx.peers.votes_awaited_until().is_some_and(|until| until > cx.now) {
             return;
         }
-        let patience_ms = if cx.signing_index().is_some() { VOTER_PATIENCE_MS } else { FOLLOWER_PATIENCE_MS };
+        let timeout_ms = if cx.signing_index().is_some() { VOTER_TIMEOUT_MS } else { FOLLOWER_TIMEOUT_MS };
         let mut txids = Vec::new();
         while txids.len() < REQUEST_CERTIFICATES_MAX
             && let Some((_, txid)) = self.reminders.first().copied().filter(|(at, _)| *at <= cx.now)
         {
             self.reminders.pop_first();
             if self.lacks_votes(&txid) {
-                self.reminders.insert((cx.now.plus_ms(patience_ms), txid));
+                self.reminders.insert((cx.now.plus_ms(timeout_ms), txid));
                 txids.push(txid);
             }
         }

@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 const RECOVERY_INTERVAL_MS: u64 = 250;
 /// Time after which an unanswered request is repeated, in milliseconds. Longer than the timeout of
 /// any request (N-14).
-const RECOVERY_PATIENCE_MS: u64 = 12_000;
+const RECOVERY_TIMEOUT_MS: u64 = 12_000;
 /// Delay before a validator is asked again after a failure or an answer that did not count, in
 /// milliseconds. Stays within the request quota of a peer (N-16).
 const RECOVERY_AGAIN_MS: u64 = 500;
@@ -102,7 +102,7 @@ impl StepContext<'_> {
         let first = recovery.next_asked.checked_rem(open.len()).unwrap_or_default();
         let chosen: Vec<PublicKey> =
             open.iter().cycle().skip(first).take(open.len().min(RECOVERY_ASKED_MAX)).copied().collect();
-        let again = self.now.plus_ms(RECOVERY_PATIENCE_MS);
+        let again = self.now.plus_ms(RECOVERY_TIMEOUT_MS);
         recovery.not_before.extend(chosen.iter().map(|key| (*key, again)));
         recovery.next_asked = first.saturating_add(RECOVERY_ASKED_MAX);
         recovery.next_at = self.now.plus_ms(RECOVERY_INTERVAL_MS);

@@ -18,7 +18,7 @@ const WRONG_DATE_MS_MAX: u64 = 4_000;
 /// Time before the launch at which no clock has reached it, in milliseconds.
 const LAUNCH_MARGIN_MS: u64 = 2_000;
 /// Time without a block after which operators apply remedies, in milliseconds.
-const OPERATOR_PATIENCE_MS: u64 = 10_000;
+const OPERATOR_TIMEOUT_MS: u64 = 10_000;
 /// Smallest pool, in transactions.
 const POOL_TRANSACTIONS_MIN: u64 = 2;
 
@@ -157,7 +157,7 @@ impl World {
 
     /// Lets the operators watch the chain from now on.
     pub(super) fn start_watching(&mut self) {
-        self.plan_accident(OPERATOR_PATIENCE_MS, Accident::Watched(Height(self.checks.report.blocks)));
+        self.plan_accident(OPERATOR_TIMEOUT_MS, Accident::Watched(Height(self.checks.report.blocks)));
     }
 
     /// Applies the remedies if no block has come since `height`.

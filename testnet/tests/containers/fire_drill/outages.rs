@@ -6,7 +6,7 @@ use crate::containers::cluster::PERIOD;
 use crate::containers::engine::{edit, run};
 use std::process::Command;
 use std::time::{Duration, Instant};
-use timecoin_harness::{PATIENCE, output};
+use timecoin_harness::{WAIT_TIMEOUT, output};
 
 const VALIDATORS: [&str; 4] = ["node-1", "node-2", "node-3", "node-4"];
 
@@ -21,7 +21,7 @@ fn assert_says(text: &str, parts: &[&str]) {
 async fn a_stopped_validator_is_named_and_a_removed_follower_is_not() {
     let site = Site::start().await;
     site.compose("up -d --scale follower=1");
-    site.until(r#"count(up == 1) == 5 and count(up) == 5"#, PATIENCE).await;
+    site.until(r#"count(up == 1) == 5 and count(up) == 5"#, WAIT_TIMEOUT).await;
     site.compose("up -d --scale follower=0");
     let event = Instant::now();
     site.compose("stop node-4");
@@ -77,12 +77,12 @@ async fn long_one_of_two_networks_loses_its_quorum() {
     let other = "  my-node:\n    <<: *program\n    read_only: false\n    command: dev --host 0.0.0.0\n\n  follower:\n";
     edit(&site.cluster.path("docker/cluster.yaml"), "  follower:\n", other);
     site.up().await;
-    site.until(r#"count(count by (genesis_hash) (timecoin:height > 0)) == 2"#, PATIENCE).await;
+    site.until(r#"count(count by (genesis_hash) (timecoin:height > 0)) == 2"#, WAIT_TIMEOUT).await;
     let event = Instant::now();
     site.compose("stop node-3 node-4");
     let page = site.arrives("NoQuorum", "(node-4)", event).await;
     assert_says(page.culprits(), &["(node-3)"]);
-    let cluster = site.until(r#"timecoin_build_info{instance="node-1"}"#, PATIENCE).await;
+    let cluster = site.until(r#"timecoin_build_info{instance="node-1"}"#, WAIT_TIMEOUT).await;
     assert_says(&cluster, &[&page.labels["genesis_hash"]]);
     let remedy = Instant::now();
     assert_says(&site.follow("NoQuorum"), &["not heard: validators"]);
@@ -95,7 +95,7 @@ async fn long_one_of_two_networks_loses_its_quorum() {
 #[ignore = "part of the fire drill"]
 async fn long_two_validators_move_without_their_histories() {
     let site = Site::start().await;
-    site.until("min(timecoin_block_height) > 3", PATIENCE).await;
+    site.until("min(timecoin_block_height) > 3", WAIT_TIMEOUT).await;
     let event = Instant::now();
     site.compose("stop node-3 node-4");
     site.compose(
@@ -109,7 +109,7 @@ async fn long_two_validators_move_without_their_histories() {
     let halt = site.arrives("NoBlocks", "(node-4)", event).await;
     for node in VALIDATORS {
         site.compose(&format!("restart {node}"));
-        site.until(&format!(r#"time() - process_start_time_seconds{{instance="{node}"}} < 30"#), PATIENCE).await;
+        site.until(&format!(r#"time() - process_start_time_seconds{{instance="{node}"}} < 30"#), WAIT_TIMEOUT).await;
     }
     assert_says(&site.follow("NoBlocks"), &["not ready", "tip: block"]);
     let silence = site.arrives("NotSigning", "node-4", event).await;
@@ -130,8 +130,8 @@ async fn long_a_validator_is_away_until_its_weight_has_faded() {
     site.compose("stop node-4");
     let page = site.arrives("ThinMargin", "(node-4)", event).await;
     let faded = r#"timecoin_voting_weight_units - 3 * timecoin_own_weight_units <= 1"#;
-    site.until(&format!("count_over_time(({faded})[1m:5s]) > 10"), 3 * PATIENCE).await;
-    site.until("count(timecoin_ready == 1) == 3", PATIENCE).await;
+    site.until(&format!("count_over_time(({faded})[1m:5s]) > 10"), 3 * WAIT_TIMEOUT).await;
+    site.until("count(timecoin_ready == 1) == 3", WAIT_TIMEOUT).await;
     let remedy = Instant::now();
     assert_says(&site.follow("ThinMargin").to_lowercase(), &["one more failure stops the network"]);
     site.ends(&page, remedy).await;
@@ -204,7 +204,7 @@ async fn long_a_validator_signs_too_late_for_every_block() {
     let timeouts = "TIMED_CONSENSUS__PROPOSE_TIMEOUT_MS=300\nTIMED_CONSENSUS__VOTE_TIMEOUT_MS=100";
     std::fs::write(site.cluster.path("docker/.env"), timeouts).unwrap();
     site.up().await;
-    site.until("min(timecoin_rule_set) >= 3", 2 * PATIENCE).await;
+    site.until("min(timecoin_rule_set) >= 3", 2 * WAIT_TIMEOUT).await;
     let event = Instant::now();
     let upload = Upload::start(&site.cluster, "node-4");
     let page = site.arrives("LosingWeight", "node-4", event).await;
@@ -220,7 +220,7 @@ async fn long_a_validator_signs_too_late_for_every_block() {
 async fn long_three_validators_are_restored_from_backups() {
     let site = Site::create(&["--block-time", "60000", "--epoch-blocks", "3"]).await;
     site.up().await;
-    site.until("min(timecoin_block_height) == 1", PATIENCE).await;
+    site.until("min(timecoin_block_height) == 1", WAIT_TIMEOUT).await;
     let copy = |from: &str, to: &str| {
         let files =
             "for node in node-2 node-3 node-4; do mkdir -p \"$2/$node\"; cp -a \"$1/$node/.\" \"$2/$node\"; done";
@@ -237,7 +237,7 @@ async fn long_three_validators_are_restored_from_backups() {
     copy("backup-keys", &keys);
     copy("backup-data", &data);
     site.compose("start node-2 node-3 node-4");
-    site.until("max(timecoin_epoch) == 1", PATIENCE).await;
+    site.until("max(timecoin_epoch) == 1", WAIT_TIMEOUT).await;
 
     let event = Instant::now();
     open_firewall(&site.cluster, "node-1");

@@ -7,7 +7,7 @@ use serde_json::Value;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
-use timecoin_harness::{PATIENCE, output, until};
+use timecoin_harness::{WAIT_TIMEOUT, output, until};
 use timecoin_testnet::chaos::Traffic;
 use timecoin_testnet::load::Shape;
 
@@ -33,18 +33,18 @@ async fn long_a_first_start_a_renewal_a_restart_a_new_follower_and_load_page_no_
     };
     let (doors, endpoints) = (Arc::clone(&site.cluster.doors), site.cluster.endpoints().await);
     let traffic = Traffic::start(doors, &endpoints, &shape).await.unwrap();
-    site.until("max(timecoin_transactions_committed_total) > 600", 2 * PATIENCE).await;
+    site.until("max(timecoin_transactions_committed_total) > 600", 2 * WAIT_TIMEOUT).await;
     site.cluster.close("node-2");
     site.compose("restart node-2");
     site.cluster.open("node-2").await;
     site.compose("up -d --scale follower=2");
-    site.until("count(timecoin_ready == 1) == 6", PATIENCE).await;
+    site.until("count(timecoin_ready == 1) == 6", WAIT_TIMEOUT).await;
 
     let outcome = traffic.finish(Duration::from_secs(LOAD_SECONDS)).await.unwrap();
     assert_eq!(outcome.violations, [] as [String; 0]);
     assert_eq!(outcome.payments.committed, outcome.payments.planned, "{outcome:?}");
     // No alert may be on its way either.
-    let pending = site.until("ALERTS or vector(0)", PATIENCE).await;
+    let pending = site.until("ALERTS or vector(0)", WAIT_TIMEOUT).await;
     assert!(site.pages().is_empty() && !pending.contains("ALERTS"), "{pending}\n{:#?}", site.pages());
     eprintln!("no alert in {} blocks with {} payments", outcome.blocks, outcome.payments.committed);
 }

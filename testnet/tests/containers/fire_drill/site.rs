@@ -8,7 +8,7 @@ use crate::containers::stand_ins::StandIns;
 use crate::support::timed;
 use std::process::Command;
 use std::time::{Duration, Instant};
-use timecoin_harness::{PATIENCE, output};
+use timecoin_harness::{WAIT_TIMEOUT, output};
 
 /// Interval between queries to Prometheus.
 const QUERY_PERIOD: Duration = Duration::from_secs(1);
@@ -49,7 +49,8 @@ impl Site {
     /// Starts all containers, and waits until Prometheus sees four validators sign.
     pub async fn up(&self) {
         self.compose("--profile monitoring up -d");
-        self.until(r#"count(timecoin_own_signing{state="enabled", instance=~"node-.*"} == 1) == 4"#, PATIENCE).await;
+        self.until(r#"count(timecoin_own_signing{state="enabled", instance=~"node-.*"} == 1) == 4"#, WAIT_TIMEOUT)
+            .await;
     }
 
     /// Runs `docker/compose cluster` with arguments that are separated by spaces.

@@ -18,7 +18,7 @@ use url::WebhookUrl;
 use webhook::Webhook;
 
 /// Time allowed for a receiver to accept a payment.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A receiver of payments.
 pub struct Receiver(Target);
@@ -41,7 +41,7 @@ impl Receiver {
         let url = WebhookUrl::parse(url).map_err(|why| Error::input(format!("the URL of --webhook {why}")))?;
         let secret = secret_file.map(signature::read).transpose()?;
         let proxy = proxy::choose(&url, |name| std::env::var(name).ok());
-        Ok(Self(Target::Webhook(Box::new(Webhook::new(url, secret, proxy, PATIENCE)))))
+        Ok(Self(Target::Webhook(Box::new(Webhook::new(url, secret, proxy, WAIT_TIMEOUT)))))
     }
 
     /// Creates a receiver that runs a command.
@@ -61,7 +61,7 @@ impl Receiver {
             Target::Webhook(webhook) => webhook.deliver(id, payment).await,
             Target::Program { program, arguments } => {
                 let run = run(program, arguments, payment);
-                tokio::time::timeout(PATIENCE, run)
+                tokio::time::timeout(WAIT_TIMEOUT, run)
                     .await
                     .map_err(|_| Declined::Refused(format!("{program} did not end")))?
             }

@@ -39,8 +39,8 @@ fn shop(answer: &'static str) -> (SocketAddr, mpsc::Receiver<String>) {
     (address, requests)
 }
 
-fn webhook(url: &str, proxy: Option<ureq::Proxy>, patience: Duration) -> Webhook {
-    Webhook::new(WebhookUrl::parse(url).unwrap(), None, proxy, patience)
+fn webhook(url: &str, proxy: Option<ureq::Proxy>, time_limit: Duration) -> Webhook {
+    Webhook::new(WebhookUrl::parse(url).unwrap(), None, proxy, time_limit)
 }
 
 async fn post(url: &str) -> Result<(), Declined> {
@@ -107,7 +107,7 @@ async fn a_shop_whose_name_does_not_resolve_is_unavailable() {
             Err(std::io::Error::other("failed to lookup address information").into())
         }
     }
-    let mut webhook = webhook("http://shop.invalid", None, PATIENCE);
+    let mut webhook = webhook("http://shop.invalid", None, WAIT_TIMEOUT);
     webhook.agent = ureq::Agent::with_parts(webhook.agent.config().clone(), DefaultConnector::new(), NoNames);
     assert_unavailable(webhook.deliver("id", &json!({})).await, "failed to lookup");
 }
@@ -137,7 +137,7 @@ async fn a_failed_handshake_is_unavailable_and_names_its_cause() {
 async fn a_failing_proxy_is_unavailable_and_named_without_its_password() {
     let (address, requests) = shop("407 Proxy Authentication Required");
     let proxy = ureq::Proxy::new(&format!("http://ann:secret@{address}")).unwrap();
-    let result = webhook("http://shop.invalid", Some(proxy), PATIENCE).deliver("id", &json!({})).await;
+    let result = webhook("http://shop.invalid", Some(proxy), WAIT_TIMEOUT).deliver("id", &json!({})).await;
     assert_unavailable(result, &format!("through the proxy {address}: CONNECT proxy failed"));
     assert!(requests.recv().unwrap().starts_with("CONNECT shop.invalid:80 "));
 }
@@ -150,7 +150,7 @@ async fn no_request_is_sent_before_the_time_of_retry_after() {
     assert_unavailable(receiver.deliver("id", &json!({})).await, "waits 1 s");
     requests.recv().unwrap();
     while requests.try_recv().is_err() {
-        assert!(started.elapsed() < PATIENCE, "the pause never ends");
+        assert!(started.elapsed() < WAIT_TIMEOUT, "the pause never ends");
         tokio::time::sleep(Duration::from_millis(20)).await;
         assert_unavailable(receiver.deliver("other", &json!({})).await, "1 s");
     }

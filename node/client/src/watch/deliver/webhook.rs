@@ -27,11 +27,11 @@ pub(super) struct Webhook {
 }
 
 impl Webhook {
-    /// Creates a webhook that has `patience` to answer, and a quarter of that to connect.
-    pub fn new(url: WebhookUrl, secret: Option<Secret>, proxy: Option<Proxy>, patience: Duration) -> Self {
+    /// Creates a webhook that has `time_limit` to answer, and a quarter of that to connect.
+    pub fn new(url: WebhookUrl, secret: Option<Secret>, proxy: Option<Proxy>, time_limit: Duration) -> Self {
         // Do not follow redirects, which may drop the body.
         let config = Agent::config_builder().max_redirects(0).http_status_as_error(false);
-        let config = config.timeout_global(Some(patience)).timeout_connect(Some(patience / 4));
+        let config = config.timeout_global(Some(time_limit)).timeout_connect(Some(time_limit / 4));
         let agent = config.proxy(proxy).tls_config(tls_for(&url.uri.to_string())).build().into();
         Self { agent, url, secret, paused_until: Mutex::new(None) }
     }

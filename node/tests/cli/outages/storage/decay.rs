@@ -7,7 +7,7 @@ use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::PathBuf;
 use std::process::Command;
-use timecoin_harness::{Node, PATIENCE, Process, can_mount, compile_library, run, until};
+use timecoin_harness::{Node, Process, WAIT_TIMEOUT, can_mount, compile_library, run, until};
 use timecoin_node::bounds::CHECKPOINT_LAYERS;
 
 const NAME: &str = "follower";
@@ -255,7 +255,7 @@ fn a_service_manager_is_notified_through_an_abstract_socket() {
     let chain = Chain::new(Layout::Segments);
     let name = format!("timecoin-test-{}", chain.network.path("").display());
     let socket = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     Node::start(chain.validator().env("NOTIFY_SOCKET", format!("@{name}"))).stop("-TERM");
     for expected in ["READY=1\n", "STOPPING=1\n"] {
         let mut message = [0; 64];
