@@ -147,7 +147,7 @@ impl Payments {
         }
         if is_new {
             self.batches.note_newest(voter, batch);
-            self.pool.trim_strays();
+            self.pool.trim_early_votes();
         }
         is_new
     }
@@ -193,7 +193,7 @@ impl Payments {
             let is_live = |batch: &Arc<VoteBatch>| batch.votes.iter().any(|(_, txid)| self.pool.tally(txid).is_some());
             cx.turn.record_first(self.batches.take_deferred().into_iter().filter(is_live).map(Record::Votes));
         }
-        self.pool.trim_strays();
+        self.pool.trim_early_votes();
         self.pool.note_size();
         // Our own votes in this turn may have finalized payments, and so made room (P-6).
         if let Some(txid) = self.take_affordable(cx) {

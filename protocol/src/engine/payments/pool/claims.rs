@@ -97,9 +97,9 @@ impl Pool {
             self.listed -= usize::from(take(&mut payment.is_listed));
             payment.committed = None;
             if payment.watched.is_some() {
-                self.strays.add(txid, payment); // the votes may yet contradict others
+                self.early_votes.add(txid, payment); // the votes may yet contradict others
             } else {
-                self.strays.remove(payment);
+                self.early_votes.remove(payment);
                 payment.tally = None;
             }
         });
@@ -110,8 +110,8 @@ impl Pool {
     pub fn end_height(&mut self) {
         self.coins.update_all(|coin| coin.promised.clear());
         self.allowances.promises = 0;
-        for txid in take(&mut self.strays.needed) {
-            self.payments.update(&txid, |payment| self.strays.add(txid, payment));
+        for txid in take(&mut self.early_votes.needed) {
+            self.payments.update(&txid, |payment| self.early_votes.add(txid, payment));
         }
     }
 

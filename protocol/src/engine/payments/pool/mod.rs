@@ -23,7 +23,7 @@ use crate::transaction::{OutPoint, Transaction, Utxo};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use outside::Strays;
+use outside::EarlyVotes;
 use rows::{Coin, Payment};
 use table::{Queue, Table};
 use usage::Allowances;
@@ -39,7 +39,7 @@ pub(in crate::engine) struct Pool {
     orphans: Queue,
     /// Pairs of an unknown parent and an orphan that waits for it.
     awaited: BTreeSet<(Txid, Txid)>,
-    strays: Strays,
+    early_votes: EarlyVotes,
     losers: Queue,
     watched: Queue,
     /// Number of payments that our seal would list.
@@ -231,7 +231,7 @@ impl Pool {
         }
         self.totals.count(&entry, true);
         self.payments.update(&txid, |payment| {
-            self.strays.remove(payment);
+            self.early_votes.remove(payment);
             payment.entry = Some(entry);
         });
     }

@@ -19,7 +19,7 @@ use alloc::vec::Vec;
 
 /// Tallies of payments that are not admitted. Each vote keeps its whole batch in memory.
 #[derive(Clone, Debug, Default, Hash)]
-pub(super) struct Strays {
+pub(super) struct EarlyVotes {
     pub queue: Queue,
     /// Total size of the batches that queued tallies keep, in votes.
     pub votes: usize,
@@ -29,14 +29,14 @@ pub(super) struct Strays {
     pub needed: BTreeSet<Txid>,
 }
 
-impl Strays {
+impl EarlyVotes {
     /// Moves a payment's tally to the end of the queue, unless it is admitted or needed.
     pub fn add(&mut self, txid: Txid, payment: &mut Payment) {
         self.remove(payment);
         if let (None, Some(tally)) = (&payment.entry, &payment.tally)
             && !self.needed.contains(&txid)
         {
-            payment.stray = Some(self.queue.push(txid));
+            payment.early_position = Some(self.queue.push(txid));
             tally.all_batches().for_each(|batch| self.hold(batch));
         }
     }
@@ -48,7 +48,7 @@ impl Strays {
     }
 
     pub fn remove(&mut self, payment: &mut Payment) {
-        let Some(number) = payment.stray.take() else { return };
+        let Some(number) = payment.early_position.take() else { return };
         self.queue.txids.remove(&number);
         for batch in payment.tally.iter().flat_map(Tally::all_batches) {
             let address = Arc::as_ptr(batch).addr();
@@ -75,10 +75,10 @@ impl Pool {
     pub fn count(&mut self, txid: &Txid, batch: &Arc<VoteBatch>, count: impl Fn(&mut Tally) -> Certified) -> Certified {
         self.payments.update(txid, |payment| {
             let certified = count(payment.tally.get_or_insert_default());
-            match (certified, payment.stray) {
+            match (certified, payment.early_position) {
                 (Certified::Ignored, _) => {}
-                (_, Some(_)) => self.strays.hold(batch),
-                (_, None) => self.strays.add(*txid, payment),
+                (_, Some(_)) => self.early_votes.hold(batch),
+                (_, None) => self.early_votes.add(*txid, payment),
             }
             certified
         })
@@ -91,25 +91,26 @@ impl Pool {
 
     /// Keeps the votes for `txids` until the height is decided.
     pub fn need(&mut self, txids: &[Txid]) {
-        txids.iter().for_each(|txid| self.payments.update(txid, |payment| self.strays.remove(payment)));
-        self.strays.needed.extend(txids);
+        txids.iter().for_each(|txid| self.payments.update(txid, |payment| self.early_votes.remove(payment)));
+        self.early_votes.needed.extend(txids);
     }
 
-    /// Forgets stray tallies beyond the bounds, except certificates that our seal would list.
-    pub fn trim_strays(&mut self) {
-        while (self.strays.queue.txids.len() > EARLY_TALLIES_MAX || self.strays.votes > EARLY_VOTES_MAX)
-            && let Some(oldest) = self.strays.queue.oldest()
+    /// Forgets early tallies beyond the bounds, except certificates that our seal would list.
+    pub fn trim_early_votes(&mut self) {
+        while (self.early_votes.queue.txids.len() > EARLY_TALLIES_MAX || self.early_votes.votes > EARLY_VOTES_MAX)
+            && let Some(oldest) = self.early_votes.queue.oldest()
         {
             self.payments.update(&oldest, |payment| {
-                self.strays.remove(payment);
+                self.early_votes.remove(payment);
                 payment.tally.take_if(|_| !payment.is_listed);
             });
         }
     }
 
     pub fn forget_votes(&mut self) {
-        self.payments.update_all(|payment| (payment.tally, payment.stray) = (None, None));
-        self.strays = Strays { needed: core::mem::take(&mut self.strays.needed), ..Strays::default() };
+        self.payments.update_all(|payment| (payment.tally, payment.early_position) = (None, None));
+        self.early_votes =
+            EarlyVotes { needed: core::mem::take(&mut self.early_votes.needed), ..EarlyVotes::default() };
     }
 
     /// Removes a payment that no block took, and remembers whether validator `own` voted for it.
@@ -121,7 +122,7 @@ impl Pool {
         if own.zip(self.payments.get(&txid)).is_some_and(|(own, payment)| payment.has_vote_of(own)) {
             self.forgo(&txid);
         }
-        self.payments.update(&txid, |payment| self.strays.add(txid, payment));
+        self.payments.update(&txid, |payment| self.early_votes.add(txid, payment));
     }
 
     pub fn forgo(&mut self, txid: &Txid) {

@@ -79,7 +79,7 @@ pub(super) struct Payment {
     /// Votes of this epoch.
     pub tally: Option<Tally>,
     /// Position in the queue of tallies that may be forgotten.
-    pub stray: Option<u64>,
+    pub early_position: Option<u64>,
     /// The inputs, if we voted Commit in this epoch and no block has the payment (F-7).
     pub committed: Option<Vec<OutPoint>>,
     /// Whether we voted Commit and no block has spent an input, so our seal lists it (E-4).
@@ -94,9 +94,10 @@ pub(super) struct Payment {
 
 impl Row for Payment {
     fn is_blank(&self) -> bool {
-        let Self { entry, orphan, due, tally, stray, committed, is_listed, is_forgone, winner, watched } = self;
+        let Self { entry, orphan, due, tally, early_position, committed, is_listed, is_forgone, winner, watched } =
+            self;
         matches!((entry, orphan, due, winner, watched), (None, None, None, None, None))
-            && matches!((tally, stray, committed, is_listed, is_forgone), (None, None, None, false, false))
+            && matches!((tally, early_position, committed, is_listed, is_forgone), (None, None, None, false, false))
     }
 }
 

@@ -72,9 +72,9 @@ fn a_batch_counts_once_however_many_tallies_keep_it() {
     let mut pool = Pool::default();
     vote(&mut pool, 500);
     (1..500).for_each(|coin| _ = pool.settle(&spend(&[coin])));
-    assert_eq!((pool.strays.votes, pool.strays.queue.txids.len()), (500, 1));
+    assert_eq!((pool.early_votes.votes, pool.early_votes.queue.txids.len()), (500, 1));
     pool.settle(&spend(&[0]));
-    assert_eq!((pool.strays.votes, pool.strays.queue.txids.len()), (0, 0));
+    assert_eq!((pool.early_votes.votes, pool.early_votes.queue.txids.len()), (0, 0));
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn the_oldest_tallies_go_first_unless_a_seal_or_a_proposal_needs_them() {
     let mut txids = vote(&mut pool, EARLY_TALLIES_MAX + 4);
     claim(&mut pool, &spend(&[0]));
     pool.need(&[spend(&[1]).txid()]);
-    pool.trim_strays();
+    pool.trim_early_votes();
     txids.retain(|txid| pool.tally(txid).is_none());
     assert_eq!(txids, [spend(&[2]).txid(), spend(&[3]).txid()]);
 }

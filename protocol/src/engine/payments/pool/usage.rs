@@ -79,10 +79,10 @@ impl Pool {
     pub fn usage(&self, tuning: &Tuning) -> [Usage; 11] {
         let size = self.size();
         let limit = Size::limit(tuning).merge(self.allowances.restored, usize::max);
-        let strays = self.strays.queue.txids.len();
+        let early_votes = self.early_votes.queue.txids.len();
         let (watched, losers) = (self.watched.txids.len(), self.losers.txids.len());
         let Allowances { forgone, claims, promises, .. } = *self.allowances;
-        let votes = strays + self.strays.needed.len() + self.listed + forgone;
+        let votes = early_votes + self.early_votes.needed.len() + self.listed + forgone;
         let payments = size.all + self.orphans() + self.due.len() + watched + losers + votes;
         let bodies = self.watched.txids.values().filter_map(|txid| self.watched(txid));
         let watched_inputs: usize = bodies.map(|transaction| transaction.body.inputs.len()).sum();
@@ -94,8 +94,8 @@ impl Pool {
             Usage::new("transactions that wait for a parent", self.orphans(), ORPHANS_MAX),
             Usage::new("own Commit votes for what is in no block", self.listed, SEAL_TXIDS_MAX),
             Usage::new("payments with a conflict that are watched", watched, OPPOSED_MAX),
-            Usage::new("transactions with votes that are not in the pool", strays, EARLY_TALLIES_MAX),
-            Usage::new("votes in batches that these keep", self.strays.votes, EARLY_VOTES_MAX),
+            Usage::new("transactions with votes that are not in the pool", early_votes, EARLY_TALLIES_MAX),
+            Usage::new("votes in batches that these keep", self.early_votes.votes, EARLY_VOTES_MAX),
             Usage::new("remembered losers of conflicts", losers, LOSERS_MAX),
             Usage::new("rows in the table of payments", self.payments.len(), payments),
             Usage::new("rows in the table of coins", self.coins.len(), coins),
