@@ -8,7 +8,7 @@ use crate::bounds::{
     DIAL_WITHOUT_QUORUM_MAX_MS, FOLLOWER_PATIENCE_MS, REDIAL_MAX_MS, VISIT_MS,
 };
 use crate::clock::{self, Clock, ValidatorDates, date};
-use crate::network::{Command, GossipId, Surroundings, is_circuit};
+use crate::network::{Command, GossipId, LocalAddresses, is_circuit};
 use crate::view::{MasternodeEntry, View};
 use libp2p::{Multiaddr, PeerId};
 use rand::seq::IndexedRandom;
@@ -259,19 +259,19 @@ impl ValidatorDiscovery {
     }
 
     fn own_addresses(&self) -> Vec<Multiaddr> {
-        let known = self.view.surroundings.load();
+        let known = self.view.local_addresses.load();
         if !known.listening().is_empty() || known.is_hidden() {
             return known.announced();
         }
         // The node does not listen, or a program has connected the parts itself.
-        let mut given = Surroundings::new(&self.external, &[]);
+        let mut given = LocalAddresses::new(&self.external, &[]);
         self.view.listening.load().iter().for_each(|address| given.listen(address.clone()));
         given.announced()
     }
 
     /// Drops lost addresses from the view, and announces any change soon (N-34).
     fn follow_addresses(&mut self, now: Time) {
-        let known = self.view.surroundings.load();
+        let known = self.view.local_addresses.load();
         if !known.listening().is_empty() {
             self.view.listening.store(Arc::new(known.listening().to_vec()));
         }
@@ -284,7 +284,7 @@ impl ValidatorDiscovery {
 
     /// Returns the addresses of an announcement that this node believes (N-18).
     fn believed(&self, peer: PeerId, addresses: Vec<Multiaddr>) -> Vec<Multiaddr> {
-        self.view.surroundings.load().believed(peer, addresses, None)
+        self.view.local_addresses.load().believed(peer, addresses, None)
     }
 
     /// Dials validators (N-35). A validator dials all missing ones; a follower dials one at a time

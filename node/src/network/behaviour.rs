@@ -116,7 +116,7 @@ impl Behaviour {
             tick_at: now,
             timer: Box::pin(sleep_until(now.into())),
         };
-        behaviour.manager.publish_surroundings();
+        behaviour.manager.publish_local_addresses();
         Ok((behaviour, Port { commands: command_sender, controls: control_sender, counters }))
     }
 
@@ -346,7 +346,7 @@ impl Behaviour {
     fn own_addresses_changed(&mut self) {
         let addresses = self.manager.book.own.identified();
         self.protocols.background.change().identify.set_addresses(addresses);
-        self.manager.publish_surroundings();
+        self.manager.publish_local_addresses();
     }
 }
 

@@ -1,6 +1,6 @@
 //! Network configuration and startup errors.
 
-use super::{BootstrapInfo, PeerControl, PeerInfo, PeerRules, RelayNeeds, Surroundings, Transfers};
+use super::{BootstrapInfo, LocalAddresses, PeerControl, PeerInfo, PeerRules, RelayNeeds, Transfers};
 use crate::bounds::{BAN_MS, PEERS_MAX};
 use arc_swap::ArcSwap;
 use libp2p::identity::Keypair;
@@ -92,7 +92,7 @@ pub(crate) struct Extras {
     /// Set while another node seems to use this node's peer id.
     pub(crate) is_id_in_use: Arc<AtomicBool>,
     /// This node's addresses, refreshed every second.
-    pub(crate) surroundings: Arc<ArcSwap<Surroundings>>,
+    pub(crate) local_addresses: Arc<ArcSwap<LocalAddresses>>,
     /// The progress of long answers (N-14).
     pub(crate) transfers: Arc<Transfers>,
     /// The gossip that has arrived through the mesh.

@@ -43,7 +43,7 @@ mod transport;
 
 #[doc(no_inline)]
 pub use crate::compat::network::Room;
-pub(crate) use address_book::{Reach, Surroundings, is_circuit, is_loopback, split_peer, why_undialable};
+pub(crate) use address_book::{LocalAddresses, Reach, is_circuit, is_loopback, split_peer, why_undialable};
 pub use api::*;
 pub use behaviour::{Behaviour, Notice};
 pub(crate) use config::Extras;

@@ -41,7 +41,7 @@ use crate::bounds::{BLOCK_EVENTS_MAX, EVENTS_MAX};
 use crate::clock::Clock;
 use crate::config::WatchedValidator;
 use crate::network::{
-    BootstrapInfo, GossipBytes, PeerControl, PeerInfo, PeerRules, RelayNeeds, Surroundings, Transfers,
+    BootstrapInfo, GossipBytes, LocalAddresses, PeerControl, PeerInfo, PeerRules, RelayNeeds, Transfers,
 };
 use crate::store::{ChainReader, KeptSnapshots};
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -197,7 +197,7 @@ pub struct View {
     /// State of each bootstrap address, refreshed each second.
     pub bootstrap: Arc<ArcSwap<Vec<BootstrapInfo>>>,
     /// This node's addresses and private networks, refreshed each second.
-    pub(crate) surroundings: Arc<ArcSwap<Surroundings>>,
+    pub(crate) local_addresses: Arc<ArcSwap<LocalAddresses>>,
     /// The rule sets of this node and its peers (U-4).
     pub peer_rules: Arc<PeerRules>,
     /// Whether another node seems to use this node's peer id.
@@ -324,7 +324,7 @@ impl View {
             heard: DashMap::new(),
             accused: DashMap::new(),
             listening: ArcSwap::from_pointee(Vec::new()),
-            surroundings: Arc::default(),
+            local_addresses: Arc::default(),
             transfers: Arc::default(),
             restored: DashSet::new(),
             started_at,

@@ -3,7 +3,7 @@
 use crate::bounds::DESCRIPTION_PEERS_MAX;
 use crate::cli::failure::{Failure, NETWORK};
 use crate::config::Description;
-use crate::network::{FetchError, Surroundings, fetch_descriptions};
+use crate::network::{FetchError, LocalAddresses, fetch_descriptions};
 use futures::future::join_all;
 use libp2p::{Multiaddr, PeerId};
 use std::fmt;
@@ -115,7 +115,7 @@ impl fmt::Display for Answer {
 /// Decodes the description from the peer at `source`, and keeps the addresses that are believed.
 fn usable(source: &Multiaddr, bytes: &[u8]) -> Result<Description, String> {
     let mut description = Description::decode(bytes)?;
-    description.file.bootstrap.retain(|address| Surroundings::believes_bootstrap(source, address));
+    description.file.bootstrap.retain(|address| LocalAddresses::believes_bootstrap(source, address));
     description.file.bootstrap.truncate(DESCRIPTION_PEERS_MAX);
     if !description.to_toml().is_ok_and(|text| text.len() < TEXT_BYTES_MAX) {
         return Err("its network does not fit a genesis file".to_owned());

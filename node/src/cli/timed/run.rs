@@ -161,7 +161,7 @@ async fn restart(node: Node, builder: &NodeBuilder) -> Result<Node, Failure> {
 
 /// Returns the node's addresses with its peer id, first the one to give to others.
 fn best_first(node: &Node) -> Vec<String> {
-    let shared = node.view.surroundings.load().to_share();
+    let shared = node.view.local_addresses.load().to_share();
     let mut all: Vec<String> = shared.iter().map(|address| format!("{address}/p2p/{}", node.view.peer_id)).collect();
     all.truncate(BANNER_ADDRESSES_MAX);
     if all.is_empty() {

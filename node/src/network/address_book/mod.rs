@@ -1,7 +1,7 @@
 //! The address book. It has no I/O, and decides which addresses are announced, believed, dialled
 //! and forgotten (`SPEC.md` N-18, N-34).
 //!
-//! [`Surroundings`] has this node's own addresses. [`AddressBook`] adds those of peers, and schedules
+//! [`LocalAddresses`] has this node's own addresses. [`AddressBook`] adds those of peers, and schedules
 //! dials with exponential backoff. An unreachable peer never delays another.
 
 mod kinds;
@@ -9,7 +9,7 @@ mod own;
 
 pub(crate) use kinds::{is_circuit, is_loopback, split_peer, why_undialable};
 pub(super) use kinds::{is_link_local, is_private, is_quic, subnet};
-pub(crate) use own::{Reach, Surroundings};
+pub(crate) use own::{LocalAddresses, Reach};
 
 use super::BootstrapInfo;
 use crate::bounds::{
@@ -120,7 +120,7 @@ const MUTE_CONNECTIONS_MIN: u32 = 4;
 /// The known addresses, and the next dials.
 #[derive(Debug)]
 pub(super) struct AddressBook {
-    pub(super) own: Surroundings,
+    pub(super) own: LocalAddresses,
     known: HashMap<Target, Known>,
     /// A lower bound on the time of the next dial.
     next: Option<Instant>,
@@ -156,7 +156,7 @@ impl AddressBook {
             let entry = Known { next_dial: Some(now), ..Known::default() };
             known.entry(target).or_insert(entry).give(Given { is_anonymous: peer.is_none(), ..Given::new(plain) });
         }
-        Self { own: Surroundings::default(), next: (!known.is_empty()).then_some(now), known }
+        Self { own: LocalAddresses::default(), next: (!known.is_empty()).then_some(now), known }
     }
 
     /// Returns whether this is a bootstrap peer.

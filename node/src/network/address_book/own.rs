@@ -32,9 +32,9 @@ pub(crate) enum Reach {
     Unreachable,
 }
 
-/// This node's place in the network.
+/// This node's own addresses: those it listens on, and those that peers see.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Surroundings {
+pub(crate) struct LocalAddresses {
     /// The addresses of this machine's interfaces that the node listens on.
     listening: Vec<Multiaddr>,
     /// The operator's replacement for all other addresses.
@@ -54,7 +54,7 @@ pub(crate) struct Surroundings {
     pub(crate) reach: Reach,
 }
 
-impl Surroundings {
+impl LocalAddresses {
     /// Starts with the configured addresses. External ones that cannot be dialled are left out.
     pub(crate) fn new(external: &[Multiaddr], bootstrap: &[Multiaddr]) -> Self {
         let plain = external.iter().map(|address| split_peer(address.clone()).0);

@@ -62,7 +62,7 @@ impl Circuits {
             client::Event::ReservationReqAccepted { relay_peer_id, renewal: false, .. } => {
                 self.reservations.accepted(&relay_peer_id, now);
                 manager.book.own.circuits = self.reservations.circuits();
-                manager.publish_surroundings();
+                manager.publish_local_addresses();
             }
             // Reservations last a year. With short ones, a relay could fill the swarm's list of addresses.
             client::Event::ReservationReqAccepted { relay_peer_id, .. } => manager.drop_peer(relay_peer_id),

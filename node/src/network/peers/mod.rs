@@ -16,7 +16,7 @@ pub(crate) use quota::Bucket;
 pub(crate) use rules::Listing;
 pub use rules::PeerRules;
 
-use super::address_book::{AddressBook, Dial, Surroundings, Target, is_circuit, split_peer};
+use super::address_book::{AddressBook, Dial, LocalAddresses, Target, is_circuit, split_peer};
 use super::config::{Extras, NetworkConfig};
 use super::names::{network_name, votes_protocol_prefix};
 use super::{BootstrapInfo, Counters, Event, PeerInfo};
@@ -88,7 +88,7 @@ impl PeerManager {
     pub(super) fn new(config: &NetworkConfig, extras: Extras, counters: Counters, now: Instant) -> Self {
         let own = config.keypair.public().to_peer_id();
         let mut book = AddressBook::new(&config.bootstrap, own, now);
-        book.own = Surroundings::new(&config.external, &config.bootstrap);
+        book.own = LocalAddresses::new(&config.external, &config.bootstrap);
         if extras.is_reserved_only {
             book.own.hide_behind(extras.reserved.clone());
         }
@@ -395,8 +395,8 @@ impl PeerManager {
     }
 
     /// Shows this node's addresses to readers.
-    pub(super) fn publish_surroundings(&self) {
-        let before = self.extras.surroundings.swap(Arc::new(self.book.own.clone()));
+    pub(super) fn publish_local_addresses(&self) {
+        let before = self.extras.local_addresses.swap(Arc::new(self.book.own.clone()));
         if let Some(learned) = self.book.own.learned().filter(|learned| before.learned().as_ref() != Some(learned)) {
             let address = format!("{learned}/p2p/{}", self.own);
             tracing::info!(address, "this node is behind NAT; others can join through it if its port is forwarded");

@@ -156,7 +156,7 @@ fn weight(view: &View) -> Option<Check> {
 
 /// Checks whether other validators can dial this one (N-40). Returns `None` while that is unknown.
 fn reachable(view: &View) -> Option<Check> {
-    let own = view.surroundings.load();
+    let own = view.local_addresses.load();
     let is_member = view.validator.is_some_and(|key| view.state.load().is_validator(&key));
     let (relays, sentries) = (own.circuits.len(), own.sentries());
     let through = format!("through {relays} of its {sentries} reserved peers");

@@ -16,19 +16,19 @@ fn all_at(ips: &[&str]) -> Vec<Multiaddr> {
     ips.iter().copied().map(at).collect()
 }
 
-fn listening_at(ips: &[&str]) -> Surroundings {
-    let mut own = Surroundings::default();
+fn listening_at(ips: &[&str]) -> LocalAddresses {
+    let mut own = LocalAddresses::default();
     ips.iter().for_each(|ip| own.listen(at(ip)));
     own
 }
 
-fn seen(own: &mut Surroundings, from: &str, observed: &str) -> PeerId {
+fn seen(own: &mut LocalAddresses, from: &str, observed: &str) -> PeerId {
     let peer = PeerId::random();
     own.observe(peer, &at(from), &at(observed));
     peer
 }
 
-fn hearsay(own: &Surroundings, ips: &[&str]) -> Vec<Multiaddr> {
+fn hearsay(own: &LocalAddresses, ips: &[&str]) -> Vec<Multiaddr> {
     own.believed(PeerId::random(), all_at(ips), None)
 }
 
@@ -44,13 +44,13 @@ fn only_addresses_that_can_be_dialled_are_kept() {
         "/unix/socket",
     ]);
     let claimed = bad.into_iter().chain(good.clone()).collect();
-    assert_eq!(Surroundings::default().believed(PeerId::random(), claimed, Some(&at("10.0.0.7"))), good);
+    assert_eq!(LocalAddresses::default().believed(PeerId::random(), claimed, Some(&at("10.0.0.7"))), good);
 }
 
 #[test]
 fn loopback_is_kept_from_a_peer_on_this_machine() {
     let claimed = parse(&["/ip4/127.0.0.1/tcp/4001"]);
-    assert_eq!(Surroundings::default().believed(PeerId::random(), claimed.clone(), Some(&at("127.0.0.1"))), claimed);
+    assert_eq!(LocalAddresses::default().believed(PeerId::random(), claimed.clone(), Some(&at("127.0.0.1"))), claimed);
 }
 
 #[test]
@@ -58,13 +58,13 @@ fn addresses_of_another_peer_and_repetitions_are_dropped() {
     let (peer, plain) = (PeerId::random(), at("10.0.0.7"));
     let own = plain.clone().with(Protocol::P2p(peer));
     let foreign = at("10.0.0.8").with(Protocol::P2p(PeerId::random()));
-    assert_eq!(Surroundings::default().believed(peer, vec![own, foreign, plain.clone()], None), [plain]);
+    assert_eq!(LocalAddresses::default().believed(peer, vec![own, foreign, plain.clone()], None), [plain]);
 }
 
 #[test]
 fn a_long_list_is_cut_off() {
     let claimed = (1..100_u16).map(|port| format!("/ip4/10.0.0.7/tcp/{port}").parse().unwrap()).collect();
-    assert_eq!(Surroundings::default().believed(PeerId::random(), claimed, None).len(), ADDRESSES_PER_PEER_MAX);
+    assert_eq!(LocalAddresses::default().believed(PeerId::random(), claimed, None).len(), ADDRESSES_PER_PEER_MAX);
 }
 
 /// Regression test: servers dialled the private addresses of their peers, which providers take for a scan.
@@ -79,7 +79,7 @@ fn private_addresses_count_only_in_the_ranges_of_peers_and_of_the_configuration_
     seen(&mut own, "172.17.0.5", "172.17.0.1");
     assert_eq!(hearsay(&own, &claimed), all_at(&["172.18.0.1", "198.18.9.2"]));
 
-    let configured = Surroundings::new(&[], &all_at(&["198.18.2.2", "10.0.0.1"]));
+    let configured = LocalAddresses::new(&[], &all_at(&["198.18.2.2", "10.0.0.1"]));
     assert_eq!(hearsay(&configured, &claimed), all_at(&["10.1.1.1", "198.18.9.2"]));
     assert_eq!(hearsay(&listening_at(&["10.0.0.2"]), &claimed), all_at(&claimed), "a closed network");
 }
@@ -121,14 +121,14 @@ fn a_server_announces_its_present_addresses_and_not_its_bridges_n_34() {
 #[test]
 fn loopback_addresses_are_announced_only_for_want_of_others_n_34() {
     let mixed = parse(&["/ip4/127.0.0.1/tcp/1", "/ip4/192.0.2.7/tcp/1", "/dns4/a.example/tcp/1"]);
-    assert_eq!(Surroundings::new(&mixed, &[]).announced(), mixed[1..]);
+    assert_eq!(LocalAddresses::new(&mixed, &[]).announced(), mixed[1..]);
     assert_eq!(listening_at(&["127.0.0.1", "::1"]).announced(), all_at(&["127.0.0.1", "::1"]));
 }
 
 #[test]
 fn external_addresses_replace_all_others_unless_they_cannot_be_dialled_n_34() {
     for (external, announced) in [("192.0.2.7", "192.0.2.7"), ("0.0.0.0", "10.0.0.2")] {
-        let mut own = Surroundings::new(&[at(external).with(Protocol::P2p(PeerId::random()))], &[]);
+        let mut own = LocalAddresses::new(&[at(external).with(Protocol::P2p(PeerId::random()))], &[]);
         own.listen(at("10.0.0.2"));
         assert_eq!(own.announced(), [at(announced)]);
     }
@@ -147,7 +147,7 @@ proptest! {
         changes in vec((any::<bool>(), any_address()), 0..200),
         reports in vec((any_address(), any_address()), 0..20),
     ) {
-        let (mut own, mut present) = (Surroundings::default(), BTreeSet::new());
+        let (mut own, mut present) = (LocalAddresses::default(), BTreeSet::new());
         for (is_new, address) in changes {
             if is_new {
                 own.listen(address.clone());
@@ -210,7 +210,7 @@ fn a_circuit_is_believed_like_the_address_of_its_relay_and_shows_no_public_addre
 
 #[test]
 fn the_address_to_share_is_the_public_one_unless_the_node_is_hidden() {
-    let mut own = Surroundings::new(&[], &all_at(&["10.0.0.2"]));
+    let mut own = LocalAddresses::new(&[], &all_at(&["10.0.0.2"]));
     ["127.0.0.1", "10.0.0.3", "192.0.2.1"].into_iter().for_each(|ip| own.listen(at(ip)));
     assert_eq!(own.to_share(), all_at(&["192.0.2.1", "10.0.0.3"]));
     own.hide_behind([PeerId::random()].into());
