@@ -1,4 +1,4 @@
-//! A wallet with copies: two machines and a watch-only twin, whose states are restored or lost.
+//! A wallet with copies: two machines and a watch-only copy, whose states are restored or lost.
 //!
 //! An id or a request is paid twice only if the wallet has warned, or a node lacks the block of the id's
 //! payment. Each success is a payment of its own, unless two copies drew the same salt (`WALLETS.md`).
@@ -22,8 +22,8 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 
 /// The state directories.
-const MACHINES: [&str; 3] = ["first", "second", TWIN];
-const TWIN: &str = "twin";
+const MACHINES: [&str; 3] = ["first", "second", WATCH_ONLY];
+const WATCH_ONLY: &str = "twin";
 /// Number of steps within which a process may be killed.
 const STEPS: u64 = 90;
 /// Pause between two steps, in milliseconds. Slow transactions take less.
@@ -52,7 +52,7 @@ struct Attempt {
     order: usize,
     /// Another order for which a copy has built the same transaction, since it drew the same salt. Each copy
     /// then takes it for its own order's, and sees no payment of the other order.
-    twin: Option<usize>,
+    equal_order: Option<usize>,
     /// Whether it may be a second payment.
     is_excused: bool,
 }
@@ -93,7 +93,7 @@ pub async fn run(world: &World) {
 async fn open(process: &Process, machine: &str) -> Result<Wallet, Error> {
     let chain = Chain::connect(process.client(), Trust::default()).await?;
     match machine {
-        TWIN => Wallet::watch_only(chain, vec![KEYS[0].public()], 1, Some(machine.as_ref())),
+        WATCH_ONLY => Wallet::watch_only(chain, vec![KEYS[0].public()], 1, Some(machine.as_ref())),
         _ => Wallet::new(chain, KEYS[..1].to_vec(), Some(machine.as_ref())),
     }
 }
@@ -142,7 +142,7 @@ impl Copies<'_> {
         let (state, attempts) = (self.world.state(), self.attempts.borrow());
         let all =
             state.ledger.finals.iter().filter_map(|done| Some((done.height, attempts.get(&done.transaction.txid())?)));
-        all.filter(|(_, attempt)| attempt.order == order && attempt.twin.is_none())
+        all.filter(|(_, attempt)| attempt.order == order && attempt.equal_order.is_none())
             .map(|(height, attempt)| (height, attempt.is_excused))
             .collect()
     }
@@ -163,16 +163,16 @@ impl Copies<'_> {
             let mut salts = self.salts.borrow_mut();
             salts.entry(order).or_default().extend(process.salts.lock().unwrap().iter());
             for txid in screen.sent {
-                let attempt = attempts.entry(txid).or_insert(Attempt { order, twin: None, is_excused: false });
+                let attempt = attempts.entry(txid).or_insert(Attempt { order, equal_order: None, is_excused: false });
                 attempt.is_excused |= screen.is_warned || is_pruned && wanted.id.is_some();
                 if attempt.order != order && !salts[&attempt.order].is_disjoint(&salts[&order]) {
-                    attempt.twin = Some(order);
+                    attempt.equal_order = Some(order);
                     state.count("one transaction for two orders");
                 }
             }
             match result {
                 Some(Ok(Paid { txid, .. }) | Err(Error::AlreadyPaid(txid))) => {
-                    let is_its = |attempt: &Attempt| attempt.order == order || attempt.twin == Some(order);
+                    let is_its = |attempt: &Attempt| attempt.order == order || attempt.equal_order == Some(order);
                     let is_own = state.ledger.find(txid).is_some() && is_its(&attempts[&txid]);
                     return state
                         .check(is_own, || format!("order {order} is called paid by {txid}, which is another's"));
@@ -193,7 +193,7 @@ impl Copies<'_> {
         screen: &mut Screen,
     ) -> Result<Paid, Error> {
         let wallet = open(process, machine).await?;
-        if machine != TWIN {
+        if machine != WATCH_ONLY {
             return wallet.pay_observed(order, screen).await;
         }
         let mut draft = wallet.draft(order, screen).await?;

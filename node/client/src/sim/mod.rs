@@ -4,7 +4,7 @@
 //! pass, and nodes restart, lag, prune, throttle, hang or lie. The simulator checks that no order is
 //! paid twice, that success means that this order was paid, that refunds stay within their payment,
 //! that no request or wallet is wrongly called unpaid or empty, and that all income is reported.
-//! Each seed then runs [`copies`], in which the wallet has backups and twins.
+//! Each seed then runs [`copies`], in which the wallet has backups and copies.
 //!
 //! The wallet's code is the real one, with real receipts. The nodes are a model: [`ledger`] is the
 //! truth, and [`node`] answers from it. A liar does not leave payments out of a history, since no

@@ -142,7 +142,7 @@ impl Scenario {
         }
         // Two processes may have the same id or link.
         let is_shared = |wish: &&Wish| matches!(wish.kind, Kind::Id(_) | Kind::Link) && self.world.one_in(3);
-        let twins: Vec<Wish> = self.open.iter().filter(is_shared).cloned().collect();
+        let duplicates: Vec<Wish> = self.open.iter().filter(is_shared).cloned().collect();
         let (world, shop, books) = (&self.world, &self.shop, &self.books);
         let payer = async |mut wish: Wish| {
             for _ in 0..=world.below(3) {
@@ -158,7 +158,7 @@ impl Scenario {
         };
         let paying = join(
             join_all(std::mem::take(&mut self.open).into_iter().map(payer)),
-            join_all(twins.into_iter().map(payer)),
+            join_all(duplicates.into_iter().map(payer)),
         );
         let selling = async {
             shop.ask_status().await;
