@@ -14,14 +14,14 @@ use tokio_util::sync::CancellationToken;
 
 /// A path that the node writes to.
 #[derive(Debug)]
-pub(super) enum Place {
+pub(super) enum WrittenPath {
     /// The data directory, or a part of it on another disk.
     Data(PathBuf),
     /// The vote history. It is compacted in place, so its disk needs a smaller reserve.
     History(PathBuf),
 }
 
-impl Place {
+impl WrittenPath {
     fn path(&self) -> &Path {
         let (Self::Data(path) | Self::History(path)) = self;
         path
@@ -29,24 +29,24 @@ impl Place {
 }
 
 /// Returns an error if any of these paths is on a disk that is too full to run a node.
-pub(super) fn check(places: &[Place]) -> Result<(), StoreError> {
-    places.iter().try_for_each(|place| look(place, free_bytes(place.path())).map(drop))
+pub(super) fn check(paths: &[WrittenPath]) -> Result<(), StoreError> {
+    paths.iter().try_for_each(|written| look(written, free_bytes(written.path())).map(drop))
 }
 
-/// Checks the disk of `place` periodically. Tells `view` while it hangs, and reports a failure when
+/// Checks the disk of `written` periodically. Tells `view` while it hangs, and reports a failure when
 /// it is nearly full, so that the node stops cleanly.
-pub(super) async fn watch(place: Place, view: Arc<View>, failure: Failure, stop: CancellationToken) {
-    let shown = std::path::absolute(place.path()).unwrap_or_else(|_| place.path().to_owned());
+pub(super) async fn watch(written: WrittenPath, view: Arc<View>, failure: Failure, stop: CancellationToken) {
+    let shown = std::path::absolute(written.path()).unwrap_or_else(|_| written.path().to_owned());
     // A probe that hangs must not keep the databases open.
     let watcher = Arc::downgrade(&view);
     let probe = move || {
         // Only the duration matters. The node's own writes report errors.
-        let _ = write_beside(place.path());
-        let free_bytes = free_bytes(place.path());
-        if let (Place::History(_), Some(view)) = (&place, watcher.upgrade()) {
+        let _ = write_beside(written.path());
+        let free_bytes = free_bytes(written.path());
+        if let (WrittenPath::History(_), Some(view)) = (&written, watcher.upgrade()) {
             view.disks.history_free_bytes.store(free_bytes.map(Arc::new));
         }
-        look(&place, free_bytes)
+        look(&written, free_bytes)
     };
     let set_hung = |is_hung| {
         view.disks.set_hung(&shown, is_hung);
@@ -93,27 +93,27 @@ where
     }
 }
 
-/// Syncs a nameless file in the directory of `place`. The node's own writes may be a block interval
+/// Syncs a nameless file in the directory of `written`. The node's own writes may be a block interval
 /// apart, which is too long to notice a hang.
-fn write_beside(place: &Path) -> io::Result<()> {
-    let place = place.canonicalize()?;
-    let directory = place.parent().filter(|_| place.is_file()).unwrap_or(&place);
+fn write_beside(written: &Path) -> io::Result<()> {
+    let written = written.canonicalize()?;
+    let directory = written.parent().filter(|_| written.is_file()).unwrap_or(&written);
     let mut file = tempfile::tempfile_in(directory)?;
     file.write_all(&[0])?;
     file.sync_data()
 }
 
-/// Classifies the free space on the disk of `place`. An unknown amount counts as enough.
-fn look(place: &Place, free_bytes: Option<u64>) -> Result<DiskSpace, StoreError> {
+/// Classifies the free space on the disk of `written`. An unknown amount counts as enough.
+fn look(written: &WrittenPath, free_bytes: Option<u64>) -> Result<DiskSpace, StoreError> {
     let free_bytes = free_bytes.unwrap_or(u64::MAX);
-    let space = match (place, free_bytes) {
-        (Place::Data(_), _) => DiskSpace::of(free_bytes),
-        (Place::History(_), ..HISTORY_FREE_BYTES_MIN) => DiskSpace::Exhausted,
-        (Place::History(_), HISTORY_FREE_BYTES_MIN..HISTORY_FREE_BYTES_WARNED) => DiskSpace::Low,
-        (Place::History(_), HISTORY_FREE_BYTES_WARNED..) => DiskSpace::Enough,
+    let space = match (written, free_bytes) {
+        (WrittenPath::Data(_), _) => DiskSpace::of(free_bytes),
+        (WrittenPath::History(_), ..HISTORY_FREE_BYTES_MIN) => DiskSpace::Exhausted,
+        (WrittenPath::History(_), HISTORY_FREE_BYTES_MIN..HISTORY_FREE_BYTES_WARNED) => DiskSpace::Low,
+        (WrittenPath::History(_), HISTORY_FREE_BYTES_WARNED..) => DiskSpace::Enough,
     };
     match space {
-        DiskSpace::Exhausted => Err(StoreError::DiskFull { path: place.path().to_owned(), free_bytes }),
+        DiskSpace::Exhausted => Err(StoreError::DiskFull { path: written.path().to_owned(), free_bytes }),
         space => Ok(space),
     }
 }
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn a_node_is_warned_before_it_stops() {
-        let look = |free| look(&Place::Data("data".into()), free);
+        let look = |free| look(&WrittenPath::Data("data".into()), free);
         assert_eq!(look(None).unwrap(), DiskSpace::Enough);
         assert_eq!(look(Some(DISK_FREE_BYTES_WARNED)).unwrap(), DiskSpace::Enough);
         assert_eq!(look(Some(DISK_FREE_BYTES_WARNED - 1)).unwrap(), DiskSpace::Low);
@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn the_disk_of_a_vote_history_has_limits_of_its_own() {
-        let look = |free| look(&Place::History("history".into()), Some(free));
+        let look = |free| look(&WrittenPath::History("history".into()), Some(free));
         assert_eq!(look(HISTORY_FREE_BYTES_WARNED).unwrap(), DiskSpace::Enough);
         assert_eq!(look(HISTORY_FREE_BYTES_WARNED - 1).unwrap(), DiskSpace::Low);
         assert_eq!(look(HISTORY_FREE_BYTES_MIN).unwrap(), DiskSpace::Low);
@@ -152,7 +152,7 @@ mod tests {
         let (failure, free_bytes) = (Failure::default(), AtomicU64::new(DISK_FREE_BYTES_WARNED + 1));
         let probe = move || {
             let free = free_bytes.fetch_sub(DISK_FREE_BYTES_WARNED / 3, Ordering::Relaxed);
-            look(&Place::Data("data".into()), Some(free))
+            look(&WrittenPath::Data("data".into()), Some(free))
         };
         watch_by(probe, |_| {}, Duration::from_millis(1), failure.clone()).await;
         let reason = failure.reason().unwrap();

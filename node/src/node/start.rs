@@ -162,11 +162,11 @@ async fn open(options: &NodeOptions, now: Time) -> Result<(Consensus, Arc<ChainR
         seed: rand::random(),
     };
     let (dir, checkpoints) = (options.data_dir.clone(), options.checkpoints.clone());
-    let places = places(options);
+    let written_paths = written_paths(options);
     blocking(move || {
-        disk::check(&places).or_else(|_| {
+        disk::check(&written_paths).or_else(|_| {
             remove_unfinished(&dir)?;
-            disk::check(&places)
+            disk::check(&written_paths)
         })?;
         let Opened { journal, ledger, reader, state, last_commit, records, past } =
             Store::open_with(&dir, &config.genesis, history.as_ref())?;
@@ -187,9 +187,9 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
 }
 
 /// Returns the paths that a node writes to.
-fn places(options: &NodeOptions) -> Vec<disk::Place> {
-    let history = options.validator_key.as_ref().map(|_| disk::Place::History(options.history_file.clone()));
-    disks_of(&options.data_dir).into_iter().map(disk::Place::Data).chain(history).collect()
+fn written_paths(options: &NodeOptions) -> Vec<disk::WrittenPath> {
+    let history = options.validator_key.as_ref().map(|_| disk::WrittenPath::History(options.history_file.clone()));
+    disks_of(&options.data_dir).into_iter().map(disk::WrittenPath::Data).chain(history).collect()
 }
 
 /// Returns the databases of a node: a validator's journal is its vote history, beside its key.
@@ -252,8 +252,8 @@ impl Core {
             arrivals: arrival_sender,
         });
         self.start_snapshots(snapshots, commands.clone());
-        for place in places(&self.options) {
-            let watch = disk::watch(place, Arc::clone(&self.view), self.failure.clone(), self.running.stop.clone());
+        for path in written_paths(&self.options) {
+            let watch = disk::watch(path, Arc::clone(&self.view), self.failure.clone(), self.running.stop.clone());
             self.spawn("the disk monitor", watch);
         }
         let discovery = ValidatorDiscovery::new(

@@ -4,7 +4,7 @@ use super::bounds::{GUEST_DRIVER_CALLS_MAX, GUEST_STORAGE_READS_MAX, STORAGE_REA
 use super::calls::Calls;
 use super::events::{Router, Waiters};
 use crate::query::{Reader, RpcError};
-use crate::view::{Entrance, View};
+use crate::view::{CallerGroup, View};
 use std::ops::Deref;
 use std::sync::Arc;
 use tokio::sync::Mutex;
@@ -38,7 +38,7 @@ pub struct Context {
     /// Subscriptions to addresses, txids and blocks.
     pub(super) router: Arc<Router>,
     /// The payments that these callers have sent, and that are not verified yet (P-8).
-    pub(super) entrance: Arc<Entrance>,
+    pub(super) caller_group: Arc<CallerGroup>,
     reader: Reader,
 }
 
@@ -60,7 +60,7 @@ impl Context {
         let router = Arc::<Router>::default();
         tokio::spawn(Arc::clone(&waiters).run(Arc::clone(view), view.subscribe(), stop.clone()));
         tokio::spawn(Arc::clone(&router).run(Arc::clone(view), view.subscribe(), stop.clone()));
-        Self { calls, waiters, unsafe_methods, audience, router, entrance: Arc::default(), reader }
+        Self { calls, waiters, unsafe_methods, audience, router, caller_group: Arc::default(), reader }
     }
 
     /// Returns the context for one client's calls, whose reads queue one at a time.

@@ -6,7 +6,7 @@
 //! validators, and no setting depends on the machine. `usual.rs` estimates the usual time.
 //!
 //! Payments in the pool are work for everybody, and count against all callers. A payment that is not
-//! verified yet may be forged, so it counts only against the [`Entrance`] through which it came.
+//! verified yet may be forged, so it counts only against the [`CallerGroup`] through which it came.
 
 mod usual;
 
@@ -52,7 +52,7 @@ struct State {
     usual: UsualTime,
     /// Mean logarithm of the fee rates, on which one huge fee has little effect.
     log_fee_rate: Option<f64>,
-    /// Time of the last refusal at any entrance.
+    /// Time of the last refusal in any group.
     refused_at: Option<Time>,
 }
 
@@ -65,7 +65,7 @@ struct Admission {
 
 /// The submissions of one group of callers, such as those of the public endpoint.
 #[derive(Debug, Default)]
-pub(crate) struct Entrance(Mutex<Callers>);
+pub(crate) struct CallerGroup(Mutex<Callers>);
 
 #[derive(Debug, Default)]
 struct Callers {
@@ -77,27 +77,27 @@ struct Callers {
     refused_at: Option<Time>,
 }
 
-/// The place of a caller's payment, until the pool has validated it.
+/// A caller's payment that counts as backlog, until the pool has validated it.
 #[derive(Debug)]
-pub(crate) struct Place<'a>(&'a Entrance);
+pub(crate) struct Reservation<'a>(&'a CallerGroup);
 
-impl Drop for Place<'_> {
+impl Drop for Reservation<'_> {
     fn drop(&mut self) {
         lock(&self.0.0).queued -= 1;
     }
 }
 
 impl Backlog {
-    /// Returns a place for a caller's payment, or `None` if the node is too busy for its fee rate.
+    /// Returns a reservation for a caller's payment, or `None` if the node is too busy for its fee rate.
     /// `unreported` is the number of events that the caller's server has yet to pass on.
     pub(crate) fn enter<'a>(
         &self,
-        entrance: &'a Entrance,
+        group: &'a CallerGroup,
         fee_rate: u64,
         unreported: usize,
         now: Time,
-    ) -> Option<Place<'a>> {
-        let mut callers = lock(&entrance.0);
+    ) -> Option<Reservation<'a>> {
+        let mut callers = lock(&group.0);
         let mut state = lock(&self.0);
         state.expire(now);
         let pays_more = state.log_fee_rate.is_some_and(|mean| log(fee_rate) >= mean + HIGHER_FEE.ln());
@@ -107,7 +107,7 @@ impl Backlog {
             return None;
         }
         callers.queued += 1;
-        Some(Place(entrance))
+        Some(Reservation(group))
     }
 
     /// Notes that a payment of a caller or a peer has entered the pool.

@@ -25,7 +25,7 @@ mod work;
 
 #[doc(no_inline)]
 pub use crate::compat::view::News;
-pub(crate) use backlog::Entrance;
+pub(crate) use backlog::CallerGroup;
 pub use calls::{Call, Question, SubmitError};
 pub use counters::{Counter, Overload};
 pub(crate) use disks::{DataRead, DiskRead};

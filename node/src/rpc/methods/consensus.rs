@@ -11,7 +11,7 @@ use crate::status::health::Margin;
 use crate::status::quorum::{Heard, launch};
 use crate::status::signing::Outlook;
 use crate::status::sync_state::{SyncState, lost_blocks};
-use crate::status::validators::{Place, ValidatorStatuses};
+use crate::status::validators::{Membership, ValidatorStatuses};
 use crate::view::MasternodeEntry;
 use crate::view::{Pinned, View};
 use std::collections::{BTreeMap, BTreeSet};
@@ -134,7 +134,7 @@ fn masternode(
         bond: Some(all.bond(&key)),
         vote: status.and_then(|status| status.vote).map(|vote| vote.word().to_owned()),
         full_vote_epoch: status.and_then(|status| status.full_epoch),
-        status: status.map(|status| status.place.word().to_owned()),
+        status: status.map(|status| status.membership.word().to_owned()),
         since_epoch: status.and_then(|status| status.epoch),
         offender: offender(context, state, &key),
         participation: view.participation.load().iter().find(|entry| entry.key == key).map(participation),
@@ -269,7 +269,7 @@ fn bond_free(
     all: &ValidatorStatuses<'_>,
     key: &PublicKey,
 ) -> Result<Option<u64>, RpcError> {
-    let is_leaving = all.status(key).is_some_and(|status| status.place == Place::Leaving);
+    let is_leaving = all.status(key).is_some_and(|status| status.membership == Membership::Leaving);
     let sets = [&state.validators, &all.next];
     let payout = sets.iter().find_map(|set| Some(set.at(set.index_of(key)?)?.payout)).filter(|_| is_leaving);
     match payout {

@@ -116,8 +116,8 @@ async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Resu
         body.new_outputs(),
     );
     // A payment that was accepted before gets the same answer under load (P-8).
-    let place = view.backlog.enter(&context.entrance, fee_rate, context.router.lag(), view.now());
-    if place.is_none() && !view.pool.contains_key(&txid) && !view.outcomes.contains_key(&txid) {
+    let reservation = view.backlog.enter(&context.caller_group, fee_rate, context.router.lag(), view.now());
+    if reservation.is_none() && !view.pool.contains_key(&txid) && !view.outcomes.contains_key(&txid) {
         return Err(busy(context, txid));
     }
     let check = |fee| terms.check(context, &transaction, fee).map_err(|error| error.with("txid", txid.to_string()));

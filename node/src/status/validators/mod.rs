@@ -17,7 +17,7 @@ use timecoin_protocol::validator::{Validator, ValidatorSet, Weight};
 
 /// A validator's membership in the voting set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum Membership {
     /// It votes.
     Active,
     /// Its bond will give it a vote.
@@ -28,7 +28,7 @@ pub enum Place {
     Removed,
 }
 
-impl Place {
+impl Membership {
     /// Returns its name in RPC answers.
     pub const fn word(self) -> &'static str {
         match self {
@@ -75,7 +75,7 @@ impl Vote {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ValidatorStatus {
     /// The membership status.
-    pub place: Place,
+    pub membership: Membership,
     /// Epoch in which the vote begins or ends; the current epoch for an active validator. `None` if
     /// that depends on a lot (V-7), or on another key getting weight (E-6).
     pub epoch: Option<u64>,
@@ -242,13 +242,13 @@ impl<'a> ValidatorStatuses<'a> {
     pub fn status(&self, key: &PublicKey) -> Option<ValidatorStatus> {
         let [now, soon] = [&*self.state.validators, &*self.next].map(|set| set.index_of(key).is_some());
         let epoch = self.state.epoch.0;
-        let ending = |place, epoch| Some(ValidatorStatus { place, epoch, vote: None, full_epoch: None });
+        let ending = |membership, epoch| Some(ValidatorStatus { membership, epoch, vote: None, full_epoch: None });
         match (now, soon, self.is_enough(key)) {
-            _ if self.state.offenders.contains_key(key) => ending(Place::Removed, Some(epoch + u64::from(now))),
+            _ if self.state.offenders.contains_key(key) => ending(Membership::Removed, Some(epoch + u64::from(now))),
             (false, false, false) => None,
-            (_, true, false) if self.later_weight(key).0 > 0 => ending(Place::Leaving, None),
-            (_, true, false) => ending(Place::Leaving, Some(epoch + 2)),
-            (true, false, enough) if !enough || self.steps.is_none() => ending(Place::Leaving, Some(epoch + 1)),
+            (_, true, false) if self.later_weight(key).0 > 0 => ending(Membership::Leaving, None),
+            (_, true, false) => ending(Membership::Leaving, Some(epoch + 2)),
+            (true, false, enough) if !enough || self.steps.is_none() => ending(Membership::Leaving, Some(epoch + 1)),
             _ => Some(self.staying(key)),
         }
     }
@@ -263,7 +263,8 @@ impl<'a> ValidatorStatuses<'a> {
             _ if weight < bond => Vote::Gaining,
             _ => Vote::Full,
         };
-        let place = if matches!(vote, Vote::Waiting | Vote::Seat) { Place::Joining } else { Place::Active };
+        let membership =
+            if matches!(vote, Vote::Waiting | Vote::Seat) { Membership::Joining } else { Membership::Active };
         let course = self.course(key);
         let epochs = || (self.state.epoch.0..).zip(course);
         let epoch = epochs().find(|(_, weight)| *weight > 0).map(|(epoch, _)| epoch);
@@ -275,7 +276,7 @@ impl<'a> ValidatorStatuses<'a> {
             Some(_) if last_weight == 0 => None,
             Some((last, _)) => Some(last + (bond.0 - last_weight).div_ceil(step).max(1)),
         };
-        ValidatorStatus { place, epoch, vote: Some(vote), full_epoch }
+        ValidatorStatus { membership, epoch, vote: Some(vote), full_epoch }
     }
 
     /// Returns the weights of a key in this epoch and the next five, if it signs whenever it is a

@@ -133,7 +133,7 @@ fn a_new_bond_waits_has_a_seat_and_gains_v_7() {
     let mut chain = Chain::under(RuleSet::PRESENCE);
     chain.bond(9, 1_001);
     chain.bond(1, 3_000);
-    assert_eq!((chain.status(9).place, chain.status(9).epoch), (Place::Joining, Some(6)));
+    assert_eq!((chain.status(9).membership, chain.status(9).epoch), (Membership::Joining, Some(6)));
     assert_eq!(chain.clone().way_back(9), [&["waiting"; 2][..], &["seat"; 2], &["gaining"; 5]].concat());
     assert_eq!(chain.way_back(1), ["gaining"; 3]);
 }
@@ -149,7 +149,7 @@ fn the_way_back_is_foreseen_after_any_absence_v_6() {
         }
         let votes = chain.clone().way_back(1);
         assert_eq!(votes[0], if absence <= 6 { "fading" } else { "seat" }, "{absence}: {votes:?}");
-        assert_ne!(chain.status(1).place, Place::Leaving, "its bond stays");
+        assert_ne!(chain.status(1).membership, Membership::Leaving, "its bond stays");
     }
 }
 
@@ -172,7 +172,7 @@ fn the_last_validator_is_not_told_to_leave_before_another_key_has_signed_e_6() {
     FOUNDERS.into_iter().for_each(|number| chain.unbond(number));
     chain.bond(9, 1_000);
     chain.epochs(4, &[9]);
-    assert_eq!((chain.status(1).place, chain.status(1).epoch), (Place::Leaving, None));
+    assert_eq!((chain.status(1).membership, chain.status(1).epoch), (Membership::Leaving, None));
     chain.block(&[]);
     chain.block(&[]);
     assert_eq!(chain.status(1).epoch, Some(chain.state.epoch.0 + 2));

@@ -155,7 +155,7 @@ fn write_value(file: &mut impl Write, piece: &SnapshotPiece) -> io::Result<()> {
 
 /// The location of a value in the file.
 #[derive(Clone, Copy, Debug)]
-struct Place {
+struct Extent {
     at: u64,
     length: usize,
     /// Checksum of the value when the file was opened, which reveals later damage.
@@ -168,9 +168,9 @@ pub struct SnapshotFile {
     path: PathBuf,
     file: Mutex<File>,
     height: Height,
-    handover: Place,
+    handover: Extent,
     /// The pieces of each of the 256 parts.
-    parts: Vec<Vec<Place>>,
+    parts: Vec<Vec<Extent>>,
 }
 
 impl SnapshotFile {
@@ -218,8 +218,8 @@ impl SnapshotFile {
     /// [`SnapshotError::Malformed`]
     pub fn part(&self, part: u8) -> Result<Vec<Output>, SnapshotError> {
         let mut outputs = Vec::new();
-        for place in self.parts.get(usize::from(part)).into_iter().flatten() {
-            match self.read(*place) {
+        for extent in self.parts.get(usize::from(part)).into_iter().flatten() {
+            match self.read(*extent) {
                 Some(SnapshotPiece::Outputs(piece)) => outputs.extend(piece),
                 _ => return Err(SnapshotError::Malformed(self.path.clone())),
             }
@@ -232,36 +232,36 @@ impl SnapshotFile {
     /// # Errors
     /// The file was damaged since it was opened.
     pub fn answer(&self, request: SnapshotRequest) -> io::Result<Option<Vec<u8>>> {
-        let place = match request {
+        let extent = match request {
             SnapshotRequest::Latest => Some(&self.handover),
             SnapshotRequest::Outputs { height, part, piece } if height == self.height => {
                 self.parts.get(usize::from(part)).and_then(|pieces| pieces.get(usize::try_from(piece).ok()?))
             }
             SnapshotRequest::Outputs { .. } => None,
         };
-        place.map(|place| self.bytes(*place)).transpose()
+        extent.map(|extent| self.bytes(*extent)).transpose()
     }
 
-    fn read(&self, place: Place) -> Option<SnapshotPiece> {
-        decode(&self.bytes(place).ok()?, RESPONSE_BYTES_MAX).ok()
+    fn read(&self, extent: Extent) -> Option<SnapshotPiece> {
+        decode(&self.bytes(extent).ok()?, RESPONSE_BYTES_MAX).ok()
     }
 
-    fn bytes(&self, place: Place) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; place.length];
+    fn bytes(&self, extent: Extent) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; extent.length];
         // Poisoning is harmless, since every read starts with a seek.
         let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
-        file.seek(SeekFrom::Start(place.at))?;
+        file.seek(SeekFrom::Start(extent.at))?;
         file.read_exact(&mut bytes)?;
-        if checksum(&bytes) == place.checksum { Ok(bytes) } else { Err(io::Error::other("wrong checksum")) }
+        if checksum(&bytes) == extent.checksum { Ok(bytes) } else { Err(io::Error::other("wrong checksum")) }
     }
 }
 
 /// Indexes the remaining values. Returns `None` unless they form a complete snapshot.
-fn index(file: &mut File) -> io::Result<Option<(Place, Vec<Vec<Place>>)>> {
+fn index(file: &mut File) -> io::Result<Option<(Extent, Vec<Vec<Extent>>)>> {
     let end = file.metadata()?.len();
     let mut at = file.stream_position()?;
     // Locates the next value, or returns `None` at the end of a part.
-    let mut next = || -> io::Result<Option<Place>> {
+    let mut next = || -> io::Result<Option<Extent>> {
         file.seek(SeekFrom::Start(at))?;
         let mut length = [0; 4];
         file.read_exact(&mut length)?;
@@ -274,14 +274,14 @@ fn index(file: &mut File) -> io::Result<Option<(Place, Vec<Vec<Place>>)>> {
         }
         let mut bytes = vec![0; length];
         file.read_exact(&mut bytes)?;
-        Ok((length > 0).then(|| Place { at: start, length, checksum: checksum(&bytes) }))
+        Ok((length > 0).then(|| Extent { at: start, length, checksum: checksum(&bytes) }))
     };
     let Some(handover) = next()? else { return Ok(None) };
     let mut parts = Vec::new();
     for _ in 0..=u8::MAX {
         let mut pieces = Vec::new();
-        while let Some(place) = next()? {
-            pieces.push(place);
+        while let Some(extent) = next()? {
+            pieces.push(extent);
         }
         parts.push(pieces);
     }

@@ -5,7 +5,7 @@ const FEE: u64 = 1_000;
 #[derive(Default)]
 struct Node {
     backlog: Backlog,
-    entrance: Entrance,
+    group: CallerGroup,
 }
 
 /// A network that finalizes `capacity` payments per millisecond, each after at least `delay_ms`.
@@ -28,7 +28,7 @@ impl Network {
     fn pay(&mut self, fee: u64) -> bool {
         self.offered += 1;
         let node = &self.nodes[self.offered % self.nodes.len()];
-        let Some(_place) = node.backlog.enter(&node.entrance, fee, 0, self.now) else { return false };
+        let Some(_place) = node.backlog.enter(&node.group, fee, 0, self.now) else { return false };
         let mut txid = Txid([0; 32]);
         txid.0[..8].copy_from_slice(&(self.offered as u64).to_le_bytes());
         self.nodes.iter().for_each(|node| node.backlog.admitted(txid, fee, self.now));
@@ -100,9 +100,9 @@ fn a_stall_under_overload_is_no_halt_and_a_lagging_server_refuses_too_p_8() {
     let mut network = Network::new(1, 10);
     let mut has_capacity = |ms| {
         network.now = network.now.plus_ms(ms);
-        let Node { backlog, entrance } = &network.nodes[0];
+        let Node { backlog, group } = &network.nodes[0];
         backlog.finished(&Txid([1; 32]), network.now);
-        backlog.enter(entrance, FEE, 15_000, network.now).is_some()
+        backlog.enter(group, FEE, 15_000, network.now).is_some()
     };
     assert_eq!([5_000, 5_000, 500, 500].map(&mut has_capacity), [true, true, true, false], "one large block is no lag");
     network.offer(3, 3_000);
@@ -188,7 +188,7 @@ fn a_path_that_became_shorter_under_steady_load_gets_a_short_queue_again_p_8() {
 fn unverified_payments_count_only_against_their_own_entrance_p_8() {
     let mut network = Network::new(2, 10);
     network.offer(1, 2_000);
-    let public = Entrance::default();
+    let public = CallerGroup::default();
     let mut forged = Vec::new();
     for _ in 0..10_000 {
         forged.extend((0..5).filter_map(|_| network.nodes[0].backlog.enter(&public, FEE, 0, network.now)));

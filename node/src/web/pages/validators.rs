@@ -3,7 +3,7 @@
 use super::{Frame, parameter};
 use crate::query::percent;
 use crate::status::quorum::online;
-use crate::status::validators::{Place, ValidatorStatus, ValidatorStatuses, Vote};
+use crate::status::validators::{Membership, ValidatorStatus, ValidatorStatuses, Vote};
 use crate::view::{View, real_total, real_weight};
 use crate::web::bounds::PAGE_MEMBERS_MAX;
 use crate::web::live::Subject;
@@ -72,13 +72,13 @@ fn ranked(state: &ChainState, all: &ValidatorStatuses<'_>) -> Vec<PublicKey> {
 
 /// Describes the status of a validator.
 fn words(key: &PublicKey, all: &ValidatorStatuses<'_>, is_missing: bool) -> String {
-    let Some(ValidatorStatus { place, epoch, vote, full_epoch }) = all.status(key) else {
+    let Some(ValidatorStatus { membership, epoch, vote, full_epoch }) = all.status(key) else {
         return "has no vote".to_owned();
     };
-    let stage = match (place, vote, epoch) {
-        (Place::Removed, ..) => return "lost its vote".to_owned(),
-        (Place::Leaving, _, Some(epoch)) => return format!("leaves before epoch {epoch}"),
-        (Place::Leaving, _, None) => return "leaves once another key has weight".to_owned(),
+    let stage = match (membership, vote, epoch) {
+        (Membership::Removed, ..) => return "lost its vote".to_owned(),
+        (Membership::Leaving, _, Some(epoch)) => return format!("leaves before epoch {epoch}"),
+        (Membership::Leaving, _, None) => return "leaves once another key has weight".to_owned(),
         (_, Some(Vote::Fading), _) if is_missing => return "offline, its weight is fading".to_owned(),
         (_, Some(Vote::Seat), _) if is_missing => return "offline, has only a seat".to_owned(),
         _ if is_missing => return "offline".to_owned(),

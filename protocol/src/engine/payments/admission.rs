@@ -33,8 +33,8 @@ pub(in crate::engine) enum Way {
 
 type Admission = Result<Admitted, Refusal>;
 
-/// The place that a transaction would take in the pool.
-struct Place {
+/// The changes that admitting a transaction would make to the pool.
+struct AdmissionPlan {
     admitted: Admitted,
     rate_milli: u64,
     parents: BTreeSet<Txid>,
@@ -70,7 +70,7 @@ impl Payments {
 
     /// Answers whether a local user's transaction would be admitted.
     pub fn on_test(&self, tag: ReplyTag, transaction: &Verified<Transaction>, cx: &mut StepContext<'_>) {
-        let validated = self.validate(transaction, Way::User, cx).map(|place| place.admitted);
+        let validated = self.validate(transaction, Way::User, cx).map(|plan| plan.admitted);
         cx.effect(Effect::Admission(tag, validated));
     }
 
@@ -81,7 +81,7 @@ impl Payments {
 
     fn admit_one(&mut self, transaction: Verified<Transaction>, way: Way, cx: &mut StepContext<'_>) -> Admission {
         let refusal = match self.validate(&transaction, way, cx) {
-            Ok(place) => return Ok(self.enter(&Arc::new(transaction.into_inner()), place, cx)),
+            Ok(plan) => return Ok(self.enter(&Arc::new(transaction.into_inner()), plan, cx)),
             Err(refusal) => refusal,
         };
         match refusal {
@@ -99,8 +99,8 @@ impl Payments {
         Err(refusal)
     }
 
-    fn enter(&mut self, transaction: &Arc<Transaction>, place: Place, cx: &mut StepContext<'_>) -> Admitted {
-        let Place { admitted, rate_milli, parents, depth, evict } = place;
+    fn enter(&mut self, transaction: &Arc<Transaction>, plan: AdmissionPlan, cx: &mut StepContext<'_>) -> Admitted {
+        let AdmissionPlan { admitted, rate_milli, parents, depth, evict } = plan;
         let txid = admitted.txid;
         evict.iter().for_each(|victim| self.drop_family(victim, &RejectReason::Evicted, cx));
         let is_ready = self.pool.are_final(&parents); // only then may it get votes (F-8)
@@ -138,7 +138,12 @@ impl Payments {
     }
 
     /// Applies the rules of the ledger (P-1), and the limits on conflicts (P-3) and chains (P-4).
-    fn validate(&self, transaction: &Transaction, way: Way, cx: &mut StepContext<'_>) -> Result<Place, Refusal> {
+    fn validate(
+        &self,
+        transaction: &Transaction,
+        way: Way,
+        cx: &mut StepContext<'_>,
+    ) -> Result<AdmissionPlan, Refusal> {
         if self.pool.contains(&transaction.txid()) {
             return Err(Refusal::Known);
         }
@@ -166,7 +171,7 @@ impl Payments {
         let worth = (self.pool.are_final(&parents), rate_milli);
         let evict = if is_limited { self.evictions_for(transaction, worth, &parents, cx.tuning)? } else { Vec::new() };
         let conflict = self.pool.conflicts(transaction).first().copied();
-        Ok(Place { admitted: Admitted { txid, fee, bytes, conflict }, rate_milli, parents, depth, evict })
+        Ok(AdmissionPlan { admitted: Admitted { txid, fee, bytes, conflict }, rate_milli, parents, depth, evict })
     }
 
     /// Checks a transaction against the UTXO set and the outputs of the pool.

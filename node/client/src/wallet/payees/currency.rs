@@ -38,13 +38,13 @@ const PREPOSITIONS: &str = "in en em i w v в у";
 const NO_CODES: &str = "vat tax ytd new jan feb mar apr may jun june jul july aug sep sept oct nov dec";
 
 /// A token of a text, with its neighbors. They are empty at the ends of the text.
-struct Place<'a> {
+struct TokenInContext<'a> {
     before: &'a str,
     token: &'a str,
     after: &'a str,
 }
 
-impl Place<'_> {
+impl TokenInContext<'_> {
     fn follows_preposition(&self) -> bool {
         is_listed(self.before, PREPOSITIONS)
     }
@@ -64,13 +64,13 @@ impl Place<'_> {
 }
 
 /// Returns the first currency symbol of a text, or else the first token that passes a test.
-fn find(text: &str, is_currency: impl Fn(&Place<'_>) -> bool) -> Option<&str> {
+fn find(text: &str, is_currency: impl Fn(&TokenInContext<'_>) -> bool) -> Option<&str> {
     symbol(text).or_else(|| {
         let tokens = tokens(text);
         let befores = std::iter::once("").chain(tokens.iter().copied());
         let afters = tokens.iter().copied().skip(1).chain([""]);
         let neighbors = tokens.iter().copied().zip(befores.zip(afters));
-        let mut places = neighbors.map(|(token, (before, after))| Place { before, token, after });
+        let mut places = neighbors.map(|(token, (before, after))| TokenInContext { before, token, after });
         places.find(is_currency).map(|place| place.token)
     })
 }

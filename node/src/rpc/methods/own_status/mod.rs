@@ -2,7 +2,7 @@
 
 use crate::status::liveness::Liveness;
 use crate::status::signing::Outlook;
-use crate::status::validators::{Place, ValidatorStatus, ValidatorStatuses, Vote};
+use crate::status::validators::{Membership, ValidatorStatus, ValidatorStatuses, Vote};
 use crate::view::{real_total, real_weight};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -62,19 +62,21 @@ impl Facts<'_> {
         }
         let all = ValidatorStatuses::of(self.state, self.params);
         let Some(status) = self.status(key, &all) else { return without_bond(key, &all) };
-        match (status.place, self.not_signing()) {
-            (Place::Removed, _) => "This node lost its vote for good, because its key signed messages that contradict \
+        match (status.membership, self.not_signing()) {
+            (Membership::Removed, _) => {
+                "This node lost its vote for good, because its key signed messages that contradict \
                                     each other. Withdraw the bond with `time-cli unbond`, and bond it for a new key; a \
                                     tenth of it burns."
-                .to_owned(),
+                    .to_owned()
+            }
             _ if status.vote == Some(Vote::Waiting) => self.joining(key, &status, &all),
             (_, Some(sentence)) => sentence,
             _ if !self.has_quorum => "This node signs, but hears too few other validators, so nothing becomes final. \
                                       `timed healthcheck` names the missing ones."
                 .to_owned(),
-            (Place::Joining, _) => self.joining(key, &status, &all),
-            (Place::Leaving, _) => self.leaving(&status),
-            (Place::Active, _) => self.voting(key, &status, &all),
+            (Membership::Joining, _) => self.joining(key, &status, &all),
+            (Membership::Leaving, _) => self.leaving(&status),
+            (Membership::Active, _) => self.voting(key, &status, &all),
         }
     }
 
@@ -108,7 +110,7 @@ impl Facts<'_> {
     /// Returns the status of a key, unless it has none, or is leaving and has no weight any more.
     fn status(&self, key: &PublicKey, all: &ValidatorStatuses<'_>) -> Option<ValidatorStatus> {
         let has_weight = [&*self.state.validators, &*all.next].iter().any(|set| real_weight(set, key).0 > 0);
-        all.status(key).filter(|status| has_weight || !matches!(status.place, Place::Leaving))
+        all.status(key).filter(|status| has_weight || !matches!(status.membership, Membership::Leaving))
     }
 
     /// Describes a key whose bond has no weight yet.
