@@ -2,7 +2,7 @@
 
 use super::api::{Destination, Effect, Offence, ReplyTag, Time};
 use super::context::StepContext;
-use super::payments::{Payments, Way};
+use super::payments::{Origin, Payments};
 use super::peers::Purpose;
 use super::{Blocks, Engine, Ledger, PeerTag, RequestId, Turn, fitting, rotated};
 use crate::bounds::{REQUEST_CERTIFICATES_MAX, REQUEST_TRANSACTIONS_MAX, RESPONSE_BYTES_MAX};
@@ -167,7 +167,7 @@ fn on_bodies(
         }
         cx.peers.no_longer_wanted(&txid);
         blocks.on_body(&body, cx.now);
-        let _ = payments.admit(Verified::assume_verified(Arc::unwrap_or_clone(body)), Way::Peer, cx);
+        let _ = payments.admit(Verified::assume_verified(Arc::unwrap_or_clone(body)), Origin::Peer, cx);
     }
 }
 

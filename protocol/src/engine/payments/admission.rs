@@ -19,16 +19,16 @@ use alloc::vec::Vec;
 /// Time for which a transaction with an unknown input is kept, in milliseconds (P-2).
 const ORPHAN_MS_MAX: u64 = 30_000;
 
-/// The route by which a transaction reaches the pool.
+/// The origin of a transaction that is offered to the pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::engine) enum Way {
+pub(in crate::engine) enum Origin {
     /// From a local user. An unknown input is an error.
     User,
     /// From a peer. The transaction waits for unknown inputs.
     Peer,
-    /// From the journal. The pool's limits do not apply again, since the votes that justified the
+    /// From the last run. The pool's limits do not apply again, since the votes that justified the
     /// admission are replayed later (D-12).
-    Journal,
+    Restored,
 }
 
 type Admission = Result<Admitted, Refusal>;
@@ -46,11 +46,11 @@ struct AdmissionPlan {
 impl Payments {
     /// Admits transactions from a local user or from gossip, and answers the sender.
     pub fn on_transactions(&mut self, source: Source, bodies: Vec<Verified<Transaction>>, cx: &mut StepContext<'_>) {
-        let way = if matches!(source, Source::Gossip(..)) { Way::Peer } else { Way::User };
+        let origin = if matches!(source, Source::Gossip(..)) { Origin::Peer } else { Origin::User };
         let (count, mut admitted_any, mut invalid) = (bodies.len(), false, 0);
         for transaction in bodies {
             let txid = transaction.txid();
-            let result = self.admit(transaction, way, cx);
+            let result = self.admit(transaction, origin, cx);
             admitted_any |= result.is_ok();
             invalid += usize::from(matches!(&result, Err(Refusal::Invalid(error)) if !depends_on_height(error)));
             if let Source::Local(tag) = source {
@@ -70,17 +70,17 @@ impl Payments {
 
     /// Answers whether a local user's transaction would be admitted.
     pub fn on_test(&self, tag: ReplyTag, transaction: &Verified<Transaction>, cx: &mut StepContext<'_>) {
-        let validated = self.validate(transaction, Way::User, cx).map(|plan| plan.admitted);
+        let validated = self.validate(transaction, Origin::User, cx).map(|plan| plan.admitted);
         cx.effect(Effect::Admission(tag, validated));
     }
 
     /// Admits a transaction, then the orphans that waited for it.
-    pub fn admit(&mut self, body: Verified<Transaction>, way: Way, cx: &mut StepContext<'_>) -> Admission {
-        self.admit_one(body, way, cx).inspect(|admitted| self.admit_orphans(admitted.txid, cx))
+    pub fn admit(&mut self, body: Verified<Transaction>, origin: Origin, cx: &mut StepContext<'_>) -> Admission {
+        self.admit_one(body, origin, cx).inspect(|admitted| self.admit_orphans(admitted.txid, cx))
     }
 
-    fn admit_one(&mut self, transaction: Verified<Transaction>, way: Way, cx: &mut StepContext<'_>) -> Admission {
-        let refusal = match self.validate(&transaction, way, cx) {
+    fn admit_one(&mut self, transaction: Verified<Transaction>, origin: Origin, cx: &mut StepContext<'_>) -> Admission {
+        let refusal = match self.validate(&transaction, origin, cx) {
             Ok(plan) => return Ok(self.enter(&Arc::new(transaction.into_inner()), plan, cx)),
             Err(refusal) => refusal,
         };
@@ -90,7 +90,7 @@ impl Payments {
                 self.watch_refused(&transaction, cx);
                 cx.status(transaction.txid(), Status::Rejected(RejectReason::Conflict(by)));
             }
-            Refusal::MissingInput(input) if way == Way::Peer => {
+            Refusal::MissingInput(input) if origin == Origin::Peer => {
                 self.pool.add_orphan(transaction, input.txid, cx.now.plus_ms(ORPHAN_MS_MAX));
                 cx.peers.want_parent(input.txid, cx.now);
             }
@@ -141,14 +141,14 @@ impl Payments {
     fn validate(
         &self,
         transaction: &Transaction,
-        way: Way,
+        origin: Origin,
         cx: &mut StepContext<'_>,
     ) -> Result<AdmissionPlan, Refusal> {
         if self.pool.contains(&transaction.txid()) {
             return Err(Refusal::Known);
         }
         let Transfer { txid, fee, bytes, .. } = self.check(transaction, cx)?;
-        let (body, is_limited) = (&transaction.body, way != Way::Journal);
+        let (body, is_limited) = (&transaction.body, origin != Origin::Restored);
         let is_final = |txid: &&Txid| self.pool.get(txid).is_some_and(|entry| entry.stage == Stage::Final);
         for input in body.outpoints() {
             let spenders = self.pool.spenders(input);
@@ -224,7 +224,7 @@ impl Payments {
         let mut parents = Vec::from([parent]);
         while let Some(parent) = parents.pop() {
             for child in self.pool.take_orphans_of(parent) {
-                if let Ok(admitted) = self.admit_one(child, Way::Peer, cx) {
+                if let Ok(admitted) = self.admit_one(child, Origin::Peer, cx) {
                     self.has_new_data = true;
                     parents.push(admitted.txid);
                 }

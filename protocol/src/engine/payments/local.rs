@@ -1,6 +1,6 @@
 //! Looks after the payments of this node's users, which no peer may have heard of (`SPEC.md` P-7).
 
-use super::{Payments, Stage, Way};
+use super::{Origin, Payments, Stage};
 use crate::engine::{Engine, Ledger, Time, Turn};
 use crate::hash::Txid;
 use crate::keys::Verified;
@@ -50,7 +50,7 @@ impl<L: Ledger> Engine<L> {
         let (payments, _, mut cx) = self.parts(Time(0), &mut turn);
         let txid = transaction.txid();
         // Final ancestors return without their votes, so the limit on chains must not apply (P-4).
-        let _ = payments.admit(transaction, Way::Journal, &mut cx);
+        let _ = payments.admit(transaction, Origin::Restored, &mut cx);
         payments.pool.edit(&txid, |entry| *entry.is_local = true);
         turn.check()
     }

@@ -16,7 +16,7 @@ mod restore;
 mod settling;
 mod voting;
 
-pub(super) use admission::Way;
+pub(super) use admission::Origin;
 pub(super) use pool::{Entry, Pool, Stage};
 
 use super::api::{Support, Time};

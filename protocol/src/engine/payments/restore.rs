@@ -1,6 +1,6 @@
 //! Restores locks, votes and certificates from the journal (`SPEC.md` D-4, D-5, D-12, D-13).
 
-use super::{Payments, Stage, Way};
+use super::{Origin, Payments, Stage};
 use crate::engine::Record;
 use crate::engine::api::{Admitted, Effect, Event, Path, RejectReason, Status};
 use crate::engine::context::StepContext;
@@ -17,7 +17,7 @@ impl Payments {
     /// Replays a body. Returns `false` if a block has it or only a proposal needs it.
     pub fn restore_transaction(&mut self, transaction: &Transaction, cx: &mut StepContext<'_>) -> bool {
         // A payment that was voted for in two epochs is recorded twice, and refused as known.
-        let _ = self.admit(Verified::assume_verified(transaction.clone()), Way::Journal, cx);
+        let _ = self.admit(Verified::assume_verified(transaction.clone()), Origin::Restored, cx);
         self.pool.edit(&transaction.txid(), |entry| entry.recorded = true).is_some()
     }
 
