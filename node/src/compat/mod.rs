@@ -22,7 +22,7 @@ pub mod open_files {
 
 /// Thread priorities.
 pub mod priority {
-    pub use crate::platform::{BEHIND_CONSENSUS, BEHIND_EVERYBODY, stand_back};
+    pub use crate::platform::{BEHIND_CONSENSUS, BEHIND_EVERYBODY, lower_priority as stand_back};
 }
 
 /// Requests to stop the process.

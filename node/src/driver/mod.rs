@@ -51,7 +51,7 @@ pub use recovery_quota::RecoveryQuota;
 use crate::bounds::{DRIVER_BULK_BYTES_MAX, DRIVER_INPUTS_MAX, DRIVER_URGENT_BYTES_MAX, EXECUTOR_TRANSACTIONS_MIN};
 use crate::clock::Clock;
 use crate::exit::Exit;
-use crate::platform::{BEHIND_CONSENSUS, stand_back};
+use crate::platform::{BEHIND_CONSENSUS, lower_priority};
 use crate::store::StoreFile;
 use crate::sync::hold;
 use crate::verify::lanes::{Lane, Lanes, Limits};
@@ -192,7 +192,7 @@ fn run_stages(
         let (executions, to_execute) = mpsc::sync_channel::<Execution>(1);
         let (results, executed) = mpsc::channel();
         let executing = threads::spawn(scope, "executor", queue, move || {
-            stand_back(BEHIND_CONSENSUS); // payments go first
+            lower_priority(BEHIND_CONSENSUS); // payments go first
             for execution in to_execute {
                 let _ = results.send(execution.run());
                 // A driver with a full queue is awake.

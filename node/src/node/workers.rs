@@ -4,7 +4,7 @@
 //! keeps its port until all connections have drained. Ending the runtime closes them at once, so a
 //! node can start again on the same ports.
 
-use crate::platform::{BEHIND_CONSENSUS, stand_back};
+use crate::platform::{BEHIND_CONSENSUS, lower_priority};
 use std::io;
 use tokio::runtime::{Builder, EnterGuard, Handle, Runtime};
 use tokio::time::Instant;
@@ -39,14 +39,14 @@ impl Workers {
     pub(super) fn for_clients() -> io::Result<Self> {
         let mut builder = Builder::new_multi_thread();
         builder.worker_threads(threads(CLIENT_THREADS_MAX)).thread_name("clients");
-        Self::start(builder.on_thread_start(|| stand_back(BEHIND_CONSENSUS)))
+        Self::start(builder.on_thread_start(|| lower_priority(BEHIND_CONSENSUS)))
     }
 
     /// Starts threads for the public endpoint, which also give way to the operator's clients.
     pub(super) fn for_public() -> io::Result<Self> {
         let mut builder = Builder::new_multi_thread();
         builder.worker_threads(threads(CLIENT_THREADS_MAX)).thread_name("public");
-        Self::start(builder.on_thread_start(|| stand_back(2 * BEHIND_CONSENSUS)))
+        Self::start(builder.on_thread_start(|| lower_priority(2 * BEHIND_CONSENSUS)))
     }
 
     /// Starts threads for the swarm and its connections.

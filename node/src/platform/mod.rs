@@ -75,7 +75,7 @@ pub(crate) struct Ownership {
 
 /// Lowers the current thread's priority to `niceness` (0 to 19). Does nothing outside Linux, where
 /// it would affect the whole process.
-pub fn stand_back(niceness: i32) {
+pub fn lower_priority(niceness: i32) {
     if let Err(error) = system::lower_thread_priority(niceness) {
         tracing::warn!(%error, "cannot lower the priority of a thread");
     }

@@ -1,6 +1,6 @@
 //! Writes snapshots for nodes that join, removes old blocks, and completes the index of memos.
 
-use crate::platform::{BEHIND_CONSENSUS, stand_back};
+use crate::platform::{BEHIND_CONSENSUS, lower_priority};
 use crate::store::{KeptSnapshots, SnapshotError};
 use crate::view::{View, ViewEvent};
 use std::sync::Arc;
@@ -103,7 +103,7 @@ async fn in_background(view: &Arc<View>, work: impl FnOnce(&View) + Send + 'stat
     let (done, ended) = oneshot::channel();
     let view = Arc::clone(view);
     let work = move || {
-        stand_back(BEHIND_CONSENSUS);
+        lower_priority(BEHIND_CONSENSUS);
         work(&view);
         drop(view); // shutdown waits until all files are released
         let _ = done.send(());

@@ -6,7 +6,7 @@ use super::layer::Layer;
 use super::overlay::Overlay;
 use super::undo::Undo;
 use crate::bounds::{CHECKPOINT_LAYERS, CHECKPOINT_ROWS, LAYERS_MAX, ROWS_MAX};
-use crate::platform::{BEHIND_CONSENSUS, stand_back};
+use crate::platform::{BEHIND_CONSENSUS, lower_priority};
 use crate::store::database::DatabaseFile;
 use crate::store::database::durable_write;
 use crate::store::{StoreError, StoreFile};
@@ -135,7 +135,7 @@ impl Published {
     /// The body of the checkpoint thread: ends when told to, or when a checkpoint fails.
     fn serve(&self) {
         let _ended = Ended(self);
-        stand_back(BEHIND_CONSENSUS);
+        lower_priority(BEHIND_CONSENSUS);
         loop {
             let mut order = self.lock_order();
             while *order == Order::Idle {
