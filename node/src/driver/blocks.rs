@@ -38,7 +38,7 @@ impl BlockServer {
         self.answer(id, move |view| {
             let answer = view.snapshots.answer(request);
             if answer.is_none() && request == SnapshotRequest::Latest {
-                view.snapshot_wanted.notify_one(); // the peer asks again (D-21)
+                view.catch_up.snapshot_wanted.notify_one(); // the peer asks again (D-21)
             }
             answer
         });

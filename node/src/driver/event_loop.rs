@@ -164,7 +164,7 @@ impl<'a> EventLoop<'a> {
 
     /// Tells the engine which answers are still arriving (N-14).
     fn follow_transfers(&mut self, now: Time) {
-        for (id, kind) in self.view.transfers.take_advanced().into_iter().map(tags::request) {
+        for (id, kind) in self.view.swarm.transfers.take_advanced().into_iter().map(tags::request) {
             // Requests for snapshots have ids of their own.
             if kind != Some(RequestKind::Snapshot) {
                 self.decider.engine.note_progress(now, id);

@@ -5,7 +5,6 @@
 //! payments. It stays until the next clean stop, in case this run ends in a crash.
 
 use super::consensus::{Consensus, TurnError};
-use crate::view::View;
 use crate::wallet::sync_directory;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
@@ -13,6 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 use timecoin_protocol::bounds::TRANSACTION_BYTES_MAX;
 use timecoin_protocol::codec::{decode, encode};
+use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::{NoCache, verify_all};
 use timecoin_protocol::transaction::Transaction;
 
@@ -23,15 +23,15 @@ const NEW_FILE: &str = "local.payments.new";
 ///
 /// # Errors
 /// The ledger failed.
-pub(super) fn restore(view: &View, consensus: &mut Consensus) -> Result<(), TurnError> {
-    let Some(path) = view.chain.dir().map(|dir| dir.join(FILE)).filter(|path| path.is_file()) else { return Ok(()) };
+pub(super) fn restore(dir: Option<&Path>, genesis: &GenesisHash, consensus: &mut Consensus) -> Result<(), TurnError> {
+    let Some(path) = dir.map(|dir| dir.join(FILE)).filter(|path| path.is_file()) else { return Ok(()) };
     let mut saved = Vec::new();
     if let Err(error) = read(&path, &mut saved) {
         let (path, kept) = (path.display(), saved.len());
         tracing::warn!(%path, kept, %error, "ignoring the rest of the saved payments; their wallets can send them again");
     }
     let groups = saved.into_iter().map(|payment| vec![payment]).collect();
-    let checked = verify_all(groups, &view.genesis_hash, &NoCache, &mut rand::rng());
+    let checked = verify_all(groups, genesis, &NoCache, &mut rand::rng());
     let ignored = checked.iter().filter(|group| group.is_none()).count();
     if ignored > 0 {
         tracing::warn!(path = %path.display(), ignored, "ignoring saved payments that are damaged or of another network");
@@ -40,8 +40,8 @@ pub(super) fn restore(view: &View, consensus: &mut Consensus) -> Result<(), Turn
 }
 
 /// Saves the payments for the next run. A failure is logged, and does not spoil the stop.
-pub(super) fn save(view: &View, payments: &[Arc<Transaction>]) {
-    if let Some(Err(error)) = view.chain.dir().map(|dir| write(dir, payments)) {
+pub(super) fn save(dir: Option<&Path>, payments: &[Arc<Transaction>]) {
+    if let Some(Err(error)) = dir.map(|dir| write(dir, payments)) {
         tracing::warn!(file = FILE, %error, "cannot save the unfinished payments; their wallets can send them again");
     }
 }

@@ -124,7 +124,7 @@ impl MissedBlocks {
         let index = view.validator.and_then(|key| parent_signers.index_of(&key)).filter(|_| is_signing);
         let Some((index, commit)) = index.zip(block.block.parent_commit.as_ref()) else {
             (self.period, self.present_since_ms, self.cause) = (None, None, None);
-            return view.missed_blocks.store(None);
+            return view.own_votes.missed_blocks.store(None);
         };
         if block_ms < *self.present_since_ms.get_or_insert(date_ms) {
             return;
@@ -180,7 +180,7 @@ impl MissedBlocks {
             None => tracing::info!(missed, blocks, "this validator signs in time again"),
         }
         self.cause = cause;
-        view.missed_blocks.store(warning.map(Arc::new));
+        view.own_votes.missed_blocks.store(warning.map(Arc::new));
     }
 }
 

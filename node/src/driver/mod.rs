@@ -153,13 +153,13 @@ impl Driver {
     pub fn run(self) -> Result<(), DriverError> {
         let Self { mut consensus, queue, verifier, mut handler, clock } = self;
         let view = Arc::clone(&handler.view);
-        if let Some(block) = hold::saved(&view) {
+        if let Some(block) = hold::saved(&view.chain) {
             consensus.restore_hold(block)?;
         }
         if consensus.engine().hold().is_none() {
-            hold::forget(&view);
+            hold::forget(&view.chain);
         }
-        local_payments::restore(&view, &mut consensus)?;
+        local_payments::restore(view.chain.dir(), &view.genesis_hash, &mut consensus)?;
         handler.readers.missed_blocks.syncs = consensus.syncs();
         let (decider, mut writer) = consensus.into_stages();
         let inbox = Inbox { queue: &queue, verifier: &verifier };
@@ -168,7 +168,7 @@ impl Driver {
         publisher.write(&mut writer, event_loop.start()?)?;
         event_loop.decider.engine.delegate_blocks(EXECUTOR_TRANSACTIONS_MIN);
         run_stages(inbox, &mut event_loop, &mut writer, publisher)?;
-        local_payments::save(&view, &event_loop.decider.engine.local_payments());
+        local_payments::save(view.chain.dir(), &event_loop.decider.engine.local_payments());
         Ok(event_loop.decider.close(writer).map_err(TurnError::from)?)
     }
 }

@@ -98,7 +98,7 @@ impl Readers {
             self.view.accused.retain(|validator, _| state.is_accusable(validator));
             self.view.heard.retain(|validator, _| state.is_validator(validator));
         }
-        self.view.awaited_tip.store(summary.awaited_tip.unwrap_or_default().0, Ordering::Relaxed);
+        self.view.catch_up.awaited_tip.store(summary.awaited_tip.unwrap_or_default().0, Ordering::Relaxed);
         self.view.gauges.store(Arc::new(*gauges));
         self.lag = peer_heights.publish(&self.view, state, self.date(summary.at).millis());
         if let Some(before) = before {

@@ -165,7 +165,8 @@ impl ValidatorDiscovery {
         let Announcement { validator, time_ms, .. } = *announcement;
         let is_new = verdict == Verdict::Accept || time_ms > date().millis();
         // One that waited behind a long answer would make this clock seem ahead.
-        let may_be_late = time_ms < date().millis() && self.view.transfers.is_receiving(std::time::Instant::now());
+        let may_be_late =
+            time_ms < date().millis() && self.view.swarm.transfers.is_receiving(std::time::Instant::now());
         if is_new && !may_be_late && self.view.state.load().is_validator(&validator) {
             self.dates.note(validator, time_ms, self.clock.now(), self.clock.date_offset_ms());
         }
@@ -259,7 +260,7 @@ impl ValidatorDiscovery {
     }
 
     fn own_addresses(&self) -> Vec<Multiaddr> {
-        let known = self.view.local_addresses.load();
+        let known = self.view.swarm.local_addresses.load();
         if !known.listening().is_empty() || known.is_hidden() {
             return known.announced();
         }
@@ -271,7 +272,7 @@ impl ValidatorDiscovery {
 
     /// Drops lost addresses from the view, and announces any change soon (N-34).
     fn follow_addresses(&mut self, now: Time) {
-        let known = self.view.local_addresses.load();
+        let known = self.view.swarm.local_addresses.load();
         if !known.listening().is_empty() {
             self.view.listening.store(Arc::new(known.listening().to_vec()));
         }
@@ -284,7 +285,7 @@ impl ValidatorDiscovery {
 
     /// Returns the addresses of an announcement that this node believes (N-18).
     fn believed(&self, peer: PeerId, addresses: Vec<Multiaddr>) -> Vec<Multiaddr> {
-        self.view.local_addresses.load().believed(peer, addresses, None)
+        self.view.swarm.local_addresses.load().believed(peer, addresses, None)
     }
 
     /// Dials validators (N-35). A validator dials all missing ones; a follower dials one at a time

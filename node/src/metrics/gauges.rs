@@ -67,7 +67,8 @@ impl Gauges {
                     "1 if this node is on hold, or is not ready for a rule set that a third of the weight is ready for",
                 ),
                 u64::from(
-                    view.hold.load().is_some() || view.upgrade.load().as_ref().is_some_and(|upgrade| !upgrade.known),
+                    view.catch_up.hold.load().is_some()
+                        || view.upgrade.load().as_ref().is_some_and(|upgrade| !upgrade.known),
                 ),
             ),
             (Family::new("validators", "Validators of the epoch"), count(state.validators.len())),
@@ -146,7 +147,7 @@ impl Gauges {
         let about = "1 for the state of this validator's vote: waiting, seat, gaining, full or fading";
         families.gauges(&Family::new("own_vote", about), "state", states)?;
         let about = "Epochs in which this validator was connected and signed, but no block has its precommit";
-        families.counter(&Family::new("own_omitted_epochs", about), self.view.omissions.epochs.total())?;
+        families.counter(&Family::new("own_omitted_epochs", about), self.view.own_votes.omissions.epochs.total())?;
         let about = "Prepare and Commit votes for payments that this validator signed";
         families.counter(&Family::new("own_payment_votes", about), self.view.payment_votes.total())
     }
@@ -224,7 +225,7 @@ impl Collector for Gauges {
         let about = "Damaged stored blocks that the node is trying to fetch from its peers";
         families.gauge(&Family::new("damaged_blocks", about), Some(self.view.chain.damaged_blocks().len()))?;
         let about = "Damaged stored blocks that are readable again";
-        families.counter(&Family::new("mended_blocks", about), self.view.repaired_blocks.total())?;
+        families.counter(&Family::new("mended_blocks", about), self.view.catch_up.repaired_blocks.total())?;
         self.encode_health(&mut families)?;
         self.encode_own(&mut families)?;
         self.encode_peers(&mut families)?;

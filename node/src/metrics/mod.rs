@@ -61,7 +61,7 @@ pub fn register(root: &mut Registry, view: &Arc<View>, network: Counters, databa
     registry.register_collector(Box::new(Gauges::new(Arc::clone(view), network)));
     registry.register_collector(Box::new(DatabaseFigures::new(databases, Arc::clone(&view.chain))));
     view.work.register(registry);
-    view.gossip_bytes.register(registry);
+    view.swarm.gossip_bytes.register(registry);
     let state = view.state.load();
     let own = view.validator.map(|key| OwnValidator::register(registry, key, &state));
     let feed = Feed::new(Events::register(registry, state.time_ms, view.genesis.params.block_interval_ms, own), view);

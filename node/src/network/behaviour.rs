@@ -95,9 +95,9 @@ impl Behaviour {
             let is_enabled = *active.borrow_and_update();
             Some((is_enabled, active))
         });
-        let requests = Requests::new(extras.transfers.clone(), counters.clone());
-        let gossip = Gossip::new(config, counters.clone(), extras.gossip_bytes.clone());
-        let orders = extras.control.open();
+        let requests = Requests::new(extras.handles.transfers.clone(), counters.clone());
+        let gossip = Gossip::new(config, counters.clone(), extras.handles.gossip_bytes.clone());
+        let orders = extras.handles.peer_control.open();
         let behaviour = Self {
             keypair: config.keypair.clone(),
             protocols: Protocols::new(config, &extras)?,

@@ -91,16 +91,22 @@ pub(crate) struct Extras {
     pub(crate) is_reserved_only: bool,
     /// Set while another node seems to use this node's peer id.
     pub(crate) is_id_in_use: Arc<AtomicBool>,
+    /// The encoded description for newcomers (N-44).
+    pub(crate) description: Arc<[u8]>,
+    pub(crate) handles: SwarmHandles,
+}
+
+/// The parts of the swarm that other components use. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SwarmHandles {
     /// This node's addresses, refreshed every second.
     pub(crate) local_addresses: Arc<ArcSwap<LocalAddresses>>,
     /// The progress of long answers (N-14).
     pub(crate) transfers: Arc<Transfers>,
     /// The gossip that has arrived through the mesh.
     pub(crate) gossip_bytes: super::GossipBytes,
-    /// The encoded description for newcomers (N-44).
-    pub(crate) description: Arc<[u8]>,
-    /// The operator's orders, which the behaviour takes.
-    pub(crate) control: PeerControl,
+    /// The operator's orders for the swarm: add, drop and ban peers.
+    pub(crate) peer_control: PeerControl,
 }
 
 /// An error from starting the network.

@@ -46,7 +46,7 @@ pub use crate::compat::network::Room;
 pub(crate) use address_book::{LocalAddresses, Reach, is_circuit, is_loopback, split_peer, why_undialable};
 pub use api::*;
 pub use behaviour::{Behaviour, Notice};
-pub(crate) use config::Extras;
+pub(crate) use config::{Extras, SwarmHandles};
 pub use config::{NetworkConfig, NetworkError};
 pub use counters::Counters;
 pub(crate) use description::{FetchError, fetch_descriptions};

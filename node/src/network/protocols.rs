@@ -63,8 +63,8 @@ impl Protocols {
         Ok(Self {
             gate: Gate::new(false),
             blocked: block_list::Behaviour::default(),
-            gossip: gossipsub(config, Channel::Main, extras.gossip_bytes.clone())?,
-            votes: gossipsub(config, Channel::Votes, extras.gossip_bytes.clone())?,
+            gossip: gossipsub(config, Channel::Main, extras.handles.gossip_bytes.clone())?,
+            votes: gossipsub(config, Channel::Votes, extras.handles.gossip_bytes.clone())?,
             requests: request_response(config),
             background: OnDemand::new(background),
         })

@@ -81,7 +81,7 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
         calls_sender,
     )));
     view.watched.store(watched);
-    view.is_archive.store(options.archive, Ordering::Relaxed);
+    view.catch_up.is_archive.store(options.archive, Ordering::Relaxed);
     view.participation.store(Arc::new(consensus.engine().participation()));
     let mut core = Core {
         directory: Arc::new(Directory::sharing(Arc::clone(&view), Arc::clone(&wiring.config.validators))),

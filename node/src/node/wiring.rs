@@ -66,10 +66,7 @@ impl Wiring {
         view.relay_needs = Arc::clone(&self.config.relay_needs);
         view.peer_rules = Arc::clone(&self.config.peer_rules);
         view.peer_id_in_use = Arc::clone(&self.extras.is_id_in_use);
-        view.local_addresses = Arc::clone(&self.extras.local_addresses);
-        view.transfers = Arc::clone(&self.extras.transfers);
-        view.gossip_bytes = self.extras.gossip_bytes.clone();
-        view.peer_control = self.extras.control.clone();
+        view.swarm = self.extras.handles.clone();
         view.invitation = self.invitation.clone();
         view.network_active = self.active.clone();
         view

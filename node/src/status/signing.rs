@@ -12,7 +12,7 @@ impl View {
     /// Returns the name of the signing state, and the reason if signing is not enabled.
     pub(crate) fn signing(&self) -> (&'static str, Option<String>) {
         let outlook = self.outlook();
-        match self.hold.load().as_deref() {
+        match self.catch_up.hold.load().as_deref() {
             Some(reason) if self.validator.is_some() => ("disabled", Some(reason.clone())),
             _ => (word(&outlook.signing), outlook.reason()),
         }
@@ -22,7 +22,7 @@ impl View {
     pub(crate) fn outlook(&self) -> Outlook {
         Outlook {
             signing: self.gauges.load().signing,
-            awaited_tip: Some(self.awaited_tip.load(Ordering::Relaxed)).filter(|tip| *tip > 0).map(Height),
+            awaited_tip: Some(self.catch_up.awaited_tip.load(Ordering::Relaxed)).filter(|tip| *tip > 0).map(Height),
             peers_height: Height(self.peers_height.load(Ordering::Relaxed)),
             liveness: Liveness::of(self),
             date_ms: date().millis(),

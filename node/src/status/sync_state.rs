@@ -1,6 +1,6 @@
 //! The position of this node relative to the network, for health checks, RPC and progress lines.
 
-use crate::view::{Fetching, View};
+use crate::view::{CatchUp, Fetching, View};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -25,7 +25,7 @@ impl SyncState {
     /// Returns the current state.
     #[must_use]
     pub fn of(view: &View) -> Self {
-        if let Some(reason) = view.hold.load_full() {
+        if let Some(reason) = view.catch_up.hold.load_full() {
             Self::Holding(reason)
         } else if view.disks.is_any_hung() {
             // The driver is blocked, so `synced` is stale. Public pages show this text, so it has no path.
@@ -65,12 +65,13 @@ impl fmt::Display for SyncState {
 
 /// Returns the reason and the remedies if peers are ahead, and this node gets neither blocks nor a snapshot.
 pub(crate) fn missing_source(view: &View) -> Option<String> {
-    if view.peers.load().is_empty() || view.fetching.load().is_some() || view.hold.load().is_some() {
+    let CatchUp { is_archive, lacks_source, is_starved, hold, .. } = &view.catch_up;
+    if view.peers.load().is_empty() || view.fetching.load().is_some() || hold.load().is_some() {
         return None;
     }
     let next = view.state.load().height.next();
     let [is_archive, lacks_source, is_starved] =
-        [&view.is_archive, &view.lacks_source, &view.is_starved].map(|flag| flag.load(Ordering::Relaxed));
+        [is_archive, lacks_source, is_starved].map(|flag| flag.load(Ordering::Relaxed));
     match (lacks_source, is_starved) {
         // An archive takes no snapshot, so it has nothing to wait for.
         (true, _) if is_archive => Some(format!(
@@ -91,7 +92,7 @@ pub(crate) fn missing_source(view: &View) -> Option<String> {
 
 /// Returns the reason and the remedy if the vote history knows blocks that the peers do not claim (D-16).
 pub(crate) fn lost_blocks(view: &View) -> Option<String> {
-    let tip = view.awaited_tip.load(Ordering::Relaxed);
+    let tip = view.catch_up.awaited_tip.load(Ordering::Relaxed);
     (view.peers_height.load(Ordering::Relaxed) < tip).then(|| {
         format!(
             "its data directory is empty or old, and no peer offers block {tip}, which its vote history knows; if this \

@@ -121,11 +121,11 @@ impl Fetcher {
         let mut last = (Height(0), Instant::now());
         let mut was_abandoned = false;
         let mut reported_at = None;
-        while view.hold.load().is_none() {
+        while view.catch_up.hold.load().is_none() {
             let height = view.state.load().height;
             is_new &= attempts < SNAPSHOT_ATTEMPTS_MAX && (self.has_few_blocks() || view.is_far_behind());
             // Peers that began with an imported snapshot lack the next block without being far ahead.
-            let lacks_source = view.lacks_source.load(Ordering::Relaxed);
+            let lacks_source = view.catch_up.lacks_source.load(Ordering::Relaxed);
             if height != last.0 || !(view.is_far_behind() || lacks_source) {
                 last = (height, Instant::now());
             }

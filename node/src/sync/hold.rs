@@ -4,7 +4,7 @@
 //! so a newer program needs no migration, and a lost or torn file only costs fetching the block.
 
 use super::SyncState;
-use crate::store::StoreError;
+use crate::store::{ChainReader, StoreError};
 use crate::view::View;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,18 +15,18 @@ use timecoin_protocol::codec::{decode, encode};
 use timecoin_protocol::engine::Hold;
 use timecoin_protocol::rules::RuleSet;
 
-fn file(view: &View) -> Option<PathBuf> {
-    Some(view.chain.dir()?.join("held.block"))
+fn file(chain: &ChainReader) -> Option<PathBuf> {
+    Some(chain.dir()?.join("held.block"))
 }
 
 /// Returns the block at which the last run held.
-pub(crate) fn saved(view: &View) -> Option<Arc<CommittedBlock>> {
-    decode(&std::fs::read(file(view)?).ok()?, RESPONSE_BYTES_MAX).ok()
+pub(crate) fn saved(chain: &ChainReader) -> Option<Arc<CommittedBlock>> {
+    decode(&std::fs::read(file(chain)?).ok()?, RESPONSE_BYTES_MAX).ok()
 }
 
 /// Removes the block of an earlier hold. If that fails, the next start validates it once more.
-pub(crate) fn forget(view: &View) {
-    let _ = file(view).map(std::fs::remove_file);
+pub(crate) fn forget(chain: &ChainReader) {
+    let _ = file(chain).map(std::fs::remove_file);
 }
 
 /// Saves the block for the next start and informs the operator. `in_force` is the rule set of the
@@ -36,7 +36,7 @@ pub(crate) fn forget(view: &View) {
 /// The ledger is damaged. That, and not a new rule, is why the block does not fit (D-11).
 pub(crate) fn begin(view: &View, hold: &Hold, in_force: RuleSet) -> Result<(), StoreError> {
     view.chain.check_outputs()?;
-    if let Some(Err(error)) = file(view).map(|file| std::fs::write(file, encode(&hold.block))) {
+    if let Some(Err(error)) = file(&view.chain).map(|file| std::fs::write(file, encode(&hold.block))) {
         tracing::warn!(%error, "cannot save the held block; the next start fetches it again");
     }
     let height = hold.block.block.header.height;
@@ -52,6 +52,6 @@ pub(crate) fn begin(view: &View, hold: &Hold, in_force: RuleSet) -> Result<(), S
 /// Shows readers that the node holds, and logs it.
 pub(super) fn report(view: &View, reason: String) {
     view.synced.store(false, Ordering::Relaxed);
-    view.hold.store(Some(Arc::new(reason)));
+    view.catch_up.hold.store(Some(Arc::new(reason)));
     tracing::error!("{}", SyncState::of(view));
 }

@@ -37,7 +37,7 @@ pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationT
         let item = tokio::select! {
             () = stop.cancelled() => return,
             item = subscription.recv() => item,
-            () = view.snapshot_wanted.notified() => {
+            () = view.catch_up.snapshot_wanted.notified() => {
                 if Instant::now() >= on_demand_from {
                     in_background(&view, write_on_demand).await;
                     on_demand_from = Instant::now() + ON_DEMAND_PAUSE;

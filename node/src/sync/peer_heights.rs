@@ -53,13 +53,15 @@ impl PeerHeights {
         let alone = is_own_quorum(&state.validators, view.validator);
         let is_caught_up = view.is_block_new(state, date_ms) || self.is_caught_up(state.height, alone);
         // A vote history that is ahead proves that later blocks exist (D-16).
-        let is_synced = is_caught_up && view.awaited_tip.load(Ordering::Relaxed) == 0 && view.hold.load().is_none();
+        let is_synced = is_caught_up
+            && view.catch_up.awaited_tip.load(Ordering::Relaxed) == 0
+            && view.catch_up.hold.load().is_none();
         let peers_height = self.height().unwrap_or_default();
         view.peers_height.store(peers_height.0, Ordering::Relaxed);
         view.synced.store(is_synced, Ordering::Relaxed);
         let was_stuck = missing_source(view).is_some();
-        view.lacks_source.store(self.lacks_source(state.height, Instant::now()), Ordering::Relaxed);
-        view.is_starved.store(!is_synced && self.is_starved(state.height, Instant::now()), Ordering::Relaxed);
+        view.catch_up.lacks_source.store(self.lacks_source(state.height, Instant::now()), Ordering::Relaxed);
+        view.catch_up.is_starved.store(!is_synced && self.is_starved(state.height, Instant::now()), Ordering::Relaxed);
         if let Some(reason) = missing_source(view).filter(|_| !was_stuck) {
             tracing::warn!("this node is stuck: {reason}");
         }

@@ -77,7 +77,7 @@ impl BlockRepairer {
         // Pruning, too, takes blocks off the list.
         let repaired = repaired.within(&self.directory.view().chain.kept());
         if !repaired.is_empty() {
-            self.directory.view().repaired_blocks.add(repaired.len());
+            self.directory.view().catch_up.repaired_blocks.add(repaired.len());
             tracing::info!("{repaired} can be read again");
         }
     }

@@ -10,10 +10,12 @@
 
 mod backlog;
 mod calls;
+mod catch_up;
 mod counters;
 mod disks;
 mod events;
 mod last_votes;
+mod network;
 mod omissions;
 mod payments;
 mod pinned;
@@ -27,9 +29,13 @@ mod work;
 pub use crate::compat::view::News;
 pub(crate) use backlog::CallerGroup;
 pub use calls::{Call, Question, SubmitError};
+pub(crate) use catch_up::CatchUp;
+pub use catch_up::Fetching;
 pub use counters::{Counter, Overload};
 pub(crate) use disks::{DataRead, DiskRead};
 pub use events::ViewEvent;
+pub use network::MasternodeEntry;
+pub(crate) use network::{Invitation, Upgrade};
 pub use payments::{Outcome, PoolEntry};
 pub(crate) use pinned::Pinned;
 pub(crate) use pool::{Pool, parties};
@@ -40,14 +46,11 @@ pub(crate) use weights::{real_total, real_weight};
 use crate::bounds::{BLOCK_EVENTS_MAX, EVENTS_MAX};
 use crate::clock::Clock;
 use crate::config::WatchedValidator;
-use crate::network::{
-    BootstrapInfo, GossipBytes, LocalAddresses, PeerControl, PeerInfo, PeerRules, RelayNeeds, Transfers,
-};
+use crate::network::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds, SwarmHandles};
 use crate::store::{ChainReader, KeptSnapshots};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use dashmap::{DashMap, DashSet};
 use libp2p::{Multiaddr, PeerId};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -60,76 +63,14 @@ use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::Transaction;
-use timecoin_protocol::validator::{Height, Weight};
-use tokio::sync::{Notify, broadcast, mpsc, oneshot, watch};
+use timecoin_protocol::validator::Height;
+use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 /// A node counts as in sync if its last block is at most this many block intervals old.
 const NEW_BLOCK_INTERVALS: u64 = 2;
 
-/// The instructions for newcomers on the network page.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Invitation {
-    /// The command that creates a node of this network.
-    pub(crate) command: String,
-    /// URL of the network's faucet.
-    pub(crate) faucet: Option<String>,
-    /// URL of the network's wallet page. `timed dev` knows it only once its port is open.
-    pub(crate) wallet: std::sync::OnceLock<String>,
-}
 /// Timeout for a reader's query of a transaction's votes.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// A validator's node, as it announced itself.
-#[derive(Clone, Debug)]
-pub struct MasternodeEntry {
-    /// Its peer id.
-    pub peer: PeerId,
-    /// Its addresses.
-    pub addresses: Vec<Multiaddr>,
-    /// Time of the announcement, in milliseconds since 1970 UTC.
-    pub announced_ms: u64,
-}
-
-/// The progress of a snapshot download (D-21).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
-pub struct Fetching {
-    /// Height of its block.
-    pub height: Height,
-    /// Number of non-empty parts in the UTXO set.
-    pub parts: usize,
-    /// Number of parts fetched.
-    pub fetched: usize,
-    /// Bytes received so far.
-    pub bytes: u64,
-}
-
-impl Fetching {
-    /// Returns the percentage fetched, rounded down.
-    #[must_use]
-    pub const fn percent(&self) -> usize {
-        match self.fetched.saturating_mul(100).checked_div(self.parts) {
-            Some(percent) => percent,
-            None => 100,
-        }
-    }
-}
-
-/// A coming change of the rules (U-4).
-#[derive(Clone, Debug, serde::Serialize)]
-pub(crate) struct Upgrade {
-    /// Number of the rule set.
-    pub(crate) set: u32,
-    /// Whether this node is ready for it.
-    pub(crate) known: bool,
-    /// Date at which this node noticed it, in milliseconds since 1970 UTC.
-    pub(crate) since_ms: u64,
-    /// Earliest date of the change, in milliseconds since 1970 UTC.
-    pub(crate) first_date_ms: u64,
-    /// Connected validators that list the set.
-    pub(crate) ready: BTreeSet<PublicKey>,
-    pub(crate) ready_weight: Weight,
-    pub(crate) total_weight: Weight,
-}
 
 /// The node's state, shared with readers.
 #[derive(Debug)]
@@ -145,8 +86,6 @@ pub struct View {
     pub peer_id: PeerId,
     /// This node's start time.
     pub started_at: Time,
-    /// Whether this node fetches all blocks, and never a snapshot.
-    pub(crate) is_archive: AtomicBool,
     /// Validators that the operator listed in `metrics.watch`.
     pub watched: ArcSwap<Vec<WatchedValidator>>,
     clock: Clock,
@@ -161,12 +100,8 @@ pub struct View {
     /// Participation of each validator as this node has seen it, in the order of the set; refreshed
     /// with each block.
     pub participation: ArcSwap<Vec<Participation>>,
-    /// The tip of the vote history while it is ahead of the chain, otherwise 0 (D-16).
-    pub(crate) awaited_tip: AtomicU64,
-    /// The epochs whose blocks left this validator out (V-8).
-    pub(crate) omissions: omissions::Omissions,
-    /// The warning with the likely cause, while this validator misses many blocks.
-    pub(crate) missed_blocks: ArcSwapOption<String>,
+    /// Warnings about blocks that lack this validator's precommit.
+    pub(crate) own_votes: omissions::OwnVotes,
     /// The pool, by txid. It changes while it is read, and may have payments of the last block.
     pub pool: DashMap<Txid, PoolEntry>,
     /// The pool and the ledger that readers pin. They follow the published events.
@@ -186,25 +121,19 @@ pub struct View {
     pub payment_votes: Counter,
     /// Median height claimed by peers; 0 until one has answered.
     pub peers_height: AtomicU64,
-    /// Whether all peers that are ahead lack the next block.
-    pub(crate) lacks_source: AtomicBool,
-    /// Whether peers have long claimed later blocks, and none has arrived.
-    pub(crate) is_starved: AtomicBool,
 
     // Written by the swarm (`network/peers`). `node/wiring.rs` shares these with it.
     /// Connected peers, refreshed each second.
     pub peers: Arc<ArcSwap<Vec<PeerInfo>>>,
     /// State of each bootstrap address, refreshed each second.
     pub bootstrap: Arc<ArcSwap<Vec<BootstrapInfo>>>,
-    /// This node's addresses and private networks, refreshed each second.
-    pub(crate) local_addresses: Arc<ArcSwap<LocalAddresses>>,
     /// The rule sets of this node and its peers (U-4).
     pub peer_rules: Arc<PeerRules>,
     /// Whether another node seems to use this node's peer id.
     pub peer_id_in_use: Arc<AtomicBool>,
+    /// The parts of the swarm that other components use.
+    pub(crate) swarm: SwarmHandles,
     pub(crate) invitation: Invitation,
-    /// The gossip that has arrived through the mesh.
-    pub(crate) gossip_bytes: GossipBytes,
 
     // Written by validator discovery and its directory (`masternodes/`).
     /// Validators' nodes.
@@ -214,22 +143,18 @@ pub struct View {
     /// The coming change of the rules, refreshed each second.
     pub(crate) upgrade: ArcSwapOption<Upgrade>,
 
-    // Written by the snapshot fetcher (`sync/fetch.rs`). The start sets the first preference.
+    // Written by the tasks of `sync`. The start sets the first preference.
+    /// The obstacles to catching up.
+    pub(crate) catch_up: CatchUp,
     /// The snapshot download in progress, if any.
     pub fetching: ArcSwapOption<Fetching>,
     /// Whether a snapshot is preferred to blocks when this node is far behind.
     pub prefers_snapshot: AtomicBool,
 
-    // Written by the block repairer (`sync/repair.rs`).
-    /// Damaged blocks that can be read again (D-27).
-    pub(crate) repaired_blocks: Counter,
-
     // Written by RPC, or by the program that embeds the node.
     /// Whether networking is enabled. The swarm watches this.
     pub network_active: watch::Sender<bool>,
     calls: mpsc::Sender<Call>,
-    /// The operator's orders for the swarm: add, drop and ban peers.
-    pub(crate) peer_control: PeerControl,
 
     // Written by several components, which each field names.
     /// Stored blocks, transactions and outputs, at least up to `state`.
@@ -238,14 +163,9 @@ pub struct View {
     /// Snapshots of the chain for nodes that join.
     /// The snapshot writer (`sync/keep.rs`) and the RPC method `exportsnapshot` write them.
     pub snapshots: KeptSnapshots,
-    /// Tells the snapshot writer that a peer has asked for a snapshot in vain.
-    pub(crate) snapshot_wanted: Notify,
     /// Whether the node is in sync with its peers.
-    /// The driver writes it. The snapshot fetcher also clears it when it sets `hold`.
+    /// The driver writes it. The snapshot fetcher also clears it when the node holds.
     pub synced: AtomicBool,
-    /// The reason for holding at a block with unknown rules, if this node does (N-24).
-    /// The driver sets it for a block, and the snapshot fetcher for a snapshot.
-    pub(crate) hold: ArcSwapOption<String>,
     /// Arrival time of each validator's latest gossiped vote or proposal.
     /// The verifiers add entries, and the driver removes those of former validators.
     pub heard: DashMap<PublicKey, Instant>,
@@ -258,9 +178,6 @@ pub struct View {
     /// Demand for relayed votes (N-36).
     /// The directory writes this node's demand, and the swarm that of its peers.
     pub relay_needs: Arc<RelayNeeds>,
-    /// The progress of long answers (N-14).
-    /// The swarm notes it, and the driver takes it.
-    pub(crate) transfers: Arc<Transfers>,
     /// The state of the disks.
     /// The disk monitor (`node/disk.rs`) and the health checks write it.
     pub(crate) disks: disks::Disks,
@@ -290,22 +207,16 @@ impl View {
         Self {
             genesis_hash: genesis.hash(),
             snapshots: KeptSnapshots::new(Arc::clone(&chain), Arc::clone(&genesis)),
-            snapshot_wanted: Notify::new(),
             current: pinned::Current::new(&chain),
+            catch_up: CatchUp::default(),
+            own_votes: omissions::OwnVotes::default(),
+            swarm: SwarmHandles::default(),
             fetching: ArcSwapOption::empty(),
             prefers_snapshot: AtomicBool::new(false),
-            hold: ArcSwapOption::empty(),
-            is_archive: AtomicBool::new(false),
-            repaired_blocks: Counter::default(),
-            lacks_source: AtomicBool::new(false),
-            is_starved: AtomicBool::new(false),
             arrival: ArcSwap::from_pointee(Arrival { at: Instant::now(), made_after: None, is_since_start: false }),
             last_votes: last_votes::LastVotes::of(&state),
             disks: disks::Disks::default(),
-            awaited_tip: AtomicU64::new(0),
             upgrade: ArcSwapOption::empty(),
-            omissions: omissions::Omissions::default(),
-            missed_blocks: ArcSwapOption::empty(),
             peer_rules: Arc::default(),
             clock: Clock::start(),
             genesis,
@@ -324,8 +235,6 @@ impl View {
             heard: DashMap::new(),
             accused: DashMap::new(),
             listening: ArcSwap::from_pointee(Vec::new()),
-            local_addresses: Arc::default(),
-            transfers: Arc::default(),
             restored: DashSet::new(),
             started_at,
             synced: AtomicBool::new(false),
@@ -337,10 +246,8 @@ impl View {
             queued_gossip: QueuedGossip::default(),
             work: work::Work::default(),
             invitation: Invitation::default(),
-            gossip_bytes: GossipBytes::default(),
             network_active: watch::Sender::new(true),
             peer_id_in_use: Arc::default(),
-            peer_control: PeerControl::default(),
             watched: ArcSwap::default(),
             events: broadcast::channel(EVENTS_MAX).0,
             blocks: broadcast::channel(BLOCK_EVENTS_MAX).0,

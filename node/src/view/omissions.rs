@@ -15,6 +15,14 @@ use timecoin_protocol::ledger::ChainState;
 /// Minimum number of blocks in which a validator must take part before one can hold its precommit.
 const BLOCKS_MIN: u64 = 3;
 
+/// The warnings about blocks that lack this validator's precommit.
+#[derive(Debug, Default)]
+pub(crate) struct OwnVotes {
+    pub(crate) omissions: Omissions,
+    /// The warning with the likely cause, while this validator misses many blocks.
+    pub(crate) missed_blocks: ArcSwapOption<String>,
+}
+
 /// The epochs whose blocks left this validator out.
 #[derive(Debug, Default)]
 pub(crate) struct Omissions {
@@ -74,7 +82,7 @@ impl View {
     pub(crate) fn note_attendance(&self, before: &ChainState, after: &ChainState, is_synced: bool, signing: Signing) {
         let Some(key) = &self.validator else { return };
         let is_signing = is_synced && matches!(signing, Signing::Enabled);
-        self.omissions.note(key, [before, after], &self.genesis.params, is_signing);
+        self.own_votes.omissions.note(key, [before, after], &self.genesis.params, is_signing);
     }
 }
 

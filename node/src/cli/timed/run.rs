@@ -147,12 +147,12 @@ async fn fetch_network(config: &NodeConfig, pin: Option<GenesisHash>) -> Result<
 
 /// Restarts a node that has fetched a snapshot. The operator's added peers and bans stay (N-17).
 async fn restart(node: Node, builder: &NodeBuilder) -> Result<Node, Failure> {
-    let changes = node.view.peer_control.changes().await;
+    let changes = node.view.swarm.peer_control.changes().await;
     if !node.stop(RESTART_GRACE).await {
         return Err(Failure::Unclean { seconds: RESTART_GRACE.as_secs() });
     }
     let node = builder.start().await?;
-    let control = &node.view.peer_control;
+    let control = &node.view.swarm.peer_control;
     if let Err(error) = async { control.restore(changes?).await }.await {
         tracing::warn!(%error, "the peers that the operator added or banned are forgotten; repeat those calls");
     }
@@ -161,7 +161,7 @@ async fn restart(node: Node, builder: &NodeBuilder) -> Result<Node, Failure> {
 
 /// Returns the node's addresses with its peer id, first the one to give to others.
 fn best_first(node: &Node) -> Vec<String> {
-    let shared = node.view.local_addresses.load().to_share();
+    let shared = node.view.swarm.local_addresses.load().to_share();
     let mut all: Vec<String> = shared.iter().map(|address| format!("{address}/p2p/{}", node.view.peer_id)).collect();
     all.truncate(BANNER_ADDRESSES_MAX);
     if all.is_empty() {

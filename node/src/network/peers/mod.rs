@@ -396,7 +396,7 @@ impl PeerManager {
 
     /// Shows this node's addresses to readers.
     pub(super) fn publish_local_addresses(&self) {
-        let before = self.extras.local_addresses.swap(Arc::new(self.book.own.clone()));
+        let before = self.extras.handles.local_addresses.swap(Arc::new(self.book.own.clone()));
         if let Some(learned) = self.book.own.learned().filter(|learned| before.learned().as_ref() != Some(learned)) {
             let address = format!("{learned}/p2p/{}", self.own);
             tracing::info!(address, "this node is behind NAT; others can join through it if its port is forwarded");

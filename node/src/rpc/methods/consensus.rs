@@ -240,10 +240,10 @@ fn status_sentence(
     if let Some(warning) = context.view.upgrade.load().as_deref().and_then(crate::status::upgrade::warning) {
         status.push_str(&format!(" Warning: {warning}."));
     }
-    if let Some(warning) = context.view.missed_blocks.load().as_deref() {
+    if let Some(warning) = context.view.own_votes.missed_blocks.load().as_deref() {
         status.push_str(&format!(" Warning: {warning}."));
     }
-    if let Some(warning) = context.view.omissions.warning() {
+    if let Some(warning) = context.view.own_votes.omissions.warning() {
         status.push_str(&format!(" Warning: {warning}."));
     }
     if let Some(warning) = crate::status::health::margin_warning(&context.view) {

@@ -107,7 +107,7 @@ async fn add_peer(context: Arc<Context>, args: Args) -> Result<PeerAdded, RpcErr
     }
     let address = peer_address(&text)
         .map_err(|fault| RpcError::new(code::INVALID_PARAMETER, fault.to_string(), "bad-peer-address", ADDRESS_HINT))?;
-    let before = context.view.peer_control.add(address.clone()).await.map_err(peer_error)?;
+    let before = context.view.swarm.peer_control.add(address.clone()).await.map_err(peer_error)?;
     Ok(PeerAdded {
         peer_id: before.peer.to_string(),
         address: address.to_string(),
@@ -117,7 +117,7 @@ async fn add_peer(context: Arc<Context>, args: Args) -> Result<PeerAdded, RpcErr
 }
 
 async fn drop_peer(context: Arc<Context>, args: Args) -> Result<PeerDropped, RpcError> {
-    let before = context.view.peer_control.remove(peer_id(&args)?).await.map_err(peer_error)?;
+    let before = context.view.swarm.peer_control.remove(peer_id(&args)?).await.map_err(peer_error)?;
     Ok(PeerDropped {
         was_connected: before.is_connected,
         was_added: before.is_added,
@@ -132,17 +132,17 @@ async fn ban_peer(context: Arc<Context>, args: Args) -> Result<PeerBanned, RpcEr
     if !(1..=BAN_SECONDS_MAX).contains(&seconds) {
         return Err(RpcError::out_of_range("seconds", &format!("1 to {BAN_SECONDS_MAX}")));
     }
-    let before = context.view.peer_control.ban(peer, Duration::from_secs(seconds)).await.map_err(peer_error)?;
+    let before = context.view.swarm.peer_control.ban(peer, Duration::from_secs(seconds)).await.map_err(peer_error)?;
     Ok(PeerBanned { seconds, was_connected: before.is_connected, was_banned: before.is_banned, _more: () })
 }
 
 async fn unban_peer(context: Arc<Context>, args: Args) -> Result<PeerUnbanned, RpcError> {
-    let before = context.view.peer_control.unban(peer_id(&args)?).await.map_err(peer_error)?;
+    let before = context.view.swarm.peer_control.unban(peer_id(&args)?).await.map_err(peer_error)?;
     Ok(PeerUnbanned { was_banned: before.is_banned, _more: () })
 }
 
 async fn list_banned(context: Arc<Context>, _: Args) -> Result<Vec<Ban>, RpcError> {
-    let bans = context.view.peer_control.bans().await.map_err(peer_error)?;
+    let bans = context.view.swarm.peer_control.bans().await.map_err(peer_error)?;
     let now = Instant::now();
     let listed = bans.into_iter().map(|(peer, ban)| Ban {
         peer_id: peer.to_string(),

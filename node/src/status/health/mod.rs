@@ -146,17 +146,21 @@ fn signing(view: &View) -> Option<Check> {
 
 /// Warns if this validator's votes come too late for many blocks.
 fn votes(view: &View) -> Option<Check> {
-    Some(Check { name: "votes", outcome: CheckStatus::Degraded, text: view.missed_blocks.load().as_deref()?.clone() })
+    Some(Check {
+        name: "votes",
+        outcome: CheckStatus::Degraded,
+        text: view.own_votes.missed_blocks.load().as_deref()?.clone(),
+    })
 }
 
 /// Warns if the blocks of the last epoch left this validator out (V-8).
 fn weight(view: &View) -> Option<Check> {
-    Some(Check { name: "weight", outcome: CheckStatus::Degraded, text: view.omissions.warning()? })
+    Some(Check { name: "weight", outcome: CheckStatus::Degraded, text: view.own_votes.omissions.warning()? })
 }
 
 /// Checks whether other validators can dial this one (N-40). Returns `None` while that is unknown.
 fn reachable(view: &View) -> Option<Check> {
-    let own = view.local_addresses.load();
+    let own = view.swarm.local_addresses.load();
     let is_member = view.validator.is_some_and(|key| view.state.load().is_validator(&key));
     let (relays, sentries) = (own.circuits.len(), own.sentries());
     let through = format!("through {relays} of its {sentries} reserved peers");

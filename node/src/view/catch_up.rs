@@ -1,0 +1,51 @@
+//! The progress of a node that is behind, and the obstacles in its way. `sync` writes them, and `status` puts them
+//! into words.
+
+use super::Counter;
+use arc_swap::ArcSwapOption;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use timecoin_protocol::validator::Height;
+use tokio::sync::Notify;
+
+/// The state that the tasks of `sync` share with each other and with readers.
+#[derive(Debug, Default)]
+pub(crate) struct CatchUp {
+    /// Whether this node fetches all blocks, and never a snapshot.
+    pub(crate) is_archive: AtomicBool,
+    /// The tip of the vote history while it is ahead of the chain, otherwise 0 (D-16).
+    pub(crate) awaited_tip: AtomicU64,
+    /// Whether all peers that are ahead lack the next block.
+    pub(crate) lacks_source: AtomicBool,
+    /// Whether peers have long claimed later blocks, and none has arrived.
+    pub(crate) is_starved: AtomicBool,
+    /// The reason for holding at a block or snapshot with unknown rules, if this node does (N-24).
+    pub(crate) hold: ArcSwapOption<String>,
+    /// Tells the snapshot writer that a peer has asked for a snapshot in vain.
+    pub(crate) snapshot_wanted: Notify,
+    /// Damaged blocks that can be read again (D-27).
+    pub(crate) repaired_blocks: Counter,
+}
+
+/// The progress of a snapshot download (D-21).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+pub struct Fetching {
+    /// Height of its block.
+    pub height: Height,
+    /// Number of non-empty parts in the UTXO set.
+    pub parts: usize,
+    /// Number of parts fetched.
+    pub fetched: usize,
+    /// Bytes received so far.
+    pub bytes: u64,
+}
+
+impl Fetching {
+    /// Returns the percentage fetched, rounded down.
+    #[must_use]
+    pub const fn percent(&self) -> usize {
+        match self.fetched.saturating_mul(100).checked_div(self.parts) {
+            Some(percent) => percent,
+            None => 100,
+        }
+    }
+}
