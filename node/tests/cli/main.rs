@@ -28,4 +28,3 @@ mod stopped_node;
 mod stored_files;
 mod timed;
 mod wallet;
-mod watch;

@@ -224,8 +224,12 @@ fn each_payment_is_booked_once(payments: u64, kills: u64) {
             0 => drop(File::create(net.path(&format!("kills/{}-{kill}", kill % 2))).unwrap()),
             1 => net.restart(),
             _ => {
-                watcher.kill();
-                watcher = Process::start(&mut command);
+                // Further kills hit the watcher while it starts, connects, and delivers what it has missed.
+                for life_ms in [0, rng.random_range(0..50), rng.random_range(0..400), rng.random_range(0..400)] {
+                    std::thread::sleep(std::time::Duration::from_millis(life_ms));
+                    watcher.kill();
+                    watcher = Process::start(&mut command);
+                }
             }
         }
     }
@@ -237,7 +241,9 @@ fn each_payment_is_booked_once(payments: u64, kills: u64) {
     let booked = sent.keys().map(|txid| read_to_string(net.path(&format!("book/{txid}"))).unwrap());
     for line in booked.chain(delivered.lines().map(str::to_owned)) {
         let payment: Value = serde_json::from_str(&line).unwrap();
-        assert_eq!(payment["amount"], sent[payment["txid"].as_str().unwrap()]);
+        let txid = payment["txid"].as_str().unwrap();
+        assert_eq!(payment["amount"], sent[txid]);
+        assert_eq!(payment["id"], format!("{txid}-{}", net.address(SHOP)));
     }
     assert_eq!((sent.len() as u64, count(&net, "kills")), (payments, 0));
     assert_eq!(net.money(&net.address(SHOP)), sent.values().sum::<u64>());
