@@ -1,13 +1,55 @@
-//! The TimeCoin node: networking, storage and APIs around `timecoin-protocol`.
+//! The TimeCoin node: networking, storage and APIs around `timecoin-protocol`, which has all rules of consensus.
 //!
-//! Messages enter through a libp2p `NetworkBehaviour` and flow one way: [`network`] events →
-//! [`verify`] (parallel decoding and signature checks) → [`driver`] (owns and steps the engine) →
-//! [`store`] (one group commit per turn) → effects to [`network`] and events to [`view`], which
-//! [`rpc`], [`web`] and [`metrics`] read. Readers never wait for consensus, and the swarm task
-//! never blocks.
+//! # Running a node in your program
 //!
-//! All consensus rules are in `timecoin-protocol`. Disk I/O and cryptography never block an async
-//! thread.
+//! A program needs only these:
+//!
+//! | Item | Use |
+//! |---|---|
+//! | [`config::load`] | reads a configuration file, as `timed` does |
+//! | [`node::NodeBuilder`] | starts the node, in a libp2p swarm of its own or in yours |
+//! | [`network::Behaviour`] | the node as a `NetworkBehaviour` for your swarm |
+//! | [`node::NodeHandle`] | the node's [events](node::NodeEvent), and the way to stop it |
+//! | [`view::View`] | its current state, and the way to submit a payment |
+//!
+//! ```no_run
+//! use futures::StreamExt;
+//! use timecoin_node::config::{Sources, load};
+//! use timecoin_node::network::swarm_config;
+//! use timecoin_node::node::{NodeBuilder, NodeEvent};
+//! use timecoin_node::view::ViewEvent;
+//!
+//! # async fn run() -> Result<(), Box<dyn std::error::Error>> {
+//! let config = load(&Sources { file: Some("my-node/config.toml".into()), ..Sources::default() })?;
+//! let builder = NodeBuilder::from_config(&config)?;
+//! let (mut behaviour, mut node) = builder.embed().await?;
+//! let id = builder.keypair().public().to_peer_id();
+//! let mut swarm = libp2p::Swarm::new(behaviour.transport()?, behaviour, id, swarm_config());
+//! loop {
+//!     tokio::select! {
+//!         _ = swarm.select_next_some() => {}
+//!         event = node.next_event() => match event {
+//!             Some(NodeEvent::News(ViewEvent::Status { txid, outcome, .. })) => println!("{txid}: {:?}", outcome.status),
+//!             Some(NodeEvent::Failed(reason)) => return Err(reason.text.into()),
+//!             Some(_) => {}
+//!             None => return Ok(()),
+//!         },
+//!     }
+//! }
+//! # }
+//! ```
+//!
+//! `examples/embedded.rs` adds a protocol of its own to that swarm. Wallets and shops need no node,
+//! and use `timecoin-client` instead.
+//!
+//! # Internals
+//!
+//! All other modules are internals. Their public items keep working, but new programs should not need them.
+//!
+//! Messages flow one way: [`network`] → [`verify`] (decoding and signature checks) → [`driver`] (steps
+//! the engine) → [`store`] (the write-ahead log) → effects to [`network`] and events to [`view`], which
+//! [`rpc`], [`web`] and [`metrics`] read. The introduction of [`driver`] follows a payment through the
+//! threads. Disk I/O and cryptography never block an async thread.
 //!
 //! Each module depends only on those before it:
 //!

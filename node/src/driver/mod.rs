@@ -1,18 +1,54 @@
-//! The driver: the thread that owns the engine, with its input and output stages.
+//! Runs the engine: feeds it inputs, makes its decisions durable, and performs its effects.
+//!
+//! The engine is one state machine, so only one thread can step it, and each of its votes must wait
+//! for a disk sync. To keep that thread from waiting too, the driver is a pipeline. A *turn*, one
+//! iteration of the event loop over a batch of inputs, passes four stages:
 //!
 //! ```text
-//!                     verify                    decide          write, publish
-//! swarm ─► intake ─► verifiers ─► inbox.rs ─► event_loop.rs ─► publisher.rs ─┬► swarm (effects.rs)
-//!            │                      ▲            ▲▼                     └► view (readers.rs)
-//!            ├── small messages ────┘         executor
-//!            ├─► block server (storage only)
-//!            ├─► snapshots (a node that is far behind)
-//!            └─► validator discovery (masternodes)
+//!          swarm or RPC      verify-N or verify-batch      driver                writer
+//! payment ──► intake ───────────► 1 verify ─────────────► 2 decide ────► 3 write ─► 4 publish ─┬► swarm
+//!                │                                          ▲ ▲▼                               └► view
+//!                └── small messages, while it is idle ──────┘ executor: large blocks
 //! ```
 //!
-//! A turn steps through a bounded number of inputs, and is sealed with its records. The writer's
-//! thread persists them, and only then releases the votes (`SPEC.md` D-1). Large blocks are built
-//! and validated on a third thread. Under load, a fourth one verifies the inputs of the next turn.
+//! 1. **Verify** (`inbox.rs`, [`crate::verify`]). Signatures are checked in a batch, which is whatever
+//!    arrived while the driver was busy. An idle driver checks a small message itself, which saves two
+//!    wake-ups. Only on a machine that lacks processor time are batches spaced out (`pace.rs`).
+//! 2. **Decide** (`event_loop.rs`). The engine steps through the inputs. The result is a pending turn:
+//!    records, and the effects that depend on them. The next turn starts at once.
+//! 3. **Write** (`stages.rs`). The writer appends all pending turns to the journal, a write-ahead log,
+//!    with one sync (group commit).
+//! 4. **Publish** (`publisher.rs`). Messages go to the swarm ([`effects`]), and changes to the view
+//!    (`readers.rs`). Each kind leaves in a row, so that it shares packets and wake-ups.
+//!
+//! ```text
+//! driver:  turn 1 | turn 2 | turn 3 | turn 4 ...
+//! writer:         | write 1, sync   | write 2 and 3, sync |
+//! network:                          ^ votes of 1 leave    ^ votes of 2 and 3 leave
+//! ```
+//!
+//! A payment usually takes three turns: it arrives and gets our Prepare vote, a quorum of those
+//! brings our Commit vote, and a quorum of Commit votes makes it final. It waits for the syncs of the first
+//! two. The executor builds and validates large blocks, so that payments go on meanwhile.
+//!
+//! # Backpressure
+//!
+//! All queues are bounded. If the disk is slow, more turns share a sync. Once 32 are pending, the
+//! driver waits, its queue fills, and the verifiers wait in turn. The [`intake`] runs in the swarm's
+//! task and must not wait, so it sheds load: it drops gossip, refuses requests, and tells callers
+//! "busy". That is safe, since the engine requests what it lacks. Votes have a lane of their own in
+//! each queue, so a flood of payments does not displace them. Callers are usually refused much earlier,
+//! as soon as finality slows down (`view/backlog.rs`).
+//!
+//! # Invariants
+//!
+//! - No vote, proposal or seal leaves before its record is synced (`SPEC.md` D-1). Only the writer can
+//!   take the effects out of a pending turn. A payment's gossip and verdict need not wait for the sync.
+//!   Nor does its finality, once this node's own votes for it have left.
+//! - A failed write stops the node, because the state of the disk is then unknown.
+//! - Readers see data before the event that mentions it.
+//! - Deciding, writing and executing use no clock or channel. So `testnet sim` runs the same code in
+//!   virtual time, on disks that lose power while several turns are in flight.
 
 pub mod consensus;
 pub mod effects;

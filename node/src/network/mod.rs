@@ -1,9 +1,38 @@
 //! The libp2p side of a node: one [`Behaviour`] that takes commands and reports events.
 //!
-//! [`listen`] puts it into a swarm of its own, and [`Network::run`] spawns that swarm's task.
-//! `NodeBuilder::embed` returns it for the swarm of another program. It never blocks: commands come
-//! from a bounded queue, events go to a non-blocking callback, and decoding, signature checks and
-//! storage happen elsewhere.
+//! Anyone can connect and send anything, while the votes of validators must arrive within
+//! milliseconds. So this layer only moves bytes, under a quota for each peer. Decoding, signature checks
+//! and storage happen on other threads, which send their verdicts and penalties back as commands.
+//!
+//! ```text
+//!           TCP, QUIC        gossip, requests, peers       Event: bytes and a peer
+//! peers ◄─► transport ◄────► Behaviour ──────────────────► the driver's intake
+//!                                ▲
+//!                                └── bounded queue ◄────── Command: publish, request, verdict, penalty
+//! ```
+//!
+//! [`listen`] puts the behaviour into a swarm of its own, and [`Network::run`] spawns that swarm's task.
+//! `NodeBuilder::embed` returns it for the swarm of another program.
+//!
+//! # Fewer hops than plain gossip
+//!
+//! - **Votes bypass the mesh** (`SPEC.md` N-36). Validators are connected to each other, so each sends its
+//!   votes to all its peers, and nobody forwards them. With 100 validators, forwarding would cost six
+//!   times the bytes. A node that lacks a connection asks two peers to relay.
+//! - **Payments go one hop where all nodes are connected** (N-43). Gossipsub cannot forward to a part of its
+//!   mesh, so a node with one old or distant peer forwards to all of it.
+//! - **Short ids compress votes** (N-37). They refer to earlier votes, not to the pool, so the engine never
+//!   sees them, and no vote waits for its payment.
+//! - **All kinds of requests share one libp2p protocol** (N-5), because libp2p polls every protocol on each
+//!   event of a connection.
+//!
+//! # Invariants
+//!
+//! - The swarm's task never blocks. A full queue drops the message, and the engine requests what it lacks.
+//! - A peer is ready only once identify shows the same protocol version and genesis
+//!   ([`Event::PeerReady`]); other connections are closed.
+//! - Gossip is forwarded only after a verdict, or peers would blame us for the invalid messages of others.
+//! - A peer's unverified messages and unread responses hold a [`Permit`], which bounds their memory.
 //!
 //! | Module | Job |
 //! |---|---|
@@ -17,9 +46,7 @@
 //! | `identify`, `protocols`, `on_demand`, `cached_upgrade` | libp2p's behaviours, including Kademlia and ping, and wrappers that make their polls cheaper |
 //! | `behaviour` | routes between all of these |
 //!
-//! A peer is ready once identify shows the same protocol version and genesis
-//! ([`Event::PeerReady`]); other connections are closed. All of a peer's addresses are dialled at
-//! once, TCP with a head start, and the fastest wins.
+//! All of a peer's addresses are dialled at once, TCP with a head start, and the fastest wins.
 
 mod address_book;
 mod api;

@@ -1,16 +1,44 @@
-//! Durable state (`STORE.md`).
+//! Durable state. `node/docs/STORE.md` has the formats, and the rules D-3 and following.
 //!
-//! | Room | Content |
+//! Each vote waits for a small write to the disk, while the ledger has millions of rows with
+//! several indexes. No one structure does both well: a commit in redb costs two syncs, and writes 45 kB
+//! plus 128 KiB for each GiB of the file. So storage works like a database with a write-ahead log:
+//!
+//! - The *journal* is that log. Appending a turn's records costs one sync. It is compacted to the
+//!   records that a restart still needs. A validator's journal is its *vote history*.
+//! - *Blocks* are appended to flat segment files, also with one sync.
+//! - The *ledger* is a B-tree in redb as of a *checkpoint*. Each later block is a layer in memory, like
+//!   a memtable. A checkpoint writes many layers at once, without the outputs that they both made and spent.
+//!
+//! ```text
+//! driver                 writer                                          checkpoint
+//! LedgerStore::push ─► sync the block ─► sync the journal ─► publish ─► write the layers to redb
+//! the engine sees it                     it is durable       a ChainReader sees it
+//! ```
+//!
+//! A start opens the ledger at its checkpoint, and replays the later blocks and the journal. The driver
+//! reads the ledger, the writer owns the journal, and the checkpoint has a thread of low priority.
+//! Readers on any thread share immutable layers and read transactions.
+//!
+//! # Invariants
+//!
+//! - A block is durable before the journal entry that makes it the tip. Blocks above the tip are
+//!   ignored, since they may hold a signature of ours that the journal lacks (D-3).
+//! - Readers see only durable blocks, and the checkpoint is never above them.
+//! - Everything that is read from the disk is checked against a checksum (D-25). For redb, the node checks
+//!   redb's own page checksums. One for each row would miss a damaged branch page, which hides rows,
+//!   and would need a new file format.
+//! - The ledger can be rebuilt from the blocks, and blocks can be fetched again. Only the vote history
+//!   cannot be replaced, so no repair changes it.
+//!
+//! | Module | Content |
 //! |---|---|
 //! | `database` | redb files with checked reads, and their layout versions |
 //! | `blocks` | committed blocks, in `blocks.redb` and `blocks/` |
-//! | `ledger` | unspent outputs and indexes: `ledger.redb` as of a checkpoint, and later blocks as layers in memory |
-//! | `journal` | records that must be durable before messages leave; a validator's journal is its *vote history* |
+//! | `ledger` | unspent outputs and indexes: `ledger.redb`, and the layers |
+//! | `journal` | the write-ahead log, and the commands for vote histories |
 //! | `snapshots` | files with the unspent outputs after one block, for nodes that join |
 //! | `open`, `maintenance` | the start of a node, and `timed db` |
-//!
-//! A block's way: `LedgerStore::push` (consensus sees it) → `JournalFile::append` (durable) →
-//! `LedgerStore::publish` (a [`ChainReader`] sees it) → checkpoint (it leaves memory).
 
 mod block_repair;
 mod blocks;

@@ -1,8 +1,44 @@
-//! Catching up with the network. `node/docs/SYNC.md` is the manual.
+//! Brings a node that is behind up to date. `node/docs/SYNC.md` is the manual.
 //!
-//! [`PeerHeights`] tracks the heights of peers, [`fetch`] downloads a snapshot, [`keep`]
-//! writes snapshots for other nodes, `repair` replaces damaged blocks, and `hold` stops at a block with
-//! unknown rules. New blocks are fetched by the engine (`protocol/src/engine/peers/catch_up.rs`), where simulations can run it.
+//! There are two ways to catch up. *Block sync* fetches and executes every missing block. The engine
+//! does that (`protocol/src/engine/peers/catch_up.rs`), so that simulations cover it. *State sync*
+//! downloads a snapshot of the unspent outputs instead. It is much faster, but leaves a gap in the
+//! node's history. So only a new node prefers it, and any other takes it as the last resort:
+//!
+//! ```text
+//! peers are ahead ─► by six epochs, and we are new? ── yes ─► fetch a snapshot ─► restart from it
+//!                         │ no                                   ▲                    │
+//!                         ▼                                      │                    │
+//!                    fetch blocks ── none for 60 s, since peers have pruned them      │
+//!                         ▲───────────────────────────────────────────────────────────┘
+//! ```
+//!
+//! The wait is 30 s if all peers have said that they lack the next block. An archive node never takes a
+//! snapshot. If no peer offers one, a new node fetches all blocks.
+//!
+//! # Why a snapshot from a stranger is safe
+//!
+//! A snapshot belongs to a block, whose header commits to the validators and to the hashes of 256 parts
+//! of the UTXO set. The block is proven as for a light client: by a checkpoint, or by signed headers that
+//! lead from validators that we know to its own. Each part is then checked against its hash. So parts can
+//! come from many peers at once, and a wrong one names its sender. On a mainnet, known validators count
+//! only for a trust period, since they could sell their keys once their bonds are free. After that the
+//! operator must supply a checkpoint (weak subjectivity).
+//!
+//! # Invariants
+//!
+//! - The heights that peers claim are unsigned. They steer only requests and the status, and the
+//!   median counts, so that a minority cannot control it ([`PeerHeights`]).
+//! - A download is written beside the live databases, and only the next start adopts it. An
+//!   interrupted one changes nothing.
+//! - A node never skips a decided block that it cannot validate. It stops there, and keeps serving
+//!   what it has (`hold`), since the network has probably changed its rules.
+//!
+//! # Tasks
+//!
+//! [`fetch`] downloads a snapshot, and `repair` replaces damaged blocks with copies from peers. Both are
+//! async tasks that check and write on blocking threads. [`keep`] writes snapshots for other nodes and
+//! prunes old blocks, on a thread of low priority. The driver tracks the heights of peers.
 
 pub mod fetch;
 pub(crate) mod hold;

@@ -1,15 +1,42 @@
-//! Verifier threads, which decode peer messages and check their signatures before the driver sees
-//! them.
+//! Decodes messages and checks their signatures, before the engine sees them.
+//!
+//! Signatures are about half of the instructions that a payment costs, and checking them needs no
+//! ledger. So they are checked on all cores, and in batches, which halves the cost of each.
 //!
 //! ```text
-//! Job ──► Lanes<Job> ──► worker: decode ─► verify_all, all messages in a batch ──► Lanes<Checked>
-//!                                │                                                 announcements
-//!                                └─► verdicts and penalties for what is malformed or forged
+//! Job ─► lanes ─► worker: decode ─► drop strangers ─► verify the batch ─► the driver's lanes
+//!                            │                              │
+//!                            └── malformed or forged ───────┴─► verdict or penalty
 //! ```
 //!
-//! A worker takes a bounded batch, and verifies even a single message of a peer at once. Consensus
-//! messages have their own lane ([`lanes`]) and worker, so a flood of transactions delays only
-//! transactions.
+//! # Bad signatures
+//!
+//! A batch check says only that some signature is bad. The batch is then split until the bad messages
+//! are found (`keys::verify_groups`), and all others go on. A bad message is dropped whole. The peer
+//! that delivered it is penalized, since honest peers verify before they forward. The claimed signer is
+//! not, since anyone can forge its name. A local caller only gets an error.
+//!
+//! # Signatures that are not checked here
+//!
+//! - Requests of peers and answers to polls have none. The intake passes them straight to the driver.
+//! - The commits of fetched blocks need the validators of their height, so the engine checks them. It also
+//!   checks all that a proposal carries: the parent's commit, a proof of lock, seals and evidence.
+//! - Votes of keys that are no validators are dropped unchecked, so they cost us almost nothing.
+//! - Records from our own journal are trusted, and a signature in the [`cache`] has passed before.
+//!
+//! # Threads
+//!
+//! There is one worker for each core, up to eight, and one more that takes only consensus messages. These also
+//! have their own lane in each queue ([`lanes`]), so a flood of transactions delays only transactions.
+//! Workers wait when the driver's queue is full. Small messages skip the workers: the driver runs the same
+//! code (`batch.rs`) on them, since waking a worker would cost more than the check.
+//!
+//! # Invariants
+//!
+//! - The engine gets signed messages only as [`Verified`] values.
+//! - Gossip is forwarded only after its verdict, and gets exactly one. For transactions the engine gives
+//!   it, since their validity depends on the ledger.
+//! - Decoding checks all size limits first, so the work for a message is bounded before any signature is checked.
 
 pub mod cache;
 pub mod lanes;

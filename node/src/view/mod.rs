@@ -1,12 +1,36 @@
 //! The node's state as seen by RPC, pages, metrics and status lines.
 //!
-//! Several components write it: the driver, the swarm, the verifiers, validator discovery and the
-//! tasks of `sync`. The fields of [`View`] are grouped by writer. Readers load whole values, so they
-//! never block consensus; two fields may therefore be from different moments. An answer about money
-//! needs pool and ledger of one moment, and takes them from `pinned.rs`.
+//! The engine belongs to one thread, and is ahead of the disk. Readers must neither slow it down nor
+//! see what a crash could undo. So they read a copy, the [`View`], which the writer updates from the
+//! engine's events once those are durable. It is a read model, as in CQRS.
 //!
-//! The engine keeps the pool, the chain state and the sync state that it works with. They are only
-//! published here, and no decision of consensus depends on this copy.
+//! ```text
+//! writer ── durable events ──► View ─┬─ single values: height, peers, gauges ─► metrics, status
+//! swarm, verifiers, sync ────►       ├─ pin: pool and ledger of one moment ───► balances, histories
+//!                                    └─ subscribe: ViewEvent ─────────────────► WebSockets, pages
+//! driver ◄── Call: submit a payment, ask for its votes ──────────────────────── RPC
+//! ```
+//!
+//! There are three ways to read:
+//!
+//! - **A single value** is swapped whole, or is an atomic number. Loading it takes no lock that
+//!   consensus could wait for, but two values may be from different moments.
+//! - **A pin** is for answers about money, which need pool and ledger of one moment. It is a snapshot
+//!   that a query can keep for as long as it likes, without holding up the writer (`pinned.rs`).
+//! - **A subscription** is a bounded broadcast channel. A slow subscriber loses the oldest events and is
+//!   told so; the writer never waits for it.
+//!
+//! # Invariants
+//!
+//! - No safety rule depends on the view. The verifiers read it to drop useless messages early, so a
+//!   stale value can cost only time.
+//! - A change is visible to queries before its event is sent. A client that hears "final" finds the
+//!   payment in its next answer (`SPEC.md` P-9).
+//! - Calls to the driver pass a bounded queue, and `backlog.rs` refuses payments under overload.
+//!
+//! # Threads
+//!
+//! The view has no thread of its own. Its fields are grouped by the component that writes them.
 
 mod backlog;
 mod calls;

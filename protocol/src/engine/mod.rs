@@ -1,17 +1,69 @@
 //! The engine: one node's consensus state, driven by [`Engine::step`].
 //!
-//! The engine uses no sockets, files or clocks. It processes inputs in turns, and returns each
-//! turn's results sealed in a [`Turn`] (`SPEC.md` D-1).
+//! # The problem and the idea
 //!
-//! Two components hold undecided state: [`payments`], for transactions not yet in a block, and
-//! [`blocks`], for agreement on the next height. Their shared [`context`] provides the chain and
-//! three services: the [`signer`] holds the key, the [`detector`] finds equivocation, and [`peers`]
-//! tracks requests. Services never call components, and payments know nothing of blocks.
+//! A blockchain makes a payment wait until all validators agree on its place in a total order. But
+//! payments that spend different coins need no order: it is enough that no coin is spent twice. So
+//! the engine runs two protocols side by side, over one set of validators with weights:
+//!
+//! - [`payments`] finalizes each payment by itself, without a leader, as in FastPay. Validators lock
+//!   its coins and vote Prepare, then vote Commit. A quorum of Commit votes makes it *final*.
+//!   If a coin is spent twice, undecided validators choose a side by Avalanche sampling.
+//! - [`blocks`] orders the payments afterwards, as in Tendermint. Blocks also do what votes cannot:
+//!   they settle split votes, pay rewards, and change the validators at the end of an *epoch*.
+//!
+//! ```text
+//! payment ─► Prepare ─► Commit ─► final ───────────────┐
+//!    │          │                                      ▼
+//!    │          └─ votes split ──────────► propose ─► prevote ─► precommit ─► in a block
+//!    └─ conflict known ─► poll ─► Prepare
+//! ```
+//!
+//! A *quorum* is more than two thirds of the weight. While less than a third is faulty, any two
+//! quorums share an honest validator. Every safety argument in this folder ends with that validator,
+//! which would have had to contradict itself.
+//!
+//! # Turns
+//!
+//! The engine does no I/O. Its owner runs it in *turns*, each one iteration of an event loop:
+//!
+//! ```text
+//! step(input) ... step(input), finish ─► Turn { records, effects }
+//!                                           │ commit: the journal syncs the records
+//!                                           ▼
+//!                                        effects: votes, requests, replies, events
+//! ```
+//!
+//! The journal is a write-ahead log. A validator that dies before the sync has sent nothing, and one
+//! that dies after it finds its votes and locks again ([`restore`]). [`signer`] handles a lost journal.
+//!
+//! # Invariants
+//!
+//! - A signed message leaves only through [`Turn::commit`], after the records that stop this
+//!   validator from contradicting it (`SPEC.md` D-1).
+//! - No block conflicts with a final payment (B-11; see [`blocks`]), and every final payment is in a
+//!   block when its epoch ends (E-8; see `blocks/sealing.rs`).
+//! - The same inputs, times and seed give the same outputs. The simulator and the model checker
+//!   rely on that, so no hash table exposes its order.
+//! - Every collection that peers can grow has a limit, which [`usage`] reports.
+//!
+//! # Threads and parts
+//!
+//! One thread owns the engine. Only the execution of a large block may run elsewhere (`blocks/jobs.rs`).
+//!
+//! Both protocols get a [`context`] with the chain and three services: the [`signer`] holds the key,
+//! the [`detector`] finds equivocation, and [`peers`] tracks requests. Services never call back, and
+//! payments know nothing of blocks.
 //!
 //! The engine itself routes peer [`messages`], fetched blocks ([`following`]), decided blocks
 //! ([`commit`]) and journal records ([`restore`], [`awaiting`]). [`forks`] compares the chain with
-//! those of peers, [`date`] guards block times, [`usage`] reports memory use, and
-//! [`comparing`] supports model checking.
+//! those of peers, [`date`] guards block times, and [`comparing`] supports model checking.
+//!
+//! # The word "commit"
+//!
+//! It has three standard meanings here. A *Commit vote* is the second vote for a payment. A block's
+//! *commit* is its quorum of precommits, and a *committed* payment is in a block. To *commit a turn*
+//! is to write it to the journal, as in a database.
 
 mod api;
 mod awaiting;

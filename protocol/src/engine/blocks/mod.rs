@@ -1,16 +1,52 @@
-//! Blocks (`SPEC.md` B, R, E): agreement on the height after the tip, and the end of an epoch.
+//! Orders payments in blocks, and ends epochs (`SPEC.md` B, R, E).
 //!
-//! - [`rounds`] stores the messages of a height.
-//! - [`agreement`] feeds them to the [agreement](crate::bft).
-//! - [`proposals`] makes and receives proposals.
-//! - [`validation`] decides which may be prevoted.
-//! - [`jobs`] executes blocks for both.
+//! Votes make payments final, but leave three things open: split votes lock a coin, nodes that join
+//! need one history, and the validators must change at a point that all agree on. Blocks settle these.
+//!
+//! They are agreed as in Tendermint. That state machine is in [`crate::bft`], and sees only hashes.
+//! This module is its host: it builds and validates blocks, signs votes, and runs the timeouts.
+//!
+//! ```text
+//! proposals ─► validation ─► agreement ◄─► bft ─► decided block ─► Engine::commit
+//!     │            │           ▲    │
+//!     └── jobs ────┘   votes, proofs └─► signer: prevote, precommit
+//! ```
+//!
+//! # Blocks never undo a final payment
+//!
+//! Tendermint alone would accept any valid block, even one that spends the coin of a payment that is
+//! final by votes. So a validator prevotes a new block only if each of its payments either
+//!
+//! - has a certificate, so that no conflicting one can have any, or
+//! - conflicts with no payment that has a certificate or our Commit vote. We then *promise*, on disk,
+//!   not to vote Commit for a conflicting payment until this height is decided.
+//!
+//! A quorum that prevotes such a block and a quorum that votes Commit for the other spend would share
+//! an honest validator. Whichever of the two votes it cast first forbids the other (B-11).
+//!
+//! The second case is how a block settles split votes; otherwise their coins would stay locked until
+//! the epoch ends. It is allowed only in round 0. Validators that have seen different votes may
+//! disagree about such a block, and later rounds must be sure to decide.
+//!
+//! # Invariants
+//!
+//! - We sign at most one proposal in a round, and one vote in a round and phase, also across
+//!   restarts (R-9).
+//! - A block that we vote for is in the journal with its transactions, since we may be the only node
+//!   that can propose it again.
+//! - A block is applied only with a commit that others can verify (B-3).
+//!
+//! # Threads and files
+//!
+//! Follow-up work is queued as a [`Task`], never run recursively. [`Blocks::run`] runs tasks on the
+//! engine's thread until a block is decided. A large block may be executed on another thread ([`jobs`]).
+//!
+//! - [`rounds`] stores the messages of a height, and [`ahead`] those of the next.
+//! - [`agreement`] feeds them to the state machine, and [`pacing`] adapts its timeout.
+//! - [`proposals`] makes and receives proposals, and [`validation`] decides which may be prevoted.
 //! - [`votes`] receives single block votes, and [`proofs`] whole quorums.
-//! - [`sealing`] closes the epoch.
-//! - [`restore`] resumes after a restart.
-//!
-//! Follow-up work is queued as a [`Task`], never run recursively. [`Blocks::run`] runs tasks until
-//! a block is decided, and returns the block.
+//! - [`sealing`] closes the epoch, and [`upgrading`] chooses the rules of the next.
+//! - [`restore`] resumes after a restart, and [`attendance`] counts who signs.
 
 mod agreement;
 mod ahead;

@@ -1,5 +1,25 @@
-//! Ends an epoch (`SPEC.md` E-3…E-5): makes and collects seals, and decides when the closing block
-//! can be built.
+//! Ends an epoch without losing a final payment (`SPEC.md` E-3 to E-5, E-8).
+//!
+//! The next epoch's validators have none of our locks, so they could vote for another spend of a coin
+//! whose payment is final but in no block. All final payments must therefore be on the chain before
+//! the set changes. But no single node knows them all, since a certificate may have reached only its payee.
+//!
+//! So near the end, each validator stops voting for payments and signs a *seal*: the list of its
+//! Commit votes that no block has settled. This resembles a view-change message in PBFT. The *closing
+//! block* needs the seals of a quorum, and every payment that they list must be on the chain with it.
+//!
+//! ```text
+//! votes for payments ────────┤ none            ├─ votes of the next set
+//! blocks:  ... ─► last but one ─► closing block ─► first block of the next epoch
+//!                            └► seals ─┘
+//! ```
+//!
+//! A final payment has Commit votes of a quorum, which shares an honest validator with the quorum of
+//! seals. That validator voted before it sealed, so its seal lists the payment, unless a block had it already.
+//!
+//! A faulty validator can list payments that do not exist. A proposer therefore uses a seal only if it
+//! can supply all that the seal lists, and the honest validators alone are a quorum. Until it has
+//! enough usable seals, it proposes ordinary blocks.
 
 use super::Blocks;
 use crate::bitmap::Bitmap;

@@ -1,4 +1,17 @@
 //! Admits transactions to the pool (`SPEC.md` P-1 to P-5).
+//!
+//! # Adding a check
+//!
+//! - A rule of *validity*, which all nodes must share, belongs in `ledger::check_transfer`. Blocks are
+//!   checked there too, so a new one needs a new rule set.
+//! - A local *policy* belongs in `Payments::validate`, which all transactions pass on their way into
+//!   the pool: those of users and peers, orphans, and dry runs. It cannot keep a payment out of the
+//!   chain, since blocks bring their transactions past the pool.
+//!
+//! A policy must spare [`Origin::Restored`], or a restart would lose a payment that we voted for. It
+//! must also spare payments with a certificate, or this node could not close the epoch. And it must
+//! not return `Refusal::Invalid`, which can penalize the peer that sent the transaction. `Refusal` is
+//! released and exhaustive, so it cannot gain a variant.
 
 use super::Payments;
 use super::pool::{Entry, Size, Stage, Worth};

@@ -1,10 +1,53 @@
-//! Payments that are in no block yet (`SPEC.md` P, S, F).
+//! Makes payments final by votes, before they are in a block (`SPEC.md` P, S, F).
 //!
-//! The [`pool`] holds the data: one row for each payment and one for each coin. The other modules
-//! hold the rules, in the order of a payment's life: [`admission`] lets it in, [`polls`] chooses
-//! between conflicting payments, [`casting`] locks inputs and votes, [`voting`] counts votes, and
-//! [`settling`] removes it. [`conflicts`] finds double votes, [`restore`] replays the journal, and
-//! [`local`] looks after the payments of this node's users.
+//! # Two rounds of votes
+//!
+//! ```text
+//!           parents final     we vote Prepare     quorum of Prepare       quorum of Commit
+//! Waiting ───────────────► Open ──────────► Accepted ──────────► Prepared ──────────► Final
+//!                          │ ▲   locks the inputs          we vote Commit
+//!                          └─┘ polls, while a conflict is known
+//! ```
+//!
+//! A validator votes Prepare for at most one spend of a coin in an epoch. So at most one spend gets a
+//! quorum of Prepare votes, its *prepare certificate*. That is all that FastPay needs, but there a coin
+//! whose votes split stays locked. Here a block may settle such a coin, against the Prepare
+//! votes of some validators, and locks end with the epoch.
+//!
+//! So Prepare votes cannot be final. A certificate may exist that only the payee has seen, while the
+//! validators, who know only split votes, put the other spend into a block. The second round makes the
+//! certificate known. A Commit vote says: "I have the certificate on my disk, I will vote for no block
+//! against it, and I will bring it into a block before the epoch ends." A quorum of such votes shares
+//! an honest validator with every quorum that decides a block or closes the epoch.
+//!
+//! # Double spends
+//!
+//! 1. A validator that sees only one spend votes for it at once. Most payments are never polled, which
+//!    halves their time to finality.
+//! 2. One that sees both before it has voted polls the others, and joins the side that they prefer.
+//! 3. If one side gets a prepare certificate, all validators vote Commit for it, even those that are
+//!    locked to the other side.
+//! 4. Otherwise a block settles the conflict (`blocks/proposals.rs`).
+//!
+//! Polls only make it likely that one side gets a quorum. They can never make a payment final: their
+//! answers are unsigned, so they bind nobody and prove nothing, and a sample can be unlucky.
+//!
+//! # Invariants
+//!
+//! - Within an epoch, a coin is locked to at most one payment (F-1), and gets at most one Commit vote
+//!   of ours (F-7). Both are in the journal before the vote leaves.
+//! - We vote Commit only with a prepare certificate (F-4), and Prepare only once the parents are
+//!   final (F-8).
+//! - A payment that we voted for, or that has a certificate, is never evicted (P-5). Others may need
+//!   its body to close the epoch.
+//!
+//! # Files
+//!
+//! All of this runs on the engine's thread. The [`pool`] holds the data: one row for each payment and
+//! one for each coin. The other modules hold the rules, in the order of a payment's life:
+//! [`admission`] lets it in, [`polls`] chooses between conflicting payments, [`casting`] locks inputs
+//! and votes, [`voting`] counts votes, and [`settling`] removes it. [`conflicts`] finds equivocation,
+//! [`restore`] replays the journal, and [`local`] looks after the payments of this node's users.
 
 mod admission;
 mod casting;

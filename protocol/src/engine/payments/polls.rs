@@ -1,7 +1,11 @@
-//! Chooses between conflicting payments (`SPEC.md` S-10 to S-14).
+//! Chooses between conflicting payments by Avalanche's Snowball (`SPEC.md` S-10 to S-14).
 //!
-//! A validator that has voted for neither side polls the others until the winner is clear. A small
-//! set is asked as a whole, a large one by a sample. Uncontested payments get a vote at once.
+//! A validator that has voted for neither side asks the others which one they prefer, adopts the
+//! majority's choice, and asks again. A small lead thus grows, until enough polls in a row agree and
+//! the validator votes Prepare. A wrong result costs only time, since finality needs signed quorums.
+//!
+//! A large set is asked by a sample, weighted by stake. A small one is asked as a whole, since random
+//! samples would keep drawing the same validators.
 
 use super::{Entry, Payments, Stage};
 use crate::bounds::{POLLS_MAX, QUERY_TXIDS_MAX};

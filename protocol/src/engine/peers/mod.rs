@@ -1,6 +1,30 @@
-//! Requests to peers (`SPEC.md` N-20…N-23). Gossip is unreliable, so all essential data can also be
-//! requested. [`bodies`] fetches transactions, [`catch_up`] fetches blocks, and [`early`] buffers
-//! blocks that arrive out of order.
+//! Requests the data that gossip has not delivered (`SPEC.md` N-20 to N-23).
+//!
+//! Gossip is best effort: a full queue or a lost connection drops messages, and nobody sends them
+//! again. Instead of acknowledgements, the engine notices what it lacks, and pulls it from a peer
+//! (anti-entropy). So the network layer may drop any message under load, at the price of time alone.
+//!
+//! ```text
+//! a vote or proposal names an unknown txid  ─► request the transaction    (bodies)
+//! a payment is not final in time            ─► request its votes
+//! twice a second                            ─► request a status: tip, votes of this height
+//! a peer claims a higher tip                ─► request blocks             (catch_up, early)
+//! ```
+//!
+//! [`Peers`] remembers the [`Purpose`] of each request, so that `messages.rs` can route its answer.
+//! It runs on the engine's thread, and only emits effects; the node chooses the connection.
+//!
+//! # Invariants
+//!
+//! - A peer's claim decides only whom we ask. Transactions are checked against their txids, and
+//!   blocks against their commits.
+//! - No peer can stall us by promising data and withholding it. Each request has a timeout, and
+//!   retries go to other peers.
+//! - Requests that a peer can provoke for free get only a part of the capacity, so that they cannot
+//!   displace those that votes and blocks need.
+//!
+//! [`bodies`] fetches transactions, [`catch_up`] fetches blocks, and [`early`] buffers blocks that
+//! arrive out of order.
 
 mod bodies;
 mod catch_up;

@@ -1,5 +1,34 @@
-//! Signs all of this validator's messages, and records each in the turn that sends it
-//! (`SPEC.md` D-1, D-12). [`suspension`] and [`recovery`] decide when signing is disabled.
+//! Holds the validator key, and provides its slashing protection (`SPEC.md` D-1, D-12, D-15 to D-18).
+//!
+//! A validator that signs two conflicting messages is faulty, and loses its vote and part of its bond.
+//! An honest one would do that only by forgetting what it has signed. So each function here adds the
+//! signed message to the turn twice: as a record for the journal, and as an effect that waits for it.
+//!
+//! That covers a crash. It does not cover a journal, here called the *vote history*, that was lost or
+//! restored from a backup. For those cases signing has a state:
+//!
+//! ```text
+//!                             a quorum has answered
+//! start ───────► Recovering ─────────────────────────► Enabled
+//!   │              ▲     │ a message of our key that      │
+//!   │    new epoch │     ▼ the history lacks              │
+//!   └──────────► Disabled ◄───────────────────────────────┘
+//!  history missing or old
+//! ```
+//!
+//! - An old copy of the history looks like a current one. So after each start, [`recovery`] asks a
+//!   quorum for the messages of our key that they hold.
+//! - If the history may be incomplete, [`suspension`] disables signing until an epoch begins in which
+//!   the key cannot have signed. Votes and locks end with their epoch, so nothing is left to contradict.
+//!
+//! # Invariants
+//!
+//! - No other module has the key, and all signing passes `signing_key`, which checks the state.
+//! - A suspension is itself a record, so a restart does not end it.
+//! - After our seal, we sign no vote for a payment in that epoch (E-4).
+//!
+//! The signer runs on the engine's thread. It checks whether the key may sign at all; its callers
+//! check that a message agrees with their locks.
 
 mod recovery;
 mod suspension;

@@ -1,8 +1,31 @@
-//! The table of payments and the table of coins ([`rows`]). All other fields index or count them.
+//! The mempool, and all else that is known about payments that are in no block.
+//!
+//! A payment's body, its votes and our claims on its coins arrive and end at different times: votes
+//! can overtake the body, and a lock outlives a payment that has lost. If each had a table of its own,
+//! every rule would have to keep them in step. So there are only two tables ([`rows`]), and a row
+//! exists for as long as any part of it does.
+//!
+//! ```text
+//! payments: txid ─► entry (if admitted), orphan, tally of votes, our Commit vote, ...
+//!                     │ inputs                 ▲ by txid
+//!                     ▼                        │
+//! coins: outpoint ─► spenders, our lock, our Commit vote, our promises
+//! ```
+//!
+//! All other fields of [`Pool`] index or count these rows. The pool decides nothing, and belongs to
+//! the engine's thread. Readers get a copy, which the node builds from events.
+//!
+//! # Invariants
+//!
+//! - An entry changes only through [`Pool::edit`], which keeps the totals and the order of eviction right.
+//! - Parents are admitted before their children, so the order of admission is valid for a block.
+//! - Removing an entry never releases a claim. Only a block or the end of the epoch does, or we could
+//!   be led to vote for both spends of a coin.
+//! - State that peers can create without paying a fee is bounded, and the oldest is dropped first.
 //!
 //! This file handles admitted payments (`SPEC.md` P-1 to P-6), [`claims`] our locks, Commit votes
 //! and promises, [`outside`] the bounded memory of payments that are not admitted, and [`usage`] the
-//! bounds of all these.
+//! limits of all these.
 
 mod claims;
 mod outside;

@@ -1,4 +1,7 @@
-//! The size of the pool and its bounds (`SPEC.md` P-5).
+//! The size of the pool and its limits (`SPEC.md` P-5).
+//!
+//! [`Size`] decides whether a payment fits. The rest only serves to detect leaks: the simulator checks
+//! after every turn that each table is within the limit that [`Pool::usage`] computes.
 
 use super::{Entry, Pool};
 use crate::bounds::{
