@@ -85,6 +85,7 @@ impl<'a> EventLoop<'a> {
             has_ordered = has_ordered || self.order_batch(&links, None);
             let items = if has_ordered { links.batches.recv().ok() } else { self.inbox.take(until) };
             let Some(items) = items else { return Ok(()) };
+            // The next batch is ordered before this turn runs, so that verifying and deciding overlap.
             has_ordered = self.order_batch(&links, self.pace.pause());
             let (begin, cpu_before) = (Instant::now(), thread_cpu_time());
             self.turn(items, &links)?;
@@ -123,6 +124,7 @@ impl<'a> EventLoop<'a> {
         let pending = self.decider.turn(now, inputs)?;
         self.pace.note(now, pending.admissions(), processor_waits);
         let engine = &self.decider.engine;
+        // An answer may contain a vote of this turn, so it waits for the sync like the vote itself.
         self.notes.extend(questions.into_iter().map(|question| match question {
             Question::Certificate(txid, reply) => Note::Certificate(engine.certificate(&txid), reply),
             Question::Support(txid, reply) => Note::Support(engine.support(&txid), reply),

@@ -94,6 +94,7 @@ impl Publisher {
     pub fn release(&mut self, effects: Vec<Effect>, notes: Vec<Note>) -> Result<(), DriverError> {
         let view = Arc::clone(&self.handler.view);
         for effect in &effects {
+            // With two histories, anything that these turns call final may be wrong, so none of it leaves.
             if let Effect::Event(Event::Fork(fork)) = effect {
                 return Err(DriverError::Fork(*fork));
             }

@@ -14,7 +14,8 @@ use timecoin_protocol::ledger::Unavailable;
 #[doc(no_inline)]
 pub use crate::compat::stages::{SEALED_TURNS_MAX, Sealed};
 
-/// Maximum number of turns that wait for the writer, or share a sync. Then the decider waits.
+/// Maximum number of turns that wait for the writer, or share a sync. Then the decider waits, which is the
+/// backpressure of a slow disk.
 pub const PENDING_TURNS_MAX: usize = 32;
 
 /// Consecutive turns that are not durable yet. `N` is a note of the caller that rests on them.
@@ -47,6 +48,7 @@ impl<N> PendingTurns<N> {
     /// Takes as many of the next turns as can share a sync with this one (D-2).
     pub fn grouped(mut self, waiting: impl Iterator<Item = Self>) -> Self {
         let mut waiting = waiting.take(PENDING_TURNS_MAX - 1);
+        // A compaction replaces the log with the records as of its own turn, so it would lose those of later turns.
         while self.live.is_none()
             && let Some(next) = waiting.next()
         {

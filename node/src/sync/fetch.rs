@@ -42,7 +42,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Time without a new block after which a node that is far behind fetches a snapshot. Longer than
 /// any block request.
 pub const BLOCKLESS_MAX: Duration = Duration::from_secs(60);
-/// Maximum time that a new node waits for a proven snapshot before it also asks for blocks.
+/// Maximum time that a new node waits for a proven snapshot before it also asks for blocks. Peers could otherwise
+/// stall it by claiming a height and offering nothing.
 const OFFER_TIME: Duration = Duration::from_secs(3);
 /// Interval between progress messages.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);

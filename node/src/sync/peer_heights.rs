@@ -133,8 +133,9 @@ impl PeerHeights {
         tips.get(tips.len() / 2).copied()
     }
 
-    /// Returns whether `own` is at most one block behind the peers. Without any claims, only a
-    /// validator that is a quorum by itself (`alone`) is in sync: no block is decided without it.
+    /// Returns whether `own` is at most one block behind the peers, since their latest block may be on its way.
+    /// Without any claims, only a validator that is a quorum by itself (`alone`) is in sync: no block is decided
+    /// without it.
     #[must_use]
     pub fn is_caught_up(&self, own: Height, alone: bool) -> bool {
         self.height().map_or(alone, |peers| own.next() >= peers)

@@ -138,6 +138,7 @@ impl BatchVerifier<'_> {
             self.unreadable(from, origin);
             return None;
         };
+        // Anyone can make a key and sign with it, so only the signatures of validators are worth a check.
         let is_stranger = |key: &PublicKey, epoch| self.role(key, epoch) == SignerRole::Stranger;
         match &mut message {
             Message::Votes(votes) => votes.retain(|vote| self.role_of(vote) != SignerRole::Stranger),
@@ -239,6 +240,7 @@ impl BatchVerifier<'_> {
         let mut fresh = votes;
         fresh.retain(|vote| {
             let encoded = encode(&**vote);
+            // Relays deliver a vote more than once. Without this, relayed votes could also circle for ever.
             if !self.outputs.votes.insert(VoteName::of(&encoded), now) {
                 return false;
             }

@@ -7,8 +7,8 @@ use super::api::Time;
 use crate::genesis::Params;
 use crate::ledger::ChainState;
 
-/// Largest lead of the system's date over the chain that counts at once, and the time after which
-/// any date counts, in milliseconds.
+/// Largest lead of the system's date over the chain that counts at once, and the time after which any date counts,
+/// in milliseconds. A wrong date that is corrected within this time does no harm.
 const DATE_GRACE_MS: u64 = 60_000;
 
 /// The system's date and the chain's, each as an offset from the time of the steps.

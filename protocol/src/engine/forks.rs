@@ -92,6 +92,7 @@ impl StepContext<'_> {
         let Some(own) = chain.known_blocks.recent.get(&height).filter(|own| **own != hash) else { return true };
         let Some((epoch, validators)) = deciders(&chain.state, height) else { return true };
         let commit = &block.commit;
+        // A fork stops the node, so only a quorum's signatures may claim one.
         let is_proof = commit.is_for(&block.block.header) && commit.verify(epoch, validators, &chain.genesis).is_ok();
         is_proof && self.report_fork(Fork { height, own: *own, other: hash })
     }

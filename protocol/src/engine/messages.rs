@@ -162,6 +162,7 @@ fn on_bodies(
 ) {
     for body in bodies {
         let txid = body.txid();
+        // Otherwise a response would be a way around the quotas of gossip.
         if !asked.contains(&txid) {
             return cx.effect(Effect::Penalty(peer, Offence::InvalidAnswer));
         }

@@ -173,6 +173,7 @@ impl<L: Ledger> Engine<L> {
             Input::Asked(peer, tag, ask) => self.on_asked(peer, tag, ask, now, turn),
             input if cx.chain.is_holding() => awaiting::refuse_transactions(input, turn),
             Input::Transactions(source, transactions) => {
+                // A proposal may need a transaction that the pool refuses, so blocks see it first.
                 transactions.iter().for_each(|transaction| blocks.on_body(transaction, now));
                 payments.on_transactions(source, transactions, &mut cx);
             }

@@ -155,6 +155,8 @@ impl Turn {
         let mut finals: HashSet<Txid> = self.effects.iter().filter_map(finalized_by_votes).collect();
         for effect in self.effects.iter().filter(|effect| finalized_by_votes(effect).is_none()) {
             match effect {
+                // A fork stops the node, and a new epoch changes the meaning of later events, so nothing may
+                // overtake them.
                 Effect::Event(Event::Fork(_) | Event::Epoch { .. }) => return Vec::new(),
                 // The certificate may contain our own vote.
                 Effect::PublishVote(Vote::Finality(batch)) => {

@@ -105,6 +105,7 @@ impl Blocks {
     fn timeout_ms(&self, round: Round, step: Step, cx: &StepContext<'_>) -> u64 {
         let proposer = cx.chain.state.proposer(round);
         let is_silent = proposer.is_some_and(|member| self.attendance.has_missed_proposal(&member.key));
+        // Otherwise a validator that is offline would cost the long timeout in each of its rounds.
         if step != Step::Propose || is_silent {
             return timeout_ms(cx.tuning.vote_timeout_ms, round);
         }

@@ -135,6 +135,7 @@ impl<L> Engine<L> {
 
     /// Accepts the result of a job, unless its height has ended. The next step continues with it.
     pub fn finish_block_job(&mut self, executed: Executed) {
+        // A block from a peer may have ended the height while the job ran.
         if executed.parent == self.chain.state.hash {
             let next = self.blocks.keep_result(executed);
             self.blocks.rounds.tasks.push_front(next);

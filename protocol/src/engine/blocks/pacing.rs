@@ -38,6 +38,7 @@ impl Pacing {
         let Some(begin) = self.awaited.remove(&round) else { return };
         let delay_ms = now.micros_since(begin) / 1_000;
         let limit_ms = self.timeout_ms.max(first_ms).saturating_mul(2).min(ROUND_TIMEOUT_MS_MAX);
+        // Twice the observed delay leaves a margin for a proposal that is a little slower.
         let needed_ms = delay_ms.saturating_mul(2).min(limit_ms);
         self.timeout_ms = self.timeout_ms.max(needed_ms);
     }

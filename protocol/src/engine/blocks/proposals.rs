@@ -21,8 +21,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-/// Time after which a block may settle a transaction that has no certificate, in
-/// milliseconds (B-10).
+/// Time after which a block may settle a transaction that has no certificate, in milliseconds (B-10). It is long
+/// enough for votes to succeed, even if some have to be requested again.
 const FALLBACK_MS: u64 = 1_500;
 
 impl Blocks {
@@ -202,6 +202,7 @@ fn block_candidates(round: Round, payments: &Payments, cx: &StepContext<'_>) -> 
     let mut chosen = Vec::new();
     for (txid, entry) in payments.pool().in_order() {
         let fits = entry.stage >= Stage::Prepared || (may_offer && is_offerable(txid, entry, payments, cx));
+        // A child without its parent would make the block invalid.
         if !fits || entry.parents.iter().any(|parent| left_out.contains(parent)) {
             left_out.insert(*txid);
             continue;
@@ -228,9 +229,13 @@ fn is_offerable(txid: &Txid, entry: &Entry, payments: &Payments, cx: &StepContex
     conflicts.retain(is_ready);
     let weight = payments.prepared_weight(txid);
     let has_waited = entry.admitted_at.plus_ms(FALLBACK_MS) <= cx.now;
+    // Once over a third of the weight has voted for this spend, another can get a quorum only by equivocation. So
+    // waiting for votes gains little.
     if !has_waited && (conflicts.is_empty() || !cx.chain.validators().has_honest(weight)) {
         return false;
     }
+    // The spend with the most Prepare votes is the least likely to meet a certificate for another, which would waste
+    // the round. The txid breaks ties, so that exactly one spend is offered.
     let rank = |txid: &Txid| (payments.prepared_weight(txid), pool.is_preferred(txid), Reverse(*txid));
     conflicts.iter().all(|other| rank(txid) > rank(other)) && payments.may_settle_by_block(&entry.transaction)
 }

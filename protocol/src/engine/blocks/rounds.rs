@@ -190,7 +190,8 @@ impl Rounds {
         }
     }
 
-    /// Returns whether a message of `round` is near enough to be kept.
+    /// Returns whether a message of `round` is near enough to be stored. A faulty validator could otherwise fill
+    /// our memory with messages for any number of rounds.
     pub fn is_near(&self, round: Round) -> bool {
         round.0 <= self.round().0.saturating_add(ROUNDS_AHEAD_MAX)
     }

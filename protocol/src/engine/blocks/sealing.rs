@@ -158,6 +158,7 @@ impl Blocks {
     /// Seals the epoch when due (E-4). The seal is made once, is persisted, and lists this
     /// validator's outstanding Commit votes.
     pub fn seal_if_due(&mut self, payments: &Payments, cx: &mut StepContext<'_>) {
+        // A second seal could list other payments, and would be equivocation.
         if !cx.is_sealing() || self.sealing.own.is_some() {
             return;
         }
@@ -201,6 +202,7 @@ impl Blocks {
         }
         let id = (index, seal.list());
         let is_wanted = self.sealing.wanted.remove(&id);
+        // A faulty validator can sign any number of seals. We store only a few, and those that a proposal names.
         if is_wanted || self.sealing.seals_of(index).count() < SEALS_PER_VALIDATOR_MAX {
             self.sealing.seals.entry(id).or_insert_with(|| Arc::new(seal));
             self.sealing.stale = true;

@@ -32,6 +32,8 @@ impl Blocks {
         let active = weight(&state.validators, is_active);
         let active_and_ready = weight(&state.validators, |key| is_active(key) && is_ready(key));
         let next = state.set_of_next_epoch();
+        // Validators that are not ready stop at the change. With a bare quorum, one more failure would then halt the
+        // chain, so five sixths leave a reserve.
         next.is_quorum(weight(&next, is_ready)) && u128::from(active_and_ready.0) * 6 >= u128::from(active.0) * 5
     }
 }

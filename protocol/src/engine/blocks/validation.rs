@@ -21,7 +21,8 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Maximum time a block may be dated ahead of this node's clock, in milliseconds (B-12).
+/// Maximum time a block may be dated ahead of this node's clock, in milliseconds (B-12). A block that is dated in
+/// the future stops the chain until then, so this bounds the harm of a faulty proposer.
 const CLOCK_DRIFT_MS_MAX: u64 = 2_000;
 /// Delay before a waiting candidate is revalidated, in milliseconds.
 const REVALIDATE_MS: u64 = 50;
@@ -59,6 +60,7 @@ impl Blocks {
             match self.acceptance(proposal, payments, cx) {
                 Acceptance::Now(uncertified) => {
                     let bodies: Vec<_> = uncertified.iter().filter_map(|txid| self.body_of(txid, payments)).collect();
+                    // The promise is recorded in the turn of the prevote, so a restart cannot forget it.
                     payments.promise(bodies.iter().map(Arc::as_ref), cx);
                     acceptable = true;
                 }
@@ -196,7 +198,11 @@ impl Blocks {
         }
         let uncertified: Vec<Txid> =
             proposal.block.txids.iter().filter(|txid| !payments.has_certificate(txid)).copied().collect();
+        // Only round 0 may settle uncertified payments. Validators can disagree about them, and later rounds must be
+        // sure to decide.
         let first = proposal.round == Round(0) || is_broken(Mutation::UncertifiedInLaterRounds);
+        // Nor may a block at the end of an epoch: it could displace a payment that a seal lists, and that seal could
+        // never be used.
         let early = !cx.is_sealing() || is_broken(Mutation::UncertifiedWhileSealing);
         let may_settle = |txid: &Txid| {
             self.body_of(txid, payments).is_some_and(|transaction| payments.may_settle_by_block(&transaction))

@@ -29,7 +29,8 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Time for which a transaction with an unknown input is kept, in milliseconds (P-2).
+/// Time for which a transaction with an unknown input is kept, in milliseconds (P-2). Requests for its parent end
+/// long before.
 const ORPHAN_MS_MAX: u64 = 30_000;
 
 /// The origin of a transaction that is offered to the pool.
@@ -98,11 +99,13 @@ impl Payments {
             Err(refusal) => refusal,
         };
         match refusal {
+            // A refused spend may still have votes, which are evidence if their voters also signed another.
             Refusal::TooManyConflicts(_) => self.watch_refused(&transaction, cx),
             Refusal::SpentByFinal { by, .. } => {
                 self.watch_refused(&transaction, cx);
                 cx.status(transaction.txid(), Status::Rejected(RejectReason::Conflict(by)));
             }
+            // Gossip can deliver a child before its parent. A user gets an error instead, and can send again.
             Refusal::MissingInput(input) if origin == Origin::Peer => {
                 self.pool.add_orphan(transaction, input.txid, cx.now.plus_ms(ORPHAN_MS_MAX));
                 cx.peers.want_parent(input.txid, cx.now);
@@ -116,7 +119,8 @@ impl Payments {
         let AdmissionPlan { admitted, rate_milli, parents, depth, evict } = plan;
         let txid = admitted.txid;
         evict.iter().for_each(|victim| self.drop_family(victim, &RejectReason::Evicted, cx));
-        let is_ready = self.pool.are_final(&parents); // only then may it get votes (F-8)
+        // A block could still displace a parent that is not final, and with it a final child (F-8).
+        let is_ready = self.pool.are_final(&parents);
         self.pool.insert(Entry {
             transaction: Arc::clone(transaction),
             fee: admitted.fee,
@@ -177,10 +181,13 @@ impl Payments {
             body.outpoints().map(|input| input.txid).filter(|id| self.pool.contains(id)).collect();
         let unfinished = parents.iter().filter(|parent| !is_final(parent)).filter_map(|parent| self.pool.get(parent));
         let depth = unfinished.map(|parent| parent.depth).max().unwrap_or_default() + 1;
+        // Each link of a chain waits for the finality of the one before, and all of them go if the first loses.
         if is_limited && depth > ANCESTORS_MAX {
             return Err(Refusal::ChainTooLong { max: ANCESTORS_MAX });
         }
         let rate_milli = cx.chain.state.rules.limits().fee_rate_milli(fee, bytes, body.new_outputs());
+        // A payment whose parent is not final may never pay its fee, so it ranks below all others. Otherwise high-
+        // fee children of a losing double spend could fill the pool for free.
         let worth = (self.pool.are_final(&parents), rate_milli);
         let evict = if is_limited { self.evictions_for(transaction, worth, &parents, cx.tuning)? } else { Vec::new() };
         let conflict = self.pool.conflicts(transaction).first().copied();
@@ -220,6 +227,7 @@ impl Payments {
         let mut cheapest = self.pool.cheapest_first().filter(|(_, victim)| !parents.contains(victim));
         while !size.fits(tuning) {
             let (least, victim) = cheapest.next().ok_or(Refusal::PoolFull { needed_milli: u64::MAX })?;
+            // At equal worth the older payment stays, so churning the pool takes rising fees.
             if worth <= least && !is_final {
                 return Err(Refusal::PoolFull { needed_milli: least.1 });
             }

@@ -14,8 +14,8 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Minimum interval between batches per validator, in milliseconds. Each batch costs every other
-/// node a signature check.
+/// Minimum interval between batches per validator, in milliseconds. All validators together then send at most 1,000
+/// batches per phase and second, each of which costs every node a signature check.
 const VOTE_INTERVAL_MS_PER_VALIDATOR: u64 = 1;
 /// Validators per millisecond of interval in large sets, which then send at most 10,000 batches per
 /// phase and second.
@@ -29,15 +29,15 @@ const CHEAP_SEAL_PERMILLE: usize = 900;
 /// Our votes that wait for the next batch.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Outgoing {
-    prepare: Paced,
-    commit: Paced,
+    prepare: VoteQueue,
+    commit: VoteQueue,
     /// Whether a Commit vote waits for the next block, for room (F-4) or a promise's end (B-11).
     pub commits_wait: bool,
 }
 
 impl Outgoing {
     pub fn deadline(&self) -> Option<Time> {
-        let due = |votes: &Paced| (!votes.txids.is_empty()).then(|| votes.sent_at.plus_ms(votes.interval_ms));
+        let due = |votes: &VoteQueue| (!votes.txids.is_empty()).then(|| votes.sent_at.plus_ms(votes.interval_ms));
         earlier(due(&self.prepare), due(&self.commit))
     }
 
@@ -48,27 +48,35 @@ impl Outgoing {
 }
 
 /// Queued votes of one phase.
+///
+/// One signature covers a whole batch, and every node must check it. So batches are an interval apart, as in
+/// Nagle's algorithm: the first vote after a quiet time leaves at once, and later ones wait for company.
 #[derive(Clone, Debug, Default, Hash)]
-struct Paced {
+struct VoteQueue {
     txids: Vec<Txid>,
     sent_at: Time,
     interval_ms: u64,
 }
 
-impl Paced {
+impl VoteQueue {
     /// Takes the votes, and adapts the interval to their number and the size of the set (F-6).
     fn take(&mut self, cx: &StepContext<'_>) -> Vec<Txid> {
         let members = u64::try_from(cx.chain.validators().weighted_len()).unwrap_or(u64::MAX);
-        let (usual, large) = (cx.tuning.vote_interval_ms, members / VALIDATORS_PER_VOTE_INTERVAL_MS);
-        let least = members.saturating_mul(VOTE_INTERVAL_MS_PER_VALIDATOR).min(usual.max(large));
+        // The configured cap bounds the delay. A very large set overrides it, or its batches would be more than a
+        // node can check.
+        let (cap_ms, large_set_ms) = (cx.tuning.vote_interval_ms, members / VALIDATORS_PER_VOTE_INTERVAL_MS);
+        let min_ms = members.saturating_mul(VOTE_INTERVAL_MS_PER_VALIDATOR).min(cap_ms.max(large_set_ms));
         // Small sets check few batches, so waiting longer would only delay finality.
-        let most = usual.max(large.saturating_mul(2)).min(least.saturating_mul(2));
-        let before = self.interval_ms.max(least);
+        let max_ms = cap_ms.max(large_set_ms.saturating_mul(2)).min(min_ms.saturating_mul(2));
+        let last_ms = self.interval_ms.max(min_ms);
+        // A small batch shows that waiting gathers little, and a large one that the network has load. The thresholds
+        // are a heuristic. They are a factor of four apart, so that a change of the interval, which about halves or
+        // doubles the next batch, does not cause the opposite change.
         self.interval_ms = match self.txids.len() {
             0 => return Vec::new(),
-            1..=4 => (before / 2).max(least),
-            5..=15 => before,
-            _ => (before * 2).clamp(1, most.max(1)),
+            1..=4 => (last_ms / 2).max(min_ms),
+            5..=15 => last_ms,
+            _ => (last_ms * 2).clamp(1, max_ms.max(1)),
         };
         self.sent_at = cx.now;
         core::mem::take(&mut self.txids)
@@ -92,16 +100,20 @@ impl Payments {
     /// Durably locks the inputs of an open payment and queues a Prepare vote, if the rules allow.
     pub(super) fn vote_prepare(&mut self, txid: &Txid, cx: &mut StepContext<'_>) {
         let Some(entry) = self.pool.get(txid).filter(|entry| entry.stage == Stage::Open) else { return };
+        // Our seal must list all our votes, so none may follow it (E-4). And a second Prepare vote for a locked coin
+        // could give both spends a certificate (F-1).
         if !cx.may_vote() || self.pool.locked_conflict(&entry.transaction).is_some() {
-            return; // the epoch is sealed (E-4), or an input is locked (F-1)
+            return;
         }
+        // A payment with our vote cannot be evicted, so the last votes that fit are kept for higher fees (P-6).
         if !policy::buys_vote(entry.rate_milli, self.vote_rate(cx.chain, cx.tuning)) {
-            self.pool.edit(txid, |entry| entry.is_underpaid = true); // room is short (P-6)
+            self.pool.edit(txid, |entry| entry.is_underpaid = true);
             return;
         }
         let mut locks: Vec<_> = spends(&entry.transaction).collect();
         self.record_body(txid, cx);
         locks.retain(|lock| self.pool.lock(lock));
+        // The locks are recorded now, so they are durable no later than the batch with the vote.
         if !locks.is_empty() && !is_broken(Mutation::LockNotDurable) {
             cx.record(Record::Locked { epoch: self.epoch, locks });
         }
@@ -143,6 +155,7 @@ impl Payments {
         if !cx.may_vote() || self.pool.tally(txid).is_some_and(|tally| tally.has_voted(Phase::Commit, own)) {
             return;
         }
+        // Our seal could not list one more Commit vote. The next block shortens the list.
         if self.pool.listed_len() + self.outgoing.commit.txids.len() >= SEAL_TXIDS_MAX {
             self.outgoing.commits_wait = true;
             return;
@@ -164,28 +177,33 @@ impl Payments {
     /// vote (F-7) or a promise (B-11) forbids it.
     fn claim_commit(&mut self, txid: Txid) -> Option<(Txid, Vec<OutPoint>)> {
         let transaction = &self.pool.get(&txid)?.transaction;
+        // Two certificates for one coin prove that a third of the weight is faulty. Even then we never sign both,
+        // which would be evidence against us (F-7).
         if self.pool.committed_conflicts(transaction).next().is_some() {
             return None;
         }
+        // We have prevoted a block with the other spend, which may still be decided (B-11).
         if self.pool.breaks_promise(transaction) && !is_broken(Mutation::CommitDespitePromise) {
             self.outgoing.commits_wait = true;
             return None;
         }
         let inputs: Vec<_> = transaction.body.outpoints().copied().collect();
-        self.pool.commit(txid, inputs.clone(), true);
+        self.pool.note_commit_vote(txid, inputs.clone(), true);
         Some((txid, inputs))
     }
 
     /// Signs and sends the queued votes once those of either phase are due (F-6).
     pub fn flush_votes(&mut self, cx: &mut StepContext<'_>) {
         if !cx.may_vote() {
-            return self.outgoing.clear(); // the epoch is sealed (E-4), or signing is disabled (D-15)
+            // Votes that were queued before our seal or a suspension must not leave after it (E-4, D-15).
+            return self.outgoing.clear();
         }
         // Our own Prepare vote may complete a certificate and queue a Commit vote that is due.
         while self.outgoing.deadline().is_some_and(|at| at <= cx.now) {
             let mut votes = Phase::Prepare.votes(&self.outgoing.prepare.take(cx));
             votes.retain(|(_, txid)| self.pool.contains(txid));
             let queued = self.outgoing.commit.take(cx);
+            // Commit votes are checked only now, since a promise may have been made while they were queued.
             let payments: Vec<_> = queued.into_iter().filter_map(|txid| self.claim_commit(txid)).collect();
             votes.extend(payments.iter().map(|(txid, _)| (Phase::Commit, *txid)));
             if !payments.is_empty() {
@@ -207,6 +225,8 @@ impl Payments {
     /// Returns whether a block may have an uncertified transaction: no conflicting payment that
     /// could still enter a block has our Commit vote or a certificate (B-11).
     pub fn may_settle_by_block(&self, transaction: &Transaction) -> bool {
+        // A Commit vote whose payment has already lost a coin to a block no longer counts: that payment can never be
+        // final, and must not block its other coins.
         let is_opposed = self.pool.committed_conflicts(transaction).any(|other| self.pool.is_listed(&other))
             || self.pool.conflicts(transaction).iter().any(|other| self.has_certificate(other));
         !is_opposed || is_broken(Mutation::PrevoteAgainstCommit)

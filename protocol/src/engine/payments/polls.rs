@@ -24,9 +24,10 @@ use alloc::vec::Vec;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::SeedableRng;
 
-/// Maximum wait for the answers to a poll, in milliseconds (S-13).
+/// Maximum wait for the answers to a poll, in milliseconds (S-13). It is fixed, since faulty validators could steer
+/// an adaptive one by delaying their answers. A poll that fails costs only time.
 const POLL_MS_MAX: u64 = 500;
-/// Pause after an unsuccessful poll, in milliseconds.
+/// Pause after an unsuccessful poll, in milliseconds. An immediate repeat would find the same split.
 const POLL_PAUSE_MS: u64 = 100;
 /// Successful full polls in a row that settle a conflict (S-14). One has no sampling error; the
 /// others let preferences settle.
@@ -168,6 +169,7 @@ impl Payments {
 
     fn opinion(&self, txid: &Txid, cx: &StepContext<'_>) -> Opinion {
         match self.pool.get(txid) {
+            // The payment may still fall with its parent, so it must not attract votes.
             Some(Entry { stage: Stage::Waiting, .. }) => Opinion::Unknown,
             Some(Entry { stage: Stage::Open, transaction, .. }) => {
                 let conflict = self.pool.locked_conflict(transaction).or_else(|| self.pool.preferred_conflict(txid));
@@ -221,6 +223,7 @@ impl Payments {
     /// Applies the result of a poll to one payment (S-5, S-11, S-12).
     fn count_poll(&mut self, txid: Txid, ballot: Ballot, thresholds: &Thresholds, cx: &mut StepContext<'_>) {
         let first = self.pool.preferred_conflict(&txid).unwrap_or(txid);
+        // Ties go to the smaller txid, so that all validators break them alike.
         let leader = ballot.into_iter().max_by_key(|(txid, votes)| (*votes, core::cmp::Reverse(*txid)));
         let (choice, votes) = leader.unwrap_or((txid, 0));
         let counted = self.pool.edit(&txid, |entry| {
@@ -232,6 +235,7 @@ impl Payments {
             })
         });
         let Some((preference, is_certain)) = counted.flatten() else { return };
+        // Our own lock outranks a poll: we could never vote for the other side.
         if self.pool.get(&preference).is_some_and(|entry| self.pool.locked_conflict(&entry.transaction).is_none()) {
             self.pool.prefer(&preference);
         }

@@ -37,7 +37,7 @@ impl Payments {
                     if cx.committed_at(&txid).is_none() {
                         let is_unspent = |input: &OutPoint| pool.contains(&input.txid) || cx.utxo(input).is_some();
                         let is_open = inputs.iter().all(is_unspent);
-                        pool.commit(txid, inputs, is_open);
+                        pool.note_commit_vote(txid, inputs, is_open);
                     }
                 }
             }
@@ -76,6 +76,7 @@ impl Payments {
             self.drop_family(&victim, &RejectReason::Evicted, cx);
         }
         self.pool.note_restored();
+        // The replay has queued votes as a side effect. Only those that are really missing are queued again below.
         self.outgoing.clear();
         let locked: BTreeSet<Txid> = self.pool.locks().into_iter().map(|(_, txid)| txid).collect();
         locked.iter().for_each(|txid| self.pool.prefer(txid)); // prefer our own votes (S-10)

@@ -58,6 +58,7 @@ impl Payments {
     /// Rejects a payment and its descendants. Its own status comes first, since it explains theirs.
     pub(super) fn drop_family(&mut self, txid: &Txid, reason: &RejectReason, cx: &mut StepContext<'_>) {
         let family = self.pool.family(txid, |entry| Some(&entry.children));
+        // Children go first, so that no entry is ever left without its parent.
         family.iter().rev().for_each(|member| self.pool.reject(*member, cx.own_index()));
         for member in family {
             let reason = if member == *txid { reason.clone() } else { RejectReason::Ancestor(*txid) };
@@ -78,6 +79,8 @@ impl Payments {
     fn change_epoch(&mut self, cx: &mut StepContext<'_>) -> Vec<Arc<VoteBatch>> {
         let (state, ended) = (&cx.chain.state, self.epoch);
         (self.epoch, self.validators) = (state.epoch, Arc::clone(&state.validators));
+        // Locks can end here, because the closing block has put every final payment on the chain (E-8). A
+        // conflicting spend now fails against the ledger.
         self.pool.end_epoch();
         self.batches.settled.clear();
         self.polls.cancel(cx);

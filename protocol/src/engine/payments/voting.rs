@@ -20,7 +20,8 @@ use alloc::sync::{Arc, Weak};
 use alloc::vec::Vec;
 use core::mem::take;
 
-/// Time that a voter waits for finality before it requests votes, in milliseconds.
+/// Time that a voter waits for finality before it requests votes, in milliseconds. Votes are sent only once, so a
+/// lost one would otherwise delay the payment until a block has it.
 const VOTER_TIMEOUT_MS: u64 = 400;
 /// Time that a non-voting node waits, in milliseconds. It exceeds worldwide finality, so votes in
 /// transit are not requested.
@@ -91,12 +92,16 @@ impl Payments {
         if !batch.has_valid_form() {
             return peer.into_iter().for_each(|peer| cx.effect(Effect::Penalty(peer, Offence::InvalidVote)));
         }
+        // A vote of our key that we do not remember means an old vote history, or a second node with this key.
+        // Signing on could contradict it (D-17).
         if cx.signer.is_own(&batch.voter) && batch.epoch >= self.epoch && !self.remembers_signing(&batch, cx) {
             cx.on_unknown_signature(batch.epoch);
         }
         if cx.chain.set_of(batch.epoch).is_none_or(|validators| validators.index_of(&batch.voter).is_none()) {
             return;
         }
+        // Locks hold only within an epoch, so votes of two epochs must never add up to a quorum. The voter is
+        // probably one block ahead of us.
         if batch.epoch != self.epoch && !is_broken(Mutation::OtherEpochsCount) {
             return self.batches.keep_ahead(batch);
         }
@@ -130,6 +135,7 @@ impl Payments {
         let mut is_new = false;
         for (phase, txid) in &batch.votes {
             if self.pool.tally(txid).is_none() {
+                // A late vote for a payment that a block has would start a tally that nothing ends.
                 if cx.chain.has_recent(txid) {
                     continue;
                 }
@@ -169,9 +175,12 @@ impl Payments {
     fn on_certified(&mut self, txid: &Txid, phase: Phase, cx: &mut StepContext<'_>) {
         let stage = if phase == Phase::Prepare { Stage::Prepared } else { Stage::Final };
         let has_advanced = self.pool.advance(txid, stage);
+        // A proposal may wait for this certificate, even if the payment is not in the pool.
         self.has_new_data |= has_advanced || !self.pool.contains(txid);
         let Some(entry) = self.pool.get(txid).filter(|_| has_advanced) else { return };
         if stage == Stage::Prepared {
+            // We follow the certificate even if we are locked to the other spend. That spend can no longer get a
+            // quorum, and Commit votes of all sides may be needed.
             self.pool.prefer(txid);
             cx.status(*txid, Status::Prepared);
             self.queue_commit(txid, cx);

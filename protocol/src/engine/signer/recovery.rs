@@ -81,6 +81,8 @@ impl StepContext<'_> {
     pub fn run_recovery(&mut self) -> bool {
         let Some(next_at) = self.signer.deadline() else { return false };
         let validators = self.chain.validators();
+        // Waiting for all validators would let one that is offline keep us from signing. A quorum includes a holder
+        // of each message that has reached over a third of the weight.
         if validators.is_quorum(self.signer.heard_weight(validators)) {
             self.signer.recovery = None;
             self.report_signing();
@@ -122,6 +124,7 @@ impl StepContext<'_> {
     /// Records a validator's response. It counts only if `epoch` is the current epoch and `tip` is
     /// not above ours.
     pub fn on_heard(&mut self, validator: PublicKey, epoch: Epoch, tip: Height) {
+        // A validator in another epoch, or further ahead, may already have dropped the signatures that we ask for.
         let counts = epoch == self.chain.state.epoch && tip <= self.chain.state.height;
         match &mut self.signer.recovery {
             Some(recovery) if counts => _ = recovery.answered.insert(validator),

@@ -186,6 +186,8 @@ impl StepContext<'_> {
     /// enough (D-15).
     pub fn resume_signing_if_due(&mut self, closed_ms: u64) {
         let epoch = self.chain.state.epoch;
+        // The epoch alone is not enough: a node that is catching up passes the ends of old epochs, in which the key
+        // may have signed.
         let over = |suspension: &mut Suspension| epoch > suspension.after_epoch && closed_ms > suspension.after_ms;
         if self.signer.suspension.take_if(over).is_some() {
             self.record(Record::Suspension(None));

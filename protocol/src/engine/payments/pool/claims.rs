@@ -11,6 +11,7 @@ use core::mem::{replace, take};
 impl Pool {
     /// Locks a coin to `txid` unless it is locked already. Returns whether the lock is new.
     pub fn lock(&mut self, (outpoint, txid): &(OutPoint, Txid)) -> bool {
+        // The journal can restore a lock whose payment has left the pool. It still binds us.
         self.allowances.claims += usize::from(!self.contains(txid));
         self.coins.update(outpoint, |coin| {
             let is_free = coin.lock.is_none();
@@ -29,7 +30,7 @@ impl Pool {
     }
 
     /// Notes our Commit vote. `is_open` says that no block has spent any of `inputs`.
-    pub fn commit(&mut self, txid: Txid, inputs: Vec<OutPoint>, is_open: bool) {
+    pub fn note_commit_vote(&mut self, txid: Txid, inputs: Vec<OutPoint>, is_open: bool) {
         self.allowances.claims += if self.contains(&txid) { 0 } else { inputs.len() };
         inputs.iter().for_each(|input| self.coins.update(input, |coin| coin.commit = Some(txid)));
         self.payments.update(&txid, |payment| {

@@ -96,6 +96,8 @@ impl Totals {
             apply(&mut self.voted, 1);
             apply(&mut self.voted_bytes, entry.transaction.encoded_len());
         } else if entry.children.is_empty() {
+            // Only a leaf without votes can be evicted. Among equal rates the newest goes first, so that a flood
+            // cannot push out payments that were there before it.
             let key = ((entry.stage == Stage::Open, entry.rate_milli), Reverse(entry.number));
             set(&mut self.evictable, key, is_added.then(|| entry.transaction.txid()));
         }

@@ -17,7 +17,9 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Tallies of payments that are not admitted. Each vote keeps its whole batch in memory.
+/// Tallies of payments that are not admitted. Most are early, since votes can overtake the body; others outlive a
+/// payment with a conflict. Each vote keeps its whole batch in memory, so the limit counts the votes of those
+/// batches.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct EarlyVotes {
     pub queue: Queue,

@@ -20,7 +20,7 @@ fn spend(coins: &[usize]) -> Arc<Transaction> {
 
 fn claim(pool: &mut Pool, payment: &Transaction) {
     assert!(payment.body.outpoints().all(|input| pool.lock(&(*input, payment.txid()))));
-    pool.commit(payment.txid(), payment.body.outpoints().copied().collect(), true);
+    pool.note_commit_vote(payment.txid(), payment.body.outpoints().copied().collect(), true);
 }
 
 /// Counts one batch with votes for the spends of the first `count` coins.
