@@ -55,7 +55,7 @@
 //!
 //! | layer | modules |
 //! |---|---|
-//! | basics | [`bounds`], [`exit`], [`failure`], `platform`, [`http_server`], [`version`], [`clock`], [`config`], [`wallet`] |
+//! | basics | [`bounds`], [`exit`], [`failure`], `mutex`, `platform`, [`http_server`], [`version`], [`clock`], [`config`], [`wallet`] |
 //! | disk and wire | [`store`], `relaunch`, [`network`] |
 //! | published state | [`view`], and `status`, which puts it into words for the operator |
 //! | pipeline | [`masternodes`], [`sync`], [`verify`], [`driver`] |
@@ -73,6 +73,7 @@ pub mod failure;
 pub mod http_server;
 pub mod masternodes;
 pub mod metrics;
+mod mutex;
 pub mod network;
 pub mod node;
 mod platform;

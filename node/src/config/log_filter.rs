@@ -5,7 +5,8 @@
 
 use crate::bounds::LOG_FILTER_BYTES_MAX;
 use crate::config::{Fault, LogConfig};
-use std::sync::{Mutex, PoisonError};
+use crate::mutex::lock;
+use std::sync::Mutex;
 use tracing::Level;
 use tracing::level_filters::LevelFilter;
 
@@ -42,13 +43,13 @@ pub(crate) enum LogFilterError {
 
 /// Registers the logger of this process, which has started with `filter`.
 pub(crate) fn register(filter: &str, reload: Reload) {
-    *LOGGER.lock().unwrap_or_else(PoisonError::into_inner) = Some(Logger { filter: filter.to_owned(), reload });
+    *lock(&LOGGER) = Some(Logger { filter: filter.to_owned(), reload });
 }
 
 /// Replaces the filter with one in the syntax of `log.level`. Returns the previous filter.
 pub(crate) fn set(filter: &str) -> Result<String, LogFilterError> {
     check(filter)?;
-    let mut logger = LOGGER.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut logger = lock(&LOGGER);
     let logger = logger.as_mut().ok_or(LogFilterError::NotOwned)?;
     // The change is logged under whichever of the two filters shows it.
     let report =

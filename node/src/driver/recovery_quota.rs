@@ -2,10 +2,11 @@
 //! megabytes, while other status responses take kilobytes.
 
 use crate::bounds::{PEER_TAGS_MAX, VOTER_REQUESTS_PER_SECOND_MAX};
+use crate::mutex::lock;
 use crate::network::Bucket;
 use libp2p::PeerId;
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Instant;
 
 const PER_SECOND: f64 = VOTER_REQUESTS_PER_SECOND_MAX as f64;
@@ -16,14 +17,9 @@ const BURST: f64 = 2.0 * PER_SECOND;
 pub struct RecoveryQuota(Mutex<HashMap<PeerId, Bucket>>);
 
 impl RecoveryQuota {
-    fn buckets(&self) -> MutexGuard<'_, HashMap<PeerId, Bucket>> {
-        // Nothing in this file panics while it holds the lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Counts a request against the peer's quota, and returns whether it is allowed.
     pub fn allow(&self, peer: PeerId, now: Instant) -> bool {
-        let mut buckets = self.buckets();
+        let mut buckets = lock(&self.0);
         if buckets.len() >= PEER_TAGS_MAX && !buckets.contains_key(&peer) {
             return false; // more peers than can be connected
         }
@@ -32,7 +28,7 @@ impl RecoveryQuota {
 
     /// Forgets a disconnected peer.
     pub fn forget(&self, peer: &PeerId) {
-        self.buckets().remove(peer);
+        lock(&self.0).remove(peer);
     }
 }
 
@@ -61,6 +57,6 @@ mod tests {
         let (listeners, peer) = (RecoveryQuota::default(), PeerId::random());
         assert!(listeners.allow(peer, Instant::now()));
         listeners.forget(&peer);
-        assert!(listeners.buckets().is_empty());
+        assert!(lock(&listeners.0).is_empty());
     }
 }

@@ -4,12 +4,13 @@
 //! any state.
 
 use crate::bounds::PEER_TAGS_MAX;
+use crate::mutex::lock;
 use crate::network::InboundId;
 pub use crate::network::{outbound, request};
 use crate::verify::SourcePeer;
 use libp2p::PeerId;
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use timecoin_protocol::engine::{PeerTag, ReplyTag};
 
 /// Maps peers to tags. A peer keeps its tag from its first message until it disconnects.
@@ -33,14 +34,9 @@ impl Default for PeerTags {
 }
 
 impl PeerTags {
-    fn table(&self) -> MutexGuard<'_, Table> {
-        // Nothing in this file panics while it holds the lock.
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns a peer's id and tag. Assigning a new tag may evict the oldest one.
     pub fn of(&self, peer: PeerId) -> SourcePeer {
-        let mut table = self.table();
+        let mut table = lock(&self.table);
         if let Some(tag) = table.tags.get(&peer) {
             return SourcePeer { peer, tag: *tag };
         }
@@ -59,12 +55,12 @@ impl PeerTags {
     /// Returns the peer with this tag, unless it has disconnected.
     #[must_use]
     pub fn peer(&self, tag: PeerTag) -> Option<PeerId> {
-        self.table().peers.get(&tag).copied()
+        lock(&self.table).peers.get(&tag).copied()
     }
 
     /// Releases the tag of a disconnected peer.
     pub fn forget(&self, peer: &PeerId) {
-        let mut table = self.table();
+        let mut table = lock(&self.table);
         if let Some(tag) = table.tags.remove(peer) {
             table.peers.remove(&tag);
         }

@@ -1,11 +1,12 @@
 //! The directory of validator announcements and connected peers (`SPEC.md` N-30…N-33).
 
 use crate::bounds::{ANNOUNCED_STRANGERS_MAX, ANNOUNCEMENT_AHEAD_MS_MAX, ANNOUNCEMENT_DISTANCE_MS_MIN};
+use crate::mutex::lock;
 use crate::view::{MasternodeEntry, View};
 use arc_swap::ArcSwap;
 use libp2p::{Multiaddr, PeerId};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use timecoin_protocol::engine::{Participation, Verdict};
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::validator::Weight;
@@ -79,38 +80,33 @@ impl Directory {
         }
     }
 
-    fn ready(&self) -> MutexGuard<'_, Ready> {
-        // Nothing in this file panics while it holds the lock.
-        self.ready.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records that a peer is connected and identified.
     pub fn peer_ready(&self, peer: PeerId) {
-        let mut ready = self.ready();
+        let mut ready = lock(&self.ready);
         ready.rejoined |= ready.peers.is_empty();
         ready.peers.insert(peer);
     }
 
     /// Returns whether this node has gone from no peers to some since the last call.
     pub fn take_rejoined(&self) -> bool {
-        std::mem::take(&mut self.ready().rejoined)
+        std::mem::take(&mut lock(&self.ready).rejoined)
     }
 
     /// Records that a peer's last connection has closed.
     pub fn peer_gone(&self, peer: &PeerId) {
-        self.ready().peers.remove(peer);
+        lock(&self.ready).peers.remove(peer);
     }
 
     /// Returns the peers that are connected and identified.
     #[must_use]
     pub fn peers(&self) -> Vec<PeerId> {
-        self.ready().peers.iter().copied().collect()
+        lock(&self.ready).peers.iter().copied().collect()
     }
 
     /// Returns whether a peer is connected and identified.
     #[must_use]
     pub fn is_ready(&self, peer: &PeerId) -> bool {
-        self.ready().peers.contains(peer)
+        lock(&self.ready).peers.contains(peer)
     }
 
     /// Returns the connected node of a validator.
@@ -124,7 +120,7 @@ impl Directory {
     /// however many other peers there are.
     #[must_use]
     pub fn any(&self) -> Option<PeerId> {
-        let (mut ready, nodes) = (self.ready(), self.nodes.load());
+        let (mut ready, nodes) = (lock(&self.ready), self.nodes.load());
         let Ready { peers, last, last_validator, validators_turn, .. } = &mut *ready;
         *validators_turn = !*validators_turn;
         let validator =

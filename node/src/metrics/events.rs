@@ -3,6 +3,7 @@
 use super::own::OwnValidator;
 use super::replay::Replay;
 use crate::bounds::EVENT_COUNT_INTERVAL_MS;
+use crate::mutex::lock;
 use crate::query::{fallback_name, path_name, reject_kind};
 use crate::view::{Outcome, View, ViewEvent};
 use prometheus_client::collector::Collector;
@@ -12,7 +13,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use timecoin_protocol::engine::{Path, Status};
 use timecoin_protocol::ledger::BlockDelta;
@@ -74,7 +75,7 @@ impl Feed {
 
     fn count(&self) {
         let Some(view) = self.view.upgrade() else { return };
-        let (events, replay, subscription) = &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let (events, replay, subscription) = &mut *lock(&self.state);
         let lost = ViewEvent::drain(subscription, |event| {
             if replay.includes(&view, event) { events.observe_replayed(event) } else { events.observe(event) }
         });

@@ -5,10 +5,11 @@
 //! a deep chain of iterators. So the upgrade is kept until a stream uses it, or the handler gets an event. No
 //! handler of libp2p changes its protocols at any other time.
 
+use crate::mutex::lock;
 use libp2p::core::upgrade::{InboundUpgrade, UpgradeInfo};
 use libp2p::swarm::handler::{ConnectionEvent, FullyNegotiatedInbound, InboundUpgradeSend, ListenUpgradeError};
 use libp2p::swarm::{ConnectionHandler, ConnectionHandlerEvent, Stream, SubstreamProtocol};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
 /// An inbound upgrade with the names of its protocols. The handler holds one clone, and the connection at most one.
@@ -55,11 +56,6 @@ impl<U: InboundUpgradeSend> InboundUpgrade<Stream> for CachedUpgrade<U> {
         let Some(upgrade) = lock(&self.0).upgrade.take() else { unreachable!("only a free upgrade is handed out") };
         upgrade.upgrade_inbound(stream, name)
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // A panic ends the connection's task, which has all the clones.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 type Inbound<H> = SubstreamProtocol<

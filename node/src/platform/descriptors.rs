@@ -5,7 +5,8 @@
 //! and the last eighth stays free for files and outgoing connections.
 
 use super::system::{next_descriptor, open_files_max};
-use std::sync::{Mutex, PoisonError};
+use crate::mutex::lock;
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 /// Shortest time between two warnings.
@@ -49,7 +50,7 @@ impl Visitor {
 }
 
 fn is_warning_due() -> bool {
-    let mut last = LAST_WARNING.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut last = lock(&LAST_WARNING);
     let is_due = last.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL);
     if is_due {
         *last = Some(Instant::now());

@@ -1,7 +1,8 @@
 //! Tracks the missing parts of a snapshot download.
 
+use crate::mutex::lock;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 /// The missing parts, each with the number of peers fetching it. A part goes to a second peer only
 /// when no unassigned part is left, so a slow peer delays only its own share.
@@ -15,12 +16,12 @@ impl Missing {
 
     /// Returns the number of missing parts.
     pub(super) fn count(&self) -> usize {
-        self.lock().len()
+        lock(&self.0).len()
     }
 
     /// Returns the next part to fetch, or `None` if none is missing.
     pub(super) fn begin(&self) -> Option<u8> {
-        let mut missing = self.lock();
+        let mut missing = lock(&self.0);
         let (part, fetched_by) = missing.iter_mut().min_by_key(|(_, fetched_by)| **fetched_by)?;
         *fetched_by += 1;
         Some(*part)
@@ -28,19 +29,14 @@ impl Missing {
 
     /// Records that a peer failed to deliver a part.
     pub(super) fn give_up(&self, part: u8) {
-        if let Some(fetched_by) = self.lock().get_mut(&part) {
+        if let Some(fetched_by) = lock(&self.0).get_mut(&part) {
             *fetched_by = fetched_by.saturating_sub(1);
         }
     }
 
     /// Records that a part has arrived. Returns whether it was still missing.
     pub(super) fn arrived(&self, part: u8) -> bool {
-        self.lock().remove(&part).is_some()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u8, usize>> {
-        // Nothing in this file panics while it holds the lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0).remove(&part).is_some()
     }
 }
 

@@ -1,11 +1,12 @@
 //! Requests that bypass the engine: for snapshots, and for copies of damaged blocks.
 
 use crate::bounds::SNAPSHOT_SILENCE_MS_MAX;
+use crate::mutex::lock;
 use crate::network::{Command, RequestKind, outbound};
 use libp2p::PeerId;
 use std::collections::HashMap;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::RequestId;
@@ -49,7 +50,7 @@ impl SnapshotRequests {
     async fn send(&self, peer: PeerId, kind: RequestKind, body: Vec<u8>) -> Option<Vec<u8>> {
         let id = RequestId(self.next.fetch_add(1, Ordering::Relaxed));
         let (reply, answer) = oneshot::channel();
-        self.waiting().insert(id, reply);
+        lock(&self.waiting).insert(id, reply);
         let command = Command::Request { id: outbound(id, kind), peer, kind, body };
         if self.commands.try_send(command).is_err() {
             self.failed(id);
@@ -60,18 +61,13 @@ impl SnapshotRequests {
 
     /// Completes a request with its response.
     pub fn answered(&self, id: RequestId, body: Vec<u8>) {
-        if let Some(reply) = self.waiting().remove(&id) {
+        if let Some(reply) = lock(&self.waiting).remove(&id) {
             let _ = reply.send(body);
         }
     }
 
     /// Fails a request.
     pub fn failed(&self, id: RequestId) {
-        self.waiting().remove(&id);
-    }
-
-    fn waiting(&self) -> MutexGuard<'_, HashMap<RequestId, oneshot::Sender<Vec<u8>>>> {
-        // Nothing in this file panics while it holds the lock.
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.waiting).remove(&id);
     }
 }

@@ -1,5 +1,6 @@
 //! A bounded queue with two lanes, so that a flood of transactions never delays a vote.
 
+use crate::mutex::lock;
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -146,11 +147,6 @@ impl<T> Lanes<T> {
         Self { state: Mutex::new(state), arrived: Condvar::new(), arrived_urgent: Condvar::new(), left: Condvar::new() }
     }
 
-    fn state(&self) -> MutexGuard<'_, State<T>> {
-        // Nothing in this file panics while it holds the lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Wakes one waiting consumer for each lane that has items. Each notification is a system
     /// call, so there is none unless a consumer waits.
     fn announce(&self, state: MutexGuard<'_, State<T>>) {
@@ -168,7 +164,7 @@ impl<T> Lanes<T> {
 
     /// Returns the size of the items in a lane, in bytes.
     pub(crate) fn bytes(&self, lane: Lane) -> usize {
-        self.state().lane(lane).bytes
+        lock(&self.state).lane(lane).bytes
     }
 
     /// Pushes an item without blocking.
@@ -181,7 +177,7 @@ impl<T> Lanes<T> {
 
     /// Pushes an item without blocking, unless its lane would then exceed `budget` bytes.
     pub(crate) fn push_within(&self, lane: Lane, item: T, bytes: usize, budget: usize) -> Result<(), T> {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         if state.closed
             || !state.lane(lane).has_capacity(bytes)
             || state.lane(lane).bytes.saturating_add(bytes) > budget
@@ -198,7 +194,7 @@ impl<T> Lanes<T> {
     /// # Errors
     /// The item itself, if it would have to wait.
     pub fn hand_over(&self, lane: Lane, item: T, bytes: usize) -> Result<(), T> {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         if state.closed
             || state.idle + state.idle_urgent == 0
             || !state.urgent.items.is_empty()
@@ -216,7 +212,7 @@ impl<T> Lanes<T> {
     /// # Errors
     /// The item itself, if the queue is closed.
     pub fn push(&self, lane: Lane, item: T, bytes: usize) -> Result<(), T> {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         while !state.closed && !state.lane(lane).has_capacity(bytes) {
             state.blocked += 1;
             state = self.left.wait(state).unwrap_or_else(PoisonError::into_inner);
@@ -235,7 +231,7 @@ impl<T> Lanes<T> {
     pub fn take(&self, choices: &[Portion], until: Option<Instant>) -> Taken<T> {
         let takes_bulk = choices.iter().any(|portion| portion.bulk_bytes > 0);
         let arrived = if takes_bulk { &self.arrived } else { &self.arrived_urgent };
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         loop {
             if state.closed {
                 return Taken::Closed;
@@ -263,7 +259,7 @@ impl<T> Lanes<T> {
 
     /// Closes the queue, dropping its items and waking all waiters.
     pub fn close(&self) {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         state.closed = true;
         let dropped = (std::mem::take(&mut state.urgent.items), std::mem::take(&mut state.bulk.items));
         drop(state);
@@ -366,7 +362,7 @@ mod tests {
                 let (urgent_only, bulk_only) = (Portion { bulk_bytes: 0, ..one }, Portion { urgent: 0, ..one });
                 scope.spawn(move || lanes.take(&[urgent_only], Some(deadline)));
                 scope.spawn(move || lanes.take(&[bulk_only, urgent_only], Some(deadline)));
-                while lanes.state().idle == 0 || lanes.state().idle_urgent == 0 {
+                while lock(&lanes.state).idle == 0 || lock(&lanes.state).idle_urgent == 0 {
                     std::thread::yield_now();
                 }
                 lanes.try_push(Lane::Urgent, 1, 1).unwrap();

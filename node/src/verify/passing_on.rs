@@ -2,9 +2,10 @@
 //! burdens only its direct peers.
 
 use crate::bounds::RELAYED_BYTES_PER_SECOND_MAX;
+use crate::mutex::lock;
 use crate::network::Bucket;
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Instant;
 use timecoin_protocol::bounds::VALIDATORS_MAX;
 use timecoin_protocol::keys::PublicKey;
@@ -20,7 +21,7 @@ pub struct VoterQuotas(Mutex<HashMap<PublicKey, Bucket>>);
 impl VoterQuotas {
     /// Charges `bytes` to a validator's quota, and returns whether they may be relayed.
     pub fn allow(&self, voter: PublicKey, bytes: usize, now: Instant) -> bool {
-        let mut buckets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut buckets = lock(&self.0);
         if buckets.len() >= VOTERS_MAX && !buckets.contains_key(&voter) {
             buckets.clear(); // the validator set has changed
         }

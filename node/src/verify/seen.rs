@@ -2,8 +2,9 @@
 //! and is forwarded.
 
 use crate::bounds::{VOTES_SEEN_MAX, VOTES_SEEN_MS};
+use crate::mutex::lock;
 use std::collections::HashSet;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use timecoin_protocol::hash::{Domain, DomainHasher};
 
@@ -46,13 +47,13 @@ impl SeenVotes {
     /// Returns whether a vote was seen.
     #[must_use]
     pub fn contains(&self, vote: &VoteName) -> bool {
-        let seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let seen = lock(&self.0);
         seen.young.contains(vote) || seen.old.contains(vote)
     }
 
     /// Records a vote and returns whether it is new.
     pub fn insert(&self, vote: VoteName, now: Instant) -> bool {
-        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = lock(&self.0);
         let is_old = now.saturating_duration_since(seen.since) >= Duration::from_millis(VOTES_SEEN_MS);
         if is_old || seen.young.len() >= VOTES_SEEN_MAX {
             seen.old = std::mem::take(&mut seen.young);

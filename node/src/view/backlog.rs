@@ -10,9 +10,10 @@
 
 mod usual;
 
+use crate::mutex::lock;
 use hashbrown::HashMap;
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use timecoin_protocol::engine::Time;
 use timecoin_protocol::hash::Txid;
 use usual::UsualTime;
@@ -167,11 +168,6 @@ impl State {
         }
         is_within || (!is_overloaded && is_recent(callers.excess_since, now) && backlog < limit + BURST_MAX)
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing in this module panics while it holds a lock.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn is_recent(at: Time, now: Time) -> bool {

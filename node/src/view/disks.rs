@@ -1,10 +1,11 @@
 //! The state of the node's disks, which readers get even while a disk hangs.
 
 use crate::bounds::{DISK_HANG_MS_MIN, DISK_READ_WAIT_MS_MAX};
+use crate::mutex::lock;
 use arc_swap::ArcSwapOption;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The result of the health checks' read of the data directory.
@@ -93,8 +94,4 @@ impl<T: Clone + Send + 'static> DiskRead<T> {
     pub(crate) fn is_hung(&self) -> bool {
         lock(&self.progress).since.is_some_and(|since| since.elapsed() >= Duration::from_millis(DISK_HANG_MS_MIN))
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

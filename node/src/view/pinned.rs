@@ -29,9 +29,10 @@
 
 use super::pool::Pool;
 use super::{PoolEntry, View};
+use crate::mutex::lock;
 use crate::store::ChainReader;
 use hashbrown::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockWriteGuard};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::{BlockDelta, ChainState};
 
@@ -94,11 +95,6 @@ impl Current {
         noted.is_block_new = true;
         noted.announced = chain.pinned();
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // A writer that panics stops the node, and a reader holds the locks only for steps that cannot fail.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl View {

@@ -3,9 +3,10 @@
 use super::bounds::{
     BEAT_MS, BEAT_MS_PER_BROWSER, GATHER_MS, RECALLED_BLOCKS_MAX, RECENT_PAYMENTS_MAX, SPAN_SAMPLES_MAX,
 };
+use crate::mutex::lock;
 use crate::view::{Outcome, View, ViewEvent};
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::engine::{Status, Time};
@@ -119,17 +120,17 @@ impl Activity {
 
     /// Returns the number of payments that have become final since the start.
     pub fn count(&self) -> u64 {
-        self.memory().count
+        lock(&self.memory).count
     }
 
     /// Returns the payments that became final last, newest first.
     pub fn payments(&self, limit: usize) -> Vec<FinalPayment> {
-        self.memory().payments.iter().take(limit).cloned().collect()
+        lock(&self.memory).payments.iter().take(limit).cloned().collect()
     }
 
     /// Returns the sequence number of the last payment to `owner`, or 0 if none is remembered.
     pub fn last_to(&self, owner: &Owner) -> u64 {
-        let memory = self.memory();
+        let memory = lock(&self.memory);
         let pays = |payment: &&FinalPayment| {
             let outputs = payment.transaction.iter().flat_map(|transaction| &transaction.body.outputs);
             outputs.into_iter().any(|output| output.lock.owner() == owner)
@@ -140,17 +141,13 @@ impl Activity {
     /// Returns the spans of the last five minutes in which payments became final, oldest first.
     pub fn spans(&self, now: Time) -> Vec<Span> {
         let first = (now.0 / SPAN_MICROS).saturating_sub(SPANS as u64 - 1);
-        self.memory().spans.iter().filter(|span| span.number >= first).cloned().collect()
+        lock(&self.memory).spans.iter().filter(|span| span.number >= first).cloned().collect()
     }
 
     /// Returns the delay before the next notification.
     fn pause(&self) -> Duration {
         let browsers = u64::try_from(self.beats.receiver_count()).unwrap_or(u64::MAX);
         Duration::from_millis(browsers.saturating_mul(BEAT_MS_PER_BROWSER).max(BEAT_MS))
-    }
-
-    fn memory(&self) -> MutexGuard<'_, Memory> {
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Processes events until `stop`.
@@ -163,7 +160,7 @@ impl Activity {
         let Some(reader) = view.upgrade() else { return };
         let stored = tokio::task::spawn_blocking(move || stored_payments(&reader)).await;
         for transaction in stored.unwrap_or_default().into_iter().rev() {
-            self.memory().note(transaction.txid(), Some(Arc::new(transaction)), Time(0), None);
+            lock(&self.memory).note(transaction.txid(), Some(Arc::new(transaction)), Time(0), None);
         }
         let (mut has_changed, mut next) = (true, Instant::now());
         loop {
@@ -194,9 +191,9 @@ impl Activity {
                 ..
             } => {
                 let transaction = view.pool.get(txid).map(|entry| Arc::clone(&entry.transaction));
-                self.memory().note(*txid, transaction, *at, *admitted_at);
+                lock(&self.memory).note(*txid, transaction, *at, *admitted_at);
             }
-            ViewEvent::Block(block, delta) => self.memory().complete(&delta.txids, &block.block.transactions),
+            ViewEvent::Block(block, delta) => lock(&self.memory).complete(&delta.txids, &block.block.transactions),
             _ => return false,
         }
         true
@@ -227,7 +224,7 @@ mod tests {
         let activity = Activity::default();
         for second in [0, 3, 7, 400] {
             let at = Time(second * 1_000_000 + 14_000);
-            activity.memory().note(Txid([1; 32]), None, at, Some(Time(second * 1_000_000)));
+            lock(&activity.memory).note(Txid([1; 32]), None, at, Some(Time(second * 1_000_000)));
         }
         let spans = activity.spans(Time(9_000_000));
         assert_eq!(

@@ -13,6 +13,7 @@ pub use command::FaucetArgs;
 use super::Failure;
 use super::output::Output;
 use crate::http_server::forwarded_for;
+use crate::mutex::lock;
 use crate::node::random_key;
 use crate::wallet::{BuildError, Voucher};
 use axum::Router;
@@ -26,7 +27,7 @@ use limits::{Limits, Refusal};
 use page::{Offer, Page};
 use payer::Payer;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 use timecoin_client::text::clean_text;
 use timecoin_protocol::address::{Owner, parse_address};
@@ -148,7 +149,7 @@ impl Faucet {
     }
 
     fn limits(&self) -> std::sync::MutexGuard<'_, Limits> {
-        self.limits.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.limits)
     }
 
     async fn is_empty(&self) -> bool {

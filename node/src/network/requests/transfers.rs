@@ -2,10 +2,11 @@
 //! engine nor a late ping ends a transfer that is merely slow.
 
 use crate::bounds::{ARRIVING_ANSWERS_BYTES_MAX, PROGRESS_BYTES, REQUEST_TIMEOUT_MS};
+use crate::mutex::lock;
 use crate::network::{Load, OutboundId, Permit};
 use libp2p::PeerId;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 /// Time for one step of progress.
@@ -33,28 +34,23 @@ struct State {
 impl Transfers {
     /// Returns the requests whose answers have made progress since the last call.
     pub(crate) fn take_advanced(&self) -> Vec<OutboundId> {
-        self.state().advanced.drain().map(|(id, _)| id).collect()
+        lock(&self.state).advanced.drain().map(|(id, _)| id).collect()
     }
 
     /// Returns whether a long answer has been arriving lately, and so may have delayed other messages.
     pub(crate) fn is_receiving(&self, now: Instant) -> bool {
-        self.state().receiving.is_some_and(|until| now < until)
+        lock(&self.state).receiving.is_some_and(|until| now < until)
     }
 
     /// Returns whether a long answer from or to a peer has made progress lately.
     pub(super) fn is_busy(&self, peer: &PeerId, now: Instant) -> bool {
-        self.state().busy.get(peer).is_some_and(|until| now < *until)
+        lock(&self.state).busy.get(peer).is_some_and(|until| now < *until)
     }
 
     pub(super) fn forget_old(&self, now: Instant) {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         state.advanced.retain(|_, until| now < *until);
         state.busy.retain(|_, until| now < *until);
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        // Nothing in this file panics while it holds the lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -72,7 +68,7 @@ impl Transfer {
         let permit = self.all.arriving.try_acquire(PROGRESS_BYTES, ARRIVING_ANSWERS_BYTES_MAX)?;
         let until = now + STEP_TIME;
         self.set_busy(until);
-        let mut state = self.all.state();
+        let mut state = lock(&self.all.state);
         state.advanced.insert(id, until);
         state.receiving = Some(until);
         Some(permit)
@@ -80,7 +76,7 @@ impl Transfer {
 
     /// Notes that the line to the peer may be full until `until`.
     pub(super) fn set_busy(&self, until: Instant) {
-        let mut state = self.all.state();
+        let mut state = lock(&self.all.state);
         let known = state.busy.entry(self.peer).or_insert(until);
         *known = until.max(*known);
     }

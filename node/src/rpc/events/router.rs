@@ -2,13 +2,14 @@
 //! payment costs the same however many other subjects are watched.
 
 use super::filter::{Filter, Notification, Subject, movement, transactions};
+use crate::mutex::lock;
 use crate::rpc::bounds::FOLLOWED_TRANSACTIONS_MAX;
 use crate::view::{PoolEntry, View, ViewEvent, parties};
 use dashmap::DashMap;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::engine::{Admitted, Status};
 use timecoin_protocol::hash::Txid;
@@ -78,7 +79,7 @@ impl Inbox {
     pub(in crate::rpc) async fn next(&mut self) -> Option<Routed> {
         let routed = self.queue.recv().await;
         if routed.is_none() {
-            self.queue = self.router.table().open(self.id);
+            self.queue = lock(&self.router.0).open(self.id);
         }
         routed.map(Arc::unwrap_or_clone)
     }
@@ -86,7 +87,7 @@ impl Inbox {
 
 impl Drop for Inbox {
     fn drop(&mut self) {
-        let mut table = self.router.table();
+        let mut table = lock(&self.router.0);
         table.queues.remove(&self.id);
         for subject in &self.subjects {
             let Entry::Occupied(mut ids) = table.routes.entry(*subject) else { continue };
@@ -100,18 +101,14 @@ impl Drop for Inbox {
 }
 
 impl Router {
-    fn table(&self) -> MutexGuard<'_, Table> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the number of events by which the threads of these clients lag behind the driver.
     pub(in crate::rpc) fn lag(&self) -> usize {
-        self.table().lag
+        lock(&self.0).lag
     }
 
     /// Opens a queue for the events of `subjects`. It also gets the height of every block.
     pub(in crate::rpc) fn join(self: &Arc<Self>, subjects: Vec<Subject>, pool: &Pool) -> Inbox {
-        let mut table = self.table();
+        let mut table = lock(&self.0);
         table.last_id += 1;
         let id = table.last_id;
         for subject in &subjects {
@@ -135,14 +132,14 @@ impl Router {
         while let Some(received) = stop.run_until_cancelled(ViewEvent::receive(&mut subscription, &mut events)).await {
             match received {
                 Ok(()) => {
-                    let mut table = self.table();
+                    let mut table = lock(&self.0);
                     table.lag = subscription.len();
                     events.drain(..).for_each(|event| table.route(&event));
                 }
                 Err(RecvError::Lagged(_)) => {
                     // Skip the backlog, or the next event would cause another lag.
                     subscription = subscription.resubscribe();
-                    let mut table = self.table();
+                    let mut table = lock(&self.0);
                     table.bodies = table.bodies.take().map(|_| bodies(&view.pool));
                     table.queues.clear();
                     table.lag = 0;
@@ -273,22 +270,22 @@ mod tests {
         let router = Arc::new(Router::default());
         let inboxes =
             [address(0), address(1), address(2), vec![Subject::Blocks]].map(|one| router.join(one, &Pool::new()));
-        router.table().route(&admission());
+        lock(&router.0).route(&admission());
         let counts = inboxes.map(|mut inbox| inbox.queue.try_recv().ok().map(|item| item.1.len()));
         assert_eq!(counts, [Some(1), Some(1), None, None]);
-        let table = router.table();
+        let table = lock(&router.0);
         assert!(table.routes.is_empty() && table.queues.is_empty());
     }
 
     #[test]
     fn the_first_subscriber_to_an_address_hears_of_a_payment_that_was_admitted_before() {
         let (router, event) = (Arc::new(Router::default()), admission());
-        router.table().route(&event);
+        lock(&router.0).route(&event);
         let ViewEvent::Admitted(transaction, admitted) = event else { unreachable!() };
         let (txid, status, admitted_at) = (admitted.txid, Status::Pending, Time(0));
         let entry = PoolEntry { transaction, admitted, admitted_at, status, prepared_at: None, final_at: None };
         let mut inbox = router.join(address(1), &Pool::from_iter([(txid, entry)]));
-        router.table().route(&ViewEvent::Status {
+        lock(&router.0).route(&ViewEvent::Status {
             txid,
             outcome: Outcome::new(Status::Prepared),
             text: Arc::default(),
@@ -302,7 +299,7 @@ mod tests {
         let (stalled, mut reading) = (router.join(address(1), &Pool::new()), router.join(address(1), &Pool::new()));
         for _ in 0..=FOLLOWED_TRANSACTIONS_MAX {
             assert!(!stalled.queue.is_closed());
-            router.table().route(&event);
+            lock(&router.0).route(&event);
             reading.queue.try_recv().unwrap();
         }
         assert!(stalled.queue.is_closed() && !reading.queue.is_closed());
@@ -314,7 +311,7 @@ mod tests {
         let mut inbox = router.join(txids.map(Subject::Payment).to_vec(), &Pool::new());
         let prepare = |txid| {
             let event = ViewEvent::Status { txid, outcome: Outcome::new(Status::Prepared), text: Arc::default() };
-            router.table().route(&event);
+            lock(&router.0).route(&event);
         };
         (0..=FOLLOWED_TRANSACTIONS_MAX).for_each(|_| prepare(txids[0]));
         assert!(inbox.queue.is_closed());

@@ -1,10 +1,11 @@
 //! A bounded resource that clients share. When it runs out, the client that holds the most gives
 //! way, so no number of heavy users locks a light one out.
 
+use crate::mutex::lock;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use tokio_util::sync::CancellationToken;
 
 /// An amount of a resource, and its holders.
@@ -45,10 +46,6 @@ impl Quota {
         Arc::new(Self { total_max, client_max, state: Mutex::default() })
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Leases `amount` to a connection, unless its client would exceed its maximum. While the
     /// total is exceeded, cancels the token of the oldest lease of the largest holder.
     pub(in crate::rpc) fn take(
@@ -57,7 +54,7 @@ impl Quota {
         amount: usize,
         evicted: &CancellationToken,
     ) -> Option<Lease> {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         let held = state.holders.get(&client).map_or(0, |holder| holder.total);
         if held.saturating_add(amount) > self.client_max {
             return None;
@@ -101,7 +98,7 @@ impl State {
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        self.quota.state().remove(self.client, self.id);
+        lock(&self.quota.state).remove(self.client, self.id);
     }
 }
 
@@ -119,9 +116,9 @@ mod tests {
         let quota = Quota::new(10, usize::MAX);
         let leases = [(1, 2), (2, 4), (2, 4), (3, 1)].map(|(client, amount)| take(&quota, client, amount));
         assert_eq!(leases.each_ref().map(|(_, evicted)| evicted.is_cancelled()), [false, true, false, false]);
-        assert_eq!(quota.state().total, 7);
+        assert_eq!(lock(&quota.state).total, 7);
         drop(leases);
-        assert!(quota.state().total == 0 && quota.state().holders.is_empty());
+        assert!(lock(&quota.state).total == 0 && lock(&quota.state).holders.is_empty());
     }
 
     #[test]

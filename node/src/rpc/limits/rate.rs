@@ -1,9 +1,10 @@
 //! A limit on the points that each client spends per second, as a token bucket that can go into debt.
 
+use crate::mutex::lock;
 use crate::rpc::bounds::PUBLIC_BURST_MS;
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 /// Number of clients up to which none is forgotten.
@@ -30,18 +31,14 @@ impl Rate {
         Self { point: Duration::from_secs(1) / points_per_second.max(1), buckets: Mutex::default() }
     }
 
-    fn buckets(&self) -> MutexGuard<'_, Buckets> {
-        self.buckets.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the time until a client is out of debt.
     pub(super) fn delay(&self, client: IpAddr, now: Instant) -> Duration {
-        self.buckets().full_at.get(&client).map_or(Duration::ZERO, |full_at| debt(*full_at, now))
+        lock(&self.buckets).full_at.get(&client).map_or(Duration::ZERO, |full_at| debt(*full_at, now))
     }
 
     /// Takes points from a client. Returns its [`delay`](Self::delay) from before.
     pub(super) fn charge(&self, client: IpAddr, points: usize, now: Instant) -> Duration {
-        let mut buckets = self.buckets();
+        let mut buckets = lock(&self.buckets);
         if buckets.full_at.len() >= CLIENTS_MIN.max(2 * buckets.kept) {
             buckets.full_at.retain(|_, full_at| *full_at > now);
             buckets.kept = buckets.full_at.len();
@@ -92,7 +89,7 @@ mod tests {
         for number in 1..100_000 {
             rate.charge(client(number), 1, now + SECOND * number / 100);
         }
-        assert!(rate.buckets().full_at.len() <= CLIENTS_MIN);
+        assert!(lock(&rate.buckets).full_at.len() <= CLIENTS_MIN);
         assert!(rate.delay(client(0), now + 1_000 * SECOND) > SECOND);
     }
 }

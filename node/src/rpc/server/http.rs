@@ -6,6 +6,7 @@ use super::files::{File, with_fragment};
 use super::gate::{Admission, Gate, Refused};
 use super::sink::Held;
 use super::websocket;
+use crate::mutex::lock;
 use crate::rpc::bounds::{COMPRESSED_BYTES, DISCARDED_BYTES_MAX, REQUEST_MS_MAX};
 use crate::rpc::context::Audience;
 use crate::rpc::limits::{Client, Lease, client_address};
@@ -23,7 +24,7 @@ use axum::response::{IntoResponse, Redirect, Response as HttpResponse};
 use flate2::Compression;
 use futures::StreamExt as _;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -105,7 +106,7 @@ async fn admitted(
 ) -> HttpResponse {
     let context = &admission.service.context;
     if context.audience == Audience::Operator {
-        connection.guest.lock().unwrap_or_else(PoisonError::into_inner).take();
+        lock(&connection.guest).take();
     }
     let limits = Arc::clone(&admission.service.limits);
     let client = Client { limits, address: client_address(admission.address), evicted: connection.evicted.clone() };

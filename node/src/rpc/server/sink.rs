@@ -1,6 +1,7 @@
 //! The open subscriptions of a WebSocket connection, and their way into its send queue.
 
 use super::message::error_text;
+use crate::mutex::lock;
 use crate::query::{RpcError, code};
 use crate::rpc::bounds::{RESPONSE_BYTES_PER_POINT, SUBSCRIBER_STALL_MS_MAX, SUBSCRIPTIONS_PER_CONNECTION_MAX};
 use crate::rpc::limits::{Client, Lease};
@@ -8,7 +9,7 @@ use crate::rpc::method::Method;
 use crate::rpc::methods::define::cost;
 use serde_json::Value;
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::mpsc::Sender;
@@ -47,7 +48,7 @@ impl Subscriptions {
         client: &Client,
         params_bytes: usize,
     ) -> Result<Sink, RpcError> {
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = lock(&self.open);
         open.retain(|_, ended| !ended.is_cancelled());
         if open.len() >= SUBSCRIPTIONS_PER_CONNECTION_MAX as usize {
             let what = "subscriptions on a connection";
@@ -71,7 +72,7 @@ impl Subscriptions {
     /// Ends the subscription whose id is the only parameter, by position or under any name. Returns whether it was open.
     pub(super) fn close(&self, method: &Method, params: Option<&str>) -> bool {
         let Some(id) = params.and_then(only_id) else { return false };
-        let ended = self.open.lock().unwrap_or_else(PoisonError::into_inner).remove(&(method.name, id));
+        let ended = lock(&self.open).remove(&(method.name, id));
         ended.filter(|ended| !ended.is_cancelled()).inspect(CancellationToken::cancel).is_some()
     }
 }

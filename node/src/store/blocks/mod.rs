@@ -17,13 +17,14 @@ pub use heights::Heights;
 
 use super::StoreError;
 use crate::bounds::{BLOCKS_CACHED_MAX, CACHED_BLOCK_BYTES_MAX, CACHED_TRANSACTIONS_MAX};
+use crate::mutex::lock;
 use arc_swap::ArcSwap;
 use segment::number_of;
 use segments::heights_of;
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::validator::Height;
 
@@ -85,7 +86,7 @@ impl BlockStore {
 
     /// Returns the number of decoded blocks in memory.
     pub fn cached(&self) -> usize {
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner).len()
+        lock(&self.recent).len()
     }
 
     /// Returns the block at `height`, if it is visible. A damaged one is listed, and is an error.
@@ -93,7 +94,7 @@ impl BlockStore {
         if !self.has(height) {
             return Ok(None);
         }
-        let recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let recent = lock(&self.recent);
         let known = recent.iter().map(|(known, _)| known).find(|known| known.block.header.height == height).cloned();
         drop(recent);
         if known.is_some() {
@@ -116,7 +117,7 @@ impl BlockStore {
 
     /// Lists a block if `error` means that it is damaged, and logs the cause once.
     fn note_damage(&self, height: Height, error: StoreError) -> StoreError {
-        let mut damaged = self.damage_list();
+        let mut damaged = lock(&self.damaged);
         if error.damaged().is_some() && damaged.range_with(height).is_none() {
             damaged.insert(height..=height);
             tracing::error!(%error, "damaged on the disk: block {height}; the node asks its peers for a copy");
@@ -124,18 +125,14 @@ impl BlockStore {
         error
     }
 
-    fn damage_list(&self) -> MutexGuard<'_, Heights> {
-        self.damaged.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the visible blocks that are known to be damaged.
     pub fn damaged(&self) -> Heights {
-        self.damage_list().within(&self.kept())
+        lock(&self.damaged).within(&self.kept())
     }
 
     /// Lists blocks that were found damaged earlier.
     pub fn list_damaged(&self, heights: &Heights) {
-        heights.within(&self.kept()).ranges().for_each(|range| self.damage_list().insert(range));
+        heights.within(&self.kept()).ranges().for_each(|range| lock(&self.damaged).insert(range));
     }
 
     /// Returns the numbers of the segments that are missing or were cut short.
@@ -150,7 +147,7 @@ impl BlockStore {
 
     /// Lists all damaged blocks of the segment with this number, since damage seldom hits only one.
     pub fn survey(&self, number: u64) {
-        let is_new = |height: &Height| self.has(*height) && self.damage_list().range_with(*height).is_none();
+        let is_new = |height: &Height| self.has(*height) && lock(&self.damaged).range_with(*height).is_none();
         let (mut found, mut cause) = (Heights::default(), None);
         for height in heights_of(number).filter(is_new) {
             if let Some(error) = self.read(height).err().filter(|error| error.damaged().is_some() && self.has(height)) {
@@ -166,8 +163,8 @@ impl BlockStore {
 
     /// Takes a block off the list of damaged ones. The next read goes to the disk.
     pub fn unlist(&self, height: Height) {
-        self.damage_list().remove(height);
-        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        lock(&self.damaged).remove(height);
+        let mut recent = lock(&self.recent);
         recent.retain(|(block, _)| block.block.header.height != height);
     }
 
@@ -186,7 +183,7 @@ impl BlockStore {
     /// Caches a durable block, evicting the oldest entries.
     fn remember(&self, block: &Arc<CommittedBlock>) {
         let bytes = block.block.transactions.iter().map(|transfer| transfer.encoded_len()).sum();
-        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = lock(&self.recent);
         recent.push_back((Arc::clone(block), bytes));
         while recent.len() > 1
             && (recent.len() > BLOCKS_CACHED_MAX

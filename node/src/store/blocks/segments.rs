@@ -4,11 +4,12 @@
 use super::folder::{FOLDER, SegmentFolder, name_of};
 use super::segment::{self, Stored, Writer, number_of};
 use crate::bounds::SEGMENT_BLOCKS;
+use crate::mutex::lock;
 use crate::store::StoreError;
 use crate::store::directory::failed;
 use std::io::ErrorKind;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::validator::Height;
 
@@ -42,10 +43,6 @@ impl Segments {
         Self { folder, network, writing: Mutex::default() }
     }
 
-    fn writing(&self) -> MutexGuard<'_, Writing> {
-        self.writing.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn path_of(&self, number: u64) -> PathBuf {
         self.folder.dir().join(name_of(number))
     }
@@ -72,7 +69,7 @@ impl Segments {
 
     /// Continues the chain with consecutive blocks. They are durable when this returns.
     pub fn append(&self, blocks: &[Stored]) -> Result<(), StoreError> {
-        let mut writing = self.writing();
+        let mut writing = lock(&self.writing);
         for (first, blocks) in by_segment(blocks) {
             let number = number_of(first);
             let mut append = || {
@@ -100,7 +97,7 @@ impl Segments {
 
     /// Rewrites the index of a segment, which gives up its unreadable parts, and adds `blocks`.
     fn repair(&self, number: u64, blocks: &[Stored]) -> Result<(), StoreError> {
-        let mut writing = self.writing();
+        let mut writing = lock(&self.writing);
         // The chain's writer reads the index again.
         writing.open.take_if(|(open, _)| *open == number);
         writing.note_change();
@@ -139,14 +136,14 @@ impl Segments {
     pub fn remove(&self, numbers: impl IntoIterator<Item = u64>) -> Result<(), StoreError> {
         for number in numbers {
             self.folder.remove(number).map_err(failed("delete", &self.path_of(number)))?;
-            self.writing().note_change();
+            lock(&self.writing).note_change();
         }
         Ok(())
     }
 
     /// Returns the size of all segments, in bytes. Looks at each file only after a change.
     pub fn bytes(&self) -> u64 {
-        let writing = self.writing();
+        let writing = lock(&self.writing);
         let open = writing.open.as_ref().map(|(number, writer)| (*number, writer.bytes()));
         let (counted, changes) = (writing.closed_bytes, writing.changes);
         drop(writing);
@@ -155,7 +152,7 @@ impl Segments {
             let closed = numbers.filter(|number| open.is_none_or(|(open, _)| open != *number));
             closed.filter_map(|number| self.folder.open(number).ok()??.len().ok()).sum()
         });
-        let mut writing = self.writing();
+        let mut writing = lock(&self.writing);
         if writing.changes == changes {
             writing.closed_bytes = Some(closed_bytes);
         }

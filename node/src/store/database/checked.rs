@@ -7,11 +7,12 @@
 use super::guard::{fail_read, is_reading, unreadable};
 use super::header::Header;
 use super::page::{self, PAGE_BYTES, Page, Pointer, Shape};
+use crate::mutex::lock;
 use crate::store::StoreFile;
 use hashbrown::HashMap;
 use redb::StorageBackend;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 
 /// Number of pages whose checksums are allocated together. Few, since a branch names scattered pages.
 const CHUNK_PAGES: usize = 32;
@@ -77,18 +78,14 @@ impl<B: StorageBackend> Checked<B> {
         Self { file, disk, expected: Mutex::default(), damage }
     }
 
-    fn expected(&self) -> MutexGuard<'_, Expected> {
-        self.expected.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn read_checked(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         self.disk.read(offset, out).map_err(|error| unreadable(offset, error))?;
         if offset < PAGE_BYTES {
             // redb checks the header itself.
-            Header::of(out).iter().flat_map(Header::roots).flatten().for_each(|root| self.expected().learn(root));
+            Header::of(out).iter().flat_map(Header::roots).flatten().for_each(|root| lock(&self.expected).learn(root));
             return Ok(());
         }
-        let mut expected = self.expected();
+        let mut expected = lock(&self.expected);
         let known @ [kind, ..] = *expected.at(offset);
         let page = expected.shape(kind).map(|shape| Page { bytes: out, shape });
         drop(expected);
@@ -96,7 +93,7 @@ impl<B: StorageBackend> Checked<B> {
         if found.is_none_or(|found| entry(kind, found) != known) {
             return Err(io::Error::new(io::ErrorKind::InvalidData, format!("wrong checksum at byte {offset}")));
         }
-        let mut expected = self.expected();
+        let mut expected = lock(&self.expected);
         page.into_iter().flat_map(Page::pointers).for_each(|pointer| expected.learn(pointer));
         Ok(())
     }
@@ -132,7 +129,7 @@ impl<B: StorageBackend> StorageBackend for Checked<B> {
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let written = entry(WRITTEN, page::checksum(data));
-        *self.expected().at(offset) = written;
+        *lock(&self.expected).at(offset) = written;
         self.disk.write(offset, data)
     }
 

@@ -1,6 +1,7 @@
 //! Copy-on-write access to files, for inspecting them without changes.
 
 use super::guard::unreadable;
+use crate::mutex::lock;
 use crate::store::StoreError;
 use crate::store::directory::is_missing;
 use crate::store::file_lock::FileLock;
@@ -10,7 +11,7 @@ use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
 use std::io;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 const PAGE_BYTES: u64 = 4_096;
 
@@ -58,10 +59,6 @@ impl Scratch {
         Ok(Self { file, changes: Mutex::new(Changes { len, of_file: len, pages: BTreeMap::new() }), _lock: lock })
     }
 
-    fn changes(&self) -> MutexGuard<'_, Changes> {
-        self.changes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the current content of a page.
     fn page(&self, changes: &Changes, number: u64) -> io::Result<Vec<u8>> {
         if let Some(page) = changes.pages.get(&number) {
@@ -94,11 +91,11 @@ fn index(bytes: u64) -> usize {
 
 impl StorageBackend for Scratch {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.changes().len)
+        Ok(lock(&self.changes).len)
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let changes = self.changes();
+        let changes = lock(&self.changes);
         let end = offset.saturating_add(out.len() as u64);
         if end > changes.len {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -121,7 +118,7 @@ impl StorageBackend for Scratch {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let mut changes = self.changes();
+        let mut changes = lock(&self.changes);
         if len < changes.len {
             let cut = len / PAGE_BYTES;
             let mut last = self.page(&changes, cut)?;
@@ -141,7 +138,7 @@ impl StorageBackend for Scratch {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let mut changes = self.changes();
+        let mut changes = lock(&self.changes);
         let mut rest = data;
         for (number, part) in parts(offset, data.len()) {
             // A whole page replaces even an unreadable one.

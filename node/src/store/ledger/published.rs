@@ -6,6 +6,7 @@ use super::layer::Layer;
 use super::overlay::Overlay;
 use super::undo::Undo;
 use crate::bounds::{CHECKPOINT_LAYERS, CHECKPOINT_ROWS, LAYERS_MAX, ROWS_MAX};
+use crate::mutex::lock;
 use crate::platform::{BEHIND_CONSENSUS, lower_priority};
 use crate::store::database::DatabaseFile;
 use crate::store::database::durable_write;
@@ -88,7 +89,7 @@ impl Published {
 
     /// Writes all published layers to the database, and switches readers to the result.
     pub fn checkpoint(&self) -> Result<(), StoreError> {
-        let alone = self.checkpoint.lock().unwrap_or_else(PoisonError::into_inner);
+        let alone = lock(&self.checkpoint);
         let overlay = self.overlay.load_full();
         if overlay.layers().is_empty() {
             return Ok(());
@@ -101,7 +102,7 @@ impl Published {
 
     /// Modifies the tables in one transaction, and switches readers to the result.
     pub fn change(&self, change: impl FnOnce(&WriteTransaction) -> Result<(), redb::Error>) -> Result<(), StoreError> {
-        self.write(self.checkpoint.lock().unwrap_or_else(PoisonError::into_inner), change)
+        self.write(lock(&self.checkpoint), change)
     }
 
     fn write(
@@ -122,7 +123,7 @@ impl Published {
 
     /// Requests a checkpoint, and blocks while the backlog exceeds its limit (D-10).
     fn request(&self) -> Result<(), StoreError> {
-        let mut order = self.lock_order();
+        let mut order = lock(&self.order);
         *order = Order::Checkpoint;
         self.changed.notify_all();
         while self.is_full() && self.failure.get().is_none() {
@@ -137,7 +138,7 @@ impl Published {
         let _ended = Ended(self);
         lower_priority(BEHIND_CONSENSUS);
         loop {
-            let mut order = self.lock_order();
+            let mut order = lock(&self.order);
             while *order == Order::Idle {
                 order = self.changed.wait(order).unwrap_or_else(PoisonError::into_inner);
             }
@@ -149,7 +150,7 @@ impl Published {
             // Requests made during the last checkpoint were mostly served by it.
             let outcome = if self.is_due() { self.checkpoint() } else { Ok(()) };
             // Hold the lock to avoid a lost wakeup.
-            let _order = self.lock_order();
+            let _order = lock(&self.order);
             if let Err(error) = outcome {
                 self.fail(error);
             }
@@ -159,10 +160,6 @@ impl Published {
             }
         }
     }
-
-    fn lock_order(&self) -> MutexGuard<'_, Order> {
-        self.order.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// Notifies the driver if the thread panics, so that it does not wait forever.
@@ -171,7 +168,7 @@ struct Ended<'a>(&'a Published);
 impl Drop for Ended<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let _order = self.0.lock_order();
+            let _order = lock(&self.0.order);
             let _ = self.0.failure.set(Arc::new(StoreFile::Ledger.corrupt("a checkpoint panicked")));
             self.0.changed.notify_all();
         }
@@ -218,7 +215,7 @@ impl CheckpointThread {
 
 impl Drop for CheckpointThread {
     fn drop(&mut self) {
-        *self.published.lock_order() = Order::Stop;
+        *lock(&self.published.order) = Order::Stop;
         self.published.changed.notify_all();
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();

@@ -1,6 +1,7 @@
 //! The snapshot file format (`SPEC.md` D-20). Its values are stored as ready-made responses to
 //! snapshot requests (D-21).
 
+use crate::mutex::lock;
 use crate::store::database::checksum;
 use crate::store::{StoreError, StoreFile};
 use redb::Error as DatabaseError;
@@ -8,8 +9,8 @@ use std::fs::File;
 use std::io::{self, BufWriter, Read, Seek, SeekFrom, Write};
 use std::iter::Peekable;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 use timecoin_protocol::bounds::{RESPONSE_BYTES_MAX, SNAPSHOT_PIECE_OUTPUTS};
 use timecoin_protocol::codec::{decode, encode};
 use timecoin_protocol::snapshot::{Handover, HandoverError};
@@ -249,7 +250,7 @@ impl SnapshotFile {
     fn bytes(&self, extent: Extent) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; extent.length];
         // Poisoning is harmless, since every read starts with a seek.
-        let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut file = lock(&self.file);
         file.seek(SeekFrom::Start(extent.at))?;
         file.read_exact(&mut bytes)?;
         if checksum(&bytes) == extent.checksum { Ok(bytes) } else { Err(io::Error::other("wrong checksum")) }

@@ -3,6 +3,7 @@
 use super::file::{SnapshotError, SnapshotFile, Summary, write_snapshot};
 use super::trust::Trust;
 use crate::bounds::{DISK_FREE_BYTES_MIN, SNAPSHOTS_KEPT};
+use crate::mutex::lock;
 use crate::platform::free_bytes;
 use crate::store::blocks::BlockFiles;
 use crate::store::database::DatabaseFile;
@@ -20,7 +21,7 @@ use std::cmp::Reverse;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use timecoin_protocol::block::{CommittedBlock, Header};
 use timecoin_protocol::bounds::SNAPSHOT_EPOCHS;
 use timecoin_protocol::genesis::Genesis;
@@ -173,7 +174,7 @@ impl KeptSnapshots {
     /// Storage failed.
     pub fn prune(&self, epochs: u64) -> Result<(), StoreError> {
         // Do not prune while a snapshot is being written, since that reads blocks.
-        let _alone = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _alone = lock(&self.writing);
         let epoch = Epoch(self.chain.last_epoch().0.saturating_sub(epochs));
         let first = match self.chain.epoch(epoch)? {
             Some(StoredEpoch { first, .. }) => first,
@@ -232,7 +233,7 @@ impl KeptSnapshots {
 
     fn write(&self, height: Height, dir: &Path) -> Result<(PathBuf, Summary), SnapshotError> {
         // Concurrent snapshots of one height would write the same file.
-        let _one = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one = lock(&self.writing);
         let (ledger, undo) = self.ledger_at(height)?.ok_or(SnapshotError::NoBlock)?;
         std::fs::create_dir_all(dir).map_err(SnapshotError::of_file("create", dir))?;
         let file = dir.join(format!("chain-{height}.{SUFFIX}"));
