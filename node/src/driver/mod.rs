@@ -29,7 +29,9 @@
 //!
 //! A payment usually takes three turns: it arrives and gets our Prepare vote, a quorum of those
 //! brings our Commit vote, and a quorum of Commit votes makes it final. It waits for the syncs of the first
-//! two. The executor builds and validates large blocks, so that payments go on meanwhile.
+//! two. The executor builds and validates large blocks, so that payments go on meanwhile. Two kinds of
+//! work are put off for their sake: checking votes that arrive after their quorum (`late_votes.rs`), and
+//! reporting the statuses of a large block (`settled.rs`).
 //!
 //! # Backpressure
 //!

@@ -3,7 +3,8 @@
 //! This is congestion control with a window, as in TCP BBR. The window, here the *limit*, is the rate
 //! at which payments become final, times their usual time to finality plus a short queue. Recent
 //! finality measures the capacity of the whole network. So a fast node also refuses for slow
-//! validators, and no setting depends on the machine. `usual.rs` estimates the usual time.
+//! validators, which the lengths of its own queues would not show, and no setting depends on the machine.
+//! `usual.rs` estimates the usual time; a short probe tells a longer path from a longer queue.
 //!
 //! Payments in the pool are work for everybody, and count against all callers. A payment that is not
 //! verified yet may be forged, so it counts only against the [`CallerGroup`] through which it came.

@@ -4,8 +4,8 @@
 //! majority's choice, and asks again. A small lead thus grows, until enough polls in a row agree and
 //! the validator votes Prepare. A wrong result costs only time, since finality needs signed quorums.
 //!
-//! A large set is asked by a sample, weighted by stake. A small one is asked as a whole, since random
-//! samples would keep drawing the same validators.
+//! A large set is asked by a sample, weighted by stake. One of up to 40 validators is asked as a whole,
+//! since random samples would keep drawing the same validators.
 
 use super::{Entry, Payments, Stage};
 use crate::bounds::{POLLS_MAX, QUERY_TXIDS_MAX};
