@@ -166,7 +166,7 @@ impl Default for WebSection {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ConsensusSection {
-    /// Maximum batching delay for votes, in milliseconds.
+    /// Cap on the batching delay for votes, in milliseconds. Very large validator sets override it (F-6).
     pub vote_interval_ms: u64,
     /// First timeout of the propose step, in milliseconds.
     pub propose_timeout_ms: u64,

@@ -1,8 +1,8 @@
 //! The libp2p side of a node: one [`Behaviour`] that takes commands and reports events.
 //!
 //! Anyone can connect and send anything, while the votes of validators must arrive within
-//! milliseconds. So this layer only moves bytes, under a quota for each peer. Decoding, signature checks
-//! and storage happen on other threads, which send their verdicts and penalties back as commands.
+//! milliseconds. So this layer only moves bytes, under a quota for each peer. Signature checks, storage and the
+//! decoding of gossip happen on other threads, which send their verdicts and penalties back as commands.
 //!
 //! ```text
 //!           TCP, QUIC        gossip, requests, peers       Event: bytes and a peer
@@ -30,7 +30,7 @@
 //!
 //! - The swarm's task never blocks. A full queue drops the message, and the engine requests what it lacks.
 //! - A peer is ready only once identify shows the same protocol version and genesis
-//!   ([`Event::PeerReady`]); other connections are closed.
+//!   ([`Event::PeerReady`]); other connections are closed, unless the embedding program keeps them.
 //! - Gossip is forwarded only after a verdict, or peers would blame us for the invalid messages of others.
 //! - A peer's unverified messages and unread responses hold a [`Permit`], which bounds their memory.
 //!

@@ -1,4 +1,5 @@
-//! Durable state. `node/docs/STORE.md` has the formats, and the rules D-3 and following.
+//! Durable state. `node/docs/STORE.md` has the formats and their D rules, and `protocol/SPEC.md` the D rules
+//! that bind every node.
 //!
 //! Each vote waits for a small write to the disk, while the ledger has millions of rows with
 //! several indexes. No one structure does both well: a commit in redb costs two syncs, and writes 45 kB
@@ -25,9 +26,9 @@
 //! - A block is durable before the journal entry that makes it the tip. Blocks above the tip are
 //!   ignored, since they may hold a signature of ours that the journal lacks (D-3).
 //! - Readers see only durable blocks, and the checkpoint is never above them.
-//! - Everything that is read from the disk is checked against a checksum (D-25). For redb, the node checks
-//!   redb's own page checksums. One for each row would miss a damaged branch page, which hides rows,
-//!   and would need a new file format.
+//! - Every block, database page, journal entry and piece of a snapshot is checked against a checksum when it is
+//!   read (D-25). For redb, the node checks redb's own page checksums. One for each row would miss a damaged
+//!   branch page, which hides rows, and would need a new file format.
 //! - The ledger can be rebuilt from the blocks, and blocks can be fetched again. Only the vote history
 //!   cannot be replaced, so no repair changes it.
 //!

@@ -6,15 +6,17 @@
 //! node's history. So only a new node prefers it, and any other takes it as the last resort:
 //!
 //! ```text
-//! peers are ahead ─► by six epochs, and we are new? ── yes ─► fetch a snapshot ─► restart from it
-//!                         │ no                                   ▲                    │
-//!                         ▼                                      │                    │
-//!                    fetch blocks ── none for 60 s, since peers have pruned them      │
-//!                         ▲───────────────────────────────────────────────────────────┘
+//! peers are ahead ─► we are new, and six epochs behind ─► fetch a snapshot ─► restart from it
+//!                        │ otherwise                           ▲                    │
+//!                        ▼                                     │                    │
+//!                   fetch blocks ── far behind, none for 60 s ─┘                    │
+//!                        ▲                                                          │
+//!                        └──────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! The wait is 30 s if all peers have said that they lack the next block. An archive node never takes a
-//! snapshot. If no peer offers one, a new node fetches all blocks.
+//! Blocks stay away if peers have pruned them. The wait is 30 s, at any distance, if all peers have said that
+//! they lack the next block. An archive node never takes a snapshot. If no peer offers one, a new node fetches
+//! all blocks.
 //!
 //! # Why a snapshot from a stranger is safe
 //!
@@ -27,8 +29,8 @@
 //!
 //! # Invariants
 //!
-//! - The heights that peers claim are unsigned. They steer only requests and the status, and the
-//!   median counts, so that a minority cannot control it ([`PeerHeights`]).
+//! - The heights that peers claim are unsigned. They steer only requests and the status. Whether we are in sync
+//!   or far behind follows their median, which a minority cannot control ([`PeerHeights`]).
 //! - A download is written beside the live databases, and only the next start adopts it. An
 //!   interrupted one changes nothing.
 //! - A node never skips a decided block that it cannot validate. It stops there, and keeps serving

@@ -20,8 +20,9 @@
 //!
 //! - Requests of peers and answers to polls have none. The intake passes them straight to the driver.
 //! - The commits of fetched blocks need the validators of their height, so the engine checks them. It also
-//!   checks all that a proposal carries: the parent's commit, a proof of lock, seals and evidence.
-//! - Votes of keys that are no validators are dropped unchecked, so they cost us almost nothing.
+//!   checks all that a proposal carries: the parent's commit, a proof of lock, seals and evidence. The proof of
+//!   lock is checked here too, but only to decide whether to forward the proposal.
+//! - Gossiped votes of keys that are no validators are dropped unchecked, so they cost us almost nothing.
 //! - Records from our own journal are trusted, and a signature in the [`cache`] has passed before.
 //!
 //! # Threads

@@ -11,10 +11,12 @@
 //! driver ◄── Call: submit a payment, ask for its votes ──────────────────────── RPC
 //! ```
 //!
-//! There are three ways to read:
+//! There are four ways to read:
 //!
 //! - **A single value** is swapped whole, or is an atomic number. Loading it takes no lock that
 //!   consensus could wait for, but two values may be from different moments.
+//! - **A map**, such as `pool` or `outcomes`, changes while it is read. The writer needs the same locks, so
+//!   a reader must copy an entry and let go at once.
 //! - **A pin** is for answers about money, which need pool and ledger of one moment. It is a snapshot
 //!   that a query can keep for as long as it likes, without holding up the writer (`pinned.rs`).
 //! - **A subscription** is a bounded broadcast channel. A slow subscriber loses the oldest events and is

@@ -238,7 +238,7 @@ pub enum Status {
 pub struct Support {
     /// Validators that voted Prepare.
     pub prepared: Vec<PublicKey>,
-    /// Validators that voted Commit.
+    /// Validators that voted Commit. The transaction is in no block yet.
     pub committed: Vec<PublicKey>,
     /// An unknown parent that must enter the pool before this transaction can (P-2).
     pub missing_parent: Option<Txid>,

@@ -61,7 +61,7 @@ impl<L: Ledger> Engine<L> {
         if ended.is_some() {
             blocks.end_epoch();
             cx.signer.end_epoch();
-            // The key cannot have signed in an epoch that begins only now, so this may end a suspension (D-15).
+            // Forgotten votes end with their epoch, so only the start of another can end a suspension (D-15).
             cx.resume_signing_if_due(block.block.header.time_ms);
         }
         payments.on_block(transactions, &mut cx);

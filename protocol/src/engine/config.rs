@@ -14,9 +14,9 @@ pub struct Tuning {
     pub pool_transactions_max: usize,
     /// Maximum total size of the transactions in the pool, in bytes.
     pub pool_bytes_max: usize,
-    /// Maximum time that votes are held for batching, in milliseconds (F-6). A payment can meet it in both phases,
-    /// so the default of 40 adds at most 80 ms to finality. Sets of up to 20 validators stay below that default,
-    /// and sets of over 200 may exceed it.
+    /// Cap on the time that votes are held for batching, in milliseconds (F-6). A payment can meet it in both
+    /// phases, so the default of 40 adds at most 80 ms to finality. Sets of fewer than 20 validators stay below
+    /// that default, and sets of over 200 may exceed it.
     pub vote_interval_ms: u64,
     /// Sampling parameters for contested transactions in large validator sets (S-7).
     pub sampling: Sampling,

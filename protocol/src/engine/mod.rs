@@ -34,18 +34,19 @@
 //!                                        effects: votes, requests, replies, events
 //! ```
 //!
-//! The journal is a write-ahead log. A validator that dies before the sync has sent nothing, and one
-//! that dies after it finds its votes and locks again ([`restore`]). [`signer`] handles a lost journal.
+//! The journal is a write-ahead log. A validator that dies before the sync has sent no vote of that turn, and
+//! one that dies after it finds its votes and locks again ([`restore`]). [`signer`] handles a lost journal.
 //!
 //! # Invariants
 //!
 //! - A signed message leaves only through [`Turn::commit`], after the records that stop this
-//!   validator from contradicting it (`SPEC.md` D-1).
+//!   validator from contradicting it (`SPEC.md` D-1). The exception is [`Engine::certificate`]: it may contain
+//!   a vote of an uncommitted turn, so the owner must hold it back too.
 //! - No block conflicts with a final payment (B-11; see [`blocks`]), and every final payment is in a
 //!   block when its epoch ends (E-8; see `blocks/sealing.rs`).
 //! - The same inputs, times and seed give the same outputs. The simulator and the model checker
 //!   rely on that, so no hash table exposes its order.
-//! - Every collection that peers can grow has a limit, which [`usage`] reports.
+//! - Every collection that peers can grow has a limit. [`usage`] reports most of them.
 //!
 //! # Threads and parts
 //!
@@ -169,7 +170,8 @@ impl<L: Ledger> Engine<L> {
         }
         let (payments, blocks, mut cx) = self.parts(now, turn);
         match input {
-            // A node that holds only answers requests (N-24).
+            // A node that has stopped at a block with unknown rules still answers requests, but nothing else
+            // (N-24).
             Input::Asked(peer, tag, ask) => self.on_asked(peer, tag, ask, now, turn),
             input if cx.chain.is_holding() => awaiting::refuse_transactions(input, turn),
             Input::Transactions(source, transactions) => {
@@ -332,7 +334,8 @@ impl<L: Ledger> Engine<L> {
         &mut self.ledger
     }
 
-    /// Returns the proof that a transaction is final, if this node has one (F-5).
+    /// Returns the proof that a transaction is final, if this node has one (F-5). It may contain our own vote,
+    /// so it must not leave the node before all turns so far are committed.
     #[must_use]
     pub fn certificate(&self, txid: &Txid) -> Option<Certificate> {
         self.payments.certificate(txid)

@@ -180,8 +180,8 @@ impl Turn {
         self.effects.extract_if(.., is_independent).collect()
     }
 
-    /// Persists the records, then releases the effects (D-1). This is the only way to obtain a
-    /// message that the key has signed.
+    /// Persists the records, then releases the effects (D-1). This is the only way to obtain a vote or proposal
+    /// to send.
     ///
     /// # Errors
     /// Storage failed; the effects are gone, and the node must stop.

@@ -37,7 +37,8 @@ impl SignatureCache for NoCache {
     fn insert(&self, _: &SignatureCheck) {}
 }
 
-/// A value whose signatures are all verified. Created only by [`verify_all`], or by
+/// A value whose signatures are verified, as far as its [`Signed`] lists them. Those that need chain state,
+/// such as the commit of a block, are left to the engine. Created only by [`verify_all`], or by
 /// [`Verified::assume_verified`]. It says nothing about the content: a verified message can still be a lie.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Verified<T>(T);

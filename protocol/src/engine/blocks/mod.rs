@@ -19,7 +19,7 @@
 //!
 //! - has a certificate, so that no conflicting one can have any, or
 //! - conflicts with no payment that has a certificate or our Commit vote. We then *promise*, on disk,
-//!   not to vote Commit for a conflicting payment until this height is decided.
+//!   not to vote Commit for a conflicting payment until we have applied a block of this height.
 //!
 //! A quorum that prevotes such a block and a quorum that votes Commit for the other spend would share
 //! an honest validator. Whichever of the two votes it cast first forbids the other (B-11).

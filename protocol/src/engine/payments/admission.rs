@@ -8,10 +8,10 @@
 //!   the pool: those of users and peers, orphans, and dry runs. It cannot keep a payment out of the
 //!   chain, since blocks bring their transactions past the pool.
 //!
-//! A policy must spare [`Origin::Restored`], or a restart would lose a payment that we voted for. It
-//! must also spare payments with a certificate, or this node could not close the epoch. And it must
-//! not return `Refusal::Invalid`, which can penalize the peer that sent the transaction. `Refusal` is
-//! released and exhaustive, so it cannot gain a variant.
+//! A policy must spare [`Origin::Restored`], or a restart would lose a payment that we voted for. It should
+//! also spare payments with a certificate, since a proposer can close the epoch only with those in its pool.
+//! `Refusal` is released and exhaustive, so it cannot gain a variant. `PoolFull` is the one that means "valid,
+//! but not taken now"; `Invalid` can penalize the peer that sent the transaction.
 
 use super::Payments;
 use super::pool::{Entry, Size, Stage, Worth};

@@ -14,8 +14,9 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Minimum interval between batches per validator, in milliseconds. All validators together then send at most 1,000
-/// batches per phase and second, each of which costs every node a signature check.
+/// Interval between batches for each validator in the set, in milliseconds. Each batch costs every node a
+/// signature check. This keeps them at 1,000 per phase and second, until the interval reaches its cap (at 40
+/// validators by default).
 const VOTE_INTERVAL_MS_PER_VALIDATOR: u64 = 1;
 /// Validators per millisecond of interval in large sets, which then send at most 10,000 batches per
 /// phase and second.
@@ -100,8 +101,8 @@ impl Payments {
     /// Durably locks the inputs of an open payment and queues a Prepare vote, if the rules allow.
     pub(super) fn vote_prepare(&mut self, txid: &Txid, cx: &mut StepContext<'_>) {
         let Some(entry) = self.pool.get(txid).filter(|entry| entry.stage == Stage::Open) else { return };
-        // Our seal must list all our votes, so none may follow it (E-4). And a second Prepare vote for a locked coin
-        // could give both spends a certificate (F-1).
+        // While the epoch is sealed, new certificates could keep it from ending (E-4). And a second Prepare
+        // vote for a locked coin could give both spends a certificate (F-1).
         if !cx.may_vote() || self.pool.locked_conflict(&entry.transaction).is_some() {
             return;
         }
@@ -232,7 +233,7 @@ impl Payments {
         !is_opposed || is_broken(Mutation::PrevoteAgainstCommit)
     }
 
-    /// Durably promises to cast no conflicting Commit vote until this height is decided (B-11).
+    /// Durably promises to cast no conflicting Commit vote until a block of this height is applied (B-11).
     pub fn promise<'a>(&mut self, transactions: impl Iterator<Item = &'a Transaction>, cx: &mut StepContext<'_>) {
         let promised: Vec<_> = transactions.flat_map(spends).collect();
         if !promised.is_empty() && cx.signing_index().is_some() {

@@ -16,9 +16,9 @@
 //!
 //! So Prepare votes cannot be final. A certificate may exist that only the payee has seen, while the
 //! validators, who know only split votes, put the other spend into a block. The second round makes the
-//! certificate known. A Commit vote says: "I have the certificate on my disk, I will vote for no block
-//! against it, and I will bring it into a block before the epoch ends." A quorum of such votes shares
-//! an honest validator with every quorum that decides a block or closes the epoch.
+//! certificate known. A Commit vote says: "I have the certificate on my disk, I will prevote no new block
+//! against it, and I will bring it into a block before the epoch ends." A quorum of such votes shares an honest
+//! validator with every quorum that decides a block or closes the epoch.
 //!
 //! # Double spends
 //!

@@ -223,7 +223,7 @@ impl Payments {
     /// Applies the result of a poll to one payment (S-5, S-11, S-12).
     fn count_poll(&mut self, txid: Txid, ballot: Ballot, thresholds: &Thresholds, cx: &mut StepContext<'_>) {
         let first = self.pool.preferred_conflict(&txid).unwrap_or(txid);
-        // Ties go to the smaller txid, so that all validators break them alike.
+        // A tie has too few votes to change the preference, so its winner does not matter.
         let leader = ballot.into_iter().max_by_key(|(txid, votes)| (*votes, core::cmp::Reverse(*txid)));
         let (choice, votes) = leader.unwrap_or((txid, 0));
         let counted = self.pool.edit(&txid, |entry| {
@@ -235,7 +235,7 @@ impl Payments {
             })
         });
         let Some((preference, is_certain)) = counted.flatten() else { return };
-        // Our own lock outranks a poll: we could never vote for the other side.
+        // Our own lock outranks a poll: we cannot vote Prepare for the other side.
         if self.pool.get(&preference).is_some_and(|entry| self.pool.locked_conflict(&entry.transaction).is_none()) {
             self.pool.prefer(&preference);
         }

@@ -135,7 +135,8 @@ impl Payments {
         let mut is_new = false;
         for (phase, txid) in &batch.votes {
             if self.pool.tally(txid).is_none() {
-                // A late vote for a payment that a block has would start a tally that nothing ends.
+                // A late vote for a payment that a block has would start a useless tally, which could push out
+                // early votes.
                 if cx.chain.has_recent(txid) {
                     continue;
                 }

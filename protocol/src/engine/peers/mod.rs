@@ -1,14 +1,14 @@
 //! Requests the data that gossip has not delivered (`SPEC.md` N-20 to N-23).
 //!
-//! Gossip is best effort: a full queue or a lost connection drops messages, and nobody sends them
-//! again. Instead of acknowledgements, the engine notices what it lacks, and pulls it from a peer
-//! (anti-entropy). So the network layer may drop any message under load, at the price of time alone.
+//! Gossip is best effort: a full queue or a lost connection drops messages, and most are never sent again.
+//! Instead of acknowledgements, the engine notices what it lacks, and pulls it from a peer (anti-entropy). So
+//! the network layer may drop any message under load, at the price of time alone.
 //!
 //! ```text
-//! a vote or proposal names an unknown txid  ─► request the transaction    (bodies)
-//! a payment is not final in time            ─► request its votes
-//! twice a second                            ─► request a status: tip, votes of this height
-//! a peer claims a higher tip                ─► request blocks             (catch_up, early)
+//! a vote or proposal names an unknown txid ─► request the transaction            bodies.rs
+//! a payment is not final in time           ─► request its votes                  payments/voting.rs
+//! twice a second                           ─► request a peer's tip and votes     messages.rs
+//! a peer claims a higher tip               ─► request blocks                     catch_up.rs
 //! ```
 //!
 //! [`Peers`] remembers the [`Purpose`] of each request, so that `messages.rs` can route its answer.

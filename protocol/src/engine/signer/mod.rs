@@ -23,7 +23,8 @@
 //!
 //! # Invariants
 //!
-//! - No other module has the key, and all signing passes `signing_key`, which checks the state.
+//! - Every vote, proposal and seal passes `signing_key`, which checks the state. Outside the engine, the node
+//!   uses the key only to announce its addresses.
 //! - A suspension is itself a record, so a restart does not end it.
 //! - After our seal, we sign no vote for a payment in that epoch (E-4).
 //!
