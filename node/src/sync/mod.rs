@@ -14,7 +14,7 @@
 //!                        └──────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! Blocks stay away if peers have pruned them. The wait is 30 s, at any distance, if all peers have said that
+//! No block comes if peers have pruned the next. The wait is 30 s, at any distance, if all peers have said that
 //! they lack the next block. An archive node never takes a snapshot. If no peer offers one, a new node fetches
 //! all blocks.
 //!

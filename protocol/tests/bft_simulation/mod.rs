@@ -12,11 +12,11 @@ const FOUR: Setting = Setting { count: 4, faulty: 1, locks_survive: true, votes_
 const SEVEN: Setting = Setting { count: 7, faulty: 2, ..FOUR };
 
 /// Runs chaos and healing for each seed. Returns the number that decided before healing.
-fn agree(setting: Setting, seeds: u64, schedule: usize) -> u64 {
+fn agree(setting: Setting, seeds: u64, steps: usize) -> u64 {
     let mut early = 0;
     for seed in 0..seeds {
         let mut network = RandomNetwork::new(setting, seed);
-        let decided = network.chaos(schedule).and_then(|()| {
+        let decided = network.chaos(steps).and_then(|()| {
             early += u64::from(network.is_decided());
             network.heal(120)
         });
@@ -26,8 +26,8 @@ fn agree(setting: Setting, seeds: u64, schedule: usize) -> u64 {
 }
 
 /// Returns the violations found under chaos.
-fn violations(setting: Setting, seeds: u64, schedule: usize) -> Vec<Violation> {
-    (0..seeds).filter_map(|seed| RandomNetwork::new(setting, seed).chaos(schedule).err()).collect()
+fn violations(setting: Setting, seeds: u64, steps: usize) -> Vec<Violation> {
+    (0..seeds).filter_map(|seed| RandomNetwork::new(setting, seed).chaos(steps).err()).collect()
 }
 
 #[test]

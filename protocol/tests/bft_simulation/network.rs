@@ -92,12 +92,12 @@ impl RandomNetwork {
         }
     }
 
-    /// Starts all validators and runs `schedule` random steps.
-    pub fn chaos(&mut self, schedule: usize) -> Checked {
+    /// Starts all validators and runs `steps` random events.
+    pub fn chaos(&mut self, steps: usize) -> Checked {
         for to in 0..self.honest.len() {
             self.hand(to, Event::Start)?;
         }
-        for _ in 0..schedule {
+        for _ in 0..steps {
             match self.below(100) {
                 0..66 => self.deliver_any()?,
                 66..73 => self.fire_any()?,

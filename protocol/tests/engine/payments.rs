@@ -1,8 +1,8 @@
 //! Tests of the pool, and of which payments get votes (`SPEC.md` P-1…P-6, F-8).
 
 mod capacity;
+mod full_pool;
 mod local;
-mod room;
 
 use crate::engine::epochs;
 use crate::engine::support::{COIN, FEE, Node, child, coin, genesis, keys, payment, requests, spend, voted};
