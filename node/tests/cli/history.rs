@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
-use timecoin_harness::{NetworkDirectory, Node, Ran, command, run, text};
+use timecoin_harness::{Ran, command, run, text};
 
 fn timed(arguments: &[&str]) -> Ran {
     run(command(env!("CARGO_BIN_EXE_timed")).args(arguments))
@@ -97,8 +97,8 @@ fn a_key_that_is_a_quorum_is_warned_of_blocks_that_its_node_may_lack_d_16() {
     if !timecoin_harness::has_programs(&["script"]) {
         return;
     }
-    let network = NetworkDirectory::new(1);
-    let node = Node::start(&mut network.timed("node-1"));
+    let network = timecoin_harness::NetworkDirectory::new(1);
+    let node = timecoin_harness::Node::start(&mut network.timed("node-1"));
     node.await_height(2);
     node.stop("-TERM");
     let directory = network.path("node-1");

@@ -7,7 +7,7 @@ use crate::shop::proxy::{hoarder, liar};
 use serde_json::json;
 use std::sync::Barrier;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use timecoin_harness::{command, has_programs, run, until};
+use timecoin_harness::{command, run, until};
 
 const BACK_UP: &str = "cp -a .timecoin backup";
 const RESTORE: &str = "rm -r .timecoin; cp -a backup .timecoin";
@@ -268,7 +268,7 @@ fn a_refund_names_the_deposits_that_it_returns_together() {
 #[cfg(target_os = "linux")]
 #[test]
 fn ctrl_c_at_the_passphrase_leaves_the_terminal_as_it_was() {
-    if !has_programs(&["script"]) {
+    if !timecoin_harness::has_programs(&["script"]) {
         return;
     }
     let home = tempfile::tempdir().unwrap();
