@@ -30,13 +30,13 @@
 //! A payment usually takes three turns: it arrives and gets our Prepare vote, a quorum of those
 //! brings our Commit vote, and a quorum of Commit votes makes it final. It waits for the syncs of the first
 //! two. The executor builds and validates large blocks, so that payments go on meanwhile. Two kinds of
-//! work are put off for their sake: checking votes that arrive after their quorum (`late_votes.rs`), and
-//! reporting the statuses of a large block (`settled.rs`).
+//! work are deferred so that payments need not wait: checking votes that arrive after their quorum
+//! (`late_votes.rs`), and reporting the statuses of a large block (`settled.rs`).
 //!
 //! # Backpressure
 //!
 //! All queues are bounded. If the disk is slow, more turns share a sync. Once 32 are pending, the
-//! driver waits, its queue fills, and the verifiers wait in turn. The [`intake`] runs in the swarm's
+//! driver waits, its queue fills, and the verifiers wait too. The [`intake`] runs in the swarm's
 //! task and must not wait, so it sheds load: it drops gossip, refuses requests, and tells callers
 //! "busy". That is safe, since the engine requests what it lacks. Votes have a lane of their own in
 //! each queue, so a flood of payments does not displace them. Callers are usually refused much earlier,

@@ -57,7 +57,7 @@ impl Publisher {
     /// Writes and releases all turns, until their sender is gone.
     pub fn run(mut self, writer: &mut Writer, turns: Receiver<PendingTurns<Note>>) -> Result<(), DriverError> {
         loop {
-            match turns.recv_timeout(self.time_limit()) {
+            match turns.recv_timeout(self.time_until_due()) {
                 Ok(first) => self.write(writer, first.grouped(turns.try_iter()))?,
                 Err(RecvTimeoutError::Timeout) => self.perform(Vec::new()),
                 Err(RecvTimeoutError::Disconnected) => return Ok(()),
@@ -66,7 +66,7 @@ impl Publisher {
     }
 
     /// Returns the time until gossip, statuses or requests are due.
-    fn time_limit(&self) -> Duration {
+    fn time_until_due(&self) -> Duration {
         let deadline = self.handler.deadline().into_iter().chain(self.body_requests.deadline()).min();
         deadline.map_or(Duration::MAX, |at| self.clock.instant(at).saturating_duration_since(Instant::now()))
     }

@@ -112,12 +112,12 @@ mod tests {
         let large = Vote::Seal(Seal::sign(Epoch(0), (0..4_096).map(txid).collect(), &key, &GenesisHash([0; 32])));
         assert!(encoded_len(&large) > VOTES_BUNDLE_BYTES_TARGET);
         let small = Vote::Seal(Seal::sign(Epoch(0), Vec::new(), &key, &GenesisHash([0; 32])));
-        let verified = |all: Vec<Vote>| votes(&encode(&VoteBundle { votes: all }));
-        assert!(verified(vec![small.clone(), large.clone()]).is_ok());
-        assert_eq!(verified(vec![large, small.clone()]).unwrap_err(), Malformed);
+        let decoded = |all: Vec<Vote>| votes(&encode(&VoteBundle { votes: all }));
+        assert!(decoded(vec![small.clone(), large.clone()]).is_ok());
+        assert_eq!(decoded(vec![large, small.clone()]).unwrap_err(), Malformed);
         let fit = VOTES_BUNDLE_BYTES_TARGET.div_ceil(encoded_len(&small));
-        assert!(verified(vec![small.clone(); fit]).is_ok());
-        assert_eq!(verified(vec![small; fit + 1]).unwrap_err(), Malformed);
+        assert!(decoded(vec![small.clone(); fit]).is_ok());
+        assert_eq!(decoded(vec![small; fit + 1]).unwrap_err(), Malformed);
     }
 
     #[test]

@@ -1,5 +1,6 @@
-//! The progress of a node that is behind, and the obstacles in its way. `sync` writes them, and `status` puts them
-//! into words.
+//! The progress of a node that is behind, and the obstacles in its way. `status` puts them into words.
+//!
+//! Most are written by `sync`. The start sets `is_archive`, and the driver sets `awaited_tip` and `snapshot_wanted`.
 
 use super::Counter;
 use arc_swap::ArcSwapOption;
@@ -7,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use timecoin_protocol::validator::Height;
 use tokio::sync::Notify;
 
-/// The state that the tasks of `sync` share with each other and with readers.
+/// The state that `sync` and the driver share with each other and with readers.
 #[derive(Debug, Default)]
 pub(crate) struct CatchUp {
     /// Whether this node fetches all blocks, and never a snapshot.

@@ -169,7 +169,7 @@ pub struct View {
     /// The coming change of the rules, refreshed each second.
     pub(crate) upgrade: ArcSwapOption<Upgrade>,
 
-    // Written by the tasks of `sync`. The start sets the first preference.
+    // Written by the tasks of `sync`, except as `catch_up.rs` says. The start sets the first preference.
     /// The obstacles to catching up.
     pub(crate) catch_up: CatchUp,
     /// The snapshot download in progress, if any.

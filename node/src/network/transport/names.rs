@@ -5,6 +5,7 @@
 
 use crate::bounds::{ADDRESSES_PER_PEER_MAX, CONNECT_TIMEOUT_MS};
 use crate::failure::root_cause;
+use crate::mutex::lock;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
@@ -17,7 +18,7 @@ use libp2p::{Multiaddr, PeerId, Transport, dns};
 use rand::seq::SliceRandom;
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -150,10 +151,6 @@ async fn connect(by_ip: &ByIp, addresses: Vec<Multiaddr>, options: DialOpts) -> 
         }
     }
     Err(failure)
-}
-
-fn lock(by_ip: &ByIp) -> MutexGuard<'_, Boxed<Connection>> {
-    by_ip.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Names {

@@ -28,7 +28,7 @@ impl Network {
     fn pay(&mut self, fee: u64) -> bool {
         self.offered += 1;
         let node = &self.nodes[self.offered % self.nodes.len()];
-        let Some(_place) = node.backlog.enter(&node.group, fee, 0, self.now) else { return false };
+        let Some(_reservation) = node.backlog.enter(&node.group, fee, 0, self.now) else { return false };
         let mut txid = Txid([0; 32]);
         txid.0[..8].copy_from_slice(&(self.offered as u64).to_le_bytes());
         self.nodes.iter().for_each(|node| node.backlog.admitted(txid, fee, self.now));
