@@ -14,6 +14,19 @@ const defects = () =>
     return isNameless || part.getBoundingClientRect().right > innerWidth + 0.5;
   }).map((part) => part.outerHTML.slice(0, 200));
 
+/** Clicks the first enabled control whose text begins with `start`, and returns whether there is one. */
+const click = (start, times) => {
+  const control = [...document.querySelectorAll("button:enabled, a")].find((one) => one.textContent.startsWith(start));
+  while (control && times-- > 0) control.click();
+  return Boolean(control);
+};
+
+/** Counts a lost answer as success: an action that leaves a busy page can replace it before it has answered. */
+function acceptNavigation(error) {
+  if (!error.message.includes("navigated or closed")) throw error;
+  return true;
+}
+
 /** Opens a tab. Without `context`, it is a phone of its own. */
 export async function phone(browser, context) {
   const tab = await browser.tab(context ?? await browser.context());
@@ -44,18 +57,13 @@ export async function phone(browser, context) {
     },
     /** Taps the first control whose text begins like this, once it is enabled. */
     tap: (start, times = 1) =>
-      until(`a control "${start}"`, () =>
-        tab.run(
-          (start, times) => {
-            const control = [...document.querySelectorAll("button:enabled, a")].find((one) =>
-              one.textContent.startsWith(start)
-            );
-            while (control && times-- > 0) control.click();
-            return Boolean(control);
-          },
-          start,
-          times,
-        ).catch(() => false)),
+      until(`a control "${start}"`, async () => {
+        // Looking fails while a page is replaced, and is safe to repeat.
+        if (!await tab.run(click, start, 0).catch(() => false)) return false;
+        return tab.run(click, start, times).catch(acceptNavigation);
+      }),
+    /** Presses the browser's back button. */
+    back: () => tab.run(() => history.back()).catch(acceptNavigation),
     /** Fills the form's fields, and presses Enter on its button. */
     async submit(...values) {
       await until(

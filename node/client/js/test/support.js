@@ -16,7 +16,8 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { connect, TIME } from "timecoin";
 
-const PATIENCE_MS = 120_000;
+/** The limit of a wait. The Rust harness kills a test after 120 s of silence, which would hide what it waited for. */
+const PATIENCE_MS = 90_000;
 /** An address that only receives. */
 export const PAYEE = "dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3";
 /** The directory of the package under test. */

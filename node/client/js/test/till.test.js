@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { TIME } from "timecoin";
 import { phone } from "./phone.js";
 import { beforeLoad, browser, cutAtPayment, funded, net, page, sale } from "./shopping.js";
-import { until } from "./support.js";
+import { serve, until } from "./support.js";
 
 /** Begins to pay a request, on a line that drops the payment. */
 async function payInVain(tab, order) {
@@ -29,7 +29,7 @@ test("a cancelled payment stays cancelled after a reload, the back button and a 
   await payInVain(first, left);
   await first.open("about:blank");
   await cancel(second);
-  await first.run(() => history.back());
+  await first.back();
   await first.see(/\nCancelled\n/, "cancelled");
   await first.open();
   await first.see(/\nCancelled\n/);
@@ -154,6 +154,20 @@ test("a cut link is refused, and a payment on the checkout's device leads back t
   await tab.tap("Pay 2.5");
   await tab.tap("Done");
   await tab.see(/Paid.*This browser has checked the receipt/s);
+});
+
+// Regression test: a busy page answered the click only after it was replaced, so `tap` waited for "Done" for ever.
+test("a tap that leads back to another origin counts, however late its page answers", async () => {
+  const stall = "for (const end = Date.now() + 2000; Date.now() < end;);";
+  const wallet = await serve((_, response) =>
+    response.end(`<!doctype html><button onclick="history.back(); ${stall}">Done</button>`)
+  );
+  const shop = await serve((_, response) => response.end(`<!doctype html><a href="${wallet}">Pay</a>`));
+  const tab = await phone(browser);
+  await tab.open(shop.replace("127.0.0.1", "shop.test"));
+  await tab.tap("Pay");
+  await tab.tap("Done");
+  await tab.see(/Pay/);
 });
 
 test("a payer is asked what 1.250 means, and can send everything", async () => {

@@ -85,7 +85,7 @@ test("two tabs, a double tap, the back button and a reload pay once", async () =
     const [payer, other] = texts[0].includes("Nothing was sent now") ? [second, first] : [first, second];
     await payer.tap("Done");
     await payer.see(/Your wallet/);
-    await payer.run(() => history.back());
+    await payer.back();
     await payer.see(/\nPaid\n/);
     await payer.open();
     await payer.see(/\nPaid\n/);
