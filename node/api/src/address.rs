@@ -36,7 +36,8 @@ results! {
     #[derive(Copy, Default)]
     #[schemars(inline)]
     pub struct Balance {
-        /// Money that can be spent now: the pool does not spend it, and it waits for nothing.
+        /// Money that can be spent now: it is final, it is not locked, and no transaction in the pool spends
+        /// it.
         pub spendable: Amount,
         /// The balance once all final transactions are in blocks.
         #[serde(rename = "final")]
@@ -130,8 +131,8 @@ results! {
         pub coin: Coin,
         /// Whether a payment may spend it now.
         pub spendable: bool,
-        /// The part that is lost when it is spent, because the validator of a bond double-signed. Otherwise
-        /// 0.
+        /// The amount that is burned when this output is spent, because it was bonded for a validator that
+        /// double-signed. Otherwise 0.
         pub burns: Amount,
     }
 
@@ -164,7 +165,7 @@ results! {
         /// As in `getblockchaininfo`, if there are any. The list ends at a gap.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub gaps: Option<Vec<Gap>>,
-        /// The `before` that continues below that gap. Only present with `gaps`.
+        /// The value of `before` that continues the history below that gap. Only present with `gaps`.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[schemars(extend("x-nullable" = true))]
         pub earlier: Option<Option<Position>>,

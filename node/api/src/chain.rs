@@ -24,7 +24,7 @@ results! {
         /// The height from which this node has all blocks.
         #[serde(default)]
         pub first_block: Height,
-        /// Ranges that are missing between older blocks, which this node has too. Normally empty.
+        /// Ranges of blocks that this node lacks, although it has older ones. Normally empty.
         #[serde(default)]
         pub gaps: Vec<Gap>,
         /// Hash of the last block.
@@ -92,7 +92,7 @@ results! {
         pub memo_bytes_max: usize,
         /// Smallest output.
         pub dust_units: Amount,
-        /// The size that a smaller transaction pays for.
+        /// Minimum size for the fee, in bytes. A smaller transaction pays as if it had this size.
         pub priced_bytes_min: u64,
         /// Bytes charged for each output beyond the number of inputs.
         pub priced_bytes_per_new_output: u64,

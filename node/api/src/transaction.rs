@@ -173,7 +173,8 @@ results! {
         /// Its encoded size in bytes, if it is allowed.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub size: Option<usize>,
-        /// A pool transaction that spends the same money, if it is allowed.
+        /// A transaction in the pool that spends the same money. Only present if the tested transaction would
+        /// be accepted.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[schemars(extend("x-nullable" = true))]
         pub conflict: Option<Option<Txid>>,

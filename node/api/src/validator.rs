@@ -56,7 +56,8 @@ results! {
         pub share_ppm: u64,
         /// Its weight in the next epoch.
         pub next_weight: Weight,
-        /// Its projected weight in the epoch after that. 0 for a seat.
+        /// Its projected voting weight two epochs from now; 0 if it will have only a seat. For the sum of its
+        /// bonds, see `bond`.
         pub bonded: Weight,
         /// The sum of its bonds.
         #[schemars(with = "Weight")]
@@ -67,8 +68,8 @@ results! {
         pub full_vote_epoch: Option<u64>,
         /// `active`, `joining`, `leaving` or `removed`.
         pub status: Option<String>,
-        /// The epoch in which it gains or loses its vote. Null while that depends on a lot, or on another
-        /// key getting weight.
+        /// The epoch in which it gains or loses its vote. Null while that depends on the lottery for seats, or
+        /// on another key getting weight.
         pub since_epoch: Option<u64>,
         /// Its offence, if it double-signed.
         pub offender: Option<Offender>,
@@ -130,12 +131,12 @@ results! {
         pub synced: bool,
         /// This node's peer id.
         pub peer_id: String,
-        /// `no_key`, `enabled`, `disabled`, or `recovering`: after a start, until others have reported what
-        /// this key signed.
+        /// `no_key`, `enabled`, `disabled` or `recovering`. After a start, a node is recovering until other
+        /// validators have reported what its key has signed.
         pub signing: String,
         /// The reason why signing is not enabled, and when it will be.
         pub signing_reason: Option<String>,
-        /// While signing is disabled: it resumes with an epoch after this one that begins after
+        /// While signing is disabled: signing resumes in an epoch that is later than this one and begins after
         /// `signing_after_ms`.
         pub signing_after_epoch: Option<Epoch>,
         /// While signing is disabled: see `signing_after_epoch`.
@@ -204,7 +205,7 @@ results! {
         pub last_block_time_ms: u64,
         /// Number of open sampling polls.
         pub polls: usize,
-        /// Whether the epoch ends, so that payments wait for the next one.
+        /// Whether the epoch is closing. New payments then wait for the next epoch.
         pub sealing: bool,
         /// First height of this epoch.
         pub epoch_start: Height,

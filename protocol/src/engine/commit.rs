@@ -61,7 +61,8 @@ impl<L: Ledger> Engine<L> {
         if ended.is_some() {
             blocks.end_epoch();
             cx.signer.end_epoch();
-            // Forgotten votes end with their epoch, so only the start of another can end a suspension (D-15).
+            // A validator that has lost its vote history may have signed anything in its epoch. Those votes
+            // count only in that epoch, so only the start of another lets it sign again (D-15).
             cx.resume_signing_if_due(block.block.header.time_ms);
         }
         payments.on_block(transactions, &mut cx);

@@ -27,8 +27,8 @@ impl Usage {
 }
 
 impl<L: Ledger> Engine<L> {
-    /// Returns the usage of every bounded collection. Limits come from `bounds`, the tuning, or the
-    /// number of validators and rounds.
+    /// Returns the usage of the bounded collections, except the list of payments to fetch from peers. Limits
+    /// come from `bounds`, the tuning, or the number of validators and rounds.
     pub fn usage(&self) -> impl Iterator<Item = Usage> {
         let members = self.validators().len();
         let state = &self.chain.state;

@@ -77,7 +77,7 @@ pub struct ValidatorStatus {
     /// The membership status.
     pub membership: Membership,
     /// Epoch in which the vote begins or ends; the current epoch for an active validator. `None` if
-    /// that depends on a lot (V-7), or on another key getting weight (E-6).
+    /// that depends on the lottery for seats (V-7), or on another key getting weight (E-6).
     pub epoch: Option<u64>,
     /// `None` for a key that leaves or was removed.
     pub vote: Option<Vote>,
@@ -280,7 +280,7 @@ impl<'a> ValidatorStatuses<'a> {
     }
 
     /// Returns the weights of a key in this epoch and the next five, if it signs whenever it is a
-    /// member and wins no lot. After them, a weight above 0 rises in every epoch.
+    /// member and wins no seat in the lottery. After them, a weight above 0 rises in every epoch.
     fn course(&self, key: &PublicKey) -> [u64; 6] {
         let bond = self.bond(key).0;
         let [now, soon] = [&*self.state.validators, &*self.next].map(|set| real_weight(set, key).0);

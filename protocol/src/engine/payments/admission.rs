@@ -186,8 +186,8 @@ impl Payments {
             return Err(Refusal::ChainTooLong { max: ANCESTORS_MAX });
         }
         let rate_milli = cx.chain.state.rules.limits().fee_rate_milli(fee, bytes, body.new_outputs());
-        // A payment whose parent is not final may never pay its fee, so it ranks below all others. Otherwise high-
-        // fee children of a losing double spend could fill the pool for free.
+        // A payment whose parent is not final may never pay its fee, so it ranks below all others. Otherwise
+        // high-fee children of a losing double spend could fill the pool for free.
         let worth = (self.pool.are_final(&parents), rate_milli);
         let evict = if is_limited { self.evictions_for(transaction, worth, &parents, cx.tuning)? } else { Vec::new() };
         let conflict = self.pool.conflicts(transaction).first().copied();

@@ -14,7 +14,7 @@
 //! whose votes split stays locked. Here a block may settle such a coin, against the Prepare
 //! votes of some validators, and locks end with the epoch.
 //!
-//! So Prepare votes cannot be final. A certificate may exist that only the payee has seen, while the
+//! A prepare certificate is therefore not yet finality. One may exist that only the payee has seen, while the
 //! validators, who know only split votes, put the other spend into a block. The second round makes the
 //! certificate known. A Commit vote says: "I have the certificate on my disk, I will prevote no new block
 //! against it, and I will bring it into a block before the epoch ends." A quorum of such votes shares an honest
