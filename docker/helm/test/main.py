@@ -174,8 +174,13 @@ def a_history_with_votes_can_be_shown_but_not_replaced() -> None:
     assert "enabled" in run(*history, "show", key)
     refused("validator.key.history", *history, "create", "--never-signed", key)
     restart("true")
-    await_status("node-1", "signing is disabled")
-    await_status("node-1", "This node votes")
+
+    def votes() -> bool:
+        status = inside("node-1", "timed", "validator", "status")
+        assert "signing is disabled" not in status, "a run without the key has disabled signing"
+        return "This node votes" in status
+
+    until("node-1 votes again", votes)
 
 
 def check(work: Path, stack: ExitStack) -> None:
