@@ -1,6 +1,7 @@
 //! The progress of a node that is behind, and the obstacles in its way. `status` puts them into words.
 //!
-//! Most are written by `sync`. The start sets `is_archive`, and the driver sets `awaited_tip` and `snapshot_wanted`.
+//! The tasks of `sync` write most of this state. The node sets `is_archive` when it starts, and the driver sets
+//! `awaited_tip` and `snapshot_wanted`.
 
 use super::Counter;
 use arc_swap::ArcSwapOption;
