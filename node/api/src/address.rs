@@ -165,7 +165,7 @@ results! {
         /// As in `getblockchaininfo`, if there are any. The list ends at a gap.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub gaps: Option<Vec<Gap>>,
-        /// The value of `before` that continues the history below that gap. Only present with `gaps`.
+        /// The value of `before` that continues below the gap that ends this page. Only present with `gaps`.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[schemars(extend("x-nullable" = true))]
         pub earlier: Option<Option<Position>>,
