@@ -47,7 +47,11 @@ pub struct Upload {
 
 impl Upload {
     /// Delays the packets that a node sends by about two seconds. Its metrics pass, and so do bare
-    /// acknowledgements (below 64 bytes), so that it still receives all blocks.
+    /// acknowledgements (below 80 bytes), so that it still receives all blocks in time.
+    ///
+    /// An acknowledgement that travels with data is delayed, so the peer soon retransmits. The answer
+    /// to that has a SACK option and 64 bytes. If it were delayed too, the peer would send nothing
+    /// for two seconds, and the node would fall behind instead of signing late.
     pub fn start(cluster: &Cluster, service: &str) -> Self {
         // Each blocking sender keeps about 100 kB in the queue, which is too long to drop any.
         const UPLINK: &str = "
@@ -55,7 +59,8 @@ impl Upload {
             tc class add dev eth0 parent 1: classid 1:1 htb rate 1500kbit
             tc qdisc add dev eth0 parent 1:1 pfifo limit 10000
             tc filter add dev eth0 parent 1: protocol ip u32 match ip sport 24102 0xffff flowid 1:0
-            tc filter add dev eth0 parent 1: protocol ip u32 match u16 0 0xffc0 at 2 flowid 1:0";
+            tc filter add dev eth0 parent 1: protocol ip u32 match u16 0 0xffc0 at 2 flowid 1:0
+            tc filter add dev eth0 parent 1: protocol ip u32 match u16 64 0xfff0 at 2 flowid 1:0";
         run(cluster.in_network(service).args(["sh", "-ec", UPLINK]));
         let sink = UdpSocket::bind((cluster.gateway(), 0)).unwrap();
         let to = sink.local_addr().unwrap();
