@@ -31,6 +31,8 @@ const NEEDS_IMAGE: &str = "build";
 /// Removes the node that runs without Compose.
 const REMOVE_SINGLE: &str =
     "docker rm --force --volumes timecoin-single; docker volume rm timecoin-single timecoin-single-keys";
+/// Removes the development network that runs in the background.
+const REMOVE_DEV: &str = "docker rm --force --volumes timecoin-dev";
 
 /// A copy of the repository's `docker/`. Its containers and images are removed when it is dropped.
 struct Reader {
@@ -97,6 +99,7 @@ impl Reader {
 impl Drop for Reader {
     fn drop(&mut self) {
         output(&mut self.command(REMOVE_SINGLE));
+        output(&mut self.command(REMOVE_DEV));
         let remove = "for file in node seven cluster; do docker/compose $file down --volumes --timeout 1 || true; done
                       docker image rm timecoin timecoin:packed";
         output(&mut self.command(remove));
@@ -166,6 +169,18 @@ fn every_command_of_the_docker_page_works() {
         reader.run(&format!("docker/compose cluster {}", task.replace("logs -f", "logs")));
     }
     assert_eq!(reader.run("docker volume ls --quiet --filter name=timecoin-cluster"), "");
+}
+
+/// Regression test: the image's `TIME_CLI_COOKIE` named a file that `timed dev` does not write.
+#[test]
+#[ignore = "needs a container engine; .ci/run runs it"]
+fn the_payment_command_that_dev_prints_works_in_its_container() {
+    let reader = Reader::new();
+    let run_line = blocks().find(|block| block.contains("timecoin dev")).unwrap();
+    reader.run(&run_line.replace("--rm -it", "--detach --name timecoin-dev"));
+    reader.run("until docker logs timecoin-dev | grep -q 'final in'; do sleep 0.2; done");
+    let paid = reader.run("docker exec timecoin-dev $(docker logs timecoin-dev | grep 'time-cli .* send ')");
+    assert!(paid.contains("final"), "{paid}");
 }
 
 #[test]
