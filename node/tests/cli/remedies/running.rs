@@ -1,10 +1,12 @@
-//! Ports, peers and passwords.
+//! Ports, peers, passwords and the files of a release.
 
 use super::OPERATIONS;
-use super::site::{Site, toml_block, word_after};
+use super::site::{Site, command_in, toml_block, word_after};
 use crate::page::section;
 use std::net::TcpListener;
 use timecoin_harness::has_programs;
+
+const UPGRADES: &str = include_str!("../../../docs/UPGRADES.md");
 
 #[test]
 fn the_flag_in_the_message_moves_a_server_off_a_port_in_use() {
@@ -87,15 +89,37 @@ fn the_commands_for_a_release_accept_only_its_signed_files() {
         return;
     }
     let mut site = Site::of(&[]);
-    let page = section(include_str!("../../../docs/UPGRADES.md"), "Rolling upgrade");
-    let script = page.split_once("```sh\n").unwrap().1.split_once("\n```").unwrap().0;
-    site.run("ssh-keygen -q -t ed25519 -N '' -f releaser; echo program > timed; sha256sum timed > SHA256SUMS");
+    let script = section(UPGRADES, "Check a release").split_once("```sh\n").unwrap().1.split_once("\n```").unwrap().0;
+    site.environment.insert("FILE".to_owned(), "download".to_owned());
+    site.run("ssh-keygen -q -t ed25519 -N '' -f releaser; echo program | tee NOTES.md download > other-download");
+    site.run("sha256sum NOTES.md download other-download > SHA256SUMS; rm other-download");
     site.run("ssh-keygen -Y sign -q -n timecoin-release -f releaser SHA256SUMS");
-    site.run(script);
-    for forgery in ["echo forged > timed", "sha256sum timed > SHA256SUMS"] {
-        site.run(forgery);
-        assert_ne!(site.attempt(script).code, 0, "{forgery}");
+    assert!(site.output(script).ends_with("\ndownload: OK"));
+
+    // `sha256sum --ignore-missing` would skip a renamed file, and succeed because the notes are intact.
+    site.run("mv download 'download (1)'");
+    for name in ["download (1)", "download"] {
+        site.environment.insert("FILE".to_owned(), name.to_owned());
+        assert_ne!(site.attempt(script).code, 0, "{name}");
     }
+
+    for forgery in ["echo forged > download", "sha256sum download > SHA256SUMS"] {
+        site.run(forgery);
+        // An interactive shell goes on after a failed command, so no later one may print a success.
+        let ran = site.attempt(&format!("set +e\n{script}"));
+        assert!(ran.code != 0 && !ran.out.contains("OK"), "{forgery}: {}", ran.out);
+    }
+}
+
+#[test]
+fn the_command_for_an_upgrade_replaces_a_running_program() {
+    let mut site = Site::of(&[]);
+    let unpack = command_in(section(UPGRADES, "Rolling upgrade"), "tar ").replace("/usr/local/bin", "bin");
+    site.environment.insert("FILE".to_owned(), "new.tar.gz".to_owned());
+    site.run("mkdir new bin; echo new | tee new/timed > new/time-cli; tar -czf new.tar.gz -C new .");
+    // A shell takes the old program's place, so that it is sure to be running while it is replaced.
+    site.run(&format!("cp \"$(command -v bash)\" bin/timed; bin/timed -c '{unpack}; exit $?'"));
+    assert_eq!(site.output("cat bin/timed bin/time-cli"), "new\nnew");
 }
 
 #[test]
