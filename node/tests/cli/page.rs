@@ -27,6 +27,11 @@ pub fn section<'a>(page: &'a str, heading: &str) -> &'a str {
     rest.split_once("\n##").map_or(rest, |(section, _)| section)
 }
 
+/// Returns the scripts in the `sh` blocks of a text, each with its final newline.
+pub fn scripts(text: &str) -> Vec<&str> {
+    text.split("```sh\n").skip(1).map(|block| block.split_once("```").unwrap().0).collect()
+}
+
 /// Returns whether `text` matches `pattern`, in which `…` is a wildcard within a line.
 fn matches(pattern: &str, text: &str) -> bool {
     let mut parts = pattern.split('…');

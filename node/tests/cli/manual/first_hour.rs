@@ -1,7 +1,7 @@
 //! The first hour of a shop in `node/docs/PAYMENTS.md`, on two days in the same directory.
 #![cfg(unix)]
 
-use crate::page::section;
+use crate::page::{scripts, section};
 use timecoin_harness::{Dev, Port, command, has_programs, installed_path, run};
 
 /// Waits for the webhook, as a reader does before typing on.
@@ -14,8 +14,7 @@ fn the_first_hour_works_on_the_second_day_too() {
     }
     let (home, port) = (tempfile::tempdir().unwrap(), Port::reserve());
     let hour = section(include_str!("../../../docs/PAYMENTS.md"), "A shop's first hour");
-    let blocks = hour.split("```sh\n").skip(1).map(|block| block.split_once("```").unwrap().0);
-    let script = blocks.collect::<String>().replace("8017", &port.address().port().to_string());
+    let script = scripts(hour).concat().replace("8017", &port.address().port().to_string());
     let script = script.replace("kill %1", &format!("{AWAIT_BOOKING}\nkill %1"));
     std::fs::write(home.path().join("passphrase"), "correct horse\n").unwrap();
     for day in ["first", "second"] {

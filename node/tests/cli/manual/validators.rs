@@ -1,7 +1,7 @@
 //! Launches a testnet by `node/docs/LAUNCH.md`, on which a stranger follows `node/docs/VALIDATORS.md`.
 #![cfg(target_os = "linux")]
 
-use crate::page::{Reader, section};
+use crate::page::{Reader, scripts, section};
 use crate::remedies::site::{Site, word_after};
 use serde_json::Value;
 use timecoin_harness::{Port, Process, compile_library, has_programs, run, until};
@@ -57,7 +57,7 @@ fn every_command_of_the_pages_for_founders_and_validators_does_what_they_say() {
     let port = Port::reserve();
     let url = format!("http://{}", port.address());
     let [founder, ..] = &mut launch(&url);
-    let script = section(LAUNCH, "The faucet").split("```").nth(1).unwrap().trim_start_matches("sh");
+    let script = scripts(section(LAUNCH, "The faucet"))[0];
     let faucet = format!("exec timed faucet --rpc $TIME_CLI_RPC --listen {}", port.address());
     let mut faucet = Process::start(&mut founder.shell(&script.replace("timed faucet", &faucet)));
     assert_eq!(faucet.line().unwrap(), format!("faucet {url}"));

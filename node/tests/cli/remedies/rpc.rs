@@ -1,7 +1,7 @@
 //! Hints of RPC errors that name a setting or a command. `tests/node/hints.rs` has those about payments.
 
 use super::site::{Site, command_in, word_after};
-use crate::page::section;
+use crate::page::{scripts, section};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 use timecoin_harness::socket::body as request;
@@ -78,7 +78,7 @@ fn a_wrong_call_is_put_right_by_its_hint() {
 
 /// Runs the commands of a section of the reference, with `port` in place of the public endpoint's.
 fn follow(site: &mut Site, heading: &str, port: &Port) {
-    let script = section(REFERENCE, heading).split("```").nth(1).unwrap().strip_prefix("sh\n").unwrap();
+    let script = scripts(section(REFERENCE, heading))[0];
     let public = port.address().to_string();
     let script = script.replace("0.0.0.0:24104", &public).replace("127.0.0.1:24104", &public);
     for line in script.replace("http://127.0.0.1:24101", "$TIME_CLI_RPC").lines() {

@@ -2,7 +2,7 @@
 
 use super::OPERATIONS;
 use super::site::{Site, command_in, toml_block, word_after};
-use crate::page::section;
+use crate::page::{scripts, section};
 use std::net::TcpListener;
 use timecoin_harness::has_programs;
 
@@ -89,7 +89,7 @@ fn the_commands_for_a_release_accept_only_its_signed_files() {
         return;
     }
     let mut site = Site::of(&[]);
-    let script = section(UPGRADES, "Check a release").split_once("```sh\n").unwrap().1.split_once("\n```").unwrap().0;
+    let script = scripts(section(UPGRADES, "Check a release"))[0].trim_end();
     site.environment.insert("FILE".to_owned(), "download".to_owned());
     site.run("ssh-keygen -q -t ed25519 -N '' -f releaser; echo program | tee NOTES.md download > other-download");
     site.run("sha256sum NOTES.md download other-download > SHA256SUMS; rm other-download");

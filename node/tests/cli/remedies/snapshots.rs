@@ -1,14 +1,13 @@
 //! Snapshots that are carried as files (`SPEC.md` D-20).
 
 use super::site::{Site, command_in};
-use crate::page::section;
+use crate::page::{scripts, section};
 
 /// Starts `new-node` from a snapshot of `my-node` as `node/docs/SYNC.md` says. Returns the site and the
 /// command that imports.
 fn carried() -> (Site, String) {
     let page = section(include_str!("../../../docs/SYNC.md"), "Snapshots");
-    let script = page.split_once("```sh\n").unwrap().1.split_once("\n```").unwrap().0;
-    let (export, rest) = script.split_once('\n').unwrap();
+    let (export, rest) = scripts(page)[0].trim_end().split_once('\n').unwrap();
     let mut site = Site::solo();
     site.start("my-node");
     site.run(&format!("export TIME_CLI_COOKIE=my-node/data/rpc.cookie\n{export}"));

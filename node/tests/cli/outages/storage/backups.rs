@@ -1,7 +1,7 @@
 //! `timed db backup`, and nodes that are restored from it (D-31).
 
 use super::{Chain, Layout, flip};
-use crate::page::section;
+use crate::page::{scripts, section};
 use crate::remedies::site::command_in;
 use serde_json::{Value, json};
 use timecoin_harness::{EPOCH_BLOCKS, Node, can_mount, run, until};
@@ -16,7 +16,7 @@ const COPY: &str = "mkdir -p -m 700 backup
 /// Returns a script of the manual.
 fn page(part: usize) -> &'static str {
     let page = section(include_str!("../../../../docs/OPERATIONS.md"), "Back up an archive");
-    page.split("```sh\n").nth(part).unwrap().split("```").next().unwrap()
+    scripts(page)[part]
 }
 
 fn back_up(chain: &Chain, code: i32) -> Value {
@@ -25,7 +25,7 @@ fn back_up(chain: &Chain, code: i32) -> Value {
 
 /// Restores the backup as `new-node`, which must know all payments without a peer.
 fn restore(chain: &Chain, height: u64) {
-    chain.script("", &format!("rm -rf new-node; {}", page(2)), 0);
+    chain.script("", &format!("rm -rf new-node; {}", page(1)), 0);
     let restored = Node::start(&mut chain.archive("new-node"));
     restored.await_height(height);
     assert!((0..chain.paid.len()).all(|payment| chain.height_of("new-node", &restored, payment) > 0));
@@ -38,7 +38,7 @@ fn a_running_node_is_backed_up_and_restored_as_the_page_says_and_by_the_released
     let mut chain = Chain::new(Layout::Table);
     let validator = Node::start(&mut chain.validator());
     chain.script("", "timed init --dir my-node --genesis genesis.toml", 0);
-    for (scripts, migration) in [([page(1); 3], "now refuse"), ([COPY, COPY, page(1)], "nothing was changed")] {
+    for (scripts, migration) in [([page(0); 3], "now refuse"), ([COPY, COPY, page(0)], "nothing was changed")] {
         let archive = validator.join(chain.archive("my-node"));
         for script in scripts {
             chain.pay(NAME, &validator, 1);
@@ -119,7 +119,7 @@ fn a_node_with_a_damaged_backup_fetches_blocks_instead_of_a_snapshot_d_21() {
     let has_snapshot = || run(&mut chain.shell(NAME, "ls data/snapshots/*.snapshot")).code == 0;
     until("a snapshot", has_snapshot);
     for block in [1, 10] {
-        chain.script("", &format!("rm -rf new-node; {}", page(2)), 0);
+        chain.script("", &format!("rm -rf new-node; {}", page(1)), 0);
         flip(&chain.data("new-node").join("blocks/0000000000.blocks"), [32 * block + 20]);
         let restored = validator.join(chain.network.timed("new-node"));
         restored.await_height(validator.height());
@@ -134,7 +134,7 @@ fn a_peer_that_is_behind_mends_a_restored_backup_without_loss() {
     chain.script(NAME, "mkdir ../peer; cp -r data ../peer/", 0);
     chain.export_later();
     let last = back_up(&chain, 0)["blocks"][0]["last"].as_u64().unwrap();
-    chain.script("", page(2), 0);
+    chain.script("", page(1), 0);
     flip(&chain.data("new-node").join("blocks/0000000000.blocks"), [32 * 40 + 20]);
     let peer = Node::start(&mut chain.archive("peer"));
     let restored = peer.join(chain.archive("new-node"));
