@@ -4,6 +4,8 @@
 
 services:
   node:
+    # On a slow disk, a node takes up to 25 s to stop. By default, Docker would kill it after 10.
+    stop_grace_period: 30s
     environment:
       TIMED_NODE__ARCHIVE:
       TIMED_NODE__KEEP_EPOCHS:

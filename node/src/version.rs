@@ -1,6 +1,6 @@
-//! The commit that the running program was built from.
+//! The commit that the running program was built from, and whether it is optimized.
 //!
-//! The program passes it in at its start, so that a new commit does not rebuild this library.
+//! The program passes the commit in at its start, so that a new commit does not rebuild this library.
 
 use std::sync::{LazyLock, OnceLock};
 
@@ -18,4 +18,9 @@ pub fn set_commit(commit: &'static str) {
 /// Returns the commit, or `unknown`.
 pub(crate) fn commit() -> &'static str {
     COMMIT.get().copied().unwrap_or("unknown")
+}
+
+/// Returns the advice to use `command` instead, if this build is not optimized.
+pub(crate) fn speed_advice(command: &str) -> Option<String> {
+    cfg!(unoptimized).then(|| format!("this build is not optimized; for full speed, use `{command}`"))
 }

@@ -2,9 +2,9 @@
 //!
 //! - [`until`], [`poll`], [`within`] and [`soon`] wait. Each fails after [`WAIT_TIMEOUT`], and says for what.
 //! - [`command`] is the only way to name a program. One beyond the base system needs [`has_programs`] first.
-//! - [`Process`] and [`run`] start programs, and kill them when the test passes or fails.
+//! - [`Process`] and [`run`] start programs, and kill them and their children when the test passes or fails.
 //! - [`NetworkDirectory`], [`Node`] and [`Dev`] launch `timed` on free ports.
-//! - [`http`] and [`socket`] are clients that send exactly the given bytes.
+//! - [`http`] and [`socket`] are clients that send exactly the given bytes, and [`html`] follows links.
 //! - [`heavy`] limits the number of tests that need the processor.
 //!
 //! The crate serves only this repository, and its API may change in any commit.
@@ -16,6 +16,7 @@
     reason = "panics fail tests"
 )]
 
+pub mod html;
 pub mod http;
 mod launch;
 mod outside;
@@ -33,5 +34,5 @@ pub use port::Port;
 pub use process::let_children_hang_up;
 pub use process::{Process, output};
 pub use processor::{Heavy, heavy};
-pub use programs::{Ran, STOP_SECONDS, build, command, compile_library, run, text};
+pub use programs::{Ran, build, command, compile_library, run, text};
 pub use wait::{RUNTIME, WAIT_TIMEOUT, block_on, poll, soon, until, within};

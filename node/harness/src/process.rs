@@ -6,8 +6,9 @@ use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
+use sysinfo::{Pid, ProcessRefreshKind, ProcessesToUpdate, System};
 
-/// A running child, killed when this is dropped.
+/// A running child. It is killed with its descendants when this is dropped.
 pub struct Process {
     child: Child,
     lines: Receiver<String>,
@@ -73,10 +74,29 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have exited already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        kill_with_descendants(&mut self.child);
     }
+}
+
+/// Kills a child that still runs, and the programs that it has started, such as the node of a script that hangs.
+///
+/// A process group would be simpler, but Ctrl-C would no longer reach its members.
+fn kill_with_descendants(child: &mut Child) {
+    // The id of a child that was reaped may belong to another process by now.
+    if !matches!(child.try_wait(), Ok(None)) {
+        return;
+    }
+    let mut system = System::new();
+    system.refresh_processes_specifics(ProcessesToUpdate::All, true, ProcessRefreshKind::nothing().without_tasks());
+    let _ = child.kill();
+    let mut parents = vec![Pid::from_u32(child.id())];
+    while let Some(parent) = parents.pop() {
+        for process in system.processes().values().filter(|process| process.parent() == Some(parent)) {
+            process.kill();
+            parents.push(process.pid());
+        }
+    }
+    let _ = child.wait();
 }
 
 /// Lets later children receive SIGHUP, even if the tests run under `nohup`. A child inherits an
@@ -97,8 +117,7 @@ pub(crate) fn wait(child: &mut Child, limit: Duration) -> Option<ExitStatus> {
             return Some(status);
         }
         if begin.elapsed() > limit {
-            child.kill().unwrap();
-            child.wait().unwrap();
+            kill_with_descendants(child);
             return None;
         }
         std::thread::sleep(pause(begin));

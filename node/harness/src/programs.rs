@@ -6,9 +6,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
-/// The variable that replaces the deadline of a node's stop. [`command`] sets it, since a busy machine
-/// may need more than two seconds. Tests of that deadline remove it.
-pub const STOP_SECONDS: &str = "TIMECOIN_TEST_STOP_SECONDS";
 /// Time after which a build counts as a hang.
 const BUILD_MAX: Duration = Duration::from_secs(3_600);
 
@@ -103,7 +100,6 @@ pub fn command(program: impl AsRef<Path>) -> Command {
     command.envs(path.map(|path| ("PATH", path)));
     remove_variables(&mut command, ["TIMED_", "TIME_CLI_"]);
     SCRATCH.with(|scratch| command.stdin(Stdio::null()).env("TIME_CLI_STATE_DIR", scratch.path()));
-    command.env(STOP_SECONDS, "60");
     command
 }
 

@@ -34,6 +34,8 @@ const WORKER_THREADS_MAX: usize = 4;
 const BLOCKING_THREADS_MAX: usize = 64;
 /// Number of threads for the output and the first blocking calls.
 const SIDE_THREADS: usize = 4;
+/// Time allowed for a node to stop. The systemd unit, Compose and Kubernetes kill it after 30 s.
+const STOP_GRACE: Duration = Duration::from_secs(25);
 
 /// The kind of a command, which decides its threads.
 #[derive(Clone, Copy, Debug)]
@@ -77,12 +79,6 @@ fn run_to_exit(output: Output, workload: Workload, command: impl Future<Output =
         Ok(exit) => output::checked(exit).into(),
         Err(failure) => fail(output, &failure),
     }
-}
-
-/// Returns the time allowed for a stop. Tests that share a busy machine replace the `usual` one.
-fn stop_grace(usual: Duration) -> Duration {
-    let seconds = std::env::var("TIMECOIN_TEST_STOP_SECONDS").ok().and_then(|text| text.parse::<u16>().ok());
-    seconds.map_or(usual, |seconds| Duration::from_secs(seconds.into()))
 }
 
 /// Silences database panics about damaged pages. They are caught and reported as errors instead.

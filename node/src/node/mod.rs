@@ -5,6 +5,7 @@ mod builder;
 mod disk;
 mod embedded;
 mod first_start;
+mod running;
 mod start;
 mod trust;
 mod wiring;
@@ -18,16 +19,14 @@ pub(crate) use workers::threads_at_start;
 use crate::driver::consensus::TurnError;
 use crate::failure::{Failure, Reason};
 use crate::network::NetworkError;
-use crate::store::{DirectoryLock, StoreError};
-use crate::verify::lanes::Lanes;
-use crate::verify::{DriverInput, Job, Verifiers};
+use crate::store::StoreError;
 use crate::view::View;
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
+use running::Running;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 use std::time::Duration;
 use timecoin_protocol::engine::Tuning;
 use timecoin_protocol::genesis::Genesis;
@@ -35,10 +34,7 @@ use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::ledger::Unavailable;
 use timecoin_protocol::trust::Checkpoint;
-use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
-use workers::Workers;
 
 /// The basic options of a node. Further ones are methods of [`NodeBuilder`].
 #[derive(Clone, Debug)]
@@ -244,77 +240,11 @@ impl Node {
     /// more, so that the directory can be opened again at once. (Clones of [`view`](Self::view)
     /// hold them.)
     pub async fn stop(self, grace: Duration) -> bool {
-        let deadline = Instant::now() + grace;
-        let dir = self.view.chain.dir().map(Path::to_owned);
-        let Self { view, running, .. } = self;
-        view.snapshots.stop();
-        let ended = running.end(deadline).await;
-        drop(view);
-        match dir {
-            Some(dir) => ended && released(&dir, deadline).await,
-            None => ended,
-        }
+        self.stop_reporting(grace, |what| tracing::info!("the stop waits for {what}")).await
     }
-}
 
-/// Waits until the files in `dir` are closed, which happens shortly after their tasks end.
-async fn released(dir: &Path, deadline: Instant) -> bool {
-    while matches!(DirectoryLock::acquire(dir), Err(StoreError::InUse { .. })) {
-        if Instant::now() >= deadline {
-            return false;
-        }
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
-    true
-}
-
-/// The tasks, threads and queues of a node.
-#[derive(Debug)]
-struct Running {
-    stop: CancellationToken,
-    tasks: TaskTracker,
-    jobs: Arc<Lanes<Job>>,
-    inputs: Arc<Lanes<DriverInput>>,
-    verifiers: Option<Verifiers>,
-    driver: Option<JoinHandle<()>>,
-    swarm: Workers,
-    clients: Option<Workers>,
-    public: Option<Workers>,
-}
-
-impl Running {
-    /// Stops the servers, then the driver's inputs, then the driver. Returns whether all stopped
-    /// before `deadline`.
-    async fn end(mut self, deadline: Instant) -> bool {
-        self.stop.cancel();
-        self.tasks.close();
-        // A stalled client must not use up the time that the driver needs to close its files.
-        let now = Instant::now();
-        let half = now + deadline.saturating_duration_since(now) / 2;
-        let tasks = timeout_at(half, self.tasks.wait()).await;
-        // Closing the queue ends the driver after its current turn, and unblocks the verifiers.
-        self.inputs.close();
-        let (verifiers, driver) = (self.verifiers.take(), self.driver.take());
-        let threads = tokio::task::spawn_blocking(move || {
-            if let Some(verifiers) = verifiers {
-                verifiers.stop();
-            }
-            driver.is_none_or(|driver| driver.join().is_ok())
-        });
-        let threads = timeout_at(deadline, threads).await;
-        let has_ended = tasks.is_ok() || timeout_at(deadline, self.tasks.wait()).await.is_ok();
-        self.swarm.end(deadline).await;
-        for clients in [&mut self.clients, &mut self.public].into_iter().flatten() {
-            clients.end(deadline).await;
-        }
-        has_ended && matches!(threads, Ok(Ok(true)))
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        self.stop.cancel();
-        self.jobs.close();
-        self.inputs.close();
+    /// Like [`stop`](Self::stop), and tells `report` what a slow stop waits for.
+    pub(crate) async fn stop_reporting(self, grace: Duration, report: impl Fn(&str)) -> bool {
+        self.running.end(self.view, grace, report).await
     }
 }

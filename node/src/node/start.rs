@@ -1,7 +1,8 @@
 //! Assembles and starts the components of a node.
 
 use super::wiring::Wiring;
-use super::{Node, NodeBuilder, NodeOptions, Running, StartError, Workers, disk, first_start, trust};
+use super::workers::Workers;
+use super::{Node, NodeBuilder, NodeOptions, Running, StartError, disk, first_start, trust};
 use crate::bounds::{ANNOUNCEMENTS_PENDING_MAX, CALLS_MAX};
 use crate::clock::Clock;
 use crate::driver::blocks::BlockServer;

@@ -1,20 +1,27 @@
-//! Disks that hang.
+//! Disks that hang or are slow.
 #![cfg(target_os = "linux")]
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 use timecoin_harness::{NetworkDirectory, Node, compile_library, text};
 
-/// Lets the directory `disk` of a validator hang, and expects a report about the path `named`.
-fn hang(network: &NetworkDirectory, disk: &Path, named: &Path) {
+/// Starts a validator, and then lets its directory `disk` hang until the file `hang` is removed. With `sync_ms`,
+/// each sync takes that long instead.
+fn start(network: &NetworkDirectory, disk: &Path, sync_ms: Option<&str>) -> Node {
     compile_library(include_str!("hang.c"), &network.path("hang.so"));
     let (switch, mut timed) = (network.path("hang"), network.timed("node-1"));
     timed.env("LD_PRELOAD", network.path("hang.so")).env("HANG_DISK", disk).env("HANG_SWITCH", &switch);
+    timed.envs(sync_ms.map(|ms| ("HANG_MS", ms)));
     let node = Node::start(timed.env("TIMED_VALIDATOR__HISTORY_FILE", network.path("votes/history")));
     node.await_ready();
     node.await_blocks(2);
-
     std::fs::write(&switch, "").unwrap();
+    node
+}
+
+/// Lets the directory `disk` of a validator hang, and expects a report about the path `named`.
+fn hang(network: &NetworkDirectory, disk: &Path, named: &Path) {
+    let node = start(network, disk, None);
     let begin = Instant::now();
     let health = node.await_health(&format!("[!] database: the disk with {} hangs;", text(named)));
     assert!(begin.elapsed() < Duration::from_secs(15), "{:?}", begin.elapsed());
@@ -34,7 +41,7 @@ fn hang(network: &NetworkDirectory, disk: &Path, named: &Path) {
 
     // The read of a health check can notice the hang before the monitor, which logs it.
     network.await_log("node-1", "the disk hangs");
-    std::fs::remove_file(&switch).unwrap();
+    std::fs::remove_file(network.path("hang")).unwrap();
     node.await_ready();
     node.await_blocks(2);
     network.await_log("node-1", "the disk answers again");
@@ -65,4 +72,36 @@ fn a_hung_data_directory_is_named_within_15_s() {
 fn a_hung_vote_history_is_named_within_15_s() {
     let network = network();
     hang(&network, &network.path("votes"), &network.path("votes/history"));
+}
+
+/// Regression test: a stop had two seconds, so an idle node exited with 1.
+#[test]
+fn a_stop_with_syncs_of_300_ms_is_clean_and_names_the_disk() {
+    let network = network();
+    start(&network, &network.path(""), Some("300")).stop("-TERM");
+    let log = network.log("node-1");
+    assert!(log.contains("the stop waits for the disk"), "{log}");
+}
+
+#[test]
+fn a_stop_on_a_hung_disk_gives_up_before_a_service_manager_does() {
+    let network = network();
+    let mut node = start(&network, &network.path(""), None);
+    let begin = Instant::now();
+    node.process.signal("-TERM");
+    assert_eq!(node.process.wait().code(), Some(1));
+    assert!((25..30).contains(&begin.elapsed().as_secs()), "{:?}", begin.elapsed());
+    let log = network.log("node-1");
+    assert!(log.contains("the stop waits for the disk") && log.contains("did not stop cleanly within 25 s"), "{log}");
+}
+
+#[test]
+fn a_second_signal_ends_a_stop_that_waits() {
+    let network = network();
+    let mut node = start(&network, &network.path(""), None);
+    node.process.signal("-TERM");
+    network.await_log("node-1", "the stop waits for the disk");
+    node.process.signal("-INT");
+    assert_eq!(node.process.wait().code(), Some(1));
+    assert!(!network.log("node-1").contains("within 25 s"));
 }

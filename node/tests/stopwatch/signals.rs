@@ -1,7 +1,7 @@
-//! Nodes stop within two seconds of a signal.
+//! On a healthy disk, nodes stop within two seconds of a signal.
 
 use std::time::{Duration, Instant};
-use timecoin_harness::{Dev, NetworkDirectory, Node, Process, STOP_SECONDS, command, run, text};
+use timecoin_harness::{Dev, NetworkDirectory, Node, Process, command, run, text};
 
 /// Two seconds, and time to send the signal and to end the process.
 const STOP_MAX: Duration = Duration::from_secs(3);
@@ -10,8 +10,8 @@ const STOP_MAX: Duration = Duration::from_secs(3);
 fn two_processes_agree_on_blocks_and_stop_within_two_seconds_of_a_signal() {
     let network = NetworkDirectory::new(2);
     let timed = |name| Node::command(&network.path(name));
-    let first = Node::start(timed("node-1").env_remove(STOP_SECONDS));
-    let second = Node::start(timed("node-2").env_remove(STOP_SECONDS).args(["--bootstrap", first.address()]));
+    let first = Node::start(&mut timed("node-1"));
+    let second = Node::start(timed("node-2").args(["--bootstrap", first.address()]));
     assert_eq!(first.ready["genesis_hash"], second.ready["genesis_hash"]);
 
     // Neither has a quorum alone, so any block proves that they found one another.
@@ -34,7 +34,7 @@ fn two_processes_agree_on_blocks_and_stop_within_two_seconds_of_a_signal() {
 #[test]
 fn a_development_network_stops_within_two_seconds_of_a_signal() {
     let mut timed = command(env!("CARGO_BIN_EXE_timed"));
-    let mut dev = Dev(Process::start(timed.env_remove(STOP_SECONDS).args(["--json", "dev"]).args(Dev::ANY_PORTS)));
+    let mut dev = Dev(Process::start(timed.args(["--json", "dev"]).args(Dev::ANY_PORTS)));
     dev.event("payment");
     let asked = Instant::now();
     dev.stop("-TERM");

@@ -2,7 +2,7 @@
 
 use super::faults::{Fault, Kind};
 use super::report::Tally;
-use crate::cluster::{Cluster, ClusterOptions, NodeProcess, node_arguments};
+use crate::cluster::{Cluster, ClusterOptions, NodeProcess, STOP_GRACE, node_arguments};
 use crate::failure::Failure;
 use crate::rpc::{CallError, NodeClient};
 use futures::future::join_all;
@@ -21,8 +21,6 @@ const RECOVERY_PERIOD: Duration = Duration::from_millis(20);
 const BLOCK_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout of a height query. A paused node never answers.
 const HEIGHT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time allowed for a node to stop after the run.
-const STOP_GRACE: Duration = Duration::from_secs(10);
 
 /// The current RPC client of each node, or `None` while it is down.
 pub type Doors = Arc<Vec<watch::Sender<Option<Arc<NodeClient>>>>>;

@@ -20,8 +20,8 @@ use std::time::{Duration, Instant};
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Interval between readiness checks.
 const READY_PERIOD: Duration = Duration::from_millis(50);
-/// Time allowed for a node to stop before it is killed.
-const STOP_GRACE: Duration = Duration::from_secs(5);
+/// Time allowed for a node to stop before it is killed. The node itself gives up after 25 s.
+pub(crate) const STOP_GRACE: Duration = Duration::from_secs(30);
 
 /// Options of a cluster.
 #[derive(Clone, Debug)]

@@ -97,6 +97,7 @@ async fn scenario(cluster: &Cluster) {
         cluster.open(service).await;
     }
     eprintln!("{:.1} s from `up` to four healthy validators", begin.elapsed().as_secs_f32());
+    assert_eq!(cluster.inspect("node-1", "{{json .Config.StopTimeout}}").trim(), "30", "a stop may take 25 s");
     a_payment_through_one_node_is_final_at_another(cluster).await;
     eprintln!("{:.1} s from `up` to a final payment", begin.elapsed().as_secs_f32());
 

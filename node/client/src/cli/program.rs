@@ -21,13 +21,14 @@ pub fn quoted(word: &str) -> String {
 
 fn program_of(name: &str, directory: &Path, in_path: bool, working: Option<&Path>) -> String {
     let file = directory.join(format!("{name}{}", std::env::consts::EXE_SUFFIX));
-    let of_cargo = directory.file_name().is_some_and(|name| name == "release" || name == "debug");
     match (file.exists(), in_path) {
         (true, false) => {
             let short = working.and_then(|working| file.strip_prefix(working).ok()).unwrap_or(&file);
             quoted(&short.to_string_lossy())
         }
-        (false, false) if of_cargo => format!("cargo run --release --bin {name} --"),
+        // In another profile, Cargo would build all dependencies again.
+        (false, false) if directory.ends_with("debug") => format!("cargo run --bin {name} --"),
+        (false, false) if directory.ends_with("release") => format!("cargo run --release --bin {name} --"),
         _ => name.to_owned(),
     }
 }
@@ -43,6 +44,7 @@ mod tests {
         std::fs::create_dir(&directory).unwrap();
         let client = |in_path| program_of("time-cli", &directory, in_path, Some(home.path()));
         assert_eq!(client(false), "cargo run --release --bin time-cli --", "cargo has not built it yet");
+        assert_eq!(program_of("time-cli", &home.path().join("debug"), false, None), "cargo run --bin time-cli --");
         let file = format!("time-cli{}", std::env::consts::EXE_SUFFIX);
         std::fs::write(directory.join(&file), "").unwrap();
         assert_eq!(client(false), Path::new("release").join(&file).display().to_string());

@@ -6,6 +6,7 @@ use crate::cli::failure::Failure;
 use crate::cli::output::{BOLD, DIM, GOOD, Output, WARN, styled};
 use crate::cli::program::{program, quoted};
 use crate::cli::timed::console;
+use crate::version::speed_advice;
 use crate::wallet::format_time;
 use serde_json::json;
 use std::path::Path;
@@ -26,6 +27,8 @@ pub fn print(endpoints: &Endpoints, devnet: &Devnet, file: &Path, output: Output
         lines.extend(nodes(endpoints));
         lines.extend(phone(endpoints));
         lines.extend(try_it(endpoints, &commands, file));
+        lines.extend(speed_advice("cargo run --release -- dev").map(|advice| styled(WARN, &advice)));
+        lines.push(styled(GOOD, "timed is ready"));
         lines.join("\n")
     });
     Ok(())
@@ -106,6 +109,5 @@ fn try_it(endpoints: &Endpoints, commands: &Commands, file: &Path) -> Vec<String
         format!("  {}", commands.send),
         format!("  all of this as JSON: {}", file.display()),
         String::new(),
-        styled(GOOD, "timed is ready"),
     ]
 }

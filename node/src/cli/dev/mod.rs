@@ -10,6 +10,7 @@ mod network;
 mod servers;
 mod status;
 
+use super::STOP_GRACE;
 use super::devnet::{Devnet, EPOCH_BLOCKS, dev_phrase};
 use super::failure::{Failure, Misuse};
 use super::output::Output;
@@ -27,8 +28,6 @@ use std::time::Duration;
 use timecoin_client::Client;
 use timecoin_protocol::bounds::EPOCH_BLOCKS_MIN;
 
-/// Time allowed for the nodes to stop.
-const STOP_GRACE: Duration = Duration::from_millis(1_800);
 /// Maximum time that the banner waits for the demonstration payment to become final.
 const DEMO_HEAD_START: Duration = Duration::from_secs(3);
 /// Default block interval, in milliseconds.
@@ -93,7 +92,7 @@ impl DevArgs {
         let home = self.home()?;
         let devnet = self.devnet(home.path())?;
         let network = tokio::select! {
-            network = Box::pin(RunningNetwork::start(home.path(), &devnet, &self.servers)) => network?,
+            network = Box::pin(RunningNetwork::start(home.path(), &devnet, &self.servers, output)) => network?,
             () = signals.requested() => return Ok(Exit::Ok),
         };
         let outcome = tokio::select! {
@@ -102,12 +101,11 @@ impl DevArgs {
             () = signals.requested() => Ok(()),
         };
         end_line();
-        let grace = crate::cli::stop_grace(STOP_GRACE);
         tokio::select! {
-            clean = network.stop(grace) => match outcome {
+            clean = network.stop(output) => match outcome {
                 Err(failure) => Err(failure),
                 Ok(()) if clean => Ok(Exit::Ok),
-                Ok(()) => Err(Failure::Unclean { seconds: grace.as_secs() }),
+                Ok(()) => Err(Failure::Unclean { seconds: STOP_GRACE.as_secs() }),
             },
             () = signals.requested() => Ok(Exit::Runtime),
         }

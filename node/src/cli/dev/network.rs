@@ -1,8 +1,11 @@
 //! Starts, connects and stops the nodes of a development network.
 
 use super::servers::{Ports, Servers, preferred_ports, save_ports, wallet_page};
+use crate::cli::STOP_GRACE;
 use crate::cli::devnet::{Devnet, NodeKeys, node_directory};
 use crate::cli::failure::Failure;
+use crate::cli::output::Output;
+use crate::cli::timed::console;
 use crate::config::history_beside;
 use crate::masternodes::KnownPeers;
 use crate::node::{Node, NodeOptions, StartError, keypair};
@@ -32,7 +35,7 @@ pub struct RunningNetwork {
 
 impl RunningNetwork {
     /// Starts all nodes, which join through the first. If one fails, stops the others again.
-    pub async fn start(home: &Path, devnet: &Devnet, servers: &Servers) -> Result<Self, Failure> {
+    pub async fn start(home: &Path, devnet: &Devnet, servers: &Servers, output: Output) -> Result<Self, Failure> {
         let genesis = Arc::new(devnet.genesis.clone());
         let mut network = Self { nodes: Vec::new() };
         let preferred = preferred_ports(home);
@@ -48,7 +51,7 @@ impl RunningNetwork {
             match started {
                 Ok(node) => network.nodes.push(node),
                 Err(failure) => {
-                    network.stop(super::STOP_GRACE).await;
+                    network.stop(output).await;
                     return Err(failure);
                 }
             }
@@ -96,8 +99,15 @@ impl RunningNetwork {
     }
 
     /// Stops all nodes concurrently. Returns whether they all stopped cleanly.
-    pub async fn stop(self, grace: Duration) -> bool {
-        join_all(self.nodes.into_iter().map(|node| node.stop(grace))).await.into_iter().all(|clean| clean)
+    pub async fn stop(self, output: Output) -> bool {
+        // The log is silent by default, so a slow stop is reported like the other events.
+        let stops = (1..).zip(self.nodes).map(|(number, node)| {
+            node.stop_reporting(STOP_GRACE, move |what| {
+                let value = serde_json::json!({"event": "stopping", "node": number, "waits_for": what});
+                console::event(output, &value, || format!("the stop of node {number} waits for {what}"));
+            })
+        });
+        join_all(stops).await.into_iter().all(|clean| clean)
     }
 }
 
@@ -140,7 +150,7 @@ mod tests {
     use super::*;
     use crate::cli::devnet::dev_phrase;
     use clap::{Args as _, FromArgMatches as _};
-    use timecoin_harness::{Dev, WAIT_TIMEOUT};
+    use timecoin_harness::Dev;
 
     /// Regression test: the first payment waited up to 200 ms for validators that did not sign yet.
     #[tokio::test(flavor = "multi_thread")]
@@ -150,10 +160,10 @@ mod tests {
         devnet.create(home.path()).unwrap();
         let flags = Servers::augment_args(clap::Command::new("dev").no_binary_name(true));
         let servers = Servers::from_arg_matches(&flags.get_matches_from(Dev::ANY_PORTS)).unwrap();
-        let network = Box::pin(RunningNetwork::start(home.path(), &devnet, &servers)).await.unwrap();
+        let network = Box::pin(RunningNetwork::start(home.path(), &devnet, &servers, Output::default())).await.unwrap();
         network.ready().await.unwrap();
         let signing: Vec<Signing> = network.nodes.iter().map(|node| node.view.gauges.load().signing).collect();
-        network.stop(WAIT_TIMEOUT).await;
+        network.stop(Output::default()).await;
         assert_eq!(signing, [Signing::Enabled; 4]);
     }
 }

@@ -3,6 +3,7 @@
 use super::console::{self, end_line};
 use super::flags::NodeFlags;
 use super::{join, json_log, logging, monitor, progress, role};
+use crate::cli::STOP_GRACE;
 use crate::cli::devnet::write_genesis;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{GOOD, Output, styled};
@@ -16,9 +17,6 @@ use std::path::Path;
 use std::time::Duration;
 use timecoin_protocol::hash::GenesisHash;
 use tracing::Level;
-
-/// Time allowed for the node to stop.
-const STOP_GRACE: Duration = Duration::from_secs(2);
 
 /// Time allowed for the node to stop before it restarts from a snapshot.
 const RESTART_GRACE: Duration = Duration::from_secs(30);
@@ -82,6 +80,9 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
         data_dir = &*data_dir.to_string_lossy(),
         "starting"
     );
+    if let Some(advice) = crate::version::speed_advice("cargo build --release") {
+        tracing::warn!("{advice}");
+    }
     let mut node = tokio::select! {
         node = Box::pin(builder.start()) => node?,
         () = signals.requested() => return Ok(stop_during_start(&signals)),
@@ -116,12 +117,11 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
     let cause = signals.cause().or(failure.is_none().then_some("the RPC method `stop`"));
     tracing::info!(cause, "stopping");
     notify_service(ServiceState::Stopping);
-    let grace = crate::cli::stop_grace(STOP_GRACE);
     tokio::select! {
-        clean = node.stop(grace) => match failure {
+        clean = node.stop(STOP_GRACE) => match failure {
             Some(failure) => Err(failure),
             None if clean => Ok(Exit::Ok),
-            None => Err(Failure::Unclean { seconds: grace.as_secs() }),
+            None => Err(Failure::Unclean { seconds: STOP_GRACE.as_secs() }),
         },
         // A second signal exits at once. Committed data is safe.
         () = signals.requested() => Ok(Exit::Runtime),
