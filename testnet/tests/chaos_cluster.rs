@@ -3,7 +3,7 @@
 
 use crate::support::{all_gone, options};
 use std::time::Duration;
-use timecoin_testnet::chaos::{Options, run};
+use timecoin_testnet::chaos::{Options, run_for_blocks};
 use timecoin_testnet::cluster::ClusterOptions;
 
 /// Timeout of the whole test.
@@ -15,14 +15,13 @@ fn cluster(directory: &std::path::Path) -> ClusterOptions {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_lost_when_nodes_are_killed_paused_and_cut_off_under_load() {
-    // Beside a simulation, restarts take so long that the run ends within the first epoch.
     let _turn = timecoin_harness::heavy();
     let directory = tempfile::tempdir().unwrap();
     let cluster = cluster(directory.path());
     let settle = Duration::from_secs(120);
-    // The run must outlast an epoch. With proposers down and the machine busy, a block can take almost two seconds.
     let options = Options { seconds: 45, kills: 6, rate: 15.0, double_spends: 0.1, seed: 5, settle };
-    let run = tokio::time::timeout(TEST_MAX, Box::pin(run(&cluster, &options)));
+    // The faults must outlast an epoch, which no number of seconds ensures.
+    let run = tokio::time::timeout(TEST_MAX, Box::pin(run_for_blocks(&cluster, &options, cluster.epoch_blocks + 1)));
     let report = run.await.expect("the run ends in time").unwrap();
 
     assert_eq!(report.violations, [] as [String; 0], "{report}");
@@ -44,7 +43,7 @@ async fn nothing_is_lost_when_nodes_are_killed_paused_and_cut_off_under_load() {
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_lost_with_unwritable_logs_wrong_dates_and_joining_nodes() {
     use timecoin_testnet::chaos::{Drill, run_with_drills};
-    // Ten blocks a second keep a core busy, and each stop has only two seconds.
+    // Ten blocks a second keep a core busy.
     let _turn = timecoin_harness::heavy();
     let directory = tempfile::tempdir().unwrap();
     let cluster = ClusterOptions { block_time_ms: 100, epoch_blocks: 5, ..cluster(directory.path()) };

@@ -7,7 +7,7 @@
 //! waits for a processor after each wake-up. Longer pauses lower the load and with it that wait, so the
 //! pause settles by itself, on any machine.
 //!
-//! Only Linux reports such waits. On other systems there is no pause.
+//! Only Linux reports such waits, if its kernel has scheduler statistics. Elsewhere there is no pause.
 
 use crate::bounds::{TURN_LOAD_WINDOW_MS, TURN_PAUSE_MAX, TURN_PAUSE_PER_WAIT};
 use crate::platform::ProcessorWaits;
@@ -102,11 +102,24 @@ mod tests {
         assert_eq!(driver.second(0, 100_000), None);
     }
 
-    #[cfg(target_os = "linux")]
+    /// A kernel without scheduler statistics lacks the file, or fills it with zeros.
     #[test]
-    fn linux_counts_the_wake_ups_of_a_thread() {
-        let before = crate::platform::processor_waits().unwrap();
-        std::thread::sleep(Duration::from_millis(1));
-        assert!(crate::platform::processor_waits().unwrap().mean_since(before).is_some());
+    fn the_wake_ups_of_a_thread_are_counted_exactly_where_the_kernel_reports_them() {
+        let before = crate::platform::processor_waits();
+        std::thread::sleep(Duration::from_millis(20));
+        let mean = crate::platform::processor_waits().zip(before).and_then(|(now, before)| now.mean_since(before));
+        let reported = std::fs::read_to_string("/proc/thread-self/schedstat");
+        assert_eq!(mean.is_some(), reported.is_ok_and(|text| text.trim() != "0 0 0"));
+    }
+
+    #[test]
+    fn a_node_never_pauses_on_a_kernel_without_scheduler_statistics() {
+        for waits in [None, Some(ProcessorWaits::default())] {
+            let mut pace = Pace::default();
+            for second in 1..5 {
+                pace.note(Time::default().plus_ms(1_000 * second), 10_000, || waits);
+                assert_eq!(pace.pause(), None);
+            }
+        }
     }
 }

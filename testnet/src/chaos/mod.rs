@@ -27,5 +27,5 @@ pub use halts::Accident;
 pub use logs::complaints;
 pub use report::{Payments, Report};
 pub(crate) use run::run_with_readers;
-pub use run::{Options, run, run_with_any_drills, run_with_drills};
+pub use run::{Options, run, run_for_blocks, run_with_any_drills, run_with_drills};
 pub use traffic::{Outcome, Traffic};

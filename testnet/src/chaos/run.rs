@@ -47,6 +47,17 @@ pub async fn run(cluster: &ClusterOptions, options: &Options) -> Result<Report, 
     run_with_drills(cluster, options, &[]).await
 }
 
+/// Like [`run`], but the faults also go on until the chain has grown by `blocks`. Public only for the tests.
+///
+/// # Errors
+/// As [`run`].
+#[doc(hidden)]
+pub async fn run_for_blocks(cluster: &ClusterOptions, options: &Options, blocks: u64) -> Result<Report, Failure> {
+    let mut run = Run::start(cluster, *options, 0).await?;
+    run.height_min = run.fleet.height().await + blocks;
+    Ok(Box::pin(run.finish(cluster, &[])).await?.report)
+}
+
 /// Like [`run`], with one of `drills` in turn after each episode. Each runs at least once.
 ///
 /// # Errors
@@ -79,10 +90,7 @@ pub(crate) async fn run_with_readers(
     let archive = (!drills.is_empty()).then(|| "node.archive=true".to_owned());
     let settings = cluster.settings.iter().cloned().chain(archive).collect();
     let cluster = &ClusterOptions { settings, ..cluster.clone() };
-    let started = Cluster::start(cluster).await?;
-    let endpoints = started.endpoints().clone();
-    let fleet = Fleet::new(started, cluster).await?;
-    Box::pin(Run::new(fleet, endpoints, *options, readers).await?.finish(cluster, drills)).await
+    Box::pin(Run::start(cluster, *options, readers).await?.finish(cluster, drills)).await
 }
 
 struct Run {
@@ -92,11 +100,16 @@ struct Run {
     traffic: Traffic,
     readers: Option<Readers>,
     endpoints: Endpoints,
+    /// The height until which faults go on, at least.
+    height_min: u64,
 }
 
 impl Run {
-    /// Begins to send payments.
-    async fn new(fleet: Fleet, endpoints: Endpoints, options: Options, readers: usize) -> Result<Self, Failure> {
+    /// Starts the nodes, and begins to send payments.
+    async fn start(cluster: &ClusterOptions, options: Options, readers: usize) -> Result<Self, Failure> {
+        let started = Cluster::start(cluster).await?;
+        let endpoints = started.endpoints().clone();
+        let fleet = Fleet::new(started, cluster).await?;
         let nodes = endpoints.nodes.len();
         let shape = Shape {
             rate: options.rate,
@@ -108,7 +121,7 @@ impl Run {
             seed: options.seed,
         };
         let (traffic, readers) = Traffic::start_with_readers(fleet.doors(), &endpoints, &shape, readers).await?;
-        Ok(Self { options, fleet, tally: Tally::default(), traffic, readers, endpoints })
+        Ok(Self { options, fleet, tally: Tally::default(), traffic, readers, endpoints, height_min: 0 })
     }
 
     async fn finish(mut self, cluster: &ClusterOptions, drills: &[AnyDrill]) -> Result<WithReadings, Failure> {
@@ -138,7 +151,7 @@ impl Run {
         Ok(WithReadings { report, readers })
     }
 
-    /// Runs episodes until both the duration and the kill count are reached.
+    /// Runs episodes until the duration, the kill count and the height are reached.
     async fn faults(&mut self, begin: Instant, cluster: &ClusterOptions, drills: &[AnyDrill]) -> Result<(), Failure> {
         let least = Duration::from_secs(self.options.seconds);
         let mut most = least * SECONDS_FACTOR_MAX;
@@ -146,9 +159,12 @@ impl Run {
         for (number, episode) in Faults::new(self.options.seed, self.endpoints.nodes.len()).enumerate() {
             let (passed, kills) = (begin.elapsed(), self.tally.harm().kills);
             if passed >= least && kills >= self.options.kills && number >= drills.len() {
-                break;
-            }
-            if passed > most {
+                if self.fleet.height().await >= self.height_min {
+                    break;
+                }
+                // With a block before each further episode, the run ends however slow the machine is.
+                self.resumed().await?;
+            } else if passed > most {
                 return Err(Failure::Timeout { what: "the requested kills", seconds: most.as_secs() });
             }
             tokio::time::sleep(Duration::from_millis(episode.peace_ms)).await;

@@ -1,7 +1,10 @@
 // Chromium, controlled over a pipe with the DevTools protocol. The names `*.test` lead to this machine.
 
 import assert from "node:assert/strict";
-import { directory, start, until } from "./support.js";
+import { directory, start, until, within } from "./support.js";
+
+/** The limit of a call. It is below that of `until`, so that a look whose answer is lost can be repeated. */
+const ANSWER_MS_MAX = 60_000;
 
 /** Starts a browser with a profile. */
 export function chromium(profile = directory()) {
@@ -20,21 +23,39 @@ export function chromium(profile = directory()) {
     const texts = (rest + chunk).split("\0");
     rest = texts.pop();
     for (const message of texts.map((text) => JSON.parse(text))) {
-      (message.id ? waiting.get(message.id) : listeners.get(message.sessionId))?.(message);
+      if (message.method === "Inspector.targetCrashed") abandon("the tab has crashed", message.sessionId);
+      (message.id ? waiting.get(message.id)?.answer : listeners.get(message.sessionId))?.(message);
     }
   });
-  const send = (method, params, sessionId) =>
-    new Promise((resolve, reject) => {
-      waiting.set(++count, ({ result, error }) =>
-        error ? reject(new Error(`${method}: ${error.message}`)) : resolve(result));
-      input.write(`${JSON.stringify({ id: count, method, params, sessionId })}\0`);
-    });
+  const ended = program.ended.then(() => ({ error: { message: "the browser has ended" } }));
+
+  /** Fails the calls of a tab that will never answer them. */
+  function abandon(message, sessionId) {
+    for (const call of waiting.values()) {
+      if (call.sessionId === sessionId) call.answer({ error: { message } });
+    }
+  }
+
+  /** Returns the result of a call. Chromium does not answer every call, so each has a deadline. */
+  async function send(method, params, sessionId, limitMs = ANSWER_MS_MAX) {
+    const id = ++count;
+    const answered = new Promise((answer) => waiting.set(id, { sessionId, answer }));
+    input.write(`${JSON.stringify({ id, method, params, sessionId })}\0`);
+    try {
+      const what = `the answer to ${method} ${JSON.stringify(params).slice(0, 300)}`;
+      const { result, error } = await within(limitMs, what, Promise.race([answered, ended]));
+      if (error) throw new Error(`${method}: ${error.message}`);
+      return result;
+    } finally {
+      waiting.delete(id);
+    }
+  }
 
   /** Opens a tab. It shares its storage with those of the same context. */
   async function tab(context = {}) {
     const { targetId } = await send("Target.createTarget", { url: "about:blank", newWindow: true, ...context });
     const { sessionId } = await send("Target.attachToTarget", { targetId, flatten: true });
-    const call = (method, params = {}) => send(method, params, sessionId);
+    const call = (method, params = {}, limitMs) => send(method, params, sessionId, limitMs);
     const events = [];
     listeners.set(sessionId, (event) => events.push(event));
     for (const domain of ["Page", "Runtime", "Log"]) await call(`${domain}.enable`);

@@ -38,10 +38,19 @@ process.on("exit", () => {
 
 export const directory = () => mkdtempSync(join(home, "d"));
 
+/** Returns the result of a promise, or fails after `limitMs`. */
+export function within(limitMs, what, promise) {
+  // Created now, so that its stack names the test's line.
+  const error = new Error(`waited in vain for ${what}`);
+  let timer;
+  const late = new Promise((_, reject) => (timer = setTimeout(reject, limitMs, error)));
+  return Promise.race([promise, late]).finally(() => clearTimeout(timer));
+}
+
 /** Returns the first truthy result of `look`. */
 export async function until(what, look) {
   for (const end = Date.now() + PATIENCE_MS; Date.now() < end; await sleep(20)) {
-    const found = await look();
+    const found = await within(end - Date.now(), what, look());
     if (found) return found;
   }
   assert.fail(`waited in vain for ${what}`);

@@ -1,7 +1,6 @@
 //! Gossip among several nodes.
 
 use crate::network::cluster::{Node, TCP, config, join, join_only, pair};
-use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 use timecoin_harness::within;
@@ -17,7 +16,7 @@ use timecoin_protocol::validator::{Epoch, Height, Round};
 use timecoin_protocol::wire::Topic;
 
 /// Publishes messages at `from` until one reaches `to`.
-async fn until_gossip_flows(from: &Node, to: &mut Node, topic: Topic) {
+pub async fn until_gossip_flows(from: &Node, to: &mut Node, topic: Topic) {
     let mut tick = tokio::time::interval(Duration::from_millis(50));
     let publish = async {
         for count in 0_u64.. {
@@ -251,54 +250,4 @@ async fn the_largest_messages_pass_one_after_the_other_and_larger_ones_are_not_s
     }
     two.expect_gossip("and a small one").await;
     assert!(!two.has_seen(|event| matches!(event, Event::Gossip { bytes, .. } if bytes.len() > GOSSIP_BYTES_MAX)));
-}
-
-/// gossipsub advertises up to 5,000 ids in one IHAVE. By default, a receiver closes the stream
-/// above 16 KiB (about 700 ids), and then looks connected but hears nothing. The hub here has more
-/// peers than fit its mesh, and more than 700 messages.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn peers_outside_of_the_mesh_get_every_one_of_many_messages() {
-    // Covers message ids (N-12).
-    const LEAVES: usize = 14;
-    const MESSAGES: usize = 1_000;
-    let mut hub = Node::start(config(TCP)).await;
-    let publisher = join_only(TCP, &[&hub]).await;
-    let mut leaves = Vec::new();
-    for _ in 0..LEAVES {
-        leaves.push(join_only(TCP, &[&hub]).await);
-    }
-    for leaf in &leaves {
-        hub.expect_ready(&leaf.network).await;
-    }
-    until_gossip_flows(&publisher, &mut hub, Topic::Transactions).await;
-    for leaf in &mut leaves {
-        until_gossip_flows(&hub, leaf, Topic::Transactions).await;
-    }
-    let receiving: Vec<_> = leaves.into_iter().map(|leaf| tokio::spawn(receive_all(leaf, MESSAGES))).collect();
-    let forwarding = tokio::spawn(async move { receive_all(hub, MESSAGES).await });
-    for index in 0..MESSAGES {
-        publisher.publish(Topic::Transactions, &format!("message {index}")).await;
-    }
-    let _hub = forwarding.await.unwrap();
-    for leaf in receiving {
-        leaf.await.unwrap();
-    }
-}
-
-/// Accepts all messages until `count` distinct ones have arrived.
-async fn receive_all(mut node: Node, count: usize) -> Node {
-    let mut arrived = HashSet::new();
-    while arrived.len() < count {
-        let (id, bytes) = node
-            .expect("all messages", |event| match event {
-                Event::Gossip { id, bytes, .. } => Some((*id, bytes.clone())),
-                _ => None,
-            })
-            .await;
-        node.report_verdict(id, Verdict::Accept).await;
-        if bytes.starts_with(b"message") {
-            assert!(arrived.insert(bytes), "a message came twice");
-        }
-    }
-    node
 }

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod gossip;
+mod outside_mesh;
 mod peers;
 mod reconnection;
 mod requests;

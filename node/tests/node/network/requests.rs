@@ -2,7 +2,7 @@
 
 use crate::network::cluster::{Node, QUIC, TCP, pair};
 use std::sync::Arc;
-use timecoin_node::bounds::{REQUESTS_PER_PEER_MAX, STATUS_REQUESTS_PER_SECOND_MAX};
+use timecoin_node::bounds::{REQUESTS_PER_PEER_MAX, STRANGER_TXIDS_PER_SECOND_MAX};
 use timecoin_node::network::{Command, Event, InboundId, OutboundId, RequestFailure, RequestKind};
 use timecoin_protocol::bounds::{REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX};
 
@@ -93,6 +93,7 @@ async fn only_nodes_of_validators_are_answered_queries() {
 }
 
 #[tokio::test]
+#[ignore = "in the full tier"]
 async fn a_request_without_an_answer_times_out() {
     let (mut one, two) = pair(TCP).await;
     ask(&one, 1, &two, RequestKind::Transactions, vec![1]).await;
@@ -143,8 +144,10 @@ async fn a_peer_that_asks_too_often_is_refused_but_not_disconnected() {
     // Covers request quotas (N-16).
     let (mut one, mut two) = pair(TCP).await;
     let mut refused = 0;
-    for id in 0..u64::from(STATUS_REQUESTS_PER_SECOND_MAX) * 10 {
-        ask(&one, id, &two, RequestKind::Status, vec![1]).await;
+    // Each request uses up the quota of a whole second. A slow machine could not send small ones fast enough.
+    let txids = vec![1; 32 * STRANGER_TXIDS_PER_SECOND_MAX as usize];
+    for id in 0..1_000 {
+        ask(&one, id, &two, RequestKind::Certificates, txids.clone()).await;
         let answered = tokio::select! {
             (request, ..) = asked(&mut two) => Some(request),
             end = outcome(&mut one, id) => { assert_eq!(end, Err(RequestFailure::Refused)); None }

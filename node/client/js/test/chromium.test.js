@@ -1,0 +1,18 @@
+// The control of the browser fails with a message, and never hangs.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { chromium } from "./chromium.js";
+
+const never = () => new Promise((resolve) => (globalThis.kept = resolve));
+
+// Regression test: a call without an answer made its test wait until it was killed.
+test("a call fails at its deadline, when its tab crashes, and when the browser ends", async () => {
+  const browser = chromium();
+  const tab = await browser.tab();
+  const late = tab.call("Runtime.evaluate", { expression: `(${never})()`, awaitPromise: true }, 100);
+  await assert.rejects(late, /waited in vain for the answer to Runtime.evaluate.*kept/);
+  await assert.rejects(tab.call("Page.crash"), /crashed/);
+  const other = await browser.tab();
+  await Promise.all([assert.rejects(other.run(never), /the browser has ended/), browser.kill()]);
+});
