@@ -13,9 +13,8 @@ pub const TESTNET: &str = env!("CARGO_BIN_EXE_testnet");
 /// for a test, so an existing one may be stale.
 pub fn timed() -> &'static Path {
     static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
-    // Build it as `cargo test --workspace` does. `cargo build` uses different features, and would
-    // rebuild hundreds of dependencies.
-    PROGRAM.get_or_init(|| build(&["test", "--no-run", "--test", "cli"], "timed"))
+    // Building a test of the node gives all crates the features that they have in this run, so nothing is built twice.
+    PROGRAM.get_or_init(|| build(&["test", "--no-run", "--test", "stopwatch"], "timed"))
 }
 
 /// Returns the options of a cluster on free ports, with blocks of 300 ms.

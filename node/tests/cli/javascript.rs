@@ -2,7 +2,7 @@
 #![cfg(unix)]
 
 use std::path::Path;
-use timecoin_harness::{Process, command, has_programs, heavy};
+use timecoin_harness::{Process, command, has_programs, heavy, run};
 
 const PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/client/js");
 
@@ -32,7 +32,8 @@ fn passes_with(programs: &[&str], name: &str) {
     // Each line shows progress, so a slow machine is not taken for a hang.
     let mut tests = Process::start(&mut shell);
     let lines: Vec<String> = std::iter::from_fn(|| tests.line()).inspect(|line| println!("{line}")).collect();
-    assert!(tests.wait().success() && lines.iter().any(|line| line.ends_with(" fail 0")));
+    let failures = lines.rsplit(|line| line.contains("failing tests:")).next().unwrap().join("\n");
+    assert!(tests.wait().success() && lines.iter().any(|line| line.ends_with(" fail 0")), "{failures}");
 }
 
 #[test]
@@ -81,6 +82,11 @@ fn records_outlast_kills() {
 }
 
 #[test]
+fn a_browser_that_does_not_answer_fails_its_test() {
+    passes_with(&["chromium"], "chromium");
+}
+
+#[test]
 fn tabs_share_their_records() {
     let _permit = heavy();
     passes_with(&["chromium"], "browser");
@@ -118,4 +124,12 @@ fn the_checkout_says_what_was_paid() {
 #[test]
 fn vouchers_carry_money_and_nodes_serve_the_pages() {
     passes("vouchers");
+}
+
+#[test]
+fn the_verifier_in_the_repository_gives_the_same_answers_in_javascript() {
+    if !has_programs(&["node"]) {
+        return;
+    }
+    run(command("node").arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../protocol/verifier/tests/vectors.mjs"))).ok();
 }

@@ -1,13 +1,10 @@
-//! End-to-end tests of the command lines.
+//! End-to-end tests of the command lines, in the full tier.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod config_files;
 mod db;
-mod dev;
 mod example;
-mod genesis;
 mod history;
-mod init;
 mod javascript;
 mod joining;
 mod json_log;
@@ -26,5 +23,4 @@ mod run;
 mod shop;
 mod stopped_node;
 mod stored_files;
-mod timed;
-mod wallet;
+mod web;

@@ -107,6 +107,7 @@ async fn it_joins_by_snapshot_without_a_restart_by_its_caller_and_reports_paymen
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "in the full tier"]
 async fn a_peer_of_another_network_stays_only_on_request_and_a_ban_covers_it_n_10() {
     let (mut cluster, directory) = (Cluster::start(1).await, TempDir::new().unwrap());
     let (mut other, address) = guest().await;

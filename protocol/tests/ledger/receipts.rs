@@ -118,6 +118,7 @@ fn a_receipt_proves_one_payment_of_one_network_t_8() {
 /// Merkle paths alone do not prove position and size, and nothing else covers the padding of the
 /// text.
 #[test]
+#[ignore = "in the full tier"]
 fn no_text_with_a_changed_bit_is_a_receipt_t_7() {
     let (history, payment) = history();
     let text = in_block(&history, &payment).text();

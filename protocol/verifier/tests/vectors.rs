@@ -30,15 +30,3 @@ fn a_receipt_of_a_network_that_the_reader_does_not_know_proves_nothing() {
     assert!(answer(&format!("{receipt}\ndev\n1")).starts_with("error\nthe network is neither"));
     assert!(answer("").starts_with("error\nnot a receipt"));
 }
-
-#[test]
-fn the_module_in_the_repository_gives_the_same_answers_in_javascript() {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors.mjs");
-    if !timecoin_harness::has_programs(&["node"]) {
-        return;
-    }
-    let ran = timecoin_harness::command("node").arg(script).output().unwrap();
-    let said = [ran.stdout, ran.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
-    assert!(ran.status.success(), "{said}");
-    println!("{said}");
-}

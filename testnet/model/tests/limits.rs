@@ -20,6 +20,7 @@ fn assert_in_time(outcome: &Outcome) {
 /// Discoveries made before the deadline are reported, which requires replaying their paths after
 /// it.
 #[test]
+#[ignore = "in the full tier"]
 fn what_was_found_in_time_is_found() {
     let _permit = heavy();
     // The discovery is one step away, while the full search takes minutes.
@@ -32,6 +33,7 @@ fn what_was_found_in_time_is_found() {
 /// Regression test: stateright checks its time limit only when threads share work, so never with
 /// one thread. A random walk also kept going after finding its target.
 #[test]
+#[ignore = "in the full tier"]
 fn checks_and_walks_of_one_thread_keep_their_time_limit() {
     let _permit = heavy();
     assert_in_time(&check(Paying::new(BOUNDS), LIMITS));

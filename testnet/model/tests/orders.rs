@@ -25,6 +25,7 @@ fn same_in_both_orders(check: impl Fn(Order) -> Outcome + Sync) -> Outcome {
 }
 
 #[test]
+#[ignore = "in the full tier"]
 fn agreement_has_the_same_states_in_both_orders() {
     let _permit = heavy();
     let bounds = agreement::Bounds { weights: [1; 4], byzantine_turn: 0, rounds: 0, crashes: 1, noise: false };
@@ -33,6 +34,7 @@ fn agreement_has_the_same_states_in_both_orders() {
 
 /// The composed search fixes its local states beforehand, so only the plain one can differ.
 #[test]
+#[ignore = "in the full tier"]
 fn payments_have_the_same_states_in_both_orders() {
     let _permit = heavy();
     let bounds = paying::Bounds {
@@ -51,6 +53,7 @@ fn payments_have_the_same_states_in_both_orders() {
 
 /// Regression test: the fingerprint lacked the clock, the votes and the journal.
 #[test]
+#[ignore = "in the full tier"]
 fn old_and_new_programs_agree_across_a_change_of_the_rules_u_3_u_5() {
     let _permit = heavy();
     let outcome = same_in_both_orders(|order| check_in(order, Upgrading::new(false), LIMITS));
@@ -58,6 +61,7 @@ fn old_and_new_programs_agree_across_a_change_of_the_rules_u_3_u_5() {
 }
 
 #[test]
+#[ignore = "in the full tier"]
 fn lost_blocks_and_stale_exports_never_make_a_validator_contradict_itself_d_16() {
     let _permit = heavy();
     let outcome = same_in_both_orders(|order| check_in(order, Losing::default(), LIMITS));
@@ -65,6 +69,7 @@ fn lost_blocks_and_stale_exports_never_make_a_validator_contradict_itself_d_16()
 }
 
 #[test]
+#[ignore = "in the full tier"]
 fn weight_follows_presence_in_steps_and_no_set_is_left_to_seats_v_6_v_7() {
     let _permit = heavy();
     let outcome = same_in_both_orders(|order| check_in(order, Weighing::new(1), LIMITS));

@@ -65,6 +65,7 @@ fn visiting_every_state_one_by_one_finds_the_same() {
 /// Covers sealing, closing and the epoch change (E-4, E-5, E-7, E-8) in every order of events,
 /// starting after the first block's precommits. Two payments or a crash would be too slow here.
 #[test]
+#[ignore = "in the full tier"]
 fn nothing_final_is_lost_when_an_epoch_ends_e_8() {
     let _permit = heavy();
     let bounds = Bounds { begin: Begin::Precommitted, payments: 1, blocks: 2, ..PAYMENTS };

@@ -10,14 +10,6 @@ use timecoin_testnet::sim::{
 };
 
 #[test]
-fn payments_become_final_by_sampling_on_a_calm_network() {
-    let _permit = heavy();
-    let report = run(&Scenario::calm(1)).unwrap();
-    assert_eq!(report.by_votes, 40, "{report:?}");
-    assert!(report.finality(50) < 100, "{report:?}");
-}
-
-#[test]
 fn the_same_seed_gives_the_same_run_byte_for_byte() {
     let _permit = heavy();
     for seed in [7, 8, 9] {
@@ -34,13 +26,6 @@ fn the_number_of_threads_changes_nothing() {
     let _permit = heavy();
     let all = |threads| run_all(0..4, threads, Scenario::from_seed, |_| {});
     assert_eq!(all(1), all(3));
-}
-
-#[test]
-fn double_spends_end_with_one_winner_and_what_rests_on_it_ends_with_it() {
-    let _permit = heavy();
-    let report = run(&Scenario { double_spends: 20, chain_max: 4, ..Scenario::calm(2) }).unwrap();
-    assert!(report.by_votes + report.by_block >= 60, "{report:?}");
 }
 
 #[test]

@@ -11,7 +11,7 @@
 //! client can notice that.
 //!
 //! ```sh
-//! WALLET_SEEDS=0..100000 cargo test --release -p timecoin-client --lib sim::seeds -- --nocapture
+//! WALLET_SEEDS=0..100000 cargo test --release -p timecoin-client --lib sim::seeds -- --ignored --nocapture
 //! ```
 
 mod copies;
@@ -33,6 +33,14 @@ const SLICE: Range<u64> = 0..600;
 const SEEDS_PER_SAFEGUARD: u64 = 3_000;
 
 #[test]
+fn the_first_seeds_violate_nothing() {
+    for seed in 0..20 {
+        assert_eq!(scenario::run(seed).violation, None, "seed {seed}; WALLET_TRACE=1 shows its steps");
+    }
+}
+
+#[test]
+#[ignore = "in the full tier"]
 fn seeds() {
     let parse = |text: String| text.split_once("..").map(|(from, to)| from.parse().unwrap()..to.parse().unwrap());
     let seeds = std::env::var("WALLET_SEEDS").map_or(SLICE, |text| parse(text).expect("WALLET_SEEDS is FROM..TO"));
@@ -84,6 +92,7 @@ fn known_faults_stay_mended() {
 }
 
 #[test]
+#[ignore = "in the full tier"]
 fn each_removed_rule_is_noticed() {
     for safeguard in ALL {
         REMOVED.set(Some(*safeguard));

@@ -61,7 +61,7 @@ fn no_payment_is_doubled_or_lost_amid_100_kills() {
     no_payment_is_doubled_or_lost(100);
 }
 
-/// The long form: `cargo test --workspace --test cli shop::kills -- --ignored --nocapture`.
+/// The long form: `cargo full --test cli shop::kills -- --ignored --nocapture`.
 #[test]
 #[ignore = "takes minutes"]
 fn no_payment_is_doubled_or_lost_amid_1000_kills() {

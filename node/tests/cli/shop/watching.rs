@@ -260,7 +260,7 @@ fn each_payment_is_booked_once_while_node_watcher_and_receiver_are_killed() {
     each_payment_is_booked_once(200, 8);
 }
 
-/// The long form: `cargo test --workspace --test cli shop::watching -- --ignored --nocapture`.
+/// The long form: `cargo full --test cli shop::watching -- --ignored --nocapture`.
 #[test]
 #[ignore = "takes minutes"]
 fn each_of_5000_payments_is_booked_once_amid_200_kills() {

@@ -37,6 +37,7 @@ fn live(solo: &Solo, disks: &Disks<Disk>) -> Result<(), TurnError> {
 /// Regression test: the database panicked again while closing, so the process exited without naming
 /// the file or a remedy.
 #[test]
+#[ignore = "in the full tier"]
 fn a_wrong_bit_never_ends_the_process_by_a_panic() {
     let solo = Solo::new(5);
     let whole = stopped(&solo);

@@ -68,6 +68,7 @@ fn a_directory_migrates_with_the_first_block_of_rule_set_3_and_not_before_u_7() 
 
 /// Covers the migration, and the step from one segment to the next.
 #[test]
+#[ignore = "in the full tier"]
 fn a_power_failure_at_any_write_loses_no_block_that_was_announced_d_26() {
     let solo = Solo::new(5);
     let mut luck = Choices(5);

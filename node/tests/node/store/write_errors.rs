@@ -53,6 +53,7 @@ fn assert_remembers(solo: &Solo, disks: &Disks<Disk>, told: &Told, context: &str
 }
 
 #[test]
+#[ignore = "in the full tier"]
 fn a_write_that_fails_loses_nothing_that_was_told() {
     let solo = Solo::new(5);
     for file in ["journal", "blocks", "ledger"] {

@@ -1,8 +1,6 @@
-//! Tests of the block explorer's pages, explanations and appearance.
+//! Tests of the block explorer's pages and explanations.
 
-mod browser;
 mod explain;
-mod nginx;
 mod node;
 mod pages;
 mod site;

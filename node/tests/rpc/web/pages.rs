@@ -1,8 +1,9 @@
 //! Every page opens, has no broken links, and withstands hostile input.
 
 use crate::support::{COIN_UNITS, FEE_UNITS, address};
-use crate::web::site::{Site, check, get_with, links, resolve, visit_all};
+use crate::web::site::{Site, check, get_with, visit_all};
 use timecoin_harness::WAIT_TIMEOUT;
+use timecoin_harness::html::{links, resolve};
 use timecoin_harness::http::{request, send};
 use timecoin_node::wallet::PaymentRequest;
 use timecoin_protocol::amount::Amount;

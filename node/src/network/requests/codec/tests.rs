@@ -109,6 +109,7 @@ async fn send(len: usize, rate: usize) -> Result<(), io::ErrorKind> {
 /// Regression test: a block that took the line more than 10 s never arrived. The cases run side by
 /// side, since each takes that long.
 #[tokio::test]
+#[ignore = "in the full tier"]
 async fn only_answers_that_make_progress_outlast_the_timeout_n_14() {
     let (slow, crowded) = (transfer(), transfer());
     let (all, peer): (Arc<Transfers>, _) = (Arc::clone(&slow.all), slow.peer);

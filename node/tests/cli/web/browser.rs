@@ -1,7 +1,7 @@
 //! Tests the pages in a real browser: they fit a phone screen, log no errors, and show new payments
 //! at once. Skipped if Chromium is not installed.
 //!
-//! `TIMECOIN_WRITE_SCREENSHOTS=DIRECTORY cargo test --workspace --test rpc web::browser` writes pictures
+//! `TIMECOIN_WRITE_SCREENSHOTS=DIRECTORY cargo test --workspace --test cli web::browser` writes pictures
 //! of the pages.
 #![cfg(unix)]
 

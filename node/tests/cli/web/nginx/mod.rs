@@ -5,11 +5,11 @@
 mod setup;
 
 use crate::web::browser::{Browser, CHECKED, PAYEE};
-use crate::web::site::{links, resolve};
 use serde_json::json;
 use setup::Proxied;
 use std::collections::BTreeSet;
 use timecoin_harness::block_on;
+use timecoin_harness::html::{links, resolve};
 use timecoin_harness::socket::body;
 
 fn pay(site: &Proxied) -> String {

@@ -4,7 +4,7 @@
 use serde_json::Value;
 use std::path::Path;
 use timecoin_harness::http::fetch;
-use timecoin_harness::{Dev, Port, command, let_children_hang_up, run, text};
+use timecoin_harness::{Dev, Port, Process, command, let_children_hang_up, run, text};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 
 /// Runs a printed `time-cli` command.
@@ -156,5 +156,16 @@ fn a_network_runs_on_when_the_money_for_its_demonstration_is_spent() {
     let mut dev = Dev::start(&kept);
     dev.event("payment_failed");
     dev.event("status");
+    dev.stop("-TERM");
+}
+
+#[test]
+fn only_an_unoptimized_build_says_so_in_the_words_of_the_readme() {
+    let mut timed = command(env!("CARGO_BIN_EXE_timed"));
+    let mut dev = Process::start(timed.args(["dev", "--validators=1"]).args(Dev::ANY_PORTS));
+    let banner = std::iter::from_fn(|| dev.line()).take_while(|line| line != "timed is ready");
+    let advice: Vec<String> = banner.filter(|line| line.contains("not optimized")).collect();
+    assert_eq!(advice.len(), usize::from(cfg!(unoptimized)), "{advice:?}");
+    assert!(advice.iter().all(|line| include_str!("../../../README.md").contains(line)), "{advice:?}");
     dev.stop("-TERM");
 }

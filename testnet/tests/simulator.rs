@@ -1,0 +1,25 @@
+//! A slice of the simulated networks, for the quick tier. `simulation/` has the others.
+#![allow(clippy::unwrap_used)]
+
+use timecoin_testnet::sim::{Accidents, Scenario, run, run_with_sets};
+
+#[test]
+fn payments_become_final_by_sampling_on_a_calm_network() {
+    let report = run(&Scenario::calm(1)).unwrap();
+    assert_eq!(report.by_votes, 40, "{report:?}");
+    assert!(report.finality(50) < 100, "{report:?}");
+}
+
+#[test]
+fn double_spends_end_with_one_winner_and_what_rests_on_it_ends_with_it() {
+    let report = run(&Scenario { double_spends: 20, chain_max: 4, ..Scenario::calm(2) }).unwrap();
+    assert!(report.by_votes + report.by_block >= 60, "{report:?}");
+}
+
+#[test]
+fn the_faults_of_the_first_seeds_violate_nothing() {
+    for seed in 0..2 {
+        let (report, _) = run_with_sets(&Scenario::from_seed(seed), &Accidents::from_seed(seed), None).unwrap();
+        assert!(report.by_votes + report.by_block > 0, "seed {seed}: {report}");
+    }
+}
