@@ -34,7 +34,7 @@ pub fn build(arguments: &[&str], name: &str) -> PathBuf {
     let mut cargo = command("cargo");
     cargo.args(arguments).args(["--quiet", "--workspace", "--target-dir"]).arg(directory.parent().unwrap());
     // Build scripts such as ring's watch the variables that Cargo sets for tests, and would run again.
-    remove_variables(&mut cargo, ["CARGO_PKG_", "CARGO_MANIFEST_"]);
+    remove_variables(&mut cargo, &["CARGO_PKG_", "CARGO_MANIFEST_", "OUT_DIR"]);
     if !directory.ends_with("debug") {
         cargo.arg("--profile").arg(directory.file_name().unwrap());
     }
@@ -43,7 +43,7 @@ pub fn build(arguments: &[&str], name: &str) -> PathBuf {
     program(name)
 }
 
-fn remove_variables(command: &mut Command, prefixes: [&str; 2]) {
+fn remove_variables(command: &mut Command, prefixes: &[&str]) {
     for (name, _) in std::env::vars_os() {
         if prefixes.iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
             command.env_remove(name);
@@ -98,7 +98,7 @@ pub fn command(program: impl AsRef<Path>) -> Command {
     #[expect(clippy::disallowed_methods, reason = "the one place where tests name a program")]
     let mut command = Command::new(file);
     command.envs(path.map(|path| ("PATH", path)));
-    remove_variables(&mut command, ["TIMED_", "TIME_CLI_"]);
+    remove_variables(&mut command, &["TIMED_", "TIME_CLI_"]);
     SCRATCH.with(|scratch| command.stdin(Stdio::null()).env("TIME_CLI_STATE_DIR", scratch.path()));
     command
 }

@@ -28,6 +28,8 @@ fn passes_with(programs: &[&str], name: &str) {
     let mut shell = command("sh");
     shell.args(["-ec", &script, PACKAGE]).current_dir(&project);
     shell.env("npm_config_cache", project.path().join(".npm")).env("npm_config_offline", "true");
+    // Node.js would parse these certificates at each of hundreds of starts, which triples their time.
+    shell.env_remove("NODE_EXTRA_CA_CERTS");
     shell.env("TIMED", env!("CARGO_BIN_EXE_timed")).env("TIME_CLI", env!("CARGO_BIN_EXE_time-cli"));
     // Each line shows progress, so a slow machine is not taken for a hang.
     let mut tests = Process::start(&mut shell);

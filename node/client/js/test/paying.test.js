@@ -6,7 +6,8 @@ import { inspect } from "node:util";
 import { checkReceipt, createRequest, DEV_PHRASE, TIME } from "timecoin";
 import { dev, directory, fails, hoarder, PAYEE, proxy, until } from "./support.js";
 
-const net = await dev();
+// Each block costs four validators processor time, and payments need none to be final.
+const net = await dev("--block-time=1000");
 const link = (to, fields) => createRequest({ to, amount: 2n * TIME, reference: "a", lifetimeSeconds: 900, ...fields });
 
 test("an id pays once, and its receipt and history say what was paid", async () => {

@@ -8,7 +8,8 @@ import { test } from "node:test";
 import { TIME } from "timecoin";
 import { dev, directory, PACKAGE, PAYEE, run, script, start, until } from "./support.js";
 
-const net = await dev();
+// Each block costs four validators processor time, and payments need none to be final.
+const net = await dev("--block-time=1000");
 const readme = readFileSync(join(PACKAGE, "README.md"), "utf8").replaceAll("http://127.0.0.1:24101", net.rpc);
 const [pay, getPaid, follow, ...untested] = [...readme.matchAll(/```js\n(.*?)```/gs)].map((match) => match[1]);
 

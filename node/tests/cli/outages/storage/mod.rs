@@ -14,6 +14,7 @@ use base64::Engine;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::OnceLock;
 use timecoin_harness::{NetworkDirectory, Node, Ran, http, run, until};
 use timecoin_node::config::GenesisFile;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
@@ -77,6 +78,19 @@ impl Chain {
         chain.pay("node-1", &validator, 3);
         validator.await_height(SHORT.max(validator.height() + 30));
         validator.stop("-TERM");
+        chain
+    }
+
+    /// Returns a copy of the files of a stopped chain. `make` runs once per layout, and `archives` keeps its result.
+    fn shared(archives: &[OnceLock<Vec<u8>>; 2], layout: Layout, make: fn(Layout) -> Self) -> Self {
+        let archive = archives[usize::from(layout == Layout::Table)].get_or_init(|| {
+            let mut archive = tar::Builder::new(Vec::new());
+            archive.append_dir_all(".", make(layout).network.path("")).unwrap();
+            archive.into_inner().unwrap()
+        });
+        let chain = Self::new(layout);
+        tar::Archive::new(archive.as_slice()).unpack(chain.network.path("")).unwrap();
+        chain.script("", "chmod 600 node-1/*.key", 0);
         chain
     }
 

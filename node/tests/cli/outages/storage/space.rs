@@ -13,18 +13,14 @@ const BLOCKS: u64 = 2_200;
 /// Returns a chain whose validator has stopped. All tests use the same ones, which take a while.
 pub fn long_chain(layout: Layout) -> Chain {
     static MADE: [OnceLock<Vec<u8>>; 2] = [const { OnceLock::new() }; 2];
-    let made = MADE[usize::from(layout == Layout::Table)].get_or_init(|| {
+    let chain = Chain::shared(&MADE, layout, |layout| {
         let chain = Chain::new(layout);
         let validator = Node::start(&mut chain.validator());
         validator.await_height(BLOCKS);
         validator.stop("-TERM");
-        let mut archive = tar::Builder::new(Vec::new());
-        archive.append_dir_all(".", chain.network.path("")).unwrap();
-        archive.into_inner().unwrap()
+        chain
     });
-    let chain = Chain::new(layout);
-    tar::Archive::new(made.as_slice()).unpack(chain.network.path("")).unwrap();
-    chain.script("", "mkdir follower; chmod 600 node-1/*.key", 0);
+    chain.script("", "mkdir follower", 0);
     chain
 }
 

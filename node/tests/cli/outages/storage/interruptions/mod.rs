@@ -9,6 +9,7 @@ mod trial;
 use super::space::long_chain;
 use super::{Chain, Layout, SHORT, flip};
 use crate::relaunch::stopped::Stopped;
+use std::sync::OnceLock;
 use timecoin_harness::{EPOCH_BLOCKS, Node, remove_bootstrap};
 use trial::Trial;
 
@@ -17,6 +18,11 @@ const PRUNE: &str = "db prune --keep-epochs 12";
 /// A node that prunes at its start. Without its key it adds no blocks, so all runs are alike.
 const PRUNING_NODE: &str = "run --validator-key= --set node.keep_epochs=12";
 const SIGNS: &str = "timed --json history show | grep -q '\"signing\":\"enabled\"'";
+
+fn short_chain(layout: Layout) -> Chain {
+    static MADE: [OnceLock<Vec<u8>>; 2] = [const { OnceLock::new() }; 2];
+    Chain::shared(&MADE, layout, Chain::stopped)
+}
 
 fn try_on(chain: &Chain, trial: Trial<'_>) {
     chain.script(NAME, "cp ../genesis.toml .", 0);
@@ -35,18 +41,18 @@ fn pruning(command: &str) -> Trial<'_> {
 /// Regression test: the start failed, and the repair then lost all blocks.
 #[test]
 fn compacting_d_30() {
-    try_on(&Chain::stopped(Layout::Table), Trial { starts_at_once: true, ..keeping_all("db compact") });
+    try_on(&short_chain(Layout::Table), Trial { starts_at_once: true, ..keeping_all("db compact") });
 }
 
 #[test]
 fn migrating() {
     let done = "timed db stats | grep -q 'blocks.redb, layout 12'";
-    try_on(&Chain::stopped(Layout::Table), Trial { starts_at_once: true, done, ..keeping_all("db migrate") });
+    try_on(&short_chain(Layout::Table), Trial { starts_at_once: true, done, ..keeping_all("db migrate") });
 }
 
 #[test]
 fn pruning_the_table() {
-    try_on(&Chain::stopped(Layout::Table), pruning(PRUNE));
+    try_on(&short_chain(Layout::Table), pruning(PRUNE));
 }
 
 #[test]
@@ -60,12 +66,12 @@ fn pruning_segments() {
 
 #[test]
 fn a_node_that_prunes_and_compacts_its_table() {
-    try_on(&Chain::stopped(Layout::Table), pruning(PRUNING_NODE));
+    try_on(&short_chain(Layout::Table), pruning(PRUNING_NODE));
 }
 
 #[test]
 fn a_node_that_compacts_its_ledger() {
-    let chain = Chain::stopped(Layout::Segments);
+    let chain = short_chain(Layout::Segments);
     let flags = ["--validator-key=", "--set=node.keep_epochs=12", "--log-level=timecoin_node::sync::keep=debug"];
     let node = Node::start(chain.validator().args(flags));
     chain.network.await_log(NAME, "old blocks were removed");
@@ -77,7 +83,7 @@ fn a_node_that_compacts_its_ledger() {
 
 #[test]
 fn a_node_that_adopts_a_snapshot() {
-    let chain = Chain::stopped(Layout::Segments);
+    let chain = short_chain(Layout::Segments);
     chain.prepare_gap();
     let done = "timed db stats | grep -q '^blocks 1 to .*after a gap'";
     let command = "run --validator-key= --set node.keep_epochs=1000";
@@ -87,7 +93,7 @@ fn a_node_that_adopts_a_snapshot() {
 #[test]
 fn repairing_the_table() {
     for layout in ["", "timed db migrate"] {
-        let chain = Chain::stopped(Layout::Table);
+        let chain = short_chain(Layout::Table);
         chain.script(NAME, layout, 0);
         let (file, offsets) = chain.place_of(NAME, 1);
         flip(&file, offsets);
@@ -99,7 +105,7 @@ fn repairing_the_table() {
 
 #[test]
 fn repairing_the_ledger() {
-    let chain = Chain::stopped(Layout::Segments);
+    let chain = short_chain(Layout::Segments);
     chain.script(NAME, "truncate --size 8192 data/ledger.redb; cp data/ledger.redb before", 0);
     let done = "cmp before data/ledger.redb.saved-1 || cmp before data/ledger.redb.saved-2";
     try_on(&chain, Trial { done, ..keeping_all("db repair") });
@@ -107,7 +113,7 @@ fn repairing_the_ledger() {
 
 #[test]
 fn backing_up() {
-    let chain = Chain::stopped(Layout::Segments);
+    let chain = short_chain(Layout::Segments);
     let first = Trial { done: "rm -r data; mv backup data", ..keeping_all("db backup backup") };
     try_on(&chain, first);
     chain.script(NAME, "timed db backup backup", 0);
@@ -119,7 +125,7 @@ fn backing_up() {
 
 #[test]
 fn importing_a_snapshot() {
-    let chain = Chain::stopped(Layout::Segments);
+    let chain = short_chain(Layout::Segments);
     chain.export_later();
     chain.script(NAME, "rm -r data", 0);
     try_on(
@@ -130,7 +136,7 @@ fn importing_a_snapshot() {
 
 #[test]
 fn moving_a_vote_history() {
-    let chain = Chain::stopped(Layout::Segments);
+    let chain = short_chain(Layout::Segments);
     let one_copy = &format!("if test -e moved && {SIGNS}; then exit 1; fi");
     let done = &format!("{one_copy}; timed history import moved");
     let refusal = Some("moved exists");
