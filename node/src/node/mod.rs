@@ -240,7 +240,7 @@ impl Node {
     /// more, so that the directory can be opened again at once. (Clones of [`view`](Self::view)
     /// hold them.)
     pub async fn stop(self, grace: Duration) -> bool {
-        self.stop_reporting(grace, |what| tracing::info!("the stop waits for {what}")).await
+        self.stop_reporting(grace, |what| tracing::warn!("the stop waits for {what}")).await
     }
 
     /// Like [`stop`](Self::stop), and tells `report` what a slow stop waits for.

@@ -41,7 +41,7 @@ pub(super) struct Running {
 impl Running {
     /// Stops everything, and closes the files of `view`. Returns whether that was done within `grace`.
     pub async fn end(mut self, view: Arc<View>, grace: Duration, report: impl Fn(&str)) -> bool {
-        const TASKS: &str = "RPC clients to read their answers, and for background tasks";
+        const TASKS: &str = "unfinished RPC calls or background tasks";
         let begin = Instant::now();
         let deadline = begin + grace;
         view.snapshots.stop();

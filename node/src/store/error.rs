@@ -20,7 +20,8 @@ const READ_BLOCK: &str = "read a block from";
 pub enum StoreError {
     /// Another process holds the directory.
     #[error(
-        "the data directory {} is in use by another node; stop that node, or give this one another directory",
+        "the data directory {} is in use by another node; stop that node, or give this one another directory. \
+         If it is already stopping, wait until it has ended",
         dir.display()
     )]
     InUse {

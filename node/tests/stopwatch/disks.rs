@@ -2,20 +2,25 @@
 #![cfg(target_os = "linux")]
 
 use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
-use timecoin_harness::{NetworkDirectory, Node, compile_library, text};
+use timecoin_harness::{Dev, NetworkDirectory, Node, Process, command, compile_library, run, text, until};
 
-/// Starts a validator, and then lets its directory `disk` hang until the file `hang` is removed. With `sync_ms`,
-/// each sync takes that long instead.
-fn start(network: &NetworkDirectory, disk: &Path, sync_ms: Option<&str>) -> Node {
+/// Lets the directory `disk` hang for a program while the network has a file `hang`.
+fn preload(network: &NetworkDirectory, disk: &Path, timed: &mut Command) {
     compile_library(include_str!("hang.c"), &network.path("hang.so"));
-    let (switch, mut timed) = (network.path("hang"), network.timed("node-1"));
-    timed.env("LD_PRELOAD", network.path("hang.so")).env("HANG_DISK", disk).env("HANG_SWITCH", &switch);
+    timed.env("LD_PRELOAD", network.path("hang.so")).env("HANG_DISK", disk).env("HANG_SWITCH", network.path("hang"));
+}
+
+/// Starts a validator, and then lets its directory `disk` hang. With `sync_ms`, each sync takes that long instead.
+fn start(network: &NetworkDirectory, disk: &Path, sync_ms: Option<&str>) -> Node {
+    let mut timed = network.timed("node-1");
+    preload(network, disk, &mut timed);
     timed.envs(sync_ms.map(|ms| ("HANG_MS", ms)));
     let node = Node::start(timed.env("TIMED_VALIDATOR__HISTORY_FILE", network.path("votes/history")));
     node.await_ready();
     node.await_blocks(2);
-    std::fs::write(&switch, "").unwrap();
+    std::fs::write(network.path("hang"), "").unwrap();
     node
 }
 
@@ -96,12 +101,32 @@ fn a_stop_on_a_hung_disk_gives_up_before_a_service_manager_does() {
 }
 
 #[test]
-fn a_second_signal_ends_a_stop_that_waits() {
+fn a_second_signal_ends_a_stop_that_waits_and_frees_the_directory() {
     let network = network();
     let mut node = start(&network, &network.path(""), None);
     node.process.signal("-TERM");
     network.await_log("node-1", "the stop waits for the disk");
+    let mut again = Node::command(&network.path("node-1"));
+    again.env("TIMED_VALIDATOR__HISTORY_FILE", network.path("votes/history"));
+    run(&mut again).fails_with("wait until it has ended");
     node.process.signal("-INT");
     assert_eq!(node.process.wait().code(), Some(1));
     assert!(!network.log("node-1").contains("within 25 s"));
+    Node::start(again.stderr(std::process::Stdio::null())).await_blocks(1);
+}
+
+/// Regression test: only SIGKILL ended it.
+#[test]
+fn a_development_network_hears_signals_while_it_waits_for_its_first_sync() {
+    let network = network();
+    let home = network.path("dev");
+    let mut timed = command(env!("CARGO_BIN_EXE_timed"));
+    preload(&network, &home, timed.env("HANG_MS", "600000"));
+    std::fs::write(network.path("hang"), "").unwrap();
+    let mut dev = Dev(Process::start(timed.args(["--json", "dev", "--data-dir", text(&home)]).args(Dev::ANY_PORTS)));
+    until("its directory", || home.exists());
+    dev.0.signal("-INT");
+    assert_eq!(dev.event("stopping")["waits_for"], "the disk, to prepare the network");
+    dev.0.signal("-INT");
+    assert_eq!(dev.0.wait().code(), Some(1));
 }

@@ -14,7 +14,7 @@ use super::STOP_GRACE;
 use super::devnet::{Devnet, EPOCH_BLOCKS, dev_phrase};
 use super::failure::{Failure, Misuse};
 use super::output::Output;
-use super::timed::console::end_line;
+use super::timed::console::{self, end_line};
 use super::timed::logging;
 use crate::config::LogConfig;
 use crate::exit::Exit;
@@ -90,7 +90,13 @@ impl DevArgs {
         crate::platform::allow_many_files();
         let mut signals = StopSignals::for_server().map_err(Failure::Runtime)?;
         let home = self.home()?;
-        let devnet = self.devnet(home.path())?;
+        // On another thread, so that signals are heard while the disk hangs.
+        let (args, path) = (self.clone(), home.path().to_owned());
+        let mut prepared = tokio::task::spawn_blocking(move || args.devnet(&path));
+        let devnet = tokio::select! {
+            devnet = &mut prepared => devnet.map_err(|panic| Failure::Runtime(panic.into()))??,
+            () = signals.requested() => return stop_after(prepared, &mut signals, output).await,
+        };
         let network = tokio::select! {
             network = Box::pin(RunningNetwork::start(home.path(), &devnet, &self.servers, output)) => network?,
             () = signals.requested() => return Ok(Exit::Ok),
@@ -183,6 +189,18 @@ impl DevArgs {
             Some(phrase) if phrase.words() != devnet.phrase.words() => Err(Misuse::OtherPhrase(home.to_owned())),
             _ => Ok(()),
         }
+    }
+}
+
+/// Ends the command once the network's files are `prepared`. A later start would refuse half of them.
+async fn stop_after(prepared: impl Future, signals: &mut StopSignals, output: Output) -> Result<Exit, Failure> {
+    let what = "the disk, to prepare the network";
+    let value = serde_json::json!({"event": "stopping", "waits_for": what});
+    console::event(output, &value, || format!("the stop waits for {what}"));
+    tokio::select! {
+        _ = prepared => Ok(Exit::Ok),
+        () = tokio::time::sleep(STOP_GRACE) => Err(Failure::Unclean { seconds: STOP_GRACE.as_secs() }),
+        () = signals.requested() => Ok(Exit::Runtime),
     }
 }
 
